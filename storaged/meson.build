@@ -4,6 +4,7 @@ storaged_sources = files(
   'daemon_options.c',
   'extract_main.c',
   'feature_service.c',
+  'index_move.c',
   'journal.c',
   'memory_budget.c',
   'node.c',

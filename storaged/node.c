@@ -8,6 +8,7 @@
  *   joins                  join_log.h: used join tokens
  *   blocks/                block_store.h
  *   meta                   a directory, or a link to one: meta_dir.h
+ *   meta/index.db          index_place.h: the block index, if `meta` is a link
  *   meta/raft.db           raft_log.h: the log of all replicas
  *   meta/raft.db-redo      redo_log.h: its latest entries
  *   meta/shard-N.db        meta_db.h: one for each replica
@@ -38,6 +39,7 @@
 #include "storaged/cluster_service.h"
 #include "storaged/feature_service.h"
 #include "storaged/health/data_repair.h"
+#include "storaged/index_move.h"
 #include "storaged/join/formation.h"
 #include "storaged/join/metadata_lost.h"
 #include "storaged/join/registrar.h"
@@ -102,22 +104,6 @@ struct node {
 
 /* --------------------------------------------------------------- components */
 
-static int open_store(struct node *node,
-                      const struct node_config *config,
-                      struct errmsg *msg)
-{
-    struct block_store_options options = { .dir = NULL };
-    char *path;
-    int rc = node_dirs_prepare(config, "blocks", &path, &options.reserve, msg);
-
-    if (rc == 0) {
-        options.dir = path;
-        rc = block_store_open(&options, &node->store, msg);
-    }
-    free(path);
-    return rc;
-}
-
 static int make_blocks(struct node *node,
                        const struct node_config *config,
                        struct errmsg *msg)
@@ -127,7 +113,7 @@ static int make_blocks(struct node *node,
         .node = config->id,
         .incarnation = superblock_incarnation(node->superblock)
     };
-    int rc = open_store(node, config, msg);
+    int rc = node_dirs_open_store(config, &node->store, msg);
 
     if (rc != 0) {
         return rc;
@@ -526,6 +512,9 @@ static int check_databases(struct node *node,
     }
     if (rc == 0) {
         rc = metadata_lost_check(node->superblock, msg);
+    }
+    if (rc == 0) {
+        rc = index_move(config->data, superblock_level(node->superblock), msg);
     }
     return rc != 0 ? rc : db_scrubber_new(config->data, &node->databases);
 }

@@ -1,11 +1,14 @@
 #include "storaged/node_dirs.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 
 #include "common/fd_io.h"
+#include "storaged/block/index_place.h"
 
 #define RESERVE_MAX ((uint64_t)1 << 30) /* of the default */
 
@@ -67,4 +70,23 @@ int node_dirs_prepare(const struct node_config *config,
     int rc = make_dir(config->data, name, ret_path, msg);
 
     return rc != 0 ? rc : find_reserve(config, *ret_path, ret_reserve, msg);
+}
+
+int node_dirs_open_store(const struct node_config *config,
+                         struct block_store **ret_store,
+                         struct errmsg *msg)
+{
+    struct block_store_options options = { .dir = NULL };
+    char index[PATH_MAX];
+    char *path;
+    int rc = node_dirs_prepare(config, "blocks", &path, &options.reserve, msg);
+
+    (void)snprintf(index, sizeof index, "%s/" INDEX_PLACE_APART, config->data);
+    if (rc == 0) {
+        options.dir = path;
+        options.index = index_place_is_apart(config->data) ? index : NULL;
+        rc = block_store_open(&options, ret_store, msg);
+    }
+    free(path);
+    return rc;
 }

@@ -4,6 +4,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "storaged/block/block_store.h"
 #include "storaged/node.h"
 
 /* Create `name` in the data directory if it is missing, and compute how many
@@ -16,3 +17,9 @@ MUST_CHECK int node_dirs_prepare(const struct node_config *config,
                                  char **ret_path,
                                  uint64_t *ret_reserve,
                                  struct errmsg *msg);
+
+/* Open the node's block store.
+ * Errors: those of node_dirs_prepare() and block_store_open() */
+MUST_CHECK int node_dirs_open_store(const struct node_config *config,
+                                    struct block_store **ret_store,
+                                    struct errmsg *msg);

@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
@@ -10,6 +11,7 @@
 
 #include "common/clock.h"
 #include "storaged/backup/backup_manifest.h"
+#include "storaged/block/index_place.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/join/formation_file.h"
 #include "storaged/membership/map_edit.h"
@@ -17,6 +19,7 @@
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/raft/log/raft_log.h"
 #include "storaged/replicas/metadata_bootstrap.h"
+#include "storaged/sql/meta_create.h"
 #include "storaged/sql/page_convert.h"
 #include "storaged/state/meta_dir.h"
 #include "storaged/state/state_file.h"
@@ -144,6 +147,22 @@ static int check_no_replicas(struct work *work)
     return -EEXIST;
 }
 
+/* Take along a block index that is kept with the metadata. If that fails, the
+ * node rebuilds it. */
+static void carry_index(const struct work *work)
+{
+    char from[PATH_MAX];
+    char to[PATH_MAX];
+
+    (void)snprintf(from, sizeof from, "%s/" INDEX_PLACE_NAME, work->meta);
+    (void)snprintf(to, sizeof to, "%s/" INDEX_PLACE_NAME, work->new_meta);
+    if (access(from, F_OK) != 0 || meta_create_move(from, to) != 0) {
+        file_copy_remove(to);
+    }
+    file_copy_remove(from);
+    remove_entry(work->meta, INDEX_PLACE_NAME ".damaged");
+}
+
 /* Remove the old metadata directory, which has no replicas. If it is on a disk
  * of its own (storaged/state/meta_dir.h), the link to it goes too. */
 static int remove_old(struct work *work)
@@ -151,6 +170,7 @@ static int remove_old(struct work *work)
     char *real = realpath(work->meta, NULL);
     int rc;
 
+    carry_index(work);
     remove_entry(work->meta, "raft.db");
     remove_entry(work->meta, "copies");
     rc = rmdir(real != NULL ? real : work->meta) == 0 ? 0 : errno;

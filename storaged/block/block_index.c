@@ -13,6 +13,7 @@
 #include "common/array.h"
 #include "common/hash_table.h"
 #include "storaged/block/block_index_internal.h"
+#include "storaged/block/index_stamp.h"
 #include "storaged/sql/free_pages.h"
 #include "storaged/sql/meta_sql.h"
 #include "storaged/sql/page_seal.h"
@@ -358,6 +359,7 @@ int block_index_open(const char *path,
 
     if (index != NULL) {
         (void)pthread_mutex_init(&index->lock, NULL);
+        index->stamp_fd = -1;
         index->path = strdup(path);
         rc = index->path != NULL ? open_writer(index) : -ENOMEM;
     }
@@ -388,6 +390,9 @@ void block_index_close(struct block_index *index, bool clean)
         (void)sqlite3_finalize(index->statements[i]);
     }
     (void)sqlite3_close(index->db);
+    if (index->stamp_fd >= 0) {
+        (void)close(index->stamp_fd);
+    }
     (void)pthread_mutex_destroy(&index->lock);
     free(index->path);
     free(index);
@@ -658,7 +663,14 @@ static int checkpoint(struct block_index *index, int mode)
 /* A passive checkpoint would silently skip the frames that readers block. */
 int block_index_sync(struct block_index *index)
 {
-    return checkpoint(index, SQLITE_CHECKPOINT_FULL);
+    int rc;
+
+    index_stamp_before_sync(index);
+    rc = checkpoint(index, SQLITE_CHECKPOINT_FULL);
+    if (rc == 0) {
+        index_stamp_after_sync(index);
+    }
+    return rc;
 }
 
 static bool has_large_wal(const struct block_index *index)

@@ -42,6 +42,9 @@ struct block_index {
     char *path;                                 /* owned */
     sqlite3 *db;                                /* owned: the writer's */
     sqlite3_stmt *statements[INDEX_STATEMENTS]; /* owned */
+    int stamp_fd;              /* owned: see index_stamp.h; -1: none */
+    uint64_t run;              /* for the stamp */
+    uint64_t n_syncs;          /* for the stamp */
     bool has_released;         /* pages that the file still includes */
     pthread_mutex_t lock;      /* guards what follows */
     struct index_reader *idle; /* owned: readers not in use */

@@ -39,6 +39,7 @@
 struct block_store {
     int dir_fd;                         /* owned: the data directory */
     char *index_path;                   /* owned */
+    bool is_index_apart;                /* see index_stamp.h */
     struct disk *disk;                  /* borrowed */
     struct segment_set set;             /* the segments */
     struct pending pending;             /* blocks not yet in the index */

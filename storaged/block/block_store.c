@@ -15,6 +15,7 @@
 #include "common/log.h"
 #include "storaged/block/block_delete.h"
 #include "storaged/block/block_state.h"
+#include "storaged/block/index_stamp.h"
 #include "storaged/block/index_tx.h"
 #include "storaged/block/recovery.h"
 
@@ -155,6 +156,26 @@ static int open_directories(struct block_store *store,
     return rc;
 }
 
+/* Errors: also -EBADMSG the index does not belong to the segments */
+static int open_matching_index(struct block_store *store,
+                               bool is_new,
+                               struct errmsg *msg)
+{
+    int rc = block_index_open(store->index_path, &store->index, msg);
+
+    if (rc != 0 || !store->is_index_apart) {
+        return rc;
+    }
+    rc = index_stamp_attach(store->index, store->dir_fd, is_new);
+    if (rc != 0) {
+        errmsg_set(msg, "cannot stamp the block index %s: %s",
+                   store->index_path, err_text(rc));
+        block_index_close(store->index, false);
+        store->index = NULL;
+    }
+    return rc;
+}
+
 static int open_new_index(struct block_store *store, struct errmsg *msg)
 {
     int rc = block_index_discard(store->index_path, true);
@@ -164,7 +185,7 @@ static int open_new_index(struct block_store *store, struct errmsg *msg)
                    store->index_path, err_text(rc));
         return rc;
     }
-    return block_index_open(store->index_path, &store->index, msg);
+    return open_matching_index(store, true, msg);
 }
 
 /* Replace a variable, and return its old value. */
@@ -213,7 +234,7 @@ static int open_index(struct block_store *store, struct errmsg *msg)
         rc = block_index_discard(store->index_path, false);
     }
     if (rc == 0) {
-        rc = block_index_open(store->index_path, &store->index, msg);
+        rc = open_matching_index(store, is_new, msg);
     }
     if (rc == -EBADMSG) {
         log_warn("block index is damaged, rebuilding it path=%s",
@@ -257,7 +278,11 @@ static int store_new(const struct block_store_options *options,
 
     if (store != NULL) {
         store->dir_fd = -1;
-        if (asprintf(&store->index_path, "%s/index.db", options->dir) < 0) {
+        store->is_index_apart = options->index != NULL;
+        if ((store->is_index_apart
+                 ? asprintf(&store->index_path, "%s", options->index)
+                 : asprintf(&store->index_path, "%s/index.db", options->dir)) <
+            0) {
             store->index_path = NULL;
         } else if (getrandom(&store->instance, sizeof store->instance, 0) !=
                    (ssize_t)sizeof store->instance) {

@@ -38,6 +38,9 @@ struct block_store;
 struct block_store_options {
     /* borrowed: an existing directory used only by the store */
     const char *dir;
+    /* borrowed: the path of an index outside `dir`, which must then have a
+     * stamp (index_stamp.h); NULL: DIR/index.db */
+    const char *index;
     uint64_t reserve;      /* bytes of the filesystem that puts leave free */
     uint32_t segment_size; /* bytes, 0: SEGMENT_SIZE_MAX; at least 2 MiB */
     struct disk *disk;     /* borrowed for the life of the store; NULL:
@@ -229,6 +232,7 @@ enum block_variable {
     BLOCK_VAR_SCRUBBER = 1,
     BLOCK_VAR_INVENTORY = 100,
     BLOCK_VAR_DB_SCRUBBER = 200,
+    BLOCK_VAR_STAMP = 900,
 };
 
 /* Set and read the `n` variables from `id` on: numbers that, like the marks of
@@ -257,7 +261,7 @@ struct block_store_stats {
     uint64_t total;       /* bytes of the filesystem */
     uint64_t available;   /* bytes that puts may still take */
     uint64_t reserve;     /* bytes that puts leave free */
-    uint64_t used;        /* bytes on the disk of segments and index */
+    uint64_t used;        /* bytes of segments, and of an index in DIR */
     uint64_t filesystem;  /* equal for stores that share one filesystem */
     uint64_t n_blocks;    /* live */
     uint64_t block_bytes; /* sum of the live blocks' lengths */

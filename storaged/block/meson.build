@@ -12,6 +12,8 @@ storaged_sources += files(
   'erase_tracker.c',
   'group_sync.c',
   'block_flusher.c',
+  'index_place.c',
+  'index_stamp.c',
   'index_tx.c',
   'pending.c',
   'reclaim_queue.c',

@@ -10,6 +10,7 @@
 
 #include "common/log.h"
 #include "storaged/block/block_index.h"
+#include "storaged/block/index_place.h"
 #include "storaged/block/segment/segment.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/sql/page_scrub.h"
@@ -194,7 +195,7 @@ int block_source_open(const char *dir,
     }
     if (source != NULL && source->index_path != NULL &&
         asprintf(&segments, "%s/blocks/segments", dir) >= 0 &&
-        asprintf(&original, "%s/blocks/index.db", dir) >= 0) {
+        asprintf(&original, "%s/%s", dir, index_place_find(dir)) >= 0) {
         source->dir = open(segments, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
         rc = source->dir >= 0
                  ? segment_list(source->dir, true, &source->segments,

@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "storaged/block/index_place.h"
 #include "storaged/raft/log/raft_log.h"
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/page_convert.h"
@@ -56,7 +57,8 @@ int db_files_list(const char *data, glob_t *ret_paths)
     if (rc == 0) {
         rc = find(data, SHARDS, GLOB_APPEND, ret_paths);
     }
-    return rc != 0 ? rc : find(data, DB_FILES_INDEX, GLOB_APPEND, ret_paths);
+    return rc != 0 ? rc
+                   : find(data, index_place_find(data), GLOB_APPEND, ret_paths);
 }
 
 static int convert(const char *path, bool is_protected, struct errmsg *msg)

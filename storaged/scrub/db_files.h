@@ -9,8 +9,7 @@
 #include "storaged/state/superblock.h"
 
 /* Relative to the data directory. */
-#define DB_FILES_INDEX "blocks/index.db"
-#define DB_FILES_LOG   "meta/raft.db"
+#define DB_FILES_LOG "meta/raft.db"
 
 /* The paths of the databases in the data directory `data`. The caller releases
  * them with globfree(3), also after an error. Errors: -ENOMEM */

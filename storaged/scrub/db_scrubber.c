@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
+#include "storaged/block/index_place.h"
 #include "storaged/scrub/db_files.h"
 #include "storaged/sql/page_scrub.h"
 #include "storaged/sql/page_watch.h"
@@ -100,9 +101,9 @@ static void save(struct db_scrubber *scrubber)
     scrubber->vars[VAR_FILE] = is_passing(scrubber) ? file_id(scrubber) : 0;
     scrubber->vars[VAR_PAGES] = scrubber->scrub.n_pages;
     scrubber->saved_ms = clock_mono_ms();
-    log_failure(DB_FILES_INDEX, block_store_set_variables(
-                                    scrubber->store, BLOCK_VAR_DB_SCRUBBER,
-                                    scrubber->vars, N_VARS));
+    log_failure(INDEX_PLACE_NAME, block_store_set_variables(
+                                      scrubber->store, BLOCK_VAR_DB_SCRUBBER,
+                                      scrubber->vars, N_VARS));
 }
 
 static void start_pass(struct db_scrubber *scrubber, bool is_short)
@@ -225,7 +226,7 @@ int db_scrubber_new(const char *data, struct db_scrubber **ret_scrubber)
     rc = scrubber->data != NULL ? watch(scrubber, DB_FILES_LOG, &scrubber->log)
                                 : -ENOMEM;
     if (rc == 0) {
-        rc = watch(scrubber, DB_FILES_INDEX, &scrubber->index);
+        rc = watch(scrubber, index_place_find(data), &scrubber->index);
     }
     if (rc != 0) {
         db_scrubber_free(scrubber);
@@ -256,7 +257,7 @@ int db_scrubber_start(struct db_scrubber *scrubber,
     atomic_store(&scrubber->needs_restart, false);
     scrubber->view = view;
     scrubber->store = store;
-    log_failure(DB_FILES_INDEX,
+    log_failure(INDEX_PLACE_NAME,
                 block_store_get_variables(store, BLOCK_VAR_DB_SCRUBBER, N_VARS,
                                           scrubber->vars));
     start_pass(scrubber, true);

@@ -29,10 +29,11 @@ static const struct file_class {
       R_OK },
     { "", "lock", RW_OK },
     { "", "@(meta|blocks)", RWX_OK },
-    { "/meta", "@(raft|shard-+([0-9]))" DATABASE, RW_OK },
+    { "/meta", "@(raft|index|shard-+([0-9]))" DATABASE, RW_OK },
     { "/meta", "recovered-+([0-9])", R_OK },
     { "/meta", "copies", RWX_OK },
     { "/blocks", "index" DATABASE, RW_OK },
+    { "/blocks", "index-stamp", RW_OK },
     { "/blocks", "segments", RWX_OK },
     { "/blocks/segments", "*.seg", RW_OK },
 };

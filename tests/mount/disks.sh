@@ -132,6 +132,7 @@ must_log "the metadata of this node is lost"
 wait_healthy "a new SSD"
 wait_whole "a new SSD"
 ls "$work"/ssd6/node-6-*/raft.db >/dev/null || fail "the metadata is not on the new SSD"
+ls "$work"/ssd6/node-6-*/index.db >/dev/null || fail "the block index is not on the new SSD"
 
 gabion node weight 2 4G >/dev/null
 gabion node zone 1 2 Left >/dev/null

@@ -7,6 +7,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "storaged/block/index_place.h"
 #include "storaged/raft/log/raft_log.h"
 #include "storaged/scrub/db_files.h"
 #include "storaged/scrub/db_scrubber.h"
@@ -213,7 +214,7 @@ static void damage_index(uint32_t page)
 {
     char index[128];
 
-    (void)snprintf(index, sizeof index, "%s/" DB_FILES_INDEX, data_dir(0));
+    (void)snprintf(index, sizeof index, "%s/" INDEX_PLACE_LOCAL, data_dir(0));
     file_damage(index, DAMAGE_FLIP, page_offset(page));
 }
 

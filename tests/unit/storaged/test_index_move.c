@@ -1,0 +1,165 @@
+/* The block index moves to the metadata's disk, and is never used with segments
+ * that it does not describe. */
+#include <stdio.h>
+#include <stdlib.h>
+
+#include <check.h>
+
+#include "storaged/block/index_place.h"
+#include "storaged/index_move.h"
+#include "tests/lib/block_fixture.h"
+#include "tests/run_suite.h"
+
+#define LENGTH (1u << 20) /* one block fills a segment */
+
+/* Run a shell command in the data directory. */
+static void shell(const char *command)
+{
+    char line[256];
+
+    (void)snprintf(line, sizeof line, "cd %s && %s", fixture_dir, command);
+    ck_assert_msg(system(line) == 0, "%s", command); /* NOLINT: it is fixed */
+}
+
+static struct block_store *start(uint32_t level)
+{
+    static char blocks[128], index[128];
+
+    (void)snprintf(blocks, sizeof blocks, "%s/blocks", fixture_dir);
+    (void)snprintf(index, sizeof index, "%s/" INDEX_PLACE_APART, fixture_dir);
+    ck_assert_int_eq(index_move(fixture_dir, level, NULL), 0);
+    fixture_options.dir = blocks;
+    fixture_options.segment_size = 2 * LENGTH;
+    fixture_options.index = index_place_is_apart(fixture_dir) ? index : NULL;
+    return fixture_open();
+}
+
+static void put(struct block_store *store, uint64_t serial)
+{
+    struct block_key key = fixture_key(serial, 0, 0);
+
+    ck_assert_int_eq(fixture_put(store, &key, 0, LENGTH), 0);
+    ck_assert_int_eq(block_store_sync(store), 0);
+}
+
+/* Start and stop the store, which has `n` blocks. Returns whether it still has
+ * its first index. */
+static bool restart(uint32_t level, size_t n)
+{
+    struct block_store *store = start(level);
+    struct block_info blocks[8];
+    uint64_t mark;
+    size_t n_found;
+
+    ck_assert_int_eq(block_store_list(store, NULL, 8, blocks, &n_found), 0);
+    ck_assert_uint_eq(n_found, n);
+    for (size_t i = 0; i < n; i++) {
+        ck_assert_int_eq(fixture_check(store, &blocks[i].key, 0, LENGTH), 0);
+    }
+    ck_assert_int_eq(block_store_get_variables(store, 1, 1, &mark), 0);
+    block_store_close(store);
+    return mark != 0;
+}
+
+/* A store with one block and a local index, whose node has got an SSD. `killed`
+ * is a copy from while it was open. */
+static void setup(void)
+{
+    struct block_store *store;
+
+    fixture_setup();
+    shell("mkdir blocks meta");
+    store = start(4);
+    ck_assert_int_eq(block_store_set_variables(store, 1, &(uint64_t){ 1 }, 1),
+                     0);
+    shell("cp -a blocks killed");
+    put(store, 1);
+    block_store_close(store);
+    shell("test -e blocks/index.db && mv meta ssd && ln -s ssd meta");
+}
+
+static const char *const before_moves[] = {
+    "true",
+    "rm blocks/index.db* && mv killed/index.db* blocks",
+    /* Interrupted moves. */
+    "head -c 5000 blocks/index.db >ssd/index.db && echo x >ssd/index.db-wal",
+    "cp blocks/index.db* ssd && echo x >blocks/index-stamp",
+};
+
+START_TEST(an_index_moves_without_a_rebuild)
+{
+    shell(before_moves[_i]);
+    ck_assert(restart(4, 1));
+    shell("test -e ssd/index.db && ! ls blocks | grep index.db");
+    ck_assert(restart(4, 1));
+}
+END_TEST
+
+START_TEST(below_level_4_only_a_new_index_goes_there)
+{
+    ck_assert(restart(3, 1));
+    shell("test ! -e ssd/index.db && rm -r blocks");
+    ck_assert(!restart(0, 0));
+    shell("test -e ssd/index.db && test ! -e blocks/index.db");
+}
+END_TEST
+
+START_TEST(an_index_that_cannot_move_stays_in_use)
+{
+    shell("mkdir ssd/index.db-seal");
+    ck_assert(restart(4, 1));
+    shell("test -e blocks/index.db && test ! -e ssd/index.db");
+}
+END_TEST
+
+static const struct {
+    const char *command;
+    size_t n_blocks;
+    bool keeps_index;
+} changes[] = {
+    { "rm ssd/*", 2, false },
+    { "rm meta", 2, false },
+    { "rm -r ssd && mv last_run/ssd .", 2, false },
+    { "rm -r ssd && mv this_run/ssd .", 2, false },
+    { "rm -r blocks", 0, false },
+    { "rm -r blocks && mv last_run/blocks .", 1, false },
+    { "rm blocks/index-stamp", 2, false },
+    { ": >blocks/index-stamp", 2, false },
+    { "cp this_run/blocks/index-stamp blocks", 2, true }, /* a power failure */
+    { "rm -r ssd blocks && mv last_run/* .", 1, true },
+    { "mv ssd/index.db* blocks", 2, true },
+    { "rm meta && mv ssd meta", 2, true },
+};
+
+START_TEST(an_index_is_rebuilt_unless_it_matches_the_segments)
+{
+    struct block_store *store;
+
+    ck_assert(restart(4, 1));
+    shell("mkdir last_run this_run && cp -a blocks ssd last_run");
+    store = start(4);
+    shell("cp -a blocks ssd this_run");
+    put(store, 2);
+    block_store_close(store);
+    shell(changes[_i].command);
+    ck_assert_int_eq(restart(4, changes[_i].n_blocks), changes[_i].keeps_index);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("index_move");
+    TCase *tcase = tcase_create("index_move");
+
+    tcase_add_checked_fixture(tcase, setup, fixture_teardown);
+    tcase_set_timeout(tcase, 120);
+    tcase_add_loop_test(tcase, an_index_moves_without_a_rebuild, 0,
+                        sizeof before_moves / sizeof *before_moves);
+    tcase_add_test(tcase, below_level_4_only_a_new_index_goes_there);
+    tcase_add_test(tcase, an_index_that_cannot_move_stays_in_use);
+    tcase_add_loop_test(tcase,
+                        an_index_is_rebuilt_unless_it_matches_the_segments, 0,
+                        sizeof changes / sizeof *changes);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
