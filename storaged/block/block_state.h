@@ -22,6 +22,7 @@
 #include "storaged/block/block_flusher.h"
 #include "storaged/block/block_index.h"
 #include "storaged/block/block_store.h"
+#include "storaged/block/disk_scheduler.h"
 #include "storaged/block/erase_tracker.h"
 #include "storaged/block/group_sync.h"
 #include "storaged/block/pending.h"
@@ -46,6 +47,7 @@ struct block_store {
     struct row_cache rows;              /* places of recently used blocks */
     struct erase_tracker erase_tracker; /* what is being erased */
     struct space space;                 /* free disk space */
+    struct disk_scheduler scheduler;    /* paces background work */
     struct group_sync sync;             /* runs segment_set_sync() */
     struct block_flusher flusher;       /* the background thread */
     pthread_rwlock_t placement_lock;    /* see block_store_lock_placement() */

@@ -103,6 +103,7 @@ static void init_parts(struct block_store *store,
     reclaim_queue_init(&store->reclaim);
     pending_init(&store->pending);
     erase_tracker_init(&store->erase_tracker);
+    disk_scheduler_init(&store->scheduler, clock_mono_ns);
     group_sync_init(&store->sync, sync_segments, store);
     (void)pthread_rwlock_init(&store->placement_lock, NULL);
     (void)pthread_mutex_init(&store->index_lock, NULL);
@@ -111,6 +112,7 @@ static void init_parts(struct block_store *store,
 static void close_parts(struct block_store *store)
 {
     group_sync_close(&store->sync);
+    disk_scheduler_close(&store->scheduler);
     erase_tracker_close(&store->erase_tracker);
     pending_close(&store->pending);
     segment_set_close(&store->set);
@@ -405,6 +407,11 @@ void block_store_get_history(struct block_store *store,
 uint64_t block_store_next_place(struct block_store *store)
 {
     return segment_set_next_place(&store->set);
+}
+
+struct disk_scheduler *block_store_scheduler(struct block_store *store)
+{
+    return &store->scheduler;
 }
 
 uint64_t block_store_activity(const struct block_store *store)

@@ -164,6 +164,9 @@ MUST_CHECK int block_store_walk(struct block_store *store,
 /* Return a lower bound for the places of all future puts. */
 uint64_t block_store_next_place(struct block_store *store);
 
+/* Return the scheduler of the store's disk; borrowed. */
+struct disk_scheduler *block_store_scheduler(struct block_store *store);
+
 /* Return the number of puts and gets so far, including those of repair and
  * compaction. block_store_check() does not count. */
 uint64_t block_store_activity(const struct block_store *store);

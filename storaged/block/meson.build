@@ -9,6 +9,7 @@ storaged_sources += files(
   'block_index_read.c',
   'block_put.c',
   'block_store.c',
+  'disk_scheduler.c',
   'erase_tracker.c',
   'group_sync.c',
   'block_flusher.c',

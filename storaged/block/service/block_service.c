@@ -14,6 +14,7 @@
 #include "common/log.h"
 #include "proto/block.pb-c.h"
 #include "proto/validate.h"
+#include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/more_ranges.h"
 #include "storaged/block/service/request_job.h"
 
@@ -578,6 +579,9 @@ static void serve_stats(struct rpc_request *request, void *context)
 static void count_load(struct block_service *service, bool is_background)
 {
     (void)__atomic_fetch_add(&service->load, !is_background, __ATOMIC_RELAXED);
+    if (!is_background) {
+        disk_scheduler_note_request(block_store_scheduler(service->store));
+    }
 }
 
 void block_service_on_stats(struct block_service *service,
