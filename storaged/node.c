@@ -133,7 +133,6 @@ static struct cluster_map *newest_map(void *context)
 static int make_restores(struct node *node, const struct node_config *config)
 {
     struct restore_options options = { .store = node->store,
-                                       .blocks = node->blocks,
                                        .rpc = node->rpc,
                                        .map = config->map,
                                        .keys = data_keys_ring(node->keys),

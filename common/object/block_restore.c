@@ -3,13 +3,9 @@
 #include <errno.h>
 #include <string.h>
 
-#include "common/clock.h"
 #include "common/object/compressed_read.h"
 #include "common/object/objio_impl.h"
 #include "common/object/stripe.h"
-
-/* Time limit for copying a block from a node that should have it. */
-#define COPY_TIMEOUT_MS 5000
 
 /* One stripe of an uncompressed object or of a view (compressed_read.h). */
 struct place {
@@ -23,52 +19,6 @@ size_t block_restore_buf_size(const struct object_info *object)
 {
     return (size_t)(object->k + object->m) * object_unit(object);
 }
-
-/* -------------------------------------------------------------------- copy */
-
-static void copied(struct block_op *op)
-{
-    *(bool *)op->context = true;
-}
-
-/* Errors: as struct block_op */
-static int copy(struct objio *objio,
-                const struct lost_block *block,
-                struct buf *buf,
-                uint32_t *ret_length)
-{
-    const struct object_info *object = block->object;
-    uint32_t length = stripe_length(object->size, object->k,
-                                    object_unit(object), block->stripe);
-    struct block_io *io = objio->config.io;
-    struct block_queue *queue = io->queue(io);
-    bool is_done = false;
-    struct block_op op = {
-        .type = BLOCK_GET,
-        .node = block->source,
-        .key = { object->id, block->stripe, block->index },
-        .length = stripe_block_size(length, object->k),
-        .target = buf->data,
-        .deadline_ms = clock_mono_ms() + COPY_TIMEOUT_MS,
-        .done = copied,
-        .context = &is_done,
-    };
-
-    if (queue == NULL) {
-        return -ENOMEM;
-    }
-    io->start(io, queue, &op);
-    while (!is_done) {
-        (void)io->wait(io, queue, op.deadline_ms + COPY_TIMEOUT_MS);
-    }
-    *ret_length = op.result_length;
-    return op.rc != 0 || object_allows_block_size(object, block->stripe,
-                                                  op.result_length)
-               ? op.rc
-               : -EBADMSG;
-}
-
-/* ----------------------------------------------------------------- rebuild */
 
 /* Read bytes of the stripe, padded with zeros as the writer encoded them. */
 static int read_padded(struct objio *objio,
@@ -138,9 +88,6 @@ int block_restore(struct objio *objio,
         return -EINVAL;
     }
     *ret_offset = 0;
-    if (block->source != 0 && copy(objio, block, buf, ret_length) == 0) {
-        return 0;
-    }
     if (object_is_compressed(&object)) {
         int rc =
             compressed_read_view(objio, block->object, block->stripe, &object);

@@ -1,5 +1,5 @@
-/* Restoring a block that its node lacks, by copying it from another node or
- * rebuilding it from any k other blocks of its stripe. */
+/* Rebuilding one block from any k blocks of its stripe, on whichever nodes they
+ * are. This is the slow path of restore_stream.h. */
 #pragma once
 
 #include <stddef.h>
@@ -15,7 +15,7 @@ struct lost_block {
     const struct object_info *object; /* borrowed */
     uint32_t stripe;
     uint32_t index;  /* in the stripe */
-    uint32_t source; /* a node expected to have it; 0: none known */
+    uint32_t source; /* for restore_stream: a node to copy it from, or 0 */
 };
 
 /* Restore the block into `buf`, which holds at least block_restore_buf_size()

@@ -16,6 +16,7 @@ common_sources += files(
   'placement_share.c',
   'placement_spares.c',
   'policy.c',
+  'restore_stream.c',
   'stripe.c',
   'stripe_read.c',
 )

@@ -46,6 +46,11 @@ void disk_scheduler_note_request(struct disk_scheduler *scheduler)
     (void)note_active(scheduler, DISK_REQUEST);
 }
 
+bool disk_scheduler_has_requests(struct disk_scheduler *scheduler)
+{
+    return scheduler->active_until_ns[DISK_REQUEST] > scheduler->clock_ns();
+}
+
 int64_t disk_scheduler_delay_ms(struct disk_scheduler *scheduler,
                                 enum disk_class kind)
 {

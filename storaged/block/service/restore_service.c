@@ -10,13 +10,15 @@
 #include "common/array.h"
 #include "common/checksum.h"
 #include "common/clock.h"
-#include "common/object/block_restore.h"
+#include "common/object/restore_stream.h"
 #include "common/object/stripe.h"
+#include "common/thread/lock_guard.h"
 #include "common/token_bucket.h"
 #include "proto/block.pb-c.h"
 #include "proto/block_client.h"
 #include "proto/validate.h"
 #include "storaged/block/block_presence.h"
+#include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/request_job.h"
 
 #define OBJECTS_MAX 1024u
@@ -30,10 +32,9 @@
 /* Timeout for the k reads of one block, and for writing one stripe. */
 #define TRANSFER_TIMEOUT_MS 5000
 
-/* After a block that overlapped with foreground I/O, the thread sleeps
- * THROTTLE_FACTOR times as long as the block took, at most THROTTLE_MS_MAX. */
-#define THROTTLE_FACTOR 3
-#define THROTTLE_MS_MAX 500
+/* Repair pauses only between runs of this many bytes. With a repair limit, a
+ * run has at most the bytes of one second. */
+#define RUN_SIZE (16u << 20)
 
 enum method {
     CHECK,
@@ -49,7 +50,10 @@ struct restore_service {
     struct thread_pool *restores; /* owned: RESTORE_THREADS */
     unsigned n_restores;          /* atomic: requests in `restores` */
     uint64_t bytes;               /* atomic: of blocks restored so far */
-    pthread_mutex_t lock;         /* guards what follows */
+    /* Held while a request transfers blocks, so that the disks see one
+     * sequence. Taken before `lock`. */
+    pthread_mutex_t stream_lock;
+    pthread_mutex_t lock; /* guards what follows */
     pthread_cond_t stopped;
     bool stopping;
     struct token_count limit; /* the map's repair_limit */
@@ -185,7 +189,9 @@ static void run_check(struct rpc_request *request, void *context)
 struct restore {
     struct restore_service *service; /* borrowed */
     uint64_t layout;                 /* of the request */
-    struct buf *buf;                 /* owned: for the current block */
+    struct restore_stream *stream;   /* owned; a context is an int32_t errno */
+    uint64_t run_size;               /* bytes added to the stream in this run */
+    int64_t resume_ms;               /* when the limit allows the next run */
     uint64_t bytes;                  /* stored so far */
 };
 
@@ -199,10 +205,8 @@ static bool is_stopping(struct restore_service *service)
     return stopping;
 }
 
-static void throttle(struct restore_service *service, int64_t ms)
+static void sleep_until(struct restore_service *service, int64_t until_ms)
 {
-    int64_t until_ms = clock_mono_ms() + ms;
-
     (void)pthread_mutex_lock(&service->lock);
     while (!service->stopping &&
            clock_cond_wait(&service->stopped, &service->lock, until_ms)) {
@@ -226,68 +230,126 @@ static int64_t charge_ms(struct restore_service *service, uint64_t bytes)
     return wait_ns / 1000000;
 }
 
-/* Allocate a buffer for the source blocks of one stripe of the object. */
-static int reserve_buf(struct restore *restore,
-                       const struct object_info *object)
+static uint64_t run_size_max(struct restore_service *service)
 {
-    size_t size = block_restore_buf_size(object);
-
-    if (restore->buf == NULL || restore->buf->size < size) {
-        buf_unref(restore->buf);
-        restore->buf = buf_new(size);
-    }
-    return restore->buf != NULL ? 0 : -ENOMEM;
+    LOCK_GUARD(&service->lock);
+    return service->limit.bytes != 0 ? MIN(service->limit.bytes, RUN_SIZE)
+                                     : RUN_SIZE;
 }
 
-static int restore_stripe(struct restore *restore,
-                          const struct lost_block *block)
+static struct disk_scheduler *scheduler_of(const struct restore *restore)
 {
-    struct block_key key = { block->object->id, block->stripe, block->index };
-    uint32_t checksums[RECORD_UNITS_MAX];
-    struct iovec iov;
-    struct block_payload payload = { .iov = &iov,
-                                     .n_iov = 1,
-                                     .checksums = checksums };
-    size_t offset;
-    int rc = block_restore(restore->service->objio, block, restore->buf,
-                           &offset, &payload.length);
+    return block_store_scheduler(restore->service->options.store);
+}
 
-    if (rc != 0) {
-        return rc;
-    }
-    iov.iov_base = restore->buf->data + offset;
-    iov.iov_len = payload.length;
-    checksum_compute(iov.iov_base, iov.iov_len, checksums);
-    rc = block_store_put(restore->service->options.store, &key, &payload);
+static int store_block(struct restore *restore,
+                       const struct restored_block *block)
+{
+    struct restore_service *service = restore->service;
+    uint32_t checksums[RECORD_UNITS_MAX];
+    struct iovec iov = { block->data, block->length };
+    struct block_payload payload = {
+        .iov = &iov, .n_iov = 1, .length = block->length, .checksums = checksums
+    };
+    struct disk_turn turn =
+        disk_scheduler_begin(scheduler_of(restore), DISK_REPAIR);
+    int rc;
+
+    checksum_compute(block->data, block->length, checksums);
+    rc = block_store_put(service->options.store, &block->key, &payload);
+    disk_scheduler_end(&turn);
     if (rc == 0) {
-        restore->bytes += payload.length;
-        (void)__atomic_add_fetch(&restore->service->bytes, payload.length,
+        restore->bytes += block->length;
+        restore->resume_ms =
+            clock_mono_ms() + charge_ms(service, block->length);
+        (void)__atomic_add_fetch(&service->bytes, block->length,
                                  __ATOMIC_RELAXED);
     }
     return rc;
 }
 
-/* Restore a stripe's block, then yield to foreground I/O and keep to the limit.
+/* Store the stream's oldest block, unless an earlier stripe of it has failed.
  */
-static int restore_throttled(struct restore *restore,
-                             const struct lost_block *block)
+static void finish_oldest(struct restore *restore)
 {
-    struct block_service *blocks = restore->service->options.blocks;
-    uint64_t load = block_service_load(blocks);
-    int64_t begin_ms = clock_mono_ms();
-    uint64_t before = restore->bytes;
-    int rc = restore_stripe(restore, block);
-    int64_t pause_ms = charge_ms(restore->service, restore->bytes - before);
+    int32_t *result = restore_stream_context(restore->stream);
+    struct restored_block block;
+    int rc = -*result;
 
-    if (block_service_load(blocks) != load) {
-        int64_t yield_ms = THROTTLE_FACTOR * (clock_mono_ms() - begin_ms) + 1;
+    while (rc == 0) {
+        if (is_stopping(restore->service)) {
+            rc = -ECANCELED;
+        } else if (restore_stream_wait(restore->stream)) {
+            break;
+        }
+    }
+    if (rc == 0) {
+        rc = restore_stream_get(restore->stream, &block);
+    }
+    *result = -(rc == 0 ? store_block(restore, &block) : rc);
+    restore_stream_remove(restore->stream);
+}
 
-        pause_ms = MAX(pause_ms, MIN(yield_ms, THROTTLE_MS_MAX));
+/* Finish all blocks, and wait until the repair limit allows more. */
+static void drain(struct restore *restore)
+{
+    while (!restore_stream_is_empty(restore->stream)) {
+        finish_oldest(restore);
     }
-    if (pause_ms > 0) {
-        throttle(restore->service, pause_ms);
-    }
+    sleep_until(restore->service, restore->resume_ms);
+}
+
+static int sync_blocks(struct restore *restore)
+{
+    struct disk_turn turn =
+        disk_scheduler_begin(scheduler_of(restore), DISK_REPAIR);
+    int rc = block_store_sync(restore->service->options.store);
+
+    disk_scheduler_end(&turn);
     return rc;
+}
+
+static void wait_for_turn(struct restore *restore)
+{
+    sleep_until(restore->service,
+                clock_mono_ms() + disk_scheduler_delay_ms(scheduler_of(restore),
+                                                          DISK_REPAIR));
+}
+
+/* On a disk that clients use, each run is synced. That charges its writes to
+ * repair, and leaves no backlog for a client's sync. If it fails, so does the
+ * final sync. */
+static void end_run(struct restore *restore)
+{
+    bool is_shared = disk_scheduler_has_requests(scheduler_of(restore));
+
+    if (is_shared || restore->run_size < RUN_SIZE ||
+        restore->resume_ms > clock_mono_ms()) {
+        drain(restore);
+    }
+    if (is_shared) {
+        (void)sync_blocks(restore);
+        wait_for_turn(restore);
+    }
+    restore->run_size = 0;
+}
+
+static void add_stripe(struct restore *restore,
+                       const struct lost_block *block,
+                       int32_t *result)
+{
+    const struct object_info *object = block->object;
+
+    if (restore->run_size >= run_size_max(restore->service)) {
+        end_run(restore);
+    }
+    while (restore_stream_is_full(restore->stream)) {
+        finish_oldest(restore);
+    }
+    restore_stream_add(restore->stream, block, result);
+    restore->run_size += stripe_length(object->size, object->k,
+                                       object_unit(object), block->stripe) /
+                         object->k;
 }
 
 /* Find the stripes whose block is already stored. The shard will rely on those
@@ -313,9 +375,11 @@ static int find_stripes(struct restore *restore,
     return rc;
 }
 
-/* Restore the block of each stripe that lacks it. */
-static int restore_block(struct restore *restore,
-                         const Gabion__RestoredBlock *block)
+/* Begin to restore the block of each stripe that lacks it. `*result` is final
+ * once the stream is empty. */
+static void add_block(struct restore *restore,
+                      const Gabion__RestoredBlock *block,
+                      int32_t *result)
 {
     uint64_t stripes[STRIPE_WORDS] = { 0 };
     uint32_t n_stripes = 0;
@@ -327,36 +391,39 @@ static int restore_block(struct restore *restore,
     if (rc == 0 && block->index >= object.k + object.m) {
         rc = -EINVAL;
     }
-    if (rc == 0) {
-        rc = reserve_buf(restore, &object);
+    if (rc == 0 && is_stopping(restore->service)) {
+        rc = -ECANCELED;
     }
     if (rc == 0) {
         n_stripes = stripe_count(object.size, object.k, object_unit(&object));
         rc = find_stripes(restore, &object, block->index, stripes);
     }
-    for (uint32_t i = 0; i < n_stripes && rc == 0; i++) {
-        if (is_stopping(restore->service)) {
-            rc = -ECANCELED;
-        } else if ((stripes[i / 64] & 1ull << i % 64) == 0) {
+    *result = -rc;
+    for (uint32_t i = 0; i < n_stripes && *result == 0; i++) {
+        if ((stripes[i / 64] & 1ull << i % 64) == 0) {
             struct lost_block lost = { &object, i, block->index,
                                        block->source };
 
-            rc = restore_throttled(restore, &lost);
+            add_stripe(restore, &lost, result);
         }
     }
-    return rc;
 }
 
+/* The next request transfers its blocks while this one syncs. */
 static void restore_all(struct restore *restore,
                         const Gabion__RestoreBlocksRequest *message,
                         int32_t *results)
 {
     int rc;
 
+    (void)pthread_mutex_lock(&restore->service->stream_lock);
+    wait_for_turn(restore);
     for (size_t i = 0; i < message->n_block; i++) {
-        results[i] = -restore_block(restore, message->block[i]);
+        add_block(restore, message->block[i], &results[i]);
     }
-    rc = block_store_sync(restore->service->options.store);
+    drain(restore);
+    (void)pthread_mutex_unlock(&restore->service->stream_lock);
+    rc = sync_blocks(restore);
     for (size_t i = 0; i < message->n_block && rc != 0; i++) {
         results[i] = results[i] == 0 ? -rc : results[i];
     }
@@ -376,13 +443,15 @@ static void run_restore(struct rpc_request *request, void *context)
         reply.error = ESTALE;
     } else if (message->n_block > OBJECTS_MAX) {
         reply.error = EINVAL;
+    } else if (restore_stream_new(service->objio, &restore.stream) != 0) {
+        reply.error = ENOMEM;
     } else {
         restore_all(&restore, message, results);
+        restore_stream_free(restore.stream);
         reply.n_result = message->n_block;
         reply.result = results;
         reply.bytes = restore.bytes;
     }
-    buf_unref(restore.buf);
     (void)__atomic_fetch_sub(&service->n_restores, 1, __ATOMIC_RELAXED);
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
@@ -460,6 +529,7 @@ int restore_service_new(const struct restore_options *options,
     service->options = *options;
     service->options.map = cluster_map_ref(options->map);
     service->limit.bytes = options->map->repair_bytes_per_s;
+    (void)pthread_mutex_init(&service->stream_lock, NULL);
     (void)pthread_mutex_init(&service->lock, NULL);
     clock_cond_init(&service->stopped);
     service->methods[CHECK] =
@@ -522,6 +592,7 @@ void restore_service_free(struct restore_service *service)
     objio_free(service->objio);
     block_client_free(service->client);
     (void)pthread_cond_destroy(&service->stopped);
+    (void)pthread_mutex_destroy(&service->stream_lock);
     (void)pthread_mutex_destroy(&service->lock);
     cluster_map_unref(service->options.map);
     free(service);

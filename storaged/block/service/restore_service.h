@@ -4,9 +4,8 @@
  * leaders call both methods (storaged/meta/jobs/healer.h).
  *
  * The service's threads read the blocks from other nodes, then verify, store
- * and sync them. They yield to foreground I/O: after each block that overlapped
- * with foreground requests, they sleep for longer than the block took. They
- * also keep to the map's repair_bytes_per_s. Requests
+ * and sync them. They keep to repair's share of the disk
+ * (disk_scheduler.h) and to the map's repair_bytes_per_s. Requests
  * beyond RESTORE_REQUESTS_MAX fail with EBUSY.
  *
  * Life cycle: create the service, register its methods with an rpc_server, stop
@@ -22,7 +21,6 @@
 #include "common/rpc/rpc_server.h"
 #include "proto/cluster_map.h"
 #include "storaged/block/block_store.h"
-#include "storaged/block/service/block_service.h"
 
 #define RESTORE_THREADS      2u /* each serves one request at a time */
 #define RESTORE_REQUESTS_MAX 4u /* being served or waiting */
@@ -31,11 +29,8 @@ struct restore_service;
 
 struct restore_options {
     struct block_store *store; /* borrowed for the life of the service */
-    /* borrowed for the life of the service: the source of the foreground
-     * load */
-    struct block_service *blocks;
-    struct rpc_client *rpc;  /* borrowed for the life of the service */
-    struct cluster_map *map; /* counted reference: the initial map */
+    struct rpc_client *rpc;    /* borrowed for the life of the service */
+    struct cluster_map *map;   /* counted reference: the initial map */
     /* borrowed for the life of the service: for other background jobs that read
      * encrypted data; may be NULL */
     struct key_ring *keys;

@@ -59,6 +59,7 @@ int heal_nodes_set_map(struct heal_nodes *nodes, const struct cluster_map *map)
             all[i].retry_ms = old->retry_ms;
             all[i].back_off_ms = old->back_off_ms;
             all[i].is_busy = old->is_busy;
+            all[i].batch_bytes = old->batch_bytes;
         }
         rc = rpc_client_node(nodes->rpc, map->nodes[i].id,
                              map->nodes[i].address, &all[i].peer);
@@ -116,6 +117,9 @@ static void leave_alone(struct heal_node *node, int rc)
         node->retry_ms = clock_mono_ms() + HEAL_BUSY_MS;
         return;
     }
+    if (rc == -ETIMEDOUT) {
+        node->batch_bytes = 1;
+    }
     node->back_off_ms *= 2;
     if (node->back_off_ms < HEAL_BACK_OFF_MIN_MS) {
         node->back_off_ms = HEAL_BACK_OFF_MIN_MS;
@@ -165,6 +169,7 @@ void heal_node_call(struct heal_node *node,
                                     .done = call_done,
                                     .context = node };
     node->is_calling = true;
+    node->called_ms = clock_mono_ms();
     node->nodes->n_calls++;
     rpc_call_start(node->nodes->queue, node->peer, &node->call);
 }

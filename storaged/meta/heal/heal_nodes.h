@@ -28,7 +28,11 @@ struct heal_node {
     bool is_busy;             /* the backoff is a short one: the node is busy */
     struct heal_nodes *nodes; /* borrowed: the owner */
     struct rpc_call call;
-    bool is_calling; /* `call` is in flight */
+    bool is_calling;   /* `call` is in flight */
+    int64_t called_ms; /* when it began */
+    /* the caller's: how much to restore in one call; 0: unknown. A call that
+     * times out reduces it to 1. */
+    uint64_t batch_bytes;
 
     /* Reply callback; `reply` has the requested type. Returns 0, -EBUSY if the
      * node is busy, or another error, which puts the node into backoff. */

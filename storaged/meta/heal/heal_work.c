@@ -21,9 +21,18 @@
  * its connection. */
 #define RESTORE_TIMEOUT_MS 180000
 
-/* Limits of one RestoreBlocks request. */
-#define BATCH_BLOCKS 64u
-#define BATCH_BYTES  (8u << 20)
+/* Limits of one RestoreBlocks request. Each ends with a sync, so it is made as
+ * large as the node restores in BATCH_MS. */
+#define BATCH_BLOCKS      HEAL_BATCH
+#define BATCH_MS          4000u
+#define BATCH_BYTES_MIN   (8u << 20)
+#define BATCH_BYTES_FIRST (128u << 20)
+#define BATCH_BYTES_MAX   (256u << 20)
+
+/* For PRODUCTIVE_MS after other nodes have restored blocks, a query waits only
+ * briefly for a slow node. */
+#define PRODUCTIVE_MS         5000
+#define SLOW_CHECK_TIMEOUT_MS 500
 
 uint32_t heal_object_all(const struct heal_object *object)
 {
@@ -231,6 +240,20 @@ static int objects_checked(struct heal_node *node,
     return rc;
 }
 
+/* Whether the node's disk or link is faulty. It may still reply. */
+static bool is_slow(const struct heal_node *node)
+{
+    return !rpc_peer_is_up(node->peer);
+}
+
+static int64_t check_timeout_ms(const struct heal_work *work,
+                                const struct heal_node *node)
+{
+    return is_slow(node) && clock_mono_ms() < work->productive_until_ms
+               ? SLOW_CHECK_TIMEOUT_MS
+               : CHECK_TIMEOUT_MS;
+}
+
 /* Query the node, if it is ready. Returns false if it needs no query. */
 static bool check_node(struct heal_work *work,
                        struct heal_node *node,
@@ -258,7 +281,8 @@ static bool check_node(struct heal_work *work,
     node->on_reply = objects_checked;
     node->n_requested = request.n_object;
     heal_node_call(node, "/gabion.Block/CheckObjects", &request.base,
-                   &gabion__check_objects_reply__descriptor, CHECK_TIMEOUT_MS);
+                   &gabion__check_objects_reply__descriptor,
+                   check_timeout_ms(work, node));
     return true;
 }
 
@@ -360,12 +384,27 @@ struct batch {
     Gabion__RestoredBlock blocks[BATCH_BLOCKS];
     Gabion__RestoredBlock *pointers[BATCH_BLOCKS];
     uint64_t bytes;
+    uint64_t bytes_max;
 };
+
+static uint64_t batch_bytes_max(const struct heal_work *work,
+                                const struct heal_node *node)
+{
+    uint64_t bytes = node->batch_bytes;
+
+    if (bytes == 0 && !is_slow(node)) {
+        bytes = BATCH_BYTES_FIRST;
+    }
+    if (work->bytes_per_s_max != 0) {
+        bytes = MIN(bytes, work->bytes_per_s_max);
+    }
+    return MIN(MAX(bytes, BATCH_BYTES_MIN), BATCH_BYTES_MAX);
+}
 
 static bool is_full(const struct batch *batch)
 {
     return batch->request.n_block == BATCH_BLOCKS ||
-           batch->bytes >= BATCH_BYTES;
+           batch->bytes >= batch->bytes_max;
 }
 
 static void add_block(struct batch *batch,
@@ -382,6 +421,19 @@ static void add_block(struct batch *batch,
     batch->bytes += block_bytes(object);
 }
 
+static void note_progress(struct heal_work *work,
+                          struct heal_node *node,
+                          uint64_t bytes)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    node->batch_bytes =
+        1 + bytes * BATCH_MS / (uint64_t)(now_ms - node->called_ms + 1);
+    if (!is_slow(node)) {
+        work->productive_until_ms = now_ms + PRODUCTIVE_MS;
+    }
+}
+
 static int blocks_restored(struct heal_node *node,
                            const ProtobufCMessage *message)
 {
@@ -396,6 +448,9 @@ static int blocks_restored(struct heal_node *node,
         return -EPROTO;
     }
     work->restored(work->context, reply->bytes);
+    if (reply->bytes > 0) {
+        note_progress(work, node, reply->bytes);
+    }
     for (size_t i = 0; i < work->n; i++) {
         struct heal_object *object = &work->objects[i];
 
@@ -412,7 +467,8 @@ static int blocks_restored(struct heal_node *node,
 /* Have the node restore some missing blocks. Returns false if it has none. */
 static bool restore_on(struct heal_work *work, struct heal_node *node)
 {
-    struct batch batch = { .request = GABION__RESTORE_BLOCKS_REQUEST__INIT };
+    struct batch batch = { .request = GABION__RESTORE_BLOCKS_REQUEST__INIT,
+                           .bytes_max = batch_bytes_max(work, node) };
 
     for (size_t i = 0; i < work->n && !is_full(&batch); i++) {
         const struct heal_object *object = &work->objects[i];
@@ -463,6 +519,24 @@ static uint32_t find_wanted(const struct heal_work *work,
     return wanted;
 }
 
+/* Send one request to each slow node. The next round continues. */
+static int restore_on_slow(struct heal_work *work)
+{
+    size_t n;
+    struct heal_node *nodes = heal_nodes_all(work->nodes, &n);
+    int rc = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        if (is_slow(&nodes[i])) {
+            (void)restore_on(work, &nodes[i]);
+        }
+    }
+    while (rc == 0 && heal_nodes_are_calling(work->nodes)) {
+        rc = wait_for_nodes(work);
+    }
+    return rc;
+}
+
 int heal_work_restore(struct heal_work *work)
 {
     size_t n;
@@ -476,12 +550,15 @@ int heal_work_restore(struct heal_work *work)
     while (rc == 0 && !is_done) {
         is_done = true;
         for (size_t i = 0; i < n; i++) {
-            if (nodes[i].is_calling || (!heal_node_is_unreachable(&nodes[i]) &&
-                                        restore_on(work, &nodes[i]))) {
+            if (nodes[i].is_calling ||
+                (!heal_node_is_unreachable(&nodes[i]) && !is_slow(&nodes[i]) &&
+                 restore_on(work, &nodes[i]))) {
                 is_done = false;
             }
         }
         rc = is_done ? 0 : wait_for_nodes(work);
     }
-    return rc;
+    return rc != 0 || clock_mono_ms() < work->productive_until_ms
+               ? rc
+               : restore_on_slow(work);
 }

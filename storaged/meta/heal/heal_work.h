@@ -50,14 +50,16 @@ struct heal_work {
     uint64_t cluster;                  /* id */
     const struct placement *placement; /* borrowed: of the nodes' map */
     uint64_t layout;                   /* layout fingerprint of that map */
+    uint64_t bytes_per_s_max;          /* its repair limit; 0: none */
     bool (*is_stopping)(void *context);
     /* Progress callback: `bytes` of blocks have just been restored. */
     void (*restored)(void *context, uint64_t bytes);
     void *context; /* borrowed, for is_stopping and restored */
     struct heal_object objects[HEAL_BATCH];
     size_t n;
-    enum heal_scope scope; /* of the current round of queries */
-    uint64_t survey;       /* number of the current round of queries */
+    enum heal_scope scope;       /* of the current round of queries */
+    uint64_t survey;             /* number of the current round of queries */
+    int64_t productive_until_ms; /* until then, slow nodes are put off */
 };
 
 /* Free what the objects own. The batch remains usable. */
@@ -69,7 +71,8 @@ void heal_work_clear(struct heal_work *work);
 MUST_CHECK int heal_work_locate(struct heal_work *work, bool sync);
 
 /* Restore the blocks that are missing from their home nodes, as far as the
- * required nodes are up. Errors: -ECANCELED */
+ * required nodes are up. Slow nodes restore only some of theirs, and none while
+ * other nodes have work. Errors: -ECANCELED */
 MUST_CHECK int heal_work_restore(struct heal_work *work);
 
 /* The mask of all blocks of an object. */

@@ -39,7 +39,7 @@
 
 /* A batch ends once it has this many bytes, so that progress is visible and
  * newly endangered objects do not wait long. */
-#define BATCH_BYTES (512u << 20)
+#define BATCH_BYTES (1u << 30)
 
 struct healer {
     struct healer_config config;
@@ -184,6 +184,7 @@ static int follow_map(struct healer *healer)
     healer->layout = cluster_map_layout(map);
     healer->work->placement = map->placement;
     healer->work->layout = healer->layout;
+    healer->work->bytes_per_s_max = map->repair_bytes_per_s;
     healer->next_round_ms = 0;
     return 0;
 }
@@ -742,11 +743,8 @@ int healer_new(const struct healer_config *config, struct healer **ret_healer)
     healer->config.map = cluster_map_ref(config->map);
     healer->next_pass_ms = clock_mono_ms() + PASS_PERIOD_MS;
     healer->work = calloc(1, sizeof *healer->work);
-    if (healer->work == NULL) {
-        healer_free(healer);
-        return -ENOMEM;
-    }
-    rc = heal_nodes_new(config->rpc, &healer->nodes);
+    rc = healer->work != NULL ? heal_nodes_new(config->rpc, &healer->nodes)
+                              : -ENOMEM;
     if (rc == 0) {
         rc = heal_verify_new(config->instances, &healer->verify);
     }

@@ -5,13 +5,14 @@
 #include <check.h>
 
 #include "common/clock.h"
-#include "common/object/block_restore.h"
+#include "common/object/restore_stream.h"
 #include "common/object/stripe.h"
 #include "tests/lib/stored_object.h"
 #include "tests/run_suite.h"
 
 static uint8_t original[3][N][UNIT];
 static struct buf *buf;
+static struct restore_stream *stream;
 
 /* A whole block, as the node has it. */
 static int fetch(uint32_t node,
@@ -29,10 +30,12 @@ static void setup(void)
         }
     }
     buf = buf_new(block_restore_buf_size(&object));
+    ck_assert_int_eq(restore_stream_new(objio, &stream), 0);
 }
 
 static void teardown(void)
 {
+    restore_stream_free(stream);
     buf_unref(buf);
     close_nodes();
 }
@@ -76,19 +79,99 @@ static int make(uint32_t stripe,
     return block_restore(objio, &block, buf, ret_offset, ret_length);
 }
 
-/* Restore a block and compare it. */
+static void add(uint32_t stripe, uint32_t index, uint32_t source)
+{
+    struct lost_block block = { &object, stripe, index, source };
+
+    restore_stream_add(stream, &block, NULL);
+}
+
+static void check_oldest(uint32_t stripe, uint32_t index)
+{
+    uint32_t size = stripe_block_size(stripe_length(SIZE, K, UNIT, stripe), K);
+    struct restored_block block;
+
+    while (!restore_stream_wait(stream)) {
+    }
+    ck_assert_int_eq(restore_stream_get(stream, &block), 0);
+    ck_assert_uint_eq(block.key.stripe, stripe);
+    ck_assert_uint_eq(block.length, size);
+    ck_assert_mem_eq(block.data, original[stripe][index], size);
+    restore_stream_remove(stream);
+}
+
 static void check_restored(uint32_t stripe, uint32_t index, uint32_t source)
+{
+    add(stripe, index, source);
+    check_oldest(stripe, index);
+}
+
+/* Both by the stream and by its slow path. */
+static void check_rebuilt(uint32_t stripe, uint32_t index)
 {
     uint32_t size = stripe_block_size(stripe_length(SIZE, K, UNIT, stripe), K);
     uint32_t length = 0;
     size_t offset = 0;
 
+    check_restored(stripe, index, 0);
     memset(buf->data, 0xee, buf->size);
-    ck_assert_int_eq(make(stripe, index, source, &offset, &length), 0);
+    ck_assert_int_eq(make(stripe, index, 0, &offset, &length), 0);
     ck_assert_uint_eq(length, size);
     ck_assert_uint_le(offset + length, buf->size);
     ck_assert_mem_eq(buf->data + offset, original[stripe][index], size);
 }
+
+START_TEST(many_blocks_are_read_at_once_and_only_once)
+{
+    uint64_t expected = block_fake_started(fake, BLOCK_GET);
+    uint32_t n = 0;
+
+    for (; !restore_stream_is_full(stream); n++) {
+        add(n % 3, n / 3 % N, 0);
+        expected += K;
+    }
+    ck_assert_uint_ge(n, 16);
+    ck_assert_uint_eq(block_fake_started(fake, BLOCK_GET), expected);
+    for (uint32_t i = 0; i < n - 2; i++) { /* teardown() cancels the rest */
+        check_oldest(i % 3, i / 3 % N);
+    }
+    ck_assert_uint_eq(block_fake_started(fake, BLOCK_GET), expected);
+}
+END_TEST
+
+/* block_io.is_up */
+static bool is_not_first(struct block_io *io, uint32_t node)
+{
+    (void)io;
+    return node != home(0);
+}
+
+START_TEST(a_slow_node_is_read_only_if_it_is_needed)
+{
+    uint64_t before = block_fake_started(fake, BLOCK_GET);
+
+    block_fake_set_mode(fake, home(0), FAKE_HUNG);
+    add(0, 1, 0);
+    block_fake_io(fake)->is_up = is_not_first;
+    check_oldest(0, 1);
+    check_restored(1, 1, 0);
+    check_restored(1, 0, home(0));
+    ck_assert_uint_eq(block_fake_started(fake, BLOCK_GET) - before, 3 * K + 1);
+    block_fake_set_mode(fake, home(0), FAKE_UP);
+    block_fake_set_delay(fake, home(0), 300);
+    block_fake_lose(fake, home(1));
+    block_fake_lose(fake, home(2));
+    check_restored(1, 1, 0);
+}
+END_TEST
+
+START_TEST(blocks_are_searched_if_the_chosen_nodes_have_too_few)
+{
+    block_fake_lose(fake, home(0));
+    block_fake_lose(fake, home(1));
+    check_restored(1, 5, 0);
+}
+END_TEST
 
 START_TEST(every_block_is_rebuilt_without_any_two_nodes)
 {
@@ -96,8 +179,8 @@ START_TEST(every_block_is_rebuilt_without_any_two_nodes)
         block_fake_set_mode(fake, home((uint32_t)_i), FAKE_DOWN);
         block_fake_set_mode(fake, home(a), FAKE_DOWN);
         for (uint32_t stripe = 0; stripe < 3; stripe++) {
-            check_restored(stripe, (uint32_t)_i, 0);
-            check_restored(stripe, a, 0);
+            check_rebuilt(stripe, (uint32_t)_i);
+            check_rebuilt(stripe, a);
         }
         block_fake_set_mode(fake, home(a), FAKE_UP);
     }
@@ -163,6 +246,9 @@ int main(void)
     tcase_add_test(tcase, a_source_that_has_it_not_does_no_harm);
     tcase_add_test(tcase, what_is_lost_is_not_made_up);
     tcase_add_test(tcase, blocks_that_cannot_be_are_refused);
+    tcase_add_test(tcase, many_blocks_are_read_at_once_and_only_once);
+    tcase_add_test(tcase, a_slow_node_is_read_only_if_it_is_needed);
+    tcase_add_test(tcase, blocks_are_searched_if_the_chosen_nodes_have_too_few);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -6,8 +6,8 @@
 #include <check.h>
 
 #include "common/clock.h"
-#include "common/object/block_restore.h"
 #include "common/object/compression.h"
+#include "common/object/restore_stream.h"
 #include "tests/lib/objio_world.h"
 #include "tests/run_suite.h"
 
@@ -182,9 +182,19 @@ static void expect_restored(struct cluster *c,
     uint32_t node = c->nodes[lost->index];
     uint32_t length = 0;
     size_t offset = 0;
+    struct restore_stream *stream;
+    struct restored_block streamed;
 
     block_fake_set_mode(c->fake, node, lost->source != 0 ? FAKE_UP : FAKE_DOWN);
     ck_assert_int_eq(block_restore(objio, lost, buf, &offset, &length), 0);
+    ck_assert_int_eq(restore_stream_new(objio, &stream), 0);
+    restore_stream_add(stream, lost, NULL);
+    while (!restore_stream_wait(stream)) {
+    }
+    ck_assert_int_eq(restore_stream_get(stream, &streamed), 0);
+    ck_assert_uint_eq(streamed.length, size);
+    ck_assert(memcmp(streamed.data, block, size) == 0);
+    restore_stream_free(stream);
     block_fake_set_mode(c->fake, node, FAKE_UP);
     ck_assert_uint_eq(length, size);
     ck_assert(memcmp(buf->data + offset, block, size) == 0);

@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
+#include "storaged/block/service/block_service.h"
 #include "storaged/block/service/restore_service.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
@@ -93,7 +94,6 @@ static void setup(void)
     load_map();
     ck_assert_int_eq(rpc_client_new(true, &rpc), 0);
     options.store = nodes[1].store;
-    options.blocks = nodes[1].blocks;
     options.rpc = rpc;
     options.map = map;
     options.newest = newest;
