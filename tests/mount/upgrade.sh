@@ -3,7 +3,7 @@
 # upgraded node by node under load. No call fails and no byte changes. A node can
 # go back until the last one is upgraded; then the feature level rises, the old
 # release no longer starts, and its mounts keep working. The old files get
-# snapshots, du and quotas.
+# snapshots, du and quotas. The old segments are read, repaired and compacted.
 #
 #   upgrade.sh BUILD-FOLDER [RELEASE]
 #
@@ -36,7 +36,7 @@ write_files() {
         seq 300000 >"$mnt/kept/compressed/text"
     fi
     for dir in "$mnt"/kept/*; do
-        for size in 100 16384 300000 "$(sized 1100000 3000000)"; do
+        for size in 100 16384 300000 1100000 $(sized "" 3000000); do
             head -c "$size" /dev/urandom >"$dir/$size"
             cp "$dir/$size" "$dir/$size.clone"
         done
@@ -53,6 +53,51 @@ check_files() {
     python3 "$here/failover_check.py" "$mnt/load" "$work/journal" || fail "$1 misses writes"
 }
 
+# Only a segment that has a successor is compacted.
+begin_next_segment() {
+    local dir=$work/cluster/node$1/data/blocks/segments last
+    last=$(basename -a "$dir"/*.seg | tail -n 1)
+    touch "$dir/$(printf %016x $((16#${last:0:16} + 1)))${last:16}"
+}
+
+old_segments_are_gone() {
+    local segment
+    for segment in "${old_segments[@]}"; do
+        [ ! -e "$segment" ] || return 1
+    done
+}
+
+is_intact() {
+    gabion fsck >"$work/fsck"
+}
+
+check_old_segments() {
+    echo "a damaged block is replaced, and node 6 is rebuilt from old segments"
+    fingerprint "$mnt/kept" >"$work/kept"
+    gabion snapshot delete /@upgraded
+    rm -r "$mnt/load"
+    python3 "$here/damage.py" "$work/cluster" "$(stat -c %i "$mnt/kept/coded/1100000")" 1
+    ! is_intact || fail "the damage is not found"
+    cluster stop 6
+    rm -r "$work/cluster/node6/data/blocks"
+    cluster start 6
+    wait_until 240 is_intact || fail "not repaired: $(cat "$work/fsck")"
+
+    echo "node 5 rebuilds its index from old segments, and compacts them"
+    ! old_segments_are_gone || fail "no old segment is left to compact"
+    cluster stop 5
+    rm "$work"/cluster/node5/data/blocks/index.db*
+    begin_next_segment 5
+    cluster start 5
+    wait_until 240 old_segments_are_gone || fail "not compacted: $(du "${old_segments[@]}")"
+    # The files now depend on the blocks of those two nodes.
+    cluster umount "$mnt" >/dev/null
+    cluster stop 1
+    cluster stop 2
+    cluster mount "$mnt" >/dev/null
+    fingerprint "$mnt/kept" | diff "$work/kept" - || fail "repair or compaction has changed files"
+}
+
 superblock_formats() {
     sed -sn '1s/^format = //p' "$work"/cluster/node*/data/superblock | sort -u | xargs
 }
@@ -64,6 +109,7 @@ level=$(old_level)
 old_format=$(superblock_formats)
 with "$old" mount "$mnt"
 write_files
+old_segments=("$work"/cluster/node5/data/blocks/segments/*.seg)
 [ "$level" -lt 3 ] || build=$old gabion snapshot create /kept old
 mkdir -p "$work/journal" "$mnt/load/shared"
 # A new mount works beside the old one, at first with old nodes alone.
@@ -147,3 +193,4 @@ if old_is_92a8e1c; then
     done
     { cat "$work/text" && echo more; } | cmp - "$mnt/zstd/appended" || fail "the append has damaged the file"
 fi
+check_old_segments
