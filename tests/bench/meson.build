@@ -9,4 +9,5 @@ foreach b : ['bench_apply', 'bench_history']
 endforeach
 executable('make_store', 'make_store.c', '../lib/synthetic_store.c',
   dependencies: everything, build_by_default: false)
-executable('hdd', 'hdd.c', dependencies: fuse3, build_by_default: false)
+# The fault tests need this one.
+executable('hdd', 'hdd.c', dependencies: fuse3)

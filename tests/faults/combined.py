@@ -14,6 +14,7 @@ from typing import Any, TypeVar
 
 from . import audit, checker, history
 from .admin import Admin
+from .disk import MKFS_OPTIONS
 from .history import MOUNTS
 from .host import Host
 from .machines import Client, Server
@@ -59,8 +60,8 @@ class CombinedTest:
         self._is_short = options.faults < sum(ROUND.values())
         self._histories = options.work / "histories"
         self._archive: dict[str, audit.Snapshot] = {}
-        self._servers = [Server(self._host(n), options.work / f"cluster/node{n}", options.build)
-                         for n in range(1, N_SERVERS + 1)]
+        self._servers = [Server(self._host(n), options.work / f"cluster/node{n}", options.build,
+                                options.filesystem) for n in range(1, N_SERVERS + 1)]
         self._admin = Admin(options.build, ",".join(s.host.address for s in self._servers))
         self._clients = [self._client(index) for index in range(len(MOUNTS))]
         self._root = self._clients[0].mount.path
@@ -92,11 +93,13 @@ class CombinedTest:
                           "failed checks; see above")
 
     async def stop(self) -> None:
+        for server in self._servers:
+            server.disk.resume()
         for client in self._clients:
             client.signal_programs(signal.SIGKILL)
         await asyncio.gather(*(client.mount.kill() for client in self._clients),
                              *(server.node.stop() for server in self._servers))
-        await asyncio.gather(*(server.disk.unmount() for server in self._servers))
+        await asyncio.gather(*(server.disk.remove() for server in self._servers))
 
     def keep_logs(self) -> None:
         shutil.copytree(self._histories, self._options.logs, dirs_exist_ok=True)
@@ -123,7 +126,7 @@ class CombinedTest:
         plan = plan_round(kinds, n_faults - sum(map(len, lasting)), crashes_first, random)
         later_kinds = [kind for kind in kinds if not (crashes_first and kind in CRASHES)]
         while self._options.dense and (n_left := min(n_faults, DENSE_FAULTS) - len(plan)) > 0:
-            plan += plan_round(later_kinds, n_left, False, random)
+            plan += plan_round(later_kinds or kinds, n_left, False, random)
         histories = self._histories / name
         (histories / LOCAL_DIRECTORY / "tools").mkdir(parents=True)
         nemesis = Nemesis(self._servers, self._clients, self._admin, random, self._log, histories)
@@ -284,6 +287,8 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, required=True)
     parser.add_argument("--without", action="append", default=[], choices=ROUND,
                         help="leave out this kind of fault")
+    parser.add_argument("--only", action="append", choices=ROUND, help="leave out the other kinds")
+    parser.add_argument("--filesystem", default="ext4", choices=MKFS_OPTIONS)
     parser.add_argument("--earlier-mount", action="append", default=[], nargs=2,
                         metavar=("RELEASE", "BUILD"), help="for the next mount after the first")
     parser.add_argument("--interval", type=float, default=3,
@@ -293,6 +298,7 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--debug", action="store_true", help="mounts log at level debug")
     parser.add_argument("faults", type=int, nargs="?", default=len(ROUND) + 1)
     options = parser.parse_args()
+    options.without += [kind for kind in ROUND if options.only and kind not in options.only]
     options.without += BEYOND_EARLIER_MOUNTS if _has_early_mount(options) else ()
     return options
 

@@ -1,4 +1,4 @@
-"""An ext4 filesystem on a loop device, which can lose its unsynced writes, fail and fill up."""
+"""An emulated disk whose filesystem can lose unsynced writes, fail, fill up, crawl and hang."""
 import errno
 import fcntl
 import os
@@ -9,40 +9,81 @@ from .process import run
 
 SIZE = 512 << 20
 
-EXT4_IOC_SHUTDOWN = 0x8004587D
-EXT4_GOING_FLAGS_NOLOGFLUSH = 2
+MKFS_OPTIONS = {"ext4": ("-F", "-b", "4096", "-N", "2048", "-m", "0", "-E", "nodiscard"),
+                "xfs": ("-K",)}
+
+# Both filesystems have these values.
+IOC_SHUTDOWN = 0x8004587D
+GOING_FLAGS_NOLOGFLUSH = 2
 
 
 class Disk:
-    """The disk mounted at `directory`/disk. It has a directory `data` for a node."""
+    """The disk mounted at `directory`/disk. It has a directory `data` for a node.
 
-    def __init__(self, directory: Path) -> None:
+    Its device is tests/bench/hdd.c, which adds no delay until slow_down() or hang().
+    """
+
+    def __init__(self, directory: Path, build: Path, filesystem: str, size: int = SIZE) -> None:
         self.path = directory / "disk"
-        self._image = directory / "disk.img"
+        self._device = directory / "device"
+        self._image = self._device / "disk"
+        self._emulator = (build / "tests/bench/hdd", self._device, str(size))
+        self._filesystem = filesystem
         self._fillers: set[str] = set()
         self._is_mounted = False
+        self._is_stalled = False
         self.is_cut = False
         self.path.mkdir()
+        self._device.mkdir()
 
     async def replace(self) -> None:
         """Mount a new, empty disk. No process may have files open on the old one."""
-        await self.unmount()
-        self._image.unlink(missing_ok=True)
-        with self._image.open("wb") as image:
-            image.truncate(SIZE)
-        await run("mkfs.ext4", "-q", "-b", "4096", "-N", "1024", "-m", "0", self._image)
+        await self.remove()
+        await run(*self._emulator)
+        self._set("slow=0")
+        await run(f"mkfs.{self._filesystem}", "-q", *MKFS_OPTIONS[self._filesystem], self._image)
         await self.remount()
         (self.path / "data").mkdir()
         await run("sync", "--file-system", self.path)
 
     async def remount(self) -> None:
         """Recover the filesystem from what has reached the device."""
-        await self.unmount()
-        await run("mount", "-t", "ext4", "-o", "loop,discard", self._image, self.path)
+        await self._unmount()
+        await run("mount", "-t", self._filesystem, "-o", "loop", self._image, self.path)
         self._is_mounted, self.is_cut = True, False
         await self._remove_freed()
 
-    async def unmount(self) -> None:
+    async def remove(self) -> None:
+        """Unmount the disk, and end its emulator."""
+        try:
+            await self._unmount()
+        finally:
+            if self._image.exists():
+                await run("umount", "--lazy", self._device)
+
+    def slow_down(self, factor: int) -> None:
+        """Take so many times as long as a sound hard disk."""
+        self._is_stalled = True
+        self._set(f"slow={factor}")
+
+    def hang(self) -> None:
+        """Complete no request. The time limit frees the processes of a test that was killed."""
+        self._is_stalled = True
+        self._set("hang=900")
+
+    def resume(self) -> None:
+        """End slow_down() and hang(). So do the methods that would have to wait for the disk."""
+        if self._is_stalled:
+            self._set("slow=0")
+            self._set("hang=0")
+            self._is_stalled = False
+
+    def _set(self, setting: str) -> None:
+        with (self._device / "control").open("r+b", buffering=0) as control:
+            control.write(setting.encode())
+
+    async def _unmount(self) -> None:
+        self.resume()
         if self._is_mounted:
             await run("umount", self.path)
             self._is_mounted = False
@@ -51,19 +92,20 @@ class Disk:
         """Drop what is not synced, and fail all further I/O."""
         if self.is_cut:
             return
+        self.resume()
         fd = os.open(self.path, os.O_RDONLY)
         try:
             # The ioctl shuts down whichever filesystem the descriptor is on.
             if os.fstat(fd).st_dev == self.path.parent.stat().st_dev:
                 raise RuntimeError(f"{self.path} is not mounted")
-            fcntl.ioctl(fd, EXT4_IOC_SHUTDOWN, struct.pack("I", EXT4_GOING_FLAGS_NOLOGFLUSH))
+            fcntl.ioctl(fd, IOC_SHUTDOWN, struct.pack("I", GOING_FLAGS_NOLOGFLUSH))
         finally:
             os.close(fd)
         self.is_cut = True
 
     def fill(self, name: str, leave: int) -> None:
-        """Grow the filler `name` until at most `leave` bytes are free. A cut disk is left alone."""
-        if self.is_cut:
+        """Grow the filler `name` until at most `leave` bytes are free, if the disk is sound."""
+        if self.is_cut or self._is_stalled:
             return
         self._fillers.add(name)
         space = os.statvfs(self.path)
@@ -77,8 +119,11 @@ class Disk:
 
     async def free(self, name: str) -> None:
         """Undo fill(), durably. On a cut disk that happens when it is mounted again."""
-        self._fillers.discard(name)
+        if name not in self._fillers:
+            return
+        self._fillers.remove(name)
         if not self.is_cut:
+            self.resume()
             await self._remove_freed()
 
     async def _remove_freed(self) -> None:

@@ -16,11 +16,11 @@ from .workload import HANDOVER_WORKLOADS, WORKLOADS
 class Server:
     """A node on its own host and disk."""
 
-    def __init__(self, host: Host, directory: Path, build: Path) -> None:
+    def __init__(self, host: Host, directory: Path, build: Path, filesystem: str) -> None:
         self.host = host
         self.node = Node(host.number, directory, build, host.prefix)
         self.name = self.node.name
-        self.disk = Disk(directory)
+        self.disk = Disk(directory, build, filesystem)
         self.node.data.rmdir()
         self.node.data.symlink_to(self.disk.path / "data")
 

@@ -42,7 +42,8 @@ IDENTITY_FILES = frozenset(("superblock", "formation", "map"))
 
 # The faults of a full round. Each name is a method of Nemesis.
 SERVER_FAULTS = {"kill": 3, "pause": 2, "partition": 3, "dead_disk": 1, "full_disk": 1,
-                 "bit_rot": 2, "clock_jump": 1, "packet_loss": 1, "large_packets_lost": 1}
+                 "bit_rot": 2, "clock_jump": 1, "packet_loss": 1, "large_packets_lost": 1,
+                 "slow_disk": 2, "hung_disk": 1}
 CLIENT_FAULTS = {"kill_mount": 1, "pause_mount": 1, "partition_mount": 2, "expire_session": 1,
                  "clock_jump_mount": 1, "kill_program": 1, "pause_program": 1,
                  "pause_write_back": 1}
@@ -54,7 +55,7 @@ CRASHES = ("power_cut", "dead_disk", "kill_mount")
 LONG_FAULTS = ("expire_session", "pause_write_back")
 # Any M of these are within the redundancy.
 TOLERATED = ("kill", "pause", "partition", "packet_loss", "large_packets_lost", "clock_jump",
-             "partition_mount")
+             "partition_mount", "slow_disk", "hung_disk")
 
 
 def plan_round(kinds: list[str], n_faults: int, crashes_first: bool, random: Random) -> list[str]:
@@ -232,6 +233,19 @@ class Nemesis:
             await (server.disk.replace() if is_replaced else server.disk.remount())
             server.node.exits.clear()
             await server.node.start()
+
+    async def slow_disk(self, server: Server) -> None:
+        async with self._hardware:
+            server.disk.slow_down(self._random.choice((3, 10, 30)))
+        await self._last(2, 10)
+        server.disk.resume()
+
+    async def hung_disk(self, server: Server) -> None:
+        """Now and then this lasts longer than the node's disk_timeout."""
+        async with self._hardware:
+            server.disk.hang()
+        await self._last(1, self._random.choice((5, 5, 30)))
+        server.disk.resume()
 
     async def full_disk(self, server: Server) -> None:
         async with self._hardware:

@@ -1,15 +1,18 @@
 """The damage sweep: every kind of file x damage x role x state. See docs/fault-testing.md."""
 import argparse
 import asyncio
+import contextlib
 import itertools
 import shutil
 import sys
 import time
+from collections.abc import AsyncIterator
 from fnmatch import fnmatchcase
 from pathlib import Path
 from random import Random
 
 from .damage import files_by_kind
+from .disk import MKFS_OPTIONS, Disk
 from .process import Failure, run_main
 from .sweep_case import DAMAGES, ROLES, STATES, Case, Trial
 from .sweep_cluster import SweepCluster
@@ -17,6 +20,7 @@ from .sweep_cluster import SweepCluster
 # A cluster is replaced after so many cases, since every case adds files that all later ones read.
 CASES_PER_CLUSTER = 25
 SETUP_FAILURES_MAX = 3
+DISK_SIZE = 4 << 30  # for all clusters
 
 
 class Sweep:
@@ -122,8 +126,21 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--seed", type=int, required=True)
     parser.add_argument("--jobs", type=int, default=4, help="clusters that run side by side")
     parser.add_argument("--sample", type=int, help="run only so many cases, chosen by the seed")
+    parser.add_argument("--filesystem", choices=MKFS_OPTIONS, help="instead of that of --work")
     parser.add_argument("cases", nargs="*", metavar="KIND[:DAMAGE[:ROLE[:STATE]]]")
     return parser.parse_intermixed_args()
+
+
+@contextlib.asynccontextmanager
+async def _own_filesystem(options: argparse.Namespace) -> AsyncIterator[None]:
+    """With --filesystem, move `options.work` to a new disk."""
+    async with contextlib.AsyncExitStack() as stack:
+        if options.filesystem:
+            disk = Disk(options.work, options.build, options.filesystem, DISK_SIZE)
+            stack.push_async_callback(disk.remove)
+            await disk.replace()
+            options.work = disk.path
+        yield
 
 
 async def main() -> int:
@@ -131,7 +148,7 @@ async def main() -> int:
     sweep = Sweep(options)
     start = time.monotonic()
     try:
-        async with asyncio.TaskGroup() as jobs:
+        async with _own_filesystem(options), asyncio.TaskGroup() as jobs:
             for job in range(options.jobs):
                 jobs.create_task(sweep.work(job))
     except* Failure as failures:

@@ -2,7 +2,8 @@
 # Overlapping faults of every kind, under load from three mounts, lose and alter
 # nothing that is guaranteed. See docs/fault-testing.md.
 #
-#   combined_faults.sh BUILD-FOLDER [FAULTS] [--without KIND]... [--interval SECONDS] [--dense] [--debug]
+#   combined_faults.sh BUILD-FOLDER [FAULTS] [--without KIND]... [--only KIND]...
+#                      [--filesystem ext4|xfs] [--interval SECONDS] [--dense] [--debug]
 #
 # Without arguments: one lasting fault, then one of each kind in quick succession.
 # EARLIER_MOUNTS selects mounts of earlier releases: see lib.sh.
@@ -25,6 +26,7 @@ if ! losetup --find >/dev/null 2>"$work/why"; then
     exit 77
 fi
 [ -f "$build/tests/mount/libskew_clock.so" ] || fail "tests/mount/libskew_clock.so is not built"
+[ -x "$build/tests/bench/hdd" ] || fail "tests/bench/hdd is not built"
 
 # Earlier mounts fail an fsync whose blocks have been collected as orphans.
 orphan_after=${EARLIER_MOUNTS:+60}

@@ -6,6 +6,8 @@
 #   damage_sweep.sh BUILD-FOLDER all [--jobs N]  all cases
 #   damage_sweep.sh BUILD-FOLDER KIND[:DAMAGE[:ROLE[:STATE]]]... [--jobs N] [--sample N]
 #
+# With --filesystem ext4 or xfs, the nodes run on a new filesystem of that type.
+#
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 shift
