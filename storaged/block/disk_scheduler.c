@@ -13,7 +13,7 @@
 #define ACTIVE_NS (250 * MS)
 
 static const int64_t share_percent[DISK_CLASSES] = {
-    [DISK_REPAIR] = 40,
+    [DISK_REPAIR] = 60,
     [DISK_DELETE] = 20,
     [DISK_COMPACT] = 10,
     [DISK_SCRUB] = 10,

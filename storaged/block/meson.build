@@ -4,6 +4,7 @@ storaged_sources += files(
   'block_delete.c',
   'block_files.c',
   'block_get.c',
+  'block_prefetch.c',
   'block_presence.c',
   'block_index.c',
   'block_index_read.c',

@@ -15,6 +15,7 @@
 #include "proto/block.pb-c.h"
 #include "proto/validate.h"
 #include "storaged/block/disk_scheduler.h"
+#include "storaged/block/service/background_gets.h"
 #include "storaged/block/service/more_ranges.h"
 #include "storaged/block/service/request_job.h"
 
@@ -36,6 +37,7 @@ struct block_service {
     uint64_t cluster;              /* id */
     uint32_t node;                 /* id */
     uint64_t incarnation;          /* of the data directory */
+    struct background_gets *gets;  /* owned */
     struct thread_pool *transfers; /* owned: puts and gets */
     struct thread_pool *syncs;     /* owned: one thread */
     struct thread_pool *admin; /* owned: one thread for all other requests */
@@ -651,7 +653,9 @@ static void on_get(struct rpc_request *request, void *context)
     struct block_service *service = context;
 
     count_load(service, message->keeper);
-    if (!try_get(service, request, true)) {
+    if (message->keeper) {
+        background_gets_submit(service->gets, request);
+    } else if (!try_get(service, request, true)) {
         (void)request_job_submit(service->transfers, request, serve_get,
                                  service);
     }
@@ -758,6 +762,10 @@ int block_service_new(const struct block_service_options *options,
                                                 : BLOCK_SERVICE_THREADS,
                          &service->transfers);
     if (rc == 0) {
+        rc = background_gets_new(service->store, serve_get, service,
+                                 &service->gets);
+    }
+    if (rc == 0) {
         rc = thread_pool_new("block-sync", 1, &service->syncs);
     }
     if (rc == 0) {
@@ -783,6 +791,7 @@ void block_service_free(struct block_service *service)
     if (service == NULL) {
         return;
     }
+    background_gets_free(service->gets);
     thread_pool_free(service->transfers);
     thread_pool_free(service->syncs);
     thread_pool_free(service->admin);

@@ -1,0 +1,38 @@
+#include "storaged/block/block_prefetch.h"
+
+#include <sys/param.h>
+
+#include "storaged/block/block_state.h"
+
+/* A window has at most this many times the block's length. */
+#define LENGTH_FACTOR 32u
+
+/* The kernel cuts one call to the device's largest request. */
+#define CALL_SIZE (512u << 10)
+
+void block_prefetch(struct block_store *store,
+                    const struct block_key *key,
+                    uint32_t length,
+                    uint32_t window)
+{
+    struct segment *segment;
+    struct index_row row;
+    uint32_t at, end;
+
+    /* A block that is not in the index yet has just been written. */
+    if (block_index_lookup(store->index, key, &row) != 0 ||
+        length < row.length || row.length > RECORD_PAYLOAD_MAX ||
+        segment_set_use(&store->set, place_segment(row.place), &segment) != 0) {
+        return;
+    }
+    while (window / LENGTH_FACTOR > row.length) {
+        window /= 2;
+    }
+    at = place_offset(row.place);
+    end = roundup(at + record_size(row.length), window);
+    for (; at < end; at += CALL_SIZE) {
+        store->disk->prefetch(store->disk, segment->fd, at,
+                              MIN(end - at, CALL_SIZE));
+    }
+    segment_set_release(&store->set, segment);
+}
