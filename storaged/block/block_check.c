@@ -1,39 +1,126 @@
 /* Verifies stored blocks, and records in the index which are damaged. */
+#include "storaged/block/block_check.h"
+
+#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <sys/param.h>
 
 #include "storaged/block/block_get.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
 
-/* Drop the clean pages of a record from the page cache. */
-static void drop_cached(const struct segment *segment,
-                        const struct index_row *row)
+/* The blocks of one long read begin within this many bytes. A request may have
+ * to wait for them, 20 ms on a hard disk. */
+#define RUN_SIZE (4u << 20)
+
+/* The kernel may cut a longer prefetch to the disk's readahead size. */
+#define PREFETCH_SIZE (128u << 10)
+
+/* Neighbouring blocks of one segment. */
+struct run {
+    struct segment *segment; /* counted by n_users */
+    uint32_t from;
+    uint32_t end;
+    size_t n_blocks;
+};
+
+/* After an error of segment_set_use(), the run has one block and no segment. */
+static int open_run(struct block_store *store,
+                    const struct block_info *blocks,
+                    size_t n,
+                    struct run *ret_run)
 {
-    (void)posix_fadvise(segment->fd, (off_t)place_offset(row->place),
-                        (off_t)record_size(row->length), POSIX_FADV_DONTNEED);
+    uint64_t number = place_segment(blocks[0].place);
+    size_t last = 0;
+    int rc = segment_set_use(&store->set, number, &ret_run->segment);
+
+    assert(n > 0);
+    while (rc == 0 && last + 1 < n &&
+           place_segment(blocks[last + 1].place) == number &&
+           blocks[last + 1].place - blocks[0].place < RUN_SIZE / RECORD_ALIGN) {
+        last++;
+    }
+    ret_run->from = place_offset(blocks[0].place);
+    ret_run->end =
+        place_offset(blocks[last].place) + record_size(blocks[last].length);
+    ret_run->n_blocks = last + 1;
+    return rc;
 }
 
-int block_store_check(struct block_store *store, const struct block_info *block)
+static void prefetch(struct disk *disk, const struct run *run)
+{
+    for (off_t at = run->from & ~(CHECKSUM_UNIT - 1); at < run->end;
+         at += PREFETCH_SIZE) {
+        disk->prefetch(disk, run->segment->fd, at,
+                       MIN(PREFETCH_SIZE, run->end - at));
+    }
+}
+
+/* Drop the clean pages of a run from the page cache. */
+static void drop_cached(const struct run *run)
+{
+    (void)posix_fadvise(run->segment->fd, (off_t)run->from,
+                        (off_t)(run->end - run->from), POSIX_FADV_DONTNEED);
+}
+
+size_t block_check_prefetch(struct block_store *store,
+                            const struct block_info *blocks,
+                            size_t n)
+{
+    struct run run;
+
+    if (open_run(store, blocks, n, &run) == 0) {
+        prefetch(store->disk, &run);
+        segment_set_release(&store->set, run.segment);
+    }
+    return run.n_blocks;
+}
+
+static int verify(struct block_store *store, const struct block_info *block)
 {
     const struct index_row row = { block->key, block->place, block->length,
                                    DAMAGE_NONE };
-    struct segment *segment;
     struct record record;
-    int rc =
-        segment_set_use(&store->set, place_segment(block->place), &segment);
+    int rc = block_get_verify_row(store, &row, &record);
 
-    if (rc < 0) {
-        return rc;
-    }
-    drop_cached(segment, &row);
-    rc = block_get_verify_row(store, &row, &record);
-    drop_cached(segment, &row);
-    segment_set_release(&store->set, segment);
     if (rc == -EBADMSG || rc == -EIO) {
         rc = block_get_classify_error(store, &row, rc);
     }
     return rc == -EAGAIN ? -ENOENT : rc;
+}
+
+size_t block_store_check_run(struct block_store *store,
+                             const struct block_info *blocks,
+                             size_t n,
+                             int *ret_results)
+{
+    struct run run;
+
+    ret_results[0] = open_run(store, blocks, n, &run);
+    if (ret_results[0] != 0) {
+        return 1;
+    }
+    drop_cached(&run);
+    prefetch(store->disk, &run);
+    for (size_t i = 0; i < run.n_blocks; i++) {
+        ret_results[i] = verify(store, &blocks[i]);
+        /* A disk can spend seconds on each unreadable block. */
+        if (ret_results[i] == -EIO) {
+            run.n_blocks = i + 1;
+        }
+    }
+    drop_cached(&run);
+    segment_set_release(&store->set, run.segment);
+    return run.n_blocks;
+}
+
+int block_store_check(struct block_store *store, const struct block_info *block)
+{
+    int rc;
+
+    (void)block_store_check_run(store, block, 1, &rc);
+    return rc;
 }
 
 static int mark(struct block_store *store,

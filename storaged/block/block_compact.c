@@ -3,21 +3,26 @@
  * live block also keeps its segment file in existence.
  *
  * Live blocks are copied to the end of the log and synced. The copies then
- * replace the old rows in the index, which erases the old records (index_tx.h).
- * The index lock is held throughout, so no deletion can intervene. After a
- * crash both copies are in the log, and recovery takes the later one if it is
- * valid. */
+ * replace the old rows in the index, and the old records are erased.
+ * No lock is held meanwhile, and the copy of a block that is deleted in between
+ * is discarded. After a crash both copies are in the log, and recovery takes
+ * the later one if it is valid. */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "storaged/block/block_delete.h"
+#include "common/clock.h"
+#include "common/thread/lock_guard.h"
+#include "storaged/block/block_check.h"
+#include "storaged/block/block_index_dead.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
 
-/* Limits of one step, which holds the index lock. */
-#define STEP_SIZE (4u << 20)
-#define STEP_ROWS 256u
+/* One step begins no further read beyond these limits. */
+#define STEP_SIZE (8u << 20)
+#define STEP_ROWS 1024u
+#define STEP_MS   100
 
 /* Compaction chooses among this many segments that are worth it. */
 #define CHOICES_MAX 64u
@@ -26,6 +31,13 @@
  * WASTE_MIN, or if they fill less than 1/LIVE_PART of a full segment. */
 #define WASTE_MIN (256u << 10)
 #define LIVE_PART 16u
+
+struct step {
+    struct block_info blocks[STEP_ROWS]; /* to move, in place order */
+    struct index_row copies[STEP_ROWS];  /* of each; place 0: none */
+    size_t n_blocks;
+    uint64_t bytes; /* copied */
+};
 
 /* Approximate size of the live records of a segment, including headers. */
 static uint64_t live_size(const struct segment *segment)
@@ -51,6 +63,17 @@ static uint64_t gain_of(struct block_store *store, struct segment *segment)
     return allocated > live ? allocated - live : 1;
 }
 
+/* Whether the eraser will yet reduce the gain. */
+static bool awaits_erasure_locked(struct block_store *store,
+                                  const struct segment *segment)
+{
+    struct dead_range range;
+
+    return block_index_next_dead(store->index, place_make(segment, 0),
+                                 &range) == 0 &&
+           place_segment(range.place) == segment->number;
+}
+
 /* Choose a queued segment with a great gain, or NULL. Segments without a gain
  * leave the queue until they change again. */
 static struct segment *choose_locked(struct block_store *store)
@@ -65,7 +88,7 @@ static struct segment *choose_locked(struct block_store *store)
 
         if (gain == 0) {
             reclaim_queue_set(&store->reclaim, segment, RECLAIM_NONE);
-        } else if (gain > best) {
+        } else if (gain > best && !awaits_erasure_locked(store, segment)) {
             best = gain;
             chosen = segment;
         }
@@ -75,22 +98,23 @@ static struct segment *choose_locked(struct block_store *store)
     return chosen;
 }
 
-/* Append a copy of a block whose key is claimed, and update `row` to the new
- * place. Errors: -EBADMSG the block is damaged */
-static int copy_block(struct block_store *store,
-                      struct index_row *row,
-                      struct reservation *ret_reservation)
+/* Append a copy of a block.
+ * Errors: -EBADMSG the block is damaged; -ENOENT it was deleted */
+static int append_copy(struct block_store *store,
+                       const struct block_info *block,
+                       struct reservation *ret_reservation)
 {
     struct record record = { .type = RECORD_BLOCK,
-                             .key = row->key,
-                             .length = row->length };
+                             .key = block->key,
+                             .length = block->length };
     struct block_piece piece;
-    int rc = block_store_get(store, &row->key, 0, row->length, false, &piece);
+    int rc =
+        block_store_get(store, &block->key, 0, block->length, false, &piece);
 
     if (rc < 0) {
         return rc == -EIO ? -EBADMSG : rc;
     }
-    if (piece.length != row->length ||
+    if (piece.length != block->length ||
         checksum_verify(piece.buf->data, piece.length, piece.checksums) >= 0) {
         rc = -EBADMSG;
     } else {
@@ -103,125 +127,156 @@ static int copy_block(struct block_store *store,
         rc = block_store_append(store, &record, &payload, ret_reservation);
     }
     buf_unref(piece.buf);
-    if (rc == 0) {
-        row->place =
-            place_make(ret_reservation->segment, ret_reservation->offset);
-    }
     return rc;
 }
 
-/* Move a block to the end of the log, unless a put has replaced it.
- * Errors: those of copy_block() */
-static int move_block(struct block_store *store,
-                      const struct index_row *old,
-                      uint64_t *bytes)
+/* Copy block `i` of the step, unless it is damaged or deleted. */
+static int copy_block(struct block_store *store, struct step *step, size_t i)
 {
+    const struct block_info *block = &step->blocks[i];
     struct reservation reservation;
-    struct index_row row;
-    int rc = pending_claim(&store->pending, &old->key, &row);
+    int rc = space_take(&store->space, record_size(block->length), true);
 
-    if (rc < 0) {
-        return rc;
-    }
-    if (row.place != 0 && row.place != old->place) {
-        (void)pending_release(&store->pending, &old->key, NULL);
-        return 0;
-    }
-    row = *old;
-    rc = space_take(&store->space, record_size(row.length), true);
     if (rc == 0) {
-        rc = copy_block(store, &row, &reservation);
+        rc = append_copy(store, block, &reservation);
     }
-    (void)pending_release(&store->pending, &old->key, rc == 0 ? &row : NULL);
     if (rc == 0) {
+        step->copies[i] = (struct index_row){
+            block->key, place_make(reservation.segment, reservation.offset),
+            block->length, DAMAGE_NONE
+        };
+        step->bytes += block->length;
         (void)segment_set_complete(&store->set, &reservation, true);
-        row_cache_put(&store->rows, &row);
-        *bytes += row.length;
+    } else if (rc == -EBADMSG) {
+        rc = block_store_mark_damaged(store, block);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static int copy_blocks(struct block_store *store, struct step *step)
+{
+    int64_t until_ms = clock_mono_ms() + STEP_MS;
+    size_t i = 0;
+    int rc = 0;
+
+    while (rc == 0 && i < step->n_blocks && step->bytes < STEP_SIZE &&
+           (step->bytes == 0 || clock_mono_ms() < until_ms)) {
+        size_t end = i + block_check_prefetch(store, step->blocks + i,
+                                              step->n_blocks - i);
+
+        while (rc == 0 && i < end) {
+            rc = copy_block(store, step, i++);
+        }
     }
     return rc;
 }
 
-/* Move some blocks of a segment. `*ret_end` is set if no more remain. Damaged
- * blocks stay until they are replaced or deleted. */
-static int move_some_locked(struct block_store *store,
-                            uint64_t number,
-                            bool *ret_end,
-                            uint64_t *bytes)
+/* List the first blocks of the segment. Damaged blocks stay until they are
+ * replaced or deleted. */
+static int list_blocks(struct block_store *store, struct step *step)
 {
-    struct index_row rows[STEP_ROWS];
-    uint64_t after = (number << PLACE_BITS) - 1;
+    uint64_t after = (store->compacting << PLACE_BITS) - 1;
     size_t n = STEP_ROWS;
     int rc = 0;
 
-    *ret_end = false;
-    while (rc == 0 && !*ret_end && *bytes < STEP_SIZE) {
-        rc = block_store_index_result(
-            store,
-            block_index_walk(store->index, after, false, STEP_ROWS, rows, &n));
-        *ret_end = n < STEP_ROWS;
-        for (size_t i = 0; i < n && rc == 0 && *bytes < STEP_SIZE; i++) {
-            if (place_segment(rows[i].place) != number) {
-                *ret_end = true;
-                break;
+    while (rc == 0 && n == STEP_ROWS && step->n_blocks == 0) {
+        rc = block_store_walk(store, after, false, STEP_ROWS, step->blocks, &n);
+        for (size_t i = 0; rc == 0 && i < n; i++) {
+            after = step->blocks[i].place;
+            if (place_segment(after) != store->compacting) {
+                return 0;
             }
-            after = rows[i].place;
-            rc = rows[i].damage != DAMAGE_NONE
-                     ? 0
-                     : move_block(store, &rows[i], bytes);
-            if (rc == -EBADMSG) {
-                rc = block_store_index_result(
-                    store, block_index_mark_damaged(store->index, after,
-                                                    DAMAGE_FOUND));
+            if (step->blocks[i].damage == DAMAGE_NONE) {
+                step->blocks[step->n_blocks++] = step->blocks[i];
             }
         }
     }
     return rc;
 }
 
+/* Continue with the last step's segment, or choose one. Returns false if there
+ * is none. */
+static bool begin_step(struct block_store *store)
+{
+    const struct segment *segment;
+
+    LOCK_GUARD(&store->index_lock);
+    assert(!store->is_moving);
+    segment = segment_set_find(&store->set, store->compacting);
+    if (segment == NULL || segment->n_live == 0 || segment->has_only_damaged) {
+        segment = choose_locked(store);
+    }
+    if (segment == NULL) {
+        return false;
+    }
+    store->compacting = segment->number;
+    store->is_moving = true;
+    return true;
+}
+
 /* Sync the copies, then make them replace the originals. */
-static int commit_locked(struct block_store *store)
+static int end_step(struct block_store *store, const struct step *step)
 {
     struct index_tx tx;
-    int rc = block_store_sync(store);
+    int rc = step->bytes > 0 ? block_store_sync(store) : 0;
 
+    LOCK_GUARD(&store->index_lock);
+    store->is_moving = false;
     if (rc == 0) {
         rc = index_tx_begin(store, &tx);
     }
-    return rc == 0 ? index_tx_end(&tx, 0) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    for (size_t i = 0; i < step->n_blocks && rc == 0; i++) {
+        if (step->copies[i].place != 0) {
+            rc = index_tx_move(&tx, step->blocks[i].place, &step->copies[i]);
+        }
+    }
+    return index_tx_end(&tx, rc);
 }
 
-static int compact_locked(struct block_store *store, uint64_t *ret_bytes)
+static void mark_only_damaged(struct block_store *store)
 {
-    struct segment *segment = choose_locked(store);
-    bool is_end;
-    int rc;
+    struct segment *segment;
 
-    if (segment == NULL) {
-        return 0;
-    }
-    rc = move_some_locked(store, segment->number, &is_end, ret_bytes);
-    if (rc == 0 && is_end && *ret_bytes == 0) {
+    LOCK_GUARD(&store->index_lock);
+    segment = segment_set_find(&store->set, store->compacting);
+    if (segment != NULL) {
         segment->has_only_damaged = true;
     }
-    if (*ret_bytes > 0) {
-        int commit_rc = commit_locked(store);
+}
 
-        rc = rc < 0 ? rc : commit_rc;
+static int run_step(struct block_store *store, struct step *step)
+{
+    int rc = list_blocks(store, step);
+    int end_rc;
+
+    if (rc == 0 && step->n_blocks == 0) {
+        mark_only_damaged(store);
+    } else if (rc == 0) {
+        rc = copy_blocks(store, step);
     }
-    return rc;
+    end_rc = end_step(store, step);
+    return rc != 0 ? rc : end_rc;
 }
 
 int block_store_compact(struct block_store *store, uint64_t *ret_bytes)
 {
+    struct step *step;
     int rc;
 
     *ret_bytes = 0;
     if (block_store_has_failed(store)) {
         return -EIO;
     }
+    step = calloc(1, sizeof *step);
+    if (step == NULL) {
+        return -ENOMEM;
+    }
     (void)index_tx_flush(store); /* queues the segments that were just sealed */
-    (void)pthread_mutex_lock(&store->index_lock);
-    rc = compact_locked(store, ret_bytes);
-    (void)pthread_mutex_unlock(&store->index_lock);
-    return rc < 0 ? rc : block_delete_empty_segments(store);
+    rc = begin_step(store) ? run_step(store, step) : 0;
+    *ret_bytes = step->bytes;
+    free(step);
+    return rc;
 }

@@ -6,6 +6,7 @@
 
 #include "common/log.h"
 #include "storaged/block/block_state.h"
+#include "storaged/block/dead_range.h"
 
 /* Look up a block in the pending table and the index, bypassing the row cache.
  */
@@ -197,6 +198,15 @@ int block_get_classify_error(struct block_store *store,
     return error;
 }
 
+/* Whether `row` is certainly still that of its block. */
+static bool is_current(struct block_store *store, const struct index_row *row)
+{
+    struct index_row now;
+
+    return !erase_tracker_contains(&store->erase_tracker, row->place) &&
+           look_up_row(store, &row->key, &now) == 0 && now.place == row->place;
+}
+
 static int get_once(struct block_store *store,
                     const struct index_row *row,
                     uint32_t offset,
@@ -215,11 +225,13 @@ static int get_once(struct block_store *store,
         return -ENOMEM;
     }
     rc = read_piece(store, row, flags, ret_piece);
-    /* The payload may have been erased after the header was read. */
+    /* A valid header does not prove that the payload was not erased. */
     if (rc == 0 &&
-        erase_tracker_has_changed(&store->erase_tracker, generation) &&
+        (erase_tracker_has_changed(&store->erase_tracker, generation) ||
+         dead_range_may_overlap(ret_piece->buf->data, ret_piece->length)) &&
         checksum_verify(ret_piece->buf->data, ret_piece->length,
-                        ret_piece->checksums) >= 0) {
+                        ret_piece->checksums) >= 0 &&
+        (flags != 0 || !is_current(store, row))) {
         rc = -EBADMSG;
     }
     if (rc < 0) {
@@ -277,7 +289,6 @@ int block_store_get(struct block_store *store,
 {
     int rc;
 
-    (void)__atomic_add_fetch(&store->n_calls, 1, __ATOMIC_RELAXED);
     rc = cached ? get_cached(store, key, offset, length, ret_piece)
                 : get_blocking(store, key, offset, length, ret_piece);
     if (rc == 0) {

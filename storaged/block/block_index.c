@@ -62,6 +62,18 @@ static const char final_size_schema[] = FINAL_SIZE_TABLE
     "CREATE TRIGGER IF NOT EXISTS segment_removed AFTER DELETE ON segment"
     " BEGIN DELETE FROM final_size WHERE number=old.number; END";
 
+/* The trigger also serves releases that do not know this table. */
+#define DEAD_TABLE                                               \
+    "CREATE TABLE IF NOT EXISTS dead(place INTEGER PRIMARY KEY," \
+    " size INTEGER NOT NULL, work INTEGER NOT NULL);"
+static const char dead_schema[] = DEAD_TABLE
+    "CREATE INDEX IF NOT EXISTS dead_work ON dead(place) WHERE work;"
+    "CREATE TRIGGER IF NOT EXISTS dead_removed AFTER DELETE ON segment"
+    " BEGIN DELETE FROM dead WHERE place>=(old.number<<22)"
+    " AND place<((old.number+1)<<22); END";
+
+static_assert(PLACE_BITS == 22, "the trigger computes places too");
+
 static const char *const statement_text[INDEX_STATEMENTS] = {
     [INDEX_BEGIN] = "BEGIN IMMEDIATE",
     [INDEX_COMMIT] = "COMMIT",
@@ -92,6 +104,13 @@ static const char *const statement_text[INDEX_STATEMENTS] = {
     [INDEX_SEGMENTS] =
         "SELECT number,salt,covered,n_live,live_bytes,size"
         " FROM segment LEFT JOIN final_size USING(number) ORDER BY number",
+    [INDEX_DEAD_BELOW] = "SELECT place,size,work FROM dead WHERE place<?1"
+                         " ORDER BY place DESC LIMIT 1",
+    [INDEX_DEAD_NEXT] = "SELECT place,size,work FROM dead INDEXED BY dead_work"
+                        " WHERE work AND place>=?1 ORDER BY place LIMIT 1",
+    [INDEX_DEAD_PUT] = "INSERT OR REPLACE INTO dead VALUES(?1,?2,?3)",
+    [INDEX_DEAD_ERASED] = "UPDATE dead SET work=0 WHERE place=?1 AND size=?2",
+    [INDEX_DEAD_REMOVE] = "DELETE FROM dead WHERE place>=?1 AND place<?2",
 };
 
 int index_row_compare_places(const void *a, const void *b)
@@ -176,8 +195,7 @@ int index_read_row(sqlite3_stmt *statement, struct index_row *ret_row)
     return 0;
 }
 
-/* Run a statement that returns no rows. */
-static int run(struct block_index *index, enum index_statement which)
+int index_run(struct block_index *index, enum index_statement which)
 {
     sqlite3_stmt *statement = index->statements[which];
     int rc = error_of(index->db, sqlite3_step(statement));
@@ -347,6 +365,13 @@ static int open_writer(struct block_index *index)
     if (rc == 0) {
         rc = schema_check(index->db, FINAL_SIZE_TABLE);
     }
+    if (rc == 0) {
+        rc = error_of(index->db,
+                      sqlite3_exec(index->db, dead_schema, NULL, NULL, NULL));
+    }
+    if (rc == 0) {
+        rc = schema_check(index->db, DEAD_TABLE);
+    }
     return rc < 0 ? rc : prepare_all(index);
 }
 
@@ -426,19 +451,19 @@ int block_index_discard(const char *path, bool aside)
 
 int block_index_begin(struct block_index *index)
 {
-    return run(index, INDEX_BEGIN);
+    return index_run(index, INDEX_BEGIN);
 }
 
 int block_index_commit(struct block_index *index)
 {
-    return run(index, INDEX_COMMIT);
+    return index_run(index, INDEX_COMMIT);
 }
 
 void block_index_rollback(struct block_index *index)
 {
     /* A failed COMMIT may have rolled back already. */
     if (sqlite3_get_autocommit(index->db) == 0) {
-        (void)run(index, INDEX_ROLLBACK);
+        (void)index_run(index, INDEX_ROLLBACK);
     }
 }
 
@@ -451,7 +476,7 @@ static int write_row(struct block_index *index,
     index_bind_key(statement, 1, &row->key);
     index_bind_number(statement, 2, row->place);
     index_bind_number(statement, 3, row->length);
-    return run(index, which);
+    return index_run(index, which);
 }
 
 int block_index_insert(struct block_index *index,
@@ -521,7 +546,7 @@ int block_index_mark_damaged(struct block_index *index,
 {
     index_bind_number(index->statements[INDEX_MARK], 2, damage);
     index_bind_number(index->statements[INDEX_MARK], 1, place);
-    return run(index, INDEX_MARK);
+    return index_run(index, INDEX_MARK);
 }
 
 int block_index_set_variable(struct block_index *index,
@@ -530,7 +555,7 @@ int block_index_set_variable(struct block_index *index,
 {
     index_bind_number(index->statements[INDEX_SET_VARIABLE], 1, id);
     index_bind_number(index->statements[INDEX_SET_VARIABLE], 2, value);
-    return run(index, INDEX_SET_VARIABLE);
+    return index_run(index, INDEX_SET_VARIABLE);
 }
 
 int block_index_get_variable(struct block_index *index,
@@ -554,7 +579,7 @@ int block_index_remove_range(struct block_index *index,
 {
     index_bind_number(index->statements[INDEX_REMOVE_RANGE], 1, from);
     index_bind_number(index->statements[INDEX_REMOVE_RANGE], 2, end);
-    return run(index, INDEX_REMOVE_RANGE);
+    return index_run(index, INDEX_REMOVE_RANGE);
 }
 
 int block_index_count(struct block_index *index,
@@ -600,20 +625,20 @@ int block_index_put_segment(struct block_index *index,
     index_bind_number(statement, 3, segment->covered);
     index_bind_number(statement, 4, segment->n_live);
     index_bind_number(statement, 5, segment->live_bytes);
-    rc = run(index, INDEX_PUT_SEGMENT);
+    rc = index_run(index, INDEX_PUT_SEGMENT);
     if (rc < 0 || segment->final_size == 0) {
         return rc;
     }
     statement = index->statements[INDEX_PUT_FINAL_SIZE];
     index_bind_number(statement, 1, segment->number);
     index_bind_number(statement, 2, segment->final_size);
-    return run(index, INDEX_PUT_FINAL_SIZE);
+    return index_run(index, INDEX_PUT_FINAL_SIZE);
 }
 
 int block_index_remove_segment(struct block_index *index, uint64_t number)
 {
     index_bind_number(index->statements[INDEX_REMOVE_SEGMENT], 1, number);
-    return run(index, INDEX_REMOVE_SEGMENT);
+    return index_run(index, INDEX_REMOVE_SEGMENT);
 }
 
 int block_index_segments(struct block_index *index,

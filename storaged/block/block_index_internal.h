@@ -1,5 +1,5 @@
 /* Internals shared by the writing and reading sides of the block index
- * (block_index.c, block_index_read.c). */
+ * (block_index.c, block_index_dead.c, block_index_read.c). */
 #pragma once
 
 #include <pthread.h>
@@ -33,6 +33,11 @@ enum index_statement {
     INDEX_SEGMENTS,
     INDEX_SET_VARIABLE,
     INDEX_GET_VARIABLE,
+    INDEX_DEAD_BELOW,
+    INDEX_DEAD_NEXT,
+    INDEX_DEAD_PUT,
+    INDEX_DEAD_ERASED,
+    INDEX_DEAD_REMOVE,
     INDEX_STATEMENTS
 };
 
@@ -60,6 +65,9 @@ void index_bind_key(sqlite3_stmt *statement,
                     int at,
                     const struct block_key *key);
 void index_bind_number(sqlite3_stmt *statement, int at, uint64_t number);
+
+/* Run a statement that returns no rows. */
+int index_run(struct block_index *index, enum index_statement which);
 
 /* Decode the current result row of a statement, which must have one. */
 MUST_CHECK int index_read_row(sqlite3_stmt *statement,

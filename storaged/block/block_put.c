@@ -173,6 +173,9 @@ static int put_claimed(struct block_store *store,
     if (row->place == 0) {
         rc = block_store_index_result(
             store, block_index_lookup(store->index, &key, row));
+        if (rc == 0) {
+            pending_mark_indexed(&store->pending, &key);
+        }
     }
     if (rc == 0) {
         rc = row->damage != DAMAGE_NONE ? -ENOENT
@@ -208,7 +211,6 @@ static int put(struct block_store *store,
     size_t n_rows;
     int rc = check_payload(payload);
 
-    (void)__atomic_add_fetch(&store->n_calls, 1, __ATOMIC_RELAXED);
     if (rc < 0) {
         return rc;
     }

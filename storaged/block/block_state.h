@@ -2,12 +2,13 @@
  *
  *   block_store    opening, closing, listing, statistics
  *   block_put, block_get
- *   block_delete   deletion, unlinking of empty segments
+ *   block_delete   deletion
+ *   block_eraser   erasing dead records, unlinking empty segments
  *   block_check    finding and marking damaged blocks
  *   block_compact  moving blocks out of segments that are mostly dead
  *   block_files    detecting files that were removed, replaced or truncated
- *   erasure        the places that the last transaction has erased
- *   index_tx       index transactions, erasing of the records they delete
+ *   erase_tracker  what is being erased
+ *   index_tx       index transactions
  *   reclaim_queue  segments to unlink or to compact
  *   block_flusher  the thread that writes the index and starts writeback
  *   recovery       start-up recovery */
@@ -19,6 +20,7 @@
 
 #include "common/log.h"
 #include "common/metrics.h"
+#include "storaged/block/block_eraser.h"
 #include "storaged/block/block_flusher.h"
 #include "storaged/block/block_index.h"
 #include "storaged/block/block_store.h"
@@ -34,9 +36,10 @@
 /* Size of the table of blocks for which a warning has been logged. */
 #define REPORTED_SLOTS 1024u
 
-/* Lock order: placement_lock; index_lock; the lock of `sync`; the locks of
- * flusher, set, pending, erasure and space. No other lock is taken while one of
- * the last five is held. */
+/* Lock order: placement_lock; the eraser's lock; index_lock; totals_lock or the
+ * lock of `sync`; the locks of flusher, set, pending, erase_tracker and space.
+ * No other lock is taken while one of the last five is held. Puts, gets, syncs
+ * and statistics take none of the first three. */
 struct block_store {
     int dir_fd;                         /* owned: the data directory */
     char *index_path;                   /* owned */
@@ -54,13 +57,17 @@ struct block_store {
     pthread_mutex_t index_lock;         /* serializes writers of the index */
     struct block_index *index;          /* owned */
     struct reclaim_queue reclaim;       /* guard: index_lock */
-    uint64_t n_blocks;    /* live, in the index. Guard: index_lock */
-    uint64_t block_bytes; /* of those blocks. Guard: index_lock */
+    struct block_eraser eraser;
+    uint64_t compacting; /* number of a partly moved segment; 0: none */
+    /* compaction has copies to index yet. Guard: index_lock */
+    bool is_moving;
+    pthread_mutex_t totals_lock;
+    uint64_t n_blocks;    /* live, in the index. Guard: totals_lock */
+    uint64_t block_bytes; /* of those blocks. Guard: totals_lock */
     /* bytes that `covered` has advanced since the flusher last synced the
      * index. Atomic */
     uint64_t covered_bytes;
-    /* the last transaction left records uncovered, or an erasure unsynced.
-     * Atomic */
+    /* the last transaction left records uncovered. Atomic */
     bool is_index_behind;
     uint64_t instance;          /* random id, new for each open */
     uint64_t previous;          /* see block_store_previous_instance() */
@@ -68,7 +75,6 @@ struct block_store {
     uint64_t intact_end;        /* see struct block_history */
     bool has_lost_blocks;       /* recovery found blocks missing */
     uint64_t filesystem;        /* see space_identity() */
-    uint64_t n_calls;           /* atomic: puts and gets so far */
     struct block_counts counts; /* each member is atomic */
     struct metric_calls syncs;  /* of the segments */
     int failure;                /* atomic: the negative errno that has stopped

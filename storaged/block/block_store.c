@@ -13,7 +13,6 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "storaged/block/block_delete.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_stamp.h"
 #include "storaged/block/index_tx.h"
@@ -107,6 +106,8 @@ static void init_parts(struct block_store *store,
     group_sync_init(&store->sync, sync_segments, store);
     (void)pthread_rwlock_init(&store->placement_lock, NULL);
     (void)pthread_mutex_init(&store->index_lock, NULL);
+    (void)pthread_mutex_init(&store->totals_lock, NULL);
+    (void)pthread_mutex_init(&store->eraser.lock, NULL);
 }
 
 static void close_parts(struct block_store *store)
@@ -119,6 +120,8 @@ static void close_parts(struct block_store *store)
     row_cache_close(&store->rows);
     space_close(&store->space);
     (void)pthread_mutex_destroy(&store->index_lock);
+    (void)pthread_mutex_destroy(&store->totals_lock);
+    (void)pthread_mutex_destroy(&store->eraser.lock);
     (void)pthread_rwlock_destroy(&store->placement_lock);
 }
 
@@ -305,6 +308,20 @@ static int store_new(const struct block_store_options *options,
     return 0;
 }
 
+/* The workers wake each other from transactions, so none may run yet. */
+static int start_workers(struct block_store *store)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(&store->index_lock);
+    rc = block_flusher_start(store);
+    if (rc == 0) {
+        rc = block_eraser_start(store);
+    }
+    (void)pthread_mutex_unlock(&store->index_lock);
+    return rc;
+}
+
 int block_store_open(const struct block_store_options *options,
                      struct block_store **ret_store,
                      struct errmsg *msg)
@@ -329,12 +346,10 @@ int block_store_open(const struct block_store_options *options,
         rc = open_index(store, msg);
     }
     if (rc == 0) {
-        rc = block_delete_empty_segments(store);
-    }
-    if (rc == 0) {
-        rc = block_flusher_start(store);
+        rc = start_workers(store);
     }
     if (rc < 0) {
+        worker_stop(&store->flusher.worker);
         close_parts(store);
         block_index_close(store->index, false);
         store_free(store);
@@ -364,6 +379,7 @@ void block_store_close(struct block_store *store)
         return;
     }
     worker_stop(&store->flusher.worker);
+    block_eraser_stop(store);
     clean = block_store_sync(store) == 0 && index_tx_flush(store) == 0 &&
             block_store_set_variables(store, VAR_CLOSED, &store->instance, 1) ==
                 0 &&
@@ -412,11 +428,6 @@ uint64_t block_store_next_place(struct block_store *store)
 struct disk_scheduler *block_store_scheduler(struct block_store *store)
 {
     return &store->scheduler;
-}
-
-uint64_t block_store_activity(const struct block_store *store)
-{
-    return __atomic_load_n(&store->n_calls, __ATOMIC_RELAXED);
 }
 
 /* The range of a listing, by key or by place. */
@@ -530,10 +541,11 @@ int block_store_stats(struct block_store *store,
         .instance = store->instance,
     };
     get_counts(store, &ret_stats->counts);
-    (void)index_tx_flush(store);
-    (void)pthread_mutex_lock(&store->index_lock);
+    (void)pthread_mutex_lock(&store->totals_lock);
     ret_stats->n_blocks = store->n_blocks;
     ret_stats->block_bytes = store->block_bytes;
-    (void)pthread_mutex_unlock(&store->index_lock);
+    pending_add_totals(&store->pending, &ret_stats->n_blocks,
+                       &ret_stats->block_bytes);
+    (void)pthread_mutex_unlock(&store->totals_lock);
     return 0;
 }

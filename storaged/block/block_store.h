@@ -13,8 +13,8 @@
  *    the reader verifies the bytes.
  * 3. A place in a segment is used only once. Deletion only erases it.
  * 4. A deletion is recorded in the log, on stable storage, before anything is
- *    erased. Thus no index rebuild resurrects a block, and no power loss leaves
- *    an erased block in the index.
+ *    erased. Thus neither a power loss nor an index rebuild leaves a block
+ *    in the index whose bytes were erased.
  * 5. A block that is moved or replaced is on stable storage at its new place
  *    before it is erased at the old one.
  * 6. After a failed write or sync the store writes nothing more, because the
@@ -30,6 +30,7 @@
 #include "common/buf.h"
 #include "common/err.h"
 #include "common/object_id.h"
+#include "storaged/block/disk_scheduler.h"
 #include "storaged/block/segment/disk.h"
 #include "storaged/block/segment/segment.h"
 
@@ -114,9 +115,10 @@ MUST_CHECK int block_store_get(struct block_store *store,
  *         successful sync may be lost. */
 MUST_CHECK int block_store_sync(struct block_store *store);
 
-/* Delete all blocks of these objects, reclaim their space, and remove segments
- * without live blocks. Works on a full disk. An object without blocks is not an
- * error. `*ret_n_blocks` counts the removed blocks and is also set on failure.
+/* Delete all blocks of these objects, durably, in a turn of DISK_DELETE. Their
+ * space returns in the background. Works on a full disk. An object without
+ * blocks is not an error. `*ret_n_blocks` counts the removed blocks and is also
+ * set on failure.
  *
  * Errors: -EINVAL more than BLOCK_STORE_DELETE_MAX objects; -EIO, -ENOSPC,
  *         -ENOMEM some blocks may remain, and the caller should retry */
@@ -125,6 +127,11 @@ MUST_CHECK int block_store_delete_objects(struct block_store *store,
                                           const struct object_id *objects,
                                           size_t n_objects,
                                           uint64_t *ret_n_blocks);
+
+/* Return the space of all deleted blocks now, at full speed.
+ * Errors: -EAGAIN a reader of the index delays the removal of a segment; -EIO,
+ *         -ENOSPC, -ENOMEM and others of open(2) */
+MUST_CHECK int block_store_reclaim(struct block_store *store);
 
 /* What is known about a block's integrity. The index stores these values. */
 enum block_damage {
@@ -167,9 +174,10 @@ uint64_t block_store_next_place(struct block_store *store);
 /* Return the scheduler of the store's disk; borrowed. */
 struct disk_scheduler *block_store_scheduler(struct block_store *store);
 
-/* Return the number of puts and gets so far, including those of repair and
- * compaction. block_store_check() does not count. */
-uint64_t block_store_activity(const struct block_store *store);
+/* Like disk_scheduler_wait(), for work that frees space. That does not wait on
+ * a nearly full disk. */
+struct disk_turn block_store_wait_to_free(struct block_store *store,
+                                          enum disk_class kind);
 
 /* Delete these blocks, at most BLOCK_STORE_DELETE_MAX, at their listed places.
  * A block that has been put again since it was listed remains. `*ret_n_blocks`
@@ -207,6 +215,13 @@ void block_store_unlock_placement(struct block_store *store);
 MUST_CHECK int block_store_check(struct block_store *store,
                                  const struct block_info *block);
 
+/* Like block_store_check(), with one long read, for the first of `n` blocks in
+ * place order and those near it. Returns their number, at least 1. */
+size_t block_store_check_run(struct block_store *store,
+                             const struct block_info *blocks,
+                             size_t n,
+                             int *ret_results);
+
 /* Mark a block as damaged until it is put again or deleted. It stays readable,
  * because its other checksum units may be intact and needed.
  * Errors: -EIO, -ENOSPC, -ENOMEM */
@@ -226,6 +241,7 @@ MUST_CHECK int block_store_verify(struct block_store *store,
 /* Reclaim space that erasing could not free because live blocks are too close
  * to dead ones: move some blocks of a mostly dead segment to the end of the
  * log. `*ret_bytes` is the amount moved, 0 if no segment is worth compacting.
+ * One call at a time.
  * Errors: -EIO, -ENOSPC, -ENOMEM */
 MUST_CHECK int block_store_compact(struct block_store *store,
                                    uint64_t *ret_bytes);
@@ -272,7 +288,7 @@ struct block_store_stats {
     struct block_counts counts;
 };
 
-/* Errors: -EIO and others of fstatvfs(3) */
+/* Waits for no background work. Errors: -EIO and others of fstatvfs(3) */
 MUST_CHECK int block_store_stats(struct block_store *store,
                                  struct block_store_stats *ret_stats);
 

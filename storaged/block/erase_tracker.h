@@ -1,8 +1,8 @@
-/* The places that the latest deleting transaction has erased. Thread-safe.
+/* Lets a reader distinguish an erasure from damage. Thread-safe.
  *
- * A transaction erases dead records before it commits (index_tx.h), so the
- * index briefly lists blocks whose bytes are zeros. A reader whose read has
- * failed uses this module to distinguish that from damage. */
+ * A record can be erased while it is being read. On a full disk that even
+ * precedes the commit (index_tx.h), so the index briefly lists blocks whose
+ * bytes are zeros. */
 #pragma once
 
 #include <pthread.h>
@@ -22,9 +22,9 @@ struct erase_tracker {
 void erase_tracker_init(struct erase_tracker *erase_tracker);
 void erase_tracker_close(struct erase_tracker *erase_tracker);
 
-/* Call before and after erasing `rows`, which are sorted by place; the caller
- * holds the index lock. Takes ownership of `rows`, which stay valid and listed
- * until the next erase_tracker_begin(). */
+/* Call before and after erasing; the caller holds the eraser's lock. `rows` are
+ * those that the index still lists, sorted by place. Takes ownership of them,
+ * and lists them until the next erase_tracker_begin(). */
 void erase_tracker_begin(struct erase_tracker *erase_tracker,
                          struct index_row *rows,
                          size_t n);

@@ -2,13 +2,13 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/array.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
+#include "storaged/block/block_index_dead.h"
 #include "storaged/block/block_state.h"
-
-/* Maximum payload of a tombstone or removal record. */
-#define TOMBSTONE_MAX (BLOCK_STORE_DELETE_MAX * OBJECT_ID_SIZE)
 
 static void tx_release(struct index_tx *tx)
 {
@@ -28,6 +28,16 @@ static void tx_abort(struct index_tx *tx)
     tx_release(tx);
 }
 
+/* Keep `covered` below the copies that compaction has yet to index. */
+static void exclude_moving(struct index_tx *tx)
+{
+    for (struct segment *segment = STAILQ_FIRST(&tx->segments);
+         segment != NULL && tx->store->is_moving;
+         segment = STAILQ_NEXT(segment, tx_link)) {
+        segment->stable = 0;
+    }
+}
+
 /* The order matters. A put adds its pending row before it completes its
  * reservation, so the rows read after the snapshot include all completed puts.
  */
@@ -35,6 +45,7 @@ static int tx_load(struct index_tx *tx)
 {
     STAILQ_INIT(&tx->segments);
     segment_set_snapshot(&tx->store->set, &tx->segments);
+    exclude_moving(tx);
     return pending_rows(&tx->store->pending, &tx->pending, &tx->n_pending);
 }
 
@@ -50,6 +61,7 @@ int index_tx_begin(struct block_store *store, struct index_tx *tx)
     for (size_t i = 0; i < tx->n_pending && rc == 0; i++) {
         rc = index_tx_insert(tx, &tx->pending[i]);
     }
+    tx->needs_sync = tx->n_dead > 0;
     if (rc < 0) {
         tx_abort(tx);
     }
@@ -101,6 +113,23 @@ int index_tx_insert(struct index_tx *tx, const struct index_row *row)
     return rc;
 }
 
+int index_tx_move(struct index_tx *tx,
+                  uint64_t place,
+                  const struct index_row *copy)
+{
+    bool found;
+    int rc = index_tx_remove_place(tx, place, &found);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (found) {
+        return index_tx_insert(tx, copy);
+    }
+    count_row(tx, copy, 1);
+    return queue_erase(tx, copy);
+}
+
 int index_tx_remove_object(struct index_tx *tx,
                            const struct object_id *object,
                            uint64_t *ret_n_blocks)
@@ -148,154 +177,109 @@ int index_tx_remove_tail(struct index_tx *tx,
     if (rc == 0) {
         rc = block_index_remove_range(index, from, end);
     }
+    if (rc == 0) {
+        rc = block_index_forget_dead(index, from, end);
+    }
     segment->delta_live -= (int64_t)n;
     segment->delta_bytes -= (int64_t)bytes;
     return block_store_index_result(tx->store, rc);
 }
 
-/* A run of adjacent dead records, and the wider range that is erased with it.
- */
-struct span {
-    uint32_t from;
-    uint32_t end;
-    uint32_t low; /* end of the preceding live record, or 0 */
-    uint32_t wide_from;
-    uint32_t wide_end;
-};
-
-/* Widen the span to page boundaries as far as the neighbouring live records
- * allow, so that a page is freed with its last record. Above the first
- * incomplete reservation the neighbours are unknown. Returns false if a live
- * record overlaps the span, which means that the index is damaged. */
-static bool widen(const struct segment *segment,
-                  const struct index_row *below,
-                  const struct index_row *above,
-                  struct span *span)
+/* Merge the adjacent dead records from `*at` on, and advance `*at`. */
+static struct dead_range take_range(const struct index_tx *tx, size_t *at)
 {
-    uint32_t high = segment->completed;
-    uint32_t page_from = span->from & ~(PAGE_LIMIT - 1);
-    uint32_t page_end = (span->end + PAGE_LIMIT - 1) & ~(PAGE_LIMIT - 1);
+    const struct index_row *rows = tx->dead;
+    struct dead_range range = dead_range_of(rows[*at].place, rows[*at].length);
 
-    if (place_segment(below->place) == segment->number) {
-        span->low = place_offset(below->place) + record_size(below->length);
-    }
-    if (place_segment(above->place) == segment->number &&
-        (place_offset(above->place) < high || span->end > high)) {
-        high = place_offset(above->place);
-    } else if (span->end > high) {
-        high = span->end;
-    }
-    if (span->low > span->from || high < span->end) {
-        return false;
-    }
-    if (segment->unreadable) {
-        return true;
-    }
-    if (span->from <= segment->completed) {
-        span->wide_from = page_from > span->low ? page_from : span->low;
-    }
-    if (span->end <= segment->completed) {
-        span->wide_end = page_end < high ? page_end : high;
-    }
-    return true;
-}
+    while (++*at < tx->n_dead) {
+        struct dead_range next =
+            dead_range_of(rows[*at].place, rows[*at].length);
 
-/* Shrink the widened span so that it excludes tombstones and removal records.
- * The index does not list them, but until it is durable only they keep a
- * deletion from being undone. Such a record may begin before the span. */
-static void exclude_tombstones(struct disk *disk,
-                               const struct segment *segment,
-                               struct span *span)
-{
-    const uint32_t reach = record_size(TOMBSTONE_MAX);
-    uint32_t at = span->wide_from > span->low + reach ? span->wide_from - reach
-                                                      : span->low;
-    struct record record;
-
-    while (span->wide_from < span->from &&
-           segment_find_record(disk, segment, at, span->from, &at, &record) ==
-               0) {
-        at += record_size(record.length);
-        if (at > span->wide_from) {
-            span->wide_from = at < span->from ? at : span->from;
+        if (!dead_range_merge(&range, &next)) {
+            break;
         }
     }
-    if (segment_find_record(disk, segment, span->end, span->wide_end, &at,
-                            &record) == 0) {
-        span->wide_end = at;
-    }
+    return range;
 }
 
-/* Erase `n` adjacent dead records. */
-static int erase_run(struct index_tx *tx,
-                     const struct index_row *rows,
-                     size_t n)
+static int erase_range(struct block_store *store,
+                       const struct dead_range *range)
 {
-    struct block_store *store = tx->store;
-    struct span span = { .from = place_offset(rows[0].place),
-                         .end = place_offset(rows[n - 1].place) +
-                                record_size(rows[n - 1].length) };
-    struct index_row below;
-    struct index_row above;
     struct segment *segment;
     int rc = block_store_index_result(
-        store,
-        block_index_neighbours(store->index, rows[0].place, &below, &above));
+        store, block_index_check_dead(store->index, range));
 
-    if (rc < 0) {
-        return rc;
+    if (rc == 0) {
+        rc =
+            segment_set_use(&store->set, place_segment(range->place), &segment);
     }
-    span.wide_from = span.from;
-    span.wide_end = span.end;
-    rc = segment_set_use(&store->set, place_segment(rows[0].place), &segment);
-    if (rc < 0) {
+    if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
-    if (widen(segment, &below, &above, &span)) {
-        exclude_tombstones(store->disk, segment, &span);
-        rc = segment_set_erase(&store->set, segment, span.wide_from,
-                               span.wide_end);
-    } else {
-        rc = block_store_index_result(store, -EBADMSG);
-    }
+    rc = dead_range_erase(store->disk, segment, range);
     segment_set_release(&store->set, segment);
-    return rc == 0 && segment_set_has_excess_files(&store->set)
-               ? block_store_sync(store)
-               : rc;
-}
-
-static bool is_next(const struct index_row *row, const struct index_row *next)
-{
-    return row->place + record_size(row->length) / RECORD_ALIGN == next->place;
-}
-
-static int erase_dead(struct index_tx *tx)
-{
-    struct index_row *rows = tx->dead;
-    size_t start = 0;
-    int rc;
-
-    if (tx->n_dead == 0) {
-        return 0;
-    }
-    rc = block_store_sync(tx->store);
-    if (rc < 0) {
-        return rc;
-    }
-    qsort(rows, tx->n_dead, sizeof *rows, index_row_compare_places);
-    erase_tracker_begin(&tx->store->erase_tracker, rows, tx->n_dead);
-    tx->dead = NULL;
-    for (size_t i = 1; i <= tx->n_dead && rc == 0; i++) {
-        if (i == tx->n_dead || !is_next(&rows[i - 1], &rows[i])) {
-            rc = erase_run(tx, rows + start, i - start);
-            start = i;
-        }
-    }
-    erase_tracker_end(&tx->store->erase_tracker);
     if (rc == -EIO) {
-        block_store_fail(tx->store, "erase", rc);
+        block_store_fail(store, "erase", rc);
     }
     return rc;
+}
+
+/* The eraser repeats this, and syncs it. */
+static int erase_now(struct index_tx *tx)
+{
+    struct index_row *rows = calloc(tx->n_dead, sizeof *rows);
+    int rc = 0;
+
+    if (rows == NULL) {
+        return -ENOMEM;
+    }
+    memcpy(rows, tx->dead, tx->n_dead * sizeof *rows);
+    erase_tracker_begin(&tx->store->erase_tracker, rows, tx->n_dead);
+    for (size_t at = 0; at < tx->n_dead && rc == 0;) {
+        struct dead_range range = take_range(tx, &at);
+
+        rc = erase_range(tx->store, &range);
+    }
+    erase_tracker_end(&tx->store->erase_tracker);
+    return rc;
+}
+
+static int write_dead(struct index_tx *tx)
+{
+    struct block_store *store = tx->store;
+    int rc = tx->needs_sync || tx->erases_first ? block_store_sync(store) : 0;
+
+    qsort(tx->dead, tx->n_dead, sizeof *tx->dead, index_row_compare_places);
+    if (rc == 0 && tx->erases_first) {
+        rc = erase_now(tx);
+    }
+    for (size_t at = 0; at < tx->n_dead && rc == 0;) {
+        struct dead_range range = take_range(tx, &at);
+
+        rc = block_store_index_result(
+            store, block_index_add_dead(store->index, &range));
+    }
+    return rc;
+}
+
+/* After the commit, hide the dead records from readers and have them erased. */
+static void apply_dead(struct index_tx *tx)
+{
+    struct block_store *store = tx->store;
+
+    for (size_t i = 0; i < tx->n_dead; i++) {
+        struct index_row cached;
+
+        if (row_cache_find(&store->rows, &tx->dead[i].key, &cached) &&
+            cached.place == tx->dead[i].place) {
+            cached.place = 0;
+            row_cache_put(&store->rows, &cached);
+        }
+    }
+    if (tx->n_dead > 0) {
+        store->eraser.is_log_synced = false;
+        worker_wake(&store->eraser.worker);
+    }
 }
 
 /* The counts come from the index, which may be damaged. */
@@ -342,13 +326,33 @@ static int write_segments(struct index_tx *tx)
     return block_store_index_result(tx->store, rc);
 }
 
-/* Update a segment and the totals of the store after the commit. */
+/* Move the pending rows into the totals of the store, after the commit. */
+static void apply_totals(struct index_tx *tx)
+{
+    struct block_store *store = tx->store;
+
+    LOCK_GUARD(&store->totals_lock);
+    for (const struct segment *segment = STAILQ_FIRST(&tx->segments);
+         segment != NULL; segment = STAILQ_NEXT(segment, tx_link)) {
+        struct index_segment row = row_of(segment);
+
+        store->n_blocks += row.n_live - segment->n_live;
+        store->block_bytes += row.live_bytes - segment->live_bytes;
+    }
+    pending_drop(&store->pending, tx->pending, tx->n_pending);
+}
+
+/* Update a segment after the commit. */
 static void apply_segment(struct block_store *store, struct segment *segment)
 {
     struct index_segment row = row_of(segment);
 
-    store->n_blocks += row.n_live - segment->n_live;
-    store->block_bytes += row.live_bytes - segment->live_bytes;
+    if (segment->is_sealed && row.n_live == 0 &&
+        row.covered == segment->completed &&
+        (segment->reclaim != RECLAIM_UNLINK ||
+         row.covered != segment->covered)) {
+        worker_wake(&store->eraser.worker);
+    }
     (void)__atomic_add_fetch(&store->covered_bytes,
                              row.covered - segment->covered, __ATOMIC_RELAXED);
     segment->n_live = row.n_live;
@@ -366,7 +370,7 @@ static void apply_segment(struct block_store *store, struct segment *segment)
 
 static void apply_segments(struct index_tx *tx)
 {
-    bool is_behind = tx->n_dead > 0;
+    bool is_behind = false;
 
     for (struct segment *segment = STAILQ_FIRST(&tx->segments); segment != NULL;
          segment = STAILQ_NEXT(segment, tx_link)) {
@@ -385,8 +389,8 @@ int index_tx_end(struct index_tx *tx, int rc)
 {
     struct block_store *store = tx->store;
 
-    if (rc == 0) {
-        rc = erase_dead(tx);
+    if (rc == 0 && tx->n_dead > 0) {
+        rc = write_dead(tx);
     }
     if (rc == 0) {
         rc = write_segments(tx);
@@ -398,8 +402,9 @@ int index_tx_end(struct index_tx *tx, int rc)
         tx_abort(tx);
         return rc;
     }
+    apply_totals(tx);
     apply_segments(tx);
-    pending_drop(&store->pending, tx->pending, tx->n_pending);
+    apply_dead(tx);
     tx_release(tx);
     return 0;
 }

@@ -1,18 +1,12 @@
 /* One transaction on the index of a store. The caller holds the index lock.
  *
  * A transaction first inserts the pending rows, so that it sees all blocks. It
- * tracks the live blocks of each segment. At its end it erases the records that
- * it has deleted.
+ * tracks the live blocks of each segment. At its end it lists the records that
+ * it has deleted for the eraser (block_eraser.h).
  *
- * The order is: sync the log, erase, commit. A power failure can keep the holes
- * and lose the commit, which is not synced. Recovery then finds the deletion,
- * or the new copy of the block, in the log above the offset that the index
- * covers, and repeats the transaction. Until the commit, readers distinguish
- * erased places from damage with erase_tracker.h.
- *
- * Erasing follows all changes, because the erased range around a dead record
- * extends to the next live record, so all live records must be known.
- * Tombstones remain until their segment is removed. */
+ * It waits for the segments' disk in two rare cases: the commit that replaces a
+ * damaged block follows a sync of the new copy, and a disk without room for the
+ * commit needs `erases_first`. */
 #pragma once
 
 #include <stdbool.h>
@@ -34,6 +28,11 @@ struct index_tx {
     size_t n_pending;
     struct index_row *dead; /* owned: places to erase */
     size_t n_dead;
+    bool needs_sync; /* a pending row has replaced another */
+    /* Erase before the commit. Until then, readers distinguish erased places
+     * from damage with erase_tracker.h. Set by a caller that holds the eraser's
+     * lock. */
+    bool erases_first;
 };
 
 /* Errors of all index_tx functions: -EIO, -ENOSPC, -ENOMEM. Once
@@ -48,6 +47,12 @@ MUST_CHECK int index_tx_end(struct index_tx *tx, int rc);
 MUST_CHECK int index_tx_insert(struct index_tx *tx,
                                const struct index_row *row);
 
+/* Replace the row at `place` by that of a synced copy. If it has been deleted
+ * or replaced, the copy is erased. */
+MUST_CHECK int index_tx_move(struct index_tx *tx,
+                             uint64_t place,
+                             const struct index_row *copy);
+
 /* Remove all rows of an object. */
 MUST_CHECK int index_tx_remove_object(struct index_tx *tx,
                                       const struct object_id *object,
@@ -59,7 +64,8 @@ MUST_CHECK int index_tx_remove_place(struct index_tx *tx,
                                      uint64_t place,
                                      bool *ret_found);
 
-/* Remove the rows of a segment from `offset` on, without erasing. */
+/* Remove the rows and dead ranges of a segment from `offset` on, without
+ * erasing. */
 MUST_CHECK int index_tx_remove_tail(struct index_tx *tx,
                                     struct segment *segment,
                                     uint32_t offset);

@@ -8,7 +8,8 @@ struct entry {
     struct hash_link link;
     /* row.place is 0 unless a stored block is waiting to be indexed */
     struct index_row row;
-    bool claimed; /* a put of this key is in progress */
+    bool claimed;    /* a put of this key is in progress */
+    bool is_indexed; /* the index has an earlier row of this key */
 };
 
 void pending_init(struct pending *pending)
@@ -127,6 +128,31 @@ size_t pending_count(struct pending *pending)
     n_rows = pending->n_rows;
     (void)pthread_mutex_unlock(&pending->lock);
     return n_rows;
+}
+
+void pending_mark_indexed(struct pending *pending, const struct block_key *key)
+{
+    struct entry *entry;
+
+    (void)pthread_mutex_lock(&pending->lock);
+    entry = find_locked(pending, key);
+    assert(entry != NULL && entry->claimed);
+    entry->is_indexed = true;
+    (void)pthread_mutex_unlock(&pending->lock);
+}
+
+void pending_add_totals(struct pending *pending, uint64_t *n, uint64_t *bytes)
+{
+    (void)pthread_mutex_lock(&pending->lock);
+    HASH_TABLE_FOR_EACH (link, &pending->entries) {
+        const struct entry *entry = HASH_ENTRY(link, struct entry, link);
+
+        if (entry->row.place != 0 && !entry->is_indexed) {
+            *n += 1;
+            *bytes += entry->row.length;
+        }
+    }
+    (void)pthread_mutex_unlock(&pending->lock);
 }
 
 int pending_rows(struct pending *pending,

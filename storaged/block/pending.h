@@ -47,6 +47,12 @@ MUST_CHECK int pending_find(struct pending *pending,
 /* Return the number of rows waiting for the index. */
 size_t pending_count(struct pending *pending);
 
+/* Record that the index has a row of this claimed key. */
+void pending_mark_indexed(struct pending *pending, const struct block_key *key);
+
+/* Add the number and the lengths of the blocks that the index lacks. */
+void pending_add_totals(struct pending *pending, uint64_t *n, uint64_t *bytes);
+
 /* Return all rows waiting for the index, sorted by place. They stay pending
  * until pending_drop(). The caller frees `*ret_rows`, which is NULL if there
  * are none.

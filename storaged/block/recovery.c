@@ -12,6 +12,7 @@
 #include "common/array.h"
 #include "common/log.h"
 #include "storaged/block/block_state.h"
+#include "storaged/block/dead_range.h"
 #include "storaged/block/index_tx.h"
 
 struct recovery {
@@ -218,7 +219,8 @@ static int read_deletions(struct scan *scan,
     return rc;
 }
 
-/* Check that a record is complete. An unreadable one is assumed to be. */
+/* Check that a record is complete. An unreadable one is assumed to be.
+ * Errors: -ENOENT it was erased; -EBADMSG */
 static int check_record(struct scan *scan,
                         uint32_t offset,
                         const struct record *record)
@@ -227,6 +229,9 @@ static int check_record(struct scan *scan,
 
     if (size > scan->size - offset) {
         return -EBADMSG;
+    }
+    if (dead_range_is_hollow(scan->watch.real, scan->segment, offset, record)) {
+        return -ENOENT;
     }
     return scan->check_payload &&
                    segment_verify(&scan->watch.disk, scan->segment, offset,
@@ -246,7 +251,7 @@ static int replay_record(struct scan *scan,
     int rc = check_record(scan, offset, record);
 
     if (rc < 0) {
-        return rc;
+        return rc == -ENOENT ? 0 : rc;
     }
     if (record->type != RECORD_BLOCK) {
         return read_deletions(scan, offset, record);
@@ -269,7 +274,7 @@ static int drop_record(struct scan *scan, uint32_t offset, uint32_t end)
     return segment_set_erase(&store->set, scan->segment, offset, end);
 }
 
-/* Whether the bytes at `offset` are anything but a hole. */
+/* Whether the bytes at `offset` are anything but the result of an erasure. */
 static bool has_data(struct scan *scan, uint32_t offset)
 {
     uint8_t bytes[RECORD_ALIGN] = { 0 };
@@ -281,7 +286,8 @@ static bool has_data(struct scan *scan, uint32_t offset)
     }
     for (size_t i = 0; i < sizeof bytes; i++) {
         if (bytes[i] != 0) {
-            return true;
+            return !dead_range_cuts_header(scan->watch.real, scan->segment,
+                                           offset);
         }
     }
     return false;

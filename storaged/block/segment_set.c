@@ -186,16 +186,6 @@ static void close_idle_locked(struct segment_set *set)
     }
 }
 
-bool segment_set_has_excess_files(struct segment_set *set)
-{
-    bool has_excess;
-
-    (void)pthread_mutex_lock(&set->lock);
-    has_excess = set->n_open > set->n_open_max;
-    (void)pthread_mutex_unlock(&set->lock);
-    return has_excess;
-}
-
 static int open_locked(struct segment_set *set,
                        struct segment *segment,
                        int flags)
@@ -651,6 +641,16 @@ uint64_t segment_set_measure(struct segment_set *set, struct segment *segment)
     bytes = measure_locked(set, segment);
     (void)pthread_mutex_unlock(&set->lock);
     return bytes;
+}
+
+void segment_set_remeasure(struct segment_set *set, uint64_t number)
+{
+    struct segment *segment = segment_set_find(set, number);
+
+    (void)pthread_mutex_lock(&set->lock);
+    segment->measured = false;
+    (void)pthread_mutex_unlock(&set->lock);
+    (void)segment_set_measure(set, segment);
 }
 
 void segment_set_mark_covered(struct segment_set *set, struct segment *segment)

@@ -117,9 +117,6 @@ void segment_set_snapshot(struct segment_set *set, struct segment_chain *chain);
  * sync, it is then no longer changing. The caller holds the index lock. */
 void segment_set_mark_covered(struct segment_set *set, struct segment *segment);
 
-/* Whether more files are open than should be, because they need a sync. */
-bool segment_set_has_excess_files(struct segment_set *set);
-
 /* Truncate a segment that was added at start-up to `tail` bytes.
  * Errors: those of ftruncate(2). */
 MUST_CHECK int segment_set_truncate(struct segment_set *set,
@@ -158,13 +155,16 @@ void segment_set_start_writeback(struct segment_set *set, uint32_t size);
 int64_t segment_set_dirty_ms(struct segment_set *set);
 
 /* Unlink a segment, and free it once its last user has released it. It must not
- * be the active segment. The caller holds the index lock.
+ * be the active segment. The caller holds the eraser's lock.
  * Errors: those of unlink(2); the segment then remains. */
 MUST_CHECK int segment_set_remove(struct segment_set *set,
                                   struct segment *segment);
 
 /* Bytes that a segment takes on the disk. */
 uint64_t segment_set_measure(struct segment_set *set, struct segment *segment);
+
+/* Account for an erasure in a segment. The caller holds the eraser's lock. */
+void segment_set_remeasure(struct segment_set *set, uint64_t number);
 
 /* Bytes that the segments take on the disk. */
 uint64_t segment_set_allocated(struct segment_set *set);

@@ -10,6 +10,7 @@
 
 #include "common/log.h"
 #include "storaged/block/block_index.h"
+#include "storaged/block/dead_range.h"
 #include "storaged/block/index_place.h"
 #include "storaged/block/segment/segment.h"
 #include "storaged/extract/file_copy.h"
@@ -101,7 +102,9 @@ static int scan_segment(struct block_source *source,
                                  record.length, false };
         struct index_row old;
 
-        if (record.type == RECORD_BLOCK) {
+        if (record.type == RECORD_BLOCK &&
+            !dead_range_is_hollow(disk_system(), &source->open, from,
+                                  &record)) {
             rc = block_index_insert(source->index, &row, &old);
         }
         from += record_size(record.length);

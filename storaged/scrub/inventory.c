@@ -40,8 +40,8 @@
 #define BATCH_BLOCKS  512u
 #define STEP_PAUSE_MS 50
 
-/* Pause after a step of compaction. */
-#define COMPACT_PAUSE_MS 500
+/* Time for compaction between two passes. */
+#define COMPACT_MS 500
 
 /* Pause between passes. It is at least PASS_PAUSE_FACTOR times the duration of
  * the last pass, so that objects that stay degraded cost little. */
@@ -466,13 +466,30 @@ static int64_t pause_ms(const struct inventory *inventory,
                                                : pause;
 }
 
+/* `*ret_wait_ms` is 0 if more remains to be compacted, or else -1. */
+static int compact(struct inventory *inventory, int64_t *ret_wait_ms)
+{
+    struct block_store *store = inventory->config.store;
+    int64_t until_ms = clock_mono_ms() + COMPACT_MS;
+    uint64_t bytes;
+    int rc;
+
+    do {
+        struct disk_turn turn = block_store_wait_to_free(store, DISK_COMPACT);
+
+        rc = block_store_compact(store, &bytes);
+        disk_scheduler_end(&turn);
+    } while (rc == 0 && bytes > 0 && clock_mono_ms() < until_ms);
+    *ret_wait_ms = bytes > 0 ? 0 : -1;
+    return rc == -ENOSPC ? block_store_reclaim(store) : rc;
+}
+
 /* Run one step. On success `*ret_wait_ms` is the delay before the next one, or
  * -1 if the pass has ended. */
 static int run(struct inventory *inventory,
                struct batch *batch,
                int64_t *ret_wait_ms)
 {
-    uint64_t n_compacted = 0;
     int rc = 0;
 
     if (!inventory->is_running) {
@@ -491,9 +508,7 @@ static int run(struct inventory *inventory,
         *ret_wait_ms = 0;
         return rc;
     }
-    rc = block_store_compact(inventory->config.store, &n_compacted);
-    *ret_wait_ms = n_compacted > 0 ? COMPACT_PAUSE_MS : -1;
-    return rc == -ENOSPC ? 0 : rc;
+    return compact(inventory, ret_wait_ms);
 }
 
 /* A state that cannot be saved costs only repeated checks. */

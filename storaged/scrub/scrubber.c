@@ -10,14 +10,8 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 
-/* Limits of one step. */
-#define STEP_BLOCKS 32u
-#define STEP_MS     50
-
-/* The pause after a step, relative to its duration, while the store serves
- * other I/O and while it is idle. */
-#define BUSY_PAUSE_FACTOR  8
-#define IDLE_PAUSE_DIVISOR 4
+/* The most blocks that one step reads. */
+#define STEP_BLOCKS 256u
 
 /* Limits of the wait for the next step, the interval at which progress is
  * saved, and the delay after an error. */
@@ -134,17 +128,13 @@ static void count_damaged(struct scrubber *scrubber)
     (void)pthread_mutex_unlock(&scrubber->lock);
 }
 
-/* Verify a block and record any damage. A block that was deleted meanwhile is
- * not an error. An error means that the state of the block is unknown. */
-static int check_block(struct scrubber *scrubber,
-                       const struct block_info *block)
+/* Record any damage that `rc`, the result of a check, indicates. A block that
+ * was deleted meanwhile is not an error. An error means that the state of the
+ * block is unknown. */
+static int record_result(struct scrubber *scrubber,
+                         const struct block_info *block,
+                         int rc)
 {
-    int rc;
-
-    if (block->damage == DAMAGE_UNREFERENCED) {
-        return 0;
-    }
-    rc = block_store_check(scrubber->config.store, block);
     if (rc == -EBADMSG || rc == -EIO) {
         rc = block->damage == DAMAGE_NONE
                  ? block_store_mark_damaged(scrubber->config.store, block)
@@ -157,26 +147,36 @@ static int check_block(struct scrubber *scrubber,
     return rc == -ENOENT ? 0 : rc;
 }
 
-/* Check the next blocks. */
+/* Check the next run of blocks, or skip a block that no file needs. */
 static int check_some(struct scrubber *scrubber)
 {
+    struct block_store *store = scrubber->config.store;
+    uint64_t end = scrubber->vars[VAR_END];
     struct block_info blocks[STEP_BLOCKS];
-    int64_t until_ms = clock_mono_ms() + STEP_MS;
+    int results[STEP_BLOCKS] = { 0 };
+    size_t n_listed = 0;
     size_t n = 0;
-    int rc = block_store_walk(scrubber->config.store, scrubber->vars[VAR_NEXT],
-                              false, STEP_BLOCKS, blocks, &n);
+    int rc = block_store_walk(store, scrubber->vars[VAR_NEXT], false,
+                              STEP_BLOCKS, blocks, &n_listed);
 
-    for (size_t i = 0; i < n && rc == 0 && clock_mono_ms() < until_ms; i++) {
-        if (blocks[i].place >= scrubber->vars[VAR_END]) {
-            n = 0;
-            break;
-        }
-        rc = check_block(scrubber, &blocks[i]);
+    if (rc != 0) {
+        return rc;
+    }
+    if (n_listed == 0 || blocks[0].place >= end) {
+        return end_pass(scrubber);
+    }
+    while (n < n_listed && blocks[n].place < end &&
+           blocks[n].damage != DAMAGE_UNREFERENCED) {
+        n++;
+    }
+    n = n > 0 ? block_store_check_run(store, blocks, n, results) : 1;
+    for (size_t i = 0; i < n && rc == 0; i++) {
+        rc = record_result(scrubber, &blocks[i], results[i]);
         if (rc == 0) {
             count_checked(scrubber, &blocks[i]);
         }
     }
-    return rc == 0 && n == 0 ? end_pass(scrubber) : rc;
+    return rc;
 }
 
 /* Milliseconds until the pass falls behind its schedule; 0: it is behind. */
@@ -197,19 +197,16 @@ static int64_t wait_ms(const struct scrubber *scrubber, uint64_t period_s)
 /* Run one step of the pass. Returns the pause before the next one. */
 static int64_t continue_pass(struct scrubber *scrubber, int *ret_rc)
 {
-    struct block_store *store = scrubber->config.store;
-    uint64_t activity = block_store_activity(store);
-    int64_t start_ms = clock_mono_ms();
-    int64_t took_ms;
+    struct disk_scheduler *scheduler =
+        block_store_scheduler(scrubber->config.store);
+    struct disk_turn turn = disk_scheduler_begin(scheduler, DISK_SCRUB);
 
     *ret_rc = check_some(scrubber);
-    took_ms = clock_mono_ms() - start_ms + 1;
+    disk_scheduler_end(&turn);
     if (*ret_rc == 0 && clock_mono_ms() - scrubber->saved_ms >= SAVE_MS) {
         *ret_rc = save(scrubber);
     }
-    return block_store_activity(store) != activity
-               ? took_ms * BUSY_PAUSE_FACTOR
-               : took_ms / IDLE_PAUSE_DIVISOR;
+    return disk_scheduler_delay_ms(scheduler, DISK_SCRUB);
 }
 
 static bool is_requested(struct scrubber *scrubber)

@@ -4,7 +4,7 @@
  * Blocks are read in place order, which is sequential on the disk. The progress
  * of a pass is saved in the store's index, so the pass resumes after a restart.
  * If the index is lost, so are the progress and the marks of damaged blocks.
- * The scrubber backs off while the store serves other I/O.
+ * The disk's scheduler paces the reads (disk_scheduler.h).
  *
  * A damaged block is marked (block_store_mark_damaged()), and its intact parts
  * stay readable. The inventory reports it to the shard, and repair replaces

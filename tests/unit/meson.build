@@ -143,6 +143,7 @@ unit_tests = {
   'storaged/access/test_authorize.c': ['lib/valid_op.c'],
   'storaged/access/test_connection_limit.c': [],
   'storaged/backup/test_restore.c': ['lib/host_dirs.c', 'lib/meta_fixture.c'],
+  'storaged/block/test_block_background.c': ['lib/block_fixture.c'],
   'storaged/block/test_block_care.c': ['lib/block_fixture.c'],
   'storaged/block/test_block_faults.c': ['lib/block_fixture.c'],
   'storaged/block/test_block_files.c': ['lib/block_fixture.c'],

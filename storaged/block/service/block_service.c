@@ -30,6 +30,9 @@
 #define PUT_SLOW_MS  5
 #define PUT_AVOID_MS 1000
 
+/* Deletions that wait together share one sync. */
+#define DELETE_THREADS 16u
+
 #define N_METHODS 7u
 
 struct block_service {
@@ -40,6 +43,8 @@ struct block_service {
     struct background_gets *gets;  /* owned */
     struct thread_pool *transfers; /* owned: puts and gets */
     struct thread_pool *syncs;     /* owned: one thread */
+    struct thread_pool *deletes;   /* owned */
+    struct thread_pool *stats;     /* owned: one thread */
     struct thread_pool *admin; /* owned: one thread for all other requests */
     int64_t slow_until_ms;     /* atomic: until then pollers do no puts */
     uint64_t load;             /* atomic: see block_service_load() */
@@ -681,7 +686,7 @@ static void on_delete(struct rpc_request *request, void *context)
 {
     struct block_service *service = context;
 
-    (void)request_job_submit(service->admin, request, serve_delete, service);
+    (void)request_job_submit(service->deletes, request, serve_delete, service);
 }
 
 static void on_list(struct rpc_request *request, void *context)
@@ -714,7 +719,7 @@ static void on_stats(struct rpc_request *request, void *context)
     } else if (message->instance_only) {
         serve_stats(request, service);
     } else {
-        (void)request_job_submit(service->admin, request, serve_stats, service);
+        (void)request_job_submit(service->stats, request, serve_stats, service);
     }
 }
 
@@ -771,6 +776,13 @@ int block_service_new(const struct block_service_options *options,
     if (rc == 0) {
         rc = thread_pool_new_shared("block-admin", 1, &service->admin);
     }
+    if (rc == 0) {
+        rc = thread_pool_new_shared("block-delete", DELETE_THREADS,
+                                    &service->deletes);
+    }
+    if (rc == 0) {
+        rc = thread_pool_new_shared("block-stats", 1, &service->stats);
+    }
     if (rc < 0) {
         block_service_free(service);
         return rc;
@@ -795,6 +807,8 @@ void block_service_free(struct block_service *service)
     thread_pool_free(service->transfers);
     thread_pool_free(service->syncs);
     thread_pool_free(service->admin);
+    thread_pool_free(service->deletes);
+    thread_pool_free(service->stats);
     (void)pthread_mutex_destroy(&service->lock);
     free(service);
 }

@@ -178,6 +178,7 @@ START_TEST(tombstone_next_to_an_erased_block_is_left_whole)
     ck_assert_int_eq(block_store_delete_objects(store, &victim.object, 1, &n),
                      0);
     ck_assert_uint_eq(n, 1);
+    ck_assert_int_eq(block_store_reclaim(store), 0);
     ck_assert_int_eq(segment_set_use(&store->set, 1, &segment), 0);
     ck_assert_int_eq(segment_read_record(store->disk, segment, at, 0, &record),
                      0);
@@ -223,6 +224,7 @@ START_TEST(damage_is_found_and_remembered_until_the_block_is_put_again)
     ck_assert_int_eq(block_store_walk(store, 0, true, 2, list, &n), 0);
     ck_assert_uint_eq(n, 0);
     ck_assert_int_eq(fixture_check(store, &key, 0, 50000), 0);
+    ck_assert_int_eq(block_store_reclaim(store), 0);
     ck_assert_int_eq(block_store_check(store, &block), -ENOENT);
     block_store_close(store);
 
@@ -275,6 +277,7 @@ static void leave_a_quarter(struct block_store *store)
     ck_assert_int_eq(fixture_put(store, &last, 0, 1 << 20), 0);
     ck_assert_int_eq(block_store_delete_objects(store, dead, 3, &n), 0);
     ck_assert_uint_eq(n, N_MANY / 4 * 3);
+    ck_assert_int_eq(block_store_reclaim(store), 0);
     ck_assert_int_eq(block_store_sync(store), 0);
 }
 
@@ -295,6 +298,7 @@ static void compact_all(struct block_store *store)
     do {
         ck_assert_int_eq(block_store_compact(store, &bytes), 0);
     } while (bytes > 0);
+    ck_assert_int_eq(block_store_reclaim(store), 0);
 }
 
 START_TEST(space_of_small_blocks_comes_back)

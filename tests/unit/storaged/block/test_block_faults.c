@@ -12,6 +12,7 @@
 #include <check.h>
 #include <sqlite3.h>
 
+#include "storaged/block/block_state.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
@@ -225,6 +226,7 @@ static void delete_and_sync(struct block_store *store, int fd)
             0);
         ck_assert_uint_eq(n_blocks, N_BLOCKS);
     }
+    ck_assert_int_eq(block_store_reclaim(store), 0);
     ck_assert_int_eq(block_store_sync(store), 0);
 }
 
@@ -353,6 +355,7 @@ static void delete_without_sync(struct block_store *store, int fd)
     ck_assert_int_eq(block_store_delete_objects(
                          store, &(struct object_id){ 7, 2 }, 1, &n_blocks),
                      0);
+    ck_assert_int_eq(block_store_reclaim(store), 0);
     send_synced_size(fd);
 }
 
@@ -413,6 +416,7 @@ START_TEST(segment_stays_until_the_index_is_durable)
     }
     block_store_close(store);
     store = fixture_open();
+    worker_stop(&store->eraser.worker);
     ck_assert_int_eq(sqlite3_open(fixture_index("", path), &reader), SQLITE_OK);
     ck_assert_int_eq(
         sqlite3_exec(reader, "BEGIN; SELECT * FROM block", NULL, NULL, NULL),
@@ -420,12 +424,14 @@ START_TEST(segment_stays_until_the_index_is_durable)
     ck_assert_int_eq(block_store_delete_objects(store, &object, 1, &n_blocks),
                      0);
     ck_assert_uint_eq(n_blocks, 12);
+    ck_assert_int_eq(block_store_reclaim(store), -EAGAIN);
     ck_assert(fixture_segment(1, path));
     ck_assert_int_eq(sqlite3_exec(reader, "COMMIT", NULL, NULL, NULL),
                      SQLITE_OK);
     ck_assert_int_eq(sqlite3_close(reader), SQLITE_OK);
     ck_assert_int_eq(block_store_delete_objects(store, &object, 1, &n_blocks),
                      0);
+    ck_assert_int_eq(block_store_reclaim(store), 0);
     ck_assert(!fixture_segment(1, path));
     block_store_close(store);
 }

@@ -6,6 +6,7 @@
 
 #include <check.h>
 
+#include "storaged/block/block_state.h"
 #include "storaged/block/block_store.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
@@ -199,13 +200,11 @@ static void read_first_block(void)
     hooked.n_calls += rc == -ENOENT;
 }
 
-/* The deletion reads around block 4 when it has erased block 1, and before it
- * commits. */
+/* On a full disk, the index lists the block while it is being erased. */
 START_TEST(a_block_that_is_being_deleted_is_not_damaged)
 {
-    const struct object_id objects[] = { fixture_key(1, 0, 0).object,
-                                         fixture_key(4, 0, 0).object };
-    uint64_t n_deleted;
+    struct index_row *row = calloc(1, sizeof *row);
+    struct segment *segment;
     size_t n;
 
     open_hooked();
@@ -214,14 +213,16 @@ START_TEST(a_block_that_is_being_deleted_is_not_damaged)
     }
     ck_assert_int_eq(block_store_list(hooked.store, NULL, 1, &first_block, &n),
                      0);
-    ck_assert_int_eq(block_store_delete_objects(hooked.store,
-                                                &(struct object_id){ 0, 0 }, 1,
-                                                &n_deleted),
+    ck_assert_ptr_nonnull(row);
+    row->place = first_block.place;
+    ck_assert_int_eq(segment_set_use(&hooked.store->set, 1, &segment), 0);
+    erase_tracker_begin(&hooked.store->erase_tracker, row, 1);
+    ck_assert_int_eq(segment_erase(disk_system(), segment, _i == 0 ? 0 : 4096,
+                                   record_size(LENGTH)),
                      0);
-    hooked.hook = read_first_block;
-    ck_assert_int_eq(
-        block_store_delete_objects(hooked.store, objects, 2, &n_deleted), 0);
-    hooked.hook = NULL;
+    erase_tracker_end(&hooked.store->erase_tracker);
+    segment_set_release(&hooked.store->set, segment);
+    read_first_block();
     ck_assert_uint_gt(hooked.n_calls, 0);
     block_store_close(hooked.store);
 }
@@ -234,6 +235,7 @@ static void delete_first_object(void)
 
     ck_assert_int_eq(block_store_delete_objects(hooked.store, &object, 1, &n),
                      0);
+    ck_assert_int_eq(block_store_reclaim(hooked.store), 0);
 }
 
 START_TEST(a_read_that_a_deletion_overtakes_returns_no_zeros)
@@ -265,7 +267,8 @@ int main(void)
     tcase_add_loop_test(tcase, a_loss_while_running_fails_the_store, 0,
                         N_SEGMENT_LOSSES);
     tcase_add_loop_test(tcase, a_put_does_not_hide_a_loss, 0, N_SEGMENT_LOSSES);
-    tcase_add_test(tcase, a_block_that_is_being_deleted_is_not_damaged);
+    tcase_add_loop_test(tcase, a_block_that_is_being_deleted_is_not_damaged, 0,
+                        2);
     tcase_add_test(tcase, a_read_that_a_deletion_overtakes_returns_no_zeros);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

@@ -13,6 +13,7 @@
 #include "common/clock.h"
 #include "common/hash_table.h"
 #include "storaged/block/block_state.h"
+#include "storaged/block/index_tx.h"
 #include "storaged/sql/page_scrub.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/lib/synthetic_store.h"
@@ -109,6 +110,7 @@ static void delete_objects(struct block_store *store,
     ck_assert_int_eq(block_store_delete_objects(store, objects, n, &n_blocks),
                      0);
     ck_assert_uint_eq(n_blocks, n * SYNTHETIC_STRIPES);
+    ck_assert_int_eq(block_store_reclaim(store), 0);
 }
 
 static void segment_path(uint64_t number, char ret_path[128])
@@ -282,7 +284,7 @@ static void put_sync_put(struct block_store *store, int fd)
 
     put(store, 1);
     ck_assert_int_eq(block_store_sync(store), 0);
-    (void)stats_of(store);
+    ck_assert_int_eq(index_tx_flush(store), 0);
     block_store_get_history(store, &history);
     history.last_instance = block_store_instance(store);
     ck_assert_int_eq(write(fd, &history, sizeof history), sizeof history);
@@ -335,6 +337,7 @@ START_TEST(tombstones_go_with_the_last_block)
     objects[0] = fixture_key(1, 0, 0).object;
     ck_assert_int_eq(block_store_delete_objects(store, objects, 1, &n_blocks),
                      0);
+    ck_assert_int_eq(block_store_reclaim(store), 0);
     ck_assert_uint_eq(fixture_disk_usage(), 0);
     put(store, 2);
     block_store_close(store);

@@ -74,6 +74,7 @@ START_TEST(deleting_gives_space_back)
         }
     }
     ck_assert_int_eq(block_store_sync(store), 0);
+    ck_assert_int_eq(block_store_reclaim(store), 0);
     /* What is left: the last object, its neighbours' pages, and tombstones. */
     ck_assert_uint_le(fixture_disk_usage(),
                       size + 16384 + n_objects * record_size(16));
@@ -103,6 +104,7 @@ START_TEST(segment_without_live_blocks_is_removed)
     ck_assert_int_eq(block_store_delete_objects(store, &object, 1, &n_blocks),
                      0);
     ck_assert_uint_eq(n_blocks, 40);
+    ck_assert_int_eq(block_store_reclaim(store), 0);
     ck_assert(fixture_segment(0, path));
     ck_assert(!fixture_segment(1, path));
     ck_assert_int_eq(block_store_stats(store, &stats), 0);
@@ -259,6 +261,7 @@ START_TEST(really_full_disk_refuses_puts_and_can_be_emptied)
         rc = block_store_delete_objects(store, &object, 1, &n_blocks);
         ck_assert_int_eq(rc, 0);
         ck_assert_uint_eq(n_blocks, n_put);
+        ck_assert_int_eq(block_store_reclaim(store), 0);
         block_store_close(store);
         store = fixture_open();
     }
