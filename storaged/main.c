@@ -215,6 +215,24 @@ static int supervise(const struct process *process,
     return rc;
 }
 
+/* A restart in place happens while systemd's watchdog runs, and may rebuild the
+ * block index for hours. Like the first start, it has no time limit. */
+static int open_node(const struct node_config *config,
+                     struct node **ret_node,
+                     struct errmsg *msg)
+{
+    struct worker pinger = { 0 };
+    int rc = notify_keep_alive(&pinger);
+
+    if (rc != 0) {
+        errmsg_set(msg, "cannot start: %s", err_text(rc));
+        return rc;
+    }
+    rc = node_new(config, ret_node, msg);
+    worker_stop(&pinger);
+    return rc;
+}
+
 static int serve(const struct process *process,
                  struct node *node,
                  const struct daemon_options *options,
@@ -404,7 +422,7 @@ static int run_node(const struct process *process,
     if (rc != 0) { /* a clock that is ahead looks like an expiry */
         return fail(rc == -EKEYEXPIRED ? EXIT_NODE : EXIT_CONFIG, msg.text);
     }
-    rc = node_new(&config, &node, &msg);
+    rc = open_node(&config, &node, &msg);
     if (rc == 0) {
         record_mount(options);
         rc = serve(process, node, options, map, &msg);

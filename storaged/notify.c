@@ -25,3 +25,18 @@ int64_t notify_watchdog_ms(void)
                ? (int64_t)(timeout_us / 1000 / PINGS_PER_TIMEOUT)
                : 0;
 }
+
+/* worker_step */
+static int64_t ping(void *context)
+{
+    (void)context;
+    notify_send("WATCHDOG=1");
+    return notify_watchdog_ms();
+}
+
+int notify_keep_alive(struct worker *worker)
+{
+    return notify_watchdog_ms() > 0
+               ? worker_start(worker, "keep-alive", ping, NULL, 0)
+               : 0;
+}

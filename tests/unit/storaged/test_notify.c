@@ -82,6 +82,25 @@ START_TEST(signs_of_life_come_well_before_the_watchdog_bites)
 }
 END_TEST
 
+START_TEST(a_long_start_keeps_the_watchdog_quiet)
+{
+    struct worker worker = { 0 };
+    char name[64];
+
+    (void)snprintf(name, sizeof name, "@gabion-notify.%d", (int)getpid());
+    listen_at(name);
+    ck_assert_int_eq(setenv("WATCHDOG_USEC", "30000", 1), 0);
+    ck_assert_int_eq(notify_keep_alive(&worker), 0);
+    for (int n = 0; n < 3; n += strcmp(heard(), "WATCHDOG=1") == 0) {
+        (void)usleep(1000);
+    }
+    worker_request_stop(&worker);
+    while (heard()[0] != '\0') { /* a full socket would block the worker */
+    }
+    worker_stop(&worker);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("notify");
@@ -91,6 +110,7 @@ int main(void)
     tcase_add_loop_test(tests, systemd_hears_what_is_said, 0, 2);
     tcase_add_test(tests, without_systemd_nothing_happens);
     tcase_add_test(tests, signs_of_life_come_well_before_the_watchdog_bites);
+    tcase_add_test(tests, a_long_start_keeps_the_watchdog_quiet);
     suite_add_tcase(suite, tests);
     return run_suite(suite);
 }
