@@ -142,20 +142,11 @@ static int make_restores(struct node *node, const struct node_config *config)
     return restore_service_new(&options, &node->restores);
 }
 
-/* object_copier_config.load */
-static uint64_t get_load(void *context)
-{
-    struct node *node = context;
-
-    return block_service_load(node->blocks);
-}
-
 static int make_copier(struct node *node)
 {
     const struct object_copier_config copier = {
         .objio = restore_service_objio(node->restores),
-        .load = get_load,
-        .context = node,
+        .scheduler = block_store_scheduler(node->store),
     };
 
     return object_copier_new(&copier, &node->copier);

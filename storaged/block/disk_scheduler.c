@@ -15,7 +15,7 @@
 static const int64_t share_percent[DISK_CLASSES] = {
     [DISK_REPAIR] = 60,
     [DISK_DELETE] = 20,
-    [DISK_COMPACT] = 10,
+    [DISK_COMPACT] = 25,
     [DISK_SCRUB] = 10,
 };
 

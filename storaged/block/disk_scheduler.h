@@ -67,5 +67,5 @@ struct disk_turn disk_scheduler_begin(struct disk_scheduler *scheduler,
 struct disk_turn disk_scheduler_wait(struct disk_scheduler *scheduler,
                                      enum disk_class kind);
 
-/* Charge the time of a turn to its class. */
+/* Charge the time of a turn to its class. A turn holds no resources. */
 void disk_scheduler_end(const struct disk_turn *turn);

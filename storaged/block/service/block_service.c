@@ -47,7 +47,6 @@ struct block_service {
     struct thread_pool *stats;     /* owned: one thread */
     struct thread_pool *admin; /* owned: one thread for all other requests */
     int64_t slow_until_ms;     /* atomic: until then pollers do no puts */
-    uint64_t load;             /* atomic: see block_service_load() */
     block_service_stats_cb *send_stats; /* may be NULL */
     void *stats_context;                /* borrowed */
     _Atomic int64_t first_stats_ms; /* of the first NodeStats reply; 0: none */
@@ -585,7 +584,6 @@ static void serve_stats(struct rpc_request *request, void *context)
 
 static void count_load(struct block_service *service, bool is_background)
 {
-    (void)__atomic_fetch_add(&service->load, !is_background, __ATOMIC_RELAXED);
     if (!is_background) {
         disk_scheduler_note_request(block_store_scheduler(service->store));
     }
@@ -619,11 +617,6 @@ void block_service_on_damage(struct block_service *service,
 {
     service->damaged = damaged;
     service->damaged_context = context;
-}
-
-uint64_t block_service_load(const struct block_service *service)
-{
-    return __atomic_load_n(&service->load, __ATOMIC_RELAXED);
 }
 
 /* A thread switch adds a fifth to the time of a put, and a buffered write

@@ -40,11 +40,6 @@ MUST_CHECK int block_service_new(const struct block_service_options *options,
 const struct rpc_method *block_service_methods(struct block_service *service,
                                                size_t *ret_n);
 
-/* Return the number of foreground puts, syncs and gets (those that applications
- * wait for) since the start. Background work backs off when it increases.
- * Callable from any thread. */
-uint64_t block_service_load(const struct block_service *service);
-
 /* Have `send` complete and send each full NodeStats reply, on a thread that may
  * block, and each reply to `clock_only`, on one that must not. `context` is
  * borrowed while the server runs; call this before it starts. */

@@ -1,27 +1,16 @@
 #include "storaged/meta/jobs/object_copier.h"
 
 #include <errno.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <time.h>
 
-#include "common/clock.h"
 #include "common/thread/ticket_lock.h"
-
-/* The rest after a stripe that had company: so many times its time, but not
- * longer than REST_MS_MAX. */
-#define REST_FACTOR 3
-#define REST_MS_MAX 500
 
 struct object_copier {
     struct object_copier_config config;
-    struct ticket_lock
-        ticket_lock;      /* at copying a stripe; taken before `lock` */
-    pthread_mutex_t lock; /* guards is_stopping */
-    pthread_cond_t stopped;
-    bool is_stopping;
+    struct ticket_lock ticket_lock; /* held to copy a stripe */
+    _Atomic bool is_stopping;
 };
 
 /* How far a copy has come. */
@@ -33,27 +22,7 @@ struct source {
 static bool is_stopping(struct object_copier *copier,
                         const struct object_copy *copy)
 {
-    bool stopping;
-
-    (void)pthread_mutex_lock(&copier->lock);
-    stopping = copier->is_stopping;
-    (void)pthread_mutex_unlock(&copier->lock);
-    return stopping || copy->is_stopping(copy->context);
-}
-
-static void rest(struct object_copier *copier, int64_t ms)
-{
-    int64_t until_ms = clock_mono_ms() + (ms < REST_MS_MAX ? ms : REST_MS_MAX);
-    struct timespec until = { .tv_sec = until_ms / 1000,
-                              .tv_nsec = until_ms % 1000 * 1000000 };
-    int rc = 0;
-
-    (void)pthread_mutex_lock(&copier->lock);
-    while (!copier->is_stopping && rc == 0) {
-        rc = pthread_cond_clockwait(&copier->stopped, &copier->lock,
-                                    CLOCK_MONOTONIC, &until);
-    }
-    (void)pthread_mutex_unlock(&copier->lock);
+    return copier->is_stopping || copy->is_stopping(copy->context);
 }
 
 /* As objio_read(), but that nodes are away is a matter of this object: others
@@ -170,8 +139,7 @@ static int copy_stripes(struct object_copier *copier,
 
     for (uint32_t stripe = 0; left > 0 && rc == 0; stripe++) {
         size_t length = left < stripe_size ? (size_t)left : stripe_size;
-        uint64_t load;
-        int64_t begin_ms;
+        struct disk_turn turn;
 
         left -= length;
         if (copy->is_awaited) {
@@ -179,11 +147,12 @@ static int copy_stripes(struct object_copier *copier,
             continue;
         }
         ticket_lock_acquire(&copier->ticket_lock);
-        load = copier->config.load(copier->config.context);
-        begin_ms = clock_mono_ms();
+        turn = disk_scheduler_wait(copier->config.scheduler, DISK_COMPACT);
         rc = copy_stripe(copier, copy, &source, writer, stripe, length);
-        if (copier->config.load(copier->config.context) != load) {
-            rest(copier, REST_FACTOR * (clock_mono_ms() - begin_ms) + 1);
+        /* The copier's own reads count as repair, so it yields only to
+         * requests. */
+        if (disk_scheduler_has_requests(copier->config.scheduler)) {
+            disk_scheduler_end(&turn);
         }
         ticket_lock_release(&copier->ticket_lock);
     }
@@ -234,18 +203,13 @@ int object_copier_new(const struct object_copier_config *config,
     }
     copier->config = *config;
     ticket_lock_init(&copier->ticket_lock);
-    (void)pthread_mutex_init(&copier->lock, NULL);
-    (void)pthread_cond_init(&copier->stopped, NULL);
     *ret_copier = copier;
     return 0;
 }
 
 void object_copier_stop(struct object_copier *copier)
 {
-    (void)pthread_mutex_lock(&copier->lock);
     copier->is_stopping = true;
-    (void)pthread_cond_broadcast(&copier->stopped);
-    (void)pthread_mutex_unlock(&copier->lock);
 }
 
 void object_copier_free(struct object_copier *copier)
@@ -253,8 +217,6 @@ void object_copier_free(struct object_copier *copier)
     if (copier == NULL) {
         return;
     }
-    (void)pthread_cond_destroy(&copier->stopped);
-    (void)pthread_mutex_destroy(&copier->lock);
     ticket_lock_close(&copier->ticket_lock);
     free(copier);
 }

@@ -1,7 +1,7 @@
 /* Builds new objects from pieces of existing ones. All shards of a node share
  * one copier, which copies one stripe at a time to limit memory use and the
- * delay to clients. If the node served client I/O while a stripe was copied,
- * the copier then sleeps for longer than the stripe took. Thread-safe. */
+ * delay to clients. While the node serves clients, it keeps to compaction's
+ * share of the time. Thread-safe. */
 #pragma once
 
 #include <stdbool.h>
@@ -9,17 +9,14 @@
 
 #include "common/err.h"
 #include "common/object/objio.h"
+#include "storaged/block/disk_scheduler.h"
 #include "storaged/meta/jobs/rewrite_plan.h"
 
 struct object_copier;
 
 struct object_copier_config {
-    struct objio *objio; /* borrowed */
-
-    /* Returns a counter that grows with client I/O on the node
-     * (block_service_load()). */
-    uint64_t (*load)(void *context);
-    void *context; /* borrowed, for load */
+    struct objio *objio;              /* borrowed */
+    struct disk_scheduler *scheduler; /* borrowed */
 };
 
 /* Errors: -ENOMEM */

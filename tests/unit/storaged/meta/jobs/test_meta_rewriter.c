@@ -25,12 +25,13 @@ static uint64_t serial;                /* of the last object */
 static uint8_t content[2 * FILE_SIZE]; /* that the file has */
 static void (*while_copying)(void);    /* runs once */
 
-/* object_copier_config.load: on the rewriter's thread, around each stripe. */
-static uint64_t get_load(void *context)
+static struct disk_scheduler scheduler;
+
+/* The scheduler's clock: on the rewriter's thread, around each stripe. */
+static int64_t hooked_clock(void)
 {
     void (*run)(void) = while_copying;
 
-    (void)context;
     while_copying = NULL;
     if (run != NULL) {
         run();
@@ -41,7 +42,7 @@ static uint64_t get_load(void *context)
 static void setup(void)
 {
     struct objio_config config = { .timeout_ms = SOON_MS };
-    struct object_copier_config copier = { .load = get_load };
+    struct object_copier_config copier = { .scheduler = &scheduler };
 
     serial = 0;
     memset(content, 0, sizeof content);
@@ -53,6 +54,7 @@ static void setup(void)
     config.io = block_fake_io(fake);
     config.placement = fixture.map->placement;
     ck_assert_int_eq(objio_new(&config, &objio), 0);
+    disk_scheduler_init(&scheduler, hooked_clock);
     copier.objio = objio;
     ck_assert_int_eq(object_copier_new(&copier, &fixture.copier), 0);
 }

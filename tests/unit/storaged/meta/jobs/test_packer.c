@@ -43,12 +43,13 @@ struct place {
     Gabion__Attr attr;
 };
 
-/* object_copier_config.load: on the rewriter's thread, around each stripe. */
-static uint64_t get_load(void *context)
+static struct disk_scheduler scheduler;
+
+/* The scheduler's clock: on the rewriter's thread, around each stripe. */
+static int64_t hooked_clock(void)
 {
     void (*run)(void) = atomic_exchange(&while_copying, NULL);
 
-    (void)context;
     if (run != NULL) {
         run();
     }
@@ -85,7 +86,7 @@ static void restart(uint32_t rewrite_after_s)
 static void setup(void)
 {
     struct objio_config config = { .timeout_ms = SOON_MS };
-    struct object_copier_config copier = { .load = get_load };
+    struct object_copier_config copier = { .scheduler = &scheduler };
 
     snapshot = 0;
     while_copying = NULL;
@@ -96,6 +97,7 @@ static void setup(void)
     config.io = block_fake_io(fake);
     config.placement = fixture.map->placement;
     ck_assert_int_eq(objio_new(&config, &objio), 0);
+    disk_scheduler_init(&scheduler, hooked_clock);
     copier.objio = objio;
     ck_assert_int_eq(object_copier_new(&copier, &fixture.copier), 0);
 }
