@@ -26,17 +26,17 @@
 #define SHRINK_MS       5000
 #define SHRINK_PAUSE_MS 50
 
-/* Bytes that a stream of puts may write before writeback starts. */
-#define WRITEBACK_SIZE (8u << 20)
+/* Open runs are checked for expiry at this interval. */
+#define RUNS_MS 1000
 
 /* Delay while there is no work. */
 #define IDLE_MS 3600000
 
 void block_flusher_notify(struct block_store *store,
                           size_t n_rows,
-                          uint32_t backlog)
+                          bool needs_writeback)
 {
-    if (n_rows == 1 || n_rows % FLUSH_ROWS == 0 || backlog >= WRITEBACK_SIZE) {
+    if (n_rows == 1 || n_rows % FLUSH_ROWS == 0 || needs_writeback) {
         worker_wake(&store->flusher.worker);
     }
 }
@@ -115,7 +115,7 @@ static int64_t step(void *context)
     size_t n_rows = pending_count(&store->pending);
     bool is_due = clock_mono_ms() >= next_flush_ms(store);
 
-    segment_set_start_writeback(&store->set, WRITEBACK_SIZE);
+    segment_set_start_writeback(&store->set);
     if (segment_set_dirty_ms(&store->set) >= SYNC_MS &&
         !block_store_has_failed(store) && block_store_sync(store) == 0) {
         (void)index_tx_flush(store);
@@ -131,6 +131,10 @@ static int64_t step(void *context)
         sync_index(store);
     }
     shrink_index(store);
+    if (segment_set_close_runs(&store->set, true) &&
+        next_delay_ms(store) > RUNS_MS) {
+        return RUNS_MS;
+    }
     return next_delay_ms(store);
 }
 

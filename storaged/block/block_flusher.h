@@ -24,7 +24,7 @@ struct block_flusher {
 MUST_CHECK int block_flusher_start(struct block_store *store);
 
 /* Report a completed put: `n_rows` rows are waiting for the index, and
- * `backlog` bytes for writeback. Cheap and thread-safe. */
+ * `needs_writeback` is from segment_set_complete(). Cheap and thread-safe. */
 void block_flusher_notify(struct block_store *store,
                           size_t n_rows,
-                          uint32_t backlog);
+                          bool needs_writeback);

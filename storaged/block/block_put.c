@@ -100,8 +100,9 @@ int block_store_append(struct block_store *store,
                        const struct block_payload *payload,
                        struct reservation *ret_reservation)
 {
-    int rc = segment_set_reserve(&store->set, record_size(record->length),
-                                 ret_reservation);
+    int rc = segment_set_reserve(
+        &store->set, record->type == RECORD_BLOCK ? &record->key.object : NULL,
+        record_size(record->length), ret_reservation);
 
     if (rc == 0) {
         rc = write_checked(store, ret_reservation, record, payload);
@@ -225,11 +226,11 @@ static int put(struct block_store *store,
     is_new = rc == 0 && reservation.segment != NULL;
     n_rows = pending_release(&store->pending, key, is_new ? &row : NULL);
     if (is_new) {
-        uint32_t backlog =
+        bool needs_writeback =
             segment_set_complete(&store->set, &reservation, true);
 
         row_cache_put(&store->rows, &row);
-        block_flusher_notify(store, n_rows, backlog);
+        block_flusher_notify(store, n_rows, needs_writeback);
     }
     if (rc == 0) {
         (void)__atomic_add_fetch(&store->counts.puts, 1, __ATOMIC_RELAXED);

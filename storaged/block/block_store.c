@@ -379,6 +379,7 @@ void block_store_close(struct block_store *store)
         return;
     }
     worker_stop(&store->flusher.worker);
+    (void)segment_set_close_runs(&store->set, false);
     block_eraser_stop(store);
     clean = block_store_sync(store) == 0 && index_tx_flush(store) == 0 &&
             block_store_set_variables(store, VAR_CLOSED, &store->instance, 1) ==

@@ -142,8 +142,8 @@ enum block_damage {
 
 struct block_info {
     struct block_key key;
-    /* current location (segment.h); while the store is open, later puts get
-     * greater places */
+    /* current location (segment.h); while the store is open, later puts of the
+     * object get greater places */
     uint64_t place;
     uint32_t length; /* bytes */
     enum block_damage damage;
@@ -168,7 +168,8 @@ MUST_CHECK int block_store_walk(struct block_store *store,
                                 struct block_info *ret_blocks,
                                 size_t *ret_n);
 
-/* Return a lower bound for the places of all future puts. */
+/* Return a lower bound for the places of all future puts. It ends the runs
+ * (object_runs.h), so call it rarely. */
 uint64_t block_store_next_place(struct block_store *store);
 
 /* Return the scheduler of the store's disk; borrowed. */

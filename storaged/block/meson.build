@@ -20,9 +20,11 @@ storaged_sources += files(
   'index_place.c',
   'index_stamp.c',
   'index_tx.c',
+  'object_runs.c',
   'pending.c',
   'reclaim_queue.c',
   'recovery.c',
   'row_cache.c',
+  'segment_append.c',
   'segment_set.c',
 )

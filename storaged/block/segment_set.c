@@ -3,7 +3,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
@@ -13,7 +12,7 @@
 
 #include "common/array.h"
 #include "common/clock.h"
-#include "common/log.h"
+#include "storaged/block/segment_set_internal.h"
 
 /* Segments may use a quarter of the process's file descriptors. */
 static unsigned open_files_max(void)
@@ -35,6 +34,7 @@ void segment_set_init(struct segment_set *set,
            size_max >= record_size(RECORD_PAYLOAD_MAX));
     memset(set, 0, sizeof *set);
     (void)pthread_mutex_init(&set->lock, NULL);
+    (void)pthread_cond_init(&set->rolled, NULL);
     TAILQ_INIT(&set->reservations);
     TAILQ_INIT(&set->changing);
     TAILQ_INIT(&set->open);
@@ -61,6 +61,7 @@ void segment_set_close(struct segment_set *set)
     }
     free(set->segments);
     (void)close(set->dir_fd);
+    (void)pthread_cond_destroy(&set->rolled);
     (void)pthread_mutex_destroy(&set->lock);
 }
 
@@ -186,33 +187,72 @@ static void close_idle_locked(struct segment_set *set)
     }
 }
 
-static int open_locked(struct segment_set *set,
-                       struct segment *segment,
-                       int flags)
+/* Open a segment's file. Returns the descriptor or a negative errno. Releases
+ * the lock meanwhile. */
+static int open_file_locked(struct segment_set *set,
+                            const char *name,
+                            int flags)
 {
-    char name[SEGMENT_NAME_SIZE];
+    int fd;
 
     close_idle_locked(set);
-    segment_name(segment->number, segment->salt, name);
-    segment->fd = openat(set->dir_fd, name, O_RDWR | O_CLOEXEC | flags, 0600);
-    if (segment->fd < 0) {
-        return -errno;
-    }
-    TAILQ_INSERT_TAIL(&set->open, segment, open_link);
-    set->n_open++;
-    return 0;
+    (void)pthread_mutex_unlock(&set->lock);
+    fd = openat(set->dir_fd, name, O_RDWR | O_CLOEXEC | flags, 0600);
+    fd = fd < 0 ? -errno : fd;
+    (void)pthread_mutex_lock(&set->lock);
+    return fd;
 }
 
+static void attach_locked(struct segment_set *set,
+                          struct segment *segment,
+                          int fd)
+{
+    if (segment->fd >= 0) { /* another thread was faster */
+        (void)close(fd);
+        return;
+    }
+    segment->fd = fd;
+    TAILQ_INSERT_TAIL(&set->open, segment, open_link);
+    set->n_open++;
+}
+
+/* Closing an unlinked file frees its space, so the last user of a removed
+ * segment releases the lock meanwhile. */
+static void release_locked(struct segment_set *set, struct segment *segment)
+{
+    assert(segment->n_users > 0);
+    segment->n_users--;
+    if (!segment->removed || segment->n_users > 0) {
+        return;
+    }
+    if (segment->fd >= 0) {
+        TAILQ_REMOVE(&set->open, segment, open_link);
+        set->n_open--;
+    }
+    (void)pthread_mutex_unlock(&set->lock);
+    segment_free(segment);
+    (void)pthread_mutex_lock(&set->lock);
+}
+
+/* Releases the lock meanwhile if the file is closed. */
 static int use_locked(struct segment_set *set, struct segment *segment)
 {
-    int rc = segment->fd < 0 ? open_locked(set, segment, 0) : 0;
+    segment->n_users++;
+    if (segment->fd < 0) {
+        char name[SEGMENT_NAME_SIZE];
+        int fd;
 
-    if (rc == 0) {
-        segment->n_users++;
-        TAILQ_REMOVE(&set->open, segment, open_link);
-        TAILQ_INSERT_TAIL(&set->open, segment, open_link);
+        segment_name(segment->number, segment->salt, name);
+        fd = open_file_locked(set, name, 0);
+        if (fd < 0) {
+            release_locked(set, segment);
+            return fd;
+        }
+        attach_locked(set, segment, fd);
     }
-    return rc;
+    TAILQ_REMOVE(&set->open, segment, open_link);
+    TAILQ_INSERT_TAIL(&set->open, segment, open_link);
+    return 0;
 }
 
 int segment_set_use(struct segment_set *set,
@@ -220,26 +260,18 @@ int segment_set_use(struct segment_set *set,
                     struct segment **ret_segment)
 {
     struct segment **found;
+    struct segment *segment;
     int rc;
 
     (void)pthread_mutex_lock(&set->lock);
     found = find_locked(set, number);
-    rc = found != NULL ? use_locked(set, *found) : -ENOENT;
+    segment = found != NULL ? *found : NULL;
+    rc = segment != NULL ? use_locked(set, segment) : -ENOENT;
     if (rc == 0) {
-        *ret_segment = *found;
+        *ret_segment = segment;
     }
     (void)pthread_mutex_unlock(&set->lock);
     return rc;
-}
-
-static void release_locked(struct segment_set *set, struct segment *segment)
-{
-    assert(segment->n_users > 0);
-    segment->n_users--;
-    if (segment->removed && segment->n_users == 0) {
-        close_locked(set, segment);
-        free(segment);
-    }
 }
 
 void segment_set_release(struct segment_set *set, struct segment *segment)
@@ -249,8 +281,13 @@ void segment_set_release(struct segment_set *set, struct segment *segment)
     (void)pthread_mutex_unlock(&set->lock);
 }
 
-static void mark_dirty_locked(struct segment_set *set, struct segment *segment)
+void segment_set_mark_dirty_locked(struct segment_set *set,
+                                   struct segment *segment)
 {
+    assert(segment->fd >= 0);
+    if (segment->removed) {
+        return;
+    }
     set_changing_locked(set, segment, true);
     segment->dirty = true;
     segment->measured = false;
@@ -259,133 +296,62 @@ static void mark_dirty_locked(struct segment_set *set, struct segment *segment)
     }
 }
 
-/* Create a new active segment. */
+/* Create a new active segment. Releases the lock meanwhile. */
 static int roll_locked(struct segment_set *set)
 {
+    uint64_t number = set->last_number + 1;
+    char name[SEGMENT_NAME_SIZE];
     struct segment *segment;
     uint64_t salt;
+    int fd;
     int rc;
 
     if (getrandom(&salt, sizeof salt, 0) != (ssize_t)sizeof salt) {
         return -EIO;
     }
-    rc = append_locked(set, set->last_number + 1, salt, &segment);
+    segment_name(number, salt, name);
+    set->is_rolling = true;
+    fd = open_file_locked(set, name, O_CREAT | O_EXCL);
+    set->is_rolling = false;
+    (void)pthread_cond_broadcast(&set->rolled);
+    set->last_number = number;
+    if (fd < 0) {
+        return fd;
+    }
+    rc = append_locked(set, number, salt, &segment);
     if (rc < 0) {
+        (void)close(fd);
+        (void)unlinkat(set->dir_fd, name, 0);
         return rc;
     }
-    rc = open_locked(set, segment, O_CREAT | O_EXCL);
-    if (rc < 0) {
-        set->n_segments--;
-        free(segment);
-        return rc;
-    }
+    attach_locked(set, segment, fd);
     set_changing_locked(set, segment, true);
     set->active = segment;
     set->dir_dirty = true;
     return 0;
 }
 
-int segment_set_reserve(struct segment_set *set,
-                        uint32_t size,
-                        struct reservation *ret_reservation)
+int segment_set_prepare_locked(struct segment_set *set, uint32_t size)
 {
-    struct segment *segment;
+    struct segment *active = set->active;
     int rc = 0;
 
-    assert(size % RECORD_ALIGN == 0);
-    (void)pthread_mutex_lock(&set->lock);
-    if (set->active == NULL || set->size_max - set->active->tail < size) {
+    if (active != NULL && set->size_max - active->tail >= size) {
+        if (active->fd >= 0) {
+            return 0;
+        }
+        rc = use_locked(set, active);
+        if (rc == 0) {
+            release_locked(set, active);
+        } else if (set->active != active) {
+            rc = 0;
+        }
+    } else if (set->is_rolling) {
+        (void)pthread_cond_wait(&set->rolled, &set->lock);
+    } else {
         rc = roll_locked(set);
     }
-    if (rc == 0) {
-        rc = use_locked(set, set->active);
-    }
-    if (rc == 0) {
-        segment = set->active;
-        *ret_reservation = (struct reservation){ .segment = segment,
-                                                 .offset = segment->tail,
-                                                 .size = size };
-        segment->tail += size;
-        TAILQ_INSERT_TAIL(&set->reservations, ret_reservation, link);
-    }
-    (void)pthread_mutex_unlock(&set->lock);
-    return rc;
-}
-
-/* Cancel a reservation: truncate the file if it is the last one, or else punch
- * a hole. */
-static void cancel_locked(struct segment_set *set,
-                          struct reservation *reservation)
-{
-    struct segment *segment = reservation->segment;
-    uint32_t offset = reservation->offset;
-    uint32_t end = offset + reservation->size;
-    int rc;
-
-    if (end == segment->tail && ftruncate(segment->fd, (off_t)offset) == 0) {
-        segment->tail = offset;
-        return;
-    }
-    rc = segment_erase(set->disk, segment, offset, end);
-    if (rc < 0) {
-        log_warn("cannot erase a partially written block segment=%" PRIx64
-                 " offset=%u error=%s",
-                 segment->number, offset, err_text(rc));
-    }
-}
-
-uint32_t segment_set_complete(struct segment_set *set,
-                              struct reservation *reservation,
-                              bool stored)
-{
-    struct segment *segment = reservation->segment;
-    uint32_t backlog;
-
-    (void)pthread_mutex_lock(&set->lock);
-    if (!stored) {
-        cancel_locked(set, reservation);
-    }
-    TAILQ_REMOVE(&set->reservations, reservation, link);
-    mark_dirty_locked(set, segment);
-    backlog = segment->tail - segment->writeback_end;
-    release_locked(set, segment);
-    (void)pthread_mutex_unlock(&set->lock);
-    return backlog;
-}
-
-static uint32_t completed_locked(const struct segment_set *set,
-                                 const struct segment *segment)
-{
-    for (const struct reservation *r = TAILQ_FIRST(&set->reservations);
-         r != NULL; r = TAILQ_NEXT(r, link)) {
-        if (r->segment == segment) {
-            return r->offset;
-        }
-    }
-    return segment->tail;
-}
-
-uint64_t segment_set_next_place(struct segment_set *set)
-{
-    uint64_t place;
-
-    (void)pthread_mutex_lock(&set->lock);
-    place = set->active != NULL
-                ? place_make(set->active, completed_locked(set, set->active))
-                : (set->last_number + 1) << PLACE_BITS;
-    (void)pthread_mutex_unlock(&set->lock);
-    return place;
-}
-
-uint64_t segment_set_end_place(struct segment_set *set)
-{
-    uint64_t place;
-
-    (void)pthread_mutex_lock(&set->lock);
-    place = set->active != NULL ? place_make(set->active, set->active->tail)
-                                : (set->last_number + 1) << PLACE_BITS;
-    (void)pthread_mutex_unlock(&set->lock);
-    return place;
+    return rc < 0 ? rc : -EAGAIN;
 }
 
 void segment_set_snapshot(struct segment_set *set, struct segment_chain *chain)
@@ -393,16 +359,18 @@ void segment_set_snapshot(struct segment_set *set, struct segment_chain *chain)
     (void)pthread_mutex_lock(&set->lock);
     for (struct segment *segment = TAILQ_FIRST(&set->changing); segment != NULL;
          segment = TAILQ_NEXT(segment, changing_link)) {
+        bool is_idle;
+
         if (!segment->is_in_tx) {
             segment->is_in_tx = true;
             STAILQ_INSERT_TAIL(chain, segment, tx_link);
         }
-        segment->completed = completed_locked(set, segment);
+        segment->completed =
+            segment_set_completed_locked(set, segment, &is_idle);
         segment->stable = segment->completed < segment->synced
                               ? segment->completed
                               : segment->synced;
-        segment->is_sealed =
-            segment->completed == segment->tail && segment != set->active;
+        segment->is_sealed = is_idle && segment != set->active;
         if (segment->unreadable) {
             segment->stable = 0;
             segment->is_sealed = false;
@@ -465,7 +433,7 @@ int segment_set_erase(struct segment_set *set,
     int rc = segment_erase(set->disk, segment, from, end);
 
     (void)pthread_mutex_lock(&set->lock);
-    mark_dirty_locked(set, segment);
+    segment_set_mark_dirty_locked(set, segment);
     (void)pthread_mutex_unlock(&set->lock);
     return rc;
 }
@@ -497,10 +465,13 @@ static int collect_dirty(struct segment_set *set,
     }
     for (segment = TAILQ_FIRST(&set->changing); segment != NULL && rc == 0;
          segment = TAILQ_NEXT(segment, changing_link)) {
-        if (segment->dirty && (rc = use_locked(set, segment)) == 0) {
+        if (segment->dirty) {
+            assert(segment->fd >= 0);
+            segment->n_users++;
             segment->dirty = false;
             targets[n].segment = segment;
-            targets[n++].completed = completed_locked(set, segment);
+            targets[n++].completed =
+                segment_set_completed_locked(set, segment, NULL);
         }
     }
     if (rc == 0) {
@@ -539,6 +510,11 @@ int segment_set_sync(struct segment_set *set)
     int rc = collect_dirty(set, &targets, &n_targets);
     int sync_rc;
 
+    /* The files can then share a commit of the filesystem's journal. */
+    for (size_t i = 1; i < n_targets; i++) {
+        (void)sync_file_range(targets[i].segment->fd, 0, 0,
+                              SYNC_FILE_RANGE_WRITE);
+    }
     for (size_t i = 0; i < n_targets; i++) {
         struct segment *segment = targets[i].segment;
 
@@ -567,39 +543,23 @@ int64_t segment_set_dirty_ms(struct segment_set *set)
     return since != 0 ? clock_mono_ms() - since + 1 : 0;
 }
 
-void segment_set_start_writeback(struct segment_set *set, uint32_t size)
-{
-    struct segment *active;
-    uint32_t from = 0;
-    uint32_t end;
-
-    (void)pthread_mutex_lock(&set->lock);
-    active = set->active;
-    end = active != NULL ? completed_locked(set, active) : 0;
-    if (active == NULL || end < size || active->writeback_end > end - size ||
-        use_locked(set, active) < 0) {
-        (void)pthread_mutex_unlock(&set->lock);
-        return;
-    }
-    from = active->writeback_end;
-    active->writeback_end = end;
-    (void)pthread_mutex_unlock(&set->lock);
-    (void)sync_file_range(active->fd, (off_t)from, (off_t)(end - from),
-                          SYNC_FILE_RANGE_WRITE);
-    segment_set_release(set, active);
-}
-
 int segment_set_remove(struct segment_set *set, struct segment *segment)
 {
     char name[SEGMENT_NAME_SIZE];
     int rc = 0;
 
-    assert(segment != set->active);
     segment_name(segment->number, segment->salt, name);
     (void)pthread_mutex_lock(&set->lock);
+    assert(segment != set->active && segment->n_runs == 0);
+    segment->removed = true;
+    segment->n_users++;
+    (void)pthread_mutex_unlock(&set->lock);
     if (unlinkat(set->dir_fd, name, 0) < 0 && errno != ENOENT) {
         rc = -errno;
-    } else {
+    }
+    (void)pthread_mutex_lock(&set->lock);
+    segment->removed = rc == 0;
+    if (rc == 0) {
         size_t at = (size_t)(find_locked(set, segment->number) - set->segments);
 
         set_changing_locked(set, segment, false);
@@ -608,10 +568,8 @@ int segment_set_remove(struct segment_set *set, struct segment *segment)
         memmove(set->segments + at, set->segments + at + 1,
                 (set->n_segments - at) * sizeof(struct segment *));
         set->dir_dirty = true;
-        segment->removed = true;
-        segment->n_users++;
-        release_locked(set, segment);
     }
+    release_locked(set, segment);
     (void)pthread_mutex_unlock(&set->lock);
     return rc;
 }
@@ -677,8 +635,9 @@ uint64_t segment_set_allocated(struct segment_set *set)
     return bytes;
 }
 
-static int check_file_locked(const struct segment_set *set,
-                             const struct segment *segment)
+static int check_file(const struct segment_set *set,
+                      const struct segment *segment,
+                      int fd)
 {
     uint32_t size = __atomic_load_n(&segment->file_size, __ATOMIC_ACQUIRE);
     char name[SEGMENT_NAME_SIZE];
@@ -689,8 +648,7 @@ static int check_file_locked(const struct segment_set *set,
     if (fstatat(set->dir_fd, name, &named, 0) < 0) {
         return errno == ENOENT ? -ESTALE : errno == ENOMEM ? 0 : -errno;
     }
-    if (segment->fd >= 0 && fstat(segment->fd, &opened) == 0 &&
-        opened.st_ino != named.st_ino) {
+    if (fd >= 0 && fstat(fd, &opened) == 0 && opened.st_ino != named.st_ino) {
         return -ESTALE;
     }
     return named.st_size < (off_t)size ? -ESTALE : 0;
@@ -698,17 +656,23 @@ static int check_file_locked(const struct segment_set *set,
 
 int segment_set_check_files(struct segment_set *set, size_t n)
 {
-    bool has_more = true;
     int rc = 0;
 
-    for (size_t i = 0; i < n && has_more && rc == 0; i++) {
-        (void)pthread_mutex_lock(&set->lock);
-        has_more = i < set->n_segments;
-        if (has_more) {
-            set->next_check = (set->next_check + 1) % set->n_segments;
-            rc = check_file_locked(set, set->segments[set->next_check]);
-        }
+    (void)pthread_mutex_lock(&set->lock);
+    for (size_t i = 0; i < n && i < set->n_segments && rc == 0; i++) {
+        struct segment *segment;
+        int fd;
+
+        set->next_check = (set->next_check + 1) % set->n_segments;
+        segment = set->segments[set->next_check];
+        segment->n_users++;
+        fd = segment->fd;
         (void)pthread_mutex_unlock(&set->lock);
+        rc = check_file(set, segment, fd);
+        (void)pthread_mutex_lock(&set->lock);
+        rc = segment->removed ? 0 : rc;
+        release_locked(set, segment);
     }
+    (void)pthread_mutex_unlock(&set->lock);
     return rc;
 }

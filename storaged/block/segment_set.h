@@ -3,9 +3,13 @@
  *
  * Records are appended to one segment, the active one. A writer reserves a
  * place under the lock, writes without the lock, and then completes
- * the reservation. Until then the writer has exclusive use of the place. Below
- * a segment's first incomplete reservation, everything is a complete record or
- * a hole.
+ * the reservation. Until then the writer has exclusive use of the place.
+ *
+ * While an object has an open run (object_runs.h), all its records go there,
+ * even if the segment is no longer active. The records of one object thus have
+ * increasing places, and recovery can tell the later copy of a block. Below a
+ * segment's first incomplete reservation and the unused parts of its open runs,
+ * everything is a complete record or a hole.
  *
  * A segment is *changing* from its creation, discovery or an erasure until it
  * is sealed, synced and covered by the index. Syncs, transactions and space
@@ -19,14 +23,26 @@
 #include <sys/queue.h>
 
 #include "common/err.h"
+#include "storaged/block/object_runs.h"
 #include "storaged/block/segment/segment.h"
+
+/* Further ranges are left to the next sync. */
+#define WRITEBACKS_MAX 128u
+
+/* The bytes from..end-1 of a segment, which are due for writeback. */
+struct writeback_range {
+    uint64_t number;
+    uint32_t from;
+    uint32_t end; /* 0: none */
+};
 
 /* A place that is being written. The writer provides the memory. */
 struct reservation {
-    struct segment *segment;       /* counted by n_users */
-    uint32_t offset;               /* bytes */
-    uint32_t size;                 /* bytes, a multiple of RECORD_ALIGN */
-    TAILQ_ENTRY(reservation) link; /* guard: the set's lock */
+    struct segment *segment;          /* counted by n_users */
+    uint32_t offset;                  /* bytes */
+    uint32_t size;                    /* bytes, a multiple of RECORD_ALIGN */
+    struct writeback_range writeback; /* due once it is written */
+    TAILQ_ENTRY(reservation) link;    /* guard: the set's lock */
 };
 
 struct segment_set {
@@ -38,6 +54,11 @@ struct segment_set {
     struct segment **segments; /* owned, sorted by number */
     size_t n_segments;
     struct segment *active; /* borrowed; NULL: the next put creates one */
+    bool is_rolling;        /* a thread is creating the next active segment */
+    pthread_cond_t rolled;  /* it has finished */
+    struct object_runs runs;
+    struct writeback_range writebacks[WRITEBACKS_MAX];
+    size_t n_writebacks;
     TAILQ_HEAD(, reservation)
     reservations; /* borrowed: those in progress, oldest first */
     struct segment_queue changing; /* borrowed */
@@ -64,7 +85,7 @@ void segment_set_init(struct segment_set *set,
                       uint32_t size_max,
                       struct disk *disk);
 
-/* No thread may still be using the set. */
+/* No thread may still be using the set, and no run may be open. */
 void segment_set_close(struct segment_set *set);
 
 /* Add a segment that was found on the disk. Start-up only, in
@@ -87,26 +108,31 @@ MUST_CHECK int segment_set_use(struct segment_set *set,
                                struct segment **ret_segment);
 void segment_set_release(struct segment_set *set, struct segment *segment);
 
-/* Reserve `size` bytes, a multiple of RECORD_ALIGN, at the end of the active
- * segment, or of a new one.
+/* Reserve `size` bytes, a multiple of RECORD_ALIGN, in the run of `object`, or
+ * at the end of the log. `object` is NULL for a record that is not a block.
  * Errors: -ENOSPC, -ENOMEM; -EIO and others of open(2). */
 MUST_CHECK int segment_set_reserve(struct segment_set *set,
+                                   const struct object_id *object,
                                    uint32_t size,
                                    struct reservation *ret_reservation);
 
-/* Return a lower bound for the places of all future reservations. */
+/* Close all open runs, or only the idle and old ones. Returns whether it has
+ * left any open. */
+bool segment_set_close_runs(struct segment_set *set, bool only_expired);
+
+/* Close the open runs, and return a lower bound for the places of all future
+ * reservations. */
 uint64_t segment_set_next_place(struct segment_set *set);
 
 /* Return a place above those of all reservations so far. */
 uint64_t segment_set_end_place(struct segment_set *set);
 
 /* Complete a reservation after writing. If the record was not `stored`, its
- * place is reclaimed and nothing of the record remains. Returns the number of
- * written bytes for which writeback has not been started: see
- * segment_set_start_writeback(). */
-uint32_t segment_set_complete(struct segment_set *set,
-                              struct reservation *reservation,
-                              bool stored);
+ * place is reclaimed and nothing of the record remains. Returns whether
+ * segment_set_start_writeback() has new work. */
+bool segment_set_complete(struct segment_set *set,
+                          struct reservation *reservation,
+                          bool stored);
 
 /* Record the progress of each changing segment in its `completed`, `stable` and
  * `is_sealed` fields, and append it to `chain` unless it `is_in_tx`. Those
@@ -145,10 +171,9 @@ MUST_CHECK int segment_set_erase(struct segment_set *set,
  * the last successful sync may be lost, and a retry would not detect that. */
 MUST_CHECK int segment_set_sync(struct segment_set *set);
 
-/* Start kernel writeback of the active segment if at least `size` bytes have
- * been written to it since the last writeback. This bounds the work of the next
- * sync. */
-void segment_set_start_writeback(struct segment_set *set, uint32_t size);
+/* Start kernel writeback of the long ranges that have been written since the
+ * last call. This bounds the work of the next sync. */
+void segment_set_start_writeback(struct segment_set *set);
 
 /* Milliseconds since the oldest change that no sync has covered; 0: there is
  * none. */

@@ -3,7 +3,8 @@
  * The file is `segments/<number>-<salt>.seg`, each number as 16 hexadecimal
  * digits. Records are appended and never overwritten. A deleted record is
  * erased: its bytes are zeroed and its whole pages are deallocated. Puts that
- * failed or were interrupted by a crash may leave holes between records.
+ * failed or were interrupted by a crash, and the unused rest of a run
+ * (object_runs.h), leave holes between records.
  *
  * These functions keep no state. Any thread may call them on a segment whose
  * file is open (see segment_set.h, which owns the segments). */
@@ -29,7 +30,8 @@
 #define PAGE_LIMIT 65536u
 
 /* A *place* encodes a segment number and an offset in one integer, with the
- * offset in the low PLACE_BITS bits. Later records have greater places. */
+ * offset in the low PLACE_BITS bits. Later records of an object have greater
+ * places. */
 #define PLACE_BITS 22u
 
 struct segment {
@@ -38,7 +40,8 @@ struct segment {
     int fd;             /* owned; -1 while closed. Guard: the set's lock; stays
                            while `n_users` > 0 */
     unsigned n_users;   /* guard: the set's lock */
-    uint32_t tail;      /* end of the last reservation. Guard: the set's lock */
+    unsigned n_runs;    /* open ones. Guard: the set's lock */
+    uint32_t tail;      /* end of all that is reserved. Guard: the set's lock */
     uint32_t file_size; /* lower bound of the file's size. Atomic */
     /* everything below this offset is on stable storage. Guard: the set's
      * lock */

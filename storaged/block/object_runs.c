@@ -1,0 +1,87 @@
+#include "storaged/block/object_runs.h"
+
+#include <assert.h>
+#include <stddef.h>
+#include <sys/param.h>
+
+/* A smaller record creates no entry, and a smaller object gets no run. */
+#define RECORD_SIZE_MIN (16u << 10)
+#define OBJECT_SIZE_MIN (512u << 10)
+
+/* A run is this many times as large as the object so far, up to the size that
+ * a hard disk transfers in the time of five seeks. */
+#define GROWTH       8u
+#define RUN_SIZE_MAX (8u << 20)
+
+/* The index cannot cover a segment beyond an open run, so these times limit
+ * what a restart scans. */
+#define IDLE_MS    5000
+#define AGE_MS_MAX 20000
+
+static void forget(struct object_runs *runs, struct object_run *run)
+{
+    assert(run->segment == NULL);
+    if (run->had_run) {
+        runs->last_size = run->n_bytes;
+    }
+    *run = (struct object_run){ .n_bytes = 0 };
+}
+
+struct object_run *object_runs_get(struct object_runs *runs,
+                                   const struct object_id *object,
+                                   uint32_t size)
+{
+    struct object_run *oldest = NULL;
+
+    for (size_t i = 0; i < OBJECT_RUNS_MAX; i++) {
+        struct object_run *run = &runs->entries[i];
+
+        if (run->n_bytes > 0 && object_id_compare(&run->object, object) == 0) {
+            return run;
+        }
+        if (run->segment == NULL &&
+            (oldest == NULL || run->used_ms < oldest->used_ms)) {
+            oldest = run;
+        }
+    }
+    if (oldest == NULL || size < RECORD_SIZE_MIN) {
+        return NULL;
+    }
+    forget(runs, oldest);
+    oldest->object = *object;
+    return oldest;
+}
+
+uint32_t object_runs_plan(const struct object_runs *runs,
+                          const struct object_run *run,
+                          uint32_t size,
+                          uint64_t end_place)
+{
+    uint64_t wanted = MIN(GROWTH * run->n_bytes, RUN_SIZE_MAX);
+
+    if (run->n_bytes < OBJECT_SIZE_MIN || run->end_place == end_place) {
+        return size;
+    }
+    /* Objects that are written together often have the same size. */
+    if (runs->last_size > run->n_bytes) {
+        wanted = MIN(wanted, runs->last_size - run->n_bytes);
+    }
+    return (uint32_t)((wanted + size - 1) / size * size);
+}
+
+bool object_run_has_expired(const struct object_run *run, int64_t now_ms)
+{
+    return now_ms - run->used_ms >= IDLE_MS ||
+           now_ms - run->opened_ms >= AGE_MS_MAX;
+}
+
+void object_runs_forget_idle(struct object_runs *runs, int64_t now_ms)
+{
+    for (size_t i = 0; i < OBJECT_RUNS_MAX; i++) {
+        struct object_run *run = &runs->entries[i];
+
+        if (run->segment == NULL && now_ms - run->used_ms >= IDLE_MS) {
+            forget(runs, run);
+        }
+    }
+}

@@ -1,0 +1,342 @@
+/* The appending side of a segment set: reservations, runs and writeback. */
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <linux/magic.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/thread/lock_guard.h"
+#include "storaged/block/segment_set_internal.h"
+
+/* Writeback of a run or of the log's end starts after this many bytes. */
+#define WRITEBACK_SIZE (4u << 20)
+
+/* Runs share no page with other records. */
+#define RUN_ALIGN 4096u
+
+static uint32_t run_align(uint32_t offset)
+{
+    return (offset + RUN_ALIGN - 1) & ~(RUN_ALIGN - 1);
+}
+
+/* ------------------------------------------------------------------- runs */
+
+/* Open a run at the end of the active segment, if the object should have one
+ * and two records fit. The run takes over the writeback of what precedes it. */
+static void open_run_locked(struct segment_set *set,
+                            struct object_run *run,
+                            uint32_t size)
+{
+    struct segment *segment = set->active;
+    uint32_t from = run_align(segment->tail);
+    uint32_t wanted = object_runs_plan(&set->runs, run, size,
+                                       place_make(segment, segment->tail));
+    uint32_t end =
+        MIN(run_align(from + wanted), set->size_max & ~(RUN_ALIGN - 1));
+
+    if (wanted == size || end < from + 2 * size) {
+        return;
+    }
+    run->had_run = true;
+    run->segment = segment;
+    run->next = from;
+    run->end = end;
+    run->writeback_end = segment->writeback_end;
+    run->opened_ms = clock_mono_ms();
+    segment->n_users++;
+    segment->n_runs++;
+    segment->tail = end;
+    segment->writeback_end = end;
+}
+
+/* The rest of a run at the end of its segment is reused; any other remains a
+ * hole. Only another sync advances `synced` beyond the run. */
+static void close_run_locked(struct segment_set *set, struct object_run *run)
+{
+    struct segment *segment = run->segment;
+
+    assert(!segment->removed && segment->n_runs > 0);
+    if (run->end == segment->tail) {
+        run->end = run->next;
+        segment->tail = run->next;
+        segment->writeback_end = run->writeback_end;
+    }
+    segment_set_mark_dirty_locked(set, segment);
+    segment->n_runs--;
+    segment->n_users--;
+    run->segment = NULL;
+}
+
+/* XFS allocates space beyond the end of a growing file, and keeps the part that
+ * a later write skips. A failure to free it only wastes space. */
+static void free_rest(struct segment_set *set,
+                      struct segment *segment,
+                      uint32_t from,
+                      uint32_t end)
+{
+    struct statfs fs;
+
+    if (from < end && fstatfs(segment->fd, &fs) == 0 &&
+        fs.f_type == XFS_SUPER_MAGIC &&
+        segment_set_erase(set, segment, from, end) < 0) {
+        log_debug("cannot free the rest of a run segment=%" PRIx64,
+                  segment->number);
+    }
+}
+
+bool segment_set_close_runs(struct segment_set *set, bool only_expired)
+{
+    int64_t now_ms = clock_mono_ms();
+    bool has_more = false;
+
+    (void)pthread_mutex_lock(&set->lock);
+    for (size_t i = 0; i < OBJECT_RUNS_MAX; i++) {
+        struct object_run *run = &set->runs.entries[i];
+        struct segment *segment = run->segment;
+        struct object_run closed;
+
+        if (segment == NULL ||
+            (only_expired && !object_run_has_expired(run, now_ms))) {
+            has_more |= segment != NULL;
+            continue;
+        }
+        segment->n_users++;
+        close_run_locked(set, run);
+        closed = *run;
+        (void)pthread_mutex_unlock(&set->lock);
+        free_rest(set, segment, run_align(closed.next), closed.end);
+        segment_set_release(set, segment);
+        (void)pthread_mutex_lock(&set->lock);
+    }
+    object_runs_forget_idle(&set->runs, now_ms);
+    (void)pthread_mutex_unlock(&set->lock);
+    return has_more;
+}
+
+/* ----------------------------------------------------------- reservations */
+
+/* Place a reservation at `*next` of its segment. Its writeback excludes the
+ * last page unless it `is_last`, because the next record shares that page. */
+static void advance(struct reservation *reservation,
+                    uint32_t *next,
+                    uint32_t *writeback_end,
+                    bool is_last)
+{
+    reservation->offset = *next;
+    *next += reservation->size;
+    if (is_last || *next >= *writeback_end + WRITEBACK_SIZE) {
+        uint32_t end = is_last ? *next : *next & ~(RUN_ALIGN - 1);
+
+        reservation->writeback =
+            (struct writeback_range){ reservation->segment->number,
+                                      *writeback_end, end };
+        *writeback_end = end;
+    }
+}
+
+/* `run` may be NULL. Errors: those of segment_set_prepare_locked() */
+static int place_locked(struct segment_set *set,
+                        struct object_run *run,
+                        struct reservation *reservation)
+{
+    uint32_t size = reservation->size;
+    bool is_last;
+
+    if (run != NULL && run->segment != NULL && run->end - run->next < size) {
+        close_run_locked(set, run);
+    }
+    if (run == NULL || run->segment == NULL) {
+        int rc = segment_set_prepare_locked(set, size);
+
+        if (rc != 0) {
+            return rc;
+        }
+        if (run != NULL) {
+            open_run_locked(set, run, size);
+        }
+    }
+    if (run == NULL || run->segment == NULL) {
+        reservation->segment = set->active;
+        advance(reservation, &set->active->tail, &set->active->writeback_end,
+                false);
+        return 0;
+    }
+    is_last = run->end - run->next < 2 * size;
+    reservation->segment = run->segment;
+    advance(reservation, &run->next, &run->writeback_end, is_last);
+    if (is_last) {
+        close_run_locked(set, run);
+    }
+    return 0;
+}
+
+int segment_set_reserve(struct segment_set *set,
+                        const struct object_id *object,
+                        uint32_t size,
+                        struct reservation *ret_reservation)
+{
+    struct object_run *run;
+    int rc;
+
+    assert(size % RECORD_ALIGN == 0);
+    *ret_reservation = (struct reservation){ .size = size };
+    LOCK_GUARD(&set->lock);
+    do {
+        run = object != NULL ? object_runs_get(&set->runs, object, size) : NULL;
+        rc = place_locked(set, run, ret_reservation);
+    } while (rc == -EAGAIN);
+    if (rc != 0) {
+        return rc;
+    }
+    ret_reservation->segment->n_users++;
+    TAILQ_INSERT_TAIL(&set->reservations, ret_reservation, link);
+    if (run != NULL) {
+        run->n_bytes += size;
+        run->used_ms = clock_mono_ms();
+        run->end_place = place_make(ret_reservation->segment,
+                                    ret_reservation->offset + size);
+    }
+    return 0;
+}
+
+/* Truncate the file if the reservation is its last. The lock keeps other
+ * records from being appended meanwhile. */
+static bool cut_off(struct segment_set *set,
+                    const struct reservation *reservation)
+{
+    struct segment *segment = reservation->segment;
+
+    LOCK_GUARD(&set->lock);
+    if (reservation->offset + reservation->size != segment->tail ||
+        ftruncate(segment->fd, (off_t)reservation->offset) < 0) {
+        return false;
+    }
+    segment->tail = reservation->offset;
+    segment->writeback_end = MIN(segment->writeback_end, segment->tail);
+    return true;
+}
+
+static void cancel(struct segment_set *set,
+                   const struct reservation *reservation)
+{
+    uint32_t offset = reservation->offset;
+    int rc = cut_off(set, reservation)
+                 ? 0
+                 : segment_erase(set->disk, reservation->segment, offset,
+                                 offset + reservation->size);
+
+    if (rc < 0) {
+        log_warn("cannot erase a partially written block segment=%" PRIx64
+                 " offset=%u error=%s",
+                 reservation->segment->number, offset, err_text(rc));
+    }
+}
+
+bool segment_set_complete(struct segment_set *set,
+                          struct reservation *reservation,
+                          bool stored)
+{
+    bool needs_writeback = stored && reservation->writeback.end > 0;
+
+    if (!stored) {
+        cancel(set, reservation);
+    }
+    LOCK_GUARD(&set->lock);
+    assert(!reservation->segment->removed);
+    TAILQ_REMOVE(&set->reservations, reservation, link);
+    segment_set_mark_dirty_locked(set, reservation->segment);
+    reservation->segment->n_users--;
+    if (needs_writeback && set->n_writebacks < WRITEBACKS_MAX) {
+        set->writebacks[set->n_writebacks++] = reservation->writeback;
+    }
+    return needs_writeback;
+}
+
+/* Recovery takes a file that ends below `covered` as truncated, so a hole at
+ * the end of the file does not count. */
+uint32_t segment_set_completed_locked(const struct segment_set *set,
+                                      const struct segment *segment,
+                                      bool *ret_is_idle)
+{
+    uint32_t size = __atomic_load_n(&segment->file_size, __ATOMIC_ACQUIRE);
+    uint32_t first = UINT32_MAX;
+
+    for (const struct reservation *r = TAILQ_FIRST(&set->reservations);
+         r != NULL; r = TAILQ_NEXT(r, link)) {
+        if (r->segment == segment) {
+            first = MIN(first, r->offset);
+        }
+    }
+    for (size_t i = 0; i < OBJECT_RUNS_MAX && segment->n_runs > 0; i++) {
+        if (set->runs.entries[i].segment == segment) {
+            first = MIN(first, set->runs.entries[i].next);
+        }
+    }
+    if (ret_is_idle != NULL) {
+        *ret_is_idle = first == UINT32_MAX;
+    }
+    return MIN(first, record_align(size));
+}
+
+static uint64_t completed_place_locked(const struct segment_set *set,
+                                       const struct segment *segment)
+{
+    return place_make(segment,
+                      segment_set_completed_locked(set, segment, NULL));
+}
+
+uint64_t segment_set_next_place(struct segment_set *set)
+{
+    uint64_t place;
+
+    (void)segment_set_close_runs(set, false);
+    LOCK_GUARD(&set->lock);
+    place = set->active != NULL ? completed_place_locked(set, set->active)
+                                : (set->last_number + 1) << PLACE_BITS;
+    /* Runs may have been opened meanwhile. */
+    for (size_t i = 0; i < OBJECT_RUNS_MAX; i++) {
+        const struct object_run *run = &set->runs.entries[i];
+
+        if (run->segment != NULL) {
+            place = MIN(place, place_make(run->segment, run->next));
+        }
+    }
+    return place;
+}
+
+uint64_t segment_set_end_place(struct segment_set *set)
+{
+    LOCK_GUARD(&set->lock);
+    return set->active != NULL ? place_make(set->active, set->active->tail)
+                               : (set->last_number + 1) << PLACE_BITS;
+}
+
+/* -------------------------------------------------------------- writeback */
+
+void segment_set_start_writeback(struct segment_set *set)
+{
+    struct writeback_range ranges[WRITEBACKS_MAX];
+    size_t n;
+
+    (void)pthread_mutex_lock(&set->lock);
+    n = set->n_writebacks;
+    memcpy(ranges, set->writebacks, n * sizeof *ranges);
+    set->n_writebacks = 0;
+    (void)pthread_mutex_unlock(&set->lock);
+    for (size_t i = 0; i < n; i++) {
+        struct segment *segment;
+
+        if (segment_set_use(set, ranges[i].number, &segment) == 0) {
+            (void)sync_file_range(segment->fd, (off_t)ranges[i].from,
+                                  (off_t)(ranges[i].end - ranges[i].from),
+                                  SYNC_FILE_RANGE_WRITE);
+            segment_set_release(set, segment);
+        }
+    }
+}
