@@ -26,9 +26,9 @@ static int look_up_row(struct block_store *store,
     return rc;
 }
 
-static int find_row(struct block_store *store,
-                    const struct block_key *key,
-                    struct index_row *ret_row)
+int block_get_find_row(struct block_store *store,
+                       const struct block_key *key,
+                       struct index_row *ret_row)
 {
     return row_cache_find(&store->rows, key, ret_row)
                ? 0
@@ -111,36 +111,16 @@ static ssize_t read_parts(struct block_store *store,
     return n_data < 0 ? n_data : n + n_data;
 }
 
-/* Read the planned range of the block at `row`. */
-static int read_piece(struct block_store *store,
-                      const struct index_row *row,
-                      int flags,
-                      struct block_piece *piece)
+int block_get_check_header(const uint8_t *header,
+                           uint64_t salt,
+                           const struct index_row *row,
+                           struct block_piece *piece)
 {
-    uint32_t offset = place_offset(row->place);
-    uint32_t header_size = record_header_size(row->length);
-    struct record_place place = { 0, offset };
-    uint8_t header[RECORD_HEADER_MAX];
-    struct iovec iov[2] = { { header, header_size },
-                            { piece->buf->data, piece->length } };
-    struct segment *segment;
+    struct record_place place = { salt, place_offset(row->place) };
     struct record record;
-    ssize_t n;
-    int rc = segment_set_use(&store->set, place_segment(row->place), &segment);
+    int rc =
+        record_decode(header, record_header_size(row->length), &place, &record);
 
-    if (rc < 0) {
-        return rc;
-    }
-    place.salt = segment->salt;
-    n = read_parts(store, segment, offset, iov, flags, piece);
-    segment_set_release(&store->set, segment);
-    if (n < 0) {
-        return (int)n;
-    }
-    if ((size_t)n < header_size + piece->length) {
-        return -EBADMSG;
-    }
-    rc = record_decode(header, header_size, &place, &record);
     if (rc == 0 && !is_record_of(&record, row)) {
         rc = -EBADMSG;
     }
@@ -152,11 +132,41 @@ static int read_piece(struct block_store *store,
     return rc;
 }
 
-/* Widen the requested range to whole checksum units. */
-static int plan_piece(const struct index_row *row,
-                      uint32_t offset,
-                      uint32_t length,
-                      struct block_piece *ret_piece)
+/* Read the planned range of the block at `row`. */
+static int read_piece(struct block_store *store,
+                      const struct index_row *row,
+                      int flags,
+                      struct block_piece *piece)
+{
+    uint32_t offset = place_offset(row->place);
+    uint32_t header_size = record_header_size(row->length);
+    uint8_t header[RECORD_HEADER_MAX];
+    struct iovec iov[2] = { { header, header_size },
+                            { piece->buf->data, piece->length } };
+    struct segment *segment;
+    uint64_t salt;
+    ssize_t n;
+    int rc = segment_set_use(&store->set, place_segment(row->place), &segment);
+
+    if (rc < 0) {
+        return rc;
+    }
+    salt = segment->salt;
+    n = read_parts(store, segment, offset, iov, flags, piece);
+    segment_set_release(&store->set, segment);
+    if (n < 0) {
+        return (int)n;
+    }
+    if ((size_t)n < header_size + piece->length) {
+        return -EBADMSG;
+    }
+    return block_get_check_header(header, salt, row, piece);
+}
+
+int block_get_plan_piece(const struct index_row *row,
+                         uint32_t offset,
+                         uint32_t length,
+                         struct block_piece *ret_piece)
 {
     uint32_t end;
 
@@ -171,6 +181,7 @@ static int plan_piece(const struct index_row *row,
     ret_piece->offset = offset & ~(CHECKSUM_UNIT - 1);
     ret_piece->length =
         (end < row->length ? end : row->length) - ret_piece->offset;
+    ret_piece->start = 0;
     ret_piece->block_length = row->length;
     return 0;
 }
@@ -215,7 +226,7 @@ static int get_once(struct block_store *store,
                     struct block_piece *ret_piece)
 {
     uint64_t generation = erase_tracker_generation(&store->erase_tracker);
-    int rc = plan_piece(row, offset, length, ret_piece);
+    int rc = block_get_plan_piece(row, offset, length, ret_piece);
 
     if (rc < 0) {
         return rc;
@@ -267,7 +278,7 @@ static int get_blocking(struct block_store *store,
     int rc;
 
     do {
-        rc = find_row(store, key, &row);
+        rc = block_get_find_row(store, key, &row);
         if (rc < 0) {
             return rc;
         }
@@ -278,6 +289,13 @@ static int get_blocking(struct block_store *store,
         rc = block_get_classify_error(store, &row, rc);
     } while (rc == -EAGAIN);
     return rc;
+}
+
+void block_get_count(struct block_store *store, const struct block_piece *piece)
+{
+    (void)__atomic_add_fetch(&store->counts.gets, 1, __ATOMIC_RELAXED);
+    (void)__atomic_add_fetch(&store->counts.get_bytes, piece->length,
+                             __ATOMIC_RELAXED);
 }
 
 int block_store_get(struct block_store *store,
@@ -292,9 +310,7 @@ int block_store_get(struct block_store *store,
     rc = cached ? get_cached(store, key, offset, length, ret_piece)
                 : get_blocking(store, key, offset, length, ret_piece);
     if (rc == 0) {
-        (void)__atomic_add_fetch(&store->counts.gets, 1, __ATOMIC_RELAXED);
-        (void)__atomic_add_fetch(&store->counts.get_bytes, ret_piece->length,
-                                 __ATOMIC_RELAXED);
+        block_get_count(store, ret_piece);
     }
     return rc;
 }

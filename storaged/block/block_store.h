@@ -82,10 +82,11 @@ MUST_CHECK int block_store_put_using_reserve(
     const struct block_key *key,
     const struct block_payload *payload);
 
-/* A range of a block. `buf` starts with the block's bytes `offset`..`offset +
- * length - 1`. */
+/* A range of a block. From `start` on, `buf` has the block's bytes
+ * `offset`..`offset + length - 1`. */
 struct block_piece {
     struct buf *buf;       /* owned: buf_unref() it */
+    size_t start;          /* 0 from block_store_get() */
     uint32_t block_length; /* of the whole block */
     uint32_t offset;       /* a multiple of CHECKSUM_UNIT */
     uint32_t length;       /* to the end of a unit or of the block */

@@ -11,6 +11,7 @@ storaged_sources += files(
   'block_index_dead.c',
   'block_index_read.c',
   'block_put.c',
+  'block_span.c',
   'block_store.c',
   'dead_range.c',
   'disk_scheduler.c',

@@ -153,6 +153,7 @@ unit_tests = {
   'storaged/block/test_block_space.c': ['lib/block_fixture.c'],
   'storaged/block/test_block_store.c': ['lib/block_fixture.c'],
   'storaged/block/service/test_block_service.c': ['lib/block_fixture.c'],
+  'storaged/block/service/test_read_ahead.c': ['lib/block_fixture.c'],
   'storaged/block/service/test_restore_service.c': ['lib/block_fixture.c'],
   'storaged/extract/test_extract.c': ['lib/block_fixture.c'],
   'storaged/extract/test_shard_copies.c': ['lib/meta_fixture.c'],

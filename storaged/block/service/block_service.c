@@ -16,11 +16,12 @@
 #include "proto/validate.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/background_gets.h"
+#include "storaged/block/service/block_list.h"
 #include "storaged/block/service/more_ranges.h"
+#include "storaged/block/service/read_ahead.h"
 #include "storaged/block/service/request_job.h"
 
 #define DELETE_OBJECTS_MAX 1024u
-#define LIST_BLOCKS_MAX    10000u
 
 /* Minimum interval between log messages about invalid requests. */
 #define REFUSED_PERIOD_MS 60000
@@ -37,6 +38,7 @@
 
 struct block_service {
     struct block_store *store;     /* borrowed */
+    struct read_ahead *ahead;      /* owned */
     uint64_t cluster;              /* id */
     uint32_t node;                 /* id */
     uint64_t incarnation;          /* of the data directory */
@@ -234,7 +236,7 @@ static void reply_get(struct block_service *service,
     }
     reply.n_more = more->n;
     reply.more = more->replies;
-    rpc_reply(request, &reply.base, piece->buf, 0,
+    rpc_reply(request, &reply.base, piece->buf, piece->start,
               piece->buf != NULL ? piece->length : 0);
 }
 
@@ -271,6 +273,47 @@ static bool try_get(struct block_service *service,
 static void serve_get(struct rpc_request *request, void *context)
 {
     (void)try_get(context, request, false);
+}
+
+/* read_ahead_cb */
+static void finish_get(void *context, void *request, struct block_piece *piece)
+{
+    struct block_service *service = context;
+    struct outcome outcome = { 0, { "" } };
+    struct more_ranges more;
+
+    if (piece == NULL) {
+        (void)request_job_submit(service->transfers, request, serve_get,
+                                 service);
+        return;
+    }
+    more.n = 0;
+    reply_get(service, request, &outcome, piece, &more);
+    buf_unref(piece->buf);
+}
+
+/* Serve a get from memory, or leave it to read-ahead or to a thread. */
+static void start_get(struct block_service *service,
+                      struct rpc_request *request)
+{
+    const Gabion__GetBlockRequest *message =
+        (const void *)rpc_request_message(request);
+    struct ahead_get get = { .offset = message->offset, .request = request };
+    struct block_piece piece;
+    struct errmsg msg;
+    int rc = -ENOENT;
+
+    if (message->n_more == 0 &&
+        check_get(service, message, &get.key, &msg) == 0) {
+        get.length = message->length;
+        rc = read_ahead_get(service->ahead, &get, &piece);
+    }
+    if (rc == 0) {
+        finish_get(service, request, &piece);
+    } else if (rc == -ENOENT && !try_get(service, request, true)) {
+        read_ahead_note_miss(service->ahead, &get);
+        finish_get(service, request, NULL);
+    }
 }
 
 /* ------------------------------------------------------------------ syncs */
@@ -377,100 +420,28 @@ static void serve_delete(struct rpc_request *request, void *context)
 
 /* ------------------------------------------------------------------ lists */
 
-/* The parts of a reply for one block. */
-struct list_entry {
-    Gabion__BlockInfo info;
-    Gabion__BlockKey key;
-    uint8_t object[OBJECT_ID_SIZE];
-};
-
-/* The memory of a ListBlocks reply; all owned. */
-struct list {
-    struct block_info *blocks;
-    struct list_entry *entries;
-    Gabion__BlockInfo **infos;
-    size_t n;
-};
-
-static void list_free(struct list *list)
-{
-    free(list->blocks);
-    free(list->entries);
-    free(list->infos);
-}
-
-static int list_read(struct block_service *service,
-                     const struct block_key *after,
-                     size_t limit,
-                     struct list *list)
-{
-    int rc = -ENOMEM;
-
-    list->blocks = calloc(limit, sizeof *list->blocks);
-    list->entries = calloc(limit, sizeof *list->entries);
-    list->infos = calloc(limit, sizeof(Gabion__BlockInfo *));
-    if (list->blocks != NULL && list->entries != NULL && list->infos != NULL) {
-        rc = block_store_list(service->store, after, limit, list->blocks,
-                              &list->n);
-    }
-    for (size_t i = 0; i < list->n; i++) {
-        struct list_entry *entry = &list->entries[i];
-
-        gabion__block_info__init(&entry->info);
-        gabion__block_key__init(&entry->key);
-        object_id_encode(&list->blocks[i].key.object, entry->object);
-        entry->key.object.len = sizeof entry->object;
-        entry->key.object.data = entry->object;
-        entry->key.stripe = list->blocks[i].key.stripe;
-        entry->key.index = list->blocks[i].key.index;
-        entry->info.key = &entry->key;
-        entry->info.length = list->blocks[i].length;
-        list->infos[i] = &entry->info;
-    }
-    return rc;
-}
-
-static int list_blocks(struct block_service *service,
-                       const Gabion__ListBlocksRequest *message,
-                       struct list *list,
-                       struct errmsg *msg)
-{
-    struct block_key after;
-    int rc = check_cluster(service, message->cluster, msg);
-
-    if (rc == 0 && message->after != NULL) {
-        rc = validate_block_key(message->after, &after, msg);
-    }
-    if (rc < 0) {
-        return rc;
-    }
-    if (message->limit == 0 || message->limit > LIST_BLOCKS_MAX) {
-        errmsg_set(msg, "invalid limit %u: it must be 1..%u", message->limit,
-                   LIST_BLOCKS_MAX);
-        return -EINVAL;
-    }
-    return list_read(service, message->after != NULL ? &after : NULL,
-                     message->limit, list);
-}
-
 static void serve_list(struct rpc_request *request, void *context)
 {
     struct block_service *service = context;
     const Gabion__ListBlocksRequest *message =
         (const void *)rpc_request_message(request);
     struct outcome outcome = { 0, { "" } };
-    struct list list = { NULL, NULL, NULL, 0 };
+    struct block_list list = { NULL, NULL, NULL, 0 };
     Gabion__ListBlocksReply reply;
 
     gabion__list_blocks_reply__init(&reply);
-    outcome.rc = list_blocks(service, message, &list, &outcome.msg);
+    outcome.rc = check_cluster(service, message->cluster, &outcome.msg);
+    if (outcome.rc == 0) {
+        outcome.rc =
+            block_list_read(service->store, message, &list, &outcome.msg);
+    }
     reply.error = outcome_error(service, "ListBlocks", &outcome);
     reply.detail = outcome_detail(&outcome);
     reply.n_block = list.n;
     reply.block = list.infos;
     reply.more = outcome.rc == 0 && list.n == message->limit;
     rpc_reply(request, &reply.base, NULL, 0, 0);
-    list_free(&list);
+    block_list_close(&list);
 }
 
 /* ----------------------------------------------------------- verification */
@@ -653,9 +624,8 @@ static void on_get(struct rpc_request *request, void *context)
     count_load(service, message->keeper);
     if (message->keeper) {
         background_gets_submit(service->gets, request);
-    } else if (!try_get(service, request, true)) {
-        (void)request_job_submit(service->transfers, request, serve_get,
-                                 service);
+    } else {
+        start_get(service, request);
     }
 }
 
@@ -764,6 +734,10 @@ int block_service_new(const struct block_service_options *options,
                                  &service->gets);
     }
     if (rc == 0) {
+        rc = read_ahead_new(service->store, finish_get, service,
+                            &service->ahead);
+    }
+    if (rc == 0) {
         rc = thread_pool_new("block-sync", 1, &service->syncs);
     }
     if (rc == 0) {
@@ -797,6 +771,7 @@ void block_service_free(struct block_service *service)
         return;
     }
     background_gets_free(service->gets);
+    read_ahead_free(service->ahead);
     thread_pool_free(service->transfers);
     thread_pool_free(service->syncs);
     thread_pool_free(service->admin);

@@ -1,7 +1,9 @@
 storaged_sources += files(
   'background_gets.c',
+  'block_list.c',
   'block_service.c',
   'more_ranges.c',
+  'read_ahead.c',
   'request_job.c',
   'restore_service.c',
 )
