@@ -4,6 +4,7 @@
 
 #include "common/clock.h"
 #include "storaged/block/block_state.h"
+#include "storaged/block/direct_buf.h"
 #include "storaged/block/index_tx.h"
 
 /* Pending rows are indexed after this time, or when there are this many. */
@@ -131,6 +132,7 @@ static int64_t step(void *context)
         sync_index(store);
     }
     shrink_index(store);
+    direct_buf_trim();
     if (segment_set_close_runs(&store->set, true) &&
         next_delay_ms(store) > RUNS_MS) {
         return RUNS_MS;

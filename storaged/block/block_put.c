@@ -86,8 +86,16 @@ static int write_checked(struct block_store *store,
     if (status.st_nlink == 0 || status.st_size < (off_t)size) {
         return -ESTALE;
     }
-    rc = segment_write(store->disk, segment, reservation->offset, record,
-                       payload);
+    rc = reservation->is_direct
+             ? direct_io_write(store, segment, reservation->offset, record,
+                               payload)
+             : -EINVAL;
+    if (rc == 0) {
+        end = reservation->offset + reservation->size;
+    } else if (rc == -EINVAL) {
+        rc = segment_write(store->disk, segment, reservation->offset, record,
+                           payload);
+    }
     while (rc == 0 && size < end &&
            !__atomic_compare_exchange_n(&segment->file_size, &size, end, false,
                                         __ATOMIC_RELEASE, __ATOMIC_ACQUIRE)) {
@@ -95,14 +103,15 @@ static int write_checked(struct block_store *store,
     return rc;
 }
 
-int block_store_append(struct block_store *store,
-                       const struct record *record,
-                       const struct block_payload *payload,
-                       struct reservation *ret_reservation)
+static int append(struct block_store *store,
+                  const struct record *record,
+                  const struct block_payload *payload,
+                  bool is_direct,
+                  struct reservation *ret_reservation)
 {
     int rc = segment_set_reserve(
         &store->set, record->type == RECORD_BLOCK ? &record->key.object : NULL,
-        record_size(record->length), ret_reservation);
+        record_size(record->length), is_direct, ret_reservation);
 
     if (rc == 0) {
         rc = write_checked(store, ret_reservation, record, payload);
@@ -131,6 +140,14 @@ int block_store_append(struct block_store *store,
     }
 }
 
+int block_store_append(struct block_store *store,
+                       const struct record *record,
+                       const struct block_payload *payload,
+                       struct reservation *ret_reservation)
+{
+    return append(store, record, payload, false, ret_reservation);
+}
+
 /* Return 0 if the block is already stored with the same bytes.
  * Errors: -ENOENT it is missing or damaged; -EEXIST its bytes differ; -EIO,
  * -ENOMEM */
@@ -156,12 +173,18 @@ static int compare_stored(struct block_store *store,
     return rc == -ENOMEM ? rc : -ENOENT;
 }
 
+enum put_kind {
+    PUT_BUFFERED,
+    PUT_USING_RESERVE,
+    PUT_DIRECT
+};
+
 /* Store a block whose key is claimed. `row` is its pending row. On success the
  * caller completes `*ret_reservation`, unless its segment is NULL because the
  * block was already stored. */
 static int put_claimed(struct block_store *store,
                        const struct block_payload *payload,
-                       bool makes_room,
+                       enum put_kind kind,
                        struct index_row *row,
                        struct reservation *ret_reservation)
 {
@@ -185,13 +208,14 @@ static int put_claimed(struct block_store *store,
     if (rc != -ENOENT) {
         return rc;
     }
-    rc = space_take(&store->space, record_size(payload->length), makes_room);
+    rc = space_take(&store->space, record_size(payload->length),
+                    kind == PUT_USING_RESERVE);
     if (rc < 0) {
         return rc;
     }
     memcpy(record.checksums, payload->checksums,
            checksum_units(payload->length) * sizeof *payload->checksums);
-    rc = block_store_append(store, &record, payload, ret_reservation);
+    rc = append(store, &record, payload, kind == PUT_DIRECT, ret_reservation);
     if (rc == 0) {
         *row = (struct index_row){
             key, place_make(ret_reservation->segment, ret_reservation->offset),
@@ -204,7 +228,7 @@ static int put_claimed(struct block_store *store,
 static int put(struct block_store *store,
                const struct block_key *key,
                const struct block_payload *payload,
-               bool makes_room)
+               enum put_kind kind)
 {
     struct reservation reservation = { .segment = NULL };
     struct index_row row;
@@ -222,7 +246,7 @@ static int put(struct block_store *store,
     if (rc < 0) {
         return rc;
     }
-    rc = put_claimed(store, payload, makes_room, &row, &reservation);
+    rc = put_claimed(store, payload, kind, &row, &reservation);
     is_new = rc == 0 && reservation.segment != NULL;
     n_rows = pending_release(&store->pending, key, is_new ? &row : NULL);
     if (is_new) {
@@ -244,12 +268,21 @@ int block_store_put(struct block_store *store,
                     const struct block_key *key,
                     const struct block_payload *payload)
 {
-    return put(store, key, payload, false);
+    return put(store, key, payload, PUT_BUFFERED);
 }
 
 int block_store_put_using_reserve(struct block_store *store,
                                   const struct block_key *key,
                                   const struct block_payload *payload)
 {
-    return put(store, key, payload, true);
+    return put(store, key, payload, PUT_USING_RESERVE);
+}
+
+int block_store_put_direct(struct block_store *store,
+                           const struct block_key *key,
+                           const struct block_payload *payload)
+{
+    return put(store, key, payload,
+               direct_io_suits_put(store, payload->length) ? PUT_DIRECT
+                                                           : PUT_BUFFERED);
 }

@@ -2,22 +2,18 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
 #include "storaged/block/block_get.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/dead_range.h"
+#include "storaged/block/direct_buf.h"
 
-/* Two of the largest records. Other requests wait for the disk that long. */
-#define SPAN_SIZE_MAX (2 * RECORD_PAYLOAD_MAX + (16u << 10))
+#define SPAN_SIZE_MAX (DIRECT_BUF_SIZE - DIRECT_ALIGN)
 
 /* A span includes gaps of up to this many bytes. */
 #define GAP_MAX (64u << 10)
-
-/* Alignment of direct reads, and the smallest page size. */
-#define DIRECT_ALIGN 4096u
 
 static uint32_t end_of(const struct index_row *row)
 {
@@ -66,27 +62,6 @@ static bool can_add(const struct block_span *span, const struct index_row *row)
            end_of(row) - place_offset(span->rows[0].place) <= SPAN_SIZE_MAX;
 }
 
-/* Returns the bytes read or a negative errno; -EINVAL: direct reads are not
- * possible. */
-static ssize_t read_direct(struct block_store *store,
-                           const struct segment *segment,
-                           uint32_t offset,
-                           const struct iovec *iov)
-{
-    char name[SEGMENT_NAME_SIZE];
-    ssize_t n;
-    int fd;
-
-    segment_name(segment->number, segment->salt, name);
-    fd = openat(store->set.dir_fd, name, O_RDONLY | O_DIRECT | O_CLOEXEC);
-    if (fd < 0) {
-        return -EINVAL;
-    }
-    n = store->disk->read(store->disk, fd, iov, 1, (off_t)offset, 0);
-    (void)close(fd);
-    return n;
-}
-
 static int read_records(struct block_store *store,
                         const struct segment *segment,
                         bool is_direct,
@@ -95,20 +70,24 @@ static int read_records(struct block_store *store,
     uint32_t first = place_offset(span->rows[0].place);
     uint32_t from = first & ~(DIRECT_ALIGN - 1);
     uint32_t size = end_of(&span->rows[span->n_rows - 1]) - from;
-    struct iovec iov = { NULL,
-                         (size + DIRECT_ALIGN - 1) & ~(DIRECT_ALIGN - 1) };
-    size_t padding;
+    struct iovec iov = { NULL, direct_align(size) };
     ssize_t n;
 
-    span->buf = buf_new(iov.iov_len + DIRECT_ALIGN);
+    assert(iov.iov_len <= DIRECT_BUF_SIZE);
+    span->buf = direct_buf_new();
+    span->is_pooled = span->buf != NULL;
+    if (!span->is_pooled) {
+        span->buf = buf_new(iov.iov_len);
+    }
     if (span->buf == NULL) {
         return -ENOMEM;
     }
-    padding = -(uintptr_t)span->buf->data % DIRECT_ALIGN;
-    iov.iov_base = span->buf->data + padding;
-    span->start = padding + first - from;
+    iov.iov_base = span->buf->data;
+    span->start = first - from;
     span->salt = segment->salt;
-    n = is_direct ? read_direct(store, segment, from, &iov) : -EINVAL;
+    n = is_direct && span->is_pooled
+            ? direct_io_read(store, segment, from, &iov)
+            : -EINVAL;
     if (n == -EINVAL) {
         n = segment_read(store->disk, segment, from, &iov, 1, 0);
     }
@@ -190,6 +169,34 @@ int block_span_get(const struct block_span *span,
         ret_piece->buf = buf_ref(span->buf);
         ret_piece->start =
             at + record_header_size(row->length) + ret_piece->offset;
+    }
+    return rc;
+}
+
+int block_span_get_direct(struct block_store *store,
+                          const struct block_key *key,
+                          uint32_t offset,
+                          uint32_t length,
+                          struct block_piece *ret_piece)
+{
+    struct block_span span;
+    struct index_row row;
+    int rc = block_get_find_row(store, key, &row);
+
+    if (rc == 0) {
+        rc = block_get_plan_piece(&row, offset, length, ret_piece);
+    }
+    if (rc == 0) {
+        rc = block_span_is_cached(store, &row)
+                 ? -EEXIST
+                 : block_span_read(store, &row, 1, true, &span);
+    }
+    if (rc == 0) {
+        rc = block_span_get(&span, &row, offset, length, ret_piece);
+        buf_unref(span.buf);
+    }
+    if (rc == 0) {
+        block_get_count(store, ret_piece);
     }
     return rc;
 }

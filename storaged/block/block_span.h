@@ -1,5 +1,5 @@
 /* Reads neighbouring blocks of a store with one system call, into one buffer.
- * This serves read-ahead, so it reports no damage: after any error the caller
+ * It reports no damage: after any error the caller
  * falls back to block_store_get(). Thread-safe. */
 #pragma once
 
@@ -17,6 +17,7 @@ struct block_span {
     size_t n_rows;
     struct buf *buf; /* owned: buf_unref() it */
     size_t start;    /* of the first record in `buf` */
+    bool is_pooled;  /* `buf` is from direct_buf.h */
     uint64_t salt;   /* of the segment */
 };
 
@@ -25,8 +26,8 @@ bool block_span_is_cached(struct block_store *store,
                           const struct index_row *row);
 
 /* Read the first of `n` rows, which are in place order, and those that closely
- * follow it, up to about 2 MiB. With `is_direct`, bypass the page cache if the
- * filesystem can.
+ * follow it, up to about 1 MiB. With `is_direct`, bypass the page cache if the
+ * filesystem can and a direct buffer is free.
  * Errors: -ENOENT, -EBADMSG the blocks are gone or damaged; -EIO, -ENOMEM */
 MUST_CHECK int block_span_read(struct block_store *store,
                                const struct index_row *rows,
@@ -42,3 +43,11 @@ MUST_CHECK int block_span_get(const struct block_span *span,
                               uint32_t offset,
                               uint32_t length,
                               struct block_piece *ret_piece);
+
+/* As block_span_get(), for a block that is read directly and alone.
+ * Errors: -EEXIST it is cached; those of the functions above */
+MUST_CHECK int block_span_get_direct(struct block_store *store,
+                                     const struct block_key *key,
+                                     uint32_t offset,
+                                     uint32_t length,
+                                     struct block_piece *ret_piece);

@@ -24,6 +24,7 @@
 #include "storaged/block/block_flusher.h"
 #include "storaged/block/block_index.h"
 #include "storaged/block/block_store.h"
+#include "storaged/block/direct_io.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/erase_tracker.h"
 #include "storaged/block/group_sync.h"
@@ -46,6 +47,7 @@ struct block_store {
     bool is_index_apart;                /* see index_stamp.h */
     struct disk *disk;                  /* borrowed */
     struct segment_set set;             /* the segments */
+    struct direct_io direct;            /* when to bypass the page cache */
     struct pending pending;             /* blocks not yet in the index */
     struct row_cache rows;              /* places of recently used blocks */
     struct erase_tracker erase_tracker; /* what is being erased */

@@ -99,6 +99,7 @@ static void init_parts(struct block_store *store,
 
     store->disk = options->disk != NULL ? options->disk : disk_system();
     segment_set_init(&store->set, segments_fd, size, store->disk);
+    direct_io_init(&store->direct, segments_fd);
     reclaim_queue_init(&store->reclaim);
     pending_init(&store->pending);
     erase_tracker_init(&store->erase_tracker);

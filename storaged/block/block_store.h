@@ -82,6 +82,12 @@ MUST_CHECK int block_store_put_using_reserve(
     const struct block_key *key,
     const struct block_payload *payload);
 
+/* Like block_store_put(), but past the page cache if direct_io_suits_put(). It
+ * then waits for the disk, and so do concurrent puts. One call at a time. */
+MUST_CHECK int block_store_put_direct(struct block_store *store,
+                                      const struct block_key *key,
+                                      const struct block_payload *payload);
+
 /* A range of a block. From `start` on, `buf` has the block's bytes
  * `offset`..`offset + length - 1`. */
 struct block_piece {

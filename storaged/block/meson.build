@@ -16,6 +16,8 @@ storaged_sources += files(
   'dead_range.c',
   'disk_scheduler.c',
   'erase_tracker.c',
+  'direct_buf.c',
+  'direct_io.c',
   'group_sync.c',
   'block_flusher.c',
   'index_place.c',

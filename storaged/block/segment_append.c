@@ -12,18 +12,11 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
+#include "storaged/block/direct_buf.h"
 #include "storaged/block/segment_set_internal.h"
 
 /* Writeback of a run or of the log's end starts after this many bytes. */
 #define WRITEBACK_SIZE (4u << 20)
-
-/* Runs share no page with other records. */
-#define RUN_ALIGN 4096u
-
-static uint32_t run_align(uint32_t offset)
-{
-    return (offset + RUN_ALIGN - 1) & ~(RUN_ALIGN - 1);
-}
 
 /* ------------------------------------------------------------------- runs */
 
@@ -34,11 +27,11 @@ static void open_run_locked(struct segment_set *set,
                             uint32_t size)
 {
     struct segment *segment = set->active;
-    uint32_t from = run_align(segment->tail);
+    uint32_t from = direct_align(segment->tail);
     uint32_t wanted = object_runs_plan(&set->runs, run, size,
                                        place_make(segment, segment->tail));
     uint32_t end =
-        MIN(run_align(from + wanted), set->size_max & ~(RUN_ALIGN - 1));
+        MIN(direct_align(from + wanted), set->size_max & ~(DIRECT_ALIGN - 1));
 
     if (wanted == size || end < from + 2 * size) {
         return;
@@ -110,7 +103,7 @@ bool segment_set_close_runs(struct segment_set *set, bool only_expired)
         close_run_locked(set, run);
         closed = *run;
         (void)pthread_mutex_unlock(&set->lock);
-        free_rest(set, segment, run_align(closed.next), closed.end);
+        free_rest(set, segment, direct_align(closed.next), closed.end);
         segment_set_release(set, segment);
         (void)pthread_mutex_lock(&set->lock);
     }
@@ -128,10 +121,10 @@ static void advance(struct reservation *reservation,
                     uint32_t *writeback_end,
                     bool is_last)
 {
-    reservation->offset = *next;
-    *next += reservation->size;
+    reservation->offset = reservation->is_direct ? direct_align(*next) : *next;
+    *next = reservation->offset + reservation->size;
     if (is_last || *next >= *writeback_end + WRITEBACK_SIZE) {
-        uint32_t end = is_last ? *next : *next & ~(RUN_ALIGN - 1);
+        uint32_t end = is_last ? *next : *next & ~(DIRECT_ALIGN - 1);
 
         reservation->writeback =
             (struct writeback_range){ reservation->segment->number,
@@ -152,7 +145,8 @@ static int place_locked(struct segment_set *set,
         close_run_locked(set, run);
     }
     if (run == NULL || run->segment == NULL) {
-        int rc = segment_set_prepare_locked(set, size);
+        int rc = segment_set_prepare_locked(
+            set, reservation->is_direct ? size + DIRECT_ALIGN : size);
 
         if (rc != 0) {
             return rc;
@@ -167,9 +161,11 @@ static int place_locked(struct segment_set *set,
                 false);
         return 0;
     }
+    /* A run ends with a page, so whole pages fit after alignment too. */
     is_last = run->end - run->next < 2 * size;
     reservation->segment = run->segment;
     advance(reservation, &run->next, &run->writeback_end, is_last);
+    assert(run->next <= run->end);
     if (is_last) {
         close_run_locked(set, run);
     }
@@ -179,13 +175,16 @@ static int place_locked(struct segment_set *set,
 int segment_set_reserve(struct segment_set *set,
                         const struct object_id *object,
                         uint32_t size,
+                        bool is_direct,
                         struct reservation *ret_reservation)
 {
     struct object_run *run;
     int rc;
 
     assert(size % RECORD_ALIGN == 0);
-    *ret_reservation = (struct reservation){ .size = size };
+    size = is_direct ? direct_align(size) : size;
+    *ret_reservation =
+        (struct reservation){ .size = size, .is_direct = is_direct };
     LOCK_GUARD(&set->lock);
     do {
         run = object != NULL ? object_runs_get(&set->runs, object, size) : NULL;

@@ -41,6 +41,7 @@ struct reservation {
     struct segment *segment;          /* counted by n_users */
     uint32_t offset;                  /* bytes */
     uint32_t size;                    /* bytes, a multiple of RECORD_ALIGN */
+    bool is_direct;                   /* it consists of whole pages */
     struct writeback_range writeback; /* due once it is written */
     TAILQ_ENTRY(reservation) link;    /* guard: the set's lock */
 };
@@ -110,10 +111,12 @@ void segment_set_release(struct segment_set *set, struct segment *segment);
 
 /* Reserve `size` bytes, a multiple of RECORD_ALIGN, in the run of `object`, or
  * at the end of the log. `object` is NULL for a record that is not a block.
+ * With `is_direct`, the reservation is widened to whole pages.
  * Errors: -ENOSPC, -ENOMEM; -EIO and others of open(2). */
 MUST_CHECK int segment_set_reserve(struct segment_set *set,
                                    const struct object_id *object,
                                    uint32_t size,
+                                   bool is_direct,
                                    struct reservation *ret_reservation);
 
 /* Close all open runs, or only the idle and old ones. Returns whether it has

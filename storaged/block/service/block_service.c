@@ -14,6 +14,8 @@
 #include "common/log.h"
 #include "proto/block.pb-c.h"
 #include "proto/validate.h"
+#include "storaged/block/block_span.h"
+#include "storaged/block/direct_io.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/background_gets.h"
 #include "storaged/block/service/block_list.h"
@@ -47,8 +49,10 @@ struct block_service {
     struct thread_pool *syncs;     /* owned: one thread */
     struct thread_pool *deletes;   /* owned */
     struct thread_pool *stats;     /* owned: one thread */
-    struct thread_pool *admin; /* owned: one thread for all other requests */
-    int64_t slow_until_ms;     /* atomic: until then pollers do no puts */
+    struct thread_pool *admin;  /* owned: one thread for all other requests */
+    int64_t slow_until_ms;      /* atomic: until then pollers do no puts */
+    struct thread_pool *direct; /* owned: one thread for direct puts */
+    atomic_uint n_direct;       /* puts in that pool */
     block_service_stats_cb *send_stats; /* may be NULL */
     void *stats_context;                /* borrowed */
     _Atomic int64_t first_stats_ms; /* of the first NodeStats reply; 0: none */
@@ -144,9 +148,10 @@ static int check_put(const struct block_service *service,
     return 0;
 }
 
-static void serve_put(struct rpc_request *request, void *context)
+static void put_block(struct block_service *service,
+                      struct rpc_request *request,
+                      bool is_direct)
 {
-    struct block_service *service = context;
     const Gabion__PutBlockRequest *message =
         (const void *)rpc_request_message(request);
     struct outcome outcome = { 0, { "" } };
@@ -161,13 +166,27 @@ static void serve_put(struct rpc_request *request, void *context)
         outcome.rc =
             message->makes_room
                 ? block_store_put_using_reserve(service->store, &key, &payload)
-                : block_store_put(service->store, &key, &payload);
+            : is_direct ? block_store_put_direct(service->store, &key, &payload)
+                        : block_store_put(service->store, &key, &payload);
     }
     gabion__put_block_reply__init(&reply);
     reply.error = outcome_error(service, "PutBlock", &outcome);
     reply.detail = outcome_detail(&outcome);
     reply.instance = block_store_instance(service->store);
     rpc_reply(request, &reply.base, NULL, 0, 0);
+}
+
+static void serve_put(struct rpc_request *request, void *context)
+{
+    put_block(context, request, false);
+}
+
+static void serve_direct_put(struct rpc_request *request, void *context)
+{
+    struct block_service *service = context;
+
+    put_block(service, request, true);
+    service->n_direct--;
 }
 
 /* ------------------------------------------------------------------- gets */
@@ -205,9 +224,20 @@ static int get_piece(struct block_service *service,
                      struct block_piece *ret_piece,
                      struct errmsg *msg)
 {
-    int rc = block_store_get(service->store, key, message->offset,
-                             message->length, cached, ret_piece);
+    int rc;
 
+    if (!message->keeper &&
+        direct_io_suits_get(service->store, message->length)) {
+        if (cached) {
+            return -EAGAIN;
+        }
+        if (block_span_get_direct(service->store, key, message->offset,
+                                  message->length, ret_piece) == 0) {
+            return 0;
+        }
+    }
+    rc = block_store_get(service->store, key, message->offset, message->length,
+                         cached, ret_piece);
     if (rc == -EINVAL) {
         errmsg_set(msg, "offset %u, length %u is outside the block",
                    message->offset, message->length);
@@ -592,7 +622,8 @@ void block_service_on_damage(struct block_service *service,
 
 /* A thread switch adds a fifth to the time of a put, and a buffered write
  * rarely blocks, so the poller serves puts itself. If one does block, the disk
- * is saturated, and puts go to the thread pool for a while. */
+ * is saturated, and puts go to the thread pool for a while. They also do
+ * while a direct put may hold the kernel's lock of the file. */
 static void on_put(struct rpc_request *request, void *context)
 {
     const Gabion__PutBlockRequest *message =
@@ -602,7 +633,16 @@ static void on_put(struct rpc_request *request, void *context)
     int64_t end_ms;
 
     count_load(service, message->keeper);
-    if (start_ms < __atomic_load_n(&service->slow_until_ms, __ATOMIC_RELAXED)) {
+    if (direct_io_suits_put(service->store, message->length)) {
+        service->n_direct++;
+        if (!request_job_submit(service->direct, request, serve_direct_put,
+                                service)) {
+            service->n_direct--;
+        }
+        return;
+    }
+    if (service->n_direct > 0 ||
+        start_ms < __atomic_load_n(&service->slow_until_ms, __ATOMIC_RELAXED)) {
         (void)request_job_submit(service->transfers, request, serve_put,
                                  service);
         return;
@@ -734,6 +774,9 @@ int block_service_new(const struct block_service_options *options,
                                  &service->gets);
     }
     if (rc == 0) {
+        rc = thread_pool_new("block-direct", 1, &service->direct);
+    }
+    if (rc == 0) {
         rc = read_ahead_new(service->store, finish_get, service,
                             &service->ahead);
     }
@@ -771,6 +814,7 @@ void block_service_free(struct block_service *service)
         return;
     }
     background_gets_free(service->gets);
+    thread_pool_free(service->direct);
     read_ahead_free(service->ahead);
     thread_pool_free(service->transfers);
     thread_pool_free(service->syncs);

@@ -9,8 +9,8 @@
  *
  * Allocating pages is most of the processor time of a cold read, so blocks are
  * read directly into buffers that the replies refer to. They go through the
- * page cache instead if they were read recently, and so may be read again, or
- * if the buffers have reached their limit. */
+ * page cache instead if they were recently read from a slow disk, and so may
+ * be read again, or if no direct buffer is free. */
 #include "storaged/block/service/read_ahead.h"
 
 #include <assert.h>
@@ -23,9 +23,10 @@
 #include "common/thread/worker.h"
 #include "storaged/block/block_get.h"
 #include "storaged/block/block_span.h"
+#include "storaged/block/direct_buf.h"
+#include "storaged/block/direct_io.h"
 
 #define STREAMS_MAX 256u
-#define MEMORY_MAX  (64u << 20)
 #define IDLE_MS     5000
 
 /* Gets of up to this many bytes belong to no stream. */
@@ -98,7 +99,6 @@ struct read_ahead {
     struct stream streams[STREAMS_MAX];
     TAILQ_HEAD(, stream) queue;
     unsigned n_queued;
-    size_t held_size; /* of the buffers of all streams */
 };
 
 /* The work of one turn. */
@@ -114,14 +114,13 @@ struct turn {
 
 /* ---------------------------------------------------------------- streams */
 
-static void free_span_locked(struct read_ahead *ahead, struct held_span *held)
+static void free_span(struct held_span *held)
 {
-    ahead->held_size -= held->span.buf->size;
     buf_unref(held->span.buf);
     free(held);
 }
 
-static void reset_locked(struct read_ahead *ahead, struct stream *stream)
+static void reset_locked(struct stream *stream)
 {
     struct held_span *held = LIST_FIRST(&stream->spans);
 
@@ -129,7 +128,7 @@ static void reset_locked(struct read_ahead *ahead, struct stream *stream)
     while (held != NULL) {
         struct held_span *next = LIST_NEXT(held, link);
 
-        free_span_locked(ahead, held);
+        free_span(held);
         held = next;
     }
     *stream = (struct stream){ .state = STREAM_FREE };
@@ -169,7 +168,7 @@ static bool serve_locked(struct read_ahead *ahead,
     held->unread_size -= MIN(held->unread_size, ret_piece->length);
     if (held->unread_size == 0) {
         LIST_REMOVE(held, link);
-        free_span_locked(ahead, held);
+        free_span(held);
     }
     return true;
 }
@@ -222,7 +221,7 @@ static struct stream *find_stream_locked(struct read_ahead *ahead,
     }
     watched = watched != NULL ? watched : oldest;
     if (watched != NULL) {
-        reset_locked(ahead, watched);
+        reset_locked(watched);
         watched->state = STREAM_WATCHED;
         watched->key = *key;
     }
@@ -298,6 +297,7 @@ void read_ahead_note_miss(struct read_ahead *ahead, const struct ahead_get *get)
     if (get->length <= SMALL_SIZE) {
         return;
     }
+    worker_wake_in(&ahead->worker, IDLE_MS); /* to free the stream */
     LOCK_GUARD(&ahead->lock);
     for (size_t i = 0; i < STREAMS_MAX; i++) {
         ahead->streams[i].has_missed |=
@@ -398,12 +398,6 @@ static bool note_recent(struct read_ahead *ahead, const struct block_key *key)
     return is_recent;
 }
 
-static bool has_memory(struct read_ahead *ahead)
-{
-    LOCK_GUARD(&ahead->lock);
-    return ahead->held_size < MEMORY_MAX;
-}
-
 /* Read a span from row `*at` on, and advance `*at` past it.
  * Errors: those of block_span_read() */
 static int read_span(struct read_ahead *ahead, struct turn *turn, size_t *at)
@@ -411,8 +405,8 @@ static int read_span(struct read_ahead *ahead, struct turn *turn, size_t *at)
     struct waiter_list ready = STAILQ_HEAD_INITIALIZER(ready);
     const struct index_row *rows = &turn->rows[*at];
     struct held_span *held = calloc(1, sizeof *held);
-    bool keeps = has_memory(ahead);
-    bool is_direct = !note_recent(ahead, &rows[0].key) && keeps;
+    bool is_direct = !note_recent(ahead, &rows[0].key) ||
+                     direct_io_suits_get(ahead->store, rows[0].length);
     int rc = held == NULL
                  ? -ENOMEM
                  : block_span_read(ahead->store, rows, turn->n_rows - *at,
@@ -427,13 +421,11 @@ static int read_span(struct read_ahead *ahead, struct turn *turn, size_t *at)
         (void)note_recent(ahead, &rows[i].key);
         held->unread_size += rows[i].length;
     }
-    if (!keeps) {
-        buf_unref(held->span.buf);
-        free(held);
+    if (!held->span.is_pooled) {
+        free_span(held);
         return 0;
     }
     (void)pthread_mutex_lock(&ahead->lock);
-    ahead->held_size += held->span.buf->size;
     LIST_INSERT_HEAD(&turn->stream->spans, held, link);
     take_ready_locked(ahead, turn->stream, &ready);
     (void)pthread_mutex_unlock(&ahead->lock);
@@ -474,7 +466,7 @@ static bool free_idle(struct read_ahead *ahead)
 
         if (stream->state != STREAM_FREE && stream->state != STREAM_QUEUED &&
             now_ms - stream->used_ms >= IDLE_MS) {
-            reset_locked(ahead, stream);
+            reset_locked(stream);
         }
         has_streams |= stream->state != STREAM_FREE;
     }
@@ -489,6 +481,7 @@ static int64_t step(void *context)
     struct turn turn;
 
     if (!begin_turn(ahead, &turn)) {
+        direct_buf_trim();
         return has_streams ? IDLE_MS / 4 : WORKER_NO_TIMER;
     }
     find_rows(ahead, &turn);
@@ -537,7 +530,7 @@ void read_ahead_free(struct read_ahead *ahead)
     worker_stop(&ahead->worker);
     for (size_t i = 0; i < STREAMS_MAX; i++) {
         complete_all(ahead, &ahead->streams[i].waiters);
-        reset_locked(ahead, &ahead->streams[i]);
+        reset_locked(&ahead->streams[i]);
     }
     (void)pthread_mutex_destroy(&ahead->lock);
     free(ahead);

@@ -1,0 +1,160 @@
+#include "storaged/block/direct_io.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/magic.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/vfs.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "storaged/block/block_state.h"
+#include "storaged/block/direct_buf.h"
+
+/* Only streams have blocks of this length. */
+#define LENGTH_MIN (512u << 10)
+
+/* A fast write exceeds what a SATA link carries, even into a drive's cache. It
+ * allows for slow writes of CREDIT_NS in all, and a new attempt for TRIAL_NS.
+ */
+#define FAST_BYTES_PER_US 620
+#define CREDIT_NS         200000000
+#define TRIAL_NS          12000000
+
+/* If all of those took this long, the disk no longer counts as fast. */
+#define SEEK_NS 8000000
+
+/* A pause lasts this many times as long as the fastest of the slow writes. */
+#define PAUSE_FACTOR 200
+#define PAUSE_MS_MAX 60000
+
+/* A segment gets both direct and buffered writes. They must share no page, and
+ * the filesystem must keep them from running at the same time. */
+void direct_io_init(struct direct_io *direct, int dir_fd)
+{
+    struct statfs fs;
+    bool can_write =
+        sysconf(_SC_PAGESIZE) == DIRECT_ALIGN && fstatfs(dir_fd, &fs) == 0 &&
+        fs.f_bsize <= DIRECT_ALIGN &&
+        (fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_SUPER_MAGIC);
+
+    *direct = (struct direct_io){ .paused_until_ms = can_write ? 0 : INT64_MAX,
+                                  .credit_ns = TRIAL_NS };
+}
+
+void direct_io_note_write(struct direct_io *direct,
+                          uint32_t size,
+                          int64_t took_ns)
+{
+    if (took_ns / 1000 * FAST_BYTES_PER_US <= size) {
+        direct->is_disk_fast = true;
+        direct->credit_ns = CREDIT_NS;
+        direct->fastest_ns = 0;
+        return;
+    }
+    if (direct->fastest_ns == 0 || took_ns < direct->fastest_ns) {
+        direct->fastest_ns = took_ns;
+    }
+    /* One stall does not show that the disk is slow. */
+    direct->credit_ns -= MIN(took_ns, CREDIT_NS / 4);
+    if (direct->credit_ns > 0) {
+        return;
+    }
+    if (direct->fastest_ns >= SEEK_NS) {
+        direct->is_disk_fast = false;
+    }
+    direct->paused_until_ms =
+        clock_mono_ms() +
+        MIN(direct->fastest_ns * PAUSE_FACTOR / 1000000, PAUSE_MS_MAX);
+    direct->credit_ns = TRIAL_NS;
+    direct->fastest_ns = 0;
+}
+
+bool direct_io_suits_put(const struct block_store *store, uint32_t length)
+{
+    return length >= LENGTH_MIN &&
+           clock_mono_ms() >= store->direct.paused_until_ms;
+}
+
+bool direct_io_suits_get(const struct block_store *store, uint32_t length)
+{
+    return length >= LENGTH_MIN && store->direct.is_disk_fast;
+}
+
+static int open_direct(const struct block_store *store,
+                       const struct segment *segment)
+{
+    char name[SEGMENT_NAME_SIZE];
+
+    segment_name(segment->number, segment->salt, name);
+    return openat(store->set.dir_fd, name, O_RDWR | O_DIRECT | O_CLOEXEC);
+}
+
+/* Returns the size with the padding. */
+static uint32_t assemble(const struct record *record,
+                         const struct record_place *place,
+                         const struct block_payload *payload,
+                         uint8_t *ret_bytes)
+{
+    uint32_t size = direct_align(record_size(record->length));
+    size_t at = record_header_size(record->length);
+
+    record_encode(record, place, ret_bytes);
+    for (size_t i = 0; i < payload->n_iov; i++) {
+        memcpy(ret_bytes + at, payload->iov[i].iov_base,
+               payload->iov[i].iov_len);
+        at += payload->iov[i].iov_len;
+    }
+    assert(at <= size);
+    memset(ret_bytes + at, 0, size - at);
+    return size;
+}
+
+int direct_io_write(struct block_store *store,
+                    const struct segment *segment,
+                    uint32_t offset,
+                    const struct record *record,
+                    const struct block_payload *payload)
+{
+    struct record_place place = { segment->salt, offset };
+    struct buf *buf = direct_buf_new();
+    int fd = buf != NULL ? open_direct(store, segment) : -1;
+    int rc = -EINVAL;
+
+    assert(offset % DIRECT_ALIGN == 0);
+    if (fd >= 0) {
+        uint32_t size = assemble(record, &place, payload, buf->data);
+        struct iovec iov = { buf->data, size };
+        int64_t begin_ns = clock_mono_ns();
+        ssize_t n = store->disk->write(store->disk, fd, &iov, 1, (off_t)offset);
+
+        if (n == (ssize_t)size) {
+            direct_io_note_write(&store->direct, size,
+                                 clock_mono_ns() - begin_ns);
+            rc = 0;
+        } else if (n < 0) {
+            rc = (int)n;
+        }
+        (void)close(fd);
+    }
+    buf_unref(buf);
+    return rc;
+}
+
+ssize_t direct_io_read(struct block_store *store,
+                       const struct segment *segment,
+                       uint32_t offset,
+                       const struct iovec *iov)
+{
+    int fd = open_direct(store, segment);
+    ssize_t n;
+
+    if (fd < 0) {
+        return -EINVAL;
+    }
+    n = store->disk->read(store->disk, fd, iov, 1, (off_t)offset, 0);
+    (void)close(fd);
+    return n;
+}
