@@ -13,7 +13,7 @@
 #define GROWTH       8u
 #define RUN_SIZE_MAX (8u << 20)
 
-/* The index cannot cover a segment beyond an open run, so these times limit
+/* The index cannot cover the log beyond an open run, so these times limit
  * what a restart scans. */
 #define IDLE_MS    5000
 #define AGE_MS_MAX 20000

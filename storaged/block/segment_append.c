@@ -18,6 +18,10 @@
 /* Writeback of a run or of the log's end starts after this many bytes. */
 #define WRITEBACK_SIZE (4u << 20)
 
+/* A run expires once this many segments follow its own, because a restart would
+ * scan them all. */
+#define LAG_SEGMENTS_MAX 4u
+
 /* ------------------------------------------------------------------- runs */
 
 /* Open a run at the end of the active segment, if the object should have one
@@ -95,7 +99,8 @@ bool segment_set_close_runs(struct segment_set *set, bool only_expired)
         struct object_run closed;
 
         if (segment == NULL ||
-            (only_expired && !object_run_has_expired(run, now_ms))) {
+            (only_expired && !object_run_has_expired(run, now_ms) &&
+             set->last_number - segment->number < LAG_SEGMENTS_MAX)) {
             has_more |= segment != NULL;
             continue;
         }

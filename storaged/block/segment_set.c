@@ -356,6 +356,8 @@ int segment_set_prepare_locked(struct segment_set *set, uint32_t size)
 
 void segment_set_snapshot(struct segment_set *set, struct segment_chain *chain)
 {
+    uint64_t first_unstable = UINT64_MAX;
+
     (void)pthread_mutex_lock(&set->lock);
     for (struct segment *segment = TAILQ_FIRST(&set->changing); segment != NULL;
          segment = TAILQ_NEXT(segment, changing_link)) {
@@ -374,6 +376,17 @@ void segment_set_snapshot(struct segment_set *set, struct segment_chain *chain)
         if (segment->unreadable) {
             segment->stable = 0;
             segment->is_sealed = false;
+        } else if ((!is_idle || segment->stable < segment->completed) &&
+                   segment->number < first_unstable) {
+            first_unstable = segment->number;
+        }
+    }
+    /* If recovery scans a block, it must also scan all later records, because
+     * they may delete or replace it. */
+    for (struct segment *segment = TAILQ_FIRST(&set->changing); segment != NULL;
+         segment = TAILQ_NEXT(segment, changing_link)) {
+        if (segment->number > first_unstable) {
+            segment->stable = 0;
         }
     }
     (void)pthread_mutex_unlock(&set->lock);

@@ -10,7 +10,8 @@
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
-#define LENGTH (256u << 10)
+#define LENGTH       (256u << 10)
+#define LARGE_LENGTH 600000u
 
 /* Objects 1..`n_objects` take turns to put the stripes from..end-1. */
 static void put_together(struct block_store *store,
@@ -120,6 +121,91 @@ START_TEST(a_crash_loses_no_block_of_an_open_run)
 }
 END_TEST
 
+/* The tombstone is in a later segment than the open runs. */
+static void delete_without_erasing(struct block_store *store, int fd)
+{
+    struct object_id deleted = fixture_key(2, 0, 0).object;
+    uint64_t n;
+
+    (void)fd;
+    worker_stop(&store->eraser.worker);
+    put_together(store, 2, 0, 6);
+    for (uint64_t serial = 3; store->set.last_number == 1; serial++) {
+        struct block_key key = fixture_key(serial, 0, 0);
+
+        ck_assert_int_eq(fixture_put(store, &key, 0, LENGTH), 0);
+    }
+    ck_assert_int_eq(block_store_delete_objects(store, &deleted, 1, &n), 0);
+    ck_assert_int_eq(block_store_sync(store), 0);
+    ck_assert_int_eq(index_tx_flush(store), 0);
+}
+
+START_TEST(a_crash_revives_no_block_above_an_open_run)
+{
+    struct block_store *store;
+
+    fixture_options.segment_size = 12u << 20;
+    (void)fixture_run_and_kill(delete_without_erasing, NULL, 0);
+    store = fixture_open();
+    check_object(store, 2, 6, -ENOENT);
+    block_store_close(store);
+}
+END_TEST
+
+/* Every third block is buffered, and the others are direct however slow. */
+static void put_both_ways(struct block_store *store, int fd)
+{
+    static uint8_t bytes[LARGE_LENGTH];
+    uint32_t checksums[RECORD_UNITS_MAX];
+    struct iovec iov[2] = { { bytes, 5 }, { bytes + 5, sizeof bytes - 5 } };
+    const struct block_payload payload = { iov, 2, sizeof bytes, checksums };
+
+    (void)fd;
+    for (uint32_t i = 0; i < 24; i++) {
+        struct block_key key = fixture_key(1 + i % 2, i / 2, 0);
+
+        fixture_fill(&key, 0, sizeof bytes, bytes);
+        checksum_compute(bytes, sizeof bytes, checksums);
+        store->direct.paused_until_ms = i % 3 == 0 ? INT64_MAX : 0;
+        ck_assert_int_eq(block_store_put_direct(store, &key, &payload), 0);
+    }
+}
+
+START_TEST(direct_and_buffered_puts_share_a_segment)
+{
+    struct block_store *store;
+
+    fixture_options.segment_size = 12u << 20;
+    (void)fixture_run_and_kill(put_both_ways, NULL, 0);
+    if (_i == 1) {
+        fixture_lose_index();
+    }
+    store = fixture_open();
+    ck_assert(!store->has_lost_blocks);
+    ck_assert_uint_eq(place_offset(info_of(store, 1, 2).place) % 4096, 0);
+    for (uint32_t i = 0; i < 24; i++) {
+        struct block_key key = fixture_key(1 + i % 2, i / 2, 0);
+
+        ck_assert_int_eq(fixture_check(store, &key, 0, LARGE_LENGTH), 0);
+    }
+    block_store_close(store);
+}
+END_TEST
+
+START_TEST(writes_are_direct_only_while_the_disk_is_fast)
+{
+    struct direct_io direct = { 0 };
+
+    direct_io_note_write(&direct, 1u << 20, 500000);
+    direct_io_note_write(&direct, 1u << 20, 900000000);
+    ck_assert(direct.is_disk_fast && direct.paused_until_ms == 0);
+    for (int i = 0; i < 20; i++) {
+        direct_io_note_write(&direct, 1u << 20, 13000000);
+    }
+    ck_assert(!direct.is_disk_fast && direct.paused_until_ms > 0);
+}
+END_TEST
+
 START_TEST(the_next_place_separates_past_and_future_puts)
 {
     struct block_store *store = fixture_open();
@@ -188,6 +274,9 @@ int main(void)
     tcase_add_loop_test(tcase, the_blocks_of_an_object_stay_together, 0, 2);
     tcase_add_test(tcase, a_clean_restart_with_open_runs_loses_nothing);
     tcase_add_loop_test(tcase, a_crash_loses_no_block_of_an_open_run, 0, 4);
+    tcase_add_test(tcase, a_crash_revives_no_block_above_an_open_run);
+    tcase_add_loop_test(tcase, direct_and_buffered_puts_share_a_segment, 0, 2);
+    tcase_add_test(tcase, writes_are_direct_only_while_the_disk_is_fast);
     tcase_add_test(tcase, the_next_place_separates_past_and_future_puts);
     tcase_add_loop_test(tcase, a_failed_put_harms_no_run, 1, 6);
     tcase_add_test(tcase, a_run_fits_the_size_of_the_last_object);
