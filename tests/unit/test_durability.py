@@ -15,9 +15,9 @@ durability = SimpleNamespace(**runpy.run_path(path))
 
 
 CASES = (  # nodes, k, m, data of a node, dead_after, replace, lists, failures
-    (12, 4, 2, 60, 4, 0, 12, 100000),
-    (12, 4, 1, 60, 4, 0, 12, 20000),
-    (12, 4, 1, 5, 10, 0, 12, 20000),
+    (12, 4, 2, 12, 4, 0, 12, 100000),
+    (12, 4, 1, 12, 4, 0, 12, 20000),
+    (12, 4, 1, 1, 10, 0, 12, 20000),
     (6, 4, 2, 5, 0, 10, 12, 60000))
 
 
@@ -40,7 +40,7 @@ class Simulation:
         has_homes = cluster.nodes > cluster.n
         self.wait = cluster.dead_after if has_homes else cluster.replace
         block = cluster.data * cluster.nodes / (cluster.lists * cluster.n)
-        self.block_time = block / cluster.speed / (cluster.nodes - 1 if has_homes else 1)
+        self.block_time = block / cluster.speed / ((cluster.nodes - 1) / (cluster.k + 1) if has_homes else 1)
 
     def after(self, seconds, function, *args):
         heapq.heappush(self.events, (self.now + seconds, next(self.order), function, args))
