@@ -9,8 +9,8 @@
 #include "common/object/stripe.h"
 
 /* The stream is full with so many blocks, or bytes of their stripes. */
-#define SLOTS_MAX   32u
-#define WINDOW_SIZE (16u << 20)
+#define SLOTS_MAX   64u
+#define WINDOW_SIZE (32u << 20)
 
 /* A get may take this many times as long as a single read, because it queues
  * behind the others, and its node puts clients first. */

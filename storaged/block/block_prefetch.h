@@ -4,15 +4,16 @@
  * release has interleaved. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "storaged/block/block_store.h"
 
 /* Before a get of `length` bytes: if that is the whole block, start to read it
- * into the page cache, and what follows up to a multiple of `window` bytes. The
- * gets within a window thus share one seek. `window` is a power of two, and is
- * reduced for a small block. Errors are left to the get. */
+ * and what follows into the page cache. Less is read from a disk that
+ * `is_shared` with clients, because they wait meanwhile. Errors are left to the
+ * get. */
 void block_prefetch(struct block_store *store,
                     const struct block_key *key,
                     uint32_t length,
-                    uint32_t window);
+                    bool is_shared);

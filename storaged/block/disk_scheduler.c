@@ -12,6 +12,9 @@
 /* A class counts as active for this long after it has used the disk. */
 #define ACTIVE_NS (250 * MS)
 
+/* For this long after that, further requests are to be expected. */
+#define RECENT_NS (2000 * MS)
+
 static const int64_t share_percent[DISK_CLASSES] = {
     [DISK_REPAIR] = 60,
     [DISK_DELETE] = 20,
@@ -48,7 +51,8 @@ void disk_scheduler_note_request(struct disk_scheduler *scheduler)
 
 bool disk_scheduler_has_requests(struct disk_scheduler *scheduler)
 {
-    return scheduler->active_until_ns[DISK_REQUEST] > scheduler->clock_ns();
+    return scheduler->active_until_ns[DISK_REQUEST] + RECENT_NS >
+           scheduler->clock_ns();
 }
 
 int64_t disk_scheduler_delay_ms(struct disk_scheduler *scheduler,

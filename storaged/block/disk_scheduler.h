@@ -50,7 +50,7 @@ void disk_scheduler_close(struct disk_scheduler *scheduler);
 /* Record that an application uses the disk. Takes no lock. */
 void disk_scheduler_note_request(struct disk_scheduler *scheduler);
 
-/* Whether applications are using the disk. */
+/* Whether applications have used the disk in the last seconds. */
 bool disk_scheduler_has_requests(struct disk_scheduler *scheduler);
 
 /* Milliseconds until the next turn of `kind` is due; 0: now. The step of a

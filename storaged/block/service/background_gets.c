@@ -15,10 +15,6 @@
 #define OVERDUE_MS 2000
 #define EXPIRED_MS 10000
 
-/* How much to read at once. A client's read may have to wait for the latter. */
-#define WINDOW_SIZE        (4u << 20)
-#define SHARED_WINDOW_SIZE (1u << 20)
-
 struct background_gets {
     struct block_store *store; /* borrowed */
     struct thread_pool *pool;  /* owned */
@@ -46,9 +42,7 @@ static void serve_in_turn(const struct get *get, bool is_overdue)
 
     if (validate_block_key(message->key, &key, NULL) == 0) {
         block_prefetch(gets->store, &key, message->length,
-                       disk_scheduler_has_requests(scheduler)
-                           ? SHARED_WINDOW_SIZE
-                           : WINDOW_SIZE);
+                       disk_scheduler_has_requests(scheduler));
     }
     gets->serve(get->request, gets->context);
     disk_scheduler_end(&turn);

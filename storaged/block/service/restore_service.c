@@ -316,18 +316,17 @@ static void wait_for_turn(struct restore *restore)
                                                           DISK_REPAIR));
 }
 
-/* On a disk that clients use, each run is synced. That charges its writes to
+/* No get is in flight during a pause for the limit, which can be long.
+ *
+ * On a disk that clients use, each run is synced. That charges its writes to
  * repair, and leaves no backlog for a client's sync. If it fails, so does the
  * final sync. */
 static void end_run(struct restore *restore)
 {
-    bool is_shared = disk_scheduler_has_requests(scheduler_of(restore));
-
-    if (is_shared || restore->run_size < RUN_SIZE ||
-        restore->resume_ms > clock_mono_ms()) {
+    if (restore->run_size < RUN_SIZE || restore->resume_ms > clock_mono_ms()) {
         drain(restore);
     }
-    if (is_shared) {
+    if (disk_scheduler_has_requests(scheduler_of(restore))) {
         (void)sync_blocks(restore);
         wait_for_turn(restore);
     }

@@ -29,10 +29,10 @@
 #define BATCH_BYTES_FIRST (128u << 20)
 #define BATCH_BYTES_MAX   (256u << 20)
 
-/* For PRODUCTIVE_MS after other nodes have restored blocks, a query waits only
- * briefly for a slow node. */
-#define PRODUCTIVE_MS         5000
-#define SLOW_CHECK_TIMEOUT_MS 500
+/* For PRODUCTIVE_MS after other nodes have restored blocks, a slow node gets no
+ * work, and a call to it is given up after LAG_MS. */
+#define PRODUCTIVE_MS 5000
+#define LAG_MS        500
 
 uint32_t heal_object_all(const struct heal_object *object)
 {
@@ -89,10 +89,31 @@ static Gabion__StoredObject *to_wire(const struct heal_object *object,
     return message;
 }
 
+/* Whether the node's disk or link is faulty. It may still reply. */
+static bool is_slow(const struct heal_node *node)
+{
+    return !rpc_peer_is_up(node->peer);
+}
+
+static void abandon_slow_calls(struct heal_work *work)
+{
+    int64_t now_ms = clock_mono_ms();
+    size_t n;
+    struct heal_node *nodes = heal_nodes_all(work->nodes, &n);
+
+    for (size_t i = 0; i < n && now_ms < work->productive_until_ms; i++) {
+        if (nodes[i].is_calling && now_ms - nodes[i].called_ms > LAG_MS &&
+            is_slow(&nodes[i])) {
+            rpc_call_cancel(&nodes[i].call);
+        }
+    }
+}
+
 /* Wait for calls. Errors: -ECANCELED; all calls have then ended */
 static int wait_for_nodes(struct heal_work *work)
 {
     heal_nodes_wait(work->nodes);
+    abandon_slow_calls(work);
     if (work->is_stopping(work->context)) {
         heal_nodes_cancel(work->nodes);
         return -ECANCELED;
@@ -240,20 +261,6 @@ static int objects_checked(struct heal_node *node,
     return rc;
 }
 
-/* Whether the node's disk or link is faulty. It may still reply. */
-static bool is_slow(const struct heal_node *node)
-{
-    return !rpc_peer_is_up(node->peer);
-}
-
-static int64_t check_timeout_ms(const struct heal_work *work,
-                                const struct heal_node *node)
-{
-    return is_slow(node) && clock_mono_ms() < work->productive_until_ms
-               ? SLOW_CHECK_TIMEOUT_MS
-               : CHECK_TIMEOUT_MS;
-}
-
 /* Query the node, if it is ready. Returns false if it needs no query. */
 static bool check_node(struct heal_work *work,
                        struct heal_node *node,
@@ -281,8 +288,7 @@ static bool check_node(struct heal_work *work,
     node->on_reply = objects_checked;
     node->n_requested = request.n_object;
     heal_node_call(node, "/gabion.Block/CheckObjects", &request.base,
-                   &gabion__check_objects_reply__descriptor,
-                   check_timeout_ms(work, node));
+                   &gabion__check_objects_reply__descriptor, CHECK_TIMEOUT_MS);
     return true;
 }
 
@@ -390,10 +396,11 @@ struct batch {
 static uint64_t batch_bytes_max(const struct heal_work *work,
                                 const struct heal_node *node)
 {
-    uint64_t bytes = node->batch_bytes;
+    uint64_t bytes =
+        node->batch_bytes != 0 ? node->batch_bytes : BATCH_BYTES_FIRST;
 
-    if (bytes == 0 && !is_slow(node)) {
-        bytes = BATCH_BYTES_FIRST;
+    if (is_slow(node)) {
+        return BATCH_BYTES_MIN;
     }
     if (work->bytes_per_s_max != 0) {
         bytes = MIN(bytes, work->bytes_per_s_max);

@@ -106,9 +106,9 @@ END_TEST
 
 START_TEST(an_index_that_cannot_move_stays_in_use)
 {
-    shell("mkdir ssd/index.db-seal");
+    shell("mkdir ssd/index.db");
     ck_assert(restart(4, 1));
-    shell("test -e blocks/index.db && test ! -e ssd/index.db");
+    shell("test -e blocks/index.db && test ! -e blocks/index-stamp");
 }
 END_TEST
 

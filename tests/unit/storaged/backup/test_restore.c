@@ -319,6 +319,16 @@ START_TEST(metadata_is_restored_to_its_own_disk)
 }
 END_TEST
 
+START_TEST(a_restore_keeps_the_block_index_on_the_metadata_disk)
+{
+    ck_assert_int_eq(restore_to_ssd(), -ENOENT);
+    run("cd %s && mkdir -p ../ssd/old && ln -s ../ssd/old meta", data_dir(0));
+    run("cd %s/meta && touch index.db index.db-seal", data_dir(0));
+    ck_assert_int_eq(restore_to_ssd(), 0);
+    run("cd %s/meta && test -e index.db -a -e index.db-seal", data_dir(0));
+}
+END_TEST
+
 START_TEST(a_failed_restore_leaves_nothing_on_the_metadata_disk)
 {
     ck_assert_int_eq(restore_to_ssd(), -ENOENT);
@@ -356,6 +366,7 @@ int main(void)
         tcase, recoveries_of_equal_replicas_continue_with_different_numbers);
     tcase_add_loop_test(tcase, metadata_is_restored_to_its_own_disk, 0,
                         sizeof ssd_states / sizeof *ssd_states);
+    tcase_add_test(tcase, a_restore_keeps_the_block_index_on_the_metadata_disk);
     tcase_add_test(tcase, a_failed_restore_leaves_nothing_on_the_metadata_disk);
     if (geteuid() == 0) {
         tcase_add_test(tcase, root_leaves_the_metadata_disk_to_the_node);

@@ -28,6 +28,7 @@ static struct {
     struct block_service *blocks;
     struct rpc_server *server;
 } nodes[2];
+static struct fault_disk disks[2];
 static struct restore_service *service;
 static struct cluster_map *map;
 static struct rpc_client *rpc;
@@ -40,6 +41,9 @@ static void open_store(size_t i)
     (void)snprintf(nodes[i].dir, sizeof nodes[i].dir, "%s/%zu", fixture_dir, i);
     ck_assert_int_eq(mkdir(nodes[i].dir, 0755), 0);
     fixture_options.dir = nodes[i].dir;
+    memset(&disks[i], 0, sizeof disks[i]);
+    fault_disk_init(&disks[i]);
+    fixture_options.disk = &disks[i].disk;
     nodes[i].store = fixture_open();
     options.store = nodes[i].store;
     ck_assert_int_eq(block_service_new(&options, &nodes[i].blocks), 0);
@@ -304,6 +308,32 @@ START_TEST(missing_blocks_are_made_again)
 }
 END_TEST
 
+START_TEST(the_source_reads_ahead)
+{
+    struct block_info block;
+    struct wire wire;
+    size_t n;
+
+    put_all(1);
+    ck_assert_int_eq(block_store_list(nodes[0].store, NULL, 1, &block, &n), 0);
+    wire_init(&wire, 1);
+    wire.message.size = UNIT;
+    ck_assert_int_eq(restore(&wire, 1 - other_index(1), 0), 0);
+    ck_assert_int_gt(disks[0].expected_at + disks[0].expected_size, SIZE);
+}
+END_TEST
+
+START_TEST(a_failed_sync_fails_the_blocks)
+{
+    struct wire wire;
+
+    put_all(1);
+    wire_init(&wire, 1);
+    disks[1].fail_sync_in = 1;
+    ck_assert_int_eq(restore(&wire, 1 - other_index(1), 0), EIO);
+}
+END_TEST
+
 /* The limit allows a burst of one second, so these bytes need another half. */
 START_TEST(restoring_keeps_to_the_repair_limit)
 {
@@ -406,6 +436,8 @@ int main(void)
     tcase_add_test(tcase, wrong_questions_are_refused);
     tcase_add_test(tcase, a_service_that_stops_restores_no_more);
     tcase_add_test(tcase, restoring_keeps_to_the_repair_limit);
+    tcase_add_test(tcase, the_source_reads_ahead);
+    tcase_add_test(tcase, a_failed_sync_fails_the_blocks);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
