@@ -17,6 +17,7 @@ common_sources += files(
   'placement_spares.c',
   'policy.c',
   'restore_stream.c',
+  'recent_syncs.c',
   'stripe.c',
   'stripe_read.c',
 )

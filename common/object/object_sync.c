@@ -27,6 +27,7 @@
 struct sync {
     struct object_writer *writer; /* borrowed */
     struct block_queue *queue;    /* borrowed */
+    int64_t begin_ms;
     int64_t deadline_ms;
     int64_t straggler_ms; /* when the remaining syncs are cancelled */
     uint32_t running;     /* nodes with a SYNC in flight */
@@ -135,6 +136,9 @@ static void sync_done(struct block_op *op)
     sync->running &= ~(1u << node);
     if (op->rc == 0) {
         note_synced(sync, node, op->result_instance);
+        recent_syncs_add(&sync->writer->objio->syncs,
+                         (struct node_sync){ op->node, op->result_instance,
+                                             sync->begin_ms, clock_mono_ms() });
     } else {
         sync->failed |= 1u << node;
         sync->rc = op->rc;
@@ -427,6 +431,21 @@ static int run(struct sync *sync, bool is_patient)
     }
 }
 
+/* Mark the blocks as durable that the sync of another object has covered. */
+static void share_syncs(struct object_writer *writer)
+{
+    for (size_t i = 0; i < n_placed(writer); i++) {
+        struct placed *placed = &writer->placed[i];
+
+        if (is_waiting(writer, i) &&
+            recent_syncs_cover(&writer->objio->syncs,
+                               writer->nodes[placed->node], placed->instance,
+                               writer->put_ms)) {
+            placed->state = PLACED_DURABLE;
+        }
+    }
+}
+
 static int sync_writer(struct object_writer *writer, bool is_patient)
 {
     const struct objio_config *config = &writer->objio->config;
@@ -436,7 +455,8 @@ static int sync_writer(struct object_writer *writer, bool is_patient)
 
     sync.writer = writer;
     sync.queue = config->io->queue(config->io);
-    sync.deadline_ms = clock_mono_ms() + config->timeout_ms;
+    sync.begin_ms = clock_mono_ms();
+    sync.deadline_ms = sync.begin_ms + config->timeout_ms;
     sync.straggler_ms = INT64_MAX;
     sync.running = 0;
     sync.restarted = 0;
@@ -446,6 +466,7 @@ static int sync_writer(struct object_writer *writer, bool is_patient)
     }
     (void)pthread_mutex_lock(&writer->lock); /* no put runs; for visibility */
     (void)pthread_mutex_unlock(&writer->lock);
+    share_syncs(writer);
     rc = run(&sync, is_patient);
     end_syncs(&sync);
     if (rc == 0) {

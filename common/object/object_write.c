@@ -21,6 +21,10 @@
 
 #define NO_NODE UINT32_MAX
 
+/* So much of each block is encoded at a time. It is then still in the
+ * processor's cache for the checksums. */
+#define TILE_SIZE ((size_t)8 * CHECKSUM_UNIT)
+
 /* One call of object_writer_put(). Masks have bit i set for block i, or for
  * node i of the object's list. */
 struct put {
@@ -203,6 +207,7 @@ static void record(struct put *put)
             placed[i].state == PLACED_STORED && placed[i].node != i;
     }
     writer->is_put[put->stripe] = true;
+    writer->put_ms = clock_mono_ms();
     __atomic_store_n(&writer->has_misplaced, has_misplaced, __ATOMIC_RELAXED);
     __atomic_store_n(&writer->missing, writer->missing | missing,
                      __ATOMIC_RELAXED);
@@ -220,13 +225,17 @@ static void encode(struct put *put, size_t length)
     uint8_t *blocks[EC_BLOCKS_MAX];
 
     memset(put->buf->data + length, 0, k * block_size - length);
-    for (uint32_t i = 0; i < writer->n_blocks; i++) {
-        blocks[i] = put->buf->data + i * block_size;
-    }
-    ec_encode(writer->codec, blocks, blocks + k, block_size);
-    for (uint32_t i = 0; i < writer->n_blocks; i++) {
-        checksum_compute(blocks[i], block_size,
-                         put->checksums + (size_t)i * put->n_units);
+    for (size_t at = 0; at < block_size; at += TILE_SIZE) {
+        size_t size = MIN(block_size - at, TILE_SIZE);
+        uint32_t *checksums = put->checksums + at / CHECKSUM_UNIT;
+
+        for (uint32_t i = 0; i < writer->n_blocks; i++) {
+            blocks[i] = put->buf->data + i * block_size + at;
+        }
+        ec_encode(writer->codec, blocks, blocks + k, size);
+        for (size_t i = 0; i < writer->n_blocks; i++) {
+            checksum_compute(blocks[i], size, checksums + i * put->n_units);
+        }
     }
 }
 

@@ -43,6 +43,7 @@ struct object_writer {
     bool *is_put;          /* owned: per stripe, whether its put succeeded */
     uint32_t n_stripes;    /* capacity of the arrays */
     uint64_t size;         /* the end of the last stripe that was put */
+    int64_t put_ms;        /* when the last put ended, clock_mono_ms() */
     uint32_t missing;      /* bit i: block i of some stripe is not stored;
                               atomic for readers */
     bool has_misplaced; /* Some block is on a spare node; atomic for readers. */

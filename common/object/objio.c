@@ -43,6 +43,7 @@ int objio_new(const struct objio_config *config, struct objio **ret_objio)
     objio->place.layout = config->layout;
     (void)pthread_mutex_init(&objio->place_lock, NULL);
     (void)pthread_mutex_init(&objio->lock, NULL);
+    recent_syncs_init(&objio->syncs);
     frame_cache_init(&objio->frame_cache);
     *ret_objio = objio;
     return 0;
@@ -62,6 +63,7 @@ void objio_free(struct objio *objio)
     (void)pthread_mutex_destroy(&objio->place_lock);
     placement_unref(objio->place.placement);
     get_merger_free(objio->merger);
+    recent_syncs_close(&objio->syncs);
     frame_cache_close(&objio->frame_cache);
     decompressor_pool_close(&objio->decompressors);
     free(objio);

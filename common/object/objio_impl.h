@@ -6,6 +6,7 @@
 #include "common/object/frame_cache.h"
 #include "common/object/get_merger.h"
 #include "common/object/objio.h"
+#include "common/object/recent_syncs.h"
 
 /* Initial and maximum backoff before failed nodes are retried. */
 #define RETRY_MS_MIN 20
@@ -32,6 +33,7 @@ struct objio {
     /* Moving averages of how long healthy stripe reads take, atomic: of at most
      * SMALL_READ_MAX bytes, and of more. */
     uint64_t latency_us[2];
+    struct recent_syncs syncs;
     struct frame_cache frame_cache;
     struct decompressor_pool decompressors;
 };

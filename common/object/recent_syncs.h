@@ -1,0 +1,35 @@
+/* The latest successful SYNC of each node. A SYNC covers all earlier puts, so
+ * objects that were written before it need none of their own. That matters
+ * while a stream goes on, because each SYNC then costs the disk a flush.
+ * Thread-safe. Times are in clock_mono_ms(). */
+#pragma once
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#define RECENT_SYNCS_MAX 64u
+
+struct node_sync {
+    uint32_t node;
+    uint64_t instance; /* of the node's process */
+    int64_t begin_ms;  /* it was sent at this time or later */
+    int64_t end_ms;
+};
+
+struct recent_syncs {
+    pthread_mutex_t lock;
+    struct node_sync syncs[RECENT_SYNCS_MAX]; /* by node; ids may collide */
+};
+
+void recent_syncs_init(struct recent_syncs *recent);
+void recent_syncs_close(struct recent_syncs *recent);
+
+void recent_syncs_add(struct recent_syncs *recent, struct node_sync sync);
+
+/* Whether a SYNC has just covered the puts that this instance of the node had
+ * acknowledged by `put_ms`. */
+bool recent_syncs_cover(struct recent_syncs *recent,
+                        uint32_t node,
+                        uint64_t instance,
+                        int64_t put_ms);
