@@ -86,8 +86,8 @@ struct io_sample io_window_begin(struct io_window *window, int64_t now_ns)
 
     LOCK_GUARD(&window->lock);
     sample.n_finished = window->n_finished;
-    sample.is_alone = window->n_running++ == 0;
-    if (sample.is_alone) {
+    sample.n_running = ++window->n_running;
+    if (sample.n_running == 1) {
         window->drained_ns = now_ns;
     }
     return sample;
@@ -101,13 +101,14 @@ static void learn_locked(struct io_window *window,
     double product;
 
     if (took_ns <= window->latency_ns ||
-        (sample->is_alone &&
+        (sample->n_running == 1 &&
          now_ns - window->latency_set_ns > LATENCY_VALID_NS)) {
         window->latency_ns = took_ns;
         window->latency_set_ns = now_ns;
     }
     window->n_finished++;
-    product = (double)(window->n_finished - sample->n_finished) *
+    product = (double)MAX(window->n_finished - sample->n_finished,
+                          sample->n_running) *
               (double)window->latency_ns / (double)took_ns;
     window->product += (product - window->product) *
                        (product > window->product ? WEIGHT_UP : WEIGHT_DOWN);

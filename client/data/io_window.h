@@ -6,7 +6,11 @@
  * at which transfers finish, times the latency of a transfer that meets no
  * queue. While the window limits the rate, each round trip therefore about
  * doubles it. Once the network, the disks or the processors do, more transfers
- * only wait longer and the product stays the same. */
+ * only wait longer and the product stays the same.
+ *
+ * A transfer that overtakes others shows that those wait for their own disks,
+ * and not for the path. They count as if they had finished, so the window grows
+ * until the other disks are busy too. */
 #pragma once
 
 #include <stdbool.h>
@@ -40,7 +44,7 @@ unsigned io_window_size(struct io_window *window);
 struct io_sample {
     int64_t begin_ns;
     uint64_t n_finished; /* of the window, at that time */
-    bool is_alone;       /* no other transfer was in flight */
+    unsigned n_running;  /* transfers in flight, including this one */
 };
 
 /* Call these around each transfer, on any thread, with clock_mono_ns().

@@ -114,6 +114,20 @@ START_TEST(short_and_failed_transfers_do_not_count)
 }
 END_TEST
 
+START_TEST(transfers_that_wait_for_a_disk_leave_room_for_others)
+{
+    for (unsigned n_waiting = 1; n_waiting < 20; n_waiting++) {
+        struct io_sample quick;
+
+        (void)io_window_begin(window, now_ns);
+        quick = io_window_begin(window, now_ns);
+        now_ns += MS;
+        io_window_end(window, &quick, true, now_ns);
+        ck_assert_uint_gt(io_window_size(window), n_waiting + 1);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("io_window");
@@ -125,6 +139,7 @@ int main(void)
     tcase_add_test(tcase, the_window_stops_at_its_limit);
     tcase_add_test(tcase, the_window_follows_a_link_that_changes);
     tcase_add_test(tcase, short_and_failed_transfers_do_not_count);
+    tcase_add_test(tcase, transfers_that_wait_for_a_disk_leave_room_for_others);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
