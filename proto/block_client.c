@@ -10,6 +10,7 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/memory/slices.h"
 #include "common/rpc/rpc_prepare.h"
 #include "common/thread/job_local.h"
 #include "proto/block.pb-c.h"
@@ -209,7 +210,7 @@ static int copy_and_verify(const struct rpc_call *call,
     return checksum_verify(target, size, reply->checksum) < 0 ? 0 : -EBADMSG;
 }
 
-static int take_get(struct block_op *op, const struct rpc_call *call)
+static int take_get(struct block_op *op, struct rpc_call *call)
 {
     const Gabion__GetBlockReply *reply = (const void *)call->reply;
     size_t size = rpc_call_payload_size(call);
@@ -228,6 +229,16 @@ static int take_get(struct block_op *op, const struct rpc_call *call)
         return -EPROTO;
     }
     op->result_block_size = reply->block_length;
+    if (size == op->length && op->slices != NULL && op->n_more == 0 &&
+        rpc_call_take_payload(call, BLOCK_SLICES_MAX, op->slices)) {
+        if (!slices_verify(op->slices, reply->checksum)) {
+            call->reply = NULL;
+            slices_close(op->slices);
+            return -EBADMSG;
+        }
+        op->result_length = op->length;
+        return 0;
+    }
     if (size <= op->length) {
         rc = copy_and_verify(call, reply, op->target, size);
         op->result_length = rc == 0 ? (uint32_t)size : 0;

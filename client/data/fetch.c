@@ -96,12 +96,13 @@ static int read_piece(const struct fetch_env *env,
                       const struct fetch_piece *piece)
 {
     struct read_chunk *chunk;
-    uint8_t *data;
 
     if (piece->use_cache &&
         read_cache_pin(env->cache, &piece->object, piece->offset, piece->length,
-                       &chunk, &data) == 0) {
-        memcpy(piece->target, data, piece->length);
+                       &chunk) == 0) {
+        slices_copy(read_cache_bytes(chunk),
+                    piece->offset % read_cache_chunk_size(&piece->object),
+                    piece->length, piece->target);
         read_cache_unpin(chunk);
         return 0;
     }
@@ -232,7 +233,7 @@ int fetch_pieces(const struct fetch_env *env,
 void fetch_ahead(struct read_cache *cache,
                  struct fetch_piece *pieces,
                  size_t n,
-                 bool is_guess)
+                 enum read_need need)
 {
     unsigned n_chunks = 0;
     size_t i = 0;
@@ -254,7 +255,7 @@ void fetch_ahead(struct read_cache *cache,
         }
         if (use_cache || wanted * DENSITY_MIN >= size) {
             read_cache_prefetch(cache, &first->object, first->offset,
-                                is_guess || 2 * wanted < size);
+                                2 * wanted < size ? READ_GUESS : need);
             n_chunks++;
         }
     }

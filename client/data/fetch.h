@@ -36,8 +36,8 @@ MUST_CHECK int fetch_pieces(const struct fetch_env *env,
 /* Start loading the chunks that a sequential reader is going to need: those of
  * the pieces with `use_cache`, and those of which the pieces cover a large
  * part. Each piece must stay within one chunk, and needs no target. Reorders
- * the pieces. Without `is_guess`, half-covered chunks need no credit. */
+ * the pieces. Chunks that are less than half covered are always guesses. */
 void fetch_ahead(struct read_cache *cache,
                  struct fetch_piece *pieces,
                  size_t n,
-                 bool is_guess);
+                 enum read_need need);

@@ -29,6 +29,9 @@
 #define HIT_GAIN    2u
 #define MISS_PART   32u
 
+/* The most chunks of a degraded stripe that are loaded together. */
+#define GROUP_MAX 4u
+
 enum entry_state {
     ENTRY_QUEUED,  /* it waits for its reader, or an I/O thread */
     ENTRY_LOADING, /* a thread is reading it */
@@ -42,13 +45,13 @@ struct read_chunk {
     struct hash_link link;            /* not while FAILED */
     TAILQ_ENTRY(read_chunk) lru_link; /* not while FAILED */
     struct object_info object;
-    uint64_t index;   /* of the chunk in the object */
-    uint8_t *data;    /* owned: chunk bytes */
-    size_t size;      /* bytes at data */
-    size_t allocated; /* bytes of memory at data */
+    uint64_t index;      /* of the chunk in the object */
+    struct slices bytes; /* once READY */
+    size_t size;         /* of the chunk */
+    size_t read_size;    /* of all reads from it */
+    enum read_need need;
     enum entry_state state;
     bool is_used;     /* a reader has used it */
-    bool is_guess;    /* it was loaded on credit */
     unsigned n_small; /* small files read from it */
     unsigned pins;    /* readers and the queued job; prevent eviction */
     int rc;           /* FAILED: why */
@@ -135,15 +138,15 @@ static void unlink_entry(struct read_cache *cache, struct read_chunk *entry)
 {
     hash_table_remove(&cache->entries, &entry->link);
     TAILQ_REMOVE(&cache->lru, entry, lru_link);
-    cache->stats.used -= entry->allocated;
+    cache->stats.used -= entry->size;
     if (!entry->is_used) {
-        cache->ahead -= entry->allocated;
+        cache->ahead -= entry->size;
     }
 }
 
 static void free_entry(struct read_chunk *entry)
 {
-    free(entry->data);
+    slices_close(&entry->bytes);
     free(entry);
 }
 
@@ -166,35 +169,29 @@ void read_cache_free(struct read_cache *cache)
 
 /* ----------------------------------------------------------------- entries */
 
-/* Make room for `size` bytes. The memory of an evicted entry of that size is
- * handed over for reuse; NULL otherwise. */
-static uint8_t *evict(struct read_cache *cache, size_t size)
+/* Make room for `size` bytes. */
+static void evict(struct read_cache *cache, size_t size)
 {
     struct read_chunk *entry = TAILQ_FIRST(&cache->lru);
-    uint8_t *reuse = NULL;
 
     while (entry != NULL && cache->stats.used + size > cache->limit) {
         struct read_chunk *newer = TAILQ_NEXT(entry, lru_link);
 
         if (entry->pins == 0) {
             unlink_entry(cache, entry);
-            if (reuse == NULL && entry->allocated == size) {
-                reuse = entry->data;
-                entry->data = NULL;
-            }
             free_entry(entry);
         }
         entry = newer;
     }
-    return reuse;
 }
 
 /* A new entry in the cache. NULL when out of memory or credit. */
 static struct read_chunk *add(struct read_cache *cache,
                               const struct object_info *object,
                               uint64_t index,
-                              bool is_guess)
+                              enum read_need need)
 {
+    bool is_guess = need == READ_GUESS;
     size_t chunk = read_cache_chunk_size(object);
     uint64_t left = object->size - index * chunk;
     struct read_chunk *entry =
@@ -204,28 +201,26 @@ static struct read_chunk *add(struct read_cache *cache,
         return NULL;
     }
     entry->size = left < chunk ? (size_t)left : chunk;
-    /* A small chunk gets its exact size. The others get a full chunk, so that
-     * their memory can be reused. */
-    entry->allocated = entry->size <= chunk / 4 ? entry->size : chunk;
-    entry->data = evict(cache, entry->allocated);
-    if (entry->data == NULL) {
-        entry->data = aligned_alloc(64, (entry->allocated + 63) & ~(size_t)63);
-    }
-    if (entry->data == NULL) {
-        free(entry);
-        return NULL;
-    }
+    evict(cache, entry->size);
     entry->cache = cache;
     entry->object = *object;
     entry->index = index;
-    entry->is_guess = is_guess;
+    entry->need = need;
     cache->credit -= is_guess ? (int64_t)entry->size : 0;
     hash_table_insert(&cache->entries, &entry->link,
                       hash_of(&object->id, index));
     TAILQ_INSERT_TAIL(&cache->lru, entry, lru_link);
-    cache->stats.used += entry->allocated;
-    cache->ahead += entry->allocated;
+    cache->stats.used += entry->size;
+    cache->ahead += entry->size;
     return entry;
+}
+
+/* Only eviction removes abandoned read-ahead, so passing chunks stay while
+ * there may be much of that. */
+static bool has_passed(const struct read_chunk *entry)
+{
+    return entry->need == READ_PASSING && entry->read_size >= entry->size &&
+           entry->cache->ahead <= entry->cache->limit / 4;
 }
 
 static void unpin(struct read_chunk *entry)
@@ -234,28 +229,91 @@ static void unpin(struct read_chunk *entry)
     entry->pins--;
     if (entry->pins == 0 && entry->state == ENTRY_FAILED) {
         free_entry(entry);
+    } else if (entry->pins == 0 && has_passed(entry)) {
+        unlink_entry(entry->cache, entry);
+        free_entry(entry);
     }
+}
+
+/* Rebuilding a block takes the rest of its stripe. So that this is fetched only
+ * once, pin the following chunks of a degraded stripe for the same read as
+ * group[0]. Returns the size of the group. */
+static size_t extend_group(struct read_cache *cache,
+                           struct read_chunk *group[GROUP_MAX])
+{
+    const struct read_chunk *first = group[0];
+    const struct object_info *object = &first->object;
+    uint64_t chunk = read_cache_chunk_size(object);
+    uint64_t stripe = (uint64_t)object->k * object_unit(object);
+    uint64_t end = MIN(roundup(first->index * chunk + 1, stripe), object->size);
+    size_t n = 1;
+
+    if (stripe <= chunk || !objio_is_degraded(cache->objio, object)) {
+        return 1;
+    }
+    while (n < GROUP_MAX && (first->index + n) * chunk < end) {
+        struct read_chunk *next = find(cache, &object->id, first->index + n);
+
+        if (next == NULL && cache->ahead < cache->limit / 2) {
+            next = add(cache, object, first->index + n, first->need);
+        }
+        if (next == NULL || next->state != ENTRY_QUEUED) {
+            break;
+        }
+        next->state = ENTRY_LOADING;
+        next->pins++;
+        group[n++] = next;
+    }
+    return n;
+}
+
+/* Read consecutive chunks, without the lock. */
+static int read_group(struct objio *objio, struct read_chunk **group, size_t n)
+{
+    struct read_chunk *first = group[0];
+    size_t chunk = read_cache_chunk_size(&first->object);
+    struct slices all = { .n_iov = 0 };
+    int rc = objio_read_slices(objio, &first->object, first->index * chunk,
+                               (n - 1) * chunk + group[n - 1]->size,
+                               n > 1 ? &all : &first->bytes);
+
+    for (size_t i = 0; rc == 0 && n > 1 && i < n; i++) {
+        uint8_t *data = slices_init(&group[i]->bytes, group[i]->size);
+
+        if (data != NULL) {
+            slices_copy(&all, i * chunk, group[i]->size, data);
+        } else {
+            rc = -ENOMEM;
+        }
+    }
+    slices_close(&all);
+    return rc;
 }
 
 /* Read the pinned and queued entry. The lock is dropped meanwhile. */
 static void load(struct read_cache *cache, struct read_chunk *entry)
 {
-    uint64_t chunk = read_cache_chunk_size(&entry->object);
+    bool is_full = entry->size == read_cache_chunk_size(&entry->object);
+    struct read_chunk *group[GROUP_MAX] = { entry };
+    size_t n = extend_group(cache, group);
     struct io_sample sample;
     int rc;
 
     entry->state = ENTRY_LOADING;
     (void)pthread_mutex_unlock(&cache->lock);
     sample = io_window_begin(cache->window, clock_mono_ns());
-    rc = objio_read(cache->objio, &entry->object, entry->index * chunk,
-                    entry->size, entry->data);
-    io_window_end(cache->window, &sample, rc == 0 && entry->size == chunk,
-                  clock_mono_ns());
+    rc = read_group(cache->objio, group, n);
+    io_window_end(cache->window, &sample, rc == 0 && is_full, clock_mono_ns());
     (void)pthread_mutex_lock(&cache->lock);
-    entry->rc = rc;
-    entry->state = rc == 0 ? ENTRY_READY : ENTRY_FAILED;
-    if (rc != 0) {
-        unlink_entry(cache, entry);
+    for (size_t i = 0; i < n; i++) {
+        group[i]->rc = rc;
+        group[i]->state = rc == 0 ? ENTRY_READY : ENTRY_FAILED;
+        if (rc != 0) {
+            unlink_entry(cache, group[i]);
+        }
+        if (i > 0) {
+            unpin(group[i]);
+        }
     }
     (void)pthread_cond_broadcast(&cache->done);
 }
@@ -323,13 +381,14 @@ bool read_cache_admit(struct read_cache *cache,
     if (entry == NULL &&
         (is_small ? touch(cache, hash_of(&object->id, index), offset, length)
                   : hint == READ_SEQUENTIAL)) {
-        entry = add(cache, object, index, true);
+        entry = add(cache, object, index, READ_GUESS);
     }
-    earn(cache, entry != NULL && entry->is_guess ? HIT_GAIN * length
-                                                 : length / MISS_PART);
+    earn(cache, entry != NULL && entry->need == READ_GUESS
+                    ? HIT_GAIN * length
+                    : length / MISS_PART);
     (void)pthread_mutex_unlock(&cache->lock);
     if (is_scan && (index + 1) * chunk < object->size) {
-        read_cache_prefetch(cache, object, (index + 1) * chunk, true);
+        read_cache_prefetch(cache, object, (index + 1) * chunk, READ_GUESS);
     }
     return entry != NULL;
 }
@@ -350,8 +409,7 @@ int read_cache_pin(struct read_cache *cache,
                    const struct object_info *object,
                    uint64_t offset,
                    size_t length,
-                   struct read_chunk **ret_chunk,
-                   uint8_t **ret_data)
+                   struct read_chunk **ret_chunk)
 {
     uint64_t chunk = read_cache_chunk_size(object);
     uint64_t index = offset / chunk;
@@ -359,7 +417,7 @@ int read_cache_pin(struct read_cache *cache,
     LOCK_GUARD(&cache->lock);
     struct read_chunk *entry = find(cache, &object->id, index);
 
-    entry = entry != NULL ? entry : add(cache, object, index, false);
+    entry = entry != NULL ? entry : add(cache, object, index, READ_WANTED);
     if (entry == NULL) {
         return -ENOMEM;
     }
@@ -368,7 +426,7 @@ int read_cache_pin(struct read_cache *cache,
     TAILQ_INSERT_TAIL(&cache->lru, entry, lru_link);
     if (!entry->is_used) {
         entry->is_used = true;
-        cache->ahead -= entry->allocated;
+        cache->ahead -= entry->size;
     }
     if (entry->state == ENTRY_QUEUED || entry->state == ENTRY_LOADING) {
         cache->stats.misses++;
@@ -386,7 +444,7 @@ int read_cache_pin(struct read_cache *cache,
         assert(offset - index * chunk + length <= entry->size);
         cache->stats.bytes += length;
         *ret_chunk = entry;
-        *ret_data = entry->data + (offset - index * chunk);
+        entry->read_size += length;
     } else {
         unpin(entry);
     }
@@ -401,6 +459,17 @@ void read_cache_unpin(struct read_chunk *chunk)
     unpin(chunk);
 }
 
+const struct slices *read_cache_bytes(const struct read_chunk *chunk)
+{
+    return &chunk->bytes;
+}
+
+enum read_need read_cache_stream_need(const struct read_cache *cache,
+                                      uint64_t size)
+{
+    return size > cache->limit ? READ_PASSING : READ_WANTED;
+}
+
 uint64_t read_cache_ahead_max(struct read_cache *cache)
 {
     uint64_t n_chunks = (uint64_t)io_window_size(cache->window) * AHEAD_WINDOWS;
@@ -411,15 +480,18 @@ uint64_t read_cache_ahead_max(struct read_cache *cache)
 void read_cache_prefetch(struct read_cache *cache,
                          const struct object_info *object,
                          uint64_t offset,
-                         bool is_guess)
+                         enum read_need need)
 {
     uint64_t index = offset / read_cache_chunk_size(object);
     struct read_chunk *entry = NULL;
 
     LOCK_GUARD(&cache->lock);
-    if (find(cache, &object->id, index) == NULL &&
-        cache->ahead < cache->limit / 2) {
-        entry = add(cache, object, index, is_guess);
+    struct read_chunk *found = find(cache, &object->id, index);
+
+    if (found == NULL && cache->ahead < cache->limit / 2) {
+        entry = add(cache, object, index, need);
+    } else if (found != NULL && found->need == READ_PASSING) {
+        found->need = READ_WANTED; /* it may have a second reader */
     }
     if (entry != NULL) {
         entry->pins++;

@@ -7,13 +7,18 @@
  * A chunk that may go unused is a *guess*, and is loaded only on *credit*. It
  * costs its size, and earns twice the bytes that are read from it, so guessing
  * goes on while half of the data is used. Otherwise readers fetch exactly their
- * ranges, which earns a little for the next attempt. */
+ * ranges, which earns a little for the next attempt.
+ *
+ * A file that is larger than the cache would evict its own chunks before they
+ * are read again. They are therefore *passing*: freed as soon as they have been
+ * read, so that the next ones use memory which the processor has cached. */
 #pragma once
 
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
+#include "common/memory/slices.h"
 #include "common/object/objio.h"
 
 #include "client/data/io_window.h"
@@ -59,26 +64,38 @@ bool read_cache_admit(struct read_cache *cache,
                       size_t length,
                       enum read_hint hint);
 
-/* Point `*ret_data` to `length` bytes at `offset`, which must be within one
- * chunk. The chunk is read unless it is cached. The bytes stay valid until the
- * caller unpins `*ret_chunk`. Errors: those of objio_read() */
+/* Pin the chunk that has all `length` bytes at `offset`. The chunk is read
+ * unless it is cached. Errors: those of objio_read() */
 MUST_CHECK int read_cache_pin(struct read_cache *cache,
                               const struct object_info *object,
                               uint64_t offset,
                               size_t length,
-                              struct read_chunk **ret_chunk,
-                              uint8_t **ret_data);
+                              struct read_chunk **ret_chunk);
 void read_cache_unpin(struct read_chunk *chunk);
+
+/* The bytes of the whole chunk, valid while it is pinned. */
+const struct slices *read_cache_bytes(const struct read_chunk *chunk);
 
 /* How many bytes one sequential reader should read ahead at most. */
 uint64_t read_cache_ahead_max(struct read_cache *cache);
+
+/* Why a chunk is loaded. */
+enum read_need {
+    READ_GUESS,
+    READ_WANTED,
+    READ_PASSING,
+};
+
+/* The need of a sequential reader of a file of `size` bytes. */
+enum read_need read_cache_stream_need(const struct read_cache *cache,
+                                      uint64_t size);
 
 /* Start reading the chunk at `offset` unless it is cached. Does nothing if
  * unused read-ahead chunks fill half of the cache, or a guess lacks credit. */
 void read_cache_prefetch(struct read_cache *cache,
                          const struct object_info *object,
                          uint64_t offset,
-                         bool is_guess);
+                         enum read_need need);
 
 struct read_cache_stats {
     uint64_t used;   /* bytes of chunks in the cache */

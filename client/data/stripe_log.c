@@ -254,6 +254,7 @@ void stripe_log_append(struct stripe_log *log,
     ret_range->offset = object->size;
     ret_range->length = MIN(length, left);
     append(object, data, ret_range->length);
+    log->size += ret_range->length;
 }
 
 bool stripe_log_overwrite(struct stripe_log *log,
@@ -279,8 +280,18 @@ bool stripe_log_overwrite(struct stripe_log *log,
     return true;
 }
 
-void stripe_log_seal(struct stripe_log *log)
+bool stripe_log_is_at_boundary(const struct stripe_log *log, size_t length)
 {
+    return log->current == NULL ||
+           log->current->size + length > log->env->object_size_max;
+}
+
+static void end_object(struct stripe_log *log)
+{
+    if (log->is_counted) {
+        write_memory_remove_stream(log->env->memory, log->env->stripe_buf_size);
+        log->is_counted = false;
+    }
     if (log->current != NULL) {
         log_object_seal(log->current);
         log_object_unref(log->current);
@@ -288,4 +299,26 @@ void stripe_log_seal(struct stripe_log *log)
     }
     log_object_unref(log->next);
     log->next = NULL;
+}
+
+bool stripe_log_switch(struct stripe_log *log, const struct log_env *env)
+{
+    if (log->env == env && log->is_counted == env->is_large) {
+        return true;
+    }
+    if (env->is_large &&
+        !write_memory_add_stream(env->memory, env->stripe_buf_size)) {
+        return false;
+    }
+    end_object(log);
+    log->is_counted = env->is_large;
+    log->env = env;
+    return true;
+}
+
+void stripe_log_seal(struct stripe_log *log)
+{
+    end_object(log);
+    log->previous_size = log->size;
+    log->size = 0;
 }

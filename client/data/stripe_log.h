@@ -46,6 +46,7 @@ struct log_env {
     size_t stripe_length;        /* data bytes of a full stripe */
     size_t stripe_buf_size;      /* with parity */
     uint64_t object_size_max;    /* whole stripes */
+    bool is_large;               /* its blocks are enlarged for streams */
 };
 
 /* Whether stored stripes stay in memory. */
@@ -177,6 +178,9 @@ struct stripe_log {
     _Atomic int *put_error;     /* see log_object_new() */
     struct log_object *current; /* counted: receives appends; may be NULL */
     struct log_object *next;    /* counted: follows current; may be NULL */
+    uint64_t size;              /* bytes appended since stripe_log_seal() */
+    uint64_t previous_size;     /* the same, at that call */
+    bool is_counted;            /* by write_memory_add_stream() */
 };
 
 /* The location of appended data. */
@@ -185,6 +189,14 @@ struct log_range {
     uint64_t offset;
     size_t length;
 };
+
+/* Whether appending `length` bytes would begin an object. */
+bool stripe_log_is_at_boundary(const struct stripe_log *log, size_t length);
+
+/* Use `env` from now on, sealing an open object that has another. Returns
+ * false, and changes nothing, if `env` is large and memory allows no more such
+ * logs. */
+bool stripe_log_switch(struct stripe_log *log, const struct log_env *env);
 
 /* Reserve space so that appends of `length` bytes, at most object_size_max,
  * cannot fail.

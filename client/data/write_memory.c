@@ -5,6 +5,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <sys/uio.h>
 
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
@@ -14,27 +15,30 @@
 /* Stripe buffers kept for reuse. */
 #define FREE_MAX 16u
 
-/* Stripes that may wait for a place in the window. */
-#define BACKLOG_MAX 9u
+/* Stripes that may wait for a place in the window; while some are large. The
+ * same limit holds for all writers, so that none starves. */
+#define BACKLOG_MAX       9u
+#define BACKLOG_LARGE_MAX 2u
 
 /* Small files can always use this fraction of the limit. */
 #define SMALL_SHARE 32u
 
 struct write_memory {
-    pthread_mutex_t lock;         /* guards all below */
-    pthread_cond_t changed;       /* `changes` was incremented */
-    uint64_t limit;               /* bytes */
-    _Atomic uint64_t used;        /* bytes in buffers that live */
-    _Atomic uint64_t small_used;  /* of those, in small files */
-    size_t stripe_size;           /* bytes of the buffers in the free list */
-    _Atomic unsigned unsent_max;  /* stripes */
-    _Atomic unsigned n_unsent;    /* stripes queued or being stored */
-    _Atomic uint64_t changes;     /* see write_memory_changes() */
-    bool making_room;             /* a thread is freeing memory */
-    size_t refs;                  /* buffers that live, and the owner */
-    size_t free_max;              /* buffers that free_list may keep */
-    size_t n_free;                /* in free_list */
-    uint8_t *free_list[FREE_MAX]; /* owned */
+    pthread_mutex_t lock;             /* guards all below */
+    pthread_cond_t changed;           /* `changes` was incremented */
+    uint64_t limit;                   /* bytes */
+    _Atomic uint64_t used;            /* bytes in buffers that live */
+    _Atomic uint64_t small_used;      /* of those, in small files */
+    size_t stripe_size;               /* bytes of an ordinary stripe buffer */
+    _Atomic unsigned window;          /* stripes */
+    uint64_t streams_size;            /* see write_memory_add_stream() */
+    _Atomic unsigned n_unsent;        /* stripes queued or being stored */
+    _Atomic uint64_t changes;         /* see write_memory_changes() */
+    bool making_room;                 /* a thread is freeing memory */
+    size_t refs;                      /* buffers that live, and the owner */
+    size_t free_size;                 /* bytes in free_list */
+    size_t n_free;                    /* in free_list */
+    struct iovec free_list[FREE_MAX]; /* owned */
 };
 
 int write_memory_new(uint64_t limit,
@@ -50,9 +54,8 @@ int write_memory_new(uint64_t limit,
     clock_cond_init(&memory->changed);
     memory->limit = limit;
     memory->stripe_size = stripe_size;
-    memory->unsent_max = IO_WINDOW_MIN + BACKLOG_MAX;
+    memory->window = IO_WINDOW_MIN;
     memory->refs = 1;
-    memory->free_max = MIN(limit / 3 / stripe_size, FREE_MAX);
     *ret_memory = memory;
     return 0;
 }
@@ -67,7 +70,7 @@ static void unref_and_unlock(struct write_memory *memory)
         return;
     }
     for (size_t i = 0; i < memory->n_free; i++) {
-        free(memory->free_list[i]);
+        free(memory->free_list[i].iov_base);
     }
     (void)pthread_cond_destroy(&memory->changed);
     (void)pthread_mutex_destroy(&memory->lock);
@@ -97,12 +100,41 @@ static void released(struct buf *buf, void *context)
     (void)pthread_mutex_lock(&memory->lock);
     assert(memory->used >= buf->size);
     memory->used -= buf->size;
-    if (buf->size == memory->stripe_size && memory->n_free < memory->free_max) {
-        memory->free_list[memory->n_free++] = buf->data;
+    if (buf->size >= memory->stripe_size && memory->n_free < FREE_MAX &&
+        memory->free_size + buf->size <= memory->limit / 3) {
+        memory->free_list[memory->n_free++] =
+            (struct iovec){ buf->data, buf->size };
+        memory->free_size += buf->size;
         buf->data = NULL;
     }
     note_change(memory);
     unref_and_unlock(memory);
+}
+
+/* Take the latest free buffer of `size` bytes, or return NULL. Later ones of
+ * other sizes go back to malloc, so the list follows the size in demand. */
+static uint8_t *recycle_locked(struct write_memory *memory, size_t size)
+{
+    while (size >= memory->stripe_size && memory->n_free > 0) {
+        struct iovec last = memory->free_list[--memory->n_free];
+
+        memory->free_size -= last.iov_len;
+        if (last.iov_len == size) {
+            return last.iov_base;
+        }
+        free(last.iov_base);
+    }
+    return NULL;
+}
+
+static bool must_wait_locked(const struct write_memory *memory, size_t size)
+{
+    unsigned backlog =
+        memory->streams_size > 0 ? BACKLOG_LARGE_MAX : BACKLOG_MAX;
+
+    return (memory->used > 0 && memory->used + size > memory->limit) ||
+           (size >= memory->stripe_size &&
+            memory->n_unsent >= memory->window + backlog);
 }
 
 int write_memory_take(struct write_memory *memory,
@@ -110,21 +142,17 @@ int write_memory_take(struct write_memory *memory,
                       bool force,
                       struct buf **ret_buf)
 {
-    uint8_t *recycled = NULL;
+    uint8_t *recycled;
     struct buf *buf;
 
     (void)pthread_mutex_lock(&memory->lock);
-    if (!force && ((memory->used > 0 && memory->used + size > memory->limit) ||
-                   (size == memory->stripe_size &&
-                    memory->n_unsent >= memory->unsent_max))) {
+    if (!force && must_wait_locked(memory, size)) {
         (void)pthread_mutex_unlock(&memory->lock);
         return -EAGAIN;
     }
     memory->used += size;
     memory->refs++;
-    if (size == memory->stripe_size && memory->n_free > 0) {
-        recycled = memory->free_list[--memory->n_free];
-    }
+    recycled = recycle_locked(memory, size);
     (void)pthread_mutex_unlock(&memory->lock);
 
     buf = buf_new(recycled != NULL ? 0 : size);
@@ -168,9 +196,25 @@ int write_memory_take_small(struct write_memory *memory,
     return rc;
 }
 
+bool write_memory_add_stream(struct write_memory *memory, size_t size)
+{
+    LOCK_GUARD(&memory->lock);
+    bool has_room = memory->streams_size + size <= memory->limit / 2;
+
+    memory->streams_size += has_room ? size : 0;
+    return has_room;
+}
+
+void write_memory_remove_stream(struct write_memory *memory, size_t size)
+{
+    LOCK_GUARD(&memory->lock);
+    assert(memory->streams_size >= size);
+    memory->streams_size -= size;
+}
+
 void write_memory_set_window(struct write_memory *memory, unsigned window)
 {
-    memory->unsent_max = window + BACKLOG_MAX;
+    memory->window = window;
 }
 
 void write_memory_queued(struct write_memory *memory)

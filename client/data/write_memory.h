@@ -17,7 +17,7 @@
 struct write_memory;
 
 /* Create a pool of at most `limit` bytes, and a third of that for free buffers
- * of `stripe_size` that await reuse. Errors: -ENOMEM */
+ * of `stripe_size` or more that await reuse. Errors: -ENOMEM */
 MUST_CHECK int write_memory_new(uint64_t limit,
                                 size_t stripe_size,
                                 struct write_memory **ret_memory);
@@ -39,6 +39,12 @@ MUST_CHECK int write_memory_take(struct write_memory *memory,
 MUST_CHECK int write_memory_take_small(struct write_memory *memory,
                                        size_t size,
                                        struct buf **ret_buf);
+
+/* Count a log that fills large stripe buffers of `size` bytes. Returns false if
+ * such buffers could then take more than half of the limit while they fill. */
+MUST_CHECK bool write_memory_add_stream(struct write_memory *memory,
+                                        size_t size);
+void write_memory_remove_stream(struct write_memory *memory, size_t size);
 
 /* Set how many stripes are stored at a time. Only a few more may be between
  * write_memory_queued() and write_memory_done(). */

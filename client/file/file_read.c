@@ -34,6 +34,7 @@ struct read {
     size_t n_pieces;            /* in use */
     struct fetch_piece *ahead;  /* owned: what to read ahead */
     size_t n_ahead;
+    enum read_need need; /* of `ahead` */
 };
 
 /* Describe the source's object, for a layout that may be stale. Returns false
@@ -184,6 +185,10 @@ static bool collect_ahead_locked(struct read *read)
 
     readahead_record(&file->readahead, read->offset, read->length,
                      read_cache_ahead_max(file->store->cache), &read->advice);
+    read->need = read->advice.is_guess
+                     ? READ_GUESS
+                     : read_cache_stream_need(file->store->cache,
+                                              file_size_locked(file));
     start = read->advice.ahead_from;
     end = MIN(read->advice.ahead_to, file_size_locked(file));
     while (rc == 0 && start < end) {
@@ -315,17 +320,19 @@ void file_store_guess(struct file_store *store,
                       uint64_t offset)
 {
     if (offset < object->size) {
-        read_cache_prefetch(store->cache, object, offset, true);
+        read_cache_prefetch(store->cache, object, offset, READ_GUESS);
     }
 }
 
-/* Extend the view to `length` bytes with those at `data`. */
-static void extend_view(struct read_view *view, void *data, size_t length)
+/* Extend the view to `length` bytes with those in the read's target. */
+static void extend_view(const struct read *read, size_t length)
 {
+    struct read_view *view = read->view;
+
     if (length > view->length) {
         assert(view->n_iov < sizeof view->iov / sizeof *view->iov);
-        view->iov[view->n_iov++] =
-            (struct iovec){ data, length - view->length };
+        view->iov[view->n_iov++] = (struct iovec){ read->target + view->length,
+                                                   length - view->length };
         view->length = length;
     }
 }
@@ -343,22 +350,27 @@ static bool add_to_view(struct read *read, struct fetch_piece *piece)
 {
     struct read_cache *cache = read->file->store->cache;
     struct read_chunk *chunk;
-    uint8_t *data;
+    struct read_view *view = read->view;
 
-    if (read->view == NULL || read->view->n_chunks == READ_VIEW_CHUNKS_MAX ||
+    /* The target may need an entry before the slices, and one after them. */
+    if (view == NULL || view->n_chunks == READ_VIEW_CHUNKS_MAX ||
+        view->n_iov + BLOCK_SLICES_MAX + 2 > READ_VIEW_IOV_MAX ||
         !piece->use_cache || piece->length < VIEWED_MIN ||
         !read_cache_has(cache, &piece->object, piece->offset)) {
         return false;
     }
     if (read_cache_pin(cache, &piece->object, piece->offset, piece->length,
-                       &chunk, &data) != 0) {
+                       &chunk) != 0) {
         piece->use_cache = false; /* do not wait for the chunk a second time */
         return false;
     }
-    extend_view(read->view, read->target + read->view->length,
-                (size_t)(piece->target - read->target));
-    extend_view(read->view, data, read->view->length + piece->length);
-    read->view->chunks[read->view->n_chunks++] = chunk;
+    extend_view(read, (size_t)(piece->target - read->target));
+    view->n_iov +=
+        slices_select(read_cache_bytes(chunk),
+                      piece->offset % read_cache_chunk_size(&piece->object),
+                      piece->length, &view->iov[view->n_iov]);
+    view->length += piece->length;
+    view->chunks[view->n_chunks++] = chunk;
     return true;
 }
 
@@ -368,8 +380,7 @@ static int fetch(struct read *read)
     size_t n_left = 0;
     int rc;
 
-    fetch_ahead(store->cache, read->ahead, read->n_ahead,
-                read->advice.is_guess);
+    fetch_ahead(store->cache, read->ahead, read->n_ahead, read->need);
     read->n_ahead = 0;
     for (size_t i = 0; i < read->n_pieces; i++) {
         if (!add_to_view(read, &read->pieces[i])) {
@@ -378,8 +389,7 @@ static int fetch(struct read *read)
     }
     rc = file_store_fetch(store, read->pieces, n_left);
     if (read->view != NULL && rc == 0) {
-        extend_view(read->view, read->target + read->view->length,
-                    read->length);
+        extend_view(read, read->length);
     } else if (read->view != NULL) {
         read_view_close(read->view);
     }

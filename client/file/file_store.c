@@ -275,6 +275,7 @@ static struct policy_env *add_policy(struct file_store *store, uint32_t policy)
     struct policy_env *added = calloc(1, sizeof *added);
     struct objio_policy how =
         policy_to_objio(policy & ~ENV_LARGE_BLOCKS, &store->config.policy);
+    uint32_t unit = how.unit;
 
     if (added == NULL) {
         return NULL;
@@ -284,6 +285,7 @@ static struct policy_env *add_policy(struct file_store *store, uint32_t policy)
     }
     added->env = store->env;
     set_policy(&added->env, &how);
+    added->env.is_large = how.unit > unit;
     hash_table_insert(&store->policies, &added->link, hash_u64(policy));
     return added;
 }

@@ -10,6 +10,9 @@
 /* A longer write is done in pieces; each of them is all or nothing. */
 #define PIECE_MAX ((size_t)1 << 20)
 
+/* A file that gets this many bytes between two flushes is a stream. */
+#define STREAM_SIZE_MIN ((uint64_t)32 << 20)
+
 /* Results: retry once the layout is loaded; once the file is flushed. */
 #define NEED_LAYOUT 1
 #define NEED_FLUSH  2
@@ -155,26 +158,32 @@ static uint32_t resolve_policy(const struct file_store_config *config,
                                                                      : 0;
 }
 
-/* Start a new object if the file's policy has changed. A stream chooses its
- * block size after each flush. */
-static int follow_policy(struct file *file)
+static bool is_stream(const struct file *file)
+{
+    return file->is_stream ||
+           MAX(file->log.size, file->log.previous_size) >= STREAM_SIZE_MIN;
+}
+
+/* Start a new object if the file's policy has changed. Choose the block size if
+ * a write of `length` bytes begins an object. */
+static int follow_policy(struct file *file, size_t length)
 {
     uint32_t policy = resolve_policy(&file->store->config, file->policy);
-    const struct log_env *env;
-    bool is_large;
+    const struct log_env *env = NULL;
 
     if (file->log_policy == policy &&
-        (!file->is_stream || file->log.current != NULL)) {
+        !stripe_log_is_at_boundary(&file->log, length)) {
         return 0;
     }
-    is_large = file->is_stream && !write_memory_is_scarce(file->store->memory);
-    env = file_store_env(file->store,
-                         is_large ? policy | ENV_LARGE_BLOCKS : policy);
-    if (env == NULL) {
-        return -ENOMEM;
+    if (is_stream(file)) {
+        env = file_store_env(file->store, policy | ENV_LARGE_BLOCKS);
     }
-    stripe_log_seal(&file->log);
-    file->log.env = env;
+    if (env == NULL || !env->is_large || !stripe_log_switch(&file->log, env)) {
+        env = file_store_env(file->store, policy);
+        if (env == NULL || !stripe_log_switch(&file->log, env)) {
+            return -ENOMEM;
+        }
+    }
     file->log_policy = policy;
     return 0;
 }
@@ -183,7 +192,7 @@ static int write_log(struct file *file, const struct request *request)
 {
     /* A small file that grows moves to the log. */
     size_t moving = file->active.small_size;
-    int rc = follow_policy(file);
+    int rc = follow_policy(file, request->length + moving);
 
     if (rc != 0 || overwrite(file, request)) {
         return rc;

@@ -16,7 +16,7 @@ static int pack_object(struct flush *flush, struct flush_object *object)
     int rc = 0;
 
     if (!log_object_is_short(object->log, &data, &length) ||
-        length > PACK_OBJECT_MAX ||
+        length > PACK_OBJECT_MAX || env->is_large ||
         (flush->pack != NULL && flush->pack->env != env)) {
         return 0;
     }

@@ -70,6 +70,8 @@ static void read_ahead(struct file_store *store, struct layout_cursor *cursor)
                           read_cache_ahead_max(store->cache));
     uint64_t limit = MIN(cursor->end, cursor->layout.end);
     uint64_t until = MIN(cursor->next + window, limit);
+    enum read_need need =
+        read_cache_stream_need(store->cache, cursor->layout.attr.size);
 
     cursor->ahead = MAX(cursor->ahead, cursor->next);
     while (cursor->ahead < until) {
@@ -78,7 +80,7 @@ static void read_ahead(struct file_store *store, struct layout_cursor *cursor)
         cursor->ahead += find_span(cursor, cursor->ahead, limit, &piece).length;
         if (piece.use_cache) {
             read_cache_prefetch(store->cache, &piece.object, piece.offset,
-                                false);
+                                need);
         }
     }
 }

@@ -4,11 +4,12 @@
 #include <sys/uio.h>
 
 #define READ_VIEW_CHUNKS_MAX 4u
+#define READ_VIEW_IOV_MAX    96u
 
 /* The data of a read. The parts that the cache does not lend are in the
  * caller's buffer, each at its offset in the read. Zero-initialise. */
 struct read_view {
-    struct iovec iov[2 * READ_VIEW_CHUNKS_MAX + 1]; /* must not be written to */
+    struct iovec iov[READ_VIEW_IOV_MAX]; /* must not be written to */
     size_t n_iov;
     size_t length;                                   /* of all iov */
     struct read_chunk *chunks[READ_VIEW_CHUNKS_MAX]; /* pinned */

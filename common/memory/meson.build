@@ -1,1 +1,1 @@
-common_sources += files('arena.c')
+common_sources += files('arena.c', 'slices.c')

@@ -15,6 +15,11 @@
 #define BLOCK_MORE_MAX        15u
 #define BLOCK_MORE_LENGTH_MAX (16u << 10)
 
+/* A get lends its bytes in at most this many slices. */
+#define BLOCK_SLICES_MAX 40u
+
+struct slices;
+
 enum block_op_type {
     BLOCK_PUT,  /* store a block */
     BLOCK_GET,  /* read a range of a block */
@@ -37,6 +42,9 @@ struct block_op {
     uint8_t *target;     /* GET: `length` bytes of the caller's, written
                             only before done */
     int64_t deadline_ms; /* in clock_mono_ms() */
+    /* GET: borrowed and empty, or NULL. A get that yields all `length` bytes
+     * may leave them here instead of writing to `target`. */
+    struct slices *slices;
     /* GET: further gets for the same node, borrowed until done. They are sent
      * in the same RPC and have their results when this op's `done` runs; their
      * own `done` does not run. Their rc is -ENOSYS if the node ignored them. */

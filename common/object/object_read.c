@@ -4,12 +4,22 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/memory/slices.h"
 #include "common/object/compressed_read.h"
 #include "common/object/stripe_read.h"
 
 /* Limits on the transfers that one call has in flight. */
 #define STRIPES_IN_FLIGHT 4u
 #define BLOCKS_IN_FLIGHT  24u
+
+/* The slices of a shorter block would pin too much of their neighbours. */
+#define LENT_SIZE_MIN (512u << 10)
+
+/* Where the bytes of a read go. */
+struct read_target {
+    uint8_t *data;         /* borrowed */
+    struct slices *slices; /* borrowed, or NULL: see read_context */
+};
 
 /* One call of objio_read(): a window of stripes moves over the range. */
 struct object_read {
@@ -232,7 +242,7 @@ static int read_stored(struct objio *objio,
                        const struct object_info *object,
                        uint64_t offset,
                        size_t length,
-                       uint8_t *target,
+                       struct read_target target,
                        uint32_t *ret_block_size)
 {
     const struct objio_config *config = &objio->config;
@@ -244,7 +254,7 @@ static int read_stored(struct objio *objio,
 
     read.context.deadline_ms = begin_ms + config->timeout_ms;
     if (ret_block_size == NULL && should_merge(config, length) &&
-        try_merged(objio, object, offset, length, target,
+        try_merged(objio, object, offset, length, target.data,
                    earlier(stripe_read_slow_ms(objio, length, begin_ms),
                            read.context.deadline_ms))) {
         stripe_read_learn(objio, length, clock_mono_ms() - begin_ms);
@@ -258,6 +268,7 @@ static int read_stored(struct objio *objio,
     read.context.objio = objio;
     read.context.block_size_seen = 0;
     read.context.object = object;
+    read.context.slices = target.slices;
     read.context.queue = config->io->queue(config->io);
     if (read.context.queue == NULL) {
         return -ENOMEM;
@@ -266,7 +277,10 @@ static int read_stored(struct objio *objio,
     do {
         placement_unref(tried);
         tried = placement;
-        rc = read_by(&read, placement, offset, length, target);
+        rc = read_by(&read, placement, offset, length, target.data);
+        if (rc != 0 && target.slices != NULL) {
+            slices_close(target.slices);
+        }
         placement = rc == -EIO ? next_placement(objio, object, tried) : NULL;
     } while (placement != NULL && placement != tried);
     placement_unref(placement);
@@ -284,19 +298,19 @@ int object_read_uncompressed(struct objio *objio,
                              uint8_t *target,
                              uint32_t *ret_block_size)
 {
+    const struct read_target flat = { .data = target };
     struct cipher_key key;
     int rc;
 
     assert(!object_is_compressed(object));
     if (object_id_key(&object->id) == 0 || object->as_stored) {
-        return read_stored(objio, object, offset, length, target,
-                           ret_block_size);
+        return read_stored(objio, object, offset, length, flat, ret_block_size);
     }
     rc = key_ring_get(objio->config.keys, &object->id, &key);
     if (rc != 0) {
         return rc;
     }
-    rc = read_stored(objio, object, offset, length, target, ret_block_size);
+    rc = read_stored(objio, object, offset, length, flat, ret_block_size);
     if (rc == 0) {
         rc = cipher_apply(&key, offset, target, length, target);
     }
@@ -320,4 +334,50 @@ int objio_read(struct objio *objio,
     }
     return object_read_uncompressed(objio, object, offset, length, target,
                                     NULL);
+}
+
+/* Whether the range is one block of a full stripe, stored as it is read. */
+static bool is_plain_block(const struct object_info *object,
+                           uint64_t offset,
+                           size_t length)
+{
+    uint64_t capacity = (uint64_t)object->k * object->unit;
+
+    return object_is_valid(object) && !object_is_compressed(object) &&
+           object_id_key(&object->id) == 0 && length == object->unit &&
+           offset % length == 0 && offset / capacity < object->size / capacity;
+}
+
+int objio_read_slices(struct objio *objio,
+                      const struct object_info *object,
+                      uint64_t offset,
+                      size_t length,
+                      struct slices *ret_slices)
+{
+    struct slices lent = { .n_iov = 0 };
+    struct read_target target = { slices_init(ret_slices, length), &lent };
+    int rc;
+
+    if (target.data == NULL) {
+        return -ENOMEM;
+    }
+    rc = length >= LENT_SIZE_MIN && is_plain_block(object, offset, length)
+             ? read_stored(objio, object, offset, length, target, NULL)
+             : objio_read(objio, object, offset, length, target.data);
+    if (rc != 0 || lent.n_iov > 0) {
+        slices_close(ret_slices);
+        *ret_slices = lent;
+    }
+    return rc;
+}
+
+bool objio_is_degraded(struct objio *objio, const struct object_info *object)
+{
+    struct block_op op = { .key.object = object->id };
+
+    while (op.key.index < object->k && find_assigned_node(objio, &op)) {
+        op.key.index++;
+    }
+    return op.key.index < object->k ||
+           (object->missing & bit_mask(object->k)) != 0;
 }

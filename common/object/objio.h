@@ -211,6 +211,19 @@ MUST_CHECK int objio_read(struct objio *objio,
                           size_t length,
                           uint8_t *target);
 
+/* As objio_read(), into memory that the caller releases with slices_close().
+ * There are at most BLOCK_SLICES_MAX slices. If the range is one block that
+ * needs no decoding, they are usually those that the network has filled. */
+MUST_CHECK int objio_read_slices(struct objio *objio,
+                                 const struct object_info *object,
+                                 uint64_t offset,
+                                 size_t length,
+                                 struct slices *ret_slices);
+
+/* Whether reads of the object probably have to rebuild a data block. Sends no
+ * request. */
+bool objio_is_degraded(struct objio *objio, const struct object_info *object);
+
 /* Whether a stripe write is waiting because too few nodes are up. */
 bool objio_lacks_nodes(struct objio *objio);
 

@@ -238,6 +238,7 @@ static void fetch(struct stripe_read *read,
     op->offset = range.start;
     op->length = range.length;
     op->target = target;
+    op->slices = read->wanted == bit ? context->slices : NULL;
     op->deadline_ms = context->deadline_ms;
     op->done = fetch_done;
     op->context = read;

@@ -31,6 +31,8 @@ struct read_context {
     int64_t deadline_ms;       /* of the whole read */
     int64_t waited_ms;         /* for an earlier attempt; counts as latency */
     uint32_t block_size_seen;  /* result_block_size of the last good transfer */
+    /* Borrowed, or NULL. The read is of one whole block: see block_op. */
+    struct slices *slices;
 };
 
 enum stripe_read_phase {

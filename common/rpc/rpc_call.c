@@ -16,6 +16,7 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
+#include "common/memory/slices.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_client_internal.h"
@@ -555,13 +556,35 @@ ProtobufCMessage *rpc_call_take_reply(struct rpc_call *call)
     return reply;
 }
 
+static void free_impl(void *owner)
+{
+    struct rpc_call_impl *impl = owner;
+
+    assert(impl->exchange.call == NULL);
+    rpc_message_close(&impl->reply);
+    free(impl->reason);
+    free(impl);
+}
+
+bool rpc_call_take_payload(struct rpc_call *call,
+                           size_t n_iov_max,
+                           struct slices *ret_slices)
+{
+    struct rpc_call_impl *impl = call->impl;
+
+    if (impl == NULL || impl->reply.n_iov > n_iov_max) {
+        return false;
+    }
+    *ret_slices =
+        (struct slices){ impl->reply.iov, impl->reply.n_iov, free_impl, impl };
+    call->impl = NULL;
+    return true;
+}
+
 void rpc_call_clear(struct rpc_call *call)
 {
     if (call->impl != NULL) {
-        assert(call->impl->exchange.call == NULL);
-        rpc_message_close(&call->impl->reply);
-        free(call->impl->reason);
-        free(call->impl);
+        free_impl(call->impl);
         call->impl = NULL;
     }
     call->reply = NULL;

@@ -161,6 +161,15 @@ size_t rpc_call_payload_size(const struct rpc_call *call);
 /* Copy the reply's payload to `target`, which has room for all of it. */
 void rpc_call_copy_payload(const struct rpc_call *call, void *target);
 
+struct slices;
+
+/* Transfer the reply's payload to the caller without copying it, unless it has
+ * more than `n_iov_max` pieces. Returns whether it did. `reply` then stays
+ * valid until the slices are closed, and only rpc_call_clear() may follow. */
+bool rpc_call_take_payload(struct rpc_call *call,
+                           size_t n_iov_max,
+                           struct slices *ret_slices);
+
 /* Transfer the reply to the caller, which frees it with
  * protobuf_c_message_free_unpacked(reply, NULL). Returns NULL if there is
  * none. */

@@ -9,6 +9,7 @@
 
 #include "common/checksum.h"
 #include "common/clock.h"
+#include "common/memory/slices.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
 #include "proto/block_client.h"
@@ -317,6 +318,28 @@ START_TEST(only_right_answers_to_a_get_are_taken)
 }
 END_TEST
 
+START_TEST(only_a_right_and_complete_answer_is_lent)
+{
+    struct slices slices = { .n_iov = 0 };
+    uint8_t target[8192];
+    struct block_op op;
+
+    f.script = scripts[_i];
+    prepare(&op, BLOCK_GET, 1);
+    op.offset = 4096;
+    op.length = sizeof target;
+    op.target = target;
+    op.slices = &slices;
+    ck_assert_int_eq(run(&op), f.script.rc);
+    ck_assert((slices.n_iov > 0) == (f.script.result_length == sizeof target));
+    if (slices.n_iov > 0) {
+        slices_copy(&slices, 0, sizeof target, target);
+    }
+    ck_assert(memcmp(target, f.block->data + 4096, op.result_length) == 0);
+    slices_close(&slices);
+}
+END_TEST
+
 /* Get 8192 bytes at 4096 as a further range of another get. */
 static struct block_op get_further(uint32_t node, uint8_t *target)
 {
@@ -559,6 +582,8 @@ static Suite *block_client_suite(void)
                         n_scripts);
     tcase_add_loop_test(tcase, only_right_answers_to_a_further_range_are_taken,
                         0, sizeof scripts / sizeof *scripts);
+    tcase_add_loop_test(tcase, only_a_right_and_complete_answer_is_lent, 0,
+                        n_scripts);
     tcase_add_test(tcase, a_further_range_fails_if_it_gets_no_answer);
     tcase_add_loop_test(tcase, part_of_a_unit_is_checked_as_a_whole, 0, 3);
     tcase_add_loop_test(tcase, a_put_carries_key_bytes_and_checksums, 0,

@@ -1,0 +1,100 @@
+#include "common/memory/slices.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/checksum.h"
+
+struct flat {
+    struct iovec iov;
+    max_align_t data[];
+};
+
+uint8_t *slices_init(struct slices *slices, size_t size)
+{
+    struct flat *flat = malloc(sizeof *flat + size);
+
+    if (flat == NULL) {
+        return NULL;
+    }
+    flat->iov = (struct iovec){ flat->data, size };
+    *slices = (struct slices){ &flat->iov, 1, free, flat };
+    return flat->iov.iov_base;
+}
+
+void slices_close(struct slices *slices)
+{
+    if (slices->release != NULL) {
+        slices->release(slices->owner);
+    }
+    *slices = (struct slices){ .iov = NULL };
+}
+
+/* The part of a range that is in slice `index`. `*offset` is relative to that
+ * slice. Afterwards, `*offset` and `*length` describe the rest for the next. */
+static struct iovec take_part(const struct slices *slices,
+                              size_t index,
+                              size_t *offset,
+                              size_t *length)
+{
+    assert(index < slices->n_iov);
+    struct iovec slice = slices->iov[index];
+    size_t skip = MIN(*offset, slice.iov_len);
+    size_t size = MIN(*length, slice.iov_len - skip);
+
+    *offset -= skip;
+    *length -= size;
+    return (struct iovec){ (uint8_t *)slice.iov_base + skip, size };
+}
+
+void slices_copy(const struct slices *slices,
+                 size_t offset,
+                 size_t length,
+                 uint8_t *target)
+{
+    for (size_t i = 0; length > 0; i++) {
+        struct iovec part = take_part(slices, i, &offset, &length);
+
+        memcpy(target, part.iov_base, part.iov_len);
+        target += part.iov_len;
+    }
+}
+
+size_t slices_select(const struct slices *slices,
+                     size_t offset,
+                     size_t length,
+                     struct iovec *ret_iov)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; length > 0; i++) {
+        ret_iov[n] = take_part(slices, i, &offset, &length);
+        n += ret_iov[n].iov_len > 0;
+    }
+    return n;
+}
+
+bool slices_verify(const struct slices *slices, const uint32_t *checksums)
+{
+    size_t in_unit = 0;
+    uint32_t crc = 0;
+
+    for (size_t i = 0; i < slices->n_iov; i++) {
+        const uint8_t *data = slices->iov[i].iov_base;
+
+        for (size_t left = slices->iov[i].iov_len; left > 0;) {
+            size_t step = MIN(left, CHECKSUM_UNIT - in_unit);
+
+            crc = checksum_extend_crc32c(in_unit > 0 ? crc : 0, data, step);
+            in_unit = (in_unit + step) % CHECKSUM_UNIT;
+            if (in_unit == 0 && crc != *checksums++) {
+                return false;
+            }
+            data += step;
+            left -= step;
+        }
+    }
+    return in_unit == 0 || crc == *checksums;
+}
