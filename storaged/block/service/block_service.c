@@ -14,12 +14,12 @@
 #include "common/log.h"
 #include "proto/block.pb-c.h"
 #include "proto/validate.h"
-#include "storaged/block/block_span.h"
 #include "storaged/block/direct_io.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/background_gets.h"
 #include "storaged/block/service/block_list.h"
-#include "storaged/block/service/more_ranges.h"
+#include "storaged/block/service/block_service_state.h"
+#include "storaged/block/service/get_request.h"
 #include "storaged/block/service/read_ahead.h"
 #include "storaged/block/service/request_job.h"
 
@@ -36,52 +36,15 @@
 /* Deletions that wait together share one sync. */
 #define DELETE_THREADS 16u
 
-#define N_METHODS 7u
-
-struct block_service {
-    struct block_store *store;     /* borrowed */
-    struct read_ahead *ahead;      /* owned */
-    uint64_t cluster;              /* id */
-    uint32_t node;                 /* id */
-    uint64_t incarnation;          /* of the data directory */
-    struct background_gets *gets;  /* owned */
-    struct thread_pool *transfers; /* owned: puts and gets */
-    struct thread_pool *syncs;     /* owned: one thread */
-    struct thread_pool *deletes;   /* owned */
-    struct thread_pool *stats;     /* owned: one thread */
-    struct thread_pool *admin;  /* owned: one thread for all other requests */
-    int64_t slow_until_ms;      /* atomic: until then pollers do no puts */
-    struct thread_pool *direct; /* owned: one thread for direct puts */
-    atomic_uint n_direct;       /* puts in that pool */
-    block_service_stats_cb *send_stats; /* may be NULL */
-    void *stats_context;                /* borrowed */
-    _Atomic int64_t first_stats_ms; /* of the first NodeStats reply; 0: none */
-    const _Atomic uint64_t *n_held_orphans; /* borrowed; may be NULL */
-    void (*damaged)(void *context);         /* see block_service_on_damage() */
-    void *damaged_context;                  /* borrowed */
-    struct log_limit refused;               /* limits warnings about requests */
-    struct pool_job sync_job;    /* in `syncs` while there are waiters */
-    pthread_mutex_t lock;        /* guards what follows */
-    struct sync_waiter *waiters; /* owned: for the next sync */
-    struct errmsg conf_warning;
-    struct rpc_method methods[N_METHODS];
-};
-
 /* A SyncBlocks request that waits for the next sync. */
 struct sync_waiter {
     struct rpc_request *request; /* owned */
     struct sync_waiter *next;    /* owned */
 };
 
-/* The result and the error text that every reply contains. */
-struct outcome {
-    int rc;            /* 0 or negative errno */
-    struct errmsg msg; /* "": the usual text of rc */
-};
-
-static int32_t outcome_error(struct block_service *service,
-                             const char *method,
-                             const struct outcome *outcome)
+int32_t block_outcome_error(struct block_service *service,
+                            const char *method,
+                            const struct outcome *outcome)
 {
     uint64_t n_dropped;
 
@@ -95,7 +58,7 @@ static int32_t outcome_error(struct block_service *service,
 }
 
 /* protobuf-c needs a non-const pointer, but does not write to it. */
-static char *outcome_detail(struct outcome *outcome)
+char *block_outcome_detail(struct outcome *outcome)
 {
     if (outcome->rc < 0 && outcome->msg.text[0] == '\0') {
         errmsg_set(&outcome->msg, "%s", err_text(outcome->rc));
@@ -103,9 +66,9 @@ static char *outcome_detail(struct outcome *outcome)
     return outcome->msg.text;
 }
 
-static int check_cluster(const struct block_service *service,
-                         uint64_t cluster,
-                         struct errmsg *msg)
+int block_service_check_cluster(const struct block_service *service,
+                                uint64_t cluster,
+                                struct errmsg *msg)
 {
     if (cluster == service->cluster) {
         return 0;
@@ -126,7 +89,7 @@ static int check_put(const struct block_service *service,
 {
     const Gabion__PutBlockRequest *message =
         (const void *)rpc_request_message(request);
-    int rc = check_cluster(service, message->cluster, msg);
+    int rc = block_service_check_cluster(service, message->cluster, msg);
 
     if (rc == 0) {
         rc = validate_block_key(message->key, ret_key, msg);
@@ -170,8 +133,8 @@ static void put_block(struct block_service *service,
                         : block_store_put(service->store, &key, &payload);
     }
     gabion__put_block_reply__init(&reply);
-    reply.error = outcome_error(service, "PutBlock", &outcome);
-    reply.detail = outcome_detail(&outcome);
+    reply.error = block_outcome_error(service, "PutBlock", &outcome);
+    reply.detail = block_outcome_detail(&outcome);
     reply.instance = block_store_instance(service->store);
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
@@ -189,163 +152,6 @@ static void serve_direct_put(struct rpc_request *request, void *context)
     service->n_direct--;
 }
 
-/* ------------------------------------------------------------------- gets */
-
-/* Verify a block, and trigger its repair if it is damaged.
- * Errors: those of block_store_verify() */
-static int verify_block(struct block_service *service,
-                        const struct block_key *key)
-{
-    int rc = block_store_verify(service->store, key);
-
-    if ((rc == -EBADMSG || rc == -EIO) && service->damaged != NULL) {
-        service->damaged(service->damaged_context);
-    }
-    return rc;
-}
-
-static int check_get(const struct block_service *service,
-                     const Gabion__GetBlockRequest *message,
-                     struct block_key *ret_key,
-                     struct errmsg *msg)
-{
-    int rc = check_cluster(service, message->cluster, msg);
-
-    if (rc == 0) {
-        rc = validate_block_key(message->key, ret_key, msg);
-    }
-    return rc != 0 ? rc : more_ranges_check(message, msg);
-}
-
-static int get_piece(struct block_service *service,
-                     const Gabion__GetBlockRequest *message,
-                     const struct block_key *key,
-                     bool cached,
-                     struct block_piece *ret_piece,
-                     struct errmsg *msg)
-{
-    int rc;
-
-    if (!message->keeper &&
-        direct_io_suits_get(service->store, message->length)) {
-        if (cached) {
-            return -EAGAIN;
-        }
-        if (block_span_get_direct(service->store, key, message->offset,
-                                  message->length, ret_piece) == 0) {
-            return 0;
-        }
-    }
-    rc = block_store_get(service->store, key, message->offset, message->length,
-                         cached, ret_piece);
-    if (rc == -EINVAL) {
-        errmsg_set(msg, "offset %u, length %u is outside the block",
-                   message->offset, message->length);
-    } else if (rc == -EBADMSG || rc == -EIO) {
-        (void)verify_block(service, key);
-    }
-    return rc;
-}
-
-static void reply_get(struct block_service *service,
-                      struct rpc_request *request,
-                      struct outcome *outcome,
-                      struct block_piece *piece,
-                      struct more_ranges *more)
-{
-    Gabion__GetBlockReply reply;
-
-    gabion__get_block_reply__init(&reply);
-    reply.error = outcome_error(service, "GetBlock", outcome);
-    reply.detail = outcome_detail(outcome);
-    if (outcome->rc == 0) {
-        reply.block_length = piece->block_length;
-        reply.offset = piece->offset;
-        reply.n_checksum = checksum_units(piece->length);
-        reply.checksum = piece->checksums;
-    }
-    reply.n_more = more->n;
-    reply.more = more->replies;
-    rpc_reply(request, &reply.base, piece->buf, piece->start,
-              piece->buf != NULL ? piece->length : 0);
-}
-
-/* Reply to a GetBlock. With `cached`, return false instead of blocking on the
- * disk. */
-static bool try_get(struct block_service *service,
-                    struct rpc_request *request,
-                    bool cached)
-{
-    const Gabion__GetBlockRequest *message =
-        (const void *)rpc_request_message(request);
-    struct outcome outcome = { 0, { "" } };
-    struct block_piece piece = { .buf = NULL };
-    struct more_ranges more; /* big: only what is used is set */
-    struct block_key key;
-    bool is_read = true;
-
-    more.n = 0;
-    outcome.rc = check_get(service, message, &key, &outcome.msg);
-    if (outcome.rc == 0) {
-        outcome.rc =
-            get_piece(service, message, &key, cached, &piece, &outcome.msg);
-        is_read = more_ranges_read(&more, service->store, message, cached) &&
-                  !(cached && outcome.rc == -EAGAIN);
-    }
-    if (is_read) {
-        reply_get(service, request, &outcome, &piece, &more);
-    }
-    buf_unref(piece.buf);
-    more_ranges_close(&more);
-    return is_read;
-}
-
-static void serve_get(struct rpc_request *request, void *context)
-{
-    (void)try_get(context, request, false);
-}
-
-/* read_ahead_cb */
-static void finish_get(void *context, void *request, struct block_piece *piece)
-{
-    struct block_service *service = context;
-    struct outcome outcome = { 0, { "" } };
-    struct more_ranges more;
-
-    if (piece == NULL) {
-        (void)request_job_submit(service->transfers, request, serve_get,
-                                 service);
-        return;
-    }
-    more.n = 0;
-    reply_get(service, request, &outcome, piece, &more);
-    buf_unref(piece->buf);
-}
-
-/* Serve a get from memory, or leave it to read-ahead or to a thread. */
-static void start_get(struct block_service *service,
-                      struct rpc_request *request)
-{
-    const Gabion__GetBlockRequest *message =
-        (const void *)rpc_request_message(request);
-    struct ahead_get get = { .offset = message->offset, .request = request };
-    struct block_piece piece;
-    struct errmsg msg;
-    int rc = -ENOENT;
-
-    if (message->n_more == 0 &&
-        check_get(service, message, &get.key, &msg) == 0) {
-        get.length = message->length;
-        rc = read_ahead_get(service->ahead, &get, &piece);
-    }
-    if (rc == 0) {
-        finish_get(service, request, &piece);
-    } else if (rc == -ENOENT && !try_get(service, request, true)) {
-        read_ahead_note_miss(service->ahead, &get);
-        finish_get(service, request, NULL);
-    }
-}
-
 /* ------------------------------------------------------------------ syncs */
 
 static void reply_sync(struct block_service *service,
@@ -355,8 +161,8 @@ static void reply_sync(struct block_service *service,
     Gabion__SyncBlocksReply reply;
 
     gabion__sync_blocks_reply__init(&reply);
-    reply.error = outcome_error(service, "SyncBlocks", outcome);
-    reply.detail = outcome_detail(outcome);
+    reply.error = block_outcome_error(service, "SyncBlocks", outcome);
+    reply.detail = block_outcome_detail(outcome);
     reply.instance = block_store_instance(service->store);
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
@@ -411,7 +217,7 @@ static int delete_objects(struct block_service *service,
                           struct errmsg *msg)
 {
     struct object_id objects[DELETE_OBJECTS_MAX];
-    int rc = check_cluster(service, message->cluster, msg);
+    int rc = block_service_check_cluster(service, message->cluster, msg);
 
     if (rc < 0) {
         return rc;
@@ -443,8 +249,8 @@ static void serve_delete(struct rpc_request *request, void *context)
     outcome.rc =
         delete_objects(service, (const void *)rpc_request_message(request),
                        &reply.n_blocks, &outcome.msg);
-    reply.error = outcome_error(service, "DeleteObjects", &outcome);
-    reply.detail = outcome_detail(&outcome);
+    reply.error = block_outcome_error(service, "DeleteObjects", &outcome);
+    reply.detail = block_outcome_detail(&outcome);
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
 
@@ -460,13 +266,14 @@ static void serve_list(struct rpc_request *request, void *context)
     Gabion__ListBlocksReply reply;
 
     gabion__list_blocks_reply__init(&reply);
-    outcome.rc = check_cluster(service, message->cluster, &outcome.msg);
+    outcome.rc =
+        block_service_check_cluster(service, message->cluster, &outcome.msg);
     if (outcome.rc == 0) {
         outcome.rc =
             block_list_read(service->store, message, &list, &outcome.msg);
     }
-    reply.error = outcome_error(service, "ListBlocks", &outcome);
-    reply.detail = outcome_detail(&outcome);
+    reply.error = block_outcome_error(service, "ListBlocks", &outcome);
+    reply.detail = block_outcome_detail(&outcome);
     reply.n_block = list.n;
     reply.block = list.infos;
     reply.more = outcome.rc == 0 && list.n == message->limit;
@@ -486,15 +293,16 @@ static void serve_verify(struct rpc_request *request, void *context)
     struct block_key key;
 
     gabion__verify_block_reply__init(&reply);
-    outcome.rc = check_cluster(service, message->cluster, &outcome.msg);
+    outcome.rc =
+        block_service_check_cluster(service, message->cluster, &outcome.msg);
     if (outcome.rc == 0) {
         outcome.rc = validate_block_key(message->key, &key, &outcome.msg);
     }
     if (outcome.rc == 0) {
-        outcome.rc = verify_block(service, &key);
+        outcome.rc = get_request_verify(service, &key);
     }
-    reply.error = outcome_error(service, "VerifyBlock", &outcome);
-    reply.detail = outcome_detail(&outcome);
+    reply.error = block_outcome_error(service, "VerifyBlock", &outcome);
+    reply.detail = block_outcome_detail(&outcome);
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
 
@@ -546,7 +354,8 @@ static void serve_stats(struct rpc_request *request, void *context)
     Gabion__NodeStatsReply reply;
 
     gabion__node_stats_reply__init(&reply);
-    outcome.rc = check_cluster(service, message->cluster, &outcome.msg);
+    outcome.rc =
+        block_service_check_cluster(service, message->cluster, &outcome.msg);
     if (outcome.rc == 0 && !message->instance_only) {
         outcome.rc = get_stats(service, &stats, &outcome.msg);
     }
@@ -576,8 +385,8 @@ static void serve_stats(struct rpc_request *request, void *context)
             return;
         }
     }
-    reply.error = outcome_error(service, "NodeStats", &outcome);
-    reply.detail = outcome_detail(&outcome);
+    reply.error = block_outcome_error(service, "NodeStats", &outcome);
+    reply.detail = block_outcome_detail(&outcome);
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
 
@@ -665,7 +474,7 @@ static void on_get(struct rpc_request *request, void *context)
     if (message->keeper) {
         background_gets_submit(service->gets, request);
     } else {
-        start_get(service, request);
+        get_request_start(service, request);
     }
 }
 
@@ -676,7 +485,8 @@ static void on_sync(struct rpc_request *request, void *context)
     struct block_service *service = context;
     struct outcome outcome = { 0, { "" } };
 
-    outcome.rc = check_cluster(service, message->cluster, &outcome.msg);
+    outcome.rc =
+        block_service_check_cluster(service, message->cluster, &outcome.msg);
     if (outcome.rc < 0) {
         reply_sync(service, request, &outcome);
         return;
@@ -770,14 +580,14 @@ int block_service_new(const struct block_service_options *options,
                                                 : BLOCK_SERVICE_THREADS,
                          &service->transfers);
     if (rc == 0) {
-        rc = background_gets_new(service->store, serve_get, service,
+        rc = background_gets_new(service->store, get_request_serve, service,
                                  &service->gets);
     }
     if (rc == 0) {
         rc = thread_pool_new("block-direct", 1, &service->direct);
     }
     if (rc == 0) {
-        rc = read_ahead_new(service->store, finish_get, service,
+        rc = read_ahead_new(service->store, get_request_finish, service,
                             &service->ahead);
     }
     if (rc == 0) {
