@@ -8,9 +8,7 @@
 #define RECORD_SIZE_MIN (16u << 10)
 #define OBJECT_SIZE_MIN (512u << 10)
 
-/* A run is this many times as large as the object so far, up to the size that
- * a hard disk transfers in the time of five seeks. */
-#define GROWTH       8u
+/* A hard disk transfers this much in the time of five seeks. */
 #define RUN_SIZE_MAX (8u << 20)
 
 /* The index cannot cover the log beyond an open run, so these times limit
@@ -57,7 +55,7 @@ uint32_t object_runs_plan(const struct object_runs *runs,
                           uint32_t size,
                           uint64_t end_place)
 {
-    uint64_t wanted = MIN(GROWTH * run->n_bytes, RUN_SIZE_MAX);
+    uint64_t wanted = RUN_SIZE_MAX;
 
     if (run->n_bytes < OBJECT_SIZE_MIN || run->end_place == end_place) {
         return size;

@@ -3,7 +3,7 @@
  *
  * The final size of an object is unknown, and the unused rest of a run costs a
  * seek. An object therefore gets a run only once it has proved large and
- * another record has followed its last one, and its runs grow with it.
+ * another record has followed its last one.
  *
  * Does no I/O. Not thread-safe: the lock of the segment set guards it. */
 #pragma once

@@ -41,7 +41,7 @@
 
 /* A turn reads GROWTH times what the client has read, within these limits. It
  * is shorter if the turns of all queued streams would exceed ROUND_SIZE. */
-#define GROWTH        8u
+#define GROWTH        16u
 #define TURN_SIZE_MIN (2u << 20)
 #define TURN_SIZE_MAX (8u << 20)
 #define TURN_ROWS_MAX 256u
