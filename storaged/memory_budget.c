@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "common/resident.h"
+#include "storaged/block/direct_buf.h"
 #include "storaged/meta/session/lease_quota.h"
 #include "storaged/sql/page_cache.h"
 
@@ -57,6 +58,7 @@ int memory_budget_start(struct memory_budget *budget, uint64_t total)
     int rc = page_cache_install(memory_budget_for_pages(total, 0, 0));
 
     *budget = (struct memory_budget){ .total = total };
+    direct_buf_set_limit(total / 6);
     lease_quota_set(total / 10);
     return rc != 0 ? rc
                    : worker_start_shared(&budget->worker, "memory", check,

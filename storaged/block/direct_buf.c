@@ -16,8 +16,16 @@ static struct {
     uint8_t *map;         /* owned; NULL: not mapped */
     uint8_t *first;       /* the first buffer, within `map` */
     uint64_t used;        /* one bit for each buffer */
+    uint64_t excluded;    /* the buffers above the limit */
     int64_t released_ms;
 } arena = { .lock = PTHREAD_MUTEX_INITIALIZER };
+
+void direct_buf_set_limit(uint64_t size)
+{
+    LOCK_GUARD(&arena.lock);
+    arena.excluded =
+        size < ARENA_SIZE ? UINT64_MAX << size / DIRECT_BUF_SIZE : 0;
+}
 
 static void release(struct buf *buf, void *context)
 {
@@ -50,8 +58,9 @@ struct buf *direct_buf_new(void)
     if (arena.map == NULL) {
         map_locked();
     }
-    buf = arena.map != NULL && arena.used != UINT64_MAX ? malloc(sizeof *buf)
-                                                        : NULL;
+    buf = arena.map != NULL && (arena.used | arena.excluded) != UINT64_MAX
+              ? malloc(sizeof *buf)
+              : NULL;
     if (buf == NULL) {
         return NULL;
     }

@@ -1,4 +1,4 @@
-/* Reused buffers for direct I/O, 64 for the whole process. They are
+/* Reused buffers for direct I/O, up to 64 for the whole process. They are
  * page-aligned and on huge pages, so that the device gets a transfer in one or
  * two pieces. Thread-safe. */
 #pragma once
@@ -16,6 +16,9 @@ static inline uint32_t direct_align(uint32_t size)
 {
     return (size + DIRECT_ALIGN - 1) & ~(DIRECT_ALIGN - 1);
 }
+
+/* Use at most `size` bytes for buffers. Call it before the first one. */
+void direct_buf_set_limit(uint64_t size);
 
 /* Return a buffer of DIRECT_BUF_SIZE bytes, or NULL if none is free. Release it
  * with buf_unref(). */
