@@ -233,6 +233,19 @@ static int open_node(const struct node_config *config,
     return rc;
 }
 
+/* Checking the databases of the shards can take long too. */
+static int start_node(struct node *node, struct errmsg *msg)
+{
+    struct worker pinger = { 0 };
+    int rc = notify_keep_alive(&pinger);
+
+    if (rc == 0) {
+        rc = node_start(node, msg);
+    }
+    worker_stop(&pinger);
+    return rc;
+}
+
 static int serve(const struct process *process,
                  struct node *node,
                  const struct daemon_options *options,
@@ -243,7 +256,7 @@ static int serve(const struct process *process,
                               ? options->listen
                               : cluster_map_node(map, options->id)->address;
     struct metrics_http *metrics = NULL;
-    int rc = node_start(node, msg);
+    int rc = start_node(node, msg);
 
     if (rc == 0) {
         metrics = start_metrics(node, options);
