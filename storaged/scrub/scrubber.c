@@ -13,6 +13,9 @@
 /* The most blocks that one step reads. */
 #define STEP_BLOCKS 256u
 
+/* Even a small store has this many steps to spread over the period. */
+#define PASS_STEPS_MIN 16u
+
 /* Limits of the wait for the next step, the interval at which progress is
  * saved, and the delay after an error. */
 #define WAIT_MS_MAX 60000
@@ -154,6 +157,7 @@ static int check_some(struct scrubber *scrubber)
     uint64_t end = scrubber->vars[VAR_END];
     struct block_info blocks[STEP_BLOCKS];
     int results[STEP_BLOCKS] = { 0 };
+    uint64_t bytes = 0;
     size_t n_listed = 0;
     size_t n = 0;
     int rc = block_store_walk(store, scrubber->vars[VAR_NEXT], false,
@@ -166,8 +170,9 @@ static int check_some(struct scrubber *scrubber)
         return end_pass(scrubber);
     }
     while (n < n_listed && blocks[n].place < end &&
-           blocks[n].damage != DAMAGE_UNREFERENCED) {
-        n++;
+           blocks[n].damage != DAMAGE_UNREFERENCED &&
+           bytes <= scrubber->vars[VAR_TOTAL] / PASS_STEPS_MIN) {
+        bytes += blocks[n++].length;
     }
     n = n > 0 ? block_store_check_run(store, blocks, n, results) : 1;
     for (size_t i = 0; i < n && rc == 0; i++) {
