@@ -10,7 +10,7 @@
 #include "storaged/block/block_store.h"
 
 /* Before a get of `length` bytes: if that is the whole block, start to read it
- * and what follows into the page cache. Less is read from a disk that
+ * and its neighbours into the page cache. Less is read from a disk that
  * `is_shared` with clients, because they wait meanwhile. Errors are left to the
  * get. */
 void block_prefetch(struct block_store *store,
