@@ -62,6 +62,7 @@ static const struct rule {
     { "/gabion.Cluster/GetKey", LEVEL_MOUNTS },
     { "/gabion.Rpc/Forward", LEVEL_MOUNTS },
     { "/gabion.Rpc/Echo", LEVEL_MOUNTS },
+    { "/gabion.Rpc/Pace", LEVEL_MOUNTS },
 
     { "/gabion.Block/CheckObjects", LEVEL_ADMINS },
     { "/gabion.Block/VerifyBlock", LEVEL_ADMINS },

@@ -1,4 +1,5 @@
 common_sources += files(
+  'pace_query.c',
   'path_exam.c',
   'path_fault.c',
   'path_watch.c',

@@ -193,12 +193,6 @@ bool path_exam_seems_hung(const struct path_exam *exam, int64_t now_ms)
 void path_exam_abort(struct path_exam *exam)
 {
     wire_probe_close(&exam->wire);
-    cancel_calls(exam);
-    while (has_calls(exam)) {
-        grpc_event event = grpc_completion_queue_next(
-            exam->cq, gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
-        struct rpc_event *tag = event.tag;
-
-        tag->run(tag, event.success != 0);
-    }
+    raw_call_abort(&exam->echo);
+    raw_call_abort(&exam->query);
 }

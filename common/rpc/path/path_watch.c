@@ -14,6 +14,7 @@
 #include "common/log.h"
 #include "common/metrics.h"
 #include "common/mix64.h"
+#include "common/rpc/path/pace_query.h"
 #include "common/rpc/path/path_exam.h"
 #include "common/rpc/rpc_client_internal.h"
 
@@ -44,9 +45,10 @@
 #define FAULT_METRIC "gabion_link_fault"
 
 struct path {
-    struct rpc_peer *peer;  /* borrowed */
-    struct path_exam *exam; /* owned; NULL: none is running */
-    bool is_listed;         /* by the last path_watch_set_nodes() */
+    struct rpc_peer *peer;   /* borrowed */
+    struct path_exam *exam;  /* owned; NULL: none is running */
+    struct pace_query *pace; /* owned */
+    bool is_listed;          /* by the last path_watch_set_nodes() */
 
     /* Of the last examination. */
     bool can_relay; /* `witness` can be the relay */
@@ -62,6 +64,7 @@ struct path_watch {
     struct rpc_extension extension;
     struct rpc_client *client; /* borrowed */
     struct rpc_timer timer;
+    struct own_pace own;
     pthread_mutex_t lock;   /* guards what follows; taken before the client's */
     pthread_cond_t checked; /* the timer has run */
     struct path *paths;     /* owned; only ever grows */
@@ -109,7 +112,8 @@ static void route_locked(const struct path_watch *watch,
                       (is_certain(path) || path->can_relay) &&
                       (path->fault != PATH_LOSS || !is_own_loss_locked(watch));
 
-    rpc_peer_route(path->peer, is_avoided,
+    rpc_peer_route(path->peer,
+                   is_avoided || (path->is_listed && path->pace->is_slow),
                    is_avoided && path->can_relay ? path->witness : NULL);
 }
 
@@ -182,6 +186,34 @@ static int64_t continue_exam_locked(struct path_watch *watch,
     if (exam->can_relay && exam->has_failed &&
         exam->wire.state == WIRE_CONNECTING) {
         rpc_peer_route(path->peer, true, exam->witness);
+    }
+    return next_ms;
+}
+
+/* Returns when to continue. A node that has no connection yet is not queried as
+ * a routine, because all nodes would then connect to each other. */
+static int64_t continue_query_locked(struct path_watch *watch,
+                                     struct path *path,
+                                     int64_t now_ms)
+{
+    struct pace_query *pace = path->pace;
+    bool was_slow = pace->is_slow;
+    int64_t next_ms;
+
+    if (!path->is_listed) {
+        return INT64_MAX;
+    }
+    if (pace->need == PACE_NEED_ROUTINE &&
+        !rpc_link_is_connected(&path->peer->links[RPC_CONTROL])) {
+        pace->need = PACE_NEED_NONE;
+    }
+    next_ms = pace_query_step(pace, now_ms);
+    if (pace->is_slow != was_slow) {
+        log_info("%s node=%" PRIu32,
+                 pace->is_slow ? "avoiding a slow node"
+                               : "node is no longer slow",
+                 path->peer->node);
+        route_locked(watch, path);
     }
     return next_ms;
 }
@@ -284,6 +316,19 @@ static void size_probe(const struct path *path,
                                                              : SAMPLES_BRIEF;
 }
 
+/* The slow calls of a node include its tests of its link. Those must not prompt
+ * further tests. */
+static void plan_query_locked(const struct path_watch *watch,
+                              struct path *path,
+                              unsigned symptoms)
+{
+    if ((symptoms & RPC_SYMPTOM_SLOW) != 0 && watch->patrol_ms == INT64_MAX) {
+        path->pace->need = PACE_NEED_LAGGING;
+    } else if (path->pace->need == PACE_NEED_NONE) {
+        path->pace->need = PACE_NEED_ROUTINE;
+    }
+}
+
 static void start_exam_locked(struct path_watch *watch,
                               struct path *path,
                               int64_t now_ms)
@@ -305,6 +350,7 @@ static void start_exam_locked(struct path_watch *watch,
                         spend_echo_locked(watch, now_ms));
     exam->wire.is_tls = rpc_client_has_identity(watch->client);
     size_probe(path, symptoms, &exam->wire);
+    plan_query_locked(watch, path, symptoms);
     choose_witnesses_locked(watch, path, exam);
     path_exam_start(exam, now_ms);
     path->exam = exam;
@@ -360,6 +406,8 @@ static int64_t check(void *context, int64_t now_ms)
             due_ms = continue_exam_locked(watch, &watch->paths[i], now_ms);
             next_ms = MIN(next_ms, due_ms);
         }
+        due_ms = continue_query_locked(watch, &watch->paths[i], now_ms);
+        next_ms = MIN(next_ms, due_ms);
     }
     due_ms = start_due_locked(watch, now_ms);
     (void)pthread_cond_broadcast(&watch->checked);
@@ -379,6 +427,8 @@ static void free_watch(struct rpc_extension *extension)
             path_exam_abort(watch->paths[i].exam);
             free(watch->paths[i].exam);
         }
+        raw_call_abort(&watch->paths[i].pace->call);
+        free(watch->paths[i].pace);
     }
     (void)pthread_cond_destroy(&watch->checked);
     (void)pthread_mutex_destroy(&watch->lock);
@@ -437,10 +487,16 @@ static int list_peer_locked(struct path_watch *watch, struct rpc_peer *peer)
         i++;
     }
     if (i == watch->n_paths) {
-        if (ARRAY_GROW(&watch->paths, watch->n_paths) != 0) {
+        struct pace_query *pace = calloc(1, sizeof *pace);
+
+        if (pace == NULL || ARRAY_GROW(&watch->paths, watch->n_paths) != 0) {
+            free(pace);
             return -ENOMEM;
         }
-        watch->paths[watch->n_paths++] = (struct path){ .peer = peer };
+        pace->peer = peer;
+        pace->cq = rpc_timers_cq(rpc_client_timers(watch->client));
+        watch->paths[watch->n_paths++] =
+            (struct path){ .peer = peer, .pace = pace };
         rpc_peer_watch(peer, &watch->timer);
     }
     watch->paths[i].is_listed = true;
@@ -594,6 +650,46 @@ void path_watch_suspect(struct rpc_client *client, uint32_t node)
     if (peer != NULL) {
         rpc_peer_suspect(peer, RPC_SYMPTOM_SLOW | RPC_SYMPTOM_UNANSWERED);
     }
+}
+
+bool path_watch_is_slow(struct rpc_client *client,
+                        uint32_t node,
+                        bool is_lagging)
+{
+    struct path_watch *watch = lock_watch(client);
+    const struct path *path = find_locked(watch, node);
+    bool is_slow = path != NULL && path->pace->is_slow;
+
+    if (path != NULL && is_lagging && path->pace->need != PACE_NEED_LAGGING) {
+        path->pace->need = PACE_NEED_LAGGING;
+        rpc_timer_advance(&watch->timer, 0);
+    }
+    unlock_watch(watch);
+    return is_slow;
+}
+
+struct own_pace *path_watch_own_pace(struct rpc_client *client)
+{
+    struct path_watch *watch = lock_watch(client);
+
+    unlock_watch(watch);
+    return watch != NULL ? &watch->own : NULL;
+}
+
+size_t path_watch_nodes(struct rpc_client *client,
+                        uint32_t *ret_nodes,
+                        size_t n_max)
+{
+    struct path_watch *watch = lock_watch(client);
+    size_t n = 0;
+
+    for (size_t i = 0; watch != NULL && i < watch->n_paths && n < n_max; i++) {
+        if (watch->paths[i].is_listed) {
+            ret_nodes[n++] = watch->paths[i].peer->node;
+        }
+    }
+    unlock_watch(watch);
+    return n;
 }
 
 /* A series for each sound path would grow with the square of the cluster. */

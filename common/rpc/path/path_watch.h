@@ -4,6 +4,7 @@
  * A slow or failed call has its path examined. While a path is faulty, its peer
  * counts as down for rpc_peer_is_up(), so that callers with a choice avoid it.
  * The remaining calls go through another node, if one has a sound path.
+ * A node whose disk or link is slow counts as down too, but needs no relay.
  *
  * Thread-safe. Until path_watch_set_nodes(), no path is watched. */
 #pragma once
@@ -58,6 +59,26 @@ struct rpc_peer *path_watch_find(struct rpc_client *client,
 
 /* Have the path to `node` examined soon, in both directions. */
 void path_watch_suspect(struct rpc_client *client, uint32_t node);
+
+/* Whether `node` is slow. With `is_lagging`, a call to it takes longer than
+ * those to other nodes, so it is queried soon. */
+bool path_watch_is_slow(struct rpc_client *client,
+                        uint32_t node,
+                        bool is_lagging);
+
+/* What a node's callers and its own measurements exchange. */
+struct own_pace {
+    _Atomic bool is_slow;      /* set by the node */
+    _Atomic bool is_suspected; /* set for a caller, and cleared by the node */
+};
+
+/* That of the node that owns `client`, borrowed. NULL when out of memory. */
+struct own_pace *path_watch_own_pace(struct rpc_client *client);
+
+/* Store the ids of up to `n_max` watched nodes. Returns their number. */
+size_t path_watch_nodes(struct rpc_client *client,
+                        uint32_t *ret_nodes,
+                        size_t n_max);
 
 /* Write the metrics to `page` (common/metrics.h). */
 void path_watch_write_metrics(struct rpc_client *client, FILE *page);

@@ -103,6 +103,18 @@ void raw_call_cancel(struct raw_call *call)
     }
 }
 
+void raw_call_abort(struct raw_call *call)
+{
+    raw_call_cancel(call);
+    while (call->is_running) {
+        grpc_event event = grpc_completion_queue_next(
+            call->exchange.cq, gpr_inf_future(GPR_CLOCK_MONOTONIC), NULL);
+        struct rpc_event *tag = event.tag;
+
+        tag->run(tag, event.success != 0);
+    }
+}
+
 void raw_call_clear(struct raw_call *call)
 {
     grpc_byte_buffer_destroy(call->sent);

@@ -47,5 +47,8 @@ void raw_call_start_alone(struct raw_call *call, grpc_channel *channel);
  * nothing to a call that has ended or is zeroed. */
 void raw_call_cancel(struct raw_call *call);
 
+/* Cancel a call whose queue no thread serves any more, and wait for `done`. */
+void raw_call_abort(struct raw_call *call);
+
 /* Release the messages and the details. */
 void raw_call_clear(struct raw_call *call);

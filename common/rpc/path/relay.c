@@ -19,6 +19,7 @@
 #include <sys/queue.h>
 
 #include "common/container.h"
+#include "common/rpc/path/pace_query.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc/path/raw_call.h"
 #include "common/rpc/path/wire_probe.h"
@@ -30,7 +31,7 @@
 
 struct relay {
     struct rpc_client *client; /* borrowed */
-    struct rpc_method methods[3];
+    struct rpc_method methods[4];
     pthread_mutex_t lock; /* guards what follows; taken before a link's */
     LIST_HEAD(, forward) forwards; /* owned */
     bool is_stopped;
@@ -188,6 +189,20 @@ static void handle_echo(struct rpc_request *request, void *context)
                           grpc_raw_byte_buffer_create(&slice, 1));
 }
 
+static void handle_pace(struct rpc_request *request, void *context)
+{
+    const struct relay *relay = context;
+    struct own_pace *own = path_watch_own_pace(relay->client);
+
+    if (own != NULL && strcmp(rpc_request_header(request), PACE_LAGGING) == 0) {
+        own->is_suspected = true;
+    }
+    rpc_request_reply_raw(request,
+                          own != NULL && own->is_slow ? PACE_SLOW_STATUS
+                                                      : GRPC_STATUS_OK,
+                          "", NULL);
+}
+
 /* --------------------------------------------------------------- life cycle */
 
 int relay_new(struct rpc_client *client, struct relay **ret_relay)
@@ -201,7 +216,8 @@ int relay_new(struct rpc_client *client, struct relay **ret_relay)
         .client = client,
         .methods = { { RPC_FORWARD_METHOD, NULL, handle_forward, relay },
                      { RPC_DELIVER_METHOD, NULL, handle_deliver, relay },
-                     { RPC_ECHO_METHOD, NULL, handle_echo, relay } },
+                     { RPC_ECHO_METHOD, NULL, handle_echo, relay },
+                     { PACE_METHOD, NULL, handle_pace, relay } },
     };
     (void)pthread_mutex_init(&relay->lock, NULL);
     *ret_relay = relay;

@@ -327,6 +327,8 @@ static const struct {
     { "/gabion.Raft/TermCheck", false, false },
     { "/gabion.Raft/Room", false, false },
     { "/gabion.Cluster/ReportLink", false, false },
+    { "/gabion.Block/Gauge", false, false },
+    { "/gabion.Rpc/Pace", true, true },
     { "/gabion.Rpc/Deliver", false, false },
     { "/gabion.Rpc/Forward", true, true },
     { STREAM, false, false },

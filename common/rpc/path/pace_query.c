@@ -1,0 +1,48 @@
+#include "common/rpc/path/pace_query.h"
+
+#include <stdio.h>
+
+#define POLL_MS      25 /* the queue is served only when a timer runs */
+#define REST_MS      500
+#define REST_SLOW_MS 2000 /* a slow node is queried until it has recovered */
+#define QUERY_MS     5000
+
+static void start(struct pace_query *query, int64_t now_ms)
+{
+    query->call = (struct raw_call){
+        .exchange = { .method = PACE_METHOD,
+                      .cq = query->cq,
+                      .deadline_ms = now_ms + QUERY_MS },
+        .done = raw_call_clear,
+    };
+    (void)snprintf(query->call.header, sizeof query->call.header, "%s",
+                   query->need == PACE_NEED_LAGGING ? PACE_LAGGING : "-");
+    query->need = PACE_NEED_NONE;
+    query->sent_ms = now_ms;
+    query->is_awaited =
+        raw_call_start(&query->call, &query->peer->links[RPC_CONTROL]) == 0;
+}
+
+/* A node that is down, or whose release lacks the method, is not slow. */
+int64_t pace_query_step(struct pace_query *query, int64_t now_ms)
+{
+    int64_t due_ms;
+
+    if (query->call.is_running) {
+        return now_ms + POLL_MS;
+    }
+    if (query->is_awaited &&
+        query->call.status != GRPC_STATUS_DEADLINE_EXCEEDED) {
+        query->is_slow = query->call.status == PACE_SLOW_STATUS;
+    }
+    query->is_awaited = false;
+    if (!query->is_slow && query->need == PACE_NEED_NONE) {
+        return INT64_MAX;
+    }
+    due_ms = query->sent_ms + (query->is_slow ? REST_SLOW_MS : REST_MS);
+    if (now_ms < due_ms) {
+        return due_ms;
+    }
+    start(query, now_ms);
+    return now_ms + POLL_MS;
+}
