@@ -326,6 +326,7 @@ wrapped = {
   'local_target': ['syncfs'],
   'auth': ['http_read', 'http_set_header', 'users_find_key', 'users_pace'],
   'disk_monitor': ['fdatasync'],
+  'meta_healer': ['path_watch_is_slow'],
   'fd_io': ['pwrite64', 'pread64'],
   'file_locks': ['session_submit', 'session_result_attr', 'session_number', 'session_alive_until',
                  'session_is_current', 'meta_client_is_interrupted', 'meta_client_shard',

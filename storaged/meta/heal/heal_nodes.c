@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/rpc/path/path_watch.h"
 
 struct heal_nodes {
     struct rpc_client *rpc;  /* borrowed */
@@ -108,6 +109,14 @@ bool heal_node_is_unreachable(const struct heal_node *node)
 {
     return node == NULL || (!node->is_busy && node->retry_ms != 0 &&
                             clock_mono_ms() < node->retry_ms);
+}
+
+bool heal_node_is_slow(const struct heal_node *node)
+{
+    bool is_lagging =
+        node->is_calling && clock_mono_ms() - node->called_ms > HEAL_LAG_MS;
+
+    return path_watch_is_slow(node->nodes->rpc, node->id, is_lagging);
 }
 
 static void leave_alone(struct heal_node *node, int rc)

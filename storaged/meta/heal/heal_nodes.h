@@ -15,6 +15,7 @@
 #define HEAL_BACK_OFF_MIN_MS 1000
 #define HEAL_BACK_OFF_MAX_MS 30000
 #define HEAL_BUSY_MS         200
+#define HEAL_LAG_MS          500
 
 struct heal_nodes;
 
@@ -69,6 +70,10 @@ bool heal_node_is_ready(const struct heal_node *node);
 /* Whether the node is unavailable: unknown (`node` is NULL), or in backoff
  * after a failure. */
 bool heal_node_is_unreachable(const struct heal_node *node);
+
+/* Whether the node is much slower than the others. That is checked anew if its
+ * call has lasted for HEAL_LAG_MS. */
+bool heal_node_is_slow(const struct heal_node *node);
 
 /* Start an RPC to the node, for which heal_node_is_ready() must be true.
  * `method` is a static string. */

@@ -30,9 +30,8 @@
 #define BATCH_BYTES_MAX   (256u << 20)
 
 /* For PRODUCTIVE_MS after other nodes have restored blocks, a slow node gets no
- * work, and a call to it is given up after LAG_MS. */
+ * work, and a call to it is given up after HEAL_LAG_MS. */
 #define PRODUCTIVE_MS 5000
-#define LAG_MS        500
 
 uint32_t heal_object_all(const struct heal_object *object)
 {
@@ -89,21 +88,16 @@ static Gabion__StoredObject *to_wire(const struct heal_object *object,
     return message;
 }
 
-/* Whether the node's disk or link is faulty. It may still reply. */
-static bool is_slow(const struct heal_node *node)
-{
-    return !rpc_peer_is_up(node->peer);
-}
-
 static void abandon_slow_calls(struct heal_work *work)
 {
     int64_t now_ms = clock_mono_ms();
     size_t n;
     struct heal_node *nodes = heal_nodes_all(work->nodes, &n);
 
-    for (size_t i = 0; i < n && now_ms < work->productive_until_ms; i++) {
-        if (nodes[i].is_calling && now_ms - nodes[i].called_ms > LAG_MS &&
-            is_slow(&nodes[i])) {
+    for (size_t i = 0; i < n; i++) {
+        if (nodes[i].is_calling && now_ms - nodes[i].called_ms > HEAL_LAG_MS &&
+            heal_node_is_slow(&nodes[i]) &&
+            now_ms < work->productive_until_ms) {
             rpc_call_cancel(&nodes[i].call);
         }
     }
@@ -399,7 +393,7 @@ static uint64_t batch_bytes_max(const struct heal_work *work,
     uint64_t bytes =
         node->batch_bytes != 0 ? node->batch_bytes : BATCH_BYTES_FIRST;
 
-    if (is_slow(node)) {
+    if (heal_node_is_slow(node)) {
         return BATCH_BYTES_MIN;
     }
     if (work->bytes_per_s_max != 0) {
@@ -436,7 +430,7 @@ static void note_progress(struct heal_work *work,
 
     node->batch_bytes =
         1 + bytes * BATCH_MS / (uint64_t)(now_ms - node->called_ms + 1);
-    if (!is_slow(node)) {
+    if (!heal_node_is_slow(node)) {
         work->productive_until_ms = now_ms + PRODUCTIVE_MS;
     }
 }
@@ -534,7 +528,7 @@ static int restore_on_slow(struct heal_work *work)
     int rc = 0;
 
     for (size_t i = 0; i < n; i++) {
-        if (is_slow(&nodes[i])) {
+        if (heal_node_is_slow(&nodes[i])) {
             (void)restore_on(work, &nodes[i]);
         }
     }
@@ -557,9 +551,9 @@ int heal_work_restore(struct heal_work *work)
     while (rc == 0 && !is_done) {
         is_done = true;
         for (size_t i = 0; i < n; i++) {
-            if (nodes[i].is_calling ||
-                (!heal_node_is_unreachable(&nodes[i]) && !is_slow(&nodes[i]) &&
-                 restore_on(work, &nodes[i]))) {
+            if (nodes[i].is_calling || (!heal_node_is_unreachable(&nodes[i]) &&
+                                        !heal_node_is_slow(&nodes[i]) &&
+                                        restore_on(work, &nodes[i]))) {
                 is_done = false;
             }
         }

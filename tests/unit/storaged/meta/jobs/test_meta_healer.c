@@ -38,6 +38,20 @@ static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards healings */
 static uint32_t checked; /* guard: lock. Bit i: serial i was queried */
 static struct mount mount;
 
+static _Atomic uint32_t slow_node;
+
+/* NOLINTBEGIN: the linker chooses this name */
+bool __wrap_path_watch_is_slow(struct rpc_client *rpc,
+                               uint32_t node,
+                               bool lags);
+bool __wrap_path_watch_is_slow(struct rpc_client *rpc, uint32_t node, bool lags)
+{
+    (void)rpc;
+    (void)lags;
+    return node == slow_node;
+}
+/* NOLINTEND */
+
 static uint64_t serial_of(const Gabion__StoredObject *object)
 {
     struct object_id id;
@@ -132,6 +146,7 @@ static void node_stats(struct rpc_request *rpc, void *context)
 static void setup(void)
 {
     memset(healings, 0, sizeof healings);
+    slow_node = 0;
     fixture_setup();
     for (size_t i = 0; i < FIXTURE_NODES; i++) {
         struct fake_node *fake = &fixture.fakes[i];
@@ -228,6 +243,20 @@ START_TEST(what_is_missing_is_restored_at_its_home)
         ck_assert_uint_eq(healing_of(i, (unsigned)(i % N))->held[i],
                           1u << i % N);
     }
+}
+END_TEST
+
+START_TEST(a_slow_node_restores_only_when_the_others_are_idle)
+{
+    int64_t begin_ms = clock_mono_ms();
+
+    slow_node = home(2, 0);
+    write_object(1, home(1, 0) == slow_node ? 5 : 6);
+    wait_for(0);
+    write_object(2, 6);
+    wait_for(0);
+    ck_assert_uint_eq(n_restored(), 2);
+    ck_assert_int_ge(clock_mono_ms() - begin_ms, 5000);
 }
 END_TEST
 
@@ -547,6 +576,7 @@ int main(void)
     tcase_set_timeout(tcase, 90);
     tcase_add_test(tcase, what_is_complete_is_settled);
     tcase_add_test(tcase, what_is_missing_is_restored_at_its_home);
+    tcase_add_test(tcase, a_slow_node_restores_only_when_the_others_are_idle);
     tcase_add_test(tcase, whoever_has_the_block_is_its_source);
     tcase_add_test(tcase,
                    blocks_are_fetched_from_a_node_that_has_left_the_list);
