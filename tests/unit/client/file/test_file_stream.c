@@ -1,6 +1,7 @@
 /* What a long sequential write or read costs in RPCs and memory. */
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "tests/lib/file_fixture.h"
@@ -111,7 +112,7 @@ START_TEST(a_sync_serves_earlier_objects_but_no_later_one)
 
     (void)write_mib(file, 0, 1);
     (void)write_mib(file, 1, 2);
-    clock_sleep_ms(2);
+    (void)usleep(2000);
     ck_assert_int_eq(file_fsync(file), 0);
     n_syncs = counts_now().n_block_syncs;
     ck_assert(n_syncs == FAKE_FILE_NODES || clock_mono_ms() - begin_ms >= 500);
