@@ -2,6 +2,7 @@
 
 #include <isa-l/crc.h>
 #include <limits.h>
+#include <string.h>
 
 #include "common/vector_state.h"
 
@@ -58,12 +59,55 @@ void checksum_compute(const void *data, size_t size, uint32_t *ret_checksums)
     leave_vector_code();
 }
 
+#ifdef __x86_64__
+/* Data that is verified is seldom in the processor's cache, and the hardware
+ * prefetches one stream per page. ISA-L reads three within each unit. Reading
+ * several units side by side instead takes half the time. */
+#define LANES ((size_t)5)
+
+/* Returns the size of a prefix of whole units that have their checksums. */
+__attribute__((target("sse4.2"))) static size_t verify_lanes(
+    const uint8_t *data,
+    size_t size,
+    const uint32_t *checksums)
+{
+    size_t done = 0;
+
+    for (; size - done >= LANES * CHECKSUM_UNIT;
+         done += LANES * CHECKSUM_UNIT) {
+        uint64_t crcs[LANES] = { ~0u, ~0u, ~0u, ~0u, ~0u };
+        uint64_t word;
+
+        for (size_t at = done; at < done + CHECKSUM_UNIT; at += sizeof word) {
+#pragma GCC unroll 5
+            for (size_t i = 0; i < LANES; i++) {
+                memcpy(&word, data + at + i * CHECKSUM_UNIT, sizeof word);
+                crcs[i] = __builtin_ia32_crc32di(crcs[i], word);
+            }
+        }
+        for (size_t i = 0; i < LANES; i++) {
+            if ((uint32_t)~crcs[i] != *checksums++) {
+                return done;
+            }
+        }
+    }
+    return done;
+}
+#endif
+
 long checksum_verify(const void *data, size_t size, const uint32_t *checksums)
 {
     const uint8_t *bytes = data;
     long damaged = -1;
+    size_t offset = 0;
 
-    for (size_t offset = 0; offset < size; offset += CHECKSUM_UNIT) {
+#ifdef __x86_64__
+    if (__builtin_cpu_supports("sse4.2")) {
+        offset = verify_lanes(bytes, size, checksums);
+        checksums += offset / CHECKSUM_UNIT;
+    }
+#endif
+    for (; offset < size; offset += CHECKSUM_UNIT) {
         if (crc_of(0, bytes + offset, unit_size(size, offset)) !=
             *checksums++) {
             damaged = (long)(offset / CHECKSUM_UNIT);

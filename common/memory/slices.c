@@ -87,10 +87,18 @@ bool slices_verify(const struct slices *slices, const uint32_t *checksums)
         for (size_t left = slices->iov[i].iov_len; left > 0;) {
             size_t step = MIN(left, CHECKSUM_UNIT - in_unit);
 
-            crc = checksum_extend_crc32c(in_unit > 0 ? crc : 0, data, step);
-            in_unit = (in_unit + step) % CHECKSUM_UNIT;
-            if (in_unit == 0 && crc != *checksums++) {
-                return false;
+            if (step == CHECKSUM_UNIT) {
+                step = left - left % CHECKSUM_UNIT;
+                if (checksum_verify(data, step, checksums) >= 0) {
+                    return false;
+                }
+                checksums += step / CHECKSUM_UNIT;
+            } else {
+                crc = checksum_extend_crc32c(in_unit > 0 ? crc : 0, data, step);
+                in_unit = (in_unit + step) % CHECKSUM_UNIT;
+                if (in_unit == 0 && crc != *checksums++) {
+                    return false;
+                }
             }
             data += step;
             left -= step;

@@ -80,8 +80,8 @@ END_TEST
 
 START_TEST(a_flipped_bit_is_found_in_its_unit)
 {
-    uint8_t bytes[3 * CHECKSUM_UNIT + 100];
-    uint32_t checksums[4];
+    uint8_t bytes[11 * CHECKSUM_UNIT + 100];
+    uint32_t checksums[12];
 
     fill(bytes, sizeof bytes);
     checksum_compute(bytes, sizeof bytes, checksums);

@@ -7,7 +7,7 @@
 #include "common/memory/slices.h"
 #include "tests/run_suite.h"
 
-#define SIZE 10000u
+#define SIZE 50000u
 
 static const size_t cuts[][2] = { { 0, 0 },
                                   { 1, 2 },
@@ -32,7 +32,7 @@ static struct slices cut(const size_t at[2])
 START_TEST(damage_in_any_unit_is_found)
 {
     struct slices slices = cut(cuts[_i]);
-    uint32_t checksums[3];
+    uint32_t checksums[SIZE / CHECKSUM_UNIT + 1];
 
     checksum_compute(data, SIZE, checksums);
     ck_assert(slices_verify(&slices, checksums));
