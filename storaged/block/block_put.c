@@ -2,52 +2,15 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/memory/slices.h"
 #include "storaged/block/block_get.h"
 #include "storaged/block/block_state.h"
-
-/* Return the checksum of the unit at offset `*skip` of part `*at` of the iov,
- * and advance both to the next unit. A unit that spans parts is copied first.
- */
-static uint32_t unit_checksum(const struct block_payload *payload,
-                              size_t *at,
-                              size_t *skip,
-                              size_t size)
-{
-    uint8_t whole[CHECKSUM_UNIT];
-    size_t done = 0;
-
-    while (payload->iov[*at].iov_len == *skip) {
-        ++*at;
-        *skip = 0;
-    }
-    if (payload->iov[*at].iov_len - *skip >= size) {
-        const uint8_t *bytes =
-            (const uint8_t *)payload->iov[*at].iov_base + *skip;
-
-        *skip += size;
-        return checksum_crc32c(bytes, size);
-    }
-    while (done < size) {
-        size_t left = payload->iov[*at].iov_len - *skip;
-        size_t step = left < size - done ? left : size - done;
-
-        memcpy(whole + done,
-               (const uint8_t *)payload->iov[*at].iov_base + *skip, step);
-        done += step;
-        *skip += step;
-        if (*skip == payload->iov[*at].iov_len && done < size) {
-            ++*at;
-            *skip = 0;
-        }
-    }
-    return checksum_crc32c(whole, size);
-}
 
 static int check_payload(const struct block_payload *payload)
 {
     size_t size = 0;
-    size_t at = 0;
-    size_t skip = 0;
+    const struct slices slices = { .iov = payload->iov,
+                                   .n_iov = payload->n_iov };
 
     for (size_t i = 0; i < payload->n_iov; i++) {
         size += payload->iov[i].iov_len;
@@ -55,15 +18,7 @@ static int check_payload(const struct block_payload *payload)
     if (size != payload->length || size == 0 || size > RECORD_PAYLOAD_MAX) {
         return -EINVAL;
     }
-    for (size_t i = 0; size > 0; i++) {
-        size_t unit = size < CHECKSUM_UNIT ? size : CHECKSUM_UNIT;
-
-        if (unit_checksum(payload, &at, &skip, unit) != payload->checksums[i]) {
-            return -EBADMSG;
-        }
-        size -= unit;
-    }
-    return 0;
+    return slices_verify(&slices, payload->checksums) ? 0 : -EBADMSG;
 }
 
 /* Write a record unless the file was removed or truncated (-ESTALE): the write
