@@ -7,6 +7,7 @@
 #include <strings.h>
 #include <sys/param.h>
 
+#include "common/clock.h"
 #include "common/container.h"
 
 #include "gateway/http/head.h"
@@ -17,6 +18,16 @@
 /* How much of a stream is read before the status is sent, and later at once. */
 #define STREAM_FIRST_SIZE (32u << 10)
 #define STREAM_BLOCK_SIZE (128u << 10)
+
+/* A few long streams have a larger buffer, which saves system calls and
+ * wake-ups. Each piece must be sent within the idle timeout, so only a client
+ * that keeps up the rate gets larger pieces. */
+#define WIDE_BLOCK_SIZE      (512u << 10)
+#define WIDE_STREAM_SIZE_MIN (4u << 20)
+#define WIDE_STREAMS_MAX     8u
+#define WIDE_BYTES_PER_MS    10000u
+
+static _Atomic unsigned n_wide_streams;
 
 /* The buffer of a response that http_write() supplies. */
 #define CHUNKED_BLOCK_SIZE 1024u
@@ -56,8 +67,9 @@ struct exchange {
     uint64_t response_size;
     struct piece output;
     http_body_cb *read;
-    void *read_context; /* borrowed */
-    int send_rc;        /* why the response is incomplete, or 0 */
+    void *read_context;    /* borrowed */
+    int send_rc;           /* why the response is incomplete, or 0 */
+    int64_t wide_since_ms; /* when it got the larger buffer; 0: it has none */
 };
 
 static struct exchange *exchange_of(struct http_request *request)
@@ -237,6 +249,17 @@ static void resume_handler(struct exchange *exchange)
     connection_set_waiting(exchange->connection);
 }
 
+/* Aligned pieces do not straddle the chunks of the file. */
+static size_t piece_size(const struct exchange *exchange, uint64_t offset)
+{
+    bool is_wide = exchange->wide_since_ms != 0 && offset >= WIDE_BLOCK_SIZE &&
+                   (int64_t)(offset / WIDE_BYTES_PER_MS) >=
+                       clock_mono_ms() - exchange->wide_since_ms;
+    size_t size = is_wide ? WIDE_BLOCK_SIZE : STREAM_BLOCK_SIZE;
+
+    return size - offset % size;
+}
+
 /* An MHD_ContentReaderCallback. */
 static ssize_t produce_body(void *context,
                             uint64_t offset,
@@ -255,8 +278,9 @@ static ssize_t produce_body(void *context,
         memcpy(buffer, piece.data, piece.size);
         size = piece.size;
     } else if (exchange->read != NULL) {
-        /* Aligned pieces do not straddle the chunks of the file. */
-        size = MIN(size, STREAM_BLOCK_SIZE - offset % STREAM_BLOCK_SIZE);
+        size_t size_max = piece_size(exchange, offset);
+
+        size = MIN(size, size_max);
         connection_set_busy(exchange->connection);
         exchange->send_rc =
             exchange->read(exchange->read_context, offset, buffer, size);
@@ -271,6 +295,36 @@ static ssize_t produce_body(void *context,
     return (ssize_t)size;
 }
 
+/* An MHD_ContentReaderFreeCallback. The exchange may be gone. */
+static void end_wide_stream(void *context)
+{
+    (void)context;
+    n_wide_streams--;
+}
+
+static struct MHD_Response *create_stream(struct exchange *exchange)
+{
+    uint64_t size = exchange->response_size;
+
+    if (exchange->read != NULL && size >= WIDE_STREAM_SIZE_MIN) {
+        struct MHD_Response *response =
+            ++n_wide_streams <= WIDE_STREAMS_MAX
+                ? MHD_create_response_from_callback(size, WIDE_BLOCK_SIZE,
+                                                    produce_body, exchange,
+                                                    end_wide_stream)
+                : NULL;
+
+        if (response != NULL) {
+            exchange->wide_since_ms = clock_mono_ms();
+            return response;
+        }
+        n_wide_streams--;
+    }
+    return MHD_create_response_from_callback(
+        size, exchange->read != NULL ? STREAM_BLOCK_SIZE : CHUNKED_BLOCK_SIZE,
+        produce_body, exchange, NULL);
+}
+
 static struct MHD_Response *create_response(struct exchange *exchange)
 {
     /* The library does not write to a persistent buffer. */
@@ -280,10 +334,7 @@ static struct MHD_Response *create_response(struct exchange *exchange)
     } body = { exchange->output.data };
 
     if (exchange->response_size != exchange->output.size) {
-        return MHD_create_response_from_callback(
-            exchange->response_size,
-            exchange->read != NULL ? STREAM_BLOCK_SIZE : CHUNKED_BLOCK_SIZE,
-            produce_body, exchange, NULL);
+        return create_stream(exchange);
     }
     if (!is_head(&exchange->request)) {
         exchange->request.n_sent = exchange->output.size;
