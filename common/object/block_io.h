@@ -93,7 +93,18 @@ struct block_io {
      * reader can start with other blocks and a writer with spare nodes. */
     bool (*is_up)(struct block_io *io, uint32_t node);
 
+    /* Optional: see block_io_is_slow(). */
+    bool (*is_slow)(struct block_io *io, uint32_t node);
+
     /* The queue of the calling thread, made on first use, released when the
      * thread or the io ends. NULL when out of memory. */
     struct block_queue *(*queue)(struct block_io *io);
 };
+
+/* Whether the node replies, but counts as down because it is much slower than
+ * the others. The call also prompts a check of that, so a caller repeats it
+ * while it waits for a straggler. */
+static inline bool block_io_is_slow(struct block_io *io, uint32_t node)
+{
+    return io->is_slow != NULL && io->is_slow(io, node);
+}

@@ -5,8 +5,8 @@
  * requested: those that still exist are durable, because SYNC covers everything
  * that the node has.
  *
- * If too many of those nodes have failed since, but k remain and there are
- * spares, the stripes are read back and stored again. */
+ * If too many of those nodes have failed or become slow since, but k remain and
+ * there are spares, the stripes are read back and stored again. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -184,19 +184,34 @@ static void cancel_syncs(struct sync *sync)
     }
 }
 
+static bool awaits_only_slow_nodes(const struct sync *sync, int64_t lag_ms)
+{
+    bool are_slow = sync->running != 0;
+
+    for (uint32_t node = 0; node < sync->writer->n_nodes; node++) {
+        if (sync->running & 1u << node) {
+            are_slow &= object_writer_skips(sync->writer, node, lag_ms);
+        }
+    }
+    return are_slow;
+}
+
 /* Send SYNC to every node with blocks that are not durable, and wait for the
- * replies. Once enough blocks are durable, stragglers get SYNC_GRACE_MS. Before
- * that, if any node has failed or restarted, return after `pause_ms` with syncs
- * still in flight, so that the caller can deal with that node. */
+ * replies. Once enough blocks are durable, stragglers get SYNC_GRACE_MS, unless
+ * their nodes are slow. Before that, if any node has failed or restarted, or
+ * only slow ones are left, return after `pause_ms` with syncs still in flight,
+ * so that the caller can deal with those nodes. */
 static void sync_nodes(struct sync *sync, int64_t pause_ms)
 {
     struct block_io *io = sync->writer->objio->config.io;
     int64_t now_ms = clock_mono_ms();
+    int64_t round_ms = now_ms;
     int64_t leave_ms = now_ms + pause_ms;
 
     sync->failed = 0;
     start_syncs(sync);
     while (sync->running != 0) {
+        bool is_held_up = awaits_only_slow_nodes(sync, now_ms - round_ms);
         int64_t until_ms;
         bool may_leave;
 
@@ -204,9 +219,10 @@ static void sync_nodes(struct sync *sync, int64_t pause_ms)
             sync->straggler_ms = now_ms + SYNC_GRACE_MS;
         }
         until_ms = earlier(sync->straggler_ms, sync->deadline_ms);
+        until_ms = earlier(until_ms, now_ms + STRAGGLER_POLL_MS);
         may_leave = sync->straggler_ms == INT64_MAX &&
-                    (sync->failed | sync->restarted) != 0;
-        if (now_ms >= until_ms) {
+                    ((sync->failed | sync->restarted) != 0 || is_held_up);
+        if (now_ms >= until_ms || (is_held_up && !may_leave)) {
             cancel_syncs(sync);
             until_ms = now_ms + RETRY_MS_MAX;
         } else if (may_leave && now_ms >= leave_ms) {
@@ -359,7 +375,7 @@ static void give_up_retired_nodes(struct object_writer *writer)
     }
 }
 
-/* Whether storing the stripes again would make up for the failed nodes. */
+/* Whether storing the stripes again would make up for failed or slow nodes. */
 static bool can_use_spares(const struct sync *sync)
 {
     const struct object_writer *writer = sync->writer;
@@ -370,8 +386,8 @@ static bool can_use_spares(const struct sync *sync)
         n_up += ((sync->failed | sync->running) & 1u << node) == 0 &&
                 io->is_up(io, writer->nodes[node]);
     }
-    return sync->failed != 0 && n_up >= writer->policy.min_write &&
-           !is_enough(writer) &&
+    return (sync->failed != 0 || awaits_only_slow_nodes(sync, 0)) &&
+           n_up >= writer->policy.min_write && !is_enough(writer) &&
            fewest_blocks(writer, 1u << PLACED_DURABLE) >= writer->policy.k;
 }
 

@@ -163,6 +163,17 @@ int object_writer_error(int rc)
     }
 }
 
+bool object_writer_skips(const struct object_writer *writer,
+                         uint32_t node,
+                         int64_t lag_ms)
+{
+    struct block_io *io = writer->objio->config.io;
+    uint32_t id = writer->nodes[node];
+
+    return (lag_ms >= STRAGGLER_POLL_MS || !io->is_up(io, id)) &&
+           block_io_is_slow(io, id);
+}
+
 /* Make room in the record for `stripe`. Errors: -ENOMEM */
 static int reserve_locked(struct object_writer *writer, uint32_t stripe)
 {
@@ -386,8 +397,22 @@ static int64_t grace_ms(const struct put *put)
                : PUT_GRACE_MS;
 }
 
+static bool awaits_only_slow_nodes(const struct put *put, int64_t now_ms)
+{
+    int64_t lag_ms = now_ms - (put->straggler_ms - grace_ms(put));
+    bool are_slow = true;
+
+    for (uint32_t i = 0; i < put->writer->n_blocks; i++) {
+        if (put->running & 1u << i) {
+            are_slow &= object_writer_skips(put->writer, put->nodes[i], lag_ms);
+        }
+    }
+    return are_slow;
+}
+
 /* Whether to cancel the puts in flight: the deadline has passed, or the grace
- * period has and the stripe either has enough blocks or a free spare. */
+ * period has and the stripe either has enough blocks or a free spare. Slow
+ * nodes get no grace. */
 static bool is_held_up(struct put *put, int64_t now_ms)
 {
     if (now_ms >= put->deadline_ms) {
@@ -399,7 +424,7 @@ static bool is_held_up(struct put *put, int64_t now_ms)
     if (put->straggler_ms == INT64_MAX) {
         put->straggler_ms = now_ms + grace_ms(put);
     }
-    if (now_ms < put->straggler_ms) {
+    if (now_ms < put->straggler_ms && !awaits_only_slow_nodes(put, now_ms)) {
         return false;
     }
     put->straggler_ms = INT64_MAX;
@@ -455,6 +480,9 @@ static int64_t wait_for_puts(struct put *put, int64_t now_ms)
 
     plan_retry(put, now_ms);
     until_ms = earlier(until_ms, put->retry_ms);
+    if (put->straggler_ms != INT64_MAX) {
+        until_ms = earlier(until_ms, now_ms + STRAGGLER_POLL_MS);
+    }
     /* Wait for cancelled puts, and notice object_writer_cancel(). */
     if (until_ms <= now_ms || until_ms > now_ms + RETRY_MS_MAX) {
         until_ms = now_ms + RETRY_MS_MAX;

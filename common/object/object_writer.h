@@ -10,6 +10,9 @@
 #define PUT_THROTTLED_GRACE_MS 10000 /* see objio_set_throttled() */
 #define SYNC_GRACE_MS          5000
 
+/* How often to check meanwhile whether their nodes are slow, which ends it. */
+#define STRAGGLER_POLL_MS 100
+
 enum placed_state {
     PLACED_NOWHERE = 0, /* no node stored it */
     PLACED_STORED,      /* a node stored it */
@@ -56,3 +59,9 @@ int object_writer_store_again(struct object_writer *writer);
 
 /* Map the `rc` of a put or sync to an error that callers may see. */
 int object_writer_error(int rc);
+
+/* Whether to stop waiting for entry `node` of the writer's list, because it is
+ * slow. Its transfer has lagged behind the others for `lag_ms`. */
+bool object_writer_skips(const struct object_writer *writer,
+                         uint32_t node,
+                         int64_t lag_ms);

@@ -153,14 +153,16 @@ static void take_bytes(struct stripe_read *read, const struct block_op *op)
 }
 
 /* Advance to the block's next place. A node of the last group rarely has
- * the block, so the read does not wait for it while it is down. */
+ * the block, so the read does not wait for it while it is down. A slow one does
+ * reply. */
 static void skip_place(struct stripe_read *read, uint32_t index)
 {
     do {
         read->places[index]++;
     } while (read->places[index] >= n_usual_places(read) &&
              read->places[index] < n_places(read, index) &&
-             !is_place_up(read, index));
+             !is_place_up(read, index) &&
+             !block_io_is_slow(io_of(read), place_node(read, index)));
 }
 
 static void next_place(struct stripe_read *read, const struct block_op *op)

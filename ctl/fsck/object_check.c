@@ -84,7 +84,8 @@ static bool start(struct object_check *check,
     struct block_op *op = &stripe->ops[index];
     uint32_t node = next_node(stripe, index);
 
-    while (node != 0 && !check->io->is_up(check->io, node)) {
+    while (node != 0 && !check->io->is_up(check->io, node) &&
+           !block_io_is_slow(check->io, node)) {
         stripe->unreachable |= 1u << index;
         node = next_node(stripe, index);
     }

@@ -197,6 +197,7 @@ static int act(struct fake_node *node, struct block_op *op)
             return -ENOSPC;
         }
         break;
+    case FAKE_SLOW:
     case FAKE_UP:
         break;
     }
@@ -343,9 +344,15 @@ static void fake_cancel(struct block_io *io, struct block_op *op)
     pending->ready_ms = 0;
 }
 
+static bool fake_is_slow(struct block_io *io, uint32_t node)
+{
+    return fake_of(io)->nodes[node].mode == FAKE_SLOW;
+}
+
 static bool fake_is_up(struct block_io *io, uint32_t node)
 {
-    return fake_of(io)->nodes[node].mode != FAKE_DOWN;
+    return fake_of(io)->nodes[node].mode != FAKE_DOWN &&
+           !fake_is_slow(io, node);
 }
 
 static struct block_queue *fake_queue(struct block_io *io)
@@ -362,6 +369,7 @@ struct block_fake *block_fake_new(uint32_t n_nodes, uint64_t seed)
     fake->io.wait = fake_wait;
     fake->io.cancel = fake_cancel;
     fake->io.is_up = fake_is_up;
+    fake->io.is_slow = fake_is_slow;
     fake->io.queue = fake_queue;
     fake->random = seed * 2654435769u + 1;
     fake->n_nodes = n_nodes;

@@ -14,6 +14,7 @@ enum fake_mode {
     FAKE_DOWN,   /* refuses connections; is_up knows */
     FAKE_UNSEEN, /* refuses connections; is_up does not know yet */
     FAKE_HUNG,   /* takes transfers and never answers */
+    FAKE_SLOW,   /* works, but is known to be slow */
     FAKE_FULL,   /* puts fail with -ENOSPC, but for those that make room */
     FAKE_BROKEN  /* everything fails with -EIO */
 };

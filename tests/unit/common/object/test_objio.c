@@ -437,6 +437,8 @@ START_TEST(blocks_are_found_on_nodes_that_have_left_the_list)
     expect_readable(c);
     block_fake_set_mode(c->fake, c->nodes[2], FAKE_DOWN);
     ck_assert_int_eq(read_range(c, 0, STRIPE), -EIO);
+    block_fake_set_mode(c->fake, c->nodes[2], FAKE_SLOW);
+    expect_readable(c);
     placement_unref(newer);
     free_cluster(c);
 }

@@ -414,6 +414,62 @@ START_TEST(a_hung_node_does_not_keep_sync_from_trying_others_again)
 }
 END_TEST
 
+/* The delay is within the grace periods. The node turns slow during the put, or
+ * after it. */
+START_TEST(a_slow_node_gets_no_grace)
+{
+    struct cluster *c = new_cluster(6, &ec42);
+
+    objio_set_throttled(c->objio, true);
+    begin_object(c, STRIPE);
+    if (_i == 0) {
+        block_fake_set_delay(c->fake, c->nodes[2], 9000);
+        block_fake_schedule(c->fake, clock_mono_ms() + 200, c->nodes[2],
+                            FAKE_SLOW);
+    }
+    put_all(c);
+    ck_assert_uint_eq(object_writer_missing(c->writer), _i ? 0 : 1u << 2);
+    block_fake_set_delay(c->fake, c->nodes[2], 4500);
+    block_fake_set_mode(c->fake, c->nodes[2], FAKE_SLOW);
+    ck_assert_int_eq(object_writer_sync(c->writer), 0);
+    ck_assert_uint_eq(object_writer_missing(c->writer), 1u << 2);
+    free_cluster(c);
+}
+END_TEST
+
+START_TEST(slow_nodes_are_used_as_far_as_min_write_needs_them)
+{
+    struct cluster *c = new_cluster(6, &ec42);
+
+    begin_object(c, STRIPE);
+    for (uint32_t i = 0; i < 2; i++) {
+        block_fake_set_mode(c->fake, c->nodes[i], FAKE_SLOW);
+        block_fake_set_delay(c->fake, c->nodes[i], i == 0 ? 150 : LONG_MS);
+    }
+    put_all(c);
+    ck_assert_int_eq(object_writer_sync(c->writer), 0);
+    ck_assert_uint_eq(object_writer_missing(c->writer), 1u << 1);
+    free_cluster(c);
+}
+END_TEST
+
+START_TEST(sync_uses_spares_for_two_nodes_that_turn_slow)
+{
+    struct cluster *c = new_cluster(8, &ec42);
+
+    begin_object(c, STRIPE);
+    put_all(c);
+    for (uint32_t i = 0; i < 2; i++) {
+        block_fake_set_mode(c->fake, c->nodes[i], FAKE_SLOW);
+        block_fake_set_delay(c->fake, c->nodes[i], SOON_MS);
+    }
+    ck_assert_int_eq(object_writer_sync(c->writer), 0);
+    ck_assert_uint_eq(block_fake_count(c->fake, c->nodes[6]), 1);
+    ck_assert_uint_eq(block_fake_count(c->fake, c->nodes[7]), 1);
+    free_cluster(c);
+}
+END_TEST
+
 START_TEST(what_sync_promised_outlives_a_power_cut)
 {
     struct cluster *c = new_cluster(7, &small42);
@@ -480,6 +536,9 @@ int main(void)
         writes, blocks_of_nodes_that_are_declared_dead_are_rebuilt, 0, 2);
     tcase_add_loop_test(
         writes, a_hung_node_does_not_keep_sync_from_trying_others_again, 0, 2);
+    tcase_add_loop_test(writes, a_slow_node_gets_no_grace, 0, 2);
+    tcase_add_test(writes, slow_nodes_are_used_as_far_as_min_write_needs_them);
+    tcase_add_test(writes, sync_uses_spares_for_two_nodes_that_turn_slow);
     tcase_add_test(writes, what_sync_promised_outlives_a_power_cut);
     suite_add_tcase(suite, writes);
     return run_suite(suite);
