@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/memory/slices.h"
+#include "common/rpc/path/path_watch.h"
 #include "common/rpc/rpc_prepare.h"
 #include "common/thread/job_local.h"
 #include "proto/block.pb-c.h"
@@ -26,13 +27,17 @@
 #define SILENCE_MS         1500
 #define SILENT_DOWN_MS_MAX 15000
 
+/* A transfer lags if it takes this long, and twice the average of its type. */
+#define LAG_MS 10
+
 /* In a larger cluster, a client may never need most of the nodes. */
 #define PREPARED_NODES_MAX 32u
 
 /* The health of a peer. */
 struct block_node {
-    struct rpc_peer *peer;   /* borrowed */
-    struct block_node *next; /* in client->all */
+    struct rpc_peer *peer;       /* borrowed */
+    struct block_client *client; /* borrowed */
+    struct block_node *next;     /* in client->all */
     /* Atomic, in clock_mono_ms(): when it became unresponsive (0 if it is not),
      * and until when it counts as down. */
     int64_t silent_since_ms;
@@ -40,11 +45,12 @@ struct block_node {
 };
 
 struct block_client {
-    struct block_io io;        /* first: the vtable leads back here */
-    struct rpc_client *rpc;    /* borrowed */
-    uint64_t cluster;          /* its id */
-    bool is_background;        /* no application waits for its transfers */
-    struct job_local key;      /* the thread's block_queue */
+    struct block_io io;     /* first: the vtable leads back here */
+    struct rpc_client *rpc; /* borrowed */
+    uint64_t cluster;       /* its id */
+    bool is_background;     /* no application waits for its transfers */
+    _Atomic int64_t average_us[BLOCK_SYNC + 1]; /* of all nodes, by type */
+    struct job_local key;                       /* the thread's block_queue */
     pthread_mutex_t lock;      /* guards what follows, and the queues' links */
     bool is_prepared;          /* see block_client_prepare() */
     struct cluster_map *map;   /* counted */
@@ -118,11 +124,28 @@ static void note_silence(struct block_node *node, int64_t begin_ms)
     __atomic_store_n(&node->silent_since_ms, since_ms, __ATOMIC_RELAXED);
 }
 
+/* Compare the latency of a transfer with those to all nodes. One that is
+ * cancelled has been overtaken. */
+static void note_latency(const struct transfer *transfer, int rc)
+{
+    struct block_client *client = transfer->node->client;
+    _Atomic int64_t *average_us = &client->average_us[transfer->op->type];
+    int64_t took_ms = clock_mono_ms() - transfer->begin_ms;
+    int64_t usual_us = *average_us;
+
+    if (took_ms >= LAG_MS &&
+        (rc == -ECANCELED || took_ms * 1000 >= 2 * usual_us)) {
+        (void)path_watch_is_slow(client->rpc, transfer->op->node, true);
+    }
+    *average_us = usual_us + (took_ms * 1000 - usual_us) / 16;
+}
+
 /* Update the node's health from the result of a call. */
 static void note_call(const struct transfer *transfer, int rc)
 {
     struct block_node *node = transfer->node;
 
+    note_latency(transfer, rc);
     if (rc == -ETIMEDOUT || rc == -ECANCELED) {
         if (transfer->op->type != BLOCK_SYNC) {
             note_silence(node, transfer->begin_ms);
@@ -503,6 +526,11 @@ static bool client_is_up(struct block_io *io, uint32_t node)
     return found != NULL && rpc_peer_is_up(found->peer) && !is_silent(found);
 }
 
+static bool client_is_slow(struct block_io *io, uint32_t node)
+{
+    return path_watch_is_slow(client_of(io)->rpc, node, true);
+}
+
 /* Destructor of the thread-specific value. */
 static void release_queue(void *value)
 {
@@ -565,6 +593,7 @@ static int get_node_locked(struct block_client *client,
             return -ENOMEM;
         }
         node->peer = peer;
+        node->client = client;
         node->next = client->all;
         client->all = node;
     }
@@ -616,6 +645,7 @@ int block_client_new(struct rpc_client *rpc,
     client->io.wait = client_wait;
     client->io.cancel = client_cancel;
     client->io.is_up = client_is_up;
+    client->io.is_slow = client_is_slow;
     client->io.queue = client_queue;
     client->rpc = rpc;
     client->cluster = map->id;
