@@ -33,6 +33,11 @@
 /* A packet that is acknowledged sooner has not cost a timeout. */
 #define LOSS_MS 150
 
+/* A packet that only waits in a queue is repeated too. Its acknowledgement then
+ * has the timestamp of the first copy, which raises the smoothed round trip by
+ * an eighth of the delay. */
+#define QUEUED_RISE_US (LOSS_MS * 1000u / 8)
+
 /* A packet has stalled after this long, plus a few round trips. TCP has then
  * sent a large one at least three times, and a small one four times. */
 #define LARGE_STALL_MS 700
@@ -163,6 +168,7 @@ static void send_next(struct wire_probe *probe,
     }
     probe->state = state;
     probe->n_retransmits = info->tcpi_total_retrans;
+    probe->rtt_us = info->tcpi_rtt;
     probe->was_held = false;
     if (send(probe->fd, bytes, size, MSG_NOSIGNAL) != (ssize_t)size) {
         conclude(probe, PATH_SOUND);
@@ -254,7 +260,9 @@ static bool check_packet(struct wire_probe *probe,
         waited_ms >= LOSS_MS &&
         (probe->was_held || info->tcpi_total_retrans != probe->n_retransmits);
     if (unacknowledged == 0) {
-        on_acknowledged(probe, info, was_lost);
+        on_acknowledged(probe, info,
+                        was_lost &&
+                            info->tcpi_rtt < probe->rtt_us + QUEUED_RISE_US);
     } else if (was_lost && waited_ms >= stall_ms) {
         on_stalled(probe, now_ms);
     } else {

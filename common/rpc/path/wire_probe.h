@@ -44,6 +44,7 @@ struct wire_probe {
     unsigned n_attempts;    /* to connect, that have failed */
     int64_t begin_ms;       /* of the attempt, or of the packet */
     uint32_t n_retransmits; /* of the connection, before the packet */
+    uint32_t rtt_us;        /* the smoothed round trip, before the packet */
     bool was_held;          /* this machine has refused to send the packet */
     bool has_lost_large;    /* on an earlier connection */
 };
