@@ -5,6 +5,7 @@
 #define POLL_MS      25 /* the queue is served only when a timer runs */
 #define REST_MS      500
 #define REST_SLOW_MS 2000 /* a slow node is queried until it has recovered */
+#define HUNG_MS      1500 /* a failure after this long was not a refusal */
 #define QUERY_MS     5000
 
 static void start(struct pace_query *query, int64_t now_ms)
@@ -24,6 +25,18 @@ static void start(struct pace_query *query, int64_t now_ms)
 }
 
 /* A node that is down, or whose release lacks the method, is not slow. */
+static void take_result(struct pace_query *query, int64_t now_ms)
+{
+    grpc_status_code status = query->call.status;
+
+    if (status != GRPC_STATUS_DEADLINE_EXCEEDED) {
+        query->is_slow = status == PACE_SLOW_STATUS;
+    }
+    query->is_hung = !rpc_status_is_reply(status) &&
+                     (query->is_hung || now_ms - query->sent_ms >= HUNG_MS);
+    query->is_awaited = false;
+}
+
 int64_t pace_query_step(struct pace_query *query, int64_t now_ms)
 {
     int64_t due_ms;
@@ -31,12 +44,10 @@ int64_t pace_query_step(struct pace_query *query, int64_t now_ms)
     if (query->call.is_running) {
         return now_ms + POLL_MS;
     }
-    if (query->is_awaited &&
-        query->call.status != GRPC_STATUS_DEADLINE_EXCEEDED) {
-        query->is_slow = query->call.status == PACE_SLOW_STATUS;
+    if (query->is_awaited) {
+        take_result(query, now_ms);
     }
-    query->is_awaited = false;
-    if (!query->is_slow && query->need == PACE_NEED_NONE) {
+    if (!query->is_slow && !query->is_hung && query->need == PACE_NEED_NONE) {
         return INT64_MAX;
     }
     due_ms = query->sent_ms + (query->is_slow ? REST_SLOW_MS : REST_MS);

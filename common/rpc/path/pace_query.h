@@ -29,7 +29,10 @@ struct pace_query {
     struct rpc_peer *peer;
     grpc_completion_queue *cq; /* of the timers */
     enum pace_need need;       /* the caller may raise it */
-    bool is_slow;              /* the result */
+
+    /* Results. A disk can also block the threads that reply. */
+    bool is_slow;
+    bool is_hung; /* a query has timed out, and none has had a reply since */
 
     /* Private. */
     bool is_awaited;

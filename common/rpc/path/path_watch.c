@@ -113,7 +113,8 @@ static void route_locked(const struct path_watch *watch,
                       (path->fault != PATH_LOSS || !is_own_loss_locked(watch));
 
     rpc_peer_route(path->peer,
-                   is_avoided || (path->is_listed && path->pace->is_slow),
+                   is_avoided || (path->is_listed &&
+                                  (path->pace->is_slow || path->pace->is_hung)),
                    is_avoided && path->can_relay ? path->witness : NULL);
 }
 
@@ -198,10 +199,14 @@ static int64_t continue_query_locked(struct path_watch *watch,
 {
     struct pace_query *pace = path->pace;
     bool was_slow = pace->is_slow;
+    bool was_hung = pace->is_hung;
     int64_t next_ms;
 
     if (!path->is_listed) {
         return INT64_MAX;
+    }
+    if (path->fault == PATH_CUT) { /* examinations await its return */
+        pace->is_hung = false;
     }
     if (pace->need == PACE_NEED_ROUTINE &&
         !rpc_link_is_connected(&path->peer->links[RPC_CONTROL])) {
@@ -213,6 +218,8 @@ static int64_t continue_query_locked(struct path_watch *watch,
                  pace->is_slow ? "avoiding a slow node"
                                : "node is no longer slow",
                  path->peer->node);
+    }
+    if (pace->is_slow != was_slow || pace->is_hung != was_hung) {
         route_locked(watch, path);
     }
     return next_ms;

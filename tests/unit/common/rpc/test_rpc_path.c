@@ -259,6 +259,26 @@ START_TEST(a_server_that_gets_no_processor_has_a_sound_path)
 }
 END_TEST
 
+START_TEST(a_slow_node_is_avoided_until_it_recovers)
+{
+    struct own_pace *own = path_watch_own_pace(relay.rpc);
+    int64_t begin_ms = clock_mono_ms();
+    bool is_sound;
+    struct rpc_peer *slow = path_watch_find(client, RELAY, &is_sound);
+
+    ck_assert_ptr_nonnull(own);
+    own->is_slow = true;
+    while (!path_watch_is_slow(client, RELAY, true)) {
+        wait_briefly(begin_ms);
+    }
+    ck_assert(own->is_suspected && !rpc_peer_is_up(slow));
+    own->is_slow = false;
+    while (!rpc_peer_is_up(slow)) {
+        wait_briefly(begin_ms);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("rpc_path");
@@ -274,6 +294,7 @@ int main(void)
     tcase_add_test(tc, a_failed_call_also_makes_its_relay_suspect);
     tcase_add_test(tc, a_probe_tries_each_address_and_the_server_tolerates_it);
     tcase_add_test(tc, a_server_that_gets_no_processor_has_a_sound_path);
+    tcase_add_test(tc, a_slow_node_is_avoided_until_it_recovers);
     suite_add_tcase(suite, tc);
     return run_suite(suite);
 }
