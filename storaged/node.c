@@ -89,6 +89,7 @@ struct node {
     struct identity_renewer *identities; /* owned; may be NULL */
     struct throttle *throttle;           /* owned */
     struct data_watch *watch;            /* owned */
+    struct pace_watch *pace;             /* owned */
     struct conf_watch *conf_watch;       /* owned; may be NULL */
     struct callers *callers;             /* owned */
     struct expiry expiry;
@@ -367,8 +368,13 @@ static int make_identities(struct node *node, const struct node_config *config)
 
 static int make_report(struct node *node, const char *data)
 {
+    const struct pace_watch_config pace = { node->rpc, node->maps, node->watch,
+                                            node->map->id, node->id };
     int rc = callers_new(&node->callers);
 
+    if (rc == 0) {
+        rc = pace_watch_new(&pace, &node->pace);
+    }
     if (rc == 0) {
         rc = admin_recorder_new(node->rpc, node->maps, &node->admins);
     }
@@ -381,6 +387,7 @@ static int make_report(struct node *node, const char *data)
                                          node->maps,
                                          node->time,
                                          node->rpc,
+                                         node->pace,
                                          "" };
     (void)snprintf(node->report.data_path, sizeof node->report.data_path, "%s",
                    data);
@@ -443,12 +450,14 @@ static int make_server(struct node *node,
                                      .admit = access_admit,
                                      .context = &node->access };
     const struct rpc_method features = feature_service_method(&node->features);
+    const struct rpc_method gauge = pace_watch_method(node->pace);
     const struct rpc_method *methods;
     size_t n;
 
     node->features =
         (struct feature_service){ config->map->id, node->superblock };
     add_methods(node, &features, 1);
+    add_methods(node, &gauge, 1);
     methods = block_service_methods(node->blocks, &n);
     add_methods(node, methods, n);
     methods = restore_service_methods(node->restores, &n);
@@ -647,6 +656,9 @@ int node_start(struct node *node, struct errmsg *msg)
         rc = agreed_time_start(node->time);
     }
     if (rc == 0) {
+        rc = pace_watch_start(node->pace);
+    }
+    if (rc == 0) {
         rc = formation_start(node->formation);
     }
     if (rc == 0) {
@@ -727,6 +739,7 @@ void node_stop(struct node *node)
     object_copier_stop(node->copier);
     formation_stop(node->formation);
     metadata_close(node->meta);
+    pace_watch_stop(node->pace);
     agreed_time_stop(node->time);
     map_tracker_stop(node->maps);
     rpc_server_stop(node->server, STOP_GRACE_MS);
@@ -742,6 +755,7 @@ void node_free(struct node *node)
     rpc_server_free(node->server);
     admin_recorder_free(node->admins);
     callers_free(node->callers);
+    pace_watch_free(node->pace);
     data_watch_free(node->watch);
     throttle_free(node->throttle);
     identity_renewer_free(node->identities);

@@ -70,6 +70,7 @@ void node_report_send(void *context,
     struct rpc_caller caller;
     Gabion__ServedCalls served[4];
     struct link_faults faults;
+    struct slow_parts slow;
     bool has_role;
 
     if (agreed_time_get(report->time, &reply->agreed_ns) != 0) {
@@ -101,12 +102,16 @@ void node_report_send(void *context,
         reply->data_path.data = (uint8_t *)report->data_path;
         reply->data_path.len = strlen(report->data_path);
     }
+    pace_watch_list(report->pace, reply->data_path.len > 0, &slow);
+    reply->slow_part = slow.list;
+    reply->n_slow_part = slow.n;
     if (message->callers && has_role) {
         send_with_callers(report, request, &caller.role, reply);
     } else {
         rpc_reply(request, &reply->base, NULL, 0, 0);
     }
     reply->link_fault = NULL;
+    reply->slow_part = NULL;
 }
 
 static void write_space(struct meta_space *space, FILE *page)
@@ -135,6 +140,7 @@ void node_report_write_metrics(const struct node_report *report, FILE *page)
     write_space(report->space, page);
     agreed_time_write_metrics(report->time, page);
     path_watch_write_metrics(report->rpc, page);
+    pace_watch_write_metrics(report->pace, page);
     expiry_write_metrics(report->expiry, 0, page);
     metric_begin(page, CALLER_EXPIRY, METRIC_GAUGE,
                  "When the certificate expires that a client or an "

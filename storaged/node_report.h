@@ -11,6 +11,7 @@
 #include "proto/block.pb-c.h"
 #include "proto/time/agreed_time.h"
 #include "storaged/access/callers.h"
+#include "storaged/health/pace_watch.h"
 #include "storaged/meta/service/meta_space.h"
 #include "storaged/state/map_tracker.h"
 
@@ -22,6 +23,7 @@ struct node_report {
     struct map_tracker *maps;
     struct agreed_time *time;
     struct rpc_client *rpc;
+    struct pace_watch *pace;
     char data_path[PATH_MAX];
 };
 

@@ -29,7 +29,7 @@ static const char *const fixed_names[] = { ".",    "blocks",
                                            "meta", "blocks/segments",
                                            "lock", "founded" };
 #define N_FIXED (sizeof fixed_names / sizeof *fixed_names)
-#define N_DISKS 3u
+#define N_DISKS DATA_WATCH_DISKS_MAX
 
 static uint64_t formation_version(const ProtobufCMessage *message)
 {
@@ -67,6 +67,7 @@ struct data_watch {
     struct inode inodes[N_FIXED];     /* as first seen */
     uint64_t versions[N_STATE_FILES]; /* as last seen; 0: never seen */
     struct disk_probe probes[N_DISKS];
+    struct disk_meter meters[N_DISKS]; /* without a path: unused */
     int64_t next_probe_ms;
 };
 
@@ -166,9 +167,29 @@ static enum data_fault check_files(struct data_watch *watch, struct errmsg *msg)
 
 /* -------------------------------------------------------------------- disks */
 
-/* Probe the directory, and those below it that are on other filesystems. */
+static int run_metered(struct disk_probe *probe,
+                       struct disk_meter *meter,
+                       const char *path)
+{
+    int rc;
+
+    probe->is_large = meter->wants_large_probes;
+    disk_meter_begin_probe(meter);
+    rc = disk_probe_run(probe, path);
+    disk_meter_end_probe(meter);
+    return rc;
+}
+
+struct disk_meter *data_watch_meter(struct data_watch *watch, size_t index)
+{
+    return watch->meters[index].path[0] != '\0' ? &watch->meters[index] : NULL;
+}
+
+/* Probe the directory, and those below it that are on other filesystems.
+ * `meters` may be NULL. */
 static int probe_disks(const char *dir,
                        struct disk_probe probes[N_DISKS],
+                       struct disk_meter *meters,
                        struct errmsg *msg)
 {
     struct inode top = find_inode(dir, ".");
@@ -180,7 +201,8 @@ static int probe_disks(const char *dir,
 
         if (i == 0 || (inode.exists && inode.device != top.device)) {
             join(dir, fixed_names[i], path);
-            rc = disk_probe_run(&probes[i], path);
+            rc = meters != NULL ? run_metered(&probes[i], &meters[i], path)
+                                : disk_probe_run(&probes[i], path);
         }
         if (rc != 0) {
             errmsg_set(msg, "%s cannot be written and read: %s",
@@ -198,7 +220,7 @@ int data_watch_probe(const char *dir, struct errmsg *msg)
     for (size_t i = 0; i < N_DISKS; i++) {
         disk_probe_init(&probes[i]);
     }
-    rc = probe_disks(dir, probes, msg);
+    rc = probe_disks(dir, probes, NULL, msg);
     for (size_t i = 0; i < N_DISKS; i++) {
         disk_probe_close(&probes[i]);
     }
@@ -223,7 +245,7 @@ enum data_fault data_watch_check(struct data_watch *watch, struct errmsg *msg)
 
     if (fault != DATA_FAULT_NONE || clock_mono_ms() >= watch->next_probe_ms) {
         watch->next_probe_ms = clock_mono_ms() + PROBE_PERIOD_MS;
-        if (probe_disks(watch->dir, watch->probes, msg) != 0) {
+        if (probe_disks(watch->dir, watch->probes, watch->meters, msg) != 0) {
             fault = DATA_FAULT_DISK;
         }
     }
@@ -261,6 +283,14 @@ int data_watch_new(const char *dir,
     watch->store = store;
     (void)check_inodes(watch);
     (void)check_state_files(watch);
+    for (size_t i = 0; i < N_DISKS; i++) {
+        char path[PATH_MAX];
+
+        if (i == 0 || watch->inodes[i].device != watch->inodes[0].device) {
+            join(dir, fixed_names[i], path);
+            disk_meter_init(&watch->meters[i], path);
+        }
+    }
     *ret_watch = watch;
     return 0;
 }

@@ -5,7 +5,10 @@
 
 #include "common/err.h"
 #include "storaged/block/block_store.h"
+#include "storaged/health/disk_meter.h"
 #include "storaged/state/superblock.h"
+
+#define DATA_WATCH_DISKS_MAX 3u
 
 enum data_fault {
     DATA_FAULT_NONE,
@@ -29,6 +32,10 @@ void data_watch_free(struct data_watch *watch); /* NULL is allowed */
  * disk does. After a fault, which `msg` describes, the store is abandoned
  * (block_store_prepare_exit()) and the process must end or restart. */
 enum data_fault data_watch_check(struct data_watch *watch, struct errmsg *msg);
+
+/* The meter of one of the directory's disks, borrowed, or NULL if no disk has
+ * that index. For any thread. */
+struct disk_meter *data_watch_meter(struct data_watch *watch, size_t index);
 
 /* Probe the disks of the data directory `dir`, which no node uses. Errors,
  * described in `msg`: those of disk_probe_run() */

@@ -59,9 +59,13 @@ size_t link_view_list(struct link_view *view,
 {
     struct path_report own[PLACEMENT_NODES_MAX];
     size_t n_own = path_watch_list(view->rpc, own, PLACEMENT_NODES_MAX);
+    const struct own_pace *pace = path_watch_own_pace(view->rpc);
     int64_t now_ms = clock_mono_ms();
     size_t n = 0;
 
+    if (pace != NULL && pace->is_slow) {
+        return path_watch_nodes(view->rpc, ret_nodes, PLACEMENT_NODES_MAX);
+    }
     for (size_t i = 0; i < n_own && own[i].is_certain; i++) {
         (void)note(view, own[i].node);
     }

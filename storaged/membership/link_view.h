@@ -36,7 +36,8 @@ void link_view_stop(struct link_view *view);
 /* After link_view_stop() and rpc_server_stop(). NULL is allowed. */
 void link_view_free(struct link_view *view);
 
-/* Store the ids of the nodes, and return their number. */
+/* Store the ids of the nodes, and return their number. While this node is
+ * slow, all its links count as faulty, so that it leads no shard. */
 size_t link_view_list(struct link_view *view,
                       uint32_t ret_nodes[PLACEMENT_NODES_MAX]);
 

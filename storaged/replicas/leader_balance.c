@@ -322,7 +322,7 @@ static void try_nodes(struct leader_balance *balance,
             " node=%" PRIu32,
             move->shard, to.node);
     } else if (to.is_begun && move->handicap > 0) {
-        log_info("transferring leadership to a node with better links "
+        log_info("transferring leadership to a node with better links or disks "
                  "shard=%" PRIu32 " node=%" PRIu32,
                  move->shard, to.node);
     }

@@ -9,8 +9,9 @@
 
 #include "common/clock.h"
 
-#define PAGE_BYTES 4096
-#define ATTEMPTS   3
+#define PAGE_BYTES  4096
+#define LARGE_BYTES (1 << 20)
+#define ATTEMPTS    3
 
 /* The number of pages that are tried in turn, and their distance in bytes. */
 #define PLACES       16u
@@ -58,6 +59,10 @@ static int write_and_read(const struct disk_probe *probe)
     if (n != PAGE_BYTES) {
         return n < 0 ? -errno : -ENOSPC;
     }
+    for (off_t i = PAGE_BYTES; probe->is_large && i < LARGE_BYTES && n > 0;
+         i += PAGE_BYTES) {
+        n = pwrite(probe->fd, written, sizeof written, offset + i);
+    }
     if (fdatasync(probe->fd) != 0) {
         return -errno;
     }
@@ -88,6 +93,7 @@ int disk_probe_run(struct disk_probe *probe, const char *dir)
         if (rc == 0 || is_shortage(rc)) {
             return 0;
         }
+        probe->is_large = false;
         probe->place = (probe->place + 1) % PLACES;
     }
     return rc;

@@ -2,6 +2,8 @@
  * unlinked file, syncs it and reads it back from the disk. For one thread. */
 #pragma once
 
+#include <stdbool.h>
+
 #include "common/err.h"
 
 /* The name that the file has for a moment. */
@@ -10,6 +12,7 @@
 struct disk_probe {
     int fd;         /* owned: the file; -1: not created yet */
     unsigned place; /* which page of it is used */
+    bool is_large;  /* the caller may set it: also write 1 MiB */
 };
 
 void disk_probe_init(struct disk_probe *probe);

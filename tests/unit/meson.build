@@ -162,6 +162,7 @@ unit_tests = {
   'storaged/extract/test_tree_copy.c': ['lib/meta_fixture.c'],
   'storaged/health/test_data_repair.c': ['lib/node_world.c'],
   'storaged/health/test_disk_monitor.c': [],
+  'storaged/health/test_pace_rules.c': [],
   'storaged/join/test_formation.c': ['lib/host_dirs.c'],
   'storaged/membership/test_group_step.c': [],
   'storaged/membership/test_map_edit.c': [],

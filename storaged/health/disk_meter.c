@@ -1,0 +1,165 @@
+/* The counters are those of Documentation/block/stat.rst in Linux. The time in
+ * probes also counts as busy, because I/O can hang above the device. */
+#include "storaged/health/disk_meter.h"
+
+#include <glob.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+
+#define SECTOR_SIZE    512
+#define PROBE_REQUESTS 3 /* a write, a flush and a read */
+#define STACK_MAX      8 /* devices on top of each other */
+#define BACKLOG_MS_MAX 10000
+
+/* The bytes that count as one request where only bytes are known. */
+#define GUESSED_READ_SIZE  4096
+#define GUESSED_WRITE_SIZE 262144
+
+enum { /* in a device's "stat" */
+    READS = 0,
+    READ_SECTORS = 2,
+    WRITES = 4,
+    WRITE_SECTORS = 6,
+    IO_TICKS = 9,
+    DISCARDS = 11,
+    N_FIELDS
+};
+
+enum {
+    READ_BYTES = 4,
+    WRITE_BYTES
+}; /* in /proc/self/io */
+
+/* Read the first numbers of a file. Those that it lacks are 0. */
+static bool read_numbers(const char *dir,
+                         const char *name,
+                         double ret_numbers[N_FIELDS])
+{
+    char text[PATH_MAX + NAME_MAX];
+    char *next = text;
+    FILE *file;
+
+    (void)snprintf(text, sizeof text, "%s/%s", dir, name);
+    file = fopen(text, "re");
+    if (file == NULL) {
+        return false;
+    }
+    text[fread(text, 1, sizeof text - 1, file)] = '\0';
+    (void)fclose(file);
+    for (size_t i = 0; i < N_FIELDS; i++) {
+        next += strcspn(next, "0123456789");
+        ret_numbers[i] = (double)strtoull(next, &next, 10);
+    }
+    return true;
+}
+
+/* Replace a partition by its disk, and a volume by a device below it, whose
+ * other work delays it too. Returns false if there is none. */
+static bool descend(char device[PATH_MAX])
+{
+    char path[PATH_MAX + NAME_MAX];
+    glob_t slaves = { 0 };
+    bool is_found;
+
+    (void)snprintf(path, sizeof path, "%s/partition", device);
+    is_found = access(path, F_OK) == 0;
+    (void)snprintf(path, sizeof path, "%s/%s", device,
+                   is_found ? ".." : "slaves/*");
+    /* NOLINTNEXTLINE(concurrency-mt-unsafe): only GLOB_TILDE is unsafe */
+    is_found = glob(path, 0, NULL, &slaves) == 0;
+    if (is_found) {
+        (void)snprintf(device, PATH_MAX, "%s", slaves.gl_pathv[0]);
+    }
+    globfree(&slaves);
+    return is_found;
+}
+
+void disk_meter_init(struct disk_meter *meter, const char *dir)
+{
+    struct stat status;
+    dev_t device = stat(dir, &status) == 0 ? status.st_dev : 0;
+
+    memset(meter, 0, sizeof *meter);
+    if (realpath(dir, meter->path) == NULL) {
+        (void)snprintf(meter->path, sizeof meter->path, "%s", dir);
+    }
+    for (size_t i = 0; i < 2; i++) {
+        (void)snprintf(meter->devices[i], PATH_MAX, "/sys/dev/block/%u:%u",
+                       major(device), minor(device));
+    }
+    for (size_t i = 0; i < STACK_MAX && descend(meter->devices[1]); i++) {
+    }
+    (void)disk_meter_sample(meter, 0);
+}
+
+void disk_meter_begin_probe(struct disk_meter *meter)
+{
+    meter->probing_ms -= clock_mono_ms();
+}
+
+void disk_meter_end_probe(struct disk_meter *meter)
+{
+    meter->probing_ms += clock_mono_ms();
+    meter->n_probes++;
+}
+
+/* ZFS, Btrfs and network filesystems have no device with counters. Their work
+ * is estimated, generously, from the bytes that this process has moved. */
+static void update_totals(struct disk_meter *meter)
+{
+    struct disk_totals *totals = &meter->totals;
+    int64_t probing_ms = meter->probing_ms;
+    double n[N_FIELDS];
+    size_t i = 0;
+
+    totals->probes.busy_ms =
+        (double)(probing_ms < 0 ? probing_ms + clock_mono_ms() : probing_ms);
+    totals->probes.work_ms =
+        pace_rules_work_ms((double)meter->n_probes * PROBE_REQUESTS, 0);
+    for (; i < 2 && read_numbers(meter->devices[i], "stat", n); i++) {
+        totals->devices[i].busy_ms = n[IO_TICKS];
+        totals->devices[i].work_ms = pace_rules_work_ms(
+            n[READS] + n[WRITES] + n[DISCARDS],
+            (n[READ_SECTORS] + n[WRITE_SECTORS]) * SECTOR_SIZE);
+    }
+    if ((i == 0 || totals->devices[0].work_ms <= 0) &&
+        read_numbers("/proc/self", "io", n)) {
+        totals->process_ms =
+            pace_rules_work_ms(n[READ_BYTES] / GUESSED_READ_SIZE +
+                                   n[WRITE_BYTES] / GUESSED_WRITE_SIZE,
+                               0);
+    }
+}
+
+static void raise_to_growth(struct disk_sample *sample,
+                            struct disk_sample before,
+                            struct disk_sample after)
+{
+    sample->busy_ms = MAX(sample->busy_ms, after.busy_ms - before.busy_ms);
+    sample->work_ms = MAX(sample->work_ms, after.work_ms - before.work_ms);
+}
+
+struct disk_sample disk_meter_sample(struct disk_meter *meter,
+                                     int64_t elapsed_ms)
+{
+    const struct disk_totals before = meter->totals;
+    struct disk_sample sample = { 0, 0 };
+
+    update_totals(meter);
+    meter->backlog_ms += meter->totals.process_ms - before.process_ms;
+    sample.work_ms = MIN(meter->backlog_ms, (double)elapsed_ms);
+    meter->backlog_ms = MIN(meter->backlog_ms - sample.work_ms, BACKLOG_MS_MAX);
+    raise_to_growth(&sample, before.probes, meter->totals.probes);
+    for (size_t i = 0; i < 2; i++) {
+        raise_to_growth(&sample, before.devices[i], meter->totals.devices[i]);
+    }
+    sample.busy_ms = MIN(sample.busy_ms, (double)elapsed_ms);
+    return sample;
+}

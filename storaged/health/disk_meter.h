@@ -1,0 +1,41 @@
+/* Measures how long the disk of a directory is busy, and how much work it does.
+ * The ratio, unlike a latency, does not grow with the load. No call blocks on
+ * the disk, except disk_meter_init(). */
+#pragma once
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "storaged/health/pace_rules.h"
+
+struct disk_meter {
+    char path[PATH_MAX]; /* of the directory; constant */
+    /* Set by the sampling thread: probes must also test the transfer rate. */
+    _Atomic bool wants_large_probes;
+
+    /* Private. The time in probes so far. During a probe, the time at which it
+     * began has been subtracted, which makes the value negative. */
+    _Atomic int64_t probing_ms;
+    _Atomic uint64_t n_probes;
+
+    /* Private, and the sampling thread's. */
+    char devices[2][PATH_MAX]; /* in sysfs: the filesystem's, the physical */
+    struct disk_totals {
+        struct disk_sample devices[2];
+        struct disk_sample probes;
+        double process_ms; /* the work that this process has caused */
+    } totals;
+    double backlog_ms; /* of that work, what may still be in progress */
+};
+
+void disk_meter_init(struct disk_meter *meter, const char *dir);
+
+/* One thread calls these around each disk_probe_run(). */
+void disk_meter_begin_probe(struct disk_meter *meter);
+void disk_meter_end_probe(struct disk_meter *meter);
+
+/* What the disk has done in the `elapsed_ms` since the last call. For one
+ * thread. */
+struct disk_sample disk_meter_sample(struct disk_meter *meter,
+                                     int64_t elapsed_ms);

@@ -1,0 +1,202 @@
+#include "storaged/health/pace_peers.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "common/rpc/path/path_watch.h"
+#include "common/rpc_address.h"
+
+#define DISK_QUERY_MS 500
+#define LINK_QUERY_MS 3000 /* it may queue behind much data */
+#define ECHO_MS       1200
+
+/* A link fails its test after so many slow echoes, over at least this time. */
+#define TEST_ECHOES 3u
+#define TEST_MS     1800
+
+#define SENT_BYTES_FIELD 8 /* in /proc/net/dev; the received ones are first */
+
+/* ----------------------------------------------------------------- choosing */
+
+static bool is_new_host(const struct pace_peers *peers, const char *address)
+{
+    uint64_t host = rpc_address_host_key(address);
+
+    for (size_t i = 0; i < peers->n; i++) {
+        if (rpc_address_host_key(rpc_peer_address(peers->list[i])) == host) {
+            return false;
+        }
+    }
+    return !rpc_address_is_loopback(address) &&
+           rpc_address_host_key(rpc_peer_address(peers->self)) != host;
+}
+
+static void consider(struct pace_peers *peers, const struct cluster_node *node)
+{
+    bool is_sound;
+    struct rpc_peer *peer = path_watch_find(peers->rpc, node->id, &is_sound);
+
+    if (is_sound && !node->is_dead &&
+        (!peers->is_for_link || is_new_host(peers, node->address))) {
+        peers->list[peers->n++] = peer;
+    }
+}
+
+void pace_peers_choose(struct pace_peers *peers,
+                       const struct cluster_map *map,
+                       uint32_t self)
+{
+    const struct cluster_node *own = cluster_map_node(map, self);
+    size_t n = map->n_nodes;
+
+    peers->n = 0;
+    if (own == NULL ||
+        rpc_client_node(peers->rpc, self, own->address, &peers->self) != 0) {
+        return;
+    }
+    for (unsigned pass = 0; pass < 2; pass++) {
+        for (size_t i = 1; i < n && peers->n < PACE_PEERS_MAX; i++) {
+            size_t distance = i % 2 != 0 ? (i + 1) / 2 : n - i / 2;
+            const struct cluster_node *node =
+                &map->nodes[((size_t)(own - map->nodes) + distance) % n];
+
+            if ((node->zone == own->zone) == (pass == 0)) {
+                consider(peers, node);
+            }
+        }
+    }
+}
+
+/* ------------------------------------------------------------------ figures */
+
+static struct rpc_call prepare(const Gabion__GaugeRequest *request,
+                               int64_t timeout_ms)
+{
+    return (struct rpc_call){ .method = PACE_PEERS_METHOD,
+                              .request = &request->base,
+                              .reply_type = &gabion__gauge_reply__descriptor,
+                              .deadline_ms = clock_mono_ms() + timeout_ms };
+}
+
+static int compare(const void *a, const void *b)
+{
+    const double *x = a;
+    const double *y = b;
+
+    return (*x > *y) - (*x < *y);
+}
+
+double pace_peers_median(const struct pace_peers *peers)
+{
+    struct rpc_queue *queue = rpc_client_thread_queue(peers->rpc);
+    size_t n_calls = queue != NULL ? peers->n : 0;
+    struct rpc_call calls[PACE_PEERS_MAX];
+    double figures[PACE_PEERS_MAX];
+    size_t n = 0;
+
+    for (size_t i = 0; i < n_calls; i++) {
+        calls[i] = prepare(&peers->request,
+                           peers->is_for_link ? LINK_QUERY_MS : DISK_QUERY_MS);
+        rpc_call_start(queue, peers->list[i], &calls[i]);
+    }
+    for (size_t i = 0; i < n_calls; i++) {
+        const Gabion__GaugeReply *reply;
+
+        while (!calls[i].is_finished) {
+            (void)rpc_queue_wait(queue, INT64_MAX);
+        }
+        reply = (const void *)calls[i].reply;
+        if (calls[i].rc == 0 && reply->error == 0) {
+            figures[n] = peers->is_for_link ? reply->echo_ms : reply->slowness;
+            n += figures[n] >= 0;
+        }
+        rpc_call_clear(&calls[i]);
+    }
+    qsort(figures, n, sizeof *figures, compare);
+    return n > 0 ? figures[n / 2] : PACE_UNKNOWN;
+}
+
+/* ------------------------------------------------------------------- echoes */
+
+/* The bytes that all interfaces but the loopback have received and sent. */
+static double count_traffic(void)
+{
+    FILE *file = fopen("/proc/self/net/dev", "re");
+    char line[512];
+    double bytes = 0;
+
+    if (file == NULL) {
+        return 0;
+    }
+    while (fgets(line, sizeof line, file) != NULL) {
+        char *next = strstr(line, " lo:") == NULL ? strchr(line, ':') : NULL;
+
+        for (int i = 0; next != NULL && *next != '\0' && i <= SENT_BYTES_FIELD;
+             i++) {
+            double number = (double)strtoull(next + 1, &next, 10);
+
+            bytes += i == 0 || i == SENT_BYTES_FIELD ? number : 0;
+        }
+    }
+    (void)fclose(file);
+    return bytes;
+}
+
+/* Returns PACE_UNKNOWN if the call fails before its deadline. */
+static double time_echo(const struct pace_peers *peers,
+                        struct rpc_peer *peer,
+                        struct buf *ballast,
+                        bool is_first)
+{
+    Gabion__GaugeRequest request = peers->request;
+    struct rpc_call call = prepare(&request, ECHO_MS);
+    int64_t begin_ns = clock_mono_ns();
+    int rc;
+
+    request.echo = true;
+    request.wants_link &= !is_first && peer != peers->self;
+    call.lane = RPC_DATA;
+    call.payload = ballast;
+    call.payload_size = PACE_ECHO_SIZE;
+    rc = rpc_call_sync(peers->rpc, peer, &call);
+    rpc_call_clear(&call);
+    return rc == 0 || rc == -ETIMEDOUT
+               ? (double)(clock_mono_ns() - begin_ns) / 1e6
+               : PACE_UNKNOWN;
+}
+
+struct link_sample pace_peers_test_link(const struct pace_peers *peers,
+                                        struct buf *ballast)
+{
+    struct link_sample sample = { PACE_UNKNOWN, 0, PACE_UNKNOWN, 0 };
+    int64_t begin_ms = clock_mono_ms();
+    double bytes = peers->n > 0 ? count_traffic() : 0;
+    size_t n = 0;
+
+    for (size_t i = 0; n < TEST_ECHOES || clock_mono_ms() < begin_ms + TEST_MS;
+         i++) {
+        double took_ms;
+
+        if (peers->n == 0 || i >= peers->n * (n + 1)) {
+            sample.echo_ms = PACE_UNKNOWN;
+            return sample;
+        }
+        took_ms = time_echo(peers, peers->list[i % peers->n], ballast, n == 0);
+        if (took_ms < 0) {
+            continue;
+        }
+        sample.echo_ms = n++ == 0 ? took_ms : MIN(sample.echo_ms, took_ms);
+        if (took_ms < PACE_ECHO_SOUND_MS) {
+            return sample;
+        }
+        sample.local_ms += time_echo(peers, peers->self, ballast, false);
+    }
+    sample.local_ms /= (double)n;
+    sample.bytes_per_ms =
+        (count_traffic() - bytes) / (double)(clock_mono_ms() - begin_ms);
+    return sample;
+}

@@ -1,0 +1,100 @@
+/*   SOUND ──▶ SUSPECT ──▶ SLOW     a step for each sample as an outlier
+ *     ▲──────────┴─────────┘       other disks are as slow, or it has recovered
+ *
+ * A disk that is avoided is idle, and may then seem sound. So each relapse
+ * doubles the time for which it has to. */
+#include "storaged/health/pace_rules.h"
+
+#include <sys/param.h>
+
+#define SEEK_MS           8.0
+#define DISK_BYTES_PER_MS 200e3
+
+/* By these factors a part becomes an outlier, and stays one. */
+#define DISK_FACTOR    3.0
+#define LINK_FACTOR    4.0
+#define STAYING_FACTOR 2.0
+
+#define EXCESS_MS 1400.0 /* more than a drive needs to flush its cache */
+#define SLACK_MS  50.0   /* for requests that complete in the next sample */
+
+#define HOLD_MS_MIN 6000
+#define HOLD_MS_MAX 300000
+#define RELAPSE_MS  30000
+
+/* More than a link of 100 Mbit/s carries in both directions together. */
+#define BUSY_BYTES_PER_MS 40e3
+
+double pace_rules_work_ms(double n_requests, double bytes)
+{
+    return n_requests * SEEK_MS + bytes / DISK_BYTES_PER_MS;
+}
+
+static void acquit(struct disk_pace *pace)
+{
+    pace->state = DISK_PACE_SOUND;
+    pace->excess_ms = 0;
+}
+
+bool pace_rules_add_sample(struct disk_pace *pace,
+                           struct disk_sample sample,
+                           int64_t now_ms)
+{
+    if (sample.busy_ms > 0 || sample.work_ms > 0) {
+        pace->slowness =
+            (pace->slowness + sample.busy_ms / MAX(sample.work_ms, SEEK_MS)) /
+            2;
+    }
+    if (pace->state != DISK_PACE_SLOW) {
+        pace->excess_ms = MAX(
+            pace->excess_ms + sample.busy_ms - DISK_FACTOR * sample.work_ms, 0);
+        if (pace->excess_ms < EXCESS_MS) {
+            pace->state = DISK_PACE_SOUND;
+        }
+    } else if (sample.busy_ms > STAYING_FACTOR * sample.work_ms + SLACK_MS) {
+        pace->bad_ms = now_ms;
+    } else if (now_ms - pace->bad_ms >= pace->hold_ms) {
+        acquit(pace);
+    }
+    return pace->excess_ms >= EXCESS_MS;
+}
+
+void pace_rules_compare_disk(struct disk_pace *pace,
+                             double others,
+                             int64_t now_ms)
+{
+    if (pace->state == DISK_PACE_SLOW) {
+        if (others >= DISK_FACTOR && pace->slowness < STAYING_FACTOR * others) {
+            acquit(pace);
+        }
+    } else if (others < 0 || pace->slowness < DISK_FACTOR * MAX(others, 1)) {
+        acquit(pace);
+    } else if (pace->state == DISK_PACE_SOUND) {
+        pace->state = DISK_PACE_SUSPECT;
+    } else {
+        bool is_relapse = pace->hold_ms > 0 &&
+                          now_ms - pace->bad_ms < pace->hold_ms + RELAPSE_MS;
+
+        pace->state = DISK_PACE_SLOW;
+        pace->hold_ms =
+            is_relapse ? MIN(2 * pace->hold_ms, HOLD_MS_MAX) : HOLD_MS_MIN;
+        pace->bad_ms = now_ms;
+    }
+}
+
+/* A link is merely busy if it moves half as much as the others' echoes do. */
+bool pace_rules_is_link_slow(const struct link_sample *sample, bool was_slow)
+{
+    double factor = was_slow ? STAYING_FACTOR : LINK_FACTOR;
+
+    if (sample->echo_ms < PACE_ECHO_SOUND_MS ||
+        sample->bytes_per_ms >= BUSY_BYTES_PER_MS) {
+        return false;
+    }
+    if (sample->others_ms < 0) {
+        return was_slow;
+    }
+    return sample->echo_ms >=
+               factor * MAX(sample->others_ms, sample->local_ms) &&
+           sample->bytes_per_ms * sample->others_ms < PACE_ECHO_SIZE;
+}
