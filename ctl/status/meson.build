@@ -17,6 +17,7 @@ ctl_sources += files(
   'status_links.c',
   'status_print.c',
   'status_repair.c',
+  'status_slow.c',
   'status_space.c',
   'status_warn.c',
   'top.c',

@@ -13,6 +13,7 @@
 #include "common/thread/backoff.h"
 #include "ctl/status/status_clocks.h"
 #include "ctl/status/status_links.h"
+#include "ctl/status/status_slow.h"
 #include "ctl/status/status_space.h"
 #include "proto/block.pb-c.h"
 #include "proto/link_faults.h"
@@ -414,7 +415,7 @@ static void assess(struct cluster_status *status)
     }
     status->health = status_space_get(status).health;
     status->health = MAX(status->health, status->redundancy);
-    if (status_links_count(status) > 0) {
+    if (status_links_count(status) > 0 || status_slow_count(status) > 0) {
         status->health = MAX(status->health, HEALTH_DEGRADED);
     }
 }

@@ -9,6 +9,7 @@
 #include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_links.h"
+#include "ctl/status/status_slow.h"
 #include "ctl/status/status_space.h"
 #include "ctl/util/backup_figures.h"
 #include "ctl/util/json.h"
@@ -127,6 +128,7 @@ void status_describe_health(const struct cluster_status *status,
         FULL,
         DOWN,
         MAINTENANCE,
+        SLOW,
         LINKS,
         NO_LEADER,
         REPLICAS,
@@ -142,6 +144,7 @@ void status_describe_health(const struct cluster_status *status,
         [FULL] = { space.n_full, "node", "full" },
         [DOWN] = { 0, "node", "down" },
         [MAINTENANCE] = { 0, "node", "down for maintenance" },
+        [SLOW] = { status_slow_count(status), "node", "slow" },
         [LINKS] = { status_links_count(status), "network link", "faulty" },
         [NO_LEADER] = { 0, "shard", "without a leader" },
         [REPLICAS] = { 0, "shard", "with replicas down" },
@@ -486,6 +489,7 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     json_put(&object, "zones", json_uint(tolerance.n_zones));
     json_put(&object, "losable_zones", json_integer(tolerance.n_losable_zones));
     status_links_put(status, &object);
+    status_slow_put(status, &object);
     mirror_figures_put(status_mirrors(status), &object);
     backup_figures_put(status->schedules, &object);
     json_put(&object, "warnings", warnings);

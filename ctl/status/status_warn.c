@@ -9,6 +9,7 @@
 #include "ctl/status/status_certificates.h"
 #include "ctl/status/status_clocks.h"
 #include "ctl/status/status_links.h"
+#include "ctl/status/status_slow.h"
 #include "ctl/util/backup_figures.h"
 #include "proto/snapshot/snapshot_client.h"
 #include "proto/snapshot/snapshot_rules.h"
@@ -161,6 +162,7 @@ void status_find_warnings(const struct cluster_status *status,
                           status_warning_cb *report,
                           void *context)
 {
+    status_slow_warn(status, report, context);
     status_links_warn(status, report, context);
     if (host_tolerance_needs_spread(status->map)) {
         report(HOST_TOLERANCE_WARNING, context);

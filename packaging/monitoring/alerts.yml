@@ -75,6 +75,13 @@ groups:
         annotations:
           summary: "The link from {{ $labels.instance }} to node {{ $labels.peer }} is faulty: {{ $labels.fault }}"
           description: Check firewalls, cables and the MTU. "gabion status" names the likely cause.
+      - alert: GabionNodeSlow
+        expr: max without (instance) (max_over_time(gabion_node_slow[1m])) > 0
+        for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "Node {{ $labels.peer }} on {{ $labels.host }} has a slow {{ $labels.part }} {{ $labels.path }}"
+          description: Check the disk with smartctl, or the speed of the link. See "gabion status".
       - alert: GabionDiskFull
         expr: gabion_space_full == 1 or gabion_space_available_bytes == 0
         for: 1m

@@ -38,6 +38,7 @@ tests:
       - {series: 'gabion_fuse_request_errors_total{instance="m", error="EIO"}', values: 2x120}
       - {series: 'gabion_s3_healthy{instance="s"}', values: 1x120}
       - {series: 'gabion_link_fault{instance="a", peer="all", fault="none"}', values: 0x120}
+      - {series: 'gabion_node_slow{instance="a", peer="1", host="a", part="none"}', values: 0x120}
       - {series: 'gabion_space_full{instance="e"}', values: 0x120}
       - {series: 'gabion_metadata_space_full{instance="e"}', values: 0x120}
       - {series: 'gabion_metadata_space_total_bytes{instance="a"}', values: 1000x120}
@@ -87,6 +88,8 @@ tests:
       - {series: 'gabion_fuse_request_errors_total{instance="m", error="EIO"}', values: _x115 1x5}
       - {series: 'gabion_s3_healthy{instance="s"}', values: 0x120}
       - {series: 'gabion_link_fault{instance="b", peer="4", fault="packet_loss"}', values: 1x120}
+      - {series: 'gabion_node_slow{instance="b", peer="2", host="b", part="disk", path="/srv/2"}', values: 1x120}
+      - {series: 'gabion_node_slow{instance="c", peer="2", host="b", part="disk", path="/srv/2"}', values: 1x120}
       - {series: 'gabion_space_full{instance="e"}', values: 1x120}
       - {series: 'gabion_metadata_space_full{instance="e"}', values: 1x120}
       - {series: 'gabion_metadata_space_total_bytes{instance="d"}', values: 1000x120}
@@ -110,6 +113,7 @@ tests:
           - {labels: '{alertname="GabionMassDeletionAlarm", instance="b"}', value: 1}
           - {labels: '{alertname="GabionShardWithoutLeader"}', value: 1}
           - {labels: '{alertname="GabionFrequentElections"}', value: 1}
+          - {labels: '{alertname="GabionNodeSlow"}', value: 1}
           - {labels: '{alertname="GabionLinkFaulty", instance="b"}', value: 1}
           - {labels: '{alertname="GabionTargetDown", instance="a"}', value: 1}
           - {labels: '{alertname="GabionDiskFull", instance="c"}', value: 1}

@@ -1,5 +1,6 @@
 /* For LD_PRELOAD: writes and syncs of files below a folder named "meta" fail
- * with EIO as long as the file that GABION_TEST_FAIL_DISK names is there. */
+ * with EIO as long as the file that GABION_TEST_FAIL_DISK names is there. Every
+ * fdatasync() hangs while the file that GABION_TEST_HANG_DISK names exists. */
 #include <dlfcn.h>
 #include <errno.h>
 #include <stdbool.h>
@@ -38,8 +39,12 @@ static void find(const char *name, void *ret_function)
 
 int fdatasync(int fd)
 {
+    const char *hang = getenv("GABION_TEST_HANG_DISK");
     int (*function)(int);
 
+    while (hang != NULL && access(hang, F_OK) == 0) {
+        (void)usleep(50000);
+    }
     if (fails(fd)) {
         errno = EIO;
         return -1;

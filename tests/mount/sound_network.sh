@@ -52,6 +52,6 @@ while [ $SECONDS -lt $end ]; do
     sleep 2 # the sampling interval
 done
 end_loads
-! grep -E "faulty network link|better links|clock is wrong|clocks agree:" \
+! grep -E "faulty network link|slow network link|slow disk|better links|clock is wrong|clocks agree:" \
     "$work"/cluster/{node*/log,mount.log} || fail "a program has logged a false warning"
 echo "no warning in $seconds s and $n_checks reports"

@@ -5,6 +5,7 @@
 
 #include "common/rpc/path/path_fault.h"
 #include "ctl/status/status_links.h"
+#include "ctl/status/status_slow.h"
 #include "proto/link_faults.h"
 #include "tests/run_suite.h"
 
@@ -96,6 +97,28 @@ START_TEST(faults_are_grouped_by_their_likely_cause)
 }
 END_TEST
 
+START_TEST(a_neighbour_names_a_slow_disk_only_while_its_node_is_down)
+{
+    uint8_t path[] = "/srv/\n2";
+    Gabion__SlowPart part = { .node = 2, .path = { sizeof path - 1, path } };
+    Gabion__SlowPart *list = &part;
+    Gabion__NodeStatsReply reply = { .slow_part = &list, .n_slow_part = 1 };
+    struct node_status nodes[] = { { .id = 1, .up = true, .reply = &reply },
+                                   { .id = 2, .up = true, .address = "b:1" } };
+    struct cluster_map map = { .n_nodes = 2 };
+    const struct cluster_status status = { .map = &map, .nodes = nodes };
+    struct errmsg warnings = { "" };
+
+    status_slow_warn(&status, append, &warnings);
+    nodes[1].up = false;
+    status_slow_warn(&status, append, &warnings);
+    ck_assert_str_eq(warnings.text,
+                     "node 2 on b has a slow or hung disk at /srv/?2: check it "
+                     "with smartctl and dmesg, or replace it;");
+    ck_assert_uint_eq(status_slow_count(&status), 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("status_links");
@@ -103,6 +126,8 @@ int main(void)
 
     tcase_add_loop_test(tc, faults_are_grouped_by_their_likely_cause, 0,
                         sizeof cases / sizeof *cases);
+    tcase_add_test(tc,
+                   a_neighbour_names_a_slow_disk_only_while_its_node_is_down);
     suite_add_tcase(suite, tc);
     return run_suite(suite);
 }

@@ -1,0 +1,120 @@
+#include "ctl/status/status_slow.h"
+
+#include <ctype.h>
+#include <inttypes.h>
+
+#include "common/rpc_address.h"
+#include "ctl/util/json.h"
+
+/* `reply` may be NULL. */
+static const Gabion__SlowPart *find_in(const Gabion__NodeStatsReply *reply,
+                                       uint32_t node)
+{
+    for (size_t i = 0; reply != NULL && i < reply->n_slow_part; i++) {
+        if (reply->slow_part[i]->node == node) {
+            return reply->slow_part[i];
+        }
+    }
+    return NULL;
+}
+
+/* The slow part of a node, or NULL. The reports of other nodes count only while
+ * it is down. */
+static const Gabion__SlowPart *find_part(const struct cluster_status *status,
+                                         size_t index)
+{
+    const struct node_status *node = &status->nodes[index];
+    const Gabion__SlowPart *part = find_in(node->reply, node->id);
+
+    for (size_t i = 0; !node->up && part == NULL && i < status->map->n_nodes;
+         i++) {
+        part = find_in(status->nodes[i].reply, node->id);
+    }
+    return part;
+}
+
+static struct errmsg path_of(const Gabion__SlowPart *part)
+{
+    struct errmsg path = { "" };
+
+    for (size_t i = 0; i < part->path.len && i + 1 < sizeof path.text; i++) {
+        path.text[i] =
+            (char)(iscntrl(part->path.data[i]) ? '?' : part->path.data[i]);
+    }
+    return path;
+}
+
+size_t status_slow_count(const struct cluster_status *status)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        n += status->nodes[i].up && find_part(status, i) != NULL;
+    }
+    return n;
+}
+
+static struct errmsg describe(const struct node_status *node,
+                              const Gabion__SlowPart *part)
+{
+    char host[RPC_TARGET_SIZE_MAX];
+    struct errmsg text;
+
+    rpc_address_host(node->address, host);
+    if (part->is_link) {
+        errmsg_set(&text,
+                   "node %" PRIu32 " on %s has a slow network link: check its "
+                   "speed, the cable and the switch port",
+                   node->id, host);
+    } else {
+        errmsg_set(&text,
+                   "node %" PRIu32 " on %s has a %s disk%s%s: check it with "
+                   "smartctl and dmesg, or replace it",
+                   node->id, host, node->up ? "slow" : "slow or hung",
+                   part->path.len > 0 ? " at " : "", path_of(part).text);
+    }
+    return text;
+}
+
+void status_slow_warn(const struct cluster_status *status,
+                      status_warning_cb *report,
+                      void *context)
+{
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const Gabion__SlowPart *part = find_part(status, i);
+
+        if (part != NULL) {
+            report(describe(&status->nodes[i], part).text, context);
+        }
+    }
+}
+
+static json_t *part_json(const struct node_status *node,
+                         const Gabion__SlowPart *part)
+{
+    char host[RPC_TARGET_SIZE_MAX];
+    json_t *object = json_object();
+
+    rpc_address_host(node->address, host);
+    json_put(&object, "node", json_uint(node->id));
+    json_put(&object, "host", json_text(host));
+    json_put(&object, "part", json_text(part->is_link ? "link" : "disk"));
+    if (part->path.len > 0) {
+        json_put(&object, "path", json_text(path_of(part).text));
+    }
+    return object;
+}
+
+void status_slow_put(const struct cluster_status *status, json_t **object)
+{
+    json_t *array = json_array();
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const Gabion__SlowPart *part = find_part(status, i);
+
+        if (part != NULL) {
+            json_append(&array, part_json(&status->nodes[i], part));
+        }
+    }
+    json_put(object, "slow_nodes", array);
+}
