@@ -4,22 +4,26 @@
 #include <stddef.h>
 #include <sys/param.h>
 
-/* A smaller record creates no entry, and a smaller object gets no run. */
+/* A smaller record creates no entry, and a smaller object is not large. */
 #define RECORD_SIZE_MIN (16u << 10)
 #define OBJECT_SIZE_MIN (512u << 10)
+
+/* An object that begins with a full block may well be large. */
+#define FULL_SIZE (256u << 10)
 
 /* A hard disk transfers this much in the time of five seeks. */
 #define RUN_SIZE_MAX (8u << 20)
 
 /* The index cannot cover the log beyond an open run, so these times limit
  * what a restart scans. */
-#define IDLE_MS    5000
+#define IDLE_MS    3000
 #define AGE_MS_MAX 20000
 
 static void forget(struct object_runs *runs, struct object_run *run)
 {
     assert(run->segment == NULL);
     if (run->had_run) {
+        runs->is_uniform = runs->last_size == run->n_bytes;
         runs->last_size = run->n_bytes;
     }
     *run = (struct object_run){ .n_bytes = 0 };
@@ -50,19 +54,38 @@ struct object_run *object_runs_get(struct object_runs *runs,
     return oldest;
 }
 
+/* A mount starts a new object for each of its streams every second. While
+ * several large objects have runs, as many new ones get a run at once. */
+static bool expects_streams(const struct object_runs *runs)
+{
+    unsigned n_large = 0;
+    unsigned n_small = 0;
+
+    for (size_t i = 0; i < OBJECT_RUNS_MAX; i++) {
+        const struct object_run *run = &runs->entries[i];
+
+        n_large += run->had_run && run->n_records > 2;
+        n_small += run->had_run && run->n_records <= 2;
+    }
+    return n_large > 2 && n_small < n_large;
+}
+
 uint32_t object_runs_plan(const struct object_runs *runs,
                           const struct object_run *run,
                           uint32_t size,
                           uint64_t end_place)
 {
+    uint64_t expected = runs->last_size * (runs->is_uniform ? 1 : 2);
     uint64_t wanted = RUN_SIZE_MAX;
 
-    if (run->n_bytes < OBJECT_SIZE_MIN || run->end_place == end_place) {
+    if (run->end_place == end_place ||
+        (run->n_bytes < OBJECT_SIZE_MIN &&
+         (size < FULL_SIZE || !expects_streams(runs)))) {
         return size;
     }
-    /* Objects that are written together often have the same size. */
-    if (runs->last_size > run->n_bytes) {
-        wanted = MIN(wanted, runs->last_size - run->n_bytes);
+    /* Objects that are written together have similar sizes. */
+    if (expected > run->n_bytes) {
+        wanted = MIN(wanted, expected - run->n_bytes);
     }
     return (uint32_t)((wanted + size - 1) / size * size);
 }

@@ -2,7 +2,7 @@
  * their next blocks, so that concurrent writers do not interleave on the disk.
  *
  * The final size of an object is unknown, and the unused rest of a run costs a
- * seek. An object therefore gets a run only once it has proved large and
+ * seek. An object therefore gets a run only if it is probably large and
  * another record has followed its last one.
  *
  * Does no I/O. Not thread-safe: the lock of the segment set guards it. */
@@ -13,7 +13,7 @@
 
 #include "common/object_id.h"
 
-#define OBJECT_RUNS_MAX 128u
+#define OBJECT_RUNS_MAX 256u
 
 /* An object that is being written, and its run. */
 struct object_run {
@@ -21,6 +21,7 @@ struct object_run {
     uint64_t n_bytes;   /* of its records so far; 0: the entry is free */
     uint64_t end_place; /* where its last record ends */
     int64_t used_ms;    /* when that record was reserved */
+    uint32_t n_records;
     bool had_run;
     /* counted by n_users; NULL: no run is open, and what follows is unused */
     struct segment *segment;
@@ -34,6 +35,7 @@ struct object_run {
 struct object_runs {
     struct object_run entries[OBJECT_RUNS_MAX];
     uint64_t last_size; /* `n_bytes` of the last finished object with a run */
+    bool is_uniform;    /* the one before had the same size */
 };
 
 /* Return the entry of an object that appends a record of `size` bytes. Returns

@@ -201,6 +201,7 @@ int segment_set_reserve(struct segment_set *set,
     ret_reservation->segment->n_users++;
     TAILQ_INSERT_TAIL(&set->reservations, ret_reservation, link);
     if (run != NULL) {
+        run->n_records++;
         run->n_bytes += size;
         run->used_ms = clock_mono_ms();
         run->end_place = place_make(ret_reservation->segment,

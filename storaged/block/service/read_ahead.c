@@ -32,20 +32,27 @@
 /* Gets of up to this many bytes belong to no stream. */
 #define SMALL_SIZE (16u << 10)
 
-/* Concurrent gets arrive up to this many stripes out of order. */
+/* Concurrent gets arrive up to this many stripes out of order. Once a stream is
+ * read ahead, they may lead by LEAD_MAX more. */
 #define DISORDER 3u
+#define LEAD_MAX 8u
 
 /* Read-ahead begins once the gets have advanced this often, or only once from
  * the start of the object. */
 #define ADVANCES_MIN 3u
 
-/* A turn reads GROWTH times what the client has read, within these limits. It
- * is shorter if the turns of all queued streams would exceed ROUND_SIZE. */
-#define GROWTH        16u
+/* It begins with the first get of an object if that has this length: a whole
+ * block, but one that is not worth a seek. */
+#define UNIT_SIZE (256u << 10)
+
+/* A turn reads GROWTH times what the client has read, up to TURN_SIZE_MAX. It
+ * ends after TURN_SIZE_MIN if a get of another stream has waited for WAIT_MS,
+ * because that client would soon read more from other nodes instead. */
+#define GROWTH        32u
 #define TURN_SIZE_MIN (2u << 20)
 #define TURN_SIZE_MAX (8u << 20)
 #define TURN_ROWS_MAX 256u
-#define ROUND_SIZE    (64u << 20)
+#define WAIT_MS       150
 
 /* Size of the table of recently read blocks. */
 #define RECENT_SLOTS 16384u
@@ -67,6 +74,7 @@ struct held_span {
 
 struct waiter {
     struct ahead_get get;
+    int64_t since_ms;
     struct block_piece piece; /* its `buf` is NULL until it is served */
     STAILQ_ENTRY(waiter) link;
 };
@@ -98,7 +106,6 @@ struct read_ahead {
     pthread_mutex_t lock; /* guards what follows; not held during I/O */
     struct stream streams[STREAMS_MAX];
     TAILQ_HEAD(, stream) queue;
-    unsigned n_queued;
 };
 
 /* The work of one turn. */
@@ -189,6 +196,9 @@ static bool continues(const struct stream *stream, uint64_t stripe)
     if (stream->state == STREAM_QUEUED) {
         low = MIN(low, stream->next);
     }
+    if (stream->state != STREAM_WATCHED) {
+        high += LEAD_MAX;
+    }
     return (stripe + DISORDER >= low && stripe <= high + DISORDER) ||
            find_held(stream, (uint32_t)stripe, &held) != NULL;
 }
@@ -233,7 +243,6 @@ static void enqueue_locked(struct read_ahead *ahead, struct stream *stream)
     assert(stream->state == STREAM_WATCHED || stream->state == STREAM_AHEAD);
     stream->state = STREAM_QUEUED;
     TAILQ_INSERT_TAIL(&ahead->queue, stream, link);
-    ahead->n_queued++;
     worker_wake(&ahead->worker);
 }
 
@@ -288,6 +297,7 @@ int read_ahead_get(struct read_ahead *ahead,
         return -ENOENT;
     }
     waiter->get = *get;
+    waiter->since_ms = stream->used_ms;
     STAILQ_INSERT_TAIL(&stream->waiters, waiter, link);
     return -EINPROGRESS;
 }
@@ -300,8 +310,17 @@ void read_ahead_note_miss(struct read_ahead *ahead, const struct ahead_get *get)
     worker_wake_in(&ahead->worker, IDLE_MS); /* to free the stream */
     LOCK_GUARD(&ahead->lock);
     for (size_t i = 0; i < STREAMS_MAX; i++) {
-        ahead->streams[i].has_missed |=
-            is_stream_of(&ahead->streams[i], &get->key);
+        struct stream *stream = &ahead->streams[i];
+
+        if (stream->state != STREAM_WATCHED ||
+            !is_stream_of(stream, &get->key)) {
+            continue;
+        }
+        stream->has_missed = true;
+        if (stream->is_from_start && get->length == UNIT_SIZE) {
+            stream->next = stream->key.stripe + 1;
+            enqueue_locked(ahead, stream);
+        }
     }
 }
 
@@ -361,8 +380,6 @@ static bool begin_turn(struct read_ahead *ahead, struct turn *turn)
         .size = MIN(GROWTH * stream->n_bytes, TURN_SIZE_MAX),
         .length_max = 2 * (uint64_t)stream->length_max,
     };
-    turn->size =
-        MIN(turn->size, MAX(ROUND_SIZE / ahead->n_queued, TURN_SIZE_MIN));
     return true;
 }
 
@@ -433,6 +450,38 @@ static int read_span(struct read_ahead *ahead, struct turn *turn, size_t *at)
     return 0;
 }
 
+/* End the turn before row `at` if another stream has waited too long, and the
+ * rows before it are exactly the first stripes. */
+static void shorten_turn(struct read_ahead *ahead, struct turn *turn, size_t at)
+{
+    uint32_t end = turn->key.stripe - (uint32_t)(turn->n_rows - at);
+    int64_t limit_ms = clock_mono_ms() - WAIT_MS;
+    uint64_t size = 0;
+
+    for (size_t i = 0; i < at; i++) {
+        if (turn->rows[i].key.stripe >= end) {
+            return;
+        }
+        size += turn->rows[i].length;
+    }
+    if (size < TURN_SIZE_MIN || at == turn->n_rows) {
+        return;
+    }
+    LOCK_GUARD(&ahead->lock);
+    for (const struct stream *stream = TAILQ_FIRST(&ahead->queue);
+         stream != NULL; stream = TAILQ_NEXT(stream, link)) {
+        const struct waiter *waiter = STAILQ_FIRST(&stream->waiters);
+
+        if (stream != turn->stream && waiter != NULL &&
+            waiter->since_ms <= limit_ms) {
+            turn->n_rows = at;
+            turn->key.stripe = end;
+            turn->is_last = false;
+            return;
+        }
+    }
+}
+
 static void end_turn(struct read_ahead *ahead, const struct turn *turn)
 {
     struct waiter_list ready = STAILQ_HEAD_INITIALIZER(ready);
@@ -441,7 +490,6 @@ static void end_turn(struct read_ahead *ahead, const struct turn *turn)
     (void)pthread_mutex_lock(&ahead->lock);
     assert(stream->state == STREAM_QUEUED);
     TAILQ_REMOVE(&ahead->queue, stream, link);
-    ahead->n_queued--;
     stream->state = turn->is_last ? STREAM_ENDED : STREAM_AHEAD;
     stream->refill = stream->next + (uint32_t)turn->n_rows / 4;
     stream->next = turn->key.stripe;
@@ -492,6 +540,7 @@ static int64_t step(void *context)
             turn.is_last = true;
             break;
         }
+        shorten_turn(ahead, &turn, at);
     }
     end_turn(ahead, &turn);
     return 0;

@@ -246,6 +246,21 @@ START_TEST(a_failed_put_harms_no_run)
 }
 END_TEST
 
+START_TEST(beside_streams_a_new_object_gets_a_run_at_once)
+{
+    struct object_runs runs = { .last_size = 0 };
+    struct object_run fresh = { .n_bytes = 0 };
+
+    for (uint32_t i = 0; i < 6; i++) {
+        ck_assert_int_eq(object_runs_plan(&runs, &fresh, LENGTH, 1) > LENGTH,
+                         i >= 3);
+        runs.entries[i] =
+            (struct object_run){ .had_run = true, .n_records = i < 3 ? 9 : 1 };
+    }
+    ck_assert_uint_eq(object_runs_plan(&runs, &fresh, LENGTH, 1), LENGTH);
+}
+END_TEST
+
 START_TEST(a_run_fits_the_size_of_the_last_object)
 {
     static struct object_runs runs;
@@ -254,6 +269,7 @@ START_TEST(a_run_fits_the_size_of_the_last_object)
 
     run->n_bytes = 6 * (uint64_t)LENGTH;
     run->had_run = true;
+    runs.last_size = run->n_bytes;
     ck_assert(!object_run_has_expired(run, 1));
     ck_assert(object_run_has_expired(run, 60000));
     object_runs_forget_idle(&runs, 60000);
@@ -279,6 +295,7 @@ int main(void)
     tcase_add_test(tcase, writes_are_direct_only_while_the_disk_is_fast);
     tcase_add_test(tcase, the_next_place_separates_past_and_future_puts);
     tcase_add_loop_test(tcase, a_failed_put_harms_no_run, 1, 6);
+    tcase_add_test(tcase, beside_streams_a_new_object_gets_a_run_at_once);
     tcase_add_test(tcase, a_run_fits_the_size_of_the_last_object);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
