@@ -33,6 +33,8 @@ struct objio {
     /* Moving averages of how long healthy stripe reads take, atomic: of at most
      * SMALL_READ_MAX bytes, and of more. */
     uint64_t latency_us[2];
+    /* When a node last delivered for a large read, by id modulo 64. Atomic */
+    int64_t delivered_ms[64];
     struct recent_syncs syncs;
     struct frame_cache frame_cache;
     struct decompressor_pool decompressors;

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/clock.h"
 #include "common/log.h"
 
 #define NEVER_MS     INT64_MAX
@@ -31,6 +32,11 @@ static struct block_io *io_of(const struct stripe_read *read)
 static uint64_t *average_of(struct objio *objio, size_t length)
 {
     return &objio->latency_us[length > SMALL_READ_MAX];
+}
+
+static int64_t *delivered_ms_of(const struct stripe_read *read, uint32_t node)
+{
+    return &read->context->objio->delivered_ms[node % 64];
 }
 
 /* The range of a data block that the caller wants. */
@@ -150,6 +156,10 @@ static void take_bytes(struct stripe_read *read, const struct block_op *op)
     }
     read->context->block_size_seen = op->result_block_size;
     OBJIO_COUNT(read->context->objio, blocks_got);
+    if (read->length > SMALL_READ_MAX) {
+        __atomic_store_n(delivered_ms_of(read, op->node), clock_mono_ms(),
+                         __ATOMIC_RELAXED);
+    }
 }
 
 /* Advance to the block's next place. A node of the last group rarely has
@@ -293,6 +303,25 @@ static void set_slow_time(struct stripe_read *read, int64_t now_ms)
         stripe_read_slow_ms(read->context->objio, read->length, now_ms);
 }
 
+/* Whether a large read only waits for its turn on nodes that are serving other
+ * streams. Hedging would then add seeks to disks that are all busy. */
+static bool awaits_turn(const struct stripe_read *read, int64_t now_ms)
+{
+    int64_t hedge_ms = read->context->objio->config.hedge_ms;
+    bool awaits = read->length > SMALL_READ_MAX &&
+                  now_ms - read->begin_ms < HEDGE_FACTOR * hedge_ms;
+
+    for (uint32_t i = 0; i < n_blocks(read) && awaits; i++) {
+        if (read->running & 1u << i) {
+            const int64_t *at = delivered_ms_of(read, place_node(read, i));
+
+            awaits = is_place_up(read, i) &&
+                     now_ms - __atomic_load_n(at, __ATOMIC_RELAXED) < hedge_ms;
+        }
+    }
+    return awaits;
+}
+
 /* Fetch as many more hulls as a rebuild needs, if there are that many. */
 static void fetch_for_rebuild(struct stripe_read *read, int64_t now_ms)
 {
@@ -371,7 +400,9 @@ static void advance(struct stripe_read *read, int64_t now_ms)
         end_fetching(read, unavailable_error(read));
         return;
     }
-    if (now_ms >= read->slow_ms) {
+    if (now_ms >= read->slow_ms && awaits_turn(read, now_ms)) {
+        read->slow_ms = now_ms + read->context->objio->config.hedge_ms / 4 + 1;
+    } else if (now_ms >= read->slow_ms) {
         read->slow |= read->running;
         read->slow_ms = NEVER_MS;
     }

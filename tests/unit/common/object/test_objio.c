@@ -11,6 +11,7 @@
 
 #include "common/clock.h"
 #include "common/object/block_restore.h"
+#include "common/object/objio_impl.h"
 #include "common/object/stripe.h"
 #include "tests/lib/objio_world.h"
 #include "tests/run_suite.h"
@@ -579,6 +580,21 @@ START_TEST(a_hung_or_slow_node_is_hedged)
 }
 END_TEST
 
+START_TEST(a_node_that_serves_other_streams_is_hedged_later)
+{
+    struct cluster *c = new_cluster_with(6, &ec42, LONG_MS, 30);
+    int64_t begin_ms;
+
+    write_object(c, STRIPE);
+    block_fake_set_mode(c->fake, c->nodes[1], FAKE_HUNG);
+    c->objio->delivered_ms[c->nodes[1]] = INT64_MAX;
+    begin_ms = clock_mono_ms();
+    ck_assert_int_eq(read_range(c, UNIT, UNIT), 0);
+    ck_assert_int_ge(clock_mono_ms() - begin_ms, 120);
+    free_cluster(c);
+}
+END_TEST
+
 START_TEST(two_hung_nodes_are_hedged)
 {
     struct cluster *c = new_cluster_with(6, &ec42, LONG_MS, 30);
@@ -663,6 +679,7 @@ int main(void)
                         2);
     tcase_add_loop_test(reads, a_hung_or_slow_node_is_hedged, 0, 2);
     tcase_add_test(reads, two_hung_nodes_are_hedged);
+    tcase_add_test(reads, a_node_that_serves_other_streams_is_hedged_later);
     tcase_add_test(reads,
                    a_read_that_finds_too_little_goes_by_a_newer_placement);
     tcase_add_test(reads, blocks_are_found_on_nodes_that_have_left_the_list);
