@@ -28,6 +28,7 @@ struct object_run {
     uint32_t next;          /* offset of the next record */
     uint32_t end;           /* offset */
     uint32_t writeback_end; /* writeback was requested below this offset */
+    bool is_flushed;        /* its last page may be on the disk already */
     int64_t opened_ms;
 };
 

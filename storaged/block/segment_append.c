@@ -18,6 +18,9 @@
 /* Writeback of a run or of the log's end starts after this many bytes. */
 #define WRITEBACK_SIZE (4u << 20)
 
+/* Room in a run for starting a new page after a sync. */
+#define PADDING_SIZE (3 * DIRECT_ALIGN)
+
 /* A run expires once this many segments follow its own, because a restart would
  * scan them all. */
 #define LAG_SEGMENTS_MAX 4u
@@ -34,8 +37,8 @@ static void open_run_locked(struct segment_set *set,
     uint32_t from = direct_align(segment->tail);
     uint32_t wanted = object_runs_plan(&set->runs, run, size,
                                        place_make(segment, segment->tail));
-    uint32_t end =
-        MIN(direct_align(from + wanted), set->size_max & ~(DIRECT_ALIGN - 1));
+    uint32_t end = MIN(direct_align(from + wanted) + PADDING_SIZE,
+                       set->size_max & ~(DIRECT_ALIGN - 1));
 
     if (wanted == size || end < from + 2 * size) {
         return;
@@ -146,8 +149,15 @@ static int place_locked(struct segment_set *set,
     uint32_t size = reservation->size;
     bool is_last;
 
-    if (run != NULL && run->segment != NULL && run->end - run->next < size) {
-        close_run_locked(set, run);
+    if (run != NULL && run->segment != NULL) {
+        /* Writing a page again would cost the running sync one more seek. */
+        uint32_t next = run->is_flushed ? direct_align(run->next) : run->next;
+
+        if (run->end - next < size) {
+            close_run_locked(set, run);
+        } else {
+            run->next = next;
+        }
     }
     if (run == NULL || run->segment == NULL) {
         int rc = segment_set_prepare_locked(
@@ -168,6 +178,7 @@ static int place_locked(struct segment_set *set,
     }
     /* A run ends with a page, so whole pages fit after alignment too. */
     is_last = run->end - run->next < 2 * size;
+    run->is_flushed = false;
     reservation->segment = run->segment;
     advance(reservation, &run->next, &run->writeback_end, is_last);
     assert(run->next <= run->end);

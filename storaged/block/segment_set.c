@@ -490,6 +490,9 @@ static int collect_dirty(struct segment_set *set,
     if (rc == 0) {
         set->dirty_since_ms = 0;
     }
+    for (size_t i = 0; i < OBJECT_RUNS_MAX; i++) {
+        set->runs.entries[i].is_flushed = true;
+    }
     (void)pthread_mutex_unlock(&set->lock);
     *ret_targets = targets;
     *ret_n = n;

@@ -52,7 +52,7 @@
 #define TURN_SIZE_MIN (2u << 20)
 #define TURN_SIZE_MAX (8u << 20)
 #define TURN_ROWS_MAX 256u
-#define WAIT_MS       150
+#define WAIT_MS       1000
 
 /* Size of the table of recently read blocks. */
 #define RECENT_SLOTS 16384u
