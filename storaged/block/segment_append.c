@@ -40,7 +40,8 @@ static void open_run_locked(struct segment_set *set,
     uint32_t end = MIN(direct_align(from + wanted) + PADDING_SIZE,
                        set->size_max & ~(DIRECT_ALIGN - 1));
 
-    if (wanted == size || end < from + 2 * size) {
+    /* The start of a segment is no sign of another writer. */
+    if (wanted == size || from == 0 || end < from + 2 * size) {
         return;
     }
     run->had_run = true;
