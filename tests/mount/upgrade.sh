@@ -67,6 +67,14 @@ old_segments_are_gone() {
     done
 }
 
+# stat shows other numbers for the inodes of 0.1.
+inode_of_size() {
+    local db
+    for db in "$work"/cluster/node*/data/meta/shard-*.db; do
+        sqlite3 -readonly "$db" "SELECT ino FROM inode WHERE size = $1"
+    done | tail -n 1
+}
+
 is_intact() {
     gabion fsck >"$work/fsck"
 }
@@ -76,7 +84,7 @@ check_old_segments() {
     fingerprint "$mnt/kept" >"$work/kept"
     gabion snapshot delete /@upgraded
     rm -r "$mnt/load"
-    python3 "$here/damage.py" "$work/cluster" "$(stat -c %i "$mnt/kept/coded/1100000")" 1
+    python3 "$here/damage.py" "$work/cluster" "$(inode_of_size 1100000)" 1
     ! is_intact || fail "the damage is not found"
     cluster stop 6
     rm -r "$work/cluster/node6/data/blocks"
