@@ -25,7 +25,8 @@
 /* A neighbour's report ends if it runs, but has not repeated it for so long. */
 #define REPORT_MS 5000
 
-/* The rest after a test of the link, plus a multiple of its duration. */
+/* The rest after a test of the link. If the link is slow, or all links are, a
+ * multiple of the duration of the test is added. */
 #define LINK_REST_MS     2000
 #define LINK_REST_FACTOR 3
 
@@ -367,7 +368,7 @@ static int64_t check_link(void *context)
             (ProtobufCBinaryData){ 0, NULL });
     end_ms = clock_mono_ms();
     watch->rested_ms = end_ms + LINK_REST_MS;
-    if (sample.others_ms >= 0) {
+    if (watch->is_link_slow || sample.echo_ms < 2 * sample.others_ms) {
         watch->rested_ms += LINK_REST_FACTOR * (end_ms - begin_ms);
     }
     return watch->is_link_slow ? LINK_REST_MS : WORKER_NO_TIMER;
