@@ -135,12 +135,19 @@ static void cancel(struct restore_stream *stream,
     }
 }
 
-/* Give up the gets whose nodes have gone down, if others can replace them. */
+/* Give up the gets whose nodes are down or slow, if others can replace them. */
 static void abort_lagging(struct restore_stream *stream, struct slot *slot)
 {
     uint32_t watched = slot->running & slot->abortable;
     uint32_t lagging = watched & ~find_up(stream, slot, watched);
 
+    for (uint32_t left = watched; left != 0; left &= left - 1) {
+        int index = __builtin_ctz(left);
+
+        if (block_io_is_slow(stream->io, slot->ops[index].node)) {
+            lagging |= 1u << index;
+        }
+    }
     if (is_enough(slot, slot->have | (slot->running & ~lagging) |
                             find_up(stream, slot, slot->untried))) {
         cancel(stream, slot, lagging);
