@@ -1,4 +1,5 @@
 /* gabion receive with --from, --local or --path. */
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -271,8 +272,10 @@ static int receive_chain(struct retrieval *work)
 {
     int rc = snapshot_client_list(&work->run->cluster, false, &work->list,
                                   work->run->msg);
-    size_t next = rc == 0 ? count_received(work) : 0;
+    size_t next;
 
+    assert(work->backup != NULL);
+    next = rc == 0 ? count_received(work) : 0;
     if (rc == 0 && next == work->backup->chain_length &&
         work->receiving.config.is_forced) {
         errmsg_set(work->run->msg,
