@@ -29,6 +29,10 @@
 #define HIT_GAIN    2u
 #define MISS_PART   32u
 
+/* Read-ahead is not evicted for this long, because its reader may be waiting
+ * for a disk while other readers fill the cache. */
+#define AHEAD_KEPT_MS 3000
+
 /* The most chunks of a degraded stripe that are loaded together. */
 #define GROUP_MAX 4u
 
@@ -45,10 +49,11 @@ struct read_chunk {
     struct hash_link link;            /* not while FAILED */
     TAILQ_ENTRY(read_chunk) lru_link; /* not while FAILED */
     struct object_info object;
-    uint64_t index;      /* of the chunk in the object */
-    struct slices bytes; /* once READY */
-    size_t size;         /* of the chunk */
-    size_t read_size;    /* of all reads from it */
+    uint64_t index;        /* of the chunk in the object */
+    struct slices bytes;   /* once READY */
+    size_t size;           /* of the chunk */
+    size_t read_size;      /* of all reads from it */
+    int64_t kept_until_ms; /* while it is not used */
     enum read_need need;
     enum entry_state state;
     bool is_used;     /* a reader has used it */
@@ -173,11 +178,13 @@ void read_cache_free(struct read_cache *cache)
 static void evict(struct read_cache *cache, size_t size)
 {
     struct read_chunk *entry = TAILQ_FIRST(&cache->lru);
+    int64_t now_ms = clock_mono_ms();
 
     while (entry != NULL && cache->stats.used + size > cache->limit) {
         struct read_chunk *newer = TAILQ_NEXT(entry, lru_link);
 
-        if (entry->pins == 0) {
+        if (entry->pins == 0 &&
+            (entry->is_used || now_ms >= entry->kept_until_ms)) {
             unlink_entry(cache, entry);
             free_entry(entry);
         }
@@ -495,6 +502,7 @@ void read_cache_prefetch(struct read_cache *cache,
     }
     if (entry != NULL) {
         entry->pins++;
+        entry->kept_until_ms = clock_mono_ms() + AHEAD_KEPT_MS;
         entry->job.run = run_ahead;
         io_window_submit(cache->window, &entry->job);
     }
