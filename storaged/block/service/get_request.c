@@ -156,8 +156,8 @@ void get_request_start(struct block_service *service,
     }
     if (rc == 0) {
         get_request_finish(service, request, &piece);
-    } else if (rc == -ENOENT && !try_get(service, request, true)) {
-        read_ahead_note_miss(service->ahead, &get);
+    } else if (rc == -ENOENT && !try_get(service, request, true) &&
+               !read_ahead_note_miss(service->ahead, &get)) {
         get_request_finish(service, request, NULL);
     }
 }

@@ -45,6 +45,14 @@
  * block, but one that is not worth a seek. */
 #define UNIT_SIZE (256u << 10)
 
+/* A program that reads only the head of a file gets this many stripes, and its
+ * turn reads no more than HEAD_SIZE. That limit is lifted for STREAMING_MS
+ * after any stream has advanced, since a new object probably continues its
+ * file. */
+#define HEAD_STRIPES 2u
+#define HEAD_SIZE    (1u << 20)
+#define STREAMING_MS 1000
+
 /* A turn reads GROWTH times what the client has read, up to TURN_SIZE_MAX. It
  * ends after TURN_SIZE_MIN if a get of another stream has waited for WAIT_MS,
  * because that client would soon read more from other nodes instead. */
@@ -106,6 +114,7 @@ struct read_ahead {
     pthread_mutex_t lock; /* guards what follows; not held during I/O */
     struct stream streams[STREAMS_MAX];
     TAILQ_HEAD(, stream) queue;
+    int64_t streaming_until_ms; /* see HEAD_STRIPES */
 };
 
 /* The work of one turn. */
@@ -259,6 +268,9 @@ static void record_get_locked(struct read_ahead *ahead,
     stream->length_max = MAX(stream->length_max, get->length);
     stream->n_bytes += get->length;
     stream->used_ms = clock_mono_ms();
+    if (stream->n_advances >= ADVANCES_MIN) {
+        ahead->streaming_until_ms = stream->used_ms + STREAMING_MS;
+    }
     if (stream->state == STREAM_WATCHED && advances && stream->has_missed &&
         (stream->n_advances >= ADVANCES_MIN ||
          (stream->is_from_start &&
@@ -270,25 +282,11 @@ static void record_get_locked(struct read_ahead *ahead,
     }
 }
 
-int read_ahead_get(struct read_ahead *ahead,
-                   const struct ahead_get *get,
-                   struct block_piece *ret_piece)
+/* Returns -EINPROGRESS if a turn will complete the get, or else -ENOENT. */
+static int wait_locked(struct stream *stream, const struct ahead_get *get)
 {
-    struct stream *stream;
     struct waiter *waiter;
 
-    if (get->length <= SMALL_SIZE) {
-        return -ENOENT;
-    }
-    LOCK_GUARD(&ahead->lock);
-    stream = find_stream_locked(ahead, &get->key);
-    if (stream == NULL) {
-        return -ENOENT;
-    }
-    record_get_locked(ahead, stream, get);
-    if (serve_locked(ahead, stream, get, ret_piece)) {
-        return 0;
-    }
     if (stream->state != STREAM_QUEUED || get->key.stripe < stream->next) {
         return -ENOENT;
     }
@@ -302,10 +300,31 @@ int read_ahead_get(struct read_ahead *ahead,
     return -EINPROGRESS;
 }
 
-void read_ahead_note_miss(struct read_ahead *ahead, const struct ahead_get *get)
+int read_ahead_get(struct read_ahead *ahead,
+                   const struct ahead_get *get,
+                   struct block_piece *ret_piece)
+{
+    struct stream *stream;
+
+    if (get->length <= SMALL_SIZE) {
+        return -ENOENT;
+    }
+    LOCK_GUARD(&ahead->lock);
+    stream = find_stream_locked(ahead, &get->key);
+    if (stream == NULL) {
+        return -ENOENT;
+    }
+    record_get_locked(ahead, stream, get);
+    if (serve_locked(ahead, stream, get, ret_piece)) {
+        return 0;
+    }
+    return wait_locked(stream, get);
+}
+
+bool read_ahead_note_miss(struct read_ahead *ahead, const struct ahead_get *get)
 {
     if (get->length <= SMALL_SIZE) {
-        return;
+        return false;
     }
     worker_wake_in(&ahead->worker, IDLE_MS); /* to free the stream */
     LOCK_GUARD(&ahead->lock);
@@ -317,11 +336,14 @@ void read_ahead_note_miss(struct read_ahead *ahead, const struct ahead_get *get)
             continue;
         }
         stream->has_missed = true;
-        if (stream->is_from_start && get->length == UNIT_SIZE) {
-            stream->next = stream->key.stripe + 1;
+        if (get->length == UNIT_SIZE && get->key.stripe <= DISORDER &&
+            (stream->is_from_start ||
+             stream->used_ms < ahead->streaming_until_ms)) {
             enqueue_locked(ahead, stream);
+            return wait_locked(stream, get) == -EINPROGRESS;
         }
     }
+    return false;
 }
 
 /* ------------------------------------------------------------------ turns */
@@ -380,6 +402,10 @@ static bool begin_turn(struct read_ahead *ahead, struct turn *turn)
         .size = MIN(GROWTH * stream->n_bytes, TURN_SIZE_MAX),
         .length_max = 2 * (uint64_t)stream->length_max,
     };
+    if (stream->key.stripe < HEAD_STRIPES &&
+        stream->used_ms >= ahead->streaming_until_ms) {
+        turn->size = MIN(turn->size, HEAD_SIZE);
+    }
     return true;
 }
 
@@ -491,7 +517,8 @@ static void end_turn(struct read_ahead *ahead, const struct turn *turn)
     assert(stream->state == STREAM_QUEUED);
     TAILQ_REMOVE(&ahead->queue, stream, link);
     stream->state = turn->is_last ? STREAM_ENDED : STREAM_AHEAD;
-    stream->refill = stream->next + (uint32_t)turn->n_rows / 4;
+    stream->refill =
+        MAX(stream->next + (uint32_t)turn->n_rows / 4, HEAD_STRIPES);
     stream->next = turn->key.stripe;
     stream->used_ms = clock_mono_ms();
     if (!turn->is_last && stream->key.stripe >= stream->refill) {

@@ -45,6 +45,6 @@ MUST_CHECK int read_ahead_get(struct read_ahead *ahead,
                               struct block_piece *ret_piece);
 
 /* Report that a recorded get was not in the page cache. Only then is its stream
- * read ahead. */
-void read_ahead_note_miss(struct read_ahead *ahead,
+ * read ahead. Returns whether a turn will complete the get. */
+bool read_ahead_note_miss(struct read_ahead *ahead,
                           const struct ahead_get *get);

@@ -77,7 +77,7 @@ static bool get_block(uint64_t serial, uint32_t stripe, uint32_t offset)
         ck_assert_int_eq(sem_wait(&completed), 0);
     }
     if (piece.buf == NULL) {
-        read_ahead_note_miss(ahead, &get);
+        ck_assert(!read_ahead_note_miss(ahead, &get));
         return false;
     }
     bytes = piece.buf->data + piece.start;
