@@ -371,6 +371,7 @@ static void start_put(struct block_queue *queue, struct transfer *transfer)
     request.n_checksum = checksum_units(op->length);
     request.checksum = (uint32_t *)(uintptr_t)op->checksums; /* only read */
     request.keeper = queue->client->is_background;
+    request.stream = op->stream;
     request.makes_room = op->makes_room;
     call->method = "/gabion.Block/PutBlock";
     call->lane = RPC_DATA;

@@ -14,6 +14,8 @@
 #define BUF_SMALL  (64u << 10)
 #define BUF_MEDIUM (256u << 10)
 
+#define STREAM_STEP_MIN (512u << 10)
+
 /* ---------------------------------------------------------------- appending */
 
 /* Data bytes that the stripe's buffer has room for. */
@@ -204,6 +206,22 @@ static void trim(struct stripe_log *log)
     log->next = NULL;
 }
 
+/* Flushes cut a file into objects. They form one stream until little is
+ * appended between two flushes. */
+static int begin_object(struct stripe_log *log, struct log_object **ret_object)
+{
+    int rc = log_object_new(log->env, log->pool, log->put_error, ret_object);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (MAX(log->size, log->previous_size) < STREAM_STEP_MIN) {
+        log->stream = (*ret_object)->source.info.id.serial;
+    }
+    object_writer_join_stream((*ret_object)->writer, log->stream);
+    return 0;
+}
+
 int stripe_log_reserve(struct stripe_log *log, size_t length)
 {
     const struct log_env *env = log->env;
@@ -212,14 +230,14 @@ int stripe_log_reserve(struct stripe_log *log, size_t length)
 
     assert(length <= env->object_size_max);
     if (log->current == NULL) {
-        rc = log_object_new(env, log->pool, log->put_error, &log->current);
+        rc = begin_object(log, &log->current);
         if (rc != 0) {
             return rc;
         }
     }
     left = env->object_size_max - log->current->size;
     if (length > left && log->next == NULL) {
-        rc = log_object_new(env, log->pool, log->put_error, &log->next);
+        rc = begin_object(log, &log->next);
     }
     if (rc == 0) {
         rc = reserve(log->current, MIN(length, left), false);

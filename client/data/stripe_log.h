@@ -180,6 +180,7 @@ struct stripe_log {
     struct log_object *next;    /* counted: follows current; may be NULL */
     uint64_t size;              /* bytes appended since stripe_log_seal() */
     uint64_t previous_size;     /* the same, at that call */
+    uint64_t stream;            /* see object_writer_join_stream() */
     bool is_counted;            /* by write_memory_add_stream() */
 };
 

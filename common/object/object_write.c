@@ -129,6 +129,11 @@ void object_writer_use_reserve(struct object_writer *writer)
     writer->makes_room = true;
 }
 
+void object_writer_join_stream(struct object_writer *writer, uint64_t stream)
+{
+    writer->stream = stream;
+}
+
 void object_writer_cancel(struct object_writer *writer)
 {
     writer->is_cancelled = true;
@@ -287,6 +292,7 @@ static void start_put(struct put *put, uint32_t index, uint32_t node)
     op->buf_offset = (size_t)index * put->block_size;
     op->checksums = put->checksums + (size_t)index * put->n_units;
     op->length = put->block_size;
+    op->stream = writer->stream;
     op->makes_room = writer->makes_room;
     op->deadline_ms = put->deadline_ms;
     op->done = put_done;

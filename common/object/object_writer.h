@@ -36,6 +36,7 @@ struct object_writer {
     const uint32_t *nodes;    /* borrowed: ids in placement order */
     uint32_t n_nodes;
     uint32_t n_blocks; /* k + m */
+    uint64_t stream;   /* see object_writer_join_stream() */
     bool makes_room;   /* see object_writer_use_reserve() */
     bool is_rebuild;   /* made by object_rebuild() */
     _Atomic bool is_cancelled;

@@ -120,7 +120,7 @@ static int append_copy(struct block_store *store,
     } else {
         struct iovec iov = { piece.buf->data, piece.length };
         const struct block_payload payload = { &iov, 1, piece.length,
-                                               piece.checksums };
+                                               piece.checksums, 0 };
 
         memcpy(record.checksums, piece.checksums,
                checksum_units(piece.length) * sizeof *piece.checksums);

@@ -64,7 +64,7 @@ static int append(struct block_store *store,
     if (record.length > 0) {
         const struct iovec iov = { entries, record.length };
         const struct block_payload payload = { &iov, 1, record.length,
-                                               record.checksums };
+                                               record.checksums, 0 };
 
         checksum_compute(entries, record.length, record.checksums);
         rc = block_store_append(store, &record, &payload, ret_reservation);

@@ -64,8 +64,13 @@ static int append(struct block_store *store,
                   bool is_direct,
                   struct reservation *ret_reservation)
 {
+    const struct object_id *object = &record->key.object;
+    const struct object_id first = { .session = object->session,
+                                     .serial = payload->stream != 0
+                                                   ? payload->stream
+                                                   : object->serial };
     int rc = segment_set_reserve(
-        &store->set, record->type == RECORD_BLOCK ? &record->key.object : NULL,
+        &store->set, record->type == RECORD_BLOCK ? &first : NULL,
         record_size(record->length), is_direct, ret_reservation);
 
     if (rc == 0) {
@@ -147,6 +152,7 @@ static int put_claimed(struct block_store *store,
                              .key = row->key,
                              .length = payload->length };
     struct block_key key = row->key;
+    bool is_replacement;
     int rc = 0;
 
     if (row->place == 0) {
@@ -156,6 +162,7 @@ static int put_claimed(struct block_store *store,
             pending_mark_indexed(&store->pending, &key);
         }
     }
+    is_replacement = rc == 0;
     if (rc == 0) {
         rc = row->damage != DAMAGE_NONE ? -ENOENT
                                         : compare_stored(store, row, payload);
@@ -170,6 +177,10 @@ static int put_claimed(struct block_store *store,
     }
     memcpy(record.checksums, payload->checksums,
            checksum_units(payload->length) * sizeof *payload->checksums);
+    if (is_replacement) {
+        /* Recovery takes the later copy, and a run may precede the old one. */
+        (void)segment_set_close_runs(&store->set, false);
+    }
     rc = append(store, &record, payload, kind == PUT_DIRECT, ret_reservation);
     if (rc == 0) {
         *row = (struct index_row){

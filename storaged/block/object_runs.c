@@ -54,7 +54,7 @@ struct object_run *object_runs_get(struct object_runs *runs,
     return oldest;
 }
 
-/* A mount starts a new object for each of its streams every second. While
+/* Older mounts name no streams, and start new objects every second. While
  * several large objects have runs, as many new ones get a run at once. */
 static bool expects_streams(const struct object_runs *runs)
 {

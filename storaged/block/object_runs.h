@@ -5,6 +5,8 @@
  * seek. An object therefore gets a run only if it is probably large and
  * another record has followed its last one.
  *
+ * The objects of a stream (PutBlockRequest.stream) count as its first one.
+ *
  * Does no I/O. Not thread-safe: the lock of the segment set guards it. */
 #pragma once
 

@@ -18,8 +18,8 @@
 /* Writeback of a run or of the log's end starts after this many bytes. */
 #define WRITEBACK_SIZE (4u << 20)
 
-/* Room in a run for starting a new page after a sync. */
-#define PADDING_SIZE (3 * DIRECT_ALIGN)
+/* Room in a run for starting a new page after a sync or writeback. */
+#define PADDING_SIZE (4 * DIRECT_ALIGN)
 
 /* A run expires once this many segments follow its own, because a restart would
  * scan them all. */
@@ -124,16 +124,16 @@ bool segment_set_close_runs(struct segment_set *set, bool only_expired)
 /* ----------------------------------------------------------- reservations */
 
 /* Place a reservation at `*next` of its segment. Its writeback excludes the
- * last page unless it `is_last`, because the next record shares that page. */
+ * last page unless it `ends_page`, because the next record shares that page. */
 static void advance(struct reservation *reservation,
                     uint32_t *next,
                     uint32_t *writeback_end,
-                    bool is_last)
+                    bool ends_page)
 {
     reservation->offset = reservation->is_direct ? direct_align(*next) : *next;
     *next = reservation->offset + reservation->size;
-    if (is_last || *next >= *writeback_end + WRITEBACK_SIZE) {
-        uint32_t end = is_last ? *next : *next & ~(DIRECT_ALIGN - 1);
+    if (ends_page || *next >= *writeback_end + WRITEBACK_SIZE) {
+        uint32_t end = ends_page ? *next : *next & ~(DIRECT_ALIGN - 1);
 
         reservation->writeback =
             (struct writeback_range){ reservation->segment->number,
@@ -179,9 +179,10 @@ static int place_locked(struct segment_set *set,
     }
     /* A run ends with a page, so whole pages fit after alignment too. */
     is_last = run->end - run->next < 2 * size;
-    run->is_flushed = false;
+    run->is_flushed = run->next + size >= run->writeback_end + WRITEBACK_SIZE;
     reservation->segment = run->segment;
-    advance(reservation, &run->next, &run->writeback_end, is_last);
+    advance(reservation, &run->next, &run->writeback_end,
+            is_last || run->is_flushed);
     assert(run->next <= run->end);
     if (is_last) {
         close_run_locked(set, run);

@@ -70,7 +70,7 @@ static struct block_key key_of(uint64_t serial, uint32_t i)
 static void put_all(struct bench *bench, uint64_t serial, uint32_t size)
 {
     struct iovec iov = { bench->block->data, size };
-    const struct block_payload payload = { &iov, 1, size, bench->checksums };
+    const struct block_payload payload = { &iov, 1, size, bench->checksums, 0 };
 
     for (uint32_t i = 0; i < bench->n_blocks; i++) {
         struct block_key key = key_of(serial, i);

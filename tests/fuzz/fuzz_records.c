@@ -154,7 +154,8 @@ static bool check_use(struct block_store *store, bool is_forged)
     uint8_t bytes[5000];
     uint32_t checksums[2];
     struct iovec iov = { bytes, sizeof bytes };
-    const struct block_payload payload = { &iov, 1, sizeof bytes, checksums };
+    const struct block_payload payload = { &iov, 1, sizeof bytes, checksums,
+                                           0 };
     uint64_t n_blocks;
     bool is_sound;
     int rc;

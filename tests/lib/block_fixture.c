@@ -247,7 +247,7 @@ int fixture_put(struct block_store *store,
                             { bytes + cut, length / 7 },
                             { bytes + cut + length / 7,
                               length - cut - length / 7 } };
-    const struct block_payload payload = { iov, 4, length, checksums };
+    const struct block_payload payload = { iov, 4, length, checksums, 0 };
     int rc;
 
     ck_assert_ptr_nonnull(bytes);

@@ -174,7 +174,8 @@ ssize_t segment_read(struct disk *disk,
                      int n_iov,
                      int flags)
 {
-    const struct block_payload target = { iov + 1, (size_t)n_iov - 1, 0, NULL };
+    const struct block_payload target = { iov + 1, (size_t)n_iov - 1, 0, NULL,
+                                          0 };
     struct iovec window[WINDOW_PARTS];
     size_t size = 0;
     size_t done = 0;

@@ -100,6 +100,7 @@ struct block_payload {
     size_t n_iov;
     uint32_t length;           /* sum of the iov lengths */
     const uint32_t *checksums; /* borrowed: checksum_units(length) values */
+    uint64_t stream;           /* as in PutBlockRequest */
 };
 
 /* The end of a full segment is the first place of the next one. */

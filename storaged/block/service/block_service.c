@@ -125,6 +125,7 @@ static void put_block(struct block_service *service,
 
     outcome.rc = check_put(service, request, &key, &outcome.msg);
     if (outcome.rc == 0) {
+        payload.stream = message->stream;
         payload.n_iov = rpc_request_payload_iov(request, &payload.iov);
         outcome.rc =
             message->makes_room

@@ -229,7 +229,7 @@ START_TEST(a_live_block_of_zeros_is_not_hollow)
     static uint8_t zeros[LENGTH];
     uint32_t checksums[RECORD_UNITS_MAX];
     struct iovec iov = { zeros, LENGTH };
-    const struct block_payload payload = { &iov, 1, LENGTH, checksums };
+    const struct block_payload payload = { &iov, 1, LENGTH, checksums, 0 };
     struct block_key key = fixture_key(1, 0, 0);
 
     checksum_compute(zeros, LENGTH, checksums);

@@ -563,7 +563,7 @@ START_TEST(record_inside_a_block_is_not_taken_for_one)
     struct block_key outer = fixture_key(2, 0, 0);
     uint32_t checksums[RECORD_UNITS_MAX];
     struct iovec iov;
-    struct block_payload payload = { &iov, 1, 0, checksums };
+    struct block_payload payload = { &iov, 1, 0, checksums, 0 };
     char path[128];
     size_t size;
 

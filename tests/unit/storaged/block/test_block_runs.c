@@ -69,6 +69,28 @@ START_TEST(the_blocks_of_an_object_stay_together)
 }
 END_TEST
 
+START_TEST(the_objects_of_a_stream_stay_together)
+{
+    static uint8_t bytes[LENGTH];
+    struct block_store *store = fixture_open();
+    const struct iovec iov = { bytes, LENGTH };
+    uint32_t checksums[RECORD_UNITS_MAX];
+
+    checksum_compute(bytes, LENGTH, checksums);
+    for (uint32_t i = 0; i < 16; i++) {
+        const struct block_payload payload = { &iov, 1, LENGTH, checksums,
+                                               1 + i % 2 };
+        struct block_key key =
+            fixture_key(payload.stream + i / 8 * 2UL, i / 2 % 4, 0);
+
+        ck_assert_int_eq(block_store_put(store, &key, &payload), 0);
+    }
+    ck_assert_uint_eq(info_of(store, 3, 3).place - info_of(store, 1, 3).place,
+                      4 * record_size(LENGTH) / RECORD_ALIGN);
+    block_store_close(store);
+}
+END_TEST
+
 START_TEST(a_clean_restart_with_open_runs_loses_nothing)
 {
     struct block_store *store;
@@ -158,7 +180,7 @@ static void put_both_ways(struct block_store *store, int fd)
     static uint8_t bytes[LARGE_LENGTH];
     uint32_t checksums[RECORD_UNITS_MAX];
     struct iovec iov[2] = { { bytes, 5 }, { bytes + 5, sizeof bytes - 5 } };
-    const struct block_payload payload = { iov, 2, sizeof bytes, checksums };
+    const struct block_payload payload = { iov, 2, sizeof bytes, checksums, 0 };
 
     (void)fd;
     for (uint32_t i = 0; i < 24; i++) {
@@ -288,6 +310,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, fixture_setup, fixture_teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, the_blocks_of_an_object_stay_together, 0, 2);
+    tcase_add_test(tcase, the_objects_of_a_stream_stay_together);
     tcase_add_test(tcase, a_clean_restart_with_open_runs_loses_nothing);
     tcase_add_loop_test(tcase, a_crash_loses_no_block_of_an_open_run, 0, 4);
     tcase_add_test(tcase, a_crash_revives_no_block_above_an_open_run);

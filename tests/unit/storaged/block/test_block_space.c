@@ -149,7 +149,7 @@ START_TEST(what_makes_room_may_take_of_the_reserve)
     static const uint8_t byte = 1;
     struct iovec iov = { (void *)(uintptr_t)&byte, 1 };
     uint32_t checksum;
-    struct block_payload payload = { &iov, 1, 1, &checksum };
+    struct block_payload payload = { &iov, 1, 1, &checksum, 0 };
     struct block_key key = fixture_key(1, 0, 0);
     struct block_store *store = fixture_open();
     struct block_store_stats stats;

@@ -283,7 +283,7 @@ START_TEST(bytes_that_fail_their_checksum_are_refused)
     struct block_key key = fixture_key(1, 0, 0);
     uint32_t checksums[3];
     struct iovec iov = { malloc(sizeof bytes), sizeof bytes };
-    struct block_payload payload = { &iov, 1, sizeof bytes, checksums };
+    struct block_payload payload = { &iov, 1, sizeof bytes, checksums, 0 };
 
     memcpy(iov.iov_base, bytes, sizeof bytes);
     checksum_compute(bytes, sizeof bytes, checksums);

@@ -252,7 +252,7 @@ static void put(size_t node, const struct block_key *key)
     uint32_t checksums[RECORD_UNITS_MAX];
     struct iovec iov = { bytes, stripe_size(key->stripe) };
     struct block_payload payload = { &iov, 1, stripe_size(key->stripe),
-                                     checksums };
+                                     checksums, 0 };
 
     fill(key->object.serial, key->stripe, bytes);
     checksum_compute(bytes, payload.length, checksums);
