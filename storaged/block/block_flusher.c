@@ -115,6 +115,7 @@ static int64_t step(void *context)
     struct block_store *store = context;
     size_t n_rows = pending_count(&store->pending);
     bool is_due = clock_mono_ms() >= next_flush_ms(store);
+    bool has_runs;
 
     segment_set_start_writeback(&store->set);
     if (segment_set_dirty_ms(&store->set) >= SYNC_MS &&
@@ -133,8 +134,9 @@ static int64_t step(void *context)
     }
     shrink_index(store);
     direct_buf_trim();
-    if (segment_set_close_runs(&store->set, true) &&
-        next_delay_ms(store) > RUNS_MS) {
+    has_runs = segment_set_close_runs(&store->set, true);
+    segment_set_trim(&store->set);
+    if (has_runs && next_delay_ms(store) > RUNS_MS) {
         return RUNS_MS;
     }
     return next_delay_ms(store);

@@ -123,6 +123,7 @@ int segment_set_add(struct segment_set *set, const struct segment_file *file)
         segment->tail = tail;
         segment->writeback_end = tail;
         set->dir_dirty = true;
+        set->next_trim = file->number;
         set->active = tail < set->size_max ? segment : NULL;
     }
     (void)pthread_mutex_unlock(&set->lock);
@@ -625,6 +626,41 @@ void segment_set_remeasure(struct segment_set *set, uint64_t number)
     segment->measured = false;
     (void)pthread_mutex_unlock(&set->lock);
     (void)segment_set_measure(set, segment);
+}
+
+/* Returns false if the segment may still grow. Releases the lock meanwhile. */
+static bool trim_locked(struct segment_set *set, struct segment *segment)
+{
+    off_t end = (segment->tail + PAGE_LIMIT - 1) & ~(PAGE_LIMIT - 1);
+    bool is_idle;
+
+    (void)segment_set_completed_locked(set, segment, &is_idle);
+    if (segment == set->active || !is_idle) {
+        return false;
+    }
+    if (use_locked(set, segment) == 0) {
+        (void)pthread_mutex_unlock(&set->lock);
+        (void)fallocate(segment->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                        end, 8 * (off_t)SEGMENT_SIZE_MAX);
+        (void)pthread_mutex_lock(&set->lock);
+        segment->measured = false;
+        (void)measure_locked(set, segment);
+        release_locked(set, segment);
+    }
+    return true;
+}
+
+void segment_set_trim(struct segment_set *set)
+{
+    (void)pthread_mutex_lock(&set->lock);
+    for (; set->next_trim <= set->last_number; set->next_trim++) {
+        struct segment **found = find_locked(set, set->next_trim);
+
+        if (found != NULL && !trim_locked(set, *found)) {
+            break;
+        }
+    }
+    (void)pthread_mutex_unlock(&set->lock);
 }
 
 void segment_set_mark_covered(struct segment_set *set, struct segment *segment)

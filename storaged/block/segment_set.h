@@ -70,6 +70,7 @@ struct segment_set {
     /* highest segment number so far; none is reused while the set exists, so
      * places increase */
     uint64_t last_number;
+    uint64_t next_trim;     /* see segment_set_trim() */
     size_t next_check;      /* see segment_set_check_files() */
     uint64_t allocated;     /* sum of the segments' `allocated` */
     int64_t dirty_since_ms; /* clock_mono_ms() of the oldest change that no
@@ -187,6 +188,11 @@ int64_t segment_set_dirty_ms(struct segment_set *set);
  * Errors: those of unlink(2); the segment then remains. */
 MUST_CHECK int segment_set_remove(struct segment_set *set,
                                   struct segment *segment);
+
+/* Free what is allocated beyond the end of the newly sealed segments. XFS would
+ * keep as much as their size for minutes, and the set would count it until the
+ * next start. A failure only wastes that space. One call at a time. */
+void segment_set_trim(struct segment_set *set);
 
 /* Bytes that a segment takes on the disk. */
 uint64_t segment_set_measure(struct segment_set *set, struct segment *segment);

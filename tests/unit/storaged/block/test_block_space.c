@@ -1,8 +1,10 @@
 /* Room in a block store: what deleting gives back, and full disks. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <check.h>
 
@@ -119,6 +121,37 @@ START_TEST(segment_without_live_blocks_is_removed)
         store = fixture_open();
     }
     block_store_close(store);
+}
+END_TEST
+
+/* The test allocates as XFS does. ext4 neither does so nor punches there. */
+START_TEST(a_sealed_segment_keeps_no_space_beyond_its_end)
+{
+    struct block_key first = fixture_key(1, 0, 0);
+    struct block_key second = fixture_key(2, 0, 0);
+    struct block_store_stats stats;
+    struct block_store *store;
+    char path[128];
+    int fd;
+
+    if (mount("tmpfs", fixture_dir, "tmpfs", 0, NULL) < 0) {
+        return; /* needs privileges */
+    }
+    fixture_options.segment_size = 2 << 20;
+    store = fixture_open();
+    ck_assert_int_eq(fixture_put(store, &first, 0, 1 << 20), 0);
+    ck_assert(fixture_segment(0, path));
+    fd = open(path, O_RDWR | O_CLOEXEC);
+    ck_assert_int_eq(fallocate(fd, FALLOC_FL_KEEP_SIZE, 0, 4 << 20), 0);
+    (void)close(fd);
+    ck_assert_int_eq(fixture_put(store, &second, 0, 1 << 20), 0);
+    do {
+        (void)usleep(10000);
+        ck_assert_int_eq(block_store_stats(store, &stats), 0);
+    } while (stats.used > 3 << 20);
+    ck_assert_int_eq(fixture_check(store, &first, 0, 1 << 20), 0);
+    block_store_close(store);
+    ck_assert_int_eq(umount(fixture_dir), 0);
 }
 END_TEST
 
@@ -282,6 +315,7 @@ int main(void)
     tcase_add_loop_test(deleting, deleting_gives_space_back, 0,
                         N(delete_sizes));
     tcase_add_test(deleting, segment_without_live_blocks_is_removed);
+    tcase_add_test(deleting, a_sealed_segment_keeps_no_space_beyond_its_end);
     tcase_add_test(deleting, too_many_objects_at_once_are_refused);
     suite_add_tcase(suite, deleting);
     tcase_add_checked_fixture(trouble, fixture_setup, fixture_teardown);
