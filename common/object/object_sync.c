@@ -383,8 +383,11 @@ static bool can_use_spares(const struct sync *sync)
     uint32_t n_up = 0;
 
     for (uint32_t node = 0; node < writer->n_nodes; node++) {
+        uint32_t id = writer->nodes[node];
+
         n_up += ((sync->failed | sync->running) & 1u << node) == 0 &&
-                io->is_up(io, writer->nodes[node]);
+                (io->is_up(io, id) ||
+                 (sync->failed != 0 && block_io_is_slow(io, id)));
     }
     return (sync->failed != 0 || awaits_only_slow_nodes(sync, 0)) &&
            n_up >= writer->policy.min_write && !is_enough(writer) &&

@@ -25,6 +25,13 @@
  * processor's cache for the checksums. */
 #define TILE_SIZE ((size_t)8 * CHECKSUM_UNIT)
 
+/* The worst nodes that may be sent a block. */
+enum resort {
+    RESORT_UP,
+    RESORT_SLOW,
+    RESORT_DOWN
+};
+
 /* One call of object_writer_put(). Masks have bit i set for block i, or for
  * node i of the object's list. */
 struct put {
@@ -38,6 +45,7 @@ struct put {
     int64_t deadline_ms;
     int64_t pause_ms;     /* backoff before failed nodes are retried */
     int64_t retry_ms;     /* time of that retry; INT64_MAX: none */
+    int64_t resort_ms;    /* when slow nodes have had their chance */
     int64_t straggler_ms; /* when the remaining puts are cancelled */
     uint32_t stored;      /* blocks */
     uint32_t running;     /* blocks */
@@ -303,14 +311,16 @@ static void start_put(struct put *put, uint32_t index, uint32_t node)
     io->start(io, put->queue, op);
 }
 
-static bool can_take(const struct put *put, uint32_t node, bool even_down)
+static bool can_take(const struct put *put, uint32_t node, enum resort resort)
 {
     const struct object_writer *writer = put->writer;
     struct block_io *io = writer->objio->config.io;
 
     return node < writer->n_nodes &&
            ((put->failed | put->taken) & 1u << node) == 0 &&
-           (even_down || io->is_up(io, writer->nodes[node]));
+           (resort == RESORT_DOWN || io->is_up(io, writer->nodes[node]) ||
+            (resort == RESORT_SLOW &&
+             block_io_is_slow(io, writer->nodes[node])));
 }
 
 /* A number that grows with the blocks of the stripe that the zone of list entry
@@ -328,7 +338,7 @@ static uint32_t count_in_domain(const struct put *put, uint32_t node)
     for (uint32_t i = 0; i < writer->n_blocks; i++) {
         bool is_sent = ((put->stored | put->running) & 1u << i) != 0;
 
-        if (is_sent || can_take(put, i, false)) {
+        if (is_sent || can_take(put, i, RESORT_UP)) {
             uint32_t holder = writer->nodes[is_sent ? put->nodes[i] : i];
 
             n += costs[placement_overlap(writer->place.placement, holder,
@@ -342,19 +352,19 @@ static uint32_t count_in_domain(const struct put *put, uint32_t node)
  * spare of a failure domain with the fewest blocks. */
 static uint32_t choose_node(const struct put *put,
                             uint32_t index,
-                            bool even_down)
+                            enum resort resort)
 {
     const struct object_writer *writer = put->writer;
     uint32_t best = NO_NODE;
     uint32_t best_count = UINT32_MAX;
 
-    if (can_take(put, index, even_down)) {
+    if (can_take(put, index, resort)) {
         return index;
     }
     for (uint32_t i = writer->n_blocks; i < writer->n_nodes && best_count > 0;
          i++) {
         uint32_t count =
-            can_take(put, i, even_down) ? count_in_domain(put, i) : UINT32_MAX;
+            can_take(put, i, resort) ? count_in_domain(put, i) : UINT32_MAX;
 
         if (count < best_count) {
             best = i;
@@ -366,11 +376,11 @@ static uint32_t choose_node(const struct put *put,
 
 /* Start a put of every block that is neither stored nor in flight, if a node is
  * available for it. */
-static void start_puts(struct put *put, bool even_down)
+static void start_puts(struct put *put, enum resort resort)
 {
     for (uint32_t i = 0; i < put->writer->n_blocks; i++) {
         if (((put->stored | put->running) & 1u << i) == 0) {
-            uint32_t node = choose_node(put, i, even_down);
+            uint32_t node = choose_node(put, i, resort);
 
             if (node != NO_NODE) {
                 start_put(put, i, node);
@@ -384,12 +394,12 @@ static bool is_enough(const struct put *put)
     return count_bits(put->stored) >= put->writer->policy.min_write;
 }
 
-static bool has_free_spare(const struct put *put)
+static bool has_free_spare(const struct put *put, enum resort resort)
 {
     const struct object_writer *writer = put->writer;
 
     for (uint32_t i = writer->n_blocks; i < writer->n_nodes; i++) {
-        if (can_take(put, i, false)) {
+        if (can_take(put, i, resort)) {
             return true;
         }
     }
@@ -421,6 +431,8 @@ static bool awaits_only_slow_nodes(const struct put *put, int64_t now_ms)
  * nodes get no grace. */
 static bool is_held_up(struct put *put, int64_t now_ms)
 {
+    bool are_slow;
+
     if (now_ms >= put->deadline_ms) {
         return true;
     }
@@ -430,11 +442,13 @@ static bool is_held_up(struct put *put, int64_t now_ms)
     if (put->straggler_ms == INT64_MAX) {
         put->straggler_ms = now_ms + grace_ms(put);
     }
-    if (now_ms < put->straggler_ms && !awaits_only_slow_nodes(put, now_ms)) {
+    are_slow = awaits_only_slow_nodes(put, now_ms);
+    if (now_ms < put->straggler_ms && !are_slow) {
         return false;
     }
     put->straggler_ms = INT64_MAX;
-    return is_enough(put) || has_free_spare(put);
+    return is_enough(put) ||
+           has_free_spare(put, are_slow ? RESORT_UP : RESORT_SLOW);
 }
 
 static void cancel_running(struct put *put)
@@ -531,6 +545,24 @@ static int64_t next_round(struct put *put, int64_t now_ms)
     return clock_mono_ms();
 }
 
+/* Nodes that seem down come last, because each may cost a grace period. */
+static void start_best_puts(struct put *put, int64_t now_ms)
+{
+    uint32_t running;
+
+    start_puts(put, RESORT_UP);
+    running = put->running;
+    if (count_bits(put->stored | running) < put->writer->policy.min_write) {
+        start_puts(put, RESORT_SLOW);
+    }
+    if (put->running != running) {
+        put->resort_ms = earlier(put->resort_ms, now_ms + PUT_GRACE_MS);
+    }
+    if (!is_enough(put) && (put->running == 0 || now_ms >= put->resort_ms)) {
+        start_puts(put, RESORT_DOWN);
+    }
+}
+
 static int store(struct put *put)
 {
     int64_t now_ms = clock_mono_ms();
@@ -540,10 +572,7 @@ static int store(struct put *put)
             put->deadline_ms = now_ms;
         }
         if (now_ms < put->deadline_ms) {
-            start_puts(put, false);
-        }
-        if (now_ms < put->deadline_ms && put->running == 0 && !is_enough(put)) {
-            start_puts(put, true);
+            start_best_puts(put, now_ms);
         }
         if (put->running != 0) {
             now_ms = wait_for_puts(put, now_ms);
@@ -582,6 +611,7 @@ static int put_stripe(struct object_writer *writer,
     put.pause_ms = RETRY_MS_MIN;
     put.straggler_ms = INT64_MAX;
     put.retry_ms = INT64_MAX;
+    put.resort_ms = INT64_MAX;
     put.rc = -ETIMEDOUT;
     put.checksums =
         malloc((size_t)put.n_units * writer->n_blocks * sizeof *put.checksums);

@@ -470,6 +470,30 @@ START_TEST(sync_uses_spares_for_two_nodes_that_turn_slow)
 }
 END_TEST
 
+/* The two are known to be down, or hang unnoticed, or die after the put. */
+START_TEST(a_slow_spare_replaces_one_of_two_dead_nodes)
+{
+    struct cluster *c = new_cluster(7, &ec42);
+
+    begin_object(c, STRIPE);
+    block_fake_set_mode(c->fake, c->nodes[6], FAKE_SLOW);
+    if (_i == 2) {
+        put_all(c);
+    }
+    for (uint32_t i = 0; i < 2; i++) {
+        block_fake_set_mode(c->fake, c->nodes[i],
+                            _i == 1 ? FAKE_HUNG : FAKE_DOWN);
+        block_fake_set_delay(c->fake, c->nodes[i], _i == 0 ? LONG_MS : 0);
+    }
+    if (_i != 2) {
+        put_all(c);
+    }
+    ck_assert_int_eq(object_writer_sync(c->writer), 0);
+    ck_assert_uint_eq(block_fake_count(c->fake, c->nodes[6]), 1);
+    free_cluster(c);
+}
+END_TEST
+
 START_TEST(what_sync_promised_outlives_a_power_cut)
 {
     struct cluster *c = new_cluster(7, &small42);
@@ -539,6 +563,8 @@ int main(void)
     tcase_add_loop_test(writes, a_slow_node_gets_no_grace, 0, 2);
     tcase_add_test(writes, slow_nodes_are_used_as_far_as_min_write_needs_them);
     tcase_add_test(writes, sync_uses_spares_for_two_nodes_that_turn_slow);
+    tcase_add_loop_test(writes, a_slow_spare_replaces_one_of_two_dead_nodes, 0,
+                        3);
     tcase_add_test(writes, what_sync_promised_outlives_a_power_cut);
     suite_add_tcase(suite, writes);
     return run_suite(suite);
