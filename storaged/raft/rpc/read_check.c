@@ -184,9 +184,8 @@ static uint64_t rank(const struct read_check *check, const struct node *node)
 {
     const struct rpc_peer *peer =
         check->config.peer(check->config.peer_context, node->id);
-    uint64_t trouble = peer == NULL || !rpc_peer_is_up(peer) ? 2
-                       : node->is_slow                       ? 1
-                                                             : 0;
+    uint64_t trouble =
+        (peer == NULL || !rpc_peer_is_up(peer) ? 2u : 0u) + node->is_slow;
 
     return trouble << 32 | (uint32_t)(node->id - check->config.node);
 }

@@ -10,6 +10,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "common/rpc/rpc_peer.h"
 #include "proto/raft.pb-c.h"
 #include "storaged/raft/rpc/read_check.h"
 #include "tests/run_suite.h"
@@ -559,13 +560,16 @@ START_TEST(stopping_refuses_what_waits)
 }
 END_TEST
 
-/* It delays the reads that asked it, and no later ones. */
+/* It delays the reads that asked it, and no later ones, even if all voters
+ * are avoided. */
 START_TEST(a_silent_node_delays_reads_once)
 {
     int64_t fallback_ms = 300;
     unsigned n_slow = 0; /* reads that a busy machine has made fall back */
 
     open_world(2, fallback_ms, SOON_MS);
+    rpc_peer_route(w.nodes[2].peer, _i == 1, NULL);
+    rpc_peer_route(w.nodes[3].peer, _i == 1, NULL);
     set_silent(2, true);
     ck_assert_int_eq(read_once(0), 0);
     for (int i = 0; i < 20; i++) {
@@ -782,7 +786,7 @@ static Suite *suite(void)
     tcase_add_test(tc, a_lone_voter_asks_nobody);
     tcase_add_test(tc, who_does_not_lead_is_refused_at_once);
     tcase_add_test(tc, stopping_refuses_what_waits);
-    tcase_add_test(tc, a_silent_node_delays_reads_once);
+    tcase_add_loop_test(tc, a_silent_node_delays_reads_once, 0, 2);
     tcase_add_test(tc, a_dead_node_delays_no_read);
     tcase_add_test(tc, a_node_that_answers_again_is_asked_again);
     tcase_add_test(tc, a_node_that_comes_back_is_asked_again);
