@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/object/objio_impl.h"
@@ -11,6 +12,12 @@
 /* The stream is full with so many blocks, or bytes of their stripes. */
 #define SLOTS_MAX   64u
 #define WINDOW_SIZE (32u << 20)
+
+/* Behind a slow link or disk, so many gets would time out together. So the
+ * stream takes one more block for each that arrives within PROMPT_MS, and one
+ * fewer for each other. */
+#define SLOTS_FIRST 2u
+#define PROMPT_MS   500
 
 /* A get may take this many times as long as a single read, because it queues
  * behind the others, and its node puts clients first. */
@@ -26,6 +33,7 @@ struct slot {
     void *context;           /* borrowed */
     uint32_t size;           /* of the stripe's blocks, unless compressed */
     uint32_t untried;        /* has a node, and no get has been started */
+    int64_t begin_ms;
     uint32_t running;
     uint32_t have;
     uint32_t abortable;              /* its node was up when the get began */
@@ -39,6 +47,7 @@ struct restore_stream {
     struct block_queue *queue; /* borrowed: the thread's */
     size_t first;              /* the oldest of `slots`, a ring */
     size_t n;
+    size_t n_max;
     size_t window; /* bytes of their stripes */
     struct slot slots[SLOTS_MAX];
 };
@@ -186,6 +195,7 @@ void restore_stream_add(struct restore_stream *stream,
     *slot = (struct slot){ .object = *object,
                            .block = *block,
                            .context = context,
+                           .begin_ms = clock_mono_ms(),
                            .size = stripe_block_size(length, object->k) };
     slot->block.object = &slot->object;
     stream->window += (size_t)slot->size * object->k;
@@ -291,6 +301,9 @@ void restore_stream_remove(struct restore_stream *stream)
     for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
         buf_unref(slot->bufs[i]);
     }
+    stream->n_max = clock_mono_ms() - slot->begin_ms < PROMPT_MS
+                        ? MIN(stream->n_max + 1, SLOTS_MAX)
+                        : MAX(MIN(stream->n_max, stream->n) - 1, 1);
     stream->window -= (size_t)slot->size * slot->object.k;
     stream->first = (stream->first + 1) % SLOTS_MAX;
     stream->n--;
@@ -306,7 +319,7 @@ bool restore_stream_is_empty(const struct restore_stream *stream)
 /* Even the largest stripes overlap. */
 bool restore_stream_is_full(const struct restore_stream *stream)
 {
-    return stream->n == SLOTS_MAX ||
+    return stream->n >= stream->n_max ||
            (stream->n > 1 && stream->window >= WINDOW_SIZE);
 }
 
@@ -323,6 +336,7 @@ int restore_stream_new(struct objio *objio, struct restore_stream **ret_stream)
     stream->objio = objio;
     stream->io = io;
     stream->queue = queue;
+    stream->n_max = SLOTS_FIRST;
     *ret_stream = stream;
     return 0;
 }

@@ -121,11 +121,24 @@ static void check_rebuilt(uint32_t stripe, uint32_t index)
     ck_assert_mem_eq(buf->data + offset, original[stripe][index], size);
 }
 
+START_TEST(a_source_that_lags_gets_one_read_at_a_time)
+{
+    block_fake_set_delay(fake, home(0), 600);
+    check_restored(0, 1, 0);
+    add(1, 1, 0);
+    ck_assert(restore_stream_is_full(stream));
+}
+END_TEST
+
 START_TEST(many_blocks_are_read_at_once_and_only_once)
 {
-    uint64_t expected = block_fake_started(fake, BLOCK_GET);
+    uint64_t expected;
     uint32_t n = 0;
 
+    for (uint32_t i = 0; i < 64; i++) {
+        check_restored(0, 0, 0);
+    }
+    expected = block_fake_started(fake, BLOCK_GET);
     for (; !restore_stream_is_full(stream); n++) {
         add(n % 3, n / 3 % N, 0);
         expected += K;
@@ -246,6 +259,7 @@ int main(void)
     tcase_add_test(tcase, a_source_that_has_it_not_does_no_harm);
     tcase_add_test(tcase, what_is_lost_is_not_made_up);
     tcase_add_test(tcase, blocks_that_cannot_be_are_refused);
+    tcase_add_test(tcase, a_source_that_lags_gets_one_read_at_a_time);
     tcase_add_test(tcase, many_blocks_are_read_at_once_and_only_once);
     tcase_add_test(tcase, a_slow_node_is_read_only_if_it_is_needed);
     tcase_add_test(tcase, blocks_are_searched_if_the_chosen_nodes_have_too_few);
