@@ -6,6 +6,7 @@
 #include "cli/help_options.h"
 #include "cli/tree_arguments.h"
 #include "common/buf.h"
+#include "common/log.h"
 #include "ctl/tree/transfer_exec.h"
 #include "ctl/util/newest_map.h"
 
@@ -118,6 +119,7 @@ int main(int argc, char **argv)
     int rc;
 
     buf_tune_malloc();
+    log_set_level(LOG_WARN);
     rc = tree_arguments_parse(groups, argc, argv, &call, &msg);
     rc = rc == 0 ? dispatch(&call, argv) : tree_call_fail(NULL, rc, &msg);
     tree_call_close(&call);
