@@ -174,9 +174,9 @@ static int run_metered(struct disk_probe *probe,
     int rc;
 
     probe->is_large = meter->wants_large_probes;
-    disk_meter_begin_probe(meter);
+    disk_meter_begin_probe(meter, probe->is_large);
     rc = disk_probe_run(probe, path);
-    disk_meter_end_probe(meter);
+    disk_meter_end_probe(meter, probe->is_large);
     return rc;
 }
 

@@ -3,6 +3,7 @@
 #include "storaged/health/disk_meter.h"
 
 #include <glob.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -99,13 +100,52 @@ void disk_meter_init(struct disk_meter *meter, const char *dir)
     (void)disk_meter_sample(meter, 0);
 }
 
-void disk_meter_begin_probe(struct disk_meter *meter)
+/* Update the totals of the devices. Returns false if there are no counters. */
+static bool read_devices(const struct disk_meter *meter,
+                         struct disk_sample totals[2])
 {
+    double n[N_FIELDS];
+    size_t i = 0;
+
+    for (; i < 2 && read_numbers(meter->devices[i], "stat", n); i++) {
+        totals[i].busy_ms = n[IO_TICKS];
+        totals[i].work_ms = pace_rules_work_ms(
+            n[READS] + n[WRITES] + n[DISCARDS],
+            (n[READ_SECTORS] + n[WRITE_SECTORS]) * SECTOR_SIZE);
+    }
+    return i > 0;
+}
+
+static void raise_to_growth(struct disk_sample *sample,
+                            struct disk_sample before,
+                            struct disk_sample after)
+{
+    sample->busy_ms = MAX(sample->busy_ms, after.busy_ms - before.busy_ms);
+    sample->work_ms = MAX(sample->work_ms, after.work_ms - before.work_ms);
+}
+
+void disk_meter_begin_probe(struct disk_meter *meter, bool is_large)
+{
+    if (is_large) {
+        (void)read_devices(meter, meter->before_test);
+    }
     meter->probing_ms -= clock_mono_ms();
 }
 
-void disk_meter_end_probe(struct disk_meter *meter)
+/* A disk without counters passes the test. */
+void disk_meter_end_probe(struct disk_meter *meter, bool is_large)
 {
+    if (is_large) {
+        struct disk_sample test = { 1, pace_rules_work_ms(PROBE_REQUESTS, 0),
+                                    0 };
+        struct disk_sample after[2] = { 0 };
+
+        (void)read_devices(meter, after);
+        for (size_t i = 0; i < 2; i++) {
+            raise_to_growth(&test, meter->before_test[i], after[i]);
+        }
+        meter->tested = test.busy_ms / test.work_ms;
+    }
     meter->probing_ms += clock_mono_ms();
     meter->n_probes++;
 }
@@ -117,19 +157,13 @@ static void update_totals(struct disk_meter *meter)
     struct disk_totals *totals = &meter->totals;
     int64_t probing_ms = meter->probing_ms;
     double n[N_FIELDS];
-    size_t i = 0;
 
     totals->probes.busy_ms =
         (double)(probing_ms < 0 ? probing_ms + clock_mono_ms() : probing_ms);
     totals->probes.work_ms =
         pace_rules_work_ms((double)meter->n_probes * PROBE_REQUESTS, 0);
-    for (; i < 2 && read_numbers(meter->devices[i], "stat", n); i++) {
-        totals->devices[i].busy_ms = n[IO_TICKS];
-        totals->devices[i].work_ms = pace_rules_work_ms(
-            n[READS] + n[WRITES] + n[DISCARDS],
-            (n[READ_SECTORS] + n[WRITE_SECTORS]) * SECTOR_SIZE);
-    }
-    if ((i == 0 || totals->devices[0].work_ms <= 0) &&
+    if ((!read_devices(meter, totals->devices) ||
+         totals->devices[0].work_ms <= 0) &&
         read_numbers("/proc/self", "io", n)) {
         totals->process_ms =
             pace_rules_work_ms(n[READ_BYTES] / GUESSED_READ_SIZE +
@@ -138,19 +172,12 @@ static void update_totals(struct disk_meter *meter)
     }
 }
 
-static void raise_to_growth(struct disk_sample *sample,
-                            struct disk_sample before,
-                            struct disk_sample after)
-{
-    sample->busy_ms = MAX(sample->busy_ms, after.busy_ms - before.busy_ms);
-    sample->work_ms = MAX(sample->work_ms, after.work_ms - before.work_ms);
-}
-
 struct disk_sample disk_meter_sample(struct disk_meter *meter,
                                      int64_t elapsed_ms)
 {
     const struct disk_totals before = meter->totals;
-    struct disk_sample sample = { 0, 0 };
+    struct disk_sample sample = { .tested =
+                                      atomic_exchange(&meter->tested, 0) };
 
     update_totals(meter);
     meter->backlog_ms += meter->totals.process_ms - before.process_ms;

@@ -18,6 +18,8 @@ struct disk_meter {
      * began has been subtracted, which makes the value negative. */
     _Atomic int64_t probing_ms;
     _Atomic uint64_t n_probes;
+    _Atomic double tested;             /* for the next sample */
+    struct disk_sample before_test[2]; /* the probing thread's: `devices` */
 
     /* Private, and the sampling thread's. */
     char devices[2][PATH_MAX]; /* in sysfs: the filesystem's, the physical */
@@ -32,8 +34,8 @@ struct disk_meter {
 void disk_meter_init(struct disk_meter *meter, const char *dir);
 
 /* One thread calls these around each disk_probe_run(). */
-void disk_meter_begin_probe(struct disk_meter *meter);
-void disk_meter_end_probe(struct disk_meter *meter);
+void disk_meter_begin_probe(struct disk_meter *meter, bool is_large);
+void disk_meter_end_probe(struct disk_meter *meter, bool is_large);
 
 /* What the disk has done in the `elapsed_ms` since the last call. For one
  * thread. */

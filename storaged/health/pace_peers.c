@@ -22,6 +22,24 @@
 
 /* ----------------------------------------------------------------- choosing */
 
+/* Where another node is, in the order of preference. */
+enum location {
+    OWN_ZONE,
+    OTHER_ZONE,
+    OWN_HOST
+};
+
+static enum location locate(const struct cluster_node *node,
+                            const struct cluster_node *own)
+{
+    if (rpc_address_is_loopback(node->address) ||
+        rpc_address_host_key(node->address) ==
+            rpc_address_host_key(own->address)) {
+        return OWN_HOST;
+    }
+    return node->zone == own->zone ? OWN_ZONE : OTHER_ZONE;
+}
+
 static bool is_new_host(const struct pace_peers *peers, const char *address)
 {
     uint64_t host = rpc_address_host_key(address);
@@ -31,8 +49,7 @@ static bool is_new_host(const struct pace_peers *peers, const char *address)
             return false;
         }
     }
-    return !rpc_address_is_loopback(address) &&
-           rpc_address_host_key(rpc_peer_address(peers->self)) != host;
+    return true;
 }
 
 static void consider(struct pace_peers *peers, const struct cluster_node *node)
@@ -42,7 +59,12 @@ static void consider(struct pace_peers *peers, const struct cluster_node *node)
 
     if (is_sound && !node->is_dead &&
         (!peers->is_for_link || is_new_host(peers, node->address))) {
+        uint32_t us = path_watch_distance_us(peers->rpc, node->id);
+
         peers->list[peers->n++] = peer;
+        if (us != 0 && (peers->distance_us == 0 || us < peers->distance_us)) {
+            peers->distance_us = us;
+        }
     }
 }
 
@@ -58,13 +80,16 @@ void pace_peers_choose(struct pace_peers *peers,
         rpc_client_node(peers->rpc, self, own->address, &peers->self) != 0) {
         return;
     }
-    for (unsigned pass = 0; pass < 2; pass++) {
+    for (unsigned pass = OWN_ZONE; pass <= OWN_HOST; pass++) {
+        if (pass == OWN_HOST && (peers->is_for_link || peers->n > 0)) {
+            break;
+        }
         for (size_t i = 1; i < n && peers->n < PACE_PEERS_MAX; i++) {
             size_t distance = i % 2 != 0 ? (i + 1) / 2 : n - i / 2;
             const struct cluster_node *node =
                 &map->nodes[((size_t)(own - map->nodes) + distance) % n];
 
-            if ((node->zone == own->zone) == (pass == 0)) {
+            if (locate(node, own) == pass) {
                 consider(peers, node);
             }
         }
@@ -172,7 +197,8 @@ static double time_echo(const struct pace_peers *peers,
 struct link_sample pace_peers_test_link(const struct pace_peers *peers,
                                         struct buf *ballast)
 {
-    struct link_sample sample = { PACE_UNKNOWN, 0, PACE_UNKNOWN, 0 };
+    struct link_sample sample = { PACE_UNKNOWN, 0, PACE_UNKNOWN, 0,
+                                  peers->distance_us / 1e3 };
     int64_t begin_ms = clock_mono_ms();
     double bytes = peers->n > 0 ? count_traffic() : 0;
     size_t n = 0;
@@ -190,7 +216,7 @@ struct link_sample pace_peers_test_link(const struct pace_peers *peers,
             continue;
         }
         sample.echo_ms = n++ == 0 ? took_ms : MIN(sample.echo_ms, took_ms);
-        if (took_ms < PACE_ECHO_SOUND_MS) {
+        if (!pace_rules_is_echo_poor(&sample)) {
             return sample;
         }
         sample.local_ms += time_echo(peers, peers->self, ballast, false);

@@ -24,10 +24,13 @@ struct pace_peers {
     struct rpc_peer *self;
     struct rpc_peer *list[PACE_PEERS_MAX];
     size_t n;
+    uint32_t distance_us; /* to the nearest of them; 0: unknown */
 };
 
 /* Choose the nodes next to `self` in the map to which the path is sound, first
- * those of its zone. For a link, each is on another host. */
+ * those of its zone. They are on other hosts, because the nodes of a host
+ * share its link, controller and SSD. Only disks on the sole host are compared
+ * with each other. */
 void pace_peers_choose(struct pace_peers *peers,
                        const struct cluster_map *map,
                        uint32_t self);

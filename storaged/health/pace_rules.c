@@ -18,9 +18,20 @@
 #define EXCESS_MS 1400.0 /* more than a drive needs to flush its cache */
 #define SLACK_MS  50.0   /* for requests that complete in the next sample */
 
+/* A disk that is this busy and slow is tested, until it passes. */
+#define TEST_BUSY_MS  100.0
+#define TEST_SLOWNESS 1.5
+#define TEST_REST_MS  6000
+#define TESTS_FAILED  3u
+
 #define HOLD_MS_MIN 6000
 #define HOLD_MS_MAX 300000
 #define RELAPSE_MS  30000
+
+/* An echo takes 9 ms at 1 Gbit/s, and 84 ms at 100 Mbit/s. The windows of TCP
+ * and HTTP/2 also need round trips to open, in each direction. */
+#define ECHO_SOUND_MS    40.0
+#define ECHO_ROUND_TRIPS 20
 
 /* More than a link of 100 Mbit/s carries in both directions together. */
 #define BUSY_BYTES_PER_MS 40e3
@@ -36,6 +47,27 @@ static void acquit(struct disk_pace *pace)
     pace->excess_ms = 0;
 }
 
+/* In small requests, the seeks hide a low transfer rate. */
+static void add_test(struct disk_pace *pace,
+                     struct disk_sample sample,
+                     int64_t now_ms)
+{
+    if (sample.tested >= DISK_FACTOR) {
+        pace->tested = sample.tested;
+        pace->n_failed = MIN(pace->n_failed + 1, TESTS_FAILED);
+    } else if (sample.tested > 0) {
+        pace->tested = 0;
+        pace->n_failed = 0;
+        pace->wants_test = false;
+        pace->rested_ms = now_ms + TEST_REST_MS;
+    }
+    pace->slowness = MAX(pace->slowness, pace->tested);
+    pace->wants_test |=
+        pace->state == DISK_PACE_SLOW || pace->n_failed > 0 ||
+        (now_ms >= pace->rested_ms && sample.busy_ms >= TEST_BUSY_MS &&
+         pace->slowness >= TEST_SLOWNESS);
+}
+
 bool pace_rules_add_sample(struct disk_pace *pace,
                            struct disk_sample sample,
                            int64_t now_ms)
@@ -45,13 +77,16 @@ bool pace_rules_add_sample(struct disk_pace *pace,
             (pace->slowness + sample.busy_ms / MAX(sample.work_ms, SEEK_MS)) /
             2;
     }
+    add_test(pace, sample, now_ms);
     if (pace->state != DISK_PACE_SLOW) {
-        pace->excess_ms = MAX(
-            pace->excess_ms + sample.busy_ms - DISK_FACTOR * sample.work_ms, 0);
+        pace->excess_ms =
+            MAX(pace->excess_ms + sample.busy_ms - DISK_FACTOR * sample.work_ms,
+                pace->n_failed == TESTS_FAILED ? EXCESS_MS : 0);
         if (pace->excess_ms < EXCESS_MS) {
             pace->state = DISK_PACE_SOUND;
         }
-    } else if (sample.busy_ms > STAYING_FACTOR * sample.work_ms + SLACK_MS) {
+    } else if (pace->n_failed > 0 ||
+               sample.busy_ms > STAYING_FACTOR * sample.work_ms + SLACK_MS) {
         pace->bad_ms = now_ms;
     } else if (now_ms - pace->bad_ms >= pace->hold_ms) {
         acquit(pace);
@@ -82,12 +117,21 @@ void pace_rules_compare_disk(struct disk_pace *pace,
     }
 }
 
+bool pace_rules_is_echo_poor(const struct link_sample *sample)
+{
+    return sample->echo_ms >=
+           ECHO_SOUND_MS + ECHO_ROUND_TRIPS * sample->distance_ms;
+}
+
 /* A link is merely busy if it moves half as much as the others' echoes do. */
 bool pace_rules_is_link_slow(const struct link_sample *sample, bool was_slow)
 {
     double factor = was_slow ? STAYING_FACTOR : LINK_FACTOR;
 
-    if (sample->echo_ms < PACE_ECHO_SOUND_MS ||
+    if (sample->echo_ms < 0) {
+        return was_slow;
+    }
+    if (!pace_rules_is_echo_poor(sample) ||
         sample->bytes_per_ms >= BUSY_BYTES_PER_MS) {
         return false;
     }

@@ -23,7 +23,7 @@
 #define ALARM_MS 8000
 
 /* A neighbour's report ends if it runs, but has not repeated it for so long. */
-#define REPORT_MS 5000
+#define REPORT_MS 10000
 
 /* The rest after a test of the link. If the link is slow, or all links are, a
  * multiple of the duration of the test is added. */
@@ -33,6 +33,12 @@
 /* From these ages on, `echo_ms` is measured again on request, and is void. */
 #define ECHO_STALE_MS 5000
 #define ECHO_VOID_MS  30000
+
+/* A slow link stays so for this long while its tests fail. */
+#define VERDICT_MS 60000
+
+/* In place of the path of a disk, also in GaugeRequest.slow_disk. */
+#define LINK_NAME "(link)"
 
 #define SLOW_METRIC "gabion_node_slow"
 
@@ -62,8 +68,9 @@ struct pace_watch {
 
     struct worker link_worker;
     _Atomic bool is_test_requested; /* by a neighbour */
-    bool is_link_slow;              /* that worker's */
-    int64_t rested_ms;              /* that worker's: when it may test again */
+    _Atomic bool is_link_slow;      /* set by that worker */
+    int64_t echoed_ms; /* that worker's: the last test with a result */
+    int64_t rested_ms; /* that worker's: when it may test again */
 
     pthread_mutex_t lock; /* guards what follows; taken before the paths' */
     double slowness;      /* of the slowest disk */
@@ -145,9 +152,13 @@ void pace_watch_list(struct pace_watch *watch,
             memcpy(ret_parts->paths[n], part->path, sizeof part->path);
             gabion__slow_part__init(message);
             message->node = part->node;
-            message->is_link = i == OWN_LINK;
+            message->is_link =
+                i == OWN_LINK || strcmp(part->path, LINK_NAME) == 0;
+            if (message->is_link) {
+                ret_parts->paths[n][0] = '\0';
+            }
             message->path.data = (uint8_t *)ret_parts->paths[n];
-            message->path.len = with_paths ? strlen(part->path) : 0;
+            message->path.len = with_paths ? strlen(ret_parts->paths[n]) : 0;
             ret_parts->list[n++] = message;
         }
     }
@@ -283,8 +294,18 @@ static bool check_disk(struct pace_watch *watch,
     } else if (was_slow && !is_slow) {
         log_info("disk is no longer slow path=%s", meter->path);
     }
-    meter->wants_large_probes = is_slow;
+    meter->wants_large_probes = pace->wants_test;
     return is_slow;
+}
+
+/* Behind its queue, this node may reply too late for status. */
+static void report_link(struct pace_watch *watch)
+{
+    struct pace_peers peers = find_peers(watch, false);
+    uint8_t name[] = LINK_NAME;
+
+    peers.request.slow_disk = (ProtobufCBinaryData){ sizeof name - 1, name };
+    (void)pace_peers_median(&peers);
 }
 
 /* A worker_step. */
@@ -309,6 +330,9 @@ static int64_t check_disks(void *context)
     watch->slowness = slowness;
     expire_neighbours_locked(watch, now_ms);
     (void)pthread_mutex_unlock(&watch->lock);
+    if (watch->is_link_slow && path.len == 0) {
+        report_link(watch);
+    }
     if (watch->own->is_suspected) {
         worker_wake(&watch->link_worker);
     }
@@ -333,9 +357,10 @@ static struct link_sample test_link(struct pace_watch *watch)
     watch->tested_ms = clock_mono_ms();
     watch->is_test_requested = false;
     (void)pthread_mutex_unlock(&watch->lock);
-    if (sample.echo_ms >= PACE_ECHO_SOUND_MS) {
+    if (pace_rules_is_echo_poor(&sample)) {
         peers = find_peers(watch, true);
         peers.request.wants_link = is_suspected;
+        sample.distance_ms = peers.distance_us / 1e3;
         sample.others_ms = pace_peers_median(&peers);
     }
     return sample;
@@ -357,7 +382,9 @@ static int64_t check_link(void *context)
         return watch->rested_ms - begin_ms;
     }
     sample = test_link(watch);
-    watch->is_link_slow = pace_rules_is_link_slow(&sample, was_slow);
+    watch->echoed_ms = sample.echo_ms >= 0 ? begin_ms : watch->echoed_ms;
+    watch->is_link_slow = pace_rules_is_link_slow(
+        &sample, was_slow && begin_ms - watch->echoed_ms < VERDICT_MS);
     if (watch->is_link_slow && !was_slow) {
         log_warn("slow network link echo_ms=%.0f others_ms=%.0f",
                  sample.echo_ms, sample.others_ms);

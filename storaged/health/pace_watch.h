@@ -48,8 +48,8 @@ struct slow_parts {
     char paths[PACE_WATCH_PARTS_MAX][PACE_WATCH_PATH_SIZE];
 };
 
-/* List the parts that have been slow for some seconds: this node's, and the
- * disks that its neighbours have reported, which may no longer reply. */
+/* List the parts that have been slow for some seconds: this node's, and
+ * those that its neighbours have reported, which may no longer reply. */
 void pace_watch_list(struct pace_watch *watch,
                      bool with_paths,
                      struct slow_parts *ret_parts);

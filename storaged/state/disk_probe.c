@@ -10,7 +10,7 @@
 #include "common/clock.h"
 
 #define PAGE_BYTES  4096
-#define LARGE_BYTES (1 << 20)
+#define LARGE_BYTES (2 << 20)
 #define ATTEMPTS    3
 
 /* The number of pages that are tried in turn, and their distance in bytes. */

@@ -12,7 +12,7 @@
 struct disk_probe {
     int fd;         /* owned: the file; -1: not created yet */
     unsigned place; /* which page of it is used */
-    bool is_large;  /* the caller may set it: also write 1 MiB */
+    bool is_large;  /* the caller may set it: also write 2 MiB */
 };
 
 void disk_probe_init(struct disk_probe *probe);

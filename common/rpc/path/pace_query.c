@@ -24,16 +24,18 @@ static void start(struct pace_query *query, int64_t now_ms)
         raw_call_start(&query->call, &query->peer->links[RPC_CONTROL]) == 0;
 }
 
-/* A node that is down, or whose release lacks the method, is not slow. */
+/* A node that is down, or whose release lacks the method, is not slow. But the
+ * queue of a slow link also breaks connections, so it stays avoided. */
 static void take_result(struct pace_query *query, int64_t now_ms)
 {
     grpc_status_code status = query->call.status;
 
+    query->is_hung =
+        !rpc_status_is_reply(status) && (query->is_slow || query->is_hung ||
+                                         now_ms - query->sent_ms >= HUNG_MS);
     if (status != GRPC_STATUS_DEADLINE_EXCEEDED) {
         query->is_slow = status == PACE_SLOW_STATUS;
     }
-    query->is_hung = !rpc_status_is_reply(status) &&
-                     (query->is_hung || now_ms - query->sent_ms >= HUNG_MS);
     query->is_awaited = false;
 }
 

@@ -32,7 +32,7 @@ struct pace_query {
 
     /* Results. A disk can also block the threads that reply. */
     bool is_slow;
-    bool is_hung; /* a query has timed out, and none has had a reply since */
+    bool is_hung; /* no reply since a query timed out, or since it was slow */
 
     /* Private. */
     bool is_awaited;

@@ -49,6 +49,7 @@ struct path {
     struct path_exam *exam;  /* owned; NULL: none is running */
     struct pace_query *pace; /* owned */
     bool is_listed;          /* by the last path_watch_set_nodes() */
+    uint32_t distance_us;    /* the shortest round trip so far; 0: unknown */
 
     /* Of the last examination. */
     bool can_relay; /* `witness` can be the relay */
@@ -137,6 +138,11 @@ static void take_verdict(struct path *path, int64_t now_ms)
     bool is_same = exam->fault == path->fault &&
                    (witness != NULL) == (path->witness != NULL);
 
+    if (exam->wire.handshake_us != 0 &&
+        (path->distance_us == 0 ||
+         exam->wire.handshake_us < path->distance_us)) {
+        path->distance_us = exam->wire.handshake_us;
+    }
     path->n_repeats = is_same ? MIN(path->n_repeats + 1, DOWN_DOUBLINGS) : 0;
     path->fault = exam->fault;
     path->witness = witness;
@@ -673,6 +679,19 @@ bool path_watch_is_slow(struct rpc_client *client,
     }
     unlock_watch(watch);
     return is_slow;
+}
+
+uint32_t path_watch_distance_us(struct rpc_client *client, uint32_t node)
+{
+    struct path_watch *watch = lock_watch(client);
+    const struct path *path = find_locked(watch, node);
+    uint32_t distance_us = path != NULL ? path->distance_us : 0;
+
+    if (path != NULL && distance_us == 0) {
+        rpc_peer_suspect(path->peer, RPC_SYMPTOM_SLOW);
+    }
+    unlock_watch(watch);
+    return distance_us;
 }
 
 struct own_pace *path_watch_own_pace(struct rpc_client *client)

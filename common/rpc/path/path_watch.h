@@ -66,6 +66,10 @@ bool path_watch_is_slow(struct rpc_client *client,
                         uint32_t node,
                         bool is_lagging);
 
+/* The shortest round trip to `node` that any examination has seen. If there was
+ * none, this returns 0 and prompts one. */
+uint32_t path_watch_distance_us(struct rpc_client *client, uint32_t node);
+
 /* What a node's callers and its own measurements exchange. */
 struct own_pace {
     _Atomic bool is_slow;      /* set by the node */

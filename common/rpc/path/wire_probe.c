@@ -163,6 +163,7 @@ static void send_next(struct wire_probe *probe,
     size_t size = state == WIRE_LARGE ? WIRE_LARGE_SIZE : SAMPLE_SIZE;
 
     if (state == WIRE_OPENING) {
+        probe->handshake_us = info->tcpi_rtt;
         bytes = probe->is_tls ? tls_opening : plain_opening;
         size = (probe->is_tls ? sizeof tls_opening : sizeof plain_opening) - 1;
     }

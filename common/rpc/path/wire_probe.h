@@ -38,6 +38,7 @@ struct wire_probe {
     enum path_fault fault; /* in WIRE_DONE; never PATH_LARGE_IN */
     unsigned n_samples;
     unsigned n_losses;
+    uint32_t handshake_us; /* its round trip; 0: unknown */
 
     /* Private. */
     int fd;                 /* owned; -1: none */

@@ -8,8 +8,8 @@
 #define NEVER_MS  600000
 #define SSD       0.02 /* its slowness */
 
-static const struct disk_sample hung = { SAMPLE_MS, 0 };
-static const struct disk_sample sound = { 25, 24 };
+static const struct disk_sample hung = { SAMPLE_MS, 0, 0 };
+static const struct disk_sample sound = { 25, 24, 0 };
 static int64_t now_ms;
 
 static bool step(struct disk_pace *pace,
@@ -56,7 +56,7 @@ static const struct {
 START_TEST(only_an_outlier_whose_load_is_no_excuse_is_slow)
 {
     const struct disk_sample sample = {
-        SAMPLE_MS, pace_rules_work_ms(disks[_i].n_requests, disks[_i].bytes)
+        SAMPLE_MS, pace_rules_work_ms(disks[_i].n_requests, disks[_i].bytes), 0
     };
     struct disk_pace pace = { 0 };
     int64_t took_ms = time_change(&pace, sample, disks[_i].others);
@@ -73,8 +73,8 @@ END_TEST
 
 START_TEST(flushes_of_a_large_cache_are_tolerated)
 {
-    const struct disk_sample burst = { SAMPLE_MS,
-                                       pace_rules_work_ms(200, 2e8) };
+    const struct disk_sample burst = { SAMPLE_MS, pace_rules_work_ms(200, 2e8),
+                                       0 };
     struct disk_pace pace = { 0 };
 
     for (int i = 0; i < 100; i++) {
@@ -112,14 +112,15 @@ static const struct {
     struct link_sample sample;
     bool is_slow;
 } links[] = {
-    { { 840, 2, 9, 1250 }, true },    /* 10 Mbit/s */
-    { { 84, 2, 9, 12500 }, true },    /* 100 Mbit/s */
-    { { 9, 1, 1, 0 }, false },        /* 1 Gbit/s among faster ones */
-    { { 200, 2, 1, 125000 }, false }, /* the same, saturated */
-    { { 84, 2, 84, 12500 }, false },  /* all have 100 Mbit/s */
-    { { 900, 2, 84, 12500 }, false }, /* one of those, saturated */
-    { { 300, 250, 9, 1700 }, false }, /* it lacks a processor */
-    { { PACE_UNKNOWN, 0, 9, 0 }, false },
+    { { 840, 2, 9, 1250, 0.2 }, true },    /* 10 Mbit/s */
+    { { 84, 2, 9, 12500, 0.2 }, true },    /* 100 Mbit/s */
+    { { 9, 1, 1, 0, 0.2 }, false },        /* 1 Gbit/s among faster ones */
+    { { 200, 2, 1, 125000, 0.2 }, false }, /* the same, saturated */
+    { { 84, 2, 84, 12500, 0.2 }, false },  /* all have 100 Mbit/s */
+    { { 900, 2, 84, 12500, 0.2 }, false }, /* one of those, saturated */
+    { { 300, 250, 9, 1700, 0.2 }, false }, /* it lacks a processor */
+    { { 480, 2, 9, 2200, 40 }, false },    /* far away */
+    { { 900, 2, 9, 1250, 10 }, true },     /* far away, at 10 Mbit/s */
 };
 
 START_TEST(only_a_link_whose_load_is_no_excuse_is_slow)
@@ -128,6 +129,35 @@ START_TEST(only_a_link_whose_load_is_no_excuse_is_slow)
               links[_i].is_slow);
     ck_assert(pace_rules_is_link_slow(&links[_i].sample, true) ==
               links[_i].is_slow);
+}
+END_TEST
+
+START_TEST(a_link_keeps_its_verdict_while_echoes_fail)
+{
+    const struct link_sample sample = { .echo_ms = PACE_UNKNOWN };
+
+    ck_assert(!pace_rules_is_link_slow(&sample, false));
+    ck_assert(pace_rules_is_link_slow(&sample, true));
+}
+END_TEST
+
+/* Small writes look the same on a disk with long seeks. */
+START_TEST(large_probes_reveal_a_low_transfer_rate)
+{
+    struct disk_pace pace = { 0 };
+
+    for (int i = 0; i < 60; i++) {
+        struct disk_sample sample = { 400, 180, 0 };
+        bool is_failing = i >= 20 && i < 40;
+
+        if (pace.wants_test && i % 2 == 0) {
+            sample.tested = is_failing ? 7 : 1.8;
+        }
+        (void)step(&pace, sample, 1);
+        if (i < 20 || i % 20 == 19) {
+            ck_assert((pace.state == DISK_PACE_SLOW) == is_failing);
+        }
+    }
 }
 END_TEST
 
@@ -143,6 +173,8 @@ int main(void)
     tcase_add_test(tc, the_first_of_many_slow_disks_is_acquitted);
     tcase_add_loop_test(tc, only_a_link_whose_load_is_no_excuse_is_slow, 0,
                         sizeof links / sizeof *links);
+    tcase_add_test(tc, a_link_keeps_its_verdict_while_echoes_fail);
+    tcase_add_test(tc, large_probes_reveal_a_low_transfer_rate);
     suite_add_tcase(suite, tc);
     return run_suite(suite);
 }
