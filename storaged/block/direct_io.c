@@ -89,7 +89,7 @@ static int open_direct(const struct block_store *store,
     char name[SEGMENT_NAME_SIZE];
 
     segment_name(segment->number, segment->salt, name);
-    return openat(store->set.dir_fd, name, O_RDWR | O_DIRECT | O_CLOEXEC);
+    return segment_open_file(store->set.dir_fd, name, O_DIRECT);
 }
 
 /* Returns the size with the padding. */

@@ -198,7 +198,7 @@ static int open_file_locked(struct segment_set *set,
 
     close_idle_locked(set);
     (void)pthread_mutex_unlock(&set->lock);
-    fd = openat(set->dir_fd, name, O_RDWR | O_CLOEXEC | flags, 0600);
+    fd = segment_open_file(set->dir_fd, name, flags);
     fd = fd < 0 ? -errno : fd;
     (void)pthread_mutex_lock(&set->lock);
     return fd;

@@ -354,3 +354,15 @@ int segment_erase(struct disk *disk,
     }
     return erase_headers(disk, segment, from, end);
 }
+
+/* An atime would cost a commit of the filesystem's journal. Only the file's
+ * owner can turn it off. */
+int segment_open_file(int dir_fd, const char *name, int flags)
+{
+    int usual = O_RDWR | O_CLOEXEC | flags;
+    int fd = openat(dir_fd, name, usual | O_NOATIME, 0600);
+
+    return fd < 0 && errno == EPERM
+               ? openat(dir_fd, name, usual & ~O_EXCL, 0600)
+               : fd;
+}

@@ -201,3 +201,7 @@ MUST_CHECK int segment_erase(struct disk *disk,
                              const struct segment *segment,
                              uint32_t from,
                              uint32_t end);
+
+/* Open a segment's file for reading and writing, with further `flags`. Returns
+ * the descriptor, or -1 with errno set. */
+int segment_open_file(int dir_fd, const char *name, int flags);
