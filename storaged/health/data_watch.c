@@ -20,6 +20,12 @@
 
 #define PROBE_PERIOD_MS 2000
 
+/* A probe interrupts a hard disk's streams with three seeks and a flush. It
+ * waits for up to PROBE_DELAY_MS_MAX while the store transfers STREAMING_SIZE
+ * between two checks. */
+#define PROBE_DELAY_MS_MAX 8000
+#define STREAMING_SIZE     (1u << 20)
+
 /* A store that a full disk has stopped is reopened once so much is free. */
 #define ROOM_MIN ((uint64_t)16 << 20)
 
@@ -69,6 +75,7 @@ struct data_watch {
     struct disk_probe probes[N_DISKS];
     struct disk_meter meters[N_DISKS]; /* without a path: unused */
     int64_t next_probe_ms;
+    uint64_t n_transferred; /* bytes of the store, at the last check */
 };
 
 static void join(const char *dir, const char *name, char ret_path[PATH_MAX])
@@ -238,12 +245,29 @@ static bool lacks_permission(const struct data_watch *watch, struct errmsg *msg)
     return !is_unmounted && data_dir_check_access(watch->dir, false, msg) != 0;
 }
 
+static bool is_probe_due(struct data_watch *watch)
+{
+    uint64_t before = watch->n_transferred;
+    struct block_store_stats stats;
+    bool may_wait;
+
+    if (block_store_stats(watch->store, &stats) == 0) {
+        watch->n_transferred = stats.counts.put_bytes + stats.counts.get_bytes;
+    }
+    may_wait = watch->n_transferred - before >= STREAMING_SIZE;
+    for (size_t i = 0; i < N_DISKS; i++) {
+        may_wait = may_wait && !watch->meters[i].wants_large_probes;
+    }
+    return clock_mono_ms() >=
+           watch->next_probe_ms + (may_wait ? PROBE_DELAY_MS_MAX : 0);
+}
+
 /* A failed disk also fails the checks of files, so the probe decides. */
 enum data_fault data_watch_check(struct data_watch *watch, struct errmsg *msg)
 {
     enum data_fault fault = check_files(watch, msg);
 
-    if (fault != DATA_FAULT_NONE || clock_mono_ms() >= watch->next_probe_ms) {
+    if (fault != DATA_FAULT_NONE || is_probe_due(watch)) {
         watch->next_probe_ms = clock_mono_ms() + PROBE_PERIOD_MS;
         if (probe_disks(watch->dir, watch->probes, watch->meters, msg) != 0) {
             fault = DATA_FAULT_DISK;
