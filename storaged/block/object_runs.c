@@ -11,6 +11,11 @@
 /* An object that begins with a full block may well be large. */
 #define FULL_SIZE (256u << 10)
 
+/* Objects with such blocks within this time are written together. At most
+ * GUESSES_MAX of them have a run before they prove large. */
+#define TOGETHER_MS 50
+#define GUESSES_MAX 8u
+
 /* A hard disk transfers this much in the time of five seeks. */
 #define RUN_SIZE_MAX (8u << 20)
 
@@ -54,20 +59,24 @@ struct object_run *object_runs_get(struct object_runs *runs,
     return oldest;
 }
 
-/* Older mounts name no streams, and start new objects every second. While
- * several large objects have runs, as many new ones get a run at once. */
-static bool expects_streams(const struct object_runs *runs)
+/* While several large objects have runs, as many new ones get a run at once. So
+ * do a few that begin together. */
+static bool expects_streams(const struct object_runs *runs, int64_t now_ms)
 {
     unsigned n_large = 0;
     unsigned n_small = 0;
+    unsigned n_busy = 0;
 
     for (size_t i = 0; i < OBJECT_RUNS_MAX; i++) {
         const struct object_run *run = &runs->entries[i];
 
         n_large += run->had_run && run->n_records > 2;
         n_small += run->had_run && run->n_records <= 2;
+        n_busy +=
+            run->n_bytes >= FULL_SIZE && now_ms - run->used_ms < TOGETHER_MS;
     }
-    return n_large > 2 && n_small < n_large;
+    return (n_large > 2 && n_small < n_large) ||
+           (n_busy > 1 && n_small < GUESSES_MAX);
 }
 
 uint32_t object_runs_plan(const struct object_runs *runs,
@@ -80,7 +89,7 @@ uint32_t object_runs_plan(const struct object_runs *runs,
 
     if (run->end_place == end_place ||
         (run->n_bytes < OBJECT_SIZE_MIN &&
-         (size < FULL_SIZE || !expects_streams(runs)))) {
+         (size < FULL_SIZE || !expects_streams(runs, run->used_ms)))) {
         return size;
     }
     /* Objects that are written together have similar sizes. */

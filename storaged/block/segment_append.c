@@ -19,7 +19,7 @@
 #define WRITEBACK_SIZE (4u << 20)
 
 /* Room in a run for starting a new page after a sync or writeback. */
-#define PADDING_SIZE (4 * DIRECT_ALIGN)
+#define PADDING_SIZE (5 * DIRECT_ALIGN)
 
 /* A run expires once this many segments follow its own, because a restart would
  * scan them all. */
@@ -148,6 +148,7 @@ static int place_locked(struct segment_set *set,
                         struct reservation *reservation)
 {
     uint32_t size = reservation->size;
+    bool is_first = false;
     bool is_last;
 
     if (run != NULL && run->segment != NULL) {
@@ -169,6 +170,7 @@ static int place_locked(struct segment_set *set,
         }
         if (run != NULL) {
             open_run_locked(set, run, size);
+            is_first = true;
         }
     }
     if (run == NULL || run->segment == NULL) {
@@ -179,7 +181,11 @@ static int place_locked(struct segment_set *set,
     }
     /* A run ends with a page, so whole pages fit after alignment too. */
     is_last = run->end - run->next < 2 * size;
-    run->is_flushed = run->next + size >= run->writeback_end + WRITEBACK_SIZE;
+    /* ext4 allocates 8 MiB of a file at their first writeback. Writing the
+     * first record at once keeps those ranges in order, and so a run in one
+     * piece. */
+    run->is_flushed =
+        is_first || run->next + size >= run->writeback_end + WRITEBACK_SIZE;
     reservation->segment = run->segment;
     advance(reservation, &run->next, &run->writeback_end,
             is_last || run->is_flushed);
@@ -206,6 +212,9 @@ int segment_set_reserve(struct segment_set *set,
     LOCK_GUARD(&set->lock);
     do {
         run = object != NULL ? object_runs_get(&set->runs, object, size) : NULL;
+        if (run != NULL) {
+            run->used_ms = clock_mono_ms();
+        }
         rc = place_locked(set, run, ret_reservation);
     } while (rc == -EAGAIN);
     if (rc != 0) {
@@ -216,7 +225,6 @@ int segment_set_reserve(struct segment_set *set,
     if (run != NULL) {
         run->n_records++;
         run->n_bytes += size;
-        run->used_ms = clock_mono_ms();
         run->end_place = place_make(ret_reservation->segment,
                                     ret_reservation->offset + size);
     }

@@ -336,9 +336,9 @@ bool read_ahead_note_miss(struct read_ahead *ahead, const struct ahead_get *get)
             continue;
         }
         stream->has_missed = true;
-        if (get->length == UNIT_SIZE && get->key.stripe <= DISORDER &&
-            (stream->is_from_start ||
-             stream->used_ms < ahead->streaming_until_ms)) {
+        if (get->length >= UNIT_SIZE && get->key.stripe <= DISORDER &&
+            (stream->used_ms < ahead->streaming_until_ms ||
+             (stream->is_from_start && get->length == UNIT_SIZE))) {
             enqueue_locked(ahead, stream);
             return wait_locked(stream, get) == -EINPROGRESS;
         }
@@ -402,7 +402,7 @@ static bool begin_turn(struct read_ahead *ahead, struct turn *turn)
         .size = MIN(GROWTH * stream->n_bytes, TURN_SIZE_MAX),
         .length_max = 2 * (uint64_t)stream->length_max,
     };
-    if (stream->key.stripe < HEAD_STRIPES &&
+    if (stream->key.stripe < HEAD_STRIPES && stream->length_max <= UNIT_SIZE &&
         stream->used_ms >= ahead->streaming_until_ms) {
         turn->size = MIN(turn->size, HEAD_SIZE);
     }
