@@ -16,7 +16,7 @@
 #define RECENT_NS (2000 * MS)
 
 static const int64_t share_percent[DISK_CLASSES] = {
-    [DISK_REPAIR] = 70,
+    [DISK_REPAIR] = 80,
     [DISK_DELETE] = 20,
     [DISK_COMPACT] = 25,
     [DISK_SCRUB] = 10,
