@@ -335,6 +335,7 @@ wrapped = {
                  'meta_client_read', 'leases_acquire_locks', 'leases_release_locks'],
   'hash_table': ['calloc'],
   'history_model': ['history_is_seen'],
+  'read_cache': ['clock_mono_ms', 'io_window_submit', 'objio_read_slices'],
   'io_window': ['thread_pool_resize'],
   'journal': ['access', 'sd_journal_sendv'],
   'leader_balance': ['fstatvfs64', 'shard_is_lagging'],

@@ -1,6 +1,7 @@
-/* When a small file is read by way of the whole chunk that it lies in. */
+/* Which chunks the cache loads for small files, and which it evicts. */
 #include <check.h>
 
+#include "common/clock.h"
 #include "tests/run_suite.h"
 
 #include "client/data/read_cache.h"
@@ -13,14 +14,46 @@ static const struct object_info object = { .id = { .session = 1, .serial = 1 },
                                            .unit = 1u << 18 };
 static struct read_cache *cache;
 
+static struct io_window *window;
+static int64_t now_ms;
+
+__typeof__(clock_mono_ms) __wrap_clock_mono_ms;
+int64_t __wrap_clock_mono_ms(void)
+{
+    return now_ms;
+}
+
+__typeof__(io_window_submit) __wrap_io_window_submit;
+void __wrap_io_window_submit(struct io_window *unused, struct pool_job *job)
+{
+    (void)unused;
+    job->run(job);
+}
+
+__typeof__(objio_read_slices) __wrap_objio_read_slices;
+int __wrap_objio_read_slices(struct objio *objio,
+                             const struct object_info *info,
+                             uint64_t offset,
+                             size_t length,
+                             struct slices *ret_slices)
+{
+    (void)objio;
+    (void)info;
+    (void)offset;
+    ck_assert_ptr_nonnull(slices_init(ret_slices, length));
+    return 0;
+}
+
 static void set_up(void)
 {
-    ck_assert_int_eq(read_cache_new(NULL, NULL, 1u << 24, &cache), 0);
+    ck_assert_int_eq(io_window_new("test", 1, &window), 0);
+    ck_assert_int_eq(read_cache_new(NULL, window, 1u << 24, &cache), 0);
 }
 
 static void tear_down(void)
 {
     read_cache_free(cache);
+    io_window_free(window);
 }
 
 /* Whether the chunk is worth reading for the n-th file in it. */
@@ -51,6 +84,28 @@ START_TEST(chunk_is_not_worth_reading_for_the_same_files_again)
 }
 END_TEST
 
+static void fill_cache(void)
+{
+    struct object_info other = object;
+    struct read_chunk *chunk;
+
+    while (++other.id.serial < 40) {
+        ck_assert_int_eq(read_cache_pin(cache, &other, 0, 1, &chunk), 0);
+        read_cache_unpin(chunk);
+    }
+}
+
+START_TEST(other_readers_evict_only_abandoned_read_ahead)
+{
+    read_cache_prefetch(cache, &object, 0, READ_WANTED);
+    fill_cache();
+    ck_assert(read_cache_has(cache, &object, 0));
+    now_ms += 60000;
+    fill_cache();
+    ck_assert(!read_cache_has(cache, &object, 0));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("read_cache");
@@ -59,6 +114,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, chunk_is_worth_reading_for_the_third_file_in_it);
     tcase_add_test(tcase, chunk_is_not_worth_reading_for_the_same_files_again);
+    tcase_add_test(tcase, other_readers_evict_only_abandoned_read_ahead);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
