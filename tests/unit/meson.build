@@ -358,7 +358,7 @@ wrapped = {
                 'raft_group_snapshot', 'txn_plan', 'txn_run'],
   'tree_copy': ['fchownat'],
   'wal_reset': ['sqlite3_wal_checkpoint_v2'],
-  'whole_data': ['objio_read'],
+  'whole_data': ['objio_read', 'objio_read_slices'],
   'whole_faults': ['meta_client_heartbeat', 'meta_client_submit'],
   'whole_names': ['meta_client_inspect'],
 }

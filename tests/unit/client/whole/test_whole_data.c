@@ -29,6 +29,18 @@ int __real_objio_read(struct objio *objio,
                       size_t length,
                       uint8_t *target);
 __typeof__(__real_objio_read) __wrap_objio_read;
+__typeof__(objio_read_slices) __real_objio_read_slices,
+    __wrap_objio_read_slices;
+
+/* The nodes read too, also after the clients have been freed. */
+static bool is_deleted(const struct objio *objio,
+                       const struct object_info *object)
+{
+    return objio == __atomic_load_n(&deleted_for, __ATOMIC_SEQ_CST) &&
+           object_id_session(&object->id) == session_number(one->session) &&
+           object->id.serial ==
+               __atomic_load_n(&deleted_serial, __ATOMIC_SEQ_CST);
+}
 
 int __wrap_objio_read(struct objio *objio,
                       const struct object_info *object,
@@ -36,14 +48,21 @@ int __wrap_objio_read(struct objio *objio,
                       size_t length,
                       uint8_t *target)
 {
-    /* The nodes read too, also after the clients have been freed. */
-    if (objio == __atomic_load_n(&deleted_for, __ATOMIC_SEQ_CST) &&
-        object_id_session(&object->id) == session_number(one->session) &&
-        object->id.serial ==
-            __atomic_load_n(&deleted_serial, __ATOMIC_SEQ_CST)) {
-        return -EIO;
-    }
-    return __real_objio_read(objio, object, offset, length, target);
+    return is_deleted(objio, object)
+               ? -EIO
+               : __real_objio_read(objio, object, offset, length, target);
+}
+
+int __wrap_objio_read_slices(struct objio *objio,
+                             const struct object_info *object,
+                             uint64_t offset,
+                             size_t length,
+                             struct slices *ret_slices)
+{
+    return is_deleted(objio, object)
+               ? -EIO
+               : __real_objio_read_slices(objio, object, offset, length,
+                                          ret_slices);
 }
 
 /* How the start of a file is stored. */
