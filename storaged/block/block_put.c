@@ -64,14 +64,10 @@ static int append(struct block_store *store,
                   bool is_direct,
                   struct reservation *ret_reservation)
 {
-    const struct object_id *object = &record->key.object;
-    const struct object_id first = { .session = object->session,
-                                     .serial = payload->stream != 0
-                                                   ? payload->stream
-                                                   : object->serial };
     int rc = segment_set_reserve(
-        &store->set, record->type == RECORD_BLOCK ? &first : NULL,
-        record_size(record->length), is_direct, ret_reservation);
+        &store->set, record->type == RECORD_BLOCK ? &record->key.object : NULL,
+        payload->stream, record_size(record->length), is_direct,
+        ret_reservation);
 
     if (rc == 0) {
         rc = write_checked(store, ret_reservation, record, payload);

@@ -72,8 +72,8 @@ static bool expects_streams(const struct object_runs *runs, int64_t now_ms)
 
         n_large += run->had_run && run->n_records > 2;
         n_small += run->had_run && run->n_records <= 2;
-        n_busy +=
-            run->n_bytes >= FULL_SIZE && now_ms - run->used_ms < TOGETHER_MS;
+        n_busy += run->is_streamed && run->n_bytes >= FULL_SIZE &&
+                  now_ms - run->used_ms < TOGETHER_MS;
     }
     return (n_large > 2 && n_small < n_large) ||
            (n_busy > 1 && n_small < GUESSES_MAX);

@@ -25,6 +25,7 @@ struct object_run {
     int64_t used_ms;    /* when that record was reserved */
     uint32_t n_records;
     bool had_run;
+    bool is_streamed; /* by a client, not packed, repaired or compacted */
     /* counted by n_users; NULL: no run is open, and what follows is unused */
     struct segment *segment;
     uint32_t next;          /* offset of the next record */

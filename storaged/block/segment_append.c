@@ -196,8 +196,28 @@ static int place_locked(struct segment_set *set,
     return 0;
 }
 
+/* The entry of an object, or of its stream. NULL as for object_runs_get(). */
+static struct object_run *use_run_locked(struct segment_set *set,
+                                         struct object_id object,
+                                         uint64_t stream,
+                                         uint32_t size)
+{
+    struct object_run *run;
+
+    if (stream != 0) {
+        object.serial = stream;
+    }
+    run = object_runs_get(&set->runs, &object, size);
+    if (run != NULL) {
+        run->is_streamed = stream != 0;
+        run->used_ms = clock_mono_ms();
+    }
+    return run;
+}
+
 int segment_set_reserve(struct segment_set *set,
                         const struct object_id *object,
+                        uint64_t stream,
                         uint32_t size,
                         bool is_direct,
                         struct reservation *ret_reservation)
@@ -211,10 +231,8 @@ int segment_set_reserve(struct segment_set *set,
         (struct reservation){ .size = size, .is_direct = is_direct };
     LOCK_GUARD(&set->lock);
     do {
-        run = object != NULL ? object_runs_get(&set->runs, object, size) : NULL;
-        if (run != NULL) {
-            run->used_ms = clock_mono_ms();
-        }
+        run =
+            object != NULL ? use_run_locked(set, *object, stream, size) : NULL;
         rc = place_locked(set, run, ret_reservation);
     } while (rc == -EAGAIN);
     if (rc != 0) {

@@ -113,9 +113,12 @@ void segment_set_release(struct segment_set *set, struct segment *segment);
 /* Reserve `size` bytes, a multiple of RECORD_ALIGN, in the run of `object`, or
  * at the end of the log. `object` is NULL for a record that is not a block.
  * With `is_direct`, the reservation is widened to whole pages.
- * Errors: -ENOSPC, -ENOMEM; -EIO and others of open(2). */
+ * Errors: -ENOSPC, -ENOMEM; -EIO and others of open(2).
+ *
+ * `stream` is as in PutBlockRequest. */
 MUST_CHECK int segment_set_reserve(struct segment_set *set,
                                    const struct object_id *object,
+                                   uint64_t stream,
                                    uint32_t size,
                                    bool is_direct,
                                    struct reservation *ret_reservation);
