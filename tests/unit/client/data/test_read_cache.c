@@ -15,6 +15,7 @@ static const struct object_info object = { .id = { .session = 1, .serial = 1 },
 static struct read_cache *cache;
 
 static struct io_window *window;
+static struct pool_job *submitted;
 static int64_t now_ms;
 
 __typeof__(clock_mono_ms) __wrap_clock_mono_ms;
@@ -27,7 +28,7 @@ __typeof__(io_window_submit) __wrap_io_window_submit;
 void __wrap_io_window_submit(struct io_window *unused, struct pool_job *job)
 {
     (void)unused;
-    job->run(job);
+    submitted = job;
 }
 
 __typeof__(objio_read_slices) __wrap_objio_read_slices;
@@ -98,6 +99,7 @@ static void fill_cache(void)
 START_TEST(other_readers_evict_only_abandoned_read_ahead)
 {
     read_cache_prefetch(cache, &object, 0, READ_WANTED);
+    submitted->run(submitted);
     fill_cache();
     ck_assert(read_cache_has(cache, &object, 0));
     now_ms += 60000;
