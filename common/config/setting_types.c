@@ -109,8 +109,9 @@ static int parse_bool(const char *text, uint64_t *ret_value)
 
 static struct config_text print_bool(uint64_t value)
 {
-    return value != 0 ? (struct config_text){ "yes" }
-                      : (struct config_text){ "no" };
+    static const struct config_text texts[] = { { "no" }, { "yes" } };
+
+    return texts[value != 0];
 }
 
 const struct setting_type setting_bool = {

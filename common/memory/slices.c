@@ -21,6 +21,7 @@ uint8_t *slices_init(struct slices *slices, size_t size)
     }
     flat->iov = (struct iovec){ flat->data, size };
     *slices = (struct slices){ &flat->iov, 1, free, flat };
+    /* cppcheck-suppress memleak ; `slices` owns it */
     return flat->iov.iov_base;
 }
 

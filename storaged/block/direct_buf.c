@@ -40,6 +40,7 @@ static void map_locked(void)
 {
     uint8_t *map =
         mmap(NULL, ARENA_SIZE + HUGE_PAGE_SIZE, PROT_READ | PROT_WRITE,
+             /* cppcheck-suppress invalidFunctionArg */
              MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
 
     if (map != MAP_FAILED) {

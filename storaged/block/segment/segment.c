@@ -362,7 +362,8 @@ int segment_open_file(int dir_fd, const char *name, int flags)
     int usual = O_RDWR | O_CLOEXEC | flags;
     int fd = openat(dir_fd, name, usual | O_NOATIME, 0600);
 
-    return fd < 0 && errno == EPERM
-               ? openat(dir_fd, name, usual & ~O_EXCL, 0600)
-               : fd;
+    if (fd < 0 && errno == EPERM) {
+        fd = openat(dir_fd, name, usual & ~O_EXCL, 0600);
+    }
+    return fd;
 }
