@@ -1,5 +1,6 @@
 /* Deletion: log it, remove the rows, sync the log. The eraser then returns the
  * space (block_eraser.h). */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -85,6 +86,8 @@ static int remove_rows_locked(struct block_store *store,
     if (rc < 0) {
         return rc;
     }
+    assert(deletion->objects != NULL || deletion->blocks != NULL ||
+           deletion->n == 0);
     tx.erases_first = is_full;
     for (size_t i = 0; i < deletion->n && rc == 0; i++) {
         bool found = false;

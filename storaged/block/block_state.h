@@ -43,8 +43,8 @@
  * and statistics take none of the first three. */
 struct block_store {
     int dir_fd;                         /* owned: the data directory */
-    char *index_path;                   /* owned */
     bool is_index_apart;                /* see index_stamp.h */
+    char *index_path;                   /* owned */
     struct disk *disk;                  /* borrowed */
     struct segment_set set;             /* the segments */
     struct direct_io direct;            /* when to bypass the page cache */

@@ -34,7 +34,7 @@ static int list_read(struct block_store *store,
     if (list->blocks != NULL && list->entries != NULL && list->infos != NULL) {
         rc = block_store_list(store, after, limit, list->blocks, &list->n);
     }
-    for (size_t i = 0; i < list->n; i++) {
+    for (size_t i = 0; rc == 0 && i < list->n; i++) {
         struct list_entry *entry = &list->entries[i];
 
         gabion__block_info__init(&entry->info);
