@@ -307,6 +307,14 @@ def _print_counts(title: str, counts: Counter[str]) -> None:
     print(f"{counts.total()} {title}:", ", ".join(f"{k} {n}" for k, n in sorted(counts.items())))
 
 
+def _print_failures(group: BaseExceptionGroup) -> None:
+    for failure in group.exceptions:
+        if isinstance(failure, BaseExceptionGroup):
+            _print_failures(failure)
+        else:
+            print(f"FAIL: {failure}")
+
+
 async def main() -> int:
     options = _parse_arguments()
     test = CombinedTest(options)
@@ -315,8 +323,7 @@ async def main() -> int:
         await test.run()
         has_passed = True
     except* Failure as failures:
-        for failure in failures.exceptions:
-            print(f"FAIL: {failure}")
+        _print_failures(failures)
     finally:
         if not has_passed:
             test.keep_logs()
