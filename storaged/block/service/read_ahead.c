@@ -69,7 +69,7 @@ enum stream_state {
     STREAM_FREE,
     STREAM_WATCHED, /* nothing was read ahead yet */
     STREAM_QUEUED,  /* waits for a turn, or has it */
-    STREAM_AHEAD,   /* enough was read ahead for now */
+    STREAM_AHEAD,   /* waits until the gets reach `refill` */
     STREAM_ENDED    /* there is nothing more to read */
 };
 

@@ -71,7 +71,7 @@ bool heal_node_is_ready(const struct heal_node *node);
  * after a failure. */
 bool heal_node_is_unreachable(const struct heal_node *node);
 
-/* Whether the node is much slower than the others. That is checked anew if its
+/* Whether the node is much slower than the others. That is checked again if its
  * call has lasted for HEAL_LAG_MS. */
 bool heal_node_is_slow(const struct heal_node *node);
 
