@@ -56,6 +56,7 @@ jerasure = [cc.find_library('Jerasure'), cc.find_library('gf_complete')]
 version_arg = '-DGABION_VERSION="@0@"'.format(meson.project_version())
 subdir('common')
 subdir('proto')
+subdir('cluster')
 subdir('storaged')
 subdir('client')
 subdir('fusefs')

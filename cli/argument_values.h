@@ -7,8 +7,8 @@
 #include <stdint.h>
 
 #include "cli/tree_command.h"
+#include "cluster/map/zone.h"
 #include "common/err.h"
-#include "proto/zone.h"
 
 /* Add a list of addresses to the seeds. */
 MUST_CHECK int argument_add_seeds(struct tree_call *call,

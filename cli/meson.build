@@ -8,5 +8,5 @@ cli_sources = files(
   'tree_command.c',
 )
 
-cli_lib = static_library('cli', cli_sources, dependencies: proto)
-cli = declare_dependency(link_with: cli_lib, dependencies: proto)
+cli_lib = static_library('cli', cli_sources, dependencies: cluster)
+cli = declare_dependency(link_with: cli_lib, dependencies: cluster)

@@ -11,10 +11,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/array.h"
 #include "common/config/setting.h"
 #include "common/fd_io.h"
-#include "proto/cluster_map.h"
 
 #define SERVICE_USER "gabion"
 #define CONF_PREFIX  "storaged-"

@@ -6,9 +6,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "common/suggestion.h"
-#include "proto/cluster_client.h"
 
 #define MAP_TIMEOUT_MS 4000
 

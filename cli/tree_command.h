@@ -11,10 +11,10 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/memory/arena.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 #define TREE_OPERANDS_MAX 3u
 #define TREE_OPTIONS_MAX  16u

@@ -6,12 +6,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
 #include "common/thread/cpu_load.h"
 #include "common/thread/thread_pool.h"
-#include "proto/cluster_client.h"
-#include "proto/time/agreed_time.h"
 
 #include "client/cluster/restrictions.h"
 #include "client/fs_impl.h"

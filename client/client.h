@@ -6,12 +6,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/calls/block_client.h"
+#include "cluster/map/cluster_map.h"
 #include "common/log.h"
 #include "common/object/objio.h"
 #include "common/rpc/rpc_client.h"
 #include "common/thread/worker.h"
-#include "proto/block_client.h"
-#include "proto/cluster_map.h"
 
 #include "client/cluster/client_config.h"
 #include "client/cluster/map_watch.h"
@@ -82,7 +82,7 @@ struct client {
     unsigned root_depth;         /* depth of `root` in the filesystem */
     bool is_read_only;           /* the cluster grants read-only access */
     Gabion__Squash squash; /* what the nodes do with the ids of this client */
-    bool is_squashed;      /* root squash: see proto/root_only.h */
+    bool is_squashed;      /* root squash: see cluster/meta/root_only.h */
     uint32_t ops_max; /* atomic: the cluster's limit on this client's calls per
                          second; 0: unlimited */
     uint32_t default_policy; /* atomic: file_store_config.newest_policy */

@@ -1,10 +1,10 @@
 /* The client's Prometheus metrics. */
+#include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/metrics.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc/rpc_metrics.h"
 #include "common/tls/expiry.h"
-#include "proto/time/agreed_time.h"
 
 #include "client/client.h"
 #include "client/cluster/map_watch.h"

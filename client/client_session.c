@@ -3,10 +3,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/container.h"
-#include "proto/ino.h"
-#include "proto/time/agreed_time.h"
 #include "proto/wire.h"
 
 #include "client/client.h"

@@ -3,7 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"

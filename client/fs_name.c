@@ -2,12 +2,12 @@
  * directory is leased (client/lease/leases.h), and otherwise by its shard. */
 #include <string.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/meta/property_table.h"
+#include "cluster/meta/root_only.h"
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/feature.h"
-#include "proto/ino.h"
-#include "proto/property_table.h"
-#include "proto/root_only.h"
-#include "proto/validate.h"
 #include "proto/wire.h"
 
 #include "client/fs_impl.h"

@@ -12,9 +12,9 @@
  * the data version that this commit gives it. */
 #include <inttypes.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/meta/property_table.h"
 #include "common/clock.h"
-#include "proto/ino.h"
-#include "proto/property_table.h"
 #include "proto/wire.h"
 
 #include "client/fs_impl.h"

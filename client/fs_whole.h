@@ -35,8 +35,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "cluster/meta/property_table.h"
 #include "common/err.h"
-#include "proto/property_table.h"
 
 #include "client/fs.h"
 
@@ -510,9 +510,10 @@ MUST_CHECK int fs_whole_await_mutexes(struct client *client,
                                       uint64_t directory);
 
 /* Get the time on which a majority of the nodes' hosts agree
- * (proto/time/agreed_time.h), in nanoseconds since the epoch. Whatever deletes
- * by age must use it. It costs at most one RPC per second, and blocks for about
- * two seconds if nodes are unresponsive. For a timestamp, use clock_real_ns().
+ * (cluster/time/agreed_time.h), in nanoseconds since the epoch. Whatever
+ * deletes by age must use it. It costs at most one RPC per second, and blocks
+ * for about two seconds if nodes are unresponsive. For a timestamp, use
+ * clock_real_ns().
  *
  * Errors: -EAGAIN  There is no agreement: delete nothing, and retry later. */
 MUST_CHECK int fs_agreed_time(struct client *client, int64_t *ret_ns);

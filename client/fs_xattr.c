@@ -4,9 +4,9 @@
 #include <sys/param.h>
 #include <sys/xattr.h>
 
+#include "cluster/meta/root_only.h"
+#include "cluster/validate/validate.h"
 #include "common/acl.h"
-#include "proto/root_only.h"
-#include "proto/validate.h"
 #include "proto/wire.h"
 
 #include "client/fs_impl.h"

@@ -33,5 +33,5 @@ subdir('quota')
 subdir('whole')
 subdir('snapshot')
 
-client_lib = static_library('client', client_sources, dependencies: proto)
-client = declare_dependency(link_with: client_lib, dependencies: proto)
+client_lib = static_library('client', client_sources, dependencies: cluster)
+client = declare_dependency(link_with: client_lib, dependencies: cluster)

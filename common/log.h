@@ -2,7 +2,7 @@
  * Thread-safe.
  *
  * error: data or service lost; warn: degraded but served; info: life cycle;
- * debug: everything else. `common/` and `proto/` log only at debug. */
+ * debug: everything else. `common/` and `cluster/` log only at debug. */
 #pragma once
 
 #include <stdint.h>

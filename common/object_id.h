@@ -27,10 +27,10 @@ struct object_id {
     uint64_t serial;  /* shard, then a count from 1 */
 };
 
-/* An object with data of files in a nonzero *realm* (proto/ino.h) has the realm
- * in its session half, above the session number. A node that holds a block can
- * therefore decide which clients may read it. A session uses one counter for
- * all realms. */
+/* An object with data of files in a nonzero *realm* (cluster/meta/ino.h) has
+ * the realm in its session half, above the session number. A node that holds a
+ * block can therefore decide which clients may read it. A session uses one
+ * counter for all realms. */
 #define OBJECT_REALM_SHIFT 48u
 #define OBJECT_REALMS_MAX  4096u
 

@@ -9,8 +9,8 @@
 #include "cli/consent.h"
 #include "cli/help_options.h"
 #include "cli/local_path.h"
+#include "cluster/calls/hold_client.h"
 #include "common/feature.h"
-#include "proto/hold_client.h"
 
 /* clang-format off */
 static const char help[] =

@@ -6,12 +6,12 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "cluster/meta/ino.h"
 #include "common/log.h"
 #include "ctl/create.h"
 #include "ctl/tree/realm.h"
 #include "ctl/util/cluster_time.h"
 #include "ctl/util/map_change.h"
-#include "proto/ino.h"
 
 /* Complete `request` for the client `role` and send it. `*ret_number` is the
  * number of a confined client. */

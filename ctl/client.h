@@ -5,10 +5,10 @@
 #include <stdio.h>
 
 #include "cli/tree_command.h"
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "ctl/util/json.h"
-#include "proto/cluster_map.h"
 
 struct client_new {
     const char *name;

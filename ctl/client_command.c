@@ -9,10 +9,10 @@
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cli/local_cluster.h"
+#include "cluster/validate/validate.h"
 #include "common/config.h"
 #include "common/tls/role.h"
 #include "ctl/util/cluster_time.h"
-#include "proto/validate.h"
 
 /* clang-format off */
 static const char help[] =

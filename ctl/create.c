@@ -11,13 +11,13 @@
 #include <unistd.h>
 
 #include "cli/node_files.h"
+#include "cluster/map/cluster_map.h"
 #include "common/crypto/key_file.h"
 #include "common/object/policy.h"
 #include "common/tls/authority.h"
 #include "ctl/join.h"
 #include "ctl/node.h"
 #include "ctl/status/forecast.h"
-#include "proto/cluster_map.h"
 
 /* The default policy, ec:4+2, needs this many nodes. */
 #define CODED_NODES_MIN 6u

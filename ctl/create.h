@@ -6,10 +6,10 @@
 #include <stddef.h>
 #include <stdio.h>
 
+#include "cluster/map/zone.h"
 #include "common/err.h"
 #include "common/tls/role.h"
 #include "ctl/host_setup.h"
-#include "proto/zone.h"
 
 /* A host of a new cluster. */
 struct create_host {

@@ -9,14 +9,14 @@
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cli/node_files.h"
+#include "cluster/calls/cluster_client.h"
+#include "cluster/identity/renewal.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/rpc_address.h"
 #include "ctl/host_setup.h"
 #include "ctl/node.h"
 #include "ctl/status/status.h"
-#include "proto/cluster_client.h"
-#include "proto/identity/renewal.h"
 
 #define MAP_TIMEOUT_MS   4000
 #define STATS_TIMEOUT_MS 3000

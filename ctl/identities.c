@@ -12,6 +12,7 @@
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cli/local_cluster.h"
+#include "cluster/map/cluster_admins.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
@@ -21,7 +22,6 @@
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/newest_map.h"
-#include "proto/cluster_admins.h"
 
 #define PATIENCE_MS 4000
 #define POLL_MS     200

@@ -8,6 +8,8 @@
 #include <unistd.h>
 
 #include "cli/node_files.h"
+#include "cluster/calls/cluster_client.h"
+#include "cluster/calls/join_address.h"
 #include "common/clock.h"
 #include "common/crypto/key_file.h"
 #include "common/thread/backoff.h"
@@ -15,8 +17,6 @@
 #include "common/tls/identity.h"
 #include "common/tls/key_request.h"
 #include "common/tls/trust_bootstrap.h"
-#include "proto/cluster_client.h"
-#include "proto/join_address.h"
 
 /* The cluster may have to elect a leader first. */
 #define CALL_MS  20000

@@ -5,12 +5,12 @@
 #include <string.h>
 
 #include "cli/local_cluster.h"
+#include "cluster/map/cluster_space.h"
 #include "ctl/join.h"
 #include "ctl/util/cluster_time.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/node_name.h"
-#include "proto/cluster_space.h"
 
 static void print_changed(const struct tree_call *call,
                           uint32_t node,

@@ -6,14 +6,14 @@
 #include <stdio.h>
 
 #include "cli/tree_command.h"
+#include "cluster/map/cluster_map.h"
+#include "cluster/map/weight.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc_address.h"
 #include "ctl/host_setup.h"
 #include "ctl/status/status.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/weight.h"
 
 /* Write the address of `port` on the host of `address`.
  * Errors: -EINVAL the port is too high, described in `msg` */

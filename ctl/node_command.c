@@ -7,6 +7,7 @@
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cli/local_cluster.h"
+#include "cluster/map/cluster_settings.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "ctl/join.h"
@@ -14,7 +15,6 @@
 #include "ctl/node.h"
 #include "ctl/status/node_list.h"
 #include "ctl/util/cluster_time.h"
-#include "proto/cluster_settings.h"
 
 #define STATS_TIMEOUT_MS 3000
 

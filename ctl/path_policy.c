@@ -11,12 +11,12 @@
 #include "cli/argument_values.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cluster/meta/history_escape.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
 #include "common/thread/backoff.h"
 #include "ctl/tree/trash.h"
 #include "ctl/util/json.h"
-#include "proto/history_escape.h"
 
 #define NAME   "gabion.policy"
 #define REASON "gabion.policy.refusal"

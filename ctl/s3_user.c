@@ -10,6 +10,7 @@
 
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
@@ -18,7 +19,6 @@
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
 #include "ctl/util/shard_session.h"
-#include "proto/ino.h"
 
 #define ROOT_INO UINT64_C(1)
 #define NOBODY   65534u

@@ -5,10 +5,10 @@
 #include "cli/command_list.h"
 #include "cli/consent.h"
 #include "cli/help_options.h"
+#include "cluster/map/cluster_settings.h"
 #include "common/object/policy.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
-#include "proto/cluster_settings.h"
 
 #define LINE_SIZE 256u
 

@@ -11,14 +11,14 @@
 
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cluster/map/cluster_slots.h"
+#include "cluster/map/legacy_map.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "ctl/status/slot_balance.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
-#include "proto/cluster_slots.h"
-#include "proto/legacy_map.h"
 
 #define POLL_NS 200000000
 

@@ -6,9 +6,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/validate/validate.h"
 #include "common/config/setting.h"
 #include "common/suggestion.h"
-#include "proto/validate.h"
 #include "proto/wire.h"
 
 #define MINUTE_MS 60000

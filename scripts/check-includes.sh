@@ -6,16 +6,18 @@ cd "$(dirname "$0")/.."
 bad=0
 
 # A file may include headers of its own folder and of folders listed before it.
+# Folders joined by "+" form one layer, and may include each other.
 # Each program builds on the shared folders and on no other program, except that
 # gabion-transfer has the command line of gabion.
-shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc,rpc/path} proto proto/{validate,identity,time,trash,usage,snapshot})
+shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc,rpc/path} proto
+    cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot})
 library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock,quota} client client/{whole,snapshot})
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)
 node=(storaged/{sql,state,access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}
-    storaged/meta/{history,sums,cache,db,db/receipt,copy,slots,trash/rows,catalog,usage,apply,apply/level,query,names,changes,check}
-    storaged/meta/{shard,session,txn,heal,trash,jobs,accounting,planner,snapshot,service}
+    storaged/meta/db+storaged/meta/snapshot/rows+storaged/meta/usage/rows
+    storaged/meta/{trash/rows,slots,apply,query,check,shard,session,txn,trash,jobs,usage,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 tool=(cli ctl/{util,host,tree,tree/trash,status,fsck,dashboard} ctl)
 transfer=(transfer/{stream,diff,apply,convert,carry,send,receive,store,archive,extract,mirror} transfer)
@@ -33,11 +35,13 @@ complain() {
 
 # layers FOLDER...: from the lowest to the highest
 layers() {
-    local folder allowed=''
-    for folder in "$@"; do
-        allowed+="${allowed:+|}$folder"
-        complain "$(grep -sHnE '^ *# *include *"' "$folder"/*.[ch] | grep -vE "\"($allowed)/[^/]+\"" || true)" \
-            "$folder may include only the folders before it in $0"
+    local layer folder allowed=''
+    for layer in "$@"; do
+        allowed+="${allowed:+|}${layer//+/|}"
+        for folder in ${layer//+/ }; do
+            complain "$(grep -sHnE '^ *# *include *"' "$folder"/*.[ch] | grep -vE "\"($allowed)/[^/]+\"" || true)" \
+                "$folder may include only the folders before it in $0"
+        done
     done
 }
 
@@ -59,9 +63,9 @@ layers "${shared[@]}" "${tool[@]}"
 layers "${shared[@]}" "${library[@]}" "${tool[@]}" "${transfer[@]}"
 complain "$(sources | grep -vE '^(tests|packaging)/' | xargs dirname | sort -u |
     grep -vxF "$(printf '%s\n' "${shared[@]}" "${library[@]}" "${mount[@]}" \
-        "${gateway[@]}" "${node[@]}" "${tool[@]}" "${transfer[@]}")" || true)" \
+        "${gateway[@]}" "${node[@]}" "${tool[@]}" "${transfer[@]}" | tr + '\n')" || true)" \
     "add this folder to the order in $0"
-forbid '^client/(data|file)/' 'proto/' 'the file layer knows no messages'
+forbid '^client/(data|file)/' '(proto|cluster)/' 'the file layer knows no messages'
 
 home 'grpc' '^(common/rpc/|tests/)'
 home '(jerasure|gf_complete|reed_sol|galois)' '^common/object/ec\.c'

@@ -7,14 +7,14 @@
 #include <string.h>
 #include <time.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/calls/hold_client.h"
 #include "common/clock.h"
 #include "common/command_line.h"
 #include "common/config.h"
 #include "common/feature.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
-#include "proto/cluster_client.h"
-#include "proto/hold_client.h"
 #include "storaged/backup/backup.h"
 #include "storaged/backup/restore.h"
 #include "storaged/daemon_options.h"

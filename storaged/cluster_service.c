@@ -3,13 +3,13 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/map/cluster_aliases.h"
+#include "cluster/map/legacy_map.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/rpc/rpc_caller.h"
 #include "proto/cluster.pb-c.h"
-#include "proto/cluster_aliases.h"
-#include "proto/cluster_client.h"
-#include "proto/legacy_map.h"
 #include "storaged/access/access.h"
 
 #define WAIT_MS_MAX 60000u /* upper limit of a long poll */

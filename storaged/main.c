@@ -9,13 +9,13 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/metrics_http.h"
 #include "common/thread/worker.h"
 #include "common/tls/identity.h"
-#include "proto/cluster_map.h"
 #include "storaged/access/connection_limit.h"
 #include "storaged/access/identity_renewer.h"
 #include "storaged/backup_main.h"

@@ -24,11 +24,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/time/agreed_time.h"
+#include "cluster/validate/validate.h"
 #include "common/log.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
-#include "proto/time/agreed_time.h"
-#include "proto/validate.h"
 #include "storaged/access/access.h"
 #include "storaged/access/admin_recorder.h"
 #include "storaged/access/identity_renewer.h"

@@ -8,9 +8,9 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/tls/identity.h"
-#include "proto/cluster_map.h"
 #include "storaged/health/data_watch.h"
 
 /* Default `reserve`: 1 GiB or 1 % of the filesystem, whichever is smaller. */

@@ -2,9 +2,9 @@
 
 #include <inttypes.h>
 
+#include "cluster/map/cluster_space.h"
 #include "common/metrics.h"
 #include "common/rpc/rpc_metrics.h"
-#include "proto/cluster_space.h"
 
 static void write_node(FILE *page, uint32_t node)
 {

@@ -3,11 +3,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/map/cluster_space.h"
+#include "cluster/map/link_faults.h"
 #include "common/metrics.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc/rpc_caller.h"
-#include "proto/cluster_space.h"
-#include "proto/link_faults.h"
 
 #define CALLER_EXPIRY "gabion_caller_certificate_expiry_timestamp_seconds"
 

@@ -6,10 +6,10 @@
 #include <limits.h>
 #include <stdio.h>
 
+#include "cluster/time/agreed_time.h"
 #include "common/rpc/rpc_server.h"
 #include "common/tls/expiry.h"
 #include "proto/block.pb-c.h"
-#include "proto/time/agreed_time.h"
 #include "storaged/access/callers.h"
 #include "storaged/health/pace_watch.h"
 #include "storaged/meta/service/meta_space.h"

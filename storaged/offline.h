@@ -8,8 +8,8 @@
 
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 #include "storaged/backup/restore.h"
 #include "storaged/daemon_options.h"
 

@@ -3,7 +3,7 @@ check = declare_dependency(dependencies: check, link_args: '-Wl,--wrap=_mark_poi
   link_with: static_library('run_suite', 'run_suite.c', dependencies: check, include_directories: root))
 # With the default linker, the 300 test programs would take a third of the build's time.
 fast_linker = declare_dependency(link_args: cc.get_supported_link_arguments('-fuse-ld=mold'))
-everything = [storaged, fusefs, gateway, transfer, client, ctl, proto, common, grpc, isal, jerasure, fast_linker]
+everything = [storaged, fusefs, gateway, transfer, client, ctl, cluster, common, grpc, isal, jerasure, fast_linker]
 
 # For scripts/test, which loads the machine fully: hence the longer time limits.
 add_test_setup('isolated', exe_wrapper: find_program('isolate.sh'),

@@ -3,14 +3,14 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/snapshot/backup_job.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/snapshot.h"
 #include "ctl/util/mirror_figures.h"
 #include "ctl/util/size_text.h"
-#include "proto/snapshot/backup_job.h"
-#include "proto/snapshot/snapshot_rules.h"
 
 #include "client/fs_whole.h"
 #include "transfer/apply/properties.h"

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/snapshot/backup_job.h"
 #include "common/feature.h"
 #include "common/mix64.h"
-#include "proto/snapshot/backup_job.h"
 
 #define STORED_MAX_AGE_S   (36u * 3600u)
 #define VERIFIED_MAX_AGE_S (14u * 86400u)

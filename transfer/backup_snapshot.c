@@ -4,9 +4,9 @@
 #include <string.h>
 #include <time.h>
 
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
-#include "proto/snapshot/snapshot_rules.h"
 #include "proto/wire.h"
 
 #include "client/snapshot/snapshot_find.h"

@@ -4,8 +4,8 @@
 #pragma once
 
 #include "cli/command_list.h"
+#include "cluster/snapshot/snapshot_client.h"
 #include "ctl/tree/tree_path.h"
-#include "proto/snapshot/snapshot_client.h"
 
 #include "client/fs.h"
 #include "transfer/diff/diff.h"

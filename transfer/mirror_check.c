@@ -4,12 +4,12 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/usage/usage_client.h"
 #include "common/feature.h"
 #include "common/tls/identity.h"
 #include "ctl/util/json.h"
 #include "ctl/util/mirror_figures.h"
 #include "ctl/util/size_text.h"
-#include "proto/usage/usage_client.h"
 
 #include "transfer/mirror_work.h"
 

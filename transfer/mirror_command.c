@@ -6,12 +6,12 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
 #include "common/feature.h"
 #include "ctl/tree/snapshot.h"
 #include "ctl/tree/volume.h"
 #include "ctl/util/json.h"
-#include "proto/snapshot/snapshot_rules.h"
 
 #include "transfer/apply/properties.h"
 #include "transfer/mirror/mirror_plan.h"

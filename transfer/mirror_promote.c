@@ -2,10 +2,10 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/meta/property_table.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "ctl/util/json.h"
-#include "proto/ino.h"
-#include "proto/property_table.h"
-#include "proto/snapshot/snapshot_rules.h"
 
 #include "transfer/carry/carry_locks.h"
 #include "transfer/mirror_work.h"

@@ -8,10 +8,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/feature.h"
 #include "ctl/util/json.h"
-#include "proto/ino.h"
-#include "proto/snapshot/snapshot_rules.h"
 
 #include "transfer/mirror/mirror_freeze.h"
 #include "transfer/mirror/mirror_service.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "proto/snapshot/snapshot_rules.h"
+#include "cluster/snapshot/snapshot_rules.h"
 
 /* A mirror whose directory has been removed is found by its last path. */
 static void find_existing(struct mirror_work *work)

@@ -6,9 +6,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/meta/ino.h"
 #include "common/container.h"
 #include "ctl/util/json.h"
-#include "proto/ino.h"
 
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/properties.h"

@@ -5,14 +5,14 @@
 #include <stdbool.h>
 #include <stdlib.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/calls/map_follow.h"
+#include "cluster/map/link_faults.h"
+#include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
-#include "proto/cluster_client.h"
-#include "proto/link_faults.h"
-#include "proto/map_follow.h"
-#include "proto/time/agreed_time.h"
 
 #include "client/cluster/mount_identity.h"
 

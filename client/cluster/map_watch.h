@@ -1,12 +1,12 @@
 /* A background thread that keeps the mount's cluster map and identity current.
- * It polls for newer maps (proto/map_follow.h) and passes them to a callback,
- * and presents a newer identity to the cluster when there is one
+ * It polls for newer maps (cluster/calls/map_follow.h) and passes them to a
+ * callback, and presents a newer identity to the cluster when there is one
  * (client/cluster/mount_identity.h). */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 struct agreed_time;
 struct expiry;

@@ -4,9 +4,9 @@
  * the lifetime of the mount. For use by one thread. */
 #pragma once
 
+#include "cluster/identity/renewal.h"
 #include "common/thread/worker.h"
 #include "common/tls/expiry.h"
-#include "proto/identity/renewal.h"
 
 struct mount_identity {
     const char *path;            /* borrowed: the file */

@@ -5,10 +5,10 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "cluster/calls/key_client.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
-#include "proto/key_client.h"
 
 /* Timeout for fetching a key from the nodes. */
 #define FIND_MS 3000

@@ -1,12 +1,12 @@
 /* The keys with which a mount reads and writes encrypted files. The keys of
- * each realm are fetched from the nodes on first use (proto/key_client.h).
- * Thread-safe. */
+ * each realm are fetched from the nodes on first use
+ * (cluster/calls/key_client.h). Thread-safe. */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/crypto/key_ring.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 struct mount_keys;
 

@@ -4,8 +4,8 @@
 
 #include <stdint.h>
 
+#include "cluster/map/link_faults.h"
 #include "common/tls/expiry.h"
-#include "proto/link_faults.h"
 #include "proto/metadata.pb-c.h"
 
 #include "client/cluster/client_config.h"

@@ -2,10 +2,10 @@
 
 #include <errno.h>
 
+#include "cluster/calls/leader_call.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/lock_guard.h"
-#include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 
 void policies_init(struct policies *policies,

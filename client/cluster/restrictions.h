@@ -6,8 +6,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 
 #include "client/cluster/client_config.h"
 
@@ -16,7 +16,7 @@ struct restrictions {
     unsigned depth;        /* its depth in the filesystem */
     const char *rest;      /* borrowed from the settings: the remaining path */
     bool is_read_only;     /* nothing may be changed */
-    Gabion__Squash squash; /* see proto/root_only.h */
+    Gabion__Squash squash; /* see cluster/meta/root_only.h */
 };
 
 /* Look up the mount's identity in the map. Errors, described in `msg`: -EACCES

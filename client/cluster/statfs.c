@@ -2,10 +2,10 @@
 
 #include <stdbool.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
-#include "proto/validate.h"
 
 #define FRAGMENT 4096u
 #define FRESH_MS 1000

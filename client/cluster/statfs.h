@@ -1,4 +1,4 @@
-/* statfs(2): the space that files can use (proto/cluster_space.h).
+/* statfs(2): the space that files can use (cluster/map/cluster_space.h).
  *
  * Querying every node is slow, so the result is cached for a second. During a
  * refresh, other callers get the previous result. Thread-safe. */
@@ -7,9 +7,9 @@
 #include <pthread.h>
 #include <sys/statvfs.h>
 
+#include "cluster/map/cluster_space.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_space.h"
 
 #include "client/cluster/map_watch.h"
 #include "client/meta/meta_client.h"

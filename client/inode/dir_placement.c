@@ -4,11 +4,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/hash_table.h"
 #include "common/thread/lock_guard.h"
-#include "proto/ino.h"
 
 /* How long the size of a shard is used, and how long a query for it may take.
  */

@@ -1,4 +1,5 @@
-/* Chooses the shard of each new inode, in the form of a slot (proto/ino.h).
+/* Chooses the shard of each new inode, in the form of a slot
+ * (cluster/meta/ino.h).
  *
  * Work within one shard is cheapest, so a file stays in its parent's slot. A
  * new directory leaves only an *overloaded* shard: one that is much larger than

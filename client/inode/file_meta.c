@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/meta/ino.h"
 #include "common/crypto/inline_cipher.h"
-#include "proto/ino.h"
 
 #include "client/data/read_cache.h"
 #include "client/inode/inode_pages.h"

@@ -5,8 +5,8 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/crypto/inline_cipher.h"
-#include "proto/ino.h"
 #include "proto/wire.h"
 
 #include "client/data/extent_map.h"

@@ -6,10 +6,10 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/attr_copy.h"
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/mix64.h"
-#include "proto/attr_copy.h"
-#include "proto/ino.h"
 
 #include "client/inode/inode_impl.h"
 

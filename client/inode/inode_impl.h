@@ -5,9 +5,9 @@
 #include <pthread.h>
 #include <sys/queue.h>
 
+#include "cluster/validate/validate.h"
 #include "common/hash_table.h"
 #include "common/thread/lock_guard.h"
-#include "proto/validate.h"
 
 #include "client/inode/inode.h"
 #include "client/inode/inode_state.h"

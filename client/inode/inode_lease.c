@@ -11,9 +11,9 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/clock_pause.h"
-#include "proto/ino.h"
 
 #include "client/inode/inode_impl.h"
 

@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
-#include "proto/ino.h"
 
 #include "client/inode/inode_impl.h"
 

@@ -6,10 +6,10 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/thread/worker.h"
-#include "proto/ino.h"
 
 #include "client/inode/inode_impl.h"
 

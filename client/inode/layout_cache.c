@@ -8,11 +8,11 @@
 #include <sys/queue.h>
 #include <sys/stat.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/hash_table.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/thread_pool.h"
-#include "proto/validate.h"
 
 #include "client/inode/file_meta.h"
 

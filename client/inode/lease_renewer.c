@@ -5,11 +5,11 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
-#include "proto/validate.h"
 
 /* How long a shard holds a renewal request, which must be shorter than the RPC
  * timeout for an unresponsive node; and the delay after a failure. */

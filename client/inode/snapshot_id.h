@@ -2,7 +2,7 @@
  * of the realms from INO_REALM_RESERVED on, which are never created. */
 #pragma once
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 
 #define INO_REALM_RESERVED 3072u
 

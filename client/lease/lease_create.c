@@ -3,8 +3,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/initial_attr.h"
 #include "common/acl.h"
-#include "proto/initial_attr.h"
 
 #include "client/lease/leases_internal.h"
 

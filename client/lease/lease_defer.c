@@ -9,8 +9,8 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/feature.h"
-#include "proto/ino.h"
 
 #include "client/lease/leases_internal.h"
 

@@ -7,12 +7,12 @@
 #include <sys/param.h>
 #include <sys/queue.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/hash_table.h"
 #include "common/state_machine.h"
 #include "common/thread/lock_guard.h"
-#include "proto/validate.h"
 
 /* A turn ends early when the mount pauses for as long as it took to get the
  * lease, within these bounds. */

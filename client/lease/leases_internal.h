@@ -3,10 +3,10 @@
 
 #include <pthread.h>
 
+#include "cluster/validate/validate.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
-#include "proto/validate.h"
 
 #include "client/lease/lease_table.h"
 #include "client/lease/leases.h"

@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/validate/validate.h"
 #include "common/feature.h"
 #include "common/object_id.h"
-#include "proto/validate.h"
 
 #include "client/meta/session_impl.h"
 

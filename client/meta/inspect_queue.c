@@ -2,9 +2,9 @@
 
 #include <errno.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
-#include "proto/validate.h"
 
 /* How long a query waits for the RPC ahead of it, which may be waiting for a
  * lease recall or a new leader. */

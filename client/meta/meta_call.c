@@ -3,10 +3,10 @@
 #include <errno.h>
 #include <sys/param.h>
 
+#include "cluster/calls/leader_call.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
-#include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 
 /* Timeout of one attempt, so that an interrupted request does not block its

@@ -6,10 +6,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/snapshot/op_stamp.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
-#include "proto/ino.h"
-#include "proto/snapshot/op_stamp.h"
 #include "proto/wire.h"
 
 #include "client/meta/meta_client_internal.h"

@@ -19,12 +19,12 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
+#include "cluster/meta/attr_copy.h"
+#include "cluster/validate/validate.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/attr_copy.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/validate.h"
 
 /* The inode number of the root of the whole filesystem. */
 #define FILESYSTEM_ROOT 1u

@@ -12,7 +12,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 
 /* Maximum number of ops in flight. Exceeds the number of submitting threads
  * plus the deferred ops of one message. */

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
+#include "cluster/meta/op.h"
+#include "cluster/meta/session_number.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "proto/op.h"
-#include "proto/session_number.h"
 
 #include "client/meta/session_impl.h"
 

@@ -16,11 +16,11 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/validate/validate.h"
 #include "common/coarse_set.h"
 #include "common/err.h"
 #include "common/object_id.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/validate.h"
 
 #include "client/meta/meta_client.h"
 #include "client/meta/set_attr.h"

@@ -4,11 +4,11 @@
 #include <errno.h>
 #include <sys/param.h>
 
+#include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mix64.h"
-#include "proto/validate.h"
 
 #include "client/meta/session_impl.h"
 

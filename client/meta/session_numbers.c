@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <sys/random.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 
 #include "client/meta/session_impl.h"
 

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
-#include "proto/validate.h"
 
 /* How long a node that has failed is skipped as a leader. */
 #define SKIP_MS 1000

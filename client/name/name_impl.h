@@ -4,8 +4,8 @@
 #include <pthread.h>
 #include <sys/queue.h>
 
+#include "cluster/validate/validate.h"
 #include "common/hash_table.h"
-#include "proto/validate.h"
 
 #include "client/name/name_cache.h"
 

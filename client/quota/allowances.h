@@ -7,10 +7,10 @@
 
 #include <pthread.h>
 
+#include "cluster/usage/quota.h"
 #include "common/hash_table.h"
 #include "common/thread/worker.h"
 #include "proto/usage.pb-c.h"
-#include "proto/usage/quota.h"
 
 #include "client/file/file.h"
 #include "client/lease/leases.h"

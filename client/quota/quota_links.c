@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
-#include "proto/ino.h"
 
 #include "client/quota/quotas_impl.h"
 

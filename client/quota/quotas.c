@@ -6,11 +6,11 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/root_only.h"
+#include "cluster/usage/usage_client.h"
 #include "common/clock.h"
 #include "common/mix64.h"
 #include "common/thread/lock_guard.h"
-#include "proto/root_only.h"
-#include "proto/usage/usage_client.h"
 
 #include "client/quota/quotas_impl.h"
 

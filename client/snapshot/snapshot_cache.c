@@ -5,8 +5,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/thread/lock_guard.h"
-#include "proto/ino.h"
 
 #define PAGE_ENTRIES  1024u
 #define NEIGHBORS_MAX LAYOUTS_ALSO_MAX

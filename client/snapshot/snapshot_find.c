@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/ino.h"
-#include "proto/snapshot/snapshot_rules.h"
+#include "cluster/meta/ino.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "proto/wire.h"
 
 /* A depth that no valid tree reaches. */

@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/array.h"
 #include "common/mix64.h"
-#include "proto/ino.h"
-#include "proto/snapshot/snapshot_rules.h"
 
 #define FEW_SNAPSHOTS 16u /* are not worth a search */
 

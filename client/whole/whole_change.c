@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "proto/wire.h"
 
 #include "client/whole/whole_impl.h"

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 
 #include "client/meta/borrow.h"
 #include "client/whole/whole_impl.h"

@@ -3,7 +3,7 @@
  * would delete it as orphaned. */
 #include <stdlib.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 
 #include "client/whole/whole_impl.h"
 

@@ -1,9 +1,9 @@
 /* Giving a name to a complete file: a draft, or a file that has a name. */
 #include <stdlib.h>
 
+#include "cluster/meta/ino.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
-#include "proto/ino.h"
 #include "proto/wire.h"
 
 #include "client/whole/whole_impl.h"

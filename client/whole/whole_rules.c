@@ -1,8 +1,8 @@
 /* The rules that an administrator has set on a directory. */
 #include <assert.h>
 
+#include "cluster/snapshot/snapshot_client.h"
 #include "common/feature.h"
-#include "proto/snapshot/snapshot_client.h"
 
 #include "client/quota/quotas.h"
 #include "client/whole/whole_impl.h"

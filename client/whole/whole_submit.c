@@ -1,7 +1,7 @@
 /* Submitting ops, alone or in batches. */
 #include <assert.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 
 #include "client/whole/whole_impl.h"
 

@@ -1,9 +1,9 @@
 /* Encryption of file data: AES-256 in counter mode (NIST SP 800-38A).
  *
  * Keys are derived by HKDF-Expand (RFC 5869): the cluster key yields a key for
- * each realm (proto/ino.h), and a realm key yields a key for each object.
- * Object ids are never reused and objects are immutable, so no part of a key
- * stream encrypts two different plaintexts. Any range of an object can be
+ * each realm (cluster/meta/ino.h), and a realm key yields a key for each
+ * object. Object ids are never reused and objects are immutable, so no part of
+ * a key stream encrypts two different plaintexts. Any range of an object can be
  * decrypted independently. The data is not authenticated; checksums detect
  * corruption by disks. */
 #pragma once

@@ -1,6 +1,6 @@
 /* The interface between object I/O and the network: start block transfers to
- * nodes and wait for them. proto/block_client.h implements it over gRPC; tests
- * substitute fakes that inject faults. */
+ * nodes and wait for them. cluster/calls/block_client.h implements it over
+ * gRPC; tests substitute fakes that inject faults. */
 #pragma once
 
 #include <stdbool.h>

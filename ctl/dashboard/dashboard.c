@@ -9,6 +9,7 @@
 #include <signal.h>
 #include <stdlib.h>
 
+#include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/log.h"
@@ -17,7 +18,6 @@
 #include "ctl/dashboard/events.h"
 #include "ctl/dashboard/view.h"
 #include "ctl/dashboard/web_server.h"
-#include "proto/cluster_client.h"
 
 /* The pause between samples while a browser reads them, and otherwise. */
 #define WATCHED_PAUSE_MS 1900

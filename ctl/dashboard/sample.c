@@ -5,12 +5,12 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "ctl/dashboard/s3_view.h"
 #include "ctl/status/mount_list.h"
 #include "ctl/status/node_list.h"
 #include "proto/block.pb-c.h"
-#include "proto/cluster_client.h"
 
 #define TIMEOUT_MS      3000
 #define ELECTION_MS     1000 /* how long an election may delay a sample */

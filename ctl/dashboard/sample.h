@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_space.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc_address.h"
@@ -16,7 +17,6 @@
 #include "ctl/status/space_use.h"
 #include "ctl/status/status.h"
 #include "ctl/util/json.h"
-#include "proto/cluster_space.h"
 
 /* What a sample knows about a node besides its `struct node_status`. */
 struct node_sample {

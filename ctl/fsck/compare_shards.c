@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "ctl/util/shard_call.h"
-#include "proto/ino.h"
-#include "proto/validate.h"
 
 #define POLL_NS 20000000
 

@@ -3,10 +3,10 @@
  * cleared. */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "ctl/fsck/crossings.h"
-#include "proto/cluster_map.h"
 
 /* Run the comparison. There is no time limit as long as the shards reply. On
  * success `*ret_crossings` holds the final findings, and the caller frees it.

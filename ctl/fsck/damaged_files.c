@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/terminal/path_print.h"
-#include "proto/ino.h"
 
 /* The most ranges of a file that the text output lists. */
 #define RANGES_PRINTED_MAX 3u

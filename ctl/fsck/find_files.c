@@ -5,12 +5,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/snapshot/snapshot_client.h"
+#include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "common/feature.h"
 #include "ctl/util/shard_call.h"
-#include "proto/ino.h"
-#include "proto/snapshot/snapshot_client.h"
-#include "proto/validate.h"
 
 #define ROOT_INO 1u
 

@@ -2,11 +2,11 @@
  * shards. */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/object_id.h"
 #include "common/rpc/rpc_client.h"
 #include "ctl/fsck/damaged_files.h"
-#include "proto/cluster_map.h"
 
 struct damaged_object {
     struct object_id id;

@@ -4,8 +4,8 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 enum fsck_result {
     FSCK_CLEAN,      /* everything was checked, nothing found */

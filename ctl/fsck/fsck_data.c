@@ -6,6 +6,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "cluster/calls/block_client.h"
+#include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/terminal/progress.h"
@@ -19,8 +21,6 @@
 #include "ctl/util/shard_call.h"
 #include "ctl/util/size_text.h"
 #include "proto/block.pb-c.h"
-#include "proto/block_client.h"
-#include "proto/validate.h"
 
 #define PAGE 1024u /* objects that are checked together; at most FIND_MAX */
 

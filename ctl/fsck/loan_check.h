@@ -8,10 +8,10 @@
  * an object is *abandoned*: its blocks are deleted, or will be. */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "ctl/fsck/page_check.h"
-#include "proto/cluster_map.h"
 
 /* The state for all pages. The caller zeroes it and sets the pointers. */
 struct loan_check {

@@ -1,11 +1,11 @@
 /* Queries a shard about the objects that fsck is checking (JudgeObjects). */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
+#include "cluster/validate/validate.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "ctl/fsck/page_check.h"
-#include "proto/cluster_map.h"
-#include "proto/validate.h"
 
 struct object_states {
     struct rpc_client *rpc;        /* borrowed */

@@ -4,9 +4,9 @@
 
 #include <stddef.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/rpc/rpc_client.h"
 #include "ctl/fsck/page_check.h"
-#include "proto/cluster_map.h"
 
 /* Maximum number of objects in one survey: the nodes' limit per request. */
 #define QUICK_CHECK_MAX 1024u

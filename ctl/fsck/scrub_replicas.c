@@ -3,10 +3,10 @@
 #include <assert.h>
 #include <time.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/validate.h"
 
 #define POLL_NS 100000000
 

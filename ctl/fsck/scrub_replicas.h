@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 /* Compare the replicas of all shards and wait for the results. Both arrays have
  * an element for each node of the map; only nodes with `is_up` are queried. Bit

@@ -1,6 +1,6 @@
 #include "ctl/fsck/usage_audit.h"
 
-#include "proto/usage/usage_client.h"
+#include "cluster/usage/usage_client.h"
 
 #define TIMEOUT_MS 3000
 

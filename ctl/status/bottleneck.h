@@ -3,8 +3,8 @@
 
 #include <stdbool.h>
 
+#include "cluster/map/cluster_space.h"
 #include "common/err.h"
-#include "proto/cluster_space.h"
 
 /* Whether a node will be full while a third of the cluster's space is still
  * free. If so, `ret_warning` names it and the remedy. */

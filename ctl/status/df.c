@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "cluster/map/cluster_space.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "ctl/status/bottleneck.h"
@@ -9,7 +10,6 @@
 #include "ctl/status/status.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
-#include "proto/cluster_space.h"
 
 #define STATS_TIMEOUT_MS 2000
 

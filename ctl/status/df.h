@@ -4,9 +4,9 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 /* Query the nodes and print the result as text or as one JSON object. Errors,
  * described in `msg`: no node replies; -ENOMEM */

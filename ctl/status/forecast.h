@@ -5,8 +5,8 @@
 #include <stddef.h>
 #include <stdio.h>
 
+#include "cluster/map/cluster_space.h"
 #include "common/err.h"
-#include "proto/cluster_space.h"
 
 /* Print the policy, the capacity and the failures that are survived. `conf` is
  * from cluster_map_load(). `disks` has the filesystem and the `total` of its

@@ -2,8 +2,8 @@
 
 #include <limits.h>
 
+#include "cluster/map/failure_domain.h"
 #include "common/rpc_address.h"
-#include "proto/failure_domain.h"
 
 /* The hosts of the nodes, and scratch space for counting by host. */
 struct hosts {

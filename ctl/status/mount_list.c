@@ -6,9 +6,9 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/calls/leader_call.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/size_text.h"
-#include "proto/leader_call.h"
 
 /* Two heartbeats are overdue, or one of an idle mount. */
 #define UNRESPONSIVE_MS 7000u

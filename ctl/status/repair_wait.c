@@ -5,6 +5,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/terminal/progress.h"
@@ -12,7 +13,6 @@
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/validate.h"
 
 #define STATS_TIMEOUT_MS 3000
 #define POLL_NS          500000000

@@ -6,8 +6,8 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 enum repair_wait_result {
     REPAIR_WAIT_DONE,  /* every block is on its assigned node */

@@ -6,8 +6,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "proto/cluster_slots.h"
-#include "proto/legacy_map.h"
+#include "cluster/map/cluster_slots.h"
+#include "cluster/map/legacy_map.h"
 
 /* The least weight of a slot, in inodes. */
 #define EMPTY_WEIGHT 64u

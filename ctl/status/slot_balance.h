@@ -6,8 +6,8 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cluster/validate/validate.h"
 #include "ctl/status/status.h"
-#include "proto/validate.h"
 
 /* A shard is reported if it has this many inodes more than twice the mean. That
  * is well above the size at which mounts place new directories elsewhere. */

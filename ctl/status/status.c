@@ -8,6 +8,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/map/link_faults.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
 #include "common/thread/backoff.h"
@@ -16,7 +17,6 @@
 #include "ctl/status/status_slow.h"
 #include "ctl/status/status_space.h"
 #include "proto/block.pb-c.h"
-#include "proto/link_faults.h"
 #include "proto/metadata.pb-c.h"
 
 #define MEMBERS_MAX 15u /* of a group */

@@ -6,13 +6,13 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/object/ec.h"
 #include "common/rpc/rpc_client.h"
 #include "ctl/util/json.h"
 #include "ctl/util/mirror_figures.h"
 #include "proto/block.pb-c.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/snapshot.pb-c.h"
 

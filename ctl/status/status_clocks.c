@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cluster/time/clock_vote.h"
 #include "common/clock.h"
-#include "proto/time/clock_vote.h"
 
 #define NS_PER_MS INT64_C(1000000)
 

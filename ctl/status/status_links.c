@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/map/link_faults.h"
 #include "common/array.h"
 #include "common/rpc/path/path_watch.h"
 #include "ctl/util/json.h"
 #include "ctl/util/node_set.h"
-#include "proto/link_faults.h"
 
 /* A node that has started shortly before a probe may not have listened yet. A
  * mount's report also ages until its next heartbeat. */

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cluster/map/cluster_slots.h"
 #include "common/object/policy.h"
 #include "ctl/status/host_tolerance.h"
 #include "ctl/status/maintenance_status.h"
@@ -14,7 +15,6 @@
 #include "ctl/util/backup_figures.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
-#include "proto/cluster_slots.h"
 
 /* Followers are always a few log entries behind. More than this is reported. */
 #define LAG_MAX 1000u

@@ -1,6 +1,6 @@
 #include "ctl/status/status_space.h"
 
-#include "proto/cluster_space.h"
+#include "cluster/map/cluster_space.h"
 
 #define LOW_PERCENT      20u
 #define VERY_LOW_PERCENT 10u

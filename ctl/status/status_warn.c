@@ -2,6 +2,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cluster/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "ctl/status/bottleneck.h"
 #include "ctl/status/host_tolerance.h"
 #include "ctl/status/slot_balance.h"
@@ -11,8 +13,6 @@
 #include "ctl/status/status_links.h"
 #include "ctl/status/status_slow.h"
 #include "ctl/util/backup_figures.h"
-#include "proto/snapshot/snapshot_client.h"
-#include "proto/snapshot/snapshot_rules.h"
 
 static void check_alarm(const struct node_status *node,
                         status_warning_cb *report,

@@ -4,10 +4,10 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "ctl/status/status.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 
 /* Print the activity of nodes and clients, redrawing the screen every second.

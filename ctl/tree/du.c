@@ -6,12 +6,12 @@
 
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cluster/meta/ino.h"
 #include "common/config.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/size_text.h"
 #include "ctl/util/usage_text.h"
-#include "proto/ino.h"
 
 #define DEPTH_MAX 64u
 

@@ -2,14 +2,14 @@
 
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cluster/meta/ino.h"
+#include "cluster/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/json.h"
 #include "ctl/util/mirror_figures.h"
 #include "ctl/util/size_text.h"
-#include "proto/ino.h"
-#include "proto/snapshot/snapshot_client.h"
-#include "proto/snapshot/snapshot_rules.h"
 
 /* clang-format off */
 static const char help[] =

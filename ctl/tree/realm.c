@@ -4,9 +4,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "ctl/util/shard_call.h"
 #include "ctl/util/shard_session.h"
-#include "proto/ino.h"
 
 #define ROOT_INO UINT64_C(1)
 

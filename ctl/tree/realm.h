@@ -1,12 +1,12 @@
 /* Finding and creating the directory to which a client is confined. Such a
- * directory is the root of a realm (proto/ino.h). */
+ * directory is the root of a realm (cluster/meta/ino.h). */
 #pragma once
 
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 /* The result of a path lookup. */
 struct realm_place {

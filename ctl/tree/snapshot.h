@@ -2,9 +2,9 @@
 #pragma once
 
 #include "cli/tree_command.h"
+#include "cluster/snapshot/shard_calls.h"
+#include "cluster/snapshot/snapshot_client.h"
 #include "ctl/util/json.h"
-#include "proto/snapshot/shard_calls.h"
-#include "proto/snapshot/snapshot_client.h"
 
 /* snapshot_edit.c */
 int snapshot_run_create(const struct tree_call *call, struct errmsg *msg);

@@ -2,11 +2,11 @@
 #include <inttypes.h>
 
 #include "cli/consent.h"
+#include "cluster/meta/grace.h"
+#include "cluster/snapshot/snapshot_series.h"
 #include "common/feature.h"
 #include "ctl/tree/snapshot.h"
 #include "ctl/tree/volume.h"
-#include "proto/grace.h"
-#include "proto/snapshot/snapshot_series.h"
 
 /* The snapshots that a change of a schedule costs. */
 struct loss {

@@ -4,11 +4,11 @@
 #include <stddef.h>
 #include <string.h>
 
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/snapshot.h"
 #include "ctl/tree/tree_path.h"
-#include "proto/snapshot/snapshot_rules.h"
 
 #define N_COUNTS 5u
 

@@ -3,12 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/snapshot.h"
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/size_text.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/snapshot/snapshot_rules.h"
 
 #define CALL_MS   1000
 #define LEADER_MS 4000

@@ -7,11 +7,11 @@
 #include <sys/stat.h>
 
 #include "cli/local_path.h"
+#include "cluster/calls/cluster_client.h"
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "ctl/util/shard_call.h"
-#include "proto/cluster_client.h"
-#include "proto/ino.h"
 
 #define ROOT_INO     UINT64_C(1)
 #define PAGE_ENTRIES 4096u

@@ -10,12 +10,12 @@
 
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cluster/meta/ino.h"
+#include "cluster/snapshot/snapshot_client.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
-#include "proto/ino.h"
-#include "proto/snapshot/snapshot_client.h"
 
 #define ROOT_INO UINT64_C(1)
 

@@ -1,4 +1,4 @@
-/* `gabion volume`. A volume is a realm (proto/ino.h). */
+/* `gabion volume`. A volume is a realm (cluster/meta/ino.h). */
 #pragma once
 
 #include "cli/tree_command.h"

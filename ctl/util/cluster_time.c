@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <time.h>
 
+#include "cluster/time/clock_poll.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
-#include "proto/time/clock_poll.h"
 
 #define PATIENCE_MS 5000
 #define TRY_MS      2000

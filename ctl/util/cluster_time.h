@@ -1,8 +1,8 @@
 /* The agreed time, for commands that date a certificate or a join token. */
 #pragma once
 
+#include "cluster/calls/cluster_client.h"
 #include "common/err.h"
-#include "proto/cluster_client.h"
 
 /* Correct clock_real_ns() by the agreed time. Retries for a few seconds.
  *

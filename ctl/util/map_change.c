@@ -3,10 +3,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
-#include "proto/cluster_client.h"
 
 #define CALL_MS  15000
 #define PAUSE_MS 200 /* before a retry */

@@ -1,8 +1,8 @@
 /* Requesting changes of the cluster map. */
 #pragma once
 
+#include "cluster/calls/leader_call.h"
 #include "common/err.h"
-#include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 
 /* Make one call to the leader of shard 0 as an administrator. `action`, such as

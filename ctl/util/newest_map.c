@@ -2,10 +2,10 @@
 
 #include <errno.h>
 
+#include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
-#include "proto/cluster_client.h"
 
 #define TIMEOUT_MS 4000
 #define RISE_MS    3000

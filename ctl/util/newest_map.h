@@ -1,9 +1,9 @@
 /* Keeping the cluster map up to date during a long-running command. */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 /* Request a newer map from the nodes of `*map` and replace the caller's
  * reference `*map` with it. If no node replies within a few seconds, `*map` is

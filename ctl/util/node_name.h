@@ -3,8 +3,8 @@
 
 #include <stdbool.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 
 /* Set `is_named[i]` for each `map->nodes[i]` of which `word` is the id, a
  * range of ids such as "5-8", the address or the host.

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
-#include "proto/cluster_client.h"
 
 #define POLL_NS 200000000
 

@@ -3,12 +3,12 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/calls/leader_call.h"
+#include "cluster/meta/ino.h"
+#include "cluster/snapshot/snapshot_client.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
-#include "proto/cluster_client.h"
-#include "proto/ino.h"
-#include "proto/leader_call.h"
-#include "proto/snapshot/snapshot_client.h"
 
 /* Longer than an election. */
 #define CALL_TIMEOUT_MS 10000

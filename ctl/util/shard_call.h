@@ -3,9 +3,9 @@
 
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 struct call_spec {
     uint32_t shard; /* node_call() does not need it */

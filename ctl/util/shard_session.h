@@ -4,9 +4,9 @@
 
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 
 /* The caller zeroes it and sets the first four members. */

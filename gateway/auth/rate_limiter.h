@@ -11,8 +11,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 
 #include "gateway/auth/users.h"
 

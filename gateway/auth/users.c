@@ -6,8 +6,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "cluster/map/cluster_aliases.h"
 #include "common/clock.h"
-#include "proto/cluster_aliases.h"
 
 #include "client/fs_whole.h"
 #include "gateway/auth/rate_limiter.h"

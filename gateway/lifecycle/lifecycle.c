@@ -7,10 +7,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/map/cluster_map.h"
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "proto/cluster_map.h"
-#include "proto/ino.h"
 
 #include "client/fs_whole.h"
 #include "gateway/bucket/dir_scan.h"

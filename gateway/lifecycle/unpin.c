@@ -6,10 +6,10 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
-#include "proto/cluster_map.h"
 
 #include "gateway/bucket/dir_scan.h"
 #include "gateway/protocol/date.h"

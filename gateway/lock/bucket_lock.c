@@ -3,8 +3,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/feature.h"
-#include "proto/cluster_map.h"
 
 #include "gateway/access/access.h"
 #include "gateway/auth/payload.h"

@@ -4,8 +4,8 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "cluster/meta/ino.h"
 #include "common/log.h"
-#include "proto/ino.h"
 
 #include "gateway/access/access.h"
 #include "gateway/auth/users.h"

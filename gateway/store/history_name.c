@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/history_escape.h"
+#include "cluster/meta/history_escape.h"
 
 #define KEY_END         ' '
 #define POSITION_DIGITS 16u

@@ -5,9 +5,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/acl.h"
 #include "common/object/policy.h"
-#include "proto/ino.h"
 
 #include "gateway/store/store.h"
 #include "gateway/store/tree.h"

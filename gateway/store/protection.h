@@ -54,7 +54,7 @@ MUST_CHECK int protection_of_directory(struct client *client,
                                        struct fs_properties *properties);
 
 /* A directory may be pruned if it passes the next two checks, which follow
- * proto/property_table.h. This one covers the properties in its inode.
+ * cluster/meta/property_table.h. This one covers the properties in its inode.
  * Errors: -ENOTEMPTY it has one that a new directory in its place would lack */
 MUST_CHECK int protection_check_ordinary(
     struct client *client,

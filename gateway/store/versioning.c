@@ -1,6 +1,6 @@
 #include "gateway/store/versioning.h"
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 
 #include "client/annotation/record.h"
 #include "gateway/store/history.h"

@@ -2,8 +2,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/map/cluster_settings.h"
 #include "fusefs/option_list.h"
-#include "proto/cluster_settings.h"
 #include "storaged/daemon_options.h"
 
 static const struct {

@@ -5,11 +5,11 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/map/cluster_admins.h"
+#include "cluster/map/cluster_map.h"
+#include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/rpc/rpc_caller.h"
-#include "proto/cluster_admins.h"
-#include "proto/cluster_map.h"
-#include "proto/time/agreed_time.h"
 #include "storaged/access/admin_recorder.h"
 #include "storaged/access/authorize.h"
 #include "storaged/access/callers.h"

@@ -6,12 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/calls/leader_call.h"
+#include "cluster/map/cluster_admins.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
-#include "proto/cluster_admins.h"
-#include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/state/map_tracker.h"
 

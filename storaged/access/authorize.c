@@ -5,10 +5,10 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "proto/ino.h"
-#include "proto/op_table.h"
-#include "proto/root_only.h"
-#include "proto/session_number.h"
+#include "cluster/meta/ino.h"
+#include "cluster/meta/op_table.h"
+#include "cluster/meta/root_only.h"
+#include "cluster/meta/session_number.h"
 #include "proto/snapshot.pb-c.h"
 #include "storaged/access/authorize_usage.h"
 

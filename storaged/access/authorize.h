@@ -1,13 +1,13 @@
 /* Authorizes the requests of a confined client (cluster.proto).
  *
- * Inode, object and session numbers encode their owner (proto/ino.h,
- * common/object_id.h, proto/session_number.h). Any node can therefore authorize
- * a request from the cluster map alone, without a database read or an RPC.
- * Pure. */
+ * Inode, object and session numbers encode their owner (cluster/meta/ino.h,
+ * common/object_id.h, cluster/meta/session_number.h). Any node can therefore
+ * authorize a request from the cluster map alone, without a database read or an
+ * RPC. Pure. */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 
 struct authorizer {
     const struct cluster_map *map;               /* borrowed */

@@ -2,9 +2,9 @@
 
 #include <errno.h>
 
-#include "proto/ino.h"
-#include "proto/session_number.h"
-#include "proto/usage/quota.h"
+#include "cluster/meta/ino.h"
+#include "cluster/meta/session_number.h"
+#include "cluster/usage/quota.h"
 
 static bool is_inside(const struct authorizer *authorizer, uint64_t ino)
 {

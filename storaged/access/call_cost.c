@@ -3,9 +3,9 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "cluster/meta/op.h"
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/op.h"
 #include "proto/usage.pb-c.h"
 
 /* Count the bytes of inline data, which is stored in the shard. */

@@ -7,8 +7,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "cluster/map/cluster_admins.h"
 #include "common/array.h"
-#include "proto/cluster_admins.h"
 
 /* Twice the number of clients that a cluster can have. */
 #define ENTRIES_MAX 4096u

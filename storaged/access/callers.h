@@ -6,9 +6,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/tls/certificate.h"
-#include "proto/cluster_map.h"
 
 struct callers;
 

@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/identity/renewal.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "common/tls/authority.h"
-#include "proto/identity/renewal.h"
 #include "storaged/state/map_tracker.h"
 
 #define NAME "identity.pem"

@@ -2,9 +2,9 @@
 
 #include <errno.h>
 
-#include "proto/ino.h"
-#include "proto/op.h"
-#include "proto/property_table.h"
+#include "cluster/meta/ino.h"
+#include "cluster/meta/op.h"
+#include "cluster/meta/property_table.h"
 
 PROPERTY_ASSERT(MIRROR, RENAME, REFUSE);
 PROPERTY_ASSERT(MIRROR, LINK, REFUSE);

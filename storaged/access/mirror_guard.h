@@ -2,8 +2,8 @@
  * everything else. Pure. */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 
 /* Check a valid request. Errors: -EROFS */
 MUST_CHECK int mirror_guard_check(const struct cluster_map *map,

@@ -9,9 +9,9 @@
  * Thread-safe. */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
-#include "proto/cluster_map.h"
 
 /* Maximum time that a call is held. A mount tries another shard leader after
  * one second, and reads from other nodes when a block takes half a second.

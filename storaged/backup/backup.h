@@ -4,9 +4,9 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 struct backup {
     struct rpc_client *rpc;  /* borrowed */

@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <sys/random.h>
 
+#include "cluster/calls/hold_client.h"
 #include "common/feature.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
-#include "proto/hold_client.h"
 #include "storaged/backup/garbage_hold.h"
 
 #define OPEN_MS  60000

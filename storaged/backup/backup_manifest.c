@@ -10,7 +10,7 @@
 
 #include "common/checksum.h"
 #include "common/fd_io.h"
-#include "storaged/meta/copy/meta_copy.h"
+#include "storaged/meta/db/meta_copy.h"
 #include "storaged/state/state_file.h"
 
 #define NAME "backup"

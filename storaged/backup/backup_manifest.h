@@ -8,9 +8,9 @@
 
 #include <stdint.h>
 
+#include "cluster/validate/validate.h"
 #include "common/err.h"
 #include "proto/cluster.pb-c.h"
-#include "proto/validate.h"
 
 /* Return the path of a shard's database in `dir`, a backup or a data directory.
  * The caller frees it. Returns NULL when out of memory. */

@@ -3,12 +3,12 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/calls/block_client.h"
+#include "cluster/calls/key_client.h"
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/crypto/inline_cipher.h"
 #include "common/object/objio.h"
-#include "proto/block_client.h"
-#include "proto/ino.h"
-#include "proto/key_client.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_extent.h"
 #include "storaged/meta/db/meta_object.h"

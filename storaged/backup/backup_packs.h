@@ -9,9 +9,9 @@
 
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 #include "storaged/meta/db/meta_db.h"
 
 struct backup_packs;

@@ -3,10 +3,10 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "cluster/snapshot/cluster_pause.h"
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/raft.pb-c.h"
-#include "proto/snapshot/cluster_pause.h"
 
 #define CALL_MS 4000
 

@@ -1,12 +1,12 @@
 /* Starts copies of all shards' databases at one point in time
- * (proto/snapshot/cluster_pause.h). */
+ * (cluster/snapshot/cluster_pause.h). */
 #pragma once
 
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 /* A database copy that a leader has started. */
 struct backup_source {

@@ -7,9 +7,9 @@
  * restarted does not know of it, and the caller must expect missing blocks. */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 struct garbage_hold;
 

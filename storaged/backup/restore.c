@@ -15,7 +15,7 @@
 #include "storaged/extract/file_copy.h"
 #include "storaged/join/formation_file.h"
 #include "storaged/membership/map_edit.h"
-#include "storaged/meta/copy/meta_restore.h"
+#include "storaged/meta/db/meta_restore.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/raft/log/raft_log.h"
 #include "storaged/replicas/metadata_bootstrap.h"

@@ -5,7 +5,7 @@
  * assigns replicas to them. The metadata of the other nodes must be removed too
  * (metadata_lost.h): a shard that still has a majority elsewhere would continue
  * there. The chosen node should have the newest map. Ids are never reused,
- * whichever node is chosen (storaged/meta/copy/meta_restore.h). */
+ * whichever node is chosen (storaged/meta/db/meta_restore.h). */
 #pragma once
 
 #include <stdint.h>

@@ -2,11 +2,11 @@
 
 #include <errno.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/validate/validate.h"
 #include "common/checksum.h"
 #include "common/crypto/inline_cipher.h"
 #include "common/fd_io.h"
-#include "proto/ino.h"
-#include "proto/validate.h"
 #include "storaged/meta/query/meta_read.h"
 
 /* Extents that are read at once. */

@@ -7,8 +7,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cluster/meta/ino.h"
 #include "common/log.h"
-#include "proto/ino.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/meta/apply/apply.h"

@@ -13,8 +13,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/validate/validate.h"
 #include "common/err.h"
-#include "proto/validate.h"
 #include "storaged/meta/db/meta_db.h"
 
 /* The copy of one replica. */

@@ -9,9 +9,9 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "cluster/validate/validate.h"
 #include "common/terminal/path_print.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/validate.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_find.h"

@@ -6,10 +6,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/buf.h"
 #include "common/rpc/rpc_client.h"
 #include "proto/block.pb-c.h"
-#include "proto/cluster_map.h"
 #include "storaged/health/pace_rules.h"
 
 #define PACE_PEERS_METHOD "/gabion.Block/Gauge"

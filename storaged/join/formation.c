@@ -9,12 +9,12 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/calls/cluster_client.h"
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
-#include "proto/cluster_client.h"
 #include "storaged/join/formation_file.h"
 
 /* The timeout of one round of calls. The pause between rounds doubles while

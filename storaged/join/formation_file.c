@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/map/failure_domain.h"
 #include "common/feature.h"
-#include "proto/failure_domain.h"
 #include "storaged/join/replica_id.h"
 #include "storaged/state/state_file.h"
 

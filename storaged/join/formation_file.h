@@ -7,8 +7,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 
 /* An initial member of the cluster and its data directory. */
 struct initial_member {
@@ -19,9 +19,9 @@ struct initial_member {
 
 /* Create a choice from `founders`, which has one element per node of `map`, in
  * map order. The choice includes the ids of the first replicas. With `by_host`,
- * blocks and replicas are placed by failure domain (proto/failure_domain.h).
- * Returns NULL when out of memory. Free the result with
- * gabion__formation__free_unpacked(choice, NULL). */
+ * blocks and replicas are placed by failure domain
+ * (cluster/map/failure_domain.h). Returns NULL when out of memory. Free the
+ * result with gabion__formation__free_unpacked(choice, NULL). */
 Gabion__Formation *formation_choice_new(const struct cluster_map *map,
                                         const struct initial_member *founders,
                                         bool by_host);

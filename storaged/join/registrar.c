@@ -8,6 +8,10 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/calls/join_address.h"
+#include "cluster/calls/leader_call.h"
+#include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
@@ -16,11 +20,7 @@
 #include "common/thread/thread_pool.h"
 #include "common/tls/authority.h"
 #include "common/tls/join_token.h"
-#include "proto/cluster_client.h"
-#include "proto/join_address.h"
-#include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/time/agreed_time.h"
 #include "storaged/join/formation.h"
 #include "storaged/join/join_log.h"
 #include "storaged/state/map_tracker.h"

@@ -3,11 +3,11 @@
  * (Join). Nodes and clients obtain certificates with a later expiry (Renew).
  *
  * A joining machine has no identity yet, so a separate server handles joins and
- * nothing else (proto/join_address.h). A token is valid once; shard 0 records
- * its use in the cluster map (AdmitJoin). This node also records it in the file
- * `joins` of its data directory. That record suffices while shard 0 does not
- * exist or has no leader, because its quorum may need the joining nodes. Tokens
- * issued before the bootstrap are invalid after it. */
+ * nothing else (cluster/calls/join_address.h). A token is valid once; shard 0
+ * records its use in the cluster map (AdmitJoin). This node also records it in
+ * the file `joins` of its data directory. That record suffices while shard 0
+ * does not exist or has no leader, because its quorum may need the joining
+ * nodes. Tokens issued before the bootstrap are invalid after it. */
 #pragma once
 
 #include <stddef.h>

@@ -6,9 +6,9 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/map/cluster_settings.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
-#include "proto/cluster_settings.h"
 #include "storaged/membership/identity_change.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/membership/slot_change.h"

@@ -5,8 +5,8 @@
 
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 
 /* Turn `map` into its next version. The request is not trusted. `now_ms` is the

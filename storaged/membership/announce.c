@@ -4,11 +4,11 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/calls/leader_call.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
-#include "proto/cluster_client.h"
-#include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 
 #define CALL_MS    5000

@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/map/cluster_aliases.h"
+#include "cluster/meta/ino.h"
+#include "cluster/validate/validate.h"
 #include "common/feature.h"
 #include "common/tls/role.h"
-#include "proto/cluster_aliases.h"
-#include "proto/ino.h"
-#include "proto/validate.h"
 
 /* The client that has the name, or NULL. */
 static Gabion__Client *find_client(const Gabion__ClusterMap *map,

@@ -14,7 +14,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "proto/cluster_map.h"
+#include "cluster/map/cluster_map.h"
 #include "storaged/raft/log/raft_types.h"
 
 /* The leader's view of the group. */

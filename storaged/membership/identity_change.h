@@ -1,8 +1,8 @@
 /* Changes to the identities of administrators in the cluster map. Pure. */
 #pragma once
 
+#include "cluster/map/cluster_admins.h"
 #include "common/err.h"
-#include "proto/cluster_admins.h"
 
 /* Apply an untrusted request, without changing the map's version. After an
  * error the caller must discard the map.

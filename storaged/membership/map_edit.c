@@ -6,9 +6,9 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "cluster/map/failure_domain.h"
 #include "common/object/placement.h"
 #include "common/rpc_address.h"
-#include "proto/failure_domain.h"
 
 int map_edit_new_id(uint64_t *ret_id)
 {

@@ -5,8 +5,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 
 /* Record that the node is up at `address` with this data directory, and no
  * longer dead. If the directory differs from the previous one, its old content
@@ -55,7 +55,7 @@ MUST_CHECK int map_edit_set_weight(Gabion__ClusterMap *map,
                                    uint32_t weight,
                                    Gabion__WeightSource source);
 
-/* Put all nodes on the host of `node` into a zone (proto/zone.h) or, in a
+/* Put all nodes on the host of `node` into a zone (cluster/map/zone.h) or, in a
  * cluster on one host, only that node.
  * Errors: -ENOENT; -EALREADY; -ENOMEM the caller must discard the map */
 MUST_CHECK int map_edit_set_zone(Gabion__ClusterMap *map,

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/map/failure_domain.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
-#include "proto/failure_domain.h"
 #include "storaged/membership/map_spread.h"
 
 static bool is_usable(const Gabion__Node *node)

@@ -3,8 +3,8 @@
  * *home* is the node that the placement assigns it to. */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 
 /* Whether the placement is out of date: an eligible node is the home of no
  * block, or an ineligible node is a home. */
@@ -26,7 +26,7 @@ size_t map_place_count_usable(const Gabion__ClusterMap *map);
  *         -ENOMEM */
 MUST_CHECK int map_place(Gabion__ClusterMap *map);
 
-/* Spread the blocks over the failure domains (proto/failure_domain.h) and
+/* Spread the blocks over the failure domains (cluster/map/failure_domain.h) and
  * increment the map's version.
  * Errors: -EALREADY they are already spread; -ENOSPC fewer nodes are eligible
  *         than the default policy needs; -ENOMEM */

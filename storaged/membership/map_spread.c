@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "proto/failure_domain.h"
+#include "cluster/map/failure_domain.h"
 #include "storaged/membership/map_edit.h"
 
 /* A node and its replica counts. */

@@ -2,13 +2,13 @@
  * or declared dead. It minimizes moves, uses distinct zones where possible, and
  * prefers the nodes with the fewest replicas for their weight.
  *
- * A zone here is a failure domain (proto/failure_domain.h). Once the blocks are
- * spread over the domains, replicas also move from an overloaded domain to one
- * that was added or has returned. */
+ * A zone here is a failure domain (cluster/map/failure_domain.h). Once the
+ * blocks are spread over the domains, replicas also move from an overloaded
+ * domain to one that was added or has returned. */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 
 /* Move replicas off dead and draining nodes, and bring each shard to
  * map->replicas replicas, as far as eligible nodes exist. A node is eligible if

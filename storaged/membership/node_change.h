@@ -2,8 +2,8 @@
  * modifies a map or returns the reason why it cannot. */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 
 /* Turn `map` into its next version, reassigning blocks and replicas if

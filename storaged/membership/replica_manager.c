@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cluster/calls/leader_call.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
-#include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 
 #define IDLE_MS  5000 /* poll interval, if no new map wakes the thread */

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "proto/cluster_slots.h"
+#include "cluster/map/cluster_slots.h"
 #include "storaged/membership/map_spread.h"
 
 static int check_request(const Gabion__ClusterMap *map,

@@ -9,8 +9,8 @@
 
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 
 /* Add the shards that the request asks for, and replace the target. A move in

@@ -15,9 +15,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/validate/validate.h"
 #include "common/err.h"
 #include "common/object_id.h"
-#include "proto/validate.h"
 #include "storaged/membership/replica_poll.h"
 
 /* A verdict of the leader. */

@@ -14,8 +14,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 #include "storaged/raft/raft_node.h"
 
 #define LEADER_BALANCE_PERIOD_MS 1000

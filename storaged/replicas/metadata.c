@@ -9,10 +9,10 @@
 #include <string.h>
 #include <time.h>
 
+#include "cluster/map/link_faults.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rpc/path/path_watch.h"
-#include "proto/link_faults.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/replicas/metadata_internal.h"
 

@@ -15,10 +15,10 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
-#include "proto/cluster_map.h"
 #include "storaged/meta/jobs/object_copier.h"
 #include "storaged/state/data_keys.h"
 

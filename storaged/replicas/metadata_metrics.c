@@ -6,11 +6,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "cluster/snapshot/backup_job.h"
 #include "common/metrics.h"
-#include "proto/snapshot/backup_job.h"
-#include "storaged/meta/accounting/quota_metrics.h"
-#include "storaged/meta/accounting/usage_service.h"
 #include "storaged/meta/snapshot/catalog.h"
+#include "storaged/meta/usage/quota_metrics.h"
+#include "storaged/meta/usage/usage_service.h"
 #include "storaged/replicas/metadata_internal.h"
 
 /* A replica, for one page. */

@@ -4,8 +4,8 @@
 #include <glob.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 #include "storaged/state/superblock.h"
 
 /* Relative to the data directory. */

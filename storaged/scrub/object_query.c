@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/calls/leader_call.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "proto/leader_call.h"
 
 #define CALL_MS 3000
 

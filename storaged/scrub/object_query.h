@@ -5,11 +5,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
+#include "cluster/validate/validate.h"
 #include "common/err.h"
 #include "common/object_id.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
-#include "proto/validate.h"
 
 /* An object to query, and the shard's reply. */
 struct queried_object {

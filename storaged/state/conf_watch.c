@@ -7,11 +7,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/map/cluster_settings.h"
 #include "common/checksum.h"
 #include "common/log.h"
 #include "common/mix64.h"
 #include "common/thread/worker.h"
-#include "proto/cluster_settings.h"
 
 #define POLL_MS 3000
 

@@ -6,8 +6,8 @@
  * not compared, because a node announces its own when it starts. */
 #pragma once
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 
 /* `warning` is one line that names the remedy, and is borrowed for the call. */
 typedef void conf_warning_cb(void *context, const char *warning);

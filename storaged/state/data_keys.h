@@ -9,9 +9,9 @@
 
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/crypto/key_ring.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 
 struct data_keys;
 

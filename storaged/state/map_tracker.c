@@ -13,10 +13,10 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "cluster/calls/map_follow.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
-#include "proto/map_follow.h"
 #include "storaged/state/state_file.h"
 
 #define NAME "map"

@@ -10,9 +10,9 @@
 
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 
 #define MAP_WAITS_MAX 4096u
 

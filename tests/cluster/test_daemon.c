@@ -17,8 +17,8 @@
 
 #include <check.h>
 
+#include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
-#include "proto/cluster_client.h"
 #include "tests/run_suite.h"
 
 #define WAIT_MS 20000

@@ -13,12 +13,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/object_id.h"
 #include "ctl/util/shard_call.h"
 #include "proto/block.pb-c.h"
-#include "proto/cluster_client.h"
-#include "proto/ino.h"
 #include "proto/metadata.pb-c.h"
 
 #define MAP_MS 10000

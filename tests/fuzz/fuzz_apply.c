@@ -1,7 +1,7 @@
 /* Mutated ops against the state machine of a metadata shard: `fuzz_apply SEED
  * SECONDS`.
  *
- * Ops that proto/validate lets pass, sensible or not, are applied to a real
+ * Ops that cluster/validate lets pass, sensible or not, are applied to a real
  * database. Whatever they ask for is a result, never a failure of apply, which
  * would stop the shard; and the tables agree with each other afterwards. */
 #include <errno.h>
@@ -12,7 +12,7 @@
 
 #include <sqlite3.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_db.h"
 #include "storaged/meta/db/meta_db_internal.h"

@@ -10,9 +10,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/config.h"
 #include "fusefs/options.h"
-#include "proto/cluster_map.h"
 #include "storaged/daemon_options.h"
 #include "tests/fuzz/fuzz.h"
 

@@ -1,4 +1,4 @@
-/* Mutated requests against the form checks of proto/validate and the cluster
+/* Mutated requests against the form checks of cluster/validate and the cluster
  * map's decoder: `fuzz_wire SEED SECONDS`.
  *
  * A valid request is changed field by field, packed, and changed byte by byte.
@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/cluster_map.h"
-#include "proto/validate.h"
+#include "cluster/map/cluster_map.h"
+#include "cluster/validate/validate.h"
 #include "tests/fuzz/fuzz.h"
 #include "tests/fuzz/wire_limits.h"
 #include "tests/fuzz/wire_sample.h"

@@ -3,8 +3,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/object_id.h"
-#include "proto/ino.h"
 
 #define KIB ((uint64_t)1 << 10)
 

@@ -1,5 +1,5 @@
 /* The limits that the .proto files document, written down a second time, apart
- * from proto/validate: what its checkers accept must lie within them. Each
+ * from cluster/validate: what its checkers accept must lie within them. Each
  * answers whether the message does. */
 #pragma once
 

@@ -4,12 +4,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/validate/validate.h"
 #include "proto/block.pb-c.h"
 #include "proto/cluster.pb-c.h"
-#include "proto/ino.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/raft.pb-c.h"
-#include "proto/validate.h"
 #include "tests/fuzz/fuzz.h"
 
 #define N_OPS_MAX   4u

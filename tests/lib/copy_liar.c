@@ -8,7 +8,7 @@
 #include "common/buf.h"
 #include "common/checksum.h"
 #include "proto/raft.pb-c.h"
-#include "storaged/meta/copy/meta_copy.h"
+#include "storaged/meta/db/meta_copy.h"
 
 static struct liar {
     enum lie lie;

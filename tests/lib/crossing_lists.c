@@ -5,7 +5,7 @@
 
 #include <check.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "storaged/meta/check/meta_crossings.h"
 #include "storaged/meta/query/meta_read.h"
 

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "proto/cluster_map.h"
+#include "cluster/map/cluster_map.h"
 
 #define HOSTS_MAX 5u
 

@@ -10,8 +10,8 @@
 
 #include <check.h>
 
-#include "proto/ino.h"
-#include "proto/validate.h"
+#include "cluster/meta/ino.h"
+#include "cluster/validate/validate.h"
 
 #include "client/meta/meta_client_internal.h"
 

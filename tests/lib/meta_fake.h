@@ -8,8 +8,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/rpc/rpc_server.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 
 #define META_FAKE_OPS_MAX    4096u

@@ -9,10 +9,10 @@
 #include <check.h>
 #include <sqlite3.h>
 
+#include "cluster/map/slot_set.h"
+#include "cluster/validate/validate.h"
 #include "common/encoding.h"
 #include "common/object_id.h"
-#include "proto/slot_set.h"
-#include "proto/validate.h"
 #include "storaged/meta/check/meta_check.h"
 
 const struct meta_shard_id meta_fixture_id = { 0, 0, 63 };

@@ -5,8 +5,8 @@
 
 #include <check.h>
 
+#include "cluster/meta/ino.h"
 #include "common/object_id.h"
-#include "proto/ino.h"
 #include "storaged/meta/apply/apply.h"
 #include "tests/lib/meta_model_internal.h"
 

@@ -6,9 +6,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/replicas/metadata.h"
 #include "tests/lib/cut_links.h"

@@ -10,13 +10,13 @@
 
 #include <check.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/calls/leader_call.h"
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "ctl/status/status.h"
 #include "ctl/util/shard_call.h"
-#include "proto/cluster_client.h"
-#include "proto/ino.h"
-#include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/state/state_file.h"
 #include "tests/lib/loopback.h"

@@ -4,7 +4,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "proto/cluster_map.h"
+#include "cluster/map/cluster_map.h"
 #include "storaged/node.h"
 #include "tests/lib/meta_ops.h"
 

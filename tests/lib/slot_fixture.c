@@ -7,7 +7,7 @@
 
 #include <check.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
 struct meta_fixture *const first = &shards[0];

@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 
 /* Bytes of a message, borrowed; many_a(): of up to XATTR_VALUE_MAX + 1 'a's. */
 ProtobufCBinaryData data_of(const void *bytes, size_t size);

@@ -4,7 +4,7 @@
 
 #include <check.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "storaged/meta/query/meta_read_whole.h"
 
 struct meta_fixture f;

@@ -42,10 +42,10 @@ check_all() {
 up_and_mount --tls --set orphan_after=5
 be_admin
 mkdir "$mnt/kept"
-cp -a "$top/proto" "$mnt/kept/"
+cp -a "$top/cluster" "$mnt/kept/"
 ! is_long_form || cp -a "$top/common" "$mnt/kept/"
 write_files "$mnt/kept/large"
-ln "$mnt/kept/large/f1100000" "$mnt/kept/proto/link"
+ln "$mnt/kept/large/f1100000" "$mnt/kept/cluster/link"
 setfattr -n user.note -v of-old "$mnt/kept/large"
 kept=$(fingerprint "$mnt/kept")
 

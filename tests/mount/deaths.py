@@ -12,7 +12,7 @@ import sys
 from forms import pace
 
 DIRECTORIES = ["a", "b", "a/c", "b/d", "a/e"]
-SLOT_SHIFT = 41  # see ino_to_st_ino() in proto/ino.h
+SLOT_SHIFT = 41  # see ino_to_st_ino() in cluster/meta/ino.h
 FILES = 8  # names in each
 
 

@@ -116,10 +116,10 @@ wait_until 60 is_there || fail "node 4: $(gabion node list)"
 # ------------------------------------------------------------------- backup
 
 echo "backup"
-cp -r "$top/proto" "$mnt/"
+cp -r "$top/cluster" "$mnt/"
 ! is_long_form || cp -r "$top/common" "$mnt/"
-sync "$mnt/proto/ino.h"
-tree=$(fingerprint "$mnt/proto")
+sync "$mnt/cluster/meta/ino.h"
+tree=$(fingerprint "$mnt/cluster")
 nodes=127.0.0.1:$((port + 1)),127.0.0.1:$((port + 2))
 ms=$(took "$build/ctl/gabion" backup "$work/whole" --cluster "$nodes")
 for ((i = 0; i < moments; i++)); do
@@ -151,6 +151,6 @@ touch "$work/cluster/node2/data/restoring/meta/raft.db.new" # any temporary file
 "${restore[@]}" >"$work/said" || fail "not restored after attempts that were killed: $(cat "$work/said")"
 start_nodes 1 2 3 4
 cluster mount "$mnt" >/dev/null
-[ "$(fingerprint "$mnt/proto")" = "$tree" ] || fail "files are not what they were"
+[ "$(fingerprint "$mnt/cluster")" = "$tree" ] || fail "files are not what they were"
 check_metadata
 echo "what was killed has left nothing half done"

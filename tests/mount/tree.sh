@@ -15,7 +15,7 @@ up_and_mount
 src=$work/src
 mkdir "$src"
 cp -a "$top/scripts" "$src/"
-! is_long_form || cp -a "$top/common" "$top/proto" "$src/"
+! is_long_form || cp -a "$top/common" "$top/cluster" "$src/"
 (
     cd "$src"
     git init -q .

@@ -1,5 +1,5 @@
 """Takes a bucket that has every property through every operation, and compares each outcome
-with its cell in proto/property_table.h. properties.sh runs it."""
+with its cell in cluster/meta/property_table.h. properties.sh runs it."""
 import datetime
 import errno
 import json
@@ -17,7 +17,7 @@ from s3test import gabion
 TOP = pathlib.Path(__file__).parents[2]
 OPERATIONS = "prune rename link trash restore rollback send promote".split()
 ROWS = re.findall(
-    r'^ROW\((\w+), +"(.*)",(.*)\)', (TOP / "proto/property_table.h").read_text(), re.M)
+    r'^ROW\((\w+), +"(.*)",(.*)\)', (TOP / "cluster/meta/property_table.h").read_text(), re.M)
 TABLE = {row: dict(zip(OPERATIONS, re.findall(r"\w+", cells))) for row, _, cells in ROWS}
 SECOND = os.environ["GABION_SECOND_CLUSTER"]
 

@@ -10,8 +10,8 @@
 
 #include <check.h>
 
+#include "cluster/map/cluster_map.h"
 #include "fusefs/options.h"
-#include "proto/cluster_map.h"
 #include "storaged/daemon_options.h"
 #include "tests/run_suite.h"
 

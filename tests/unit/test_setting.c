@@ -3,10 +3,10 @@
 
 #include <check.h>
 
+#include "cluster/map/cluster_settings.h"
 #include "common/config/setting.h"
 #include "common/feature.h"
 #include "fusefs/option_list.h"
-#include "proto/cluster_settings.h"
 #include "storaged/daemon_options.h"
 #include "tests/run_suite.h"
 

@@ -5,9 +5,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/terminal/path_print.h"
-#include "proto/ino.h"
 
 #include "transfer/apply/apply_impl.h"
 #include "transfer/diff/parallel.h"

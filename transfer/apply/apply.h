@@ -8,7 +8,7 @@
 #pragma once
 
 #include "cli/tree_command.h"
-#include "proto/property_table.h"
+#include "cluster/meta/property_table.h"
 
 #include "client/fs.h"
 #include "transfer/diff/diff.h"

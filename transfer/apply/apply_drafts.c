@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 
 #include "client/annotation/portable.h"
 #include "client/snapshot/snapshot_find.h"

@@ -8,9 +8,9 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/meta/name_order.h"
 #include "common/array.h"
-#include "proto/ino.h"
-#include "proto/name_order.h"
 
 #include "transfer/apply/apply_impl.h"
 

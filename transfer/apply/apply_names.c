@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cluster/meta/ino.h"
 #include "common/terminal/path_print.h"
 #include "common/thread/lock_guard.h"
 #include "ctl/tree/volume.h"
-#include "proto/ino.h"
 #include "proto/wire.h"
 
 #include "client/cluster/map_watch.h"

@@ -9,7 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 
 #include "transfer/apply/apply_impl.h"
 

@@ -2,9 +2,9 @@
  * then share the snapshot's objects, and so fit into a full cluster. */
 #include <errno.h>
 
+#include "cluster/meta/ino.h"
 #include "common/feature.h"
 #include "ctl/tree/volume.h"
-#include "proto/ino.h"
 
 #include "client/cluster/map_watch.h"
 #include "client/fs_whole.h"

@@ -3,8 +3,8 @@
  * records the successions of the rollbacks to it. */
 #pragma once
 
-#include "proto/snapshot/snapshot_client.h"
-#include "proto/snapshot/snapshot_rules.h"
+#include "cluster/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_rules.h"
 
 #include "transfer/diff/diff.h"
 

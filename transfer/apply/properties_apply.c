@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/name_order.h"
+#include "cluster/meta/name_order.h"
 
 #include "client/annotation/portable.h"
 #include "client/client.h"

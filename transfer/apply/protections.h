@@ -1,9 +1,10 @@
 /* Merges the properties that an inode has in a snapshot with the present ones
- * at its destination, by the rules of proto/property_table.h. Pure functions.
+ * at its destination, by the rules of cluster/meta/property_table.h. Pure
+ * functions.
  */
 #pragma once
 
-#include "proto/property_table.h"
+#include "cluster/meta/property_table.h"
 
 #include "transfer/apply/properties.h"
 

@@ -2,7 +2,7 @@
  * base, stores the stream and applies the retention. */
 #pragma once
 
-#include "proto/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_client.h"
 
 #include "transfer/archive/archive.h"
 #include "transfer/send/send.h"

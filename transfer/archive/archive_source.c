@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/mix64.h"
-#include "proto/snapshot/snapshot_rules.h"
 
 #include "transfer/send/send.h"
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "proto/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_client.h"
 
 #include "transfer/archive/part_job.h"
 

@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/meta/property_table.h"
 #include "common/array.h"
 #include "common/feature.h"
-#include "proto/property_table.h"
 
 #include "client/client.h"
 #include "client/cluster/map_watch.h"

@@ -6,13 +6,13 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/meta/property_table.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
 #include "ctl/tree/trash.h"
 #include "ctl/tree/trash/trash_view.h"
 #include "ctl/util/usage_text.h"
-#include "proto/property_table.h"
 #include "proto/wire.h"
 
 #include "client/client.h"

@@ -2,8 +2,8 @@
 
 #include <errno.h>
 
+#include "cluster/map/cluster_aliases.h"
 #include "ctl/util/map_change.h"
-#include "proto/cluster_aliases.h"
 
 static void add(struct arena *arena,
                 Gabion__Carried *carried,

@@ -1,5 +1,5 @@
 /* Carries the names of S3 users. Owners and grants keep their ids, which the
- * target's map then resolves (proto/cluster_aliases.h). */
+ * target's map then resolves (cluster/map/cluster_aliases.h). */
 #pragma once
 
 #include "cli/tree_command.h"

@@ -2,9 +2,9 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/snapshot/snapshot_client.h"
 #include "ctl/util/size_text.h"
-#include "proto/ino.h"
-#include "proto/snapshot/snapshot_client.h"
 
 #include "client/client.h"
 #include "transfer/convert/convert.h"

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/map/slot_set.h"
 #include "common/array.h"
-#include "proto/slot_set.h"
 #include "proto/wire.h"
 
 #include "transfer/diff/parallel.h"

@@ -6,9 +6,9 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "proto/changes.pb-c.h"
-#include "proto/ino.h"
 
 #include "transfer/diff/parallel.h"
 #include "transfer/diff/tree.h"

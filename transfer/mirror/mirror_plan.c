@@ -7,8 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/mix64.h"
-#include "proto/snapshot/snapshot_rules.h"
 
 #include "transfer/send/send.h"
 

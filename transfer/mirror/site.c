@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/meta/ino.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/map_change.h"
-#include "proto/cluster_client.h"
-#include "proto/ino.h"
-#include "proto/snapshot/snapshot_rules.h"
 #include "proto/wire.h"
 
 #include "client/client.h"

@@ -4,7 +4,7 @@
 
 #include <limits.h>
 
-#include "proto/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_client.h"
 
 #include "client/fs.h"
 

@@ -5,7 +5,7 @@
  * continues it. Any other stream first discards it. */
 #pragma once
 
-#include "proto/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_client.h"
 
 #include "client/fs.h"
 #include "transfer/stream/meter.h"

@@ -9,8 +9,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/snapshot/op_stamp.h"
 #include "common/mix64.h"
-#include "proto/snapshot/op_stamp.h"
 
 #include "client/meta/meta_client_internal.h"
 #include "transfer/receive/receive_impl.h"

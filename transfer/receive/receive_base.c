@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/snapshot/snapshot_rules.h"
+#include "cluster/snapshot/snapshot_rules.h"
 
 #include "transfer/apply/apply.h"
 #include "transfer/receive/receive_impl.h"

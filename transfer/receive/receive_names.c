@@ -2,7 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "proto/wire.h"
 
 #include "client/fs_whole.h"

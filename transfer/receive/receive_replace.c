@@ -2,7 +2,7 @@
 #include <assert.h>
 #include <errno.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "proto/wire.h"
 
 #include "transfer/carry/carry_locks.h"

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
-#include "proto/ino.h"
 
 #include "transfer/receive/receive_impl.h"
 

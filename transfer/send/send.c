@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/meta/property_table.h"
 #include "common/mix64.h"
-#include "proto/property_table.h"
 
 #include "client/cluster/map_watch.h"
 #include "transfer/diff/diff.h"

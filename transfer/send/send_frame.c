@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/crypto/inline_cipher.h"
-#include "proto/ino.h"
 
 #include "client/file/file_impl.h"
 #include "transfer/apply/properties.h"

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/mix64.h"
-#include "proto/ino.h"
 #include "proto/wire.h"
 
 #include "client/snapshot/snapshot_find.h"

@@ -5,9 +5,9 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/clock.h"
-#include "proto/ino.h"
 #include "proto/wire.h"
 
 #include "client/snapshot/snapshot_find.h"

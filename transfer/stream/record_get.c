@@ -3,8 +3,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "proto/snapshot/snapshot_rules.h"
-#include "proto/validate.h"
+#include "cluster/snapshot/snapshot_rules.h"
+#include "cluster/validate/validate.h"
 #include "proto/wire.h"
 
 #include "transfer/stream/frame.h"

@@ -2,8 +2,8 @@
 #include <assert.h>
 #include <string.h>
 
+#include "cluster/snapshot/snapshot_client.h"
 #include "common/array.h"
-#include "proto/snapshot/snapshot_client.h"
 #include "proto/wire.h"
 
 #include "transfer/stream/frame.h"

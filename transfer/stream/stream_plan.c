@@ -5,8 +5,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/validate/validate.h"
 #include "common/array.h"
-#include "proto/validate.h"
 #include "proto/wire.h"
 
 /* A block of strings. */

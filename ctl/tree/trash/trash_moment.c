@@ -4,7 +4,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
-#include "proto/trash_key.h"
+#include "cluster/meta/trash_key.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 

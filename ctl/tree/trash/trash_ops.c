@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/meta/trash_key.h"
 #include "common/memory/arena.h"
 #include "ctl/util/shard_session.h"
-#include "proto/ino.h"
-#include "proto/trash_key.h"
 #include "proto/wire.h"
 
 /* In SetAttr.valid. */

@@ -3,14 +3,14 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/meta/property_table.h"
+#include "cluster/meta/trash_key.h"
 #include "common/acl.h"
 #include "common/object/policy.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/realm.h"
 #include "ctl/util/shard_call.h"
-#include "proto/ino.h"
-#include "proto/property_table.h"
-#include "proto/trash_key.h"
 #include "proto/wire.h"
 
 /* The order makes every interruption safe: nothing appears unprotected, and no

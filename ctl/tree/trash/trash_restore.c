@@ -6,15 +6,15 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/meta/trash_key.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/trash.h"
 #include "ctl/tree/trash/trash_plan.h"
 #include "ctl/tree/volume.h"
 #include "ctl/util/json.h"
-#include "proto/ino.h"
-#include "proto/snapshot/snapshot_rules.h"
-#include "proto/trash_key.h"
 
 /* An S3 gateway removes the parts of an upload when it has joined them. */
 #define S3_UPLOADS "/.gabion-s3/uploads/"

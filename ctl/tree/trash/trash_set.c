@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "cli/consent.h"
+#include "cluster/meta/grace.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/terminal/path_print.h"
@@ -19,7 +20,6 @@
 #include "ctl/util/cluster_time.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
-#include "proto/grace.h"
 
 #define KEEP_S_MAX (3650u * 86400u)
 

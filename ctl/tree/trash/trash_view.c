@@ -5,6 +5,9 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/meta/trash_key.h"
+#include "cluster/snapshot/cluster_pause.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/config.h"
@@ -13,9 +16,6 @@
 #include "ctl/tree/trash/live_tree.h"
 #include "ctl/tree/trash/trash_walk.h"
 #include "ctl/util/shard_call.h"
-#include "proto/ino.h"
-#include "proto/snapshot/cluster_pause.h"
-#include "proto/trash_key.h"
 
 #define ROOT_INO UINT64_C(1)
 #define CALL_MS  10000

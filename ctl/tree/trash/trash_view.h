@@ -3,9 +3,9 @@
 #pragma once
 
 #include "cli/tree_command.h"
+#include "cluster/trash/trash_rules.h"
 #include "common/terminal/progress.h"
 #include "ctl/tree/tree_path.h"
-#include "proto/trash/trash_rules.h"
 
 struct trash_item {
     Gabion__TrashEntry *entry; /* borrowed from the view's pages */

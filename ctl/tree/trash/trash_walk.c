@@ -7,9 +7,9 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/trash_key.h"
 #include "common/array.h"
 #include "ctl/tree/trash/live_tree.h"
-#include "proto/trash_key.h"
 
 #define ROOT_INO UINT64_C(1)
 

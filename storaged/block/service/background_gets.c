@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
-#include "proto/validate.h"
 #include "storaged/block/block_prefetch.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/request_job.h"

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 
 #define LIST_BLOCKS_MAX 10000u
 

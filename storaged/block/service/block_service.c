@@ -8,12 +8,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/validate/validate.h"
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
 #include "proto/block.pb-c.h"
-#include "proto/validate.h"
 #include "storaged/block/direct_io.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/background_gets.h"

@@ -2,8 +2,8 @@
 
 #include <errno.h>
 
+#include "cluster/validate/validate.h"
 #include "proto/block.pb-c.h"
-#include "proto/validate.h"
 #include "storaged/block/block_span.h"
 #include "storaged/block/direct_io.h"
 #include "storaged/block/service/block_service_state.h"

@@ -2,7 +2,7 @@
 
 #include <errno.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 
 int more_ranges_check(const Gabion__GetBlockRequest *request,
                       struct errmsg *msg)

@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/calls/block_client.h"
+#include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "common/checksum.h"
 #include "common/clock.h"
@@ -15,8 +17,6 @@
 #include "common/thread/lock_guard.h"
 #include "common/token_bucket.h"
 #include "proto/block.pb-c.h"
-#include "proto/block_client.h"
-#include "proto/validate.h"
 #include "storaged/block/block_presence.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/request_job.h"

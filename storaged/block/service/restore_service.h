@@ -15,11 +15,11 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/object/objio.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
-#include "proto/cluster_map.h"
 #include "storaged/block/block_store.h"
 
 #define RESTORE_THREADS      2u /* each serves one request at a time */

@@ -13,17 +13,17 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/meta/session_number.h"
+#include "cluster/validate/validate.h"
 #include "common/array.h"
-#include "proto/session_number.h"
-#include "proto/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/apply/apply_slots.h"
-#include "storaged/meta/catalog/catalog_table.h"
 #include "storaged/meta/db/meta_hold.h"
+#include "storaged/meta/db/meta_receipt.h"
 #include "storaged/meta/db/meta_retention.h"
-#include "storaged/meta/db/receipt/meta_receipt.h"
+#include "storaged/meta/snapshot/rows/catalog_table.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
-#include "storaged/meta/usage/usage_change.h"
+#include "storaged/meta/usage/rows/usage_change.h"
 
 #define ACK_STEP 64u
 

@@ -39,7 +39,8 @@ void apply_results_free(struct apply_results *results);
 
 /* Apply the entry with this index inside a transaction of meta_db_begin(). An
  * entry at or below meta_db_applied() is skipped and yields no results (n = 0).
- * The batch must be well-formed (proto/validate.h); apply checks its semantics.
+ * The batch must be well-formed (cluster/validate/validate.h); apply checks its
+ * semantics.
  *
  * An op whose (session, sequence) has been applied before is not applied again:
  * its stored result is returned. An op of a session that does not exist gets

@@ -14,7 +14,7 @@
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_rewrite.h"
-#include "storaged/meta/usage/parents.h"
+#include "storaged/meta/usage/rows/parents.h"
 
 /* The attributes that a commit may set. */
 #define VALID_WITH_BYTES (VALID_MODE | VALID_UID | VALID_GID | VALID_ATIME)

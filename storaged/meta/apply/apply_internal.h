@@ -10,9 +10,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/meta/op_table.h"
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/op_table.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_dentry.h"
@@ -43,7 +43,8 @@ struct apply {
     bool follows_success; /* of an op of the same session and batch */
 };
 
-/* The handlers that proto/op_table.h names. `op` is the body of `apply->op`. */
+/* The handlers that cluster/meta/op_table.h names. `op` is the body of
+ * `apply->op`. */
 #define APPLY_DECLARE(id, member, handler, ...) \
     MUST_CHECK int handler(struct apply *apply, \
                            const OP_BODY_TYPE(member) * op);

@@ -29,7 +29,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_loan.h"
 

@@ -2,7 +2,7 @@
  * that advances the map by one version. */
 #include <errno.h>
 
-#include "proto/legacy_map.h"
+#include "cluster/map/legacy_map.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/apply/apply_slots.h"
 

@@ -6,14 +6,14 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "proto/initial_attr.h"
-#include "proto/property_table.h"
-#include "proto/validate.h"
+#include "cluster/meta/initial_attr.h"
+#include "cluster/meta/property_table.h"
+#include "cluster/validate/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
-#include "storaged/meta/usage/parents.h"
+#include "storaged/meta/usage/rows/parents.h"
 
 PROPERTY_ASSERT(RETENTION, RENAME, REFUSE);
 PROPERTY_ASSERT(RETENTION, LINK, REFUSE);

@@ -8,7 +8,7 @@
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
-#include "storaged/meta/usage/parents.h"
+#include "storaged/meta/usage/rows/parents.h"
 
 /* An inode that steps change: in memory until all have been gone through. */
 struct work_inode {

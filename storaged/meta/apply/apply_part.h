@@ -3,9 +3,9 @@
  * executed once the transaction has committed. */
 #pragma once
 
+#include "cluster/validate/validate.h"
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 
 /* Attributes, indexed from 1 by their position in the client's result. Those of

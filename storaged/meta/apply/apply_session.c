@@ -20,19 +20,19 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "proto/session_number.h"
+#include "cluster/meta/session_number.h"
 #include "storaged/meta/apply/apply_internal.h"
-#include "storaged/meta/copy/meta_restore.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/db/meta_receipt.h"
+#include "storaged/meta/db/meta_restore.h"
 #include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/db/meta_session_rows.h"
 #include "storaged/meta/db/meta_xattr.h"
-#include "storaged/meta/db/receipt/meta_receipt.h"
-#include "storaged/meta/history/history_list.h"
+#include "storaged/meta/snapshot/rows/history_list.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
-#include "storaged/meta/usage/usage_shares.h"
+#include "storaged/meta/usage/rows/usage_shares.h"
 
 #define RESERVE_MAX 1048576u
 

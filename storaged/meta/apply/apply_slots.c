@@ -39,13 +39,13 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/ino.h"
-#include "storaged/meta/history/history_list.h"
-#include "storaged/meta/history/history_prune.h"
+#include "cluster/meta/ino.h"
 #include "storaged/meta/slots/slot_rows.h"
 #include "storaged/meta/slots/slot_tables.h"
+#include "storaged/meta/snapshot/rows/history_list.h"
+#include "storaged/meta/snapshot/rows/history_prune.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
-#include "storaged/meta/usage/parents.h"
+#include "storaged/meta/usage/rows/parents.h"
 
 /* A step being applied. */
 struct step {

@@ -9,7 +9,7 @@
 #include "storaged/meta/apply/whole_steps.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
-#include "storaged/meta/usage/parents.h"
+#include "storaged/meta/usage/rows/parents.h"
 
 int apply_create_draft(struct apply *apply, const Gabion__CreateDraft *op)
 {

@@ -18,6 +18,6 @@ storaged_sources += files(
   'apply_txn.c',
   'apply_whole.c',
   'apply_xattr.c',
-  'level/op_level.c',
+  'op_level.c',
   'whole_steps.c',
 )

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <sys/stat.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 
 /* Positions of the attributes in the result. */
 enum place {

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
 /* SQLite asks whether to go on after that many of its steps. */

@@ -13,15 +13,15 @@
 
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/sql/free_pages.h"
 
 struct meta_db;
 struct meta_reader;
 
-/* Inode numbers: see proto/ino.h. */
+/* Inode numbers: see cluster/meta/ino.h. */
 #define META_SLOT_SHIFT 53
 #define META_ROOT_INO   1u /* slot 0, sequence 1 */
 

@@ -84,18 +84,18 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
-#include "proto/ino.h"
-#include "storaged/meta/cache/rare_rows.h"
-#include "storaged/meta/cache/result_table.h"
+#include "cluster/meta/ino.h"
 #include "storaged/meta/db/meta_db.h"
 #include "storaged/meta/db/meta_lock.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/db/meta_object.h"
 #include "storaged/meta/db/meta_slots.h"
+#include "storaged/meta/db/rare_rows.h"
 #include "storaged/meta/db/recent_objects.h"
-#include "storaged/meta/history/history.h"
-#include "storaged/meta/history/name_log.h"
-#include "storaged/meta/sums/usage_tally.h"
+#include "storaged/meta/db/result_table.h"
+#include "storaged/meta/snapshot/rows/history.h"
+#include "storaged/meta/snapshot/rows/name_log.h"
+#include "storaged/meta/usage/rows/usage_tally.h"
 #include "storaged/sql/meta_sql.h"
 
 #define META_SEQUENCE_MAX ((1ull << INO_REALM_SHIFT) - 1)

@@ -46,7 +46,7 @@ struct meta_change_mark {
 #define META_INODE_RETIRED 0x200u
 #define META_INODE_SEALS   (META_INODE_SEALED | META_INODE_RETIRED)
 
-/* Further flags: see storaged/meta/usage/parents.h. */
+/* Further flags: see storaged/meta/usage/rows/parents.h. */
 #define META_INODE_COUNTED                                                   \
     0x10u                        /* `parent` is exact, and usage includes it \
                                   */

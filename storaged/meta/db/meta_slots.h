@@ -15,9 +15,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/map/slot_set.h"
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/slot_set.h"
 #include "storaged/meta/db/meta_db.h"
 
 struct meta_sql;

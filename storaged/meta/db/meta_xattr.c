@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <stdbool.h>
 
-#include "proto/usage/quota.h"
+#include "cluster/usage/quota.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
 static bool has_long_values(const struct meta_db *db)

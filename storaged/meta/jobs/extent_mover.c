@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
 #include "common/log.h"
-#include "proto/ino.h"
 
 /* Two threads of a leader claim objects, and may choose the same number. */
 #define CLAIMS_MAX 4u

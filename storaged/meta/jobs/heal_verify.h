@@ -28,10 +28,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
-#include "storaged/meta/heal/heal_work.h"
+#include "storaged/meta/jobs/heal_work.h"
 #include "storaged/meta/jobs/instance_poll.h"
 
 #define HEAL_VERIFY_CLEAN_MS 1000

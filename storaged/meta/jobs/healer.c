@@ -9,10 +9,10 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
-#include "storaged/meta/heal/heal_margins.h"
-#include "storaged/meta/heal/heal_ops.h"
-#include "storaged/meta/heal/heal_work.h"
+#include "storaged/meta/jobs/heal_margins.h"
+#include "storaged/meta/jobs/heal_ops.h"
 #include "storaged/meta/jobs/heal_verify.h"
+#include "storaged/meta/jobs/heal_work.h"
 #include "storaged/meta/jobs/rate_meter.h"
 
 /* Minimum time between steps. */

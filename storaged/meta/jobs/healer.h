@@ -23,9 +23,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/jobs/instance_poll.h"
 #include "storaged/meta/shard/shard.h"

@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/meta/ino.h"
 #include "common/crypto/inline_cipher.h"
 #include "common/object/policy.h"
-#include "proto/ino.h"
 #include "storaged/meta/query/meta_read.h"
 
 /* Extents that are read at a time. */

@@ -7,7 +7,7 @@
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
-#include "storaged/meta/heal/heal_nodes.h"
+#include "storaged/meta/jobs/heal_nodes.h"
 
 #define TIMEOUT_MS 5000
 

@@ -4,12 +4,12 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
 #include "common/object/policy.h"
-#include "proto/ino.h"
 #include "storaged/meta/db/meta_extent.h"
 #include "storaged/meta/query/meta_read_inline.h"
 

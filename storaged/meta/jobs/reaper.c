@@ -8,9 +8,9 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
-#include "storaged/meta/history/history_report.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_cut.h"
+#include "storaged/meta/snapshot/rows/history_report.h"
 
 /* Maximum orphans per log entry, because other ops wait for it. */
 #define PORTION 64u

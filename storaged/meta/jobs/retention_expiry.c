@@ -2,8 +2,8 @@
 
 #include <sys/param.h>
 
+#include "cluster/time/agreed_time.h"
 #include "common/clock.h"
-#include "proto/time/agreed_time.h"
 #include "storaged/meta/query/meta_read_retention.h"
 #include "storaged/meta/shard/shard.h"
 

@@ -4,7 +4,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "storaged/meta/db/meta_extent.h"
 
 /* Pieces of a file that are read at a time. */

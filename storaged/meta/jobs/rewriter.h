@@ -25,9 +25,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
-#include "proto/cluster_map.h"
 #include "storaged/meta/jobs/object_copier.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/state/cluster_view.h"

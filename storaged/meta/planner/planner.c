@@ -7,11 +7,11 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/calls/key_client.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "common/thread/worker.h"
-#include "proto/key_client.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/access/access.h"
 #include "storaged/membership/map_place.h"

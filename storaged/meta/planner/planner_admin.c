@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "cluster/map/cluster_settings.h"
 #include "common/log.h"
 #include "common/rpc/rpc_caller.h"
-#include "proto/cluster_settings.h"
 #include "storaged/membership/admin_change.h"
 #include "storaged/membership/identity_change.h"
 #include "storaged/meta/planner/planner_internal.h"

@@ -1,9 +1,9 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "proto/cluster_client.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"

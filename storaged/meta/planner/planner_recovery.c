@@ -14,12 +14,12 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/calls/leader_call.h"
+#include "cluster/meta/session_number.h"
 #include "common/clock.h"
-#include "proto/cluster_client.h"
-#include "proto/leader_call.h"
-#include "proto/session_number.h"
 #include "storaged/membership/map_edit.h"
-#include "storaged/meta/copy/meta_restore.h"
+#include "storaged/meta/db/meta_restore.h"
 #include "storaged/meta/planner/planner_internal.h"
 #include "storaged/meta/query/meta_read_mounts.h"
 

@@ -4,10 +4,10 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "cluster/calls/leader_call.h"
+#include "cluster/map/cluster_slots.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "proto/cluster_slots.h"
-#include "proto/leader_call.h"
 #include "storaged/membership/slot_change.h"
 #include "storaged/meta/planner/planner_internal.h"
 

@@ -6,8 +6,8 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "cluster/map/cluster_space.h"
 #include "common/log.h"
-#include "proto/cluster_space.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/meta/planner/planner_internal.h"

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/validate/validate.h"
 #include "common/array.h"
-#include "proto/validate.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/query/meta_read_repair.h"
 

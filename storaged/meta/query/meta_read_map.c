@@ -1,7 +1,7 @@
 /* Reads the cluster map from shard 0. */
 #include <errno.h>
 
-#include "proto/cluster_map.h"
+#include "cluster/map/cluster_map.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_internal.h"
 

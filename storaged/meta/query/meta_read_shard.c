@@ -6,10 +6,10 @@
 #include "common/object/ec.h"
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_db_internal.h"
-#include "storaged/meta/history/history_report.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_hold.h"
 #include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/meta/snapshot/rows/history_report.h"
 
 /* The policies of the objects, each found by one look at an index. */
 static int read_policies(struct meta_reader *reader,

@@ -4,11 +4,11 @@
 #include <stdlib.h>
 
 #include "common/array.h"
-#include "storaged/meta/history/history_report.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/slots/slot_export.h"
 #include "storaged/meta/slots/slot_tables.h"
-#include "storaged/meta/usage/parents.h"
+#include "storaged/meta/snapshot/rows/history_report.h"
+#include "storaged/meta/usage/rows/parents.h"
 
 static int prepare(struct meta_reader *reader,
                    const char *text,

@@ -5,9 +5,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/validate/validate.h"
 #include "common/err.h"
 #include "common/object_id.h"
-#include "proto/validate.h"
 #include "storaged/meta/db/meta_db.h"
 
 /* Read the verdicts on `n` objects, and the layout to which they apply, from

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "storaged/meta/history/history_report.h"
 #include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/meta/snapshot/rows/history_report.h"
 
 /* clang-format off */
 

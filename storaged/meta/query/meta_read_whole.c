@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "proto/name_order.h"
+#include "cluster/meta/name_order.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/query/meta_read_retention.h"
 

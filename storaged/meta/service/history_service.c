@@ -3,10 +3,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/snapshot/snapshot_rules.h"
+#include "cluster/validate/validate.h"
 #include "common/container.h"
 #include "common/feature.h"
-#include "proto/snapshot/snapshot_rules.h"
-#include "proto/validate.h"
 #include "storaged/meta/jobs/retention_expiry.h"
 #include "storaged/meta/service/meta_service_impl.h"
 #include "storaged/meta/shard/meta_reply.h"

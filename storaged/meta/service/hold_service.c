@@ -3,10 +3,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/calls/hold_client.h"
+#include "cluster/meta/trash_key.h"
 #include "common/clock.h"
 #include "common/container.h"
-#include "proto/hold_client.h"
-#include "proto/trash_key.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/shard/meta_reply.h"
 

@@ -7,10 +7,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/container.h"
-#include "proto/ino.h"
 #include "storaged/meta/query/meta_read_slots.h"
 #include "storaged/meta/service/lease_service_impl.h"
 

@@ -6,11 +6,11 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "cluster/meta/op_table.h"
+#include "cluster/meta/session_number.h"
 #include "common/clock.h"
 #include "common/fd_io.h"
 #include "common/log.h"
-#include "proto/op_table.h"
-#include "proto/session_number.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/session/space_grants.h"
 #include "storaged/state/space.h"

@@ -3,8 +3,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/validate/validate.h"
 #include "common/coarse_set.h"
-#include "proto/validate.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/service/meta_mounts.h"
 #include "storaged/meta/shard/meta_reply.h"

@@ -1,7 +1,7 @@
 /* The RPC methods of a shard, and the part of the service that serves each. */
 #include <errno.h>
 
-#include "proto/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_client.h"
 #include "storaged/meta/service/history_service.h"
 #include "storaged/meta/service/hold_service.h"
 #include "storaged/meta/service/meta_heartbeat.h"

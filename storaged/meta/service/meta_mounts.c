@@ -6,9 +6,9 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/map/link_faults.h"
 #include "common/array.h"
 #include "common/rpc/rpc_caller.h"
-#include "proto/link_faults.h"
 #include "storaged/meta/query/meta_read_mounts.h"
 #include "storaged/meta/shard/meta_reply.h"
 

@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/snapshot/cluster_pause.h"
 #include "common/container.h"
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/snapshot/cluster_pause.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/query/meta_read_txn.h"
 #include "storaged/meta/service/lease_flush.h"

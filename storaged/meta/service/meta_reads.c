@@ -5,22 +5,22 @@
 #include <stdbool.h>
 #include <stdlib.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/validate.h"
-#include "storaged/meta/changes/changes.h"
-#include "storaged/meta/names/meta_read_names.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_find.h"
+#include "storaged/meta/query/meta_read_names.h"
 #include "storaged/meta/query/meta_read_slots.h"
 #include "storaged/meta/query/meta_read_whole.h"
 #include "storaged/meta/service/meta_mounts.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/snapshot/catalog.h"
+#include "storaged/meta/snapshot/changes.h"
 #include "storaged/meta/trash/trash_read.h"
 
 /* How long a read waits for a transaction or a lease, and the bounds of the

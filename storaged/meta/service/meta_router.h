@@ -6,9 +6,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/validate/validate.h"
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
-#include "proto/validate.h"
 #include "storaged/meta/service/meta_service.h"
 
 #define META_SHARDS_MAX SHARDS_MAX

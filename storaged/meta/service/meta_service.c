@@ -4,11 +4,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cluster/meta/op.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/feature.h"
 #include "common/log.h"
-#include "proto/op.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/service/meta_moves.h"
 #include "storaged/meta/service/meta_service_impl.h"

@@ -25,10 +25,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
-#include "proto/cluster_map.h"
 #include "storaged/meta/jobs/instance_poll.h"
 #include "storaged/meta/jobs/object_copier.h"
 #include "storaged/meta/service/recall_channel.h"
@@ -42,7 +42,7 @@
 
 #define META_SERVICE_METHODS 52u
 
-struct agreed_time;    /* proto/time/agreed_time.h */
+struct agreed_time;    /* cluster/time/agreed_time.h */
 struct meta_heartbeat; /* meta_heartbeat.h */
 struct meta_service;
 

@@ -4,7 +4,6 @@
 
 #include <stdbool.h>
 
-#include "storaged/meta/accounting/usage_service.h"
 #include "storaged/meta/jobs/garbage.h"
 #include "storaged/meta/jobs/healer.h"
 #include "storaged/meta/jobs/reaper.h"
@@ -20,6 +19,7 @@
 #include "storaged/meta/service/pin_guard.h"
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/snapshot/snapshotter.h"
+#include "storaged/meta/usage/usage_service.h"
 
 struct meta_service {
     void (*map_news)(void *context, struct cluster_map *map); /* see config */

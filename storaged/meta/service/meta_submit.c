@@ -4,11 +4,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cluster/meta/op.h"
+#include "cluster/validate/validate.h"
 #include "common/container.h"
 #include "common/log.h"
 #include "common/rpc/rpc_caller.h"
-#include "proto/op.h"
-#include "proto/validate.h"
 #include "storaged/access/mirror_guard.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_migrate.h"

@@ -4,10 +4,10 @@
 #include <stdbool.h>
 #include <stdlib.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
-#include "proto/validate.h"
 #include "storaged/meta/query/meta_read_hold.h"
 #include "storaged/meta/query/meta_read_verdict.h"
 #include "storaged/meta/shard/meta_reply.h"

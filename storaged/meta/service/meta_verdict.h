@@ -4,8 +4,8 @@
  * repair. */
 #pragma once
 
+#include "cluster/time/agreed_time.h"
 #include "common/rpc/rpc_server.h"
-#include "proto/time/agreed_time.h"
 #include "storaged/meta/shard/shard.h"
 
 /* Serve and consume a JudgeObjects request for this cluster. All requests in

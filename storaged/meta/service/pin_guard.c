@@ -6,12 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/calls/leader_call.h"
+#include "cluster/meta/ino.h"
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/rpc/rpc_caller.h"
 #include "common/thread/thread_pool.h"
-#include "proto/ino.h"
-#include "proto/leader_call.h"
-#include "proto/validate.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 #define CALL_MS      5000

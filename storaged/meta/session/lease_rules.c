@@ -7,8 +7,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/op.h"
 #include "common/object_id.h"
-#include "proto/op.h"
 
 /* Partial attributes, which have only the inode's number and type, get no
  * lease. `attr` may be NULL. */

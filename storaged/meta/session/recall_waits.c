@@ -6,7 +6,7 @@
 
 #include <stdlib.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 
 struct wait {
     struct hash_link link; /* in recall_waits.by_sessions */

@@ -2,7 +2,7 @@
 
 #include <errno.h>
 
-#include "proto/op_table.h"
+#include "cluster/meta/op_table.h"
 
 /* An op that comes again, for a session that it has opened, counts nothing. */
 static int check_sessions(struct sessions *sessions, const Gabion__Op *op)

@@ -3,9 +3,9 @@
  * requests may exceed a limit. Thread-safe. */
 #pragma once
 
+#include "cluster/meta/session_number.h"
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/session_number.h"
 #include "storaged/meta/session/sessions.h"
 #include "storaged/meta/shard/shard.h"
 

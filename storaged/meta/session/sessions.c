@@ -6,10 +6,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/meta/session_number.h"
+#include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "common/coarse_set.h"
-#include "proto/session_number.h"
-#include "proto/validate.h"
 
 /* See sessions_use_quota(). */
 #define RECOUNT_MS 1000

@@ -58,7 +58,7 @@ void sessions_clear(struct sessions *sessions);
 void sessions_remove(struct sessions *sessions, uint64_t id);
 
 /* Count the sessions of a confined client or, if `client` is 0, those of all
- * other clients (proto/session_number.h). */
+ * other clients (cluster/meta/session_number.h). */
 size_t sessions_count(struct sessions *sessions, uint32_t client);
 
 /* sessions_set_quota() sets the session's quota: how many more locks and leases

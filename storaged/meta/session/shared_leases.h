@@ -27,8 +27,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/validate/validate.h"
 #include "common/err.h"
-#include "proto/validate.h"
 
 /* Maximum leases of one session, and of all sessions. Beyond these, and beyond
  * lease_quota.h, nothing is granted. At four fifths of a limit, all leases of

@@ -16,7 +16,7 @@
 #include "common/fd_io.h"
 #include "common/log.h"
 #include "proto/raft.pb-c.h"
-#include "storaged/meta/copy/meta_copy.h"
+#include "storaged/meta/db/meta_copy.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/meta_sql.h"

@@ -19,7 +19,7 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "proto/raft.pb-c.h"
-#include "storaged/meta/copy/meta_copy.h"
+#include "storaged/meta/db/meta_copy.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 #define IDLE_MS 60000

@@ -1,6 +1,6 @@
 storaged_sources += files(
-  'copy_source.c',
   'copy_fetch.c',
+  'copy_source.c',
   'meta_reply.c',
   'shard.c',
   'shard_apply.c',

@@ -46,8 +46,9 @@ struct shard;
 /* A request. The caller provides the memory: zero it, set the input fields, and
  * keep it valid until `done` has run. */
 struct shard_request {
-    /* Borrowed during shard_submit(); must be well-formed (proto/validate.h).
-     * The ops are applied in order, in one entry. */
+    /* Borrowed during shard_submit(); must be well-formed
+     * (cluster/validate/validate.h). The ops are applied in order, in one
+     * entry. */
     Gabion__Op **ops;
     size_t n_ops; /* at most SHARD_OPS_MAX */
 

@@ -5,13 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/op.h"
 #include "common/array.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
 #include "common/memory/arena.h"
-#include "proto/op.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/shard/shard_internal.h"

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
-#include "proto/ino.h"
 #include "storaged/meta/db/meta_object.h"
 #include "storaged/meta/slots/slot_tables.h"
 

@@ -8,9 +8,9 @@
 
 #include <stddef.h>
 
+#include "cluster/map/slot_set.h"
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/slot_set.h"
 #include "storaged/sql/meta_sql.h"
 
 #define SLOT_CHUNK_BYTES (256u << 10)

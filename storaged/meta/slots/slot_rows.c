@@ -8,7 +8,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
 #include "storaged/meta/db/meta_loan.h"

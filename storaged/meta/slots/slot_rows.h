@@ -6,9 +6,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/map/slot_set.h"
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/slot_set.h"
 #include "storaged/meta/db/meta_db.h"
 
 /* Apply the rows of a validated chunk, with the changes of live bytes in the

@@ -15,9 +15,9 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/map/slot_set.h"
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/slot_set.h"
 #include "storaged/sql/meta_sql.h"
 
 /* The numbers are part of log entries, so add new ones at the end. */

@@ -2,8 +2,8 @@
  * only its own report, so they may run at the same time. */
 #include <errno.h>
 
+#include "cluster/snapshot/backup_job.h"
 #include "common/feature.h"
-#include "proto/snapshot/backup_job.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 /* All jobs must fit in one reply, also when each reports two failures. */

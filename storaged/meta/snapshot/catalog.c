@@ -4,16 +4,16 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/container.h"
-#include "proto/ino.h"
-#include "proto/snapshot/snapshot_client.h"
-#include "proto/snapshot/snapshot_rules.h"
-#include "storaged/meta/catalog/catalog_table.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/shard/meta_reply.h"
+#include "storaged/meta/snapshot/rows/catalog_table.h"
 
 #define PAGE_ROWS 256u
 

@@ -1,12 +1,12 @@
-/* Runs the schedules, by the rules of proto/snapshot/snapshot_rules.h. */
+/* Runs the schedules, by the rules of cluster/snapshot/snapshot_rules.h. */
 #include <errno.h>
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "cluster/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_series.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "proto/snapshot/snapshot_client.h"
-#include "proto/snapshot/snapshot_series.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define WAIT_MS_MAX   10000 /* the clock may step, and locks end */

@@ -1,8 +1,8 @@
 /* Makes each shard's list of snapshots match the catalog. */
 #include <errno.h>
 
-#include "proto/leader_call.h"
-#include "proto/snapshot/snapshot_rules.h"
+#include "cluster/calls/leader_call.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define READ_MS   1000

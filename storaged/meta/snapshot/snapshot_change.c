@@ -5,10 +5,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_series.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "proto/snapshot/snapshot_client.h"
-#include "proto/snapshot/snapshot_series.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 static int check_directory(uint64_t directory,

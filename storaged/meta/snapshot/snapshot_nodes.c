@@ -2,9 +2,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/map/cluster_space.h"
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
-#include "proto/cluster_space.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define SYNC_MS 20000

@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/feature.h"
-#include "proto/snapshot/snapshot_rules.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define READERS_MAX 128u /* of one snapshot */

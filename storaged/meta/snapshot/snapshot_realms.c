@@ -7,10 +7,10 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "cluster/calls/leader_call.h"
+#include "cluster/meta/ino.h"
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
-#include "proto/ino.h"
-#include "proto/leader_call.h"
-#include "proto/snapshot/snapshot_rules.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define ROOT_INO UINT64_C(1)

@@ -5,12 +5,12 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/snapshot/cluster_pause.h"
+#include "cluster/snapshot/snapshot_client.h"
+#include "cluster/snapshot/snapshot_series.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
-#include "proto/snapshot/cluster_pause.h"
-#include "proto/snapshot/snapshot_client.h"
-#include "proto/snapshot/snapshot_series.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define ATTEMPTS     3 /* while shards or realms are added */

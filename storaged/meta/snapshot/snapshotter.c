@@ -6,10 +6,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/rpc/rpc_caller.h"
-#include "proto/snapshot/snapshot_rules.h"
 #include "storaged/access/access.h"
 #include "storaged/meta/jobs/retention_expiry.h"
 #include "storaged/meta/shard/meta_reply.h"

@@ -4,10 +4,10 @@
 
 #include <stdbool.h>
 
+#include "cluster/time/agreed_time.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
-#include "proto/time/agreed_time.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/state/cluster_view.h"
 

@@ -15,8 +15,8 @@
 #include <stdatomic.h>
 #include <sys/queue.h>
 
+#include "cluster/snapshot/shard_calls.h"
 #include "common/thread/worker.h"
-#include "proto/snapshot/shard_calls.h"
 #include "storaged/meta/snapshot/catalog.h"
 #include "storaged/meta/snapshot/snapshotter.h"
 

@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "cluster/meta/trash_key.h"
+#include "cluster/trash/trash_rules.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "proto/trash/trash_rules.h"
-#include "proto/trash_key.h"
 #include "storaged/meta/trash/trash_read.h"
 
 /* The collector's other work waits for at most this many ops. */

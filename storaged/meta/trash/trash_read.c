@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/meta/trash_key.h"
 #include "common/array.h"
 #include "common/feature.h"
-#include "proto/trash_key.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/query/meta_read_internal.h"
 

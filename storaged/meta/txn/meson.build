@@ -1,7 +1,7 @@
 storaged_sources += files(
+  'txn_coordinator.c',
   'txn_mover.c',
   'txn_op.c',
-  'txn_coordinator.c',
   'txn_plan.c',
   'txn_run.c',
   'txn_runner.c',

@@ -21,9 +21,9 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/map/slot_set.h"
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/slot_set.h"
 #include "storaged/meta/query/meta_read_txn.h"
 
 /* Timeouts, in milliseconds. */

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "proto/op.h"
+#include "cluster/meta/op.h"
 #include "storaged/meta/apply/whole_steps.h"
 
 #define FLAG_NOREPLACE 1u

@@ -12,8 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/validate/validate.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/validate.h"
 
 /* Maps inodes to the shards that serve them. */
 struct txn_map {

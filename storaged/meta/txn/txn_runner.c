@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <sys/queue.h>
 
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/thread/worker.h"
-#include "proto/ino.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_coordinator.h"

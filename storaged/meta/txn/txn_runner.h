@@ -13,10 +13,10 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
-#include "proto/cluster_map.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/session/shared_leases.h"
 #include "storaged/meta/shard/shard.h"

@@ -12,10 +12,10 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
-#include "proto/cluster_map.h"
 #include "proto/raft.pb-c.h"
 
 /* Maximum size of a frame, unless it holds a single message. */

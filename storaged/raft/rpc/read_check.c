@@ -35,11 +35,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "proto/raft.pb-c.h"
-#include "proto/validate.h"
 
 #define METHOD "/gabion.Raft/TermCheck"
 

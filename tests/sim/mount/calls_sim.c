@@ -5,7 +5,7 @@
 #include <assert.h>
 #include <errno.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "tests/sim/mount/shards_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 

@@ -10,11 +10,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/map/link_faults.h"
 #include "common/feature.h"
 #include "common/hash_table.h"
 #include "fusefs/ops/ops.h"
-#include "proto/cluster_client.h"
-#include "proto/link_faults.h"
 #include "tests/lib/file_nodes.h"
 #include "tests/lib/mount_sim_request.h"
 #include "tests/sim/mount/thread_sim.h"

@@ -8,12 +8,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/meta/ino.h"
 #include "common/err.h"
 #include "common/feature.h"
-#include "proto/ino.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/check/meta_check.h"
-#include "storaged/meta/names/meta_read_names.h"
+#include "storaged/meta/query/meta_read_names.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "tests/sim/mount/results_sim.h"

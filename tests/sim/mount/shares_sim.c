@@ -3,8 +3,8 @@
 #include <assert.h>
 #include <errno.h>
 
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
-#include "proto/ino.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "tests/sim/mount/shards_sim.h"

@@ -11,7 +11,7 @@
 
 #include <check.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "tests/lib/mount_sim_request.h"
 #include "tests/run_suite.h"
 #include "tests/sim/mount/calls_sim.h"

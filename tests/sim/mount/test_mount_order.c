@@ -8,7 +8,7 @@
 
 #include <check.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "tests/run_suite.h"
 #include "tests/sim/mount/mount_sim.h"
 #include "tests/sim/mount/shards_sim.h"

@@ -5,8 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/validate/validate.h"
 #include "common/container.h"
-#include "proto/validate.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "tests/sim/shard/shard_sim_world.h"

@@ -5,7 +5,7 @@
  * move, so a shard may have all of them, or none like a new one. */
 #include <inttypes.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "tests/sim/shard/shard_sim_ops.h"
 #include "tests/sim/shard/shard_sim_witness.h"
 

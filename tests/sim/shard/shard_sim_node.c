@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "storaged/sql/meta_create.h"
 #include "tests/sim/shard/shard_sim_world.h"
 

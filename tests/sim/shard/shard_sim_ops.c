@@ -4,8 +4,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/object/policy.h"
-#include "proto/ino.h"
 
 #define FILE_SIZE_MAX 2000u
 

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/validate/validate.h"
 #include "common/container.h"
-#include "proto/validate.h"
 #include "storaged/meta/query/meta_read_txn.h"
 #include "storaged/meta/txn/txn_internal.h"
 #include "storaged/meta/txn/txn_serve.h"

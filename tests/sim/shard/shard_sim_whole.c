@@ -3,8 +3,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/object/policy.h"
-#include "proto/ino.h"
 #include "tests/sim/shard/shard_sim_ops.h"
 
 static ProtobufCBinaryData random_annotation(struct sim_world *world)

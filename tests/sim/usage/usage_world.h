@@ -3,7 +3,7 @@
  * checked after every entry of a shard that is not in a move. */
 #pragma once
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "tests/lib/meta_fixture.h"
 
 #define WORLD_SHARDS     3u

@@ -12,10 +12,10 @@
 
 #include <check.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/identity/renewal.h"
 #include "common/clock.h"
 #include "ctl/join.h"
-#include "proto/cluster_client.h"
-#include "proto/identity/renewal.h"
 #include "storaged/node.h"
 #include "tests/lib/identity_files.h"
 #include "tests/lib/loopback.h"

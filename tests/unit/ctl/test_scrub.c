@@ -9,10 +9,10 @@
 
 #include <check.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/validate.h"
 #include "storaged/block/segment/segment.h"
 #include "storaged/scrub/inventory.h"
 #include "storaged/scrub/scrubber.h"

@@ -3,8 +3,8 @@
 
 #include <check.h>
 
+#include "cluster/meta/trash_key.h"
 #include "ctl/tree/trash/trash_moment.h"
-#include "proto/trash_key.h"
 #include "proto/wire.h"
 #include "tests/run_suite.h"
 

@@ -8,11 +8,11 @@
 
 #include <check.h>
 
+#include "cluster/calls/cluster_client.h"
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "ctl/status/status.h"
 #include "proto/block.pb-c.h"
-#include "proto/cluster_client.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/node.h"
 #include "tests/lib/loopback.h"

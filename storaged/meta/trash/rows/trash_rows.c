@@ -3,8 +3,8 @@
 #include <assert.h>
 #include <errno.h>
 
-#include "proto/property_table.h"
-#include "proto/trash_key.h"
+#include "cluster/meta/property_table.h"
+#include "cluster/meta/trash_key.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
 #define MOVES_MAX 16 /* of one directory */

@@ -3,8 +3,8 @@
 
 #include <check.h>
 
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
-#include "proto/ino.h"
 #include "tests/lib/meta_fake.h"
 #include "tests/run_suite.h"
 

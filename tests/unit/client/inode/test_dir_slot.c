@@ -4,7 +4,7 @@
 
 #include <check.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "tests/run_suite.h"
 
 #include "client/inode/dir_placement.h"

@@ -5,7 +5,7 @@
 
 #include <check.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "tests/run_suite.h"
 
 #include "client/inode/inode_pages.h"

@@ -8,8 +8,8 @@
 
 #include <check.h>
 
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
-#include "proto/ino.h"
 #include "proto/wire.h"
 #include "tests/lib/leases_fixture.h"
 #include "tests/run_suite.h"

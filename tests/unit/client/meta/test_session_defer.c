@@ -6,10 +6,10 @@
 
 #include <check.h>
 
+#include "cluster/meta/ino.h"
+#include "cluster/validate/validate.h"
 #include "common/feature.h"
 #include "common/thread/lock_guard.h"
-#include "proto/ino.h"
-#include "proto/validate.h"
 #include "tests/lib/meta_fake.h"
 #include "tests/run_suite.h"
 

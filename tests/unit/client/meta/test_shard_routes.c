@@ -5,8 +5,8 @@
 
 #include <check.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
-#include "proto/validate.h"
 #include "tests/run_suite.h"
 
 #include "client/meta/shard_routes.h"

@@ -7,7 +7,7 @@
 #include <check.h>
 
 #include "storaged/meta/db/meta_db_internal.h"
-#include "storaged/meta/names/meta_read_names.h"
+#include "storaged/meta/query/meta_read_names.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 

@@ -10,7 +10,7 @@
 #include <check.h>
 #include <sqlite3.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "storaged/meta/check/meta_crossings.h"
 #include "tests/lib/cluster_oracle.h"
 #include "tests/lib/crossing_lists.h"

@@ -7,11 +7,11 @@
 
 #include <check.h>
 
+#include "cluster/snapshot/snapshot_client.h"
 #include "common/feature.h"
 #include "common/rpc/rpc_server.h"
 #include "ctl/fsck/find_files.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/snapshot/snapshot_client.h"
 #include "tests/run_suite.h"
 
 #define KNOWN 100u /* inodes of shard 0: this one's name is there, too */

@@ -2,9 +2,9 @@
 
 #include <check.h>
 
+#include "cluster/map/legacy_map.h"
 #include "common/mix64.h"
 #include "ctl/status/slot_balance.h"
-#include "proto/legacy_map.h"
 #include "tests/run_suite.h"
 
 #define N(table) ((int)(sizeof(table) / sizeof *(table)))

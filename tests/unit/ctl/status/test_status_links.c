@@ -3,10 +3,10 @@
 
 #include <check.h>
 
+#include "cluster/map/link_faults.h"
 #include "common/rpc/path/path_fault.h"
 #include "ctl/status/status_links.h"
 #include "ctl/status/status_slow.h"
-#include "proto/link_faults.h"
 #include "tests/run_suite.h"
 
 #define N_NODES    4u

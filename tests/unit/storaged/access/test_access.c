@@ -8,6 +8,8 @@
 #include <check.h>
 
 #include "cli/command_list.h"
+#include "cluster/calls/cluster_client.h"
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc/path/relay.h"
@@ -15,8 +17,6 @@
 #include "common/rpc/rpc_peer.h"
 #include "common/rpc/rpc_server.h"
 #include "ctl/client.h"
-#include "proto/cluster_client.h"
-#include "proto/ino.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/node.h"
 #include "tests/lib/identity_files.h"

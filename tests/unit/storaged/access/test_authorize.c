@@ -5,8 +5,8 @@
 
 #include <check.h>
 
-#include "proto/ino.h"
-#include "proto/session_number.h"
+#include "cluster/meta/ino.h"
+#include "cluster/meta/session_number.h"
 #include "proto/usage.pb-c.h"
 #include "storaged/access/authorize.h"
 #include "tests/lib/valid_op.h"

@@ -1,10 +1,10 @@
-/* Rules for every row of proto/op_table.h, and for ops without a row. */
+/* Rules for every row of cluster/meta/op_table.h, and for ops without a row. */
 #include <errno.h>
 #include <stdlib.h>
 
 #include <check.h>
 
-#include "proto/op.h"
+#include "cluster/meta/op.h"
 #include "storaged/access/mirror_guard.h"
 #include "storaged/meta/apply/apply_slots.h"
 #include "tests/run_suite.h"

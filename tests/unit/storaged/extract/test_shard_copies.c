@@ -9,7 +9,7 @@
 
 #include <check.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/extract/shard_copies.h"
 #include "tests/lib/meta_fixture.h"

@@ -8,10 +8,10 @@
 
 #include <check.h>
 
+#include "cluster/map/cluster_settings.h"
+#include "cluster/map/cluster_slots.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
-#include "proto/cluster_settings.h"
-#include "proto/cluster_slots.h"
 #include "storaged/membership/admin_change.h"
 #include "storaged/membership/identity_change.h"
 #include "storaged/membership/slot_change.h"

@@ -8,9 +8,9 @@
 
 #include <check.h>
 
+#include "cluster/meta/ino.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
-#include "proto/ino.h"
 #include "storaged/membership/client_change.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"

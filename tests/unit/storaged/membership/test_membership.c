@@ -7,11 +7,11 @@
 
 #include <check.h>
 
+#include "cluster/calls/cluster_client.h"
+#include "cluster/calls/leader_call.h"
 #include "common/clock.h"
 #include "common/crypto/key_file.h"
 #include "common/object/policy.h"
-#include "proto/cluster_client.h"
-#include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/backup/backup.h"
 #include "storaged/offline.h"

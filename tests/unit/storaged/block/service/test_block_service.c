@@ -8,13 +8,13 @@
 
 #include <check.h>
 
+#include "cluster/validate/validate.h"
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/object/block_io.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
-#include "proto/validate.h"
 #include "storaged/block/service/block_service.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"

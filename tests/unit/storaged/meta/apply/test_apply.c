@@ -7,7 +7,7 @@
 
 #include <check.h>
 
-#include "proto/session_number.h"
+#include "cluster/meta/session_number.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "tests/lib/apply_world.h"
 

@@ -4,7 +4,7 @@
 #include <check.h>
 
 #include "common/feature.h"
-#include "storaged/meta/db/receipt/meta_receipt.h"
+#include "storaged/meta/db/meta_receipt.h"
 #include "tests/lib/meta_commit.h"
 #include "tests/run_suite.h"
 

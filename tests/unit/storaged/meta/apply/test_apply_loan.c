@@ -5,7 +5,7 @@
 
 #include <check.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/query/meta_read_repair.h"
 #include "storaged/meta/query/meta_read_verdict.h"

@@ -7,7 +7,7 @@
 
 #include <check.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 

@@ -4,8 +4,8 @@
 
 #include <check.h>
 
+#include "cluster/validate/validate.h"
 #include "common/feature.h"
-#include "proto/validate.h"
 #include "storaged/meta/query/meta_read_retention.h"
 #include "tests/lib/whole_fixture.h"
 #include "tests/run_suite.h"

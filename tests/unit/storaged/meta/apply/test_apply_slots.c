@@ -7,11 +7,11 @@
 
 #include <check.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "storaged/meta/db/meta_db_internal.h"
-#include "storaged/meta/history/history_prune.h"
 #include "storaged/meta/query/meta_read_slots.h"
 #include "storaged/meta/slots/slot_tables.h"
+#include "storaged/meta/snapshot/rows/history_prune.h"
 #include "tests/lib/slot_fixture.h"
 #include "tests/lib/view_digest.h"
 #include "tests/run_suite.h"

@@ -3,7 +3,7 @@
 
 #include <check.h>
 
-#include "proto/ino.h"
+#include "cluster/meta/ino.h"
 #include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/query/meta_read_slots.h"

@@ -10,9 +10,9 @@
 #include <check.h>
 #include <sqlite3.h>
 
+#include "cluster/validate/validate.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
-#include "proto/validate.h"
 #include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/query/meta_read_txn.h"
 #include "tests/lib/cluster_oracle.h"

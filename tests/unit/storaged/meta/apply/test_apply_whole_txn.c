@@ -5,7 +5,7 @@
 
 #include <check.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "storaged/meta/apply/whole_steps.h"
 #include "tests/lib/whole_fixture.h"
 #include "tests/run_suite.h"

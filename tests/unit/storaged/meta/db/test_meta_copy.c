@@ -16,7 +16,7 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "proto/raft.pb-c.h"
-#include "storaged/meta/copy/meta_copy.h"
+#include "storaged/meta/db/meta_copy.h"
 #include "storaged/meta/shard/copy_fetch.h"
 #include "storaged/meta/shard/copy_source.h"
 #include "storaged/sql/meta_create.h"

@@ -15,8 +15,8 @@
 #include <check.h>
 #include <sqlite3.h>
 
-#include "storaged/meta/copy/meta_restore.h"
 #include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/db/meta_restore.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 

@@ -5,10 +5,10 @@
 
 #include <check.h>
 
+#include "cluster/calls/leader_call.h"
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
-#include "proto/leader_call.h"
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 

@@ -6,9 +6,9 @@
 
 #include <check.h>
 
+#include "cluster/calls/leader_call.h"
 #include "common/clock.h"
 #include "common/feature.h"
-#include "proto/leader_call.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/state/superblock.h"
 #include "tests/lib/node_world.h"

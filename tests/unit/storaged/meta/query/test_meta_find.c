@@ -4,8 +4,8 @@
 
 #include <check.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
-#include "proto/validate.h"
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
 

@@ -6,7 +6,7 @@
 
 #include <check.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/query/meta_read_whole.h"
 #include "tests/lib/whole_fixture.h"

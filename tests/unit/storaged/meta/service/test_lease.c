@@ -6,8 +6,8 @@
 
 #include <check.h>
 
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
-#include "proto/ino.h"
 #include "storaged/meta/session/lease_waits.h"
 #include "storaged/meta/session/session_limits.h"
 #include "tests/lib/metadata_mounts.h"

@@ -4,10 +4,10 @@
 
 #include <check.h>
 
+#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "ctl/util/shard_call.h"
 #include "ctl/util/shard_session.h"
-#include "proto/validate.h"
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 

@@ -4,7 +4,7 @@
 
 #include <check.h>
 
-#include "proto/validate.h"
+#include "cluster/validate/validate.h"
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
 

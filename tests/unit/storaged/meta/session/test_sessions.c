@@ -3,7 +3,7 @@
 
 #include <check.h>
 
-#include "proto/session_number.h"
+#include "cluster/meta/session_number.h"
 #include "storaged/meta/session/sessions.h"
 #include "tests/run_suite.h"
 

@@ -3,8 +3,8 @@
 
 #include <check.h>
 
+#include "cluster/meta/trash_key.h"
 #include "common/feature.h"
-#include "proto/trash_key.h"
 #include "storaged/meta/trash/trash_read.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"

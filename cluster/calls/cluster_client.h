@@ -1,0 +1,48 @@
+/* Fetching the cluster map from the nodes. */
+#pragma once
+
+#include <stddef.h>
+#include <stdint.h>
+
+#include "cluster/map/cluster_map.h"
+#include "common/rpc/rpc_client.h"
+
+/* The major version of the wire protocol that this program implements. */
+#define CLUSTER_PROTOCOL 1u
+
+/* Create an RPC client for a program that runs no server. The client uses the
+ * identity in the file `identity`, or none if that is NULL (see
+ * rpc_client_set_identity()).
+ *
+ * Errors, described in `msg`: those of identity_load(), -ENOMEM */
+MUST_CHECK int cluster_client_new(const char *identity,
+                                  struct rpc_client **ret_rpc,
+                                  struct errmsg *msg);
+
+struct cluster_query {
+    const char *const *seeds; /* borrowed: addresses, "host:port" */
+    /* Borrowed. Used instead of `seeds` by a caller that has a map already, so
+     * that the id of each node is verified. */
+    const struct cluster_node *nodes;
+    size_t n_seeds;      /* in `seeds` or `nodes` */
+    uint64_t cluster;    /* expected cluster id; 0: any */
+    int64_t deadline_ms; /* in clock_mono_ms() */
+};
+
+/* Request the map from each seed in turn, repeatedly, until one replies or the
+ * deadline passes. Once a seed has been slow to fail, several are called at a
+ * time. On success the caller owns a reference to `*ret_map`. On failure `msg`
+ * describes the last error, preferring any other to a timeout.
+ *
+ * Errors: -EHOSTUNREACH     No seed replies (also -ETIMEDOUT).
+ *         -ESTALE           The node belongs to another cluster.
+ *         -EPROTONOSUPPORT  The node uses another protocol version.
+ *         -EACCES           The node rejects this identity.
+ *         -EPERM            The seed is on another machine, and the client has
+ *                           no identity.
+ *         -EINVAL           An address or the map is invalid.
+ *         -ENOMEM           Out of memory. */
+MUST_CHECK int cluster_client_get_map(struct rpc_client *rpc,
+                                      const struct cluster_query *query,
+                                      struct cluster_map **ret_map,
+                                      struct errmsg *msg);

@@ -1,0 +1,73 @@
+#include "cluster/calls/hold_client.h"
+
+#include <errno.h>
+#include <inttypes.h>
+
+#include "cluster/calls/leader_call.h"
+#include "common/clock.h"
+#include "common/thread/backoff.h"
+
+/* Longer than an election. Once a shard has failed, the others have had that
+ * time too. */
+#define TIMEOUT_MS       10000
+#define SHORT_TIMEOUT_MS 2000
+
+#define MIGRATION_POLL_MS 100
+
+/* Retries while the shard has yet to migrate to the map's feature level. */
+static int call_shard(const struct leader_call *call)
+{
+    struct backoff backoff =
+        backoff_until(call->deadline_ms, MIGRATION_POLL_MS);
+
+    for (;;) {
+        ProtobufCMessage *reply = NULL;
+        int rc = leader_call_run(call, &reply);
+
+        if (rc == 0) {
+            rc = -leader_call_error(reply, NULL);
+            protobuf_c_message_free_unpacked(reply, NULL);
+        }
+        if (rc != -EOPNOTSUPP || backoff_wait(&backoff) != 0) {
+            return rc;
+        }
+    }
+}
+
+static const char *describe(int rc)
+{
+    return rc == -EHOSTUNREACH ? "no leader is reachable"
+           : rc == -ESTALE     ? "the backup has stalled, or its data was "
+                                 "released: run it again"
+                               : err_text(rc);
+}
+
+int hold_client_change(struct rpc_client *rpc,
+                       const struct cluster_map *map,
+                       Gabion__ChangeHold *change,
+                       struct errmsg *msg)
+{
+    Gabion__HoldRequest request = GABION__HOLD_REQUEST__INIT;
+    struct leader_call call = { .rpc = rpc,
+                                .map = map,
+                                .method = "/gabion.Meta/Hold",
+                                .request = &request.base,
+                                .reply_type = &gabion__hold_reply__descriptor };
+    int first_rc = 0;
+
+    request.cluster = map->id;
+    request.change = change;
+    for (uint32_t shard = 0; shard < map->n_shards; shard++) {
+        int rc;
+
+        call.shard = request.shard = shard;
+        call.deadline_ms =
+            clock_mono_ms() + (first_rc == 0 ? TIMEOUT_MS : SHORT_TIMEOUT_MS);
+        rc = call_shard(&call);
+        if (rc != 0 && first_rc == 0) {
+            errmsg_set(msg, "shard %" PRIu32 ": %s", shard, describe(rc));
+            first_rc = rc;
+        }
+    }
+    return first_rc;
+}

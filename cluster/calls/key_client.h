@@ -1,0 +1,37 @@
+/* Fetching data encryption keys from the nodes. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "cluster/map/cluster_map.h"
+#include "common/crypto/cipher.h"
+#include "common/err.h"
+#include "common/rpc/rpc_client.h"
+
+/* Identifies the key to fetch. */
+struct key_query {
+    uint32_t realm;
+    uint32_t number;     /* of the cluster key that it derives from */
+    int64_t deadline_ms; /* clock_mono_ms() */
+};
+
+/* Request the key from each node of the map in turn. Retries until the deadline
+ * while some nodes do not reply or do not know of the key yet. On failure `msg`
+ * holds the message of the last node.
+ *
+ * Errors: -ENOKEY     No node that replied has the key.
+ *         -ETIMEDOUT  No node replied (also -EHOSTUNREACH). */
+MUST_CHECK int key_client_get(struct rpc_client *rpc,
+                              const struct cluster_map *map,
+                              const struct key_query *query,
+                              struct cipher_key *ret_key,
+                              struct errmsg *msg);
+
+/* Whether `node` at `address` confirms that `key` is in its key file. The
+ * cluster need not use the key yet. */
+bool key_client_confirm(struct rpc_client *rpc,
+                        uint32_t node,
+                        const char *address,
+                        uint64_t cluster,
+                        const Gabion__DataKey *key);

@@ -1,0 +1,173 @@
+#include "cluster/identity/renewal.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "common/clock.h"
+#include "common/log.h"
+#include "proto/cluster.pb-c.h"
+
+#define CALL_MS 5000
+
+/* The initial and maximum backoff after no node has issued a certificate. */
+#define RETRY_MS_MIN 4000
+#define RETRY_MS_MAX 3600000
+
+static bool is_due(const struct identity *identity)
+{
+    int64_t half_s =
+        (identity_issued_s(identity) + identity_expires_s(identity)) / 2;
+
+    return identity_role(identity)->kind != ROLE_ADMIN &&
+           (time(NULL) >= half_s || !identity_is_in_date(identity));
+}
+
+/* Verify the new certificate before it replaces a working one: the issuer's
+ * clock may be wrong, and an older release ignores the requested `node`. */
+static int check(uint32_t node,
+                 const struct key_request *key,
+                 const char *certificates)
+{
+    struct identity *identity = NULL;
+    struct errmsg msg = { "out of memory" };
+    int rc = key_request_to_identity(key, certificates, &identity, &msg);
+
+    if (rc == 0 && node != 0 && identity_role(identity)->id != node) {
+        errmsg_set(&msg, "it is for another node");
+        rc = -EPROTO;
+    }
+    identity_unref(identity);
+    if (rc != 0) {
+        log_warn("renewed certificate is invalid error=\"%s\"", msg.text);
+    }
+    return rc;
+}
+
+/* Request a certificate from one node.
+ *
+ * Errors: -ENOSYS it has no authority; -EPROTO it rejects the request; others
+ * of rpc_call_sync(), key_request_to_identity() and `keep` */
+static int ask(const struct renewal *renewal,
+               const struct cluster_node *node,
+               const struct key_request *key)
+{
+    Gabion__RenewRequest request;
+    struct rpc_call call = { .method = "/gabion.Cluster/Renew",
+                             .lane = RPC_CONTROL,
+                             .request = &request.base,
+                             .reply_type = &gabion__renew_reply__descriptor,
+                             .deadline_ms = clock_mono_ms() + CALL_MS };
+    const Gabion__RenewReply *reply;
+    struct rpc_peer *peer;
+    int rc = rpc_client_node(renewal->rpc, node->id, node->address, &peer);
+
+    if (rc != 0) {
+        return rc;
+    }
+    gabion__renew_request__init(&request);
+    request.node = renewal->node;
+    request.certificate = strdup(key_request_text(key));
+    rc = request.certificate != NULL ? rpc_call_sync(renewal->rpc, peer, &call)
+                                     : -ENOMEM;
+    free(request.certificate);
+    reply = (const Gabion__RenewReply *)call.reply;
+    if (rc == 0 && reply->error != 0) {
+        rc = -EPROTO;
+    }
+    if (rc == 0) {
+        rc = check(renewal->node, key, reply->certificates);
+    }
+    if (rc == 0) {
+        rc = renewal->keep(renewal->context, key, reply->certificates);
+    }
+    rpc_call_clear(&call);
+    if (rc != 0 && rc != -ENOSYS) {
+        log_debug("certificate renewal failed from=%s error=\"%s\"",
+                  node->address, err_text(rc));
+    }
+    return rc;
+}
+
+int renewal_request(const struct renewal *renewal,
+                    const struct cluster_map *map)
+{
+    struct key_request *key = NULL;
+    int rc = key_request_new(&key);
+
+    if (rc == 0) {
+        rc = -ENOSYS;
+        for (size_t i = 0; i < map->n_nodes && rc != 0 &&
+                           (renewal->should_abort == NULL ||
+                            !renewal->should_abort(renewal->context));
+             i++) {
+            rc = ask(renewal, &map->nodes[i], key);
+        }
+    }
+    key_request_free(key);
+    return rc;
+}
+
+int renewal_step(struct renewal *renewal,
+                 struct identity *identity,
+                 const struct cluster_map *map)
+{
+    int rc;
+
+    if (!is_due(identity) && !renewal->has_reverted) {
+        renewal->pause_ms = 0;
+        renewal->retry_ms = 0;
+        return -EALREADY;
+    }
+    if (clock_mono_ms() < renewal->retry_ms) {
+        return -EALREADY;
+    }
+    identity = identity_ref(identity); /* `keep` may release it */
+    rc = renewal_request(renewal, map);
+    if (rc == 0) {
+        identity_unref(renewal->replaced);
+        renewal->replaced = identity;
+        renewal->has_reverted = false;
+        renewal->pause_ms = 0;
+        return 0;
+    }
+    identity_unref(identity);
+    log_warn("certificate renewal failed, retrying error=\"%s\"",
+             rc == -ENOSYS ? "no node with the authority has issued one"
+                           : err_text(rc));
+    renewal->pause_ms =
+        renewal->pause_ms == 0 ? RETRY_MS_MIN : 2 * renewal->pause_ms;
+    if (renewal->pause_ms > RETRY_MS_MAX) {
+        renewal->pause_ms = RETRY_MS_MAX;
+    }
+    renewal->retry_ms = clock_mono_ms() + renewal->pause_ms;
+    return rc;
+}
+
+bool renewal_is_failing(const struct renewal *renewal)
+{
+    return renewal->pause_ms != 0;
+}
+
+struct identity *renewal_revert(struct renewal *renewal,
+                                struct identity *current)
+{
+    struct identity *replaced = renewal->replaced;
+
+    if (replaced == NULL || identity_is_in_date(current) ||
+        !identity_is_in_date(replaced)) {
+        return NULL;
+    }
+    log_warn("the time has changed and the certificate is not valid, returning "
+             "to the previous one");
+    renewal->replaced = identity_ref(current);
+    renewal->has_reverted = true;
+    renewal->retry_ms = 0;
+    return replaced;
+}
+
+void renewal_close(struct renewal *renewal)
+{
+    identity_unref(renewal->replaced);
+}

@@ -1,0 +1,103 @@
+#include "cluster/map/cluster_aliases.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+const char *cluster_aliases_find(const struct cluster_map *map, uint64_t id)
+{
+    for (size_t i = 0; i < map->n_aliases; i++) {
+        if (map->aliases[i].id == id) {
+            return map->aliases[i].name;
+        }
+    }
+    return NULL;
+}
+
+static int append(Gabion__ClusterMap *message, uint64_t id, const char *name)
+{
+    Gabion__UserAlias **all =
+        reallocarray(message->alias, message->n_alias + 1, sizeof(void *));
+    Gabion__UserAlias *alias = all != NULL ? malloc(sizeof *alias) : NULL;
+
+    message->alias = all != NULL ? all : message->alias;
+    if (alias == NULL) {
+        return -ENOMEM;
+    }
+    gabion__user_alias__init(alias);
+    alias->id = id;
+    alias->name = strdup(name);
+    all[message->n_alias++] = alias;
+    return alias->name != NULL ? 0 : -ENOMEM;
+}
+
+static void remove_at(Gabion__ClusterMap *message, size_t index)
+{
+    gabion__user_alias__free_unpacked(message->alias[index], NULL);
+    message->alias[index] = message->alias[--message->n_alias];
+}
+
+int cluster_aliases_change(Gabion__ClusterMap *message,
+                           const Gabion__UserAlias *alias)
+{
+    bool is_wanted = alias->name[0] != '\0';
+
+    if (alias->id == 0 || (is_wanted && !role_is_name(alias->name))) {
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < message->n_alias; i++) {
+        if (message->alias[i]->id == alias->id) {
+            if (!is_wanted) {
+                remove_at(message, i);
+            }
+            return 0;
+        }
+    }
+    for (size_t i = 0; i < message->n_client; i++) {
+        is_wanted &= message->client[i]->id != alias->id;
+    }
+    if (!is_wanted) {
+        return 0;
+    }
+    return message->n_alias < CLUSTER_ALIASES_MAX
+               ? append(message, alias->id, alias->name)
+               : -EUSERS;
+}
+
+void cluster_aliases_remove(Gabion__ClusterMap *message, const char *name)
+{
+    for (size_t i = message->n_alias; i-- > 0;) {
+        if (name == NULL || strcmp(message->alias[i]->name, name) == 0) {
+            remove_at(message, i);
+        }
+    }
+}
+
+int cluster_aliases_decode(const Gabion__ClusterMap *message,
+                           struct cluster_map *map)
+{
+    map->aliases = calloc(message->n_alias + 1, sizeof *map->aliases);
+    if (map->aliases == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < message->n_alias; i++) {
+        struct cluster_alias *alias = &map->aliases[map->n_aliases++];
+
+        alias->id = message->alias[i]->id;
+        (void)snprintf(alias->name, sizeof alias->name, "%s",
+                       message->alias[i]->name);
+    }
+    return 0;
+}
+
+int cluster_aliases_encode(const struct cluster_map *map,
+                           Gabion__ClusterMap *message)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < map->n_aliases; i++) {
+        rc = append(message, map->aliases[i].id, map->aliases[i].name);
+    }
+    return rc;
+}

@@ -1,0 +1,716 @@
+#include "cluster/map/cluster_map.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/map/cluster_admins.h"
+#include "cluster/map/cluster_aliases.h"
+#include "cluster/map/cluster_settings.h"
+#include "cluster/map/cluster_slots.h"
+#include "cluster/map/failure_domain.h"
+#include "cluster/validate/validate.h"
+#include "common/mix64.h"
+
+static int compare_nodes(const void *a, const void *b)
+{
+    const struct cluster_node *x = a;
+    const struct cluster_node *y = b;
+
+    return (x->id > y->id) - (x->id < y->id);
+}
+
+static int decode_nodes(const Gabion__ClusterMap *message,
+                        struct cluster_map *map)
+{
+    map->nodes = calloc(message->n_node, sizeof *map->nodes);
+    if (map->nodes == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < message->n_node; i++) {
+        const Gabion__Node *from = message->node[i];
+        struct cluster_node *node = &map->nodes[map->n_nodes++];
+
+        node->id = from->id;
+        node->zone = from->zone;
+        (void)snprintf(node->zone_name, sizeof node->zone_name, "%s",
+                       from->zone_name);
+        node->weight = from->weight;
+        node->weight_source = from->weight_source;
+        node->incarnation = from->incarnation;
+        node->is_dead = from->dead;
+        node->is_draining = from->draining;
+        node->joined_ms = from->joined_ms;
+        node->join = from->join;
+        node->maintenance_until_ms = from->maintenance_until_ms;
+        node->address = strdup(from->address);
+        if (node->address == NULL) {
+            return -ENOMEM;
+        }
+    }
+    qsort(map->nodes, map->n_nodes, sizeof *map->nodes, compare_nodes);
+    return 0;
+}
+
+static int compare_clients(const void *a, const void *b)
+{
+    const struct cluster_client_entry *x = a;
+    const struct cluster_client_entry *y = b;
+
+    return (x->id > y->id) - (x->id < y->id);
+}
+
+/* Returns whether there are any. */
+static bool decode_realms(const uint32_t *realms, size_t n, bool *is_listed)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (realms[i] <= MAP_CLIENTS_MAX) {
+            is_listed[realms[i]] = true;
+        }
+    }
+    return n > 0;
+}
+
+static void decode_mirrored(const Gabion__ClusterMap *message,
+                            struct cluster_map *map)
+{
+    map->has_mirrored =
+        decode_realms(message->mirrored, message->n_mirrored, map->is_mirrored);
+    map->has_draining =
+        decode_realms(message->draining, message->n_draining, map->is_draining);
+}
+
+/* Errors: -ENOMEM */
+static int decode_confines(const Gabion__Confines *from,
+                           struct cluster_map *map,
+                           struct cluster_restrictions *ret_confines)
+{
+    *ret_confines =
+        (struct cluster_restrictions){ .number = from->number,
+                                       .path = strdup(from->path),
+                                       .root = from->root,
+                                       .above = from->above,
+                                       .is_read_only = from->read_only,
+                                       .squash = from->squash };
+    map->has_confined = true;
+    map->realm_parent[from->number] = (uint16_t)from->above;
+    return ret_confines->path != NULL ? 0 : -ENOMEM;
+}
+
+static void decode_s3_user(const Gabion__S3User *from,
+                           struct cluster_s3_user *ret_user)
+{
+    (void)snprintf(ret_user->access_key, sizeof ret_user->access_key, "%s",
+                   from->access_key);
+    ret_user->uid = from->uid;
+    ret_user->gid = from->gid;
+    ret_user->owns_client = from->owns_client;
+}
+
+static int decode_clients(const Gabion__ClusterMap *message,
+                          struct cluster_map *map)
+{
+    int rc = 0;
+
+    map->clients = calloc(message->n_client + 1, sizeof *map->clients);
+    if (map->clients == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < message->n_client && rc == 0; i++) {
+        const Gabion__Client *from = message->client[i];
+        struct cluster_client_entry *client = &map->clients[map->n_clients++];
+
+        client->id = from->id;
+        client->is_removed = from->removed;
+        (void)snprintf(client->name, sizeof client->name, "%s", from->name);
+        if (from->limits != NULL) {
+            client->limits.ops = from->limits->ops;
+            client->limits.bytes = from->limits->bytes;
+            map->has_limited = map->has_limited || from->limits->ops != 0 ||
+                               from->limits->bytes != 0;
+        }
+        if (from->s3 != NULL) {
+            decode_s3_user(from->s3, &client->s3);
+        }
+        if (from->confines != NULL) {
+            rc = decode_confines(from->confines, map, &client->confines);
+        }
+    }
+    qsort(map->clients, map->n_clients, sizeof *map->clients, compare_clients);
+    return rc;
+}
+
+static int decode_shards(const Gabion__ClusterMap *message,
+                         struct cluster_map *map)
+{
+    map->shards = calloc(message->n_shard, sizeof *map->shards);
+    if (map->shards == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < message->n_shard; i++) {
+        const Gabion__Shard *from = message->shard[i];
+        struct cluster_shard *shard = &map->shards[map->n_shards++];
+
+        shard->id = from->id;
+        shard->first_slot = from->first_slot;
+        shard->last_slot = from->last_slot;
+        shard->n_replicas = from->n_replica;
+        memcpy(shard->replicas, from->replica,
+               from->n_replica * sizeof *from->replica);
+        if (from->n_replica_id > 0) {
+            memcpy(shard->replica_ids, from->replica_id,
+                   from->n_replica_id * sizeof *from->replica_id);
+        }
+        shard->n_initial_replicas = from->n_initial_replica;
+        for (size_t j = 0; j < from->n_initial_replica; j++) {
+            shard->initial_replicas[j] = from->initial_replica[j];
+            shard->initial_replica_ids[j] = from->initial_replica_id[j];
+        }
+    }
+    cluster_slots_decode(message, map);
+    return 0;
+}
+
+static int decode_placement(const Gabion__ClusterMap *message,
+                            struct cluster_map *map)
+{
+    struct placement_node nodes[PLACEMENT_NODES_MAX];
+    int rc = placement_decode(message->placement, message->placement_width,
+                              &map->placement);
+
+    if (rc != 0) {
+        return rc;
+    }
+    failure_domain_list(message, nodes);
+    return placement_set_zones(map->placement, nodes, message->n_node);
+}
+
+static uint64_t compute_layout(const struct cluster_map *map)
+{
+    const uint32_t *list = placement_table(map->placement);
+    uint32_t width = placement_width(map->placement);
+    uint64_t hash = map->n_assigned;
+
+    for (size_t row = 0; row < PLACEMENT_PARTITIONS; row++, list += width) {
+        for (uint32_t i = 0; i < map->n_assigned && i < width; i++) {
+            const struct cluster_node *node = cluster_map_node(map, list[i]);
+
+            hash = mix64(hash + node->id);
+            hash = mix64(hash + node->incarnation);
+        }
+    }
+    return hash != 0 ? hash : 1;
+}
+
+int cluster_map_decode(const Gabion__ClusterMap *message,
+                       struct cluster_map **ret_map,
+                       struct errmsg *msg)
+{
+    struct cluster_map *map;
+    int rc = validate_cluster_map(message, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (message->n_evicted > CLUSTER_EVICTED_MAX) {
+        errmsg_set(msg, "more than %u evicted sessions", CLUSTER_EVICTED_MAX);
+        return -EINVAL;
+    }
+    map = calloc(1, sizeof *map);
+    if (map == NULL) {
+        return -ENOMEM;
+    }
+    map->refs = 1;
+    map->id = message->id;
+    map->version = message->version;
+    map->feature_level = message->feature_level;
+    map->n_replicas = message->replicas;
+    map->last_node = message->last_node;
+    cluster_settings_decode(message, map);
+    for (size_t i = 0; i < message->n_evicted; i++) {
+        map->evicted[map->n_evicted++] = message->evicted[i];
+    }
+    decode_mirrored(message, map);
+    map->policy.k = message->policy->k;
+    map->policy.m = message->policy->m;
+    map->policy.unit = message->policy->unit;
+    map->policy.min_write = message->policy->min_write;
+    map->n_assigned = cluster_map_count_assigned(message);
+    for (size_t i = 0; i < message->n_key; i++) {
+        map->keys[map->n_keys++] =
+            (struct cluster_key){ message->key[i]->number,
+                                  message->key[i]->check };
+    }
+    rc = decode_shards(message, map);
+    if (rc == 0) {
+        rc = decode_nodes(message, map);
+    }
+    if (rc == 0) {
+        rc = decode_clients(message, map);
+    }
+    if (rc == 0) {
+        rc = cluster_admins_decode(message, map);
+        rc = rc != 0 ? rc : cluster_aliases_decode(message, map);
+    }
+    if (rc == 0) {
+        rc = decode_placement(message, map);
+    }
+    if (rc != 0) {
+        cluster_map_unref(map);
+        return rc;
+    }
+    map->layout = compute_layout(map);
+    *ret_map = map;
+    return 0;
+}
+
+/* ------------------------------------------------------------------ encode */
+
+/* A message from the heap, as unpacking would make it. */
+static void *new_message(const ProtobufCMessageDescriptor *type)
+{
+    void *message = malloc(type->sizeof_message);
+
+    if (message != NULL) {
+        protobuf_c_message_init(type, message);
+    }
+    return message;
+}
+
+static void *duplicate(const void *data, size_t size)
+{
+    void *copy = malloc(size);
+
+    return copy != NULL ? memcpy(copy, data, size) : NULL;
+}
+
+int cluster_map_name_zone(Gabion__Node *node, const char *name)
+{
+    char *copy;
+
+    if (strcmp(node->zone_name, name) == 0) {
+        return 0;
+    }
+    copy = strdup(name);
+    if (copy == NULL) {
+        return -ENOMEM;
+    }
+    if (node->zone_name != protobuf_c_empty_string) {
+        free(node->zone_name);
+    }
+    node->zone_name = copy;
+    return 0;
+}
+
+static int encode_nodes(const struct cluster_map *map,
+                        Gabion__ClusterMap *message)
+{
+    message->node = calloc(map->n_nodes, sizeof(void *));
+    if (message->node == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        Gabion__Node *node = new_message(&gabion__node__descriptor);
+        char *address = strdup(map->nodes[i].address);
+
+        if (node == NULL || address == NULL) {
+            free(node);
+            free(address);
+            return -ENOMEM;
+        }
+        node->id = map->nodes[i].id;
+        node->zone = map->nodes[i].zone;
+        node->weight = map->nodes[i].weight;
+        node->weight_source = map->nodes[i].weight_source;
+        node->incarnation = map->nodes[i].incarnation;
+        node->dead = map->nodes[i].is_dead;
+        node->draining = map->nodes[i].is_draining;
+        node->joined_ms = map->nodes[i].joined_ms;
+        node->join = map->nodes[i].join;
+        node->maintenance_until_ms = map->nodes[i].maintenance_until_ms;
+        node->address = address;
+        message->node[message->n_node++] = node;
+        if (cluster_map_name_zone(node, map->nodes[i].zone_name) != 0) {
+            return -ENOMEM;
+        }
+    }
+    return 0;
+}
+
+/* NULL when out of memory. */
+static Gabion__Confines *encode_confines(
+    const struct cluster_restrictions *confines)
+{
+    Gabion__Confines *message = new_message(&gabion__confines__descriptor);
+    char *path = strdup(confines->path);
+
+    if (message == NULL || path == NULL) {
+        free(message);
+        free(path);
+        return NULL;
+    }
+    message->number = confines->number;
+    message->path = path;
+    message->root = confines->root;
+    message->above = confines->above;
+    message->read_only = confines->is_read_only;
+    message->squash = confines->squash;
+    return message;
+}
+
+static int encode_s3_user(const struct cluster_s3_user *user,
+                          Gabion__Client *client)
+{
+    client->s3 = new_message(&gabion__s3_user__descriptor);
+    if (client->s3 == NULL) {
+        return -ENOMEM;
+    }
+    client->s3->uid = user->uid;
+    client->s3->gid = user->gid;
+    client->s3->owns_client = user->owns_client;
+    client->s3->access_key = strdup(user->access_key);
+    return client->s3->access_key != NULL ? 0 : -ENOMEM;
+}
+
+static int encode_client(const struct cluster_client_entry *client,
+                         Gabion__ClusterMap *message)
+{
+    Gabion__Client *added = new_message(&gabion__client__descriptor);
+
+    if (added == NULL) {
+        return -ENOMEM;
+    }
+    message->client[message->n_client++] = added;
+    added->id = client->id;
+    added->removed = client->is_removed;
+    added->name = strdup(client->name);
+    if (added->name == NULL) {
+        return -ENOMEM;
+    }
+    if (client->limits.ops != 0 || client->limits.bytes != 0) {
+        added->limits = new_message(&gabion__client_limits__descriptor);
+        if (added->limits == NULL) {
+            return -ENOMEM;
+        }
+        added->limits->ops = client->limits.ops;
+        added->limits->bytes = client->limits.bytes;
+    }
+    if (client->s3.access_key[0] != '\0' &&
+        encode_s3_user(&client->s3, added) != 0) {
+        return -ENOMEM;
+    }
+    if (client->confines.number != 0) {
+        added->confines = encode_confines(&client->confines);
+        return added->confines != NULL ? 0 : -ENOMEM;
+    }
+    return 0;
+}
+
+static int encode_clients(const struct cluster_map *map,
+                          Gabion__ClusterMap *message)
+{
+    int rc = 0;
+
+    message->client = calloc(map->n_clients + 1, sizeof(void *));
+    if (message->client == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < map->n_clients && rc == 0; i++) {
+        rc = encode_client(&map->clients[i], message);
+    }
+    return rc;
+}
+
+static int encode_initial_replicas(const struct cluster_shard *shard,
+                                   Gabion__Shard *added)
+{
+    size_t n = shard->n_initial_replicas;
+
+    if (n == 0) {
+        return 0;
+    }
+    added->n_initial_replica = n;
+    added->initial_replica =
+        duplicate(shard->initial_replicas, n * sizeof *shard->initial_replicas);
+    added->n_initial_replica_id = n;
+    added->initial_replica_id = duplicate(
+        shard->initial_replica_ids, n * sizeof *shard->initial_replica_ids);
+    return added->initial_replica != NULL && added->initial_replica_id != NULL
+               ? 0
+               : -ENOMEM;
+}
+
+static int encode_shard(const struct cluster_shard *shard,
+                        Gabion__ClusterMap *message)
+{
+    Gabion__Shard *added = new_message(&gabion__shard__descriptor);
+    size_t n = shard->n_replicas;
+
+    if (added == NULL) {
+        return -ENOMEM;
+    }
+    message->shard[message->n_shard++] = added;
+    added->id = shard->id;
+    added->first_slot = shard->first_slot;
+    added->last_slot = shard->last_slot;
+    added->n_replica = n;
+    added->replica = duplicate(shard->replicas, n * sizeof *shard->replicas);
+    if (added->replica == NULL || encode_initial_replicas(shard, added) != 0) {
+        return -ENOMEM;
+    }
+    if (cluster_shard_has_ids(shard)) {
+        added->n_replica_id = n;
+        added->replica_id =
+            duplicate(shard->replica_ids, n * sizeof *shard->replica_ids);
+        return added->replica_id != NULL ? 0 : -ENOMEM;
+    }
+    return 0;
+}
+
+static int encode_shards(const struct cluster_map *map,
+                         Gabion__ClusterMap *message)
+{
+    message->shard = calloc(map->n_shards, sizeof(void *));
+    if (message->shard == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < map->n_shards; i++) {
+        if (encode_shard(&map->shards[i], message) != 0) {
+            return -ENOMEM;
+        }
+    }
+    return map->has_slot_table ? cluster_slots_encode(map, message) : 0;
+}
+
+static int encode_keys(const struct cluster_map *map,
+                       Gabion__ClusterMap *message)
+{
+    message->key = calloc(map->n_keys + 1, sizeof(void *));
+    for (size_t i = 0; message->key != NULL && i < map->n_keys; i++) {
+        Gabion__DataKey *key = new_message(&gabion__data_key__descriptor);
+
+        if (key == NULL) {
+            return -ENOMEM;
+        }
+        key->number = map->keys[i].number;
+        key->check = map->keys[i].check;
+        message->key[message->n_key++] = key;
+    }
+    return message->key != NULL ? 0 : -ENOMEM;
+}
+
+static int encode_evicted(const struct cluster_map *map,
+                          Gabion__ClusterMap *message)
+{
+    if (map->n_evicted == 0) {
+        return 0;
+    }
+    message->n_evicted = map->n_evicted;
+    message->evicted =
+        duplicate(map->evicted, map->n_evicted * sizeof *map->evicted);
+    return message->evicted != NULL ? 0 : -ENOMEM;
+}
+
+static int encode_mirrored(const struct cluster_map *map,
+                           Gabion__ClusterMap *message)
+{
+    if (!map->has_mirrored) {
+        return 0;
+    }
+    message->mirrored = calloc(MAP_CLIENTS_MAX, sizeof *message->mirrored);
+    message->draining = calloc(MAP_CLIENTS_MAX, sizeof *message->draining);
+    if (message->mirrored == NULL || message->draining == NULL) {
+        return -ENOMEM;
+    }
+    for (uint32_t realm = 1; realm <= MAP_CLIENTS_MAX; realm++) {
+        if (map->is_mirrored[realm]) {
+            message->mirrored[message->n_mirrored++] = realm;
+        }
+        if (map->is_draining[realm]) {
+            message->draining[message->n_draining++] = realm;
+        }
+    }
+    return 0;
+}
+
+static int encode_placement(const struct cluster_map *map,
+                            Gabion__ClusterMap *message)
+{
+    size_t n = (size_t)PLACEMENT_PARTITIONS * placement_width(map->placement);
+
+    message->placement_width = placement_width(map->placement);
+    message->n_placement = n;
+    message->placement = duplicate(placement_table(map->placement),
+                                   n * sizeof *message->placement);
+    return message->placement != NULL ? 0 : -ENOMEM;
+}
+
+Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
+{
+    Gabion__ClusterMap *message = new_message(&gabion__cluster_map__descriptor);
+
+    if (message == NULL) {
+        return NULL;
+    }
+    message->id = map->id;
+    message->version = map->version;
+    message->feature_level = map->feature_level;
+    message->replicas = map->n_replicas;
+    message->last_node = map->last_node;
+    message->homes = map->n_assigned;
+    cluster_settings_encode(map, message);
+    message->policy = new_message(&gabion__policy__descriptor);
+    if (message->policy == NULL || encode_nodes(map, message) != 0 ||
+        encode_clients(map, message) != 0 || encode_shards(map, message) != 0 ||
+        encode_keys(map, message) != 0 || encode_evicted(map, message) != 0 ||
+        encode_mirrored(map, message) != 0 ||
+        cluster_admins_encode(map, message) != 0 ||
+        cluster_aliases_encode(map, message) != 0 ||
+        encode_placement(map, message) != 0) {
+        gabion__cluster_map__free_unpacked(message, NULL);
+        return NULL;
+    }
+    message->policy->k = map->policy.k;
+    message->policy->m = map->policy.m;
+    message->policy->unit = map->policy.unit;
+    message->policy->min_write = map->policy.min_write;
+    return message;
+}
+
+/* -------------------------------------------------------------------- life */
+
+struct cluster_map *cluster_map_ref(struct cluster_map *map)
+{
+    (void)__atomic_fetch_add(&map->refs, 1, __ATOMIC_RELAXED);
+    return map;
+}
+
+void cluster_map_unref(struct cluster_map *map)
+{
+    if (map == NULL ||
+        __atomic_sub_fetch(&map->refs, 1, __ATOMIC_ACQ_REL) > 0) {
+        return;
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        free(map->nodes[i].address);
+    }
+    free(map->nodes);
+    for (size_t i = 0; i < map->n_clients; i++) {
+        free(map->clients[i].confines.path);
+    }
+    free(map->clients);
+    free(map->admins);
+    free(map->aliases);
+    free(map->shards);
+    placement_unref(map->placement);
+    free(map);
+}
+
+const struct cluster_node *cluster_map_node(const struct cluster_map *map,
+                                            uint32_t id)
+{
+    struct cluster_node key = { .id = id };
+
+    return bsearch(&key, map->nodes, map->n_nodes, sizeof *map->nodes,
+                   compare_nodes);
+}
+
+size_t cluster_map_count_replicas(const struct cluster_map *map, uint32_t node)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < map->n_shards; i++) {
+        for (size_t j = 0; j < map->shards[i].n_replicas; j++) {
+            n += map->shards[i].replicas[j] == node;
+        }
+    }
+    return n;
+}
+
+const struct cluster_client_entry *cluster_map_client(
+    const struct cluster_map *map,
+    uint64_t id)
+{
+    const struct cluster_client_entry key = { .id = id };
+
+    return bsearch(&key, map->clients, map->n_clients, sizeof *map->clients,
+                   compare_clients);
+}
+
+/* A realm is made after the one around it, so the numbers fall on the way up.
+ */
+bool cluster_map_is_within(const struct cluster_map *map,
+                           uint32_t realm,
+                           uint32_t top)
+{
+    while (realm > top && realm <= MAP_CLIENTS_MAX) {
+        realm = map->realm_parent[realm];
+    }
+    return realm == top;
+}
+
+static bool is_below_listed(const struct cluster_map *map,
+                            const bool *is_listed,
+                            uint32_t realm)
+{
+    while (realm > 0 && realm <= MAP_CLIENTS_MAX) {
+        if (is_listed[realm]) {
+            return true;
+        }
+        realm = map->realm_parent[realm];
+    }
+    return false;
+}
+
+bool cluster_map_is_mirrored(const struct cluster_map *map, uint32_t realm)
+{
+    return map->has_mirrored && is_below_listed(map, map->is_mirrored, realm);
+}
+
+bool cluster_map_is_draining(const struct cluster_map *map, uint32_t realm)
+{
+    return map->has_draining && is_below_listed(map, map->is_draining, realm);
+}
+
+uint32_t cluster_map_count_assigned(const Gabion__ClusterMap *message)
+{
+    return message->homes != 0 ? message->homes
+                               : message->policy->k + message->policy->m;
+}
+
+uint64_t cluster_map_layout(const struct cluster_map *map)
+{
+    return map->layout;
+}
+
+bool cluster_shard_has_ids(const struct cluster_shard *shard)
+{
+    return shard->replica_ids[0] != 0;
+}
+
+uint64_t cluster_shard_replica_on(const struct cluster_shard *shard,
+                                  uint32_t node)
+{
+    for (size_t i = 0; i < shard->n_replicas; i++) {
+        if (shard->replicas[i] == node) {
+            return shard->replica_ids[i];
+        }
+    }
+    return 0;
+}
+
+bool cluster_map_is_evicted(const struct cluster_map *map, uint64_t session)
+{
+    for (size_t i = 0; i < map->n_evicted; i++) {
+        if (map->evicted[i] == session) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint32_t cluster_map_newest_key(const struct cluster_map *map)
+{
+    return map->n_keys > 0 ? map->keys[map->n_keys - 1].number : 0;
+}

@@ -1,0 +1,391 @@
+#include "cluster/map/cluster_space.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "proto/block.pb-c.h"
+
+#define QUERY_MS 2000
+
+void cluster_space_clear(struct cluster_space *space)
+{
+    free(space->nodes);
+    memset(space, 0, sizeof *space);
+}
+
+/* ------------------------------------------------------------------ summing */
+
+/* The combined space of the nodes on one filesystem. */
+struct part {
+    uint64_t filesystem;
+    uint64_t bytes;
+    uint64_t n_nodes;
+};
+
+/* The most bytes per block position that fit, for stripes of `n_blocks` blocks
+ * of which no node holds two. */
+static uint64_t fill(const struct part *parts, size_t n, uint32_t n_blocks)
+{
+    uint64_t low = 0; /* fits */
+    uint64_t high = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        high += parts[i].bytes / n_blocks + 1;
+    }
+    while (high - low > 1) {
+        uint64_t middle = low + (high - low) / 2;
+        uint64_t room = 0; /* in units of `middle`, rounded down at the end */
+        uint64_t rest = 0;
+
+        for (size_t i = 0; i < n; i++) {
+            if (parts[i].bytes / middle >= parts[i].n_nodes) {
+                room += parts[i].n_nodes;
+            } else {
+                room += parts[i].bytes / middle;
+                rest += parts[i].bytes % middle;
+                room += rest / middle;
+                rest %= middle;
+            }
+        }
+        if (room >= n_blocks) {
+            low = middle;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+static struct part *find_part(struct part *parts,
+                              size_t *n,
+                              uint64_t filesystem)
+{
+    size_t i = 0;
+
+    while (i < *n && parts[i].filesystem != filesystem) {
+        i++;
+    }
+    if (i == *n) {
+        parts[i] = (struct part){ filesystem, UINT64_MAX, 0 };
+        ++*n;
+    }
+    return &parts[i];
+}
+
+/* Assume that each node without statistics has the average space of the
+ * rest. */
+static void add_unknown(struct part *parts,
+                        size_t *n,
+                        const struct cluster_space *space)
+{
+    uint64_t n_known = 0;
+    uint64_t sum = 0;
+
+    for (size_t i = 0; i < *n; i++) {
+        n_known += parts[i].n_nodes;
+        sum += parts[i].bytes;
+    }
+    for (size_t i = 0; i < space->n && n_known > 0; i++) {
+        if (!space->nodes[i].is_known) {
+            parts[(*n)++] = (struct part){ 0, sum / n_known, 1 };
+        }
+    }
+}
+
+enum measure {
+    TOTAL,
+    AVAILABLE,
+    CAPACITY /* available and what the nodes have stored */
+};
+
+/* Nodes on one filesystem may have been queried at different times, so the
+ * smallest value that they report is used. */
+static uint64_t net(const struct cluster_space *space,
+                    const struct objio_policy *policy,
+                    enum measure measure,
+                    uint32_t without)
+{
+    struct part parts[PLACEMENT_NODES_MAX];
+    size_t n = 0;
+
+    for (size_t i = 0; i < space->n; i++) {
+        const struct node_space *node = &space->nodes[i];
+        uint64_t bytes = measure == TOTAL ? node->total : node->available;
+
+        if (node->is_known && node->node != without) {
+            struct part *part = find_part(parts, &n, node->filesystem);
+
+            part->bytes = bytes < part->bytes ? bytes : part->bytes;
+            part->n_nodes++;
+        }
+    }
+    for (size_t i = 0; i < space->n && measure == CAPACITY; i++) {
+        const struct node_space *node = &space->nodes[i];
+
+        if (node->is_known && node->node != without) {
+            find_part(parts, &n, node->filesystem)->bytes += node->stored;
+        }
+    }
+    add_unknown(parts, &n, space);
+    return fill(parts, n, policy->k + policy->m) * policy->k;
+}
+
+void cluster_space_sum(const struct cluster_space *space,
+                       const struct objio_policy *policy,
+                       uint64_t *ret_total,
+                       uint64_t *ret_available)
+{
+    *ret_total = net(space, policy, TOTAL, 0);
+    *ret_available = net(space, policy, AVAILABLE, 0);
+}
+
+bool cluster_space_fits_without(const struct cluster_space *space,
+                                const struct objio_policy *policy,
+                                uint32_t node)
+{
+    uint64_t stored = 0;
+
+    for (size_t i = 0; i < space->n; i++) {
+        stored += space->nodes[i].stored;
+    }
+    return net(space, policy, CAPACITY, node) / policy->k >=
+           stored / (policy->k + policy->m);
+}
+
+/* ------------------------------------------------------------------ balance */
+
+static int compare_doubles(const void *a, const void *b)
+{
+    const double *x = a;
+    const double *y = b;
+
+    return (*x > *y) - (*x < *y);
+}
+
+/* List the bytes per unit of weight of the known nodes that are, or are not,
+ * yet to be weighed. Returns their number. */
+static size_t list_units(const struct cluster_space *space,
+                         const struct cluster_map *map,
+                         bool is_pending,
+                         double *ret_units)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < space->n; i++) {
+        const struct node_space *disk = &space->nodes[i];
+        const struct cluster_node *node = cluster_map_node(map, disk->node);
+
+        if (disk->is_known && disk->total > 0 &&
+            is_pending == (node->weight_source ==
+                           GABION__WEIGHT_SOURCE__WEIGHT_PENDING)) {
+            ret_units[n++] = (double)disk->total / node->weight;
+        }
+    }
+    return n;
+}
+
+uint32_t cluster_space_weigh(const struct cluster_space *space,
+                             const struct cluster_map *map,
+                             uint64_t bytes)
+{
+    double units[PLACEMENT_NODES_MAX];
+    size_t n = list_units(space, map, false, units);
+    double weight;
+
+    n = n > 0 ? n : list_units(space, map, true, units);
+    if (n == 0) { /* filesystems that report no size */
+        return CLUSTER_WEIGHT_DEFAULT;
+    }
+    qsort(units, n, sizeof *units, compare_doubles);
+    weight = (double)bytes / units[n / 2] + 0.5;
+    return weight < 1                    ? 1
+           : weight > CLUSTER_WEIGHT_MAX ? CLUSTER_WEIGHT_MAX
+                                         : (uint32_t)weight;
+}
+
+/* Count by filesystem, in `n_nodes`, the blocks of the default policy that the
+ * table assigns. Returns the number of filesystems. */
+static size_t count_blocks(const struct cluster_space *space,
+                           const struct cluster_map *map,
+                           struct part *parts)
+{
+    const uint32_t *table = placement_table(map->placement);
+    uint32_t width = placement_width(map->placement);
+    uint16_t counts[UINT16_MAX + 1] = { 0 };
+    size_t n = 0;
+
+    for (size_t i = 0; i < (size_t)PLACEMENT_PARTITIONS * width; i++) {
+        if (i % width < map->policy.k + map->policy.m) {
+            counts[table[i]]++;
+        }
+    }
+    for (size_t i = 0; i < space->n; i++) {
+        const struct node_space *node = &space->nodes[i];
+
+        if (node->is_known && counts[node->node] > 0) {
+            struct part *part = find_part(parts, &n, node->filesystem);
+
+            part->bytes = node->total;
+            part->n_nodes += counts[node->node];
+        }
+    }
+    return n;
+}
+
+struct cluster_bottleneck cluster_space_find_bottleneck(
+    const struct cluster_space *space,
+    const struct cluster_map *map)
+{
+    const double n_data_blocks = (double)PLACEMENT_PARTITIONS * map->policy.k;
+    struct part parts[PLACEMENT_NODES_MAX];
+    size_t n = count_blocks(space, map, parts);
+    struct cluster_bottleneck found = { .usable = UINT64_MAX };
+    double bytes = 0;
+    double n_blocks = 0;
+
+    for (size_t i = 0; i < space->n; i++) {
+        const struct node_space *node = &space->nodes[i];
+
+        for (size_t j = 0; j < n && node->is_known; j++) {
+            double usable = (double)parts[j].bytes * n_data_blocks /
+                            (double)parts[j].n_nodes;
+
+            if (parts[j].filesystem == node->filesystem &&
+                usable < (double)found.usable &&
+                (uint64_t)usable < found.usable) {
+                found = (struct cluster_bottleneck){ node->node, node->total,
+                                                     (uint64_t)usable, 0 };
+            }
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        bytes += (double)parts[i].bytes;
+        n_blocks += (double)parts[i].n_nodes;
+    }
+    bytes = n > 0 ? bytes * n_data_blocks / n_blocks : 0;
+    found.ideal = bytes < (double)INT64_MAX ? (uint64_t)bytes : INT64_MAX;
+    return found;
+}
+
+/* ----------------------------------------------------------------- querying */
+
+/* A request to one node. */
+struct query {
+    struct rpc_call call;
+    struct node_space *space; /* borrowed */
+    size_t *n_open;           /* borrowed: requests in flight */
+    int *rc;                  /* borrowed: of a node that failed */
+};
+
+static void take_reply(struct rpc_call *call)
+{
+    struct query *query = call->context;
+    struct node_space *space = query->space;
+    const Gabion__NodeStatsReply *reply =
+        (const Gabion__NodeStatsReply *)call->reply;
+
+    --*query->n_open;
+    if (call->rc != 0 || reply->error != 0 || reply->node != space->node) {
+        *query->rc = call->rc != 0 ? call->rc : -EIO;
+        return;
+    }
+    space->is_known = true;
+    space->filesystem = reply->filesystem;
+    space->total = reply->total;
+    space->available = reply->available;
+    space->stored = reply->block_bytes;
+}
+
+static void start_query(struct rpc_client *rpc,
+                        struct rpc_queue *queue,
+                        const struct cluster_map *map,
+                        struct query *query)
+{
+    Gabion__NodeStatsRequest request = GABION__NODE_STATS_REQUEST__INIT;
+    struct rpc_call *call = &query->call;
+    struct rpc_peer *peer;
+    int rc = rpc_client_node(rpc, query->space->node,
+                             cluster_map_node(map, query->space->node)->address,
+                             &peer);
+
+    if (rc != 0) {
+        *query->rc = rc;
+        return;
+    }
+    request.cluster = map->id;
+    call->method = "/gabion.Block/NodeStats";
+    call->lane = RPC_CONTROL;
+    call->request = &request.base;
+    call->reply_type = &gabion__node_stats_reply__descriptor;
+    call->deadline_ms = clock_mono_ms() + QUERY_MS;
+    call->done = take_reply;
+    call->context = query;
+    ++*query->n_open;
+    rpc_call_start(queue, peer, call);
+}
+
+/* List the assigned nodes, keeping their earlier statistics. Errors: -ENOMEM */
+static int list_assigned(const struct cluster_map *map,
+                         struct cluster_space *space)
+{
+    bool is_assigned[UINT16_MAX + 1] = { false };
+    uint32_t width = placement_width(map->placement);
+    struct node_space *nodes = calloc(map->n_nodes, sizeof *nodes);
+    size_t n = 0;
+
+    if (nodes == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < (size_t)PLACEMENT_PARTITIONS * width; i++) {
+        if (i % width < map->n_assigned) {
+            is_assigned[placement_table(map->placement)[i]] = true;
+        }
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        if (is_assigned[map->nodes[i].id]) {
+            nodes[n].node = map->nodes[i].id;
+            for (size_t j = 0; j < space->n; j++) {
+                if (space->nodes[j].node == nodes[n].node) {
+                    nodes[n] = space->nodes[j];
+                }
+            }
+            n++;
+        }
+    }
+    cluster_space_clear(space);
+    space->nodes = nodes;
+    space->n = n;
+    return 0;
+}
+
+int cluster_space_query(struct rpc_client *rpc,
+                        const struct cluster_map *map,
+                        struct cluster_space *space)
+{
+    struct rpc_queue *queue = rpc_client_thread_queue(rpc);
+    int rc = queue != NULL ? list_assigned(map, space) : -ENOMEM;
+    struct query *queries = rc == 0 ? calloc(space->n, sizeof *queries) : NULL;
+    size_t n_open = 0;
+    int trouble = -EHOSTUNREACH;
+
+    if (queries == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < space->n; i++) {
+        queries[i].space = &space->nodes[i];
+        queries[i].n_open = &n_open;
+        queries[i].rc = &trouble;
+        start_query(rpc, queue, map, &queries[i]);
+    }
+    while (n_open > 0) {
+        (void)rpc_queue_wait(queue, clock_mono_ms() + QUERY_MS);
+    }
+    for (size_t i = 0; i < space->n; i++) {
+        rpc_call_clear(&queries[i].call);
+        trouble = space->nodes[i].is_known ? 0 : trouble;
+    }
+    free(queries);
+    return trouble;
+}

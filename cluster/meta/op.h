@@ -1,0 +1,55 @@
+/* What cluster/meta/op_table.h declares about a metadata op, as far as several
+ * layers need it. Pure. */
+#pragma once
+
+#include <stdbool.h>
+
+#include "proto/metadata.pb-c.h"
+
+enum op_trait {
+    /* The origins of the op. */
+    OP_BY_CLIENT = 1 << 0,      /* implied by a row in OP_CLIENT_ROWS */
+    OP_BY_LEADER = 1 << 1,      /* without a session; must be idempotent */
+    OP_BY_COORDINATOR = 1 << 2, /* in place of a client's op, in its session */
+    OP_BY_PEER = 1 << 3,        /* another shard sends it to the leader */
+
+    OP_TXN = 1 << 4,       /* is a phase of two-phase commit */
+    OP_ORPHANS = 1 << 5,   /* may leave orphans, so it wakes the reaper */
+    OP_FREES = 1 << 6,     /* may leave garbage, so it wakes the collector */
+    OP_UNMETERED = 1 << 7, /* no rate limit: a delay would block others */
+
+    /* The attributes in its result get no shared lease, because clients do not
+     * cache them or they belong to other shards. */
+    OP_UNCACHED = 1 << 8,
+
+    /* Changes attributes or a range of its home inode. A mount refuses the op
+     * after it has lost a lock on that file. */
+    OP_EDITS = 1 << 9,
+
+    /* Comes in long runs that change the same few directories, whose updates
+     * are merged. Of the rows of rare_rows.h, it may insert only cuts, extras
+     * and trash entries. */
+    OP_MERGES = 1 << 10,
+};
+
+enum op_permission {
+    OP_FOR_NODES,      /* internal and unknown ops */
+    OP_FOR_UNCONFINED, /* as OP_FOR_WRITERS, but not for confined clients */
+    OP_FOR_WRITERS,    /* not for read-only clients, nor in a mirror's target */
+    OP_FOR_READERS,    /* for every client */
+};
+
+/* Whether the op has one of the `traits`. An unknown op has none. */
+bool op_has(const Gabion__Op *op, unsigned traits);
+
+/* Whether another shard may send the op. */
+bool op_is_of_peer(const Gabion__Op *op);
+
+enum op_permission op_permission(const Gabion__Op *op);
+
+/* The inode that determines the op's shard; 0 if there is none or several. */
+uint64_t op_home(const Gabion__Op *op);
+
+/* The inodes on which a client needs the op's permission. */
+size_t op_n_inodes(const Gabion__Op *op);
+uint64_t op_inode(const Gabion__Op *op, size_t i);

@@ -1,0 +1,180 @@
+#include "cluster/trash/trash_rules.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "cluster/meta/ino.h"
+#include "cluster/meta/trash_key.h"
+#include "common/clock.h"
+
+struct known_rule {
+    struct hash_link link;
+    Gabion__TrashRule rule;
+    size_t n_moves;
+    struct former_parent {
+        uint64_t ino;
+        int64_t until_ns;
+    } moves[]; /* the oldest first */
+};
+
+void trash_rules_close(struct trash_rules *rules)
+{
+    HASH_TABLE_FOR_EACH (link, &rules->known) {
+        free(HASH_ENTRY(link, struct known_rule, link));
+    }
+    hash_table_close(&rules->known);
+}
+
+static struct known_rule *find(const struct trash_rules *rules, uint64_t ino)
+{
+    return HASH_ENTRY(hash_table_find(&rules->known, hash_u64(ino)),
+                      struct known_rule, link);
+}
+
+static int add(struct trash_rules *rules,
+               const Gabion__TrashRule *rule,
+               const Gabion__ReadTrashReply *reply)
+{
+    struct known_rule *known;
+    size_t n_moves = 0;
+
+    if (find(rules, rule->ino) != NULL) {
+        return 0;
+    }
+    for (size_t i = 0; i < reply->n_move; i++) {
+        n_moves += reply->move[i]->ino == rule->ino;
+    }
+    known = calloc(1, sizeof *known + n_moves * sizeof known->moves[0]);
+    if (known == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < reply->n_move; i++) {
+        const Gabion__TrashMove *move = reply->move[i];
+
+        if (move->ino == rule->ino) {
+            known->moves[known->n_moves++] =
+                (struct former_parent){ move->parent, move->moved_ns };
+        }
+    }
+    known->rule = *rule;
+    known->rule.base.n_unknown_fields = 0;
+    known->rule.base.unknown_fields = NULL;
+    hash_table_insert(&rules->known, &known->link, hash_u64(rule->ino));
+    return 0;
+}
+
+static int fetch(struct trash_rules *rules, uint64_t directory)
+{
+    Gabion__ReadTrashRequest request = GABION__READ_TRASH_REQUEST__INIT;
+    struct leader_call call = rules->call;
+    const Gabion__ReadTrashReply *reply;
+    ProtobufCMessage *message;
+    int rc;
+
+    request.cluster = call.map->id;
+    request.shard = call.map->slot_shard[ino_slot(directory)];
+    request.directory = directory;
+    call.shard = request.shard;
+    call.method = "/gabion.Meta/ReadTrash";
+    call.request = &request.base;
+    call.reply_type = &gabion__read_trash_reply__descriptor;
+    call.deadline_ms = clock_mono_ms() + rules->timeout_ms;
+    rc = leader_call_run(&call, &message);
+    if (rc != 0) {
+        return rc;
+    }
+    reply = (const Gabion__ReadTrashReply *)message;
+    rc = -leader_call_error(message, NULL);
+    for (size_t i = 0; rc == 0 && i < reply->n_rule; i++) {
+        rc = add(rules, reply->rule[i], reply);
+    }
+    protobuf_c_message_free_unpacked(message, NULL);
+    return rc;
+}
+
+int trash_rules_get(struct trash_rules *rules,
+                    uint64_t directory,
+                    Gabion__TrashRule *ret_rule)
+{
+    int rc = find(rules, directory) != NULL ? 0 : fetch(rules, directory);
+    const struct known_rule *known = find(rules, directory);
+
+    if (rc != 0 || known == NULL) {
+        return rc != 0 ? rc : -EPROTO;
+    }
+    *ret_rule = known->rule;
+    return 0;
+}
+
+int trash_rules_assume(struct trash_rules *rules,
+                       uint64_t directory,
+                       const Gabion__TrashRule *rule)
+{
+    Gabion__TrashRule present;
+    int rc = trash_rules_get(rules, directory, &present);
+    struct known_rule *known = find(rules, directory);
+
+    if (known != NULL) {
+        known->rule.is_set = rule->is_set;
+        known->rule.keep_s = rule->keep_s;
+    }
+    return rc;
+}
+
+static uint64_t parent_at(const struct known_rule *known, int64_t time_ns)
+{
+    assert(known != NULL);
+    for (size_t i = 0; i < known->n_moves; i++) {
+        if (known->moves[i].until_ns > time_ns) {
+            return known->moves[i].ino;
+        }
+    }
+    return known->rule.parent;
+}
+
+/* Raise `*keep_s` to the period of the nearest rule in the tree of that time.
+ */
+static int walk_up(struct trash_rules *rules,
+                   uint64_t directory,
+                   int64_t time_ns,
+                   uint32_t *keep_s)
+{
+    Gabion__TrashRule rule = GABION__TRASH_RULE__INIT;
+
+    for (size_t depth = 0; !rule.is_set && directory != 0; depth++) {
+        /* Parents that were read at different times can form a cycle. */
+        int rc = depth <= rules->known.n_entries
+                     ? trash_rules_get(rules, directory, &rule)
+                     : -ELOOP;
+
+        if (rc != 0) {
+            return rc;
+        }
+        directory = parent_at(find(rules, directory), time_ns);
+    }
+    *keep_s = MAX(*keep_s, rule.keep_s);
+    return 0;
+}
+
+int trash_rules_keep(struct trash_rules *rules,
+                     const Gabion__TrashEntry *entry,
+                     uint32_t *ret_keep_s)
+{
+    uint64_t parent = trash_key_parent(&entry->key);
+    Gabion__TrashRule own = GABION__TRASH_RULE__INIT;
+    int rc = S_ISDIR(entry->attr->mode)
+                 ? trash_rules_get(rules, entry->ino, &own)
+                 : 0;
+
+    *ret_keep_s = MAX(own.keep_s, own.own_keep_s);
+    if (rc == 0 && entry->until_ms == 0) {
+        rc = walk_up(rules, parent, entry->removed_ns, ret_keep_s);
+    }
+    /* Wrong clocks can make a cycle of former parents, which would last. */
+    if (rc == 0 || rc == -ELOOP) {
+        rc = walk_up(rules, parent, INT64_MAX, ret_keep_s);
+    }
+    return rc == -ELOOP ? -EAGAIN : rc;
+}

@@ -1,0 +1,281 @@
+#include "cluster/usage/usage_client.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "cluster/meta/ino.h"
+#include "common/array.h"
+#include "common/clock.h"
+#include "common/feature.h"
+#include "proto/wire.h"
+
+#define POLL_US 20000
+
+/* `spec` has the shard, the method, the request and the type of the reply. */
+static int call(struct usage_client *client,
+                struct leader_call spec,
+                void **ret_reply)
+{
+    ProtobufCMessage *reply = NULL;
+    int rc;
+
+    if (client->map->feature_level < FEATURE_LEVEL_USAGE) {
+        return -EOPNOTSUPP;
+    }
+    if (clock_mono_ms() < client->down_until_ms[spec.shard]) {
+        return -EHOSTUNREACH;
+    }
+    spec.rpc = client->rpc;
+    spec.map = client->map;
+    spec.deadline_ms = clock_mono_ms() + client->timeout_ms;
+    spec.should_abort = client->should_abort;
+    spec.context = client->context;
+    spec.first_node = client->leaders[spec.shard];
+    spec.replier = &client->leaders[spec.shard];
+    rc = leader_call_run(&spec, &reply);
+    if (rc == -EHOSTUNREACH) {
+        client->down_until_ms[spec.shard] =
+            clock_mono_ms() + client->timeout_ms;
+    }
+    if (rc == 0) {
+        rc = -leader_call_error(reply, NULL);
+    }
+    if (rc != 0) {
+        protobuf_c_message_free_unpacked(reply, NULL);
+        return rc;
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
+int usage_client_read(struct usage_client *client,
+                      uint32_t shard,
+                      Gabion__UsageRequest *request,
+                      Gabion__UsageReply **ret_reply)
+{
+    const struct leader_call spec = {
+        .shard = shard,
+        .method = "/gabion.Meta/Usage",
+        .request = &request->base,
+        .reply_type = &gabion__usage_reply__descriptor,
+    };
+    void *reply;
+    int rc;
+
+    request->cluster = client->map->id;
+    request->shard = shard;
+    rc = call(client, spec, &reply);
+    if (rc != 0) {
+        return rc;
+    }
+    if (((Gabion__UsageReply *)reply)->n_directory != request->n_directory) {
+        protobuf_c_message_free_unpacked(reply, NULL);
+        return -EPROTO;
+    }
+    *ret_reply = reply;
+    return 0;
+}
+
+int usage_client_change(struct usage_client *client,
+                        uint32_t shard,
+                        Gabion__ChangeUsage *op,
+                        Gabion__ChangeUsageReply *ret_reply)
+{
+    Gabion__ChangeUsageRequest request = GABION__CHANGE_USAGE_REQUEST__INIT;
+    const struct leader_call spec = {
+        .shard = shard,
+        .method = op != NULL && op->quota != NULL ? "/gabion.Meta/SetQuota"
+                                                  : "/gabion.Meta/ChangeUsage",
+        .request = &request.base,
+        .reply_type = &gabion__change_usage_reply__descriptor,
+    };
+    void *message = NULL;
+    int rc;
+
+    request.cluster = client->map->id;
+    request.shard = shard;
+    request.op = op;
+    rc = call(client, spec, &message);
+    if (rc == 0 && ret_reply != NULL) {
+        const Gabion__ChangeUsageReply *reply = message;
+
+        gabion__change_usage_reply__init(ret_reply);
+        ret_reply->n_deliveries = reply->n_deliveries;
+        ret_reply->wait_ms = reply->wait_ms;
+    }
+    protobuf_c_message_free_unpacked(message, NULL);
+    return rc;
+}
+
+int usage_client_list_quotas(struct usage_client *client,
+                             bool measures,
+                             Gabion__ListQuotasReply **ret_reply)
+{
+    Gabion__ListQuotasRequest request = GABION__LIST_QUOTAS_REQUEST__INIT;
+    const struct leader_call spec = {
+        .method = "/gabion.Meta/ListQuotas",
+        .request = &request.base,
+        .reply_type = &gabion__list_quotas_reply__descriptor,
+    };
+    int64_t deadline_ms = clock_mono_ms() + 2 * client->timeout_ms;
+
+    request.cluster = client->map->id;
+    request.measures = measures;
+    while (clock_mono_ms() < deadline_ms) {
+        void *message = NULL;
+        int rc = call(client, spec, &message);
+        Gabion__ListQuotasReply *reply = message;
+
+        if (rc != 0 || !measures || reply->is_measured) {
+            *ret_reply = reply;
+            return rc;
+        }
+        request.ticket = reply->ticket;
+        protobuf_c_message_free_unpacked(message, NULL);
+        (void)usleep(POLL_US);
+    }
+    return -ETIMEDOUT;
+}
+
+static uint32_t shard_of(const struct usage_client *client, uint64_t ino)
+{
+    return client->map->slot_shard[ino_slot(ino)];
+}
+
+/* Read those of at most USAGE_DIRECTORIES_MAX totals that are in the shard. */
+static int read_totals(struct usage_client *client,
+                       uint32_t shard,
+                       struct usage_total *totals,
+                       size_t n)
+{
+    Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
+    uint64_t inos[USAGE_DIRECTORIES_MAX];
+    Gabion__UsageReply *reply = NULL;
+    int rc;
+
+    request.directory = inos;
+    for (size_t i = 0; i < n; i++) {
+        if (shard_of(client, totals[i].ino) == shard) {
+            inos[request.n_directory++] = totals[i].ino;
+        }
+    }
+    if (request.n_directory == 0) {
+        return 0;
+    }
+    rc = usage_client_read(client, shard, &request, &reply);
+    for (size_t i = 0, next = 0; rc == 0 && i < n; i++) {
+        if (shard_of(client, totals[i].ino) == shard) {
+            const Gabion__DirectoryUsage *usage = reply->directory[next++];
+
+            totals[i].used =
+                (struct quota_amount){ usage->bytes, usage->files };
+            totals[i].is_known = true;
+        }
+    }
+    gabion__usage_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+int usage_client_totals(struct usage_client *client,
+                        struct usage_total *totals,
+                        size_t n)
+{
+    int first_rc = 0;
+
+    for (size_t i = 0; i < n; i += USAGE_DIRECTORIES_MAX) {
+        for (uint32_t shard = 0; shard < client->map->n_shards; shard++) {
+            int rc = read_totals(client, shard, totals + i,
+                                 MIN(n - i, USAGE_DIRECTORIES_MAX));
+
+            first_rc = first_rc != 0 ? first_rc : rc;
+        }
+    }
+    return first_rc;
+}
+
+static int compare_size(const void *first, const void *second)
+{
+    const struct usage_total *a = first;
+    const struct usage_total *b = second;
+
+    if (a->used.bytes != b->used.bytes) {
+        return a->used.bytes > b->used.bytes ? -1 : 1;
+    }
+    return strcmp(a->name, b->name);
+}
+
+struct children {
+    struct usage_total *items; /* owned */
+    size_t n;
+    size_t capacity;
+    char after[NAME_LENGTH_MAX + 1];
+};
+
+static void copy_name(char name[NAME_LENGTH_MAX + 1], ProtobufCBinaryData bytes)
+{
+    size_t length = MIN(bytes.len, NAME_LENGTH_MAX);
+
+    if (length > 0) {
+        memcpy(name, bytes.data, length);
+    }
+    name[length] = '\0';
+}
+
+static int add_page(struct usage_client *client,
+                    uint64_t directory,
+                    struct children *children)
+{
+    Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
+    Gabion__UsageReply *reply = NULL;
+    size_t first = children->n;
+    int rc;
+
+    request.parent = directory;
+    request.after = wire_text(children->after);
+    rc = usage_client_read(client, shard_of(client, directory), &request,
+                           &reply);
+    if (rc == 0) {
+        copy_name(children->after, reply->next);
+        rc = ARRAY_RESERVE(&children->items, &children->capacity,
+                           first + reply->n_child + 1);
+    }
+    for (size_t i = 0; rc == 0 && i < reply->n_child; i++) {
+        struct usage_total *child = &children->items[children->n++];
+
+        *child = (struct usage_total){ .ino = reply->child[i]->ino };
+        copy_name(child->name, reply->child[i]->name);
+    }
+    gabion__usage_reply__free_unpacked(reply, NULL);
+    return rc != 0 ? rc
+                   : usage_client_totals(client, children->items + first,
+                                         children->n - first);
+}
+
+int usage_client_children(struct usage_client *client,
+                          uint64_t directory,
+                          size_t n_max,
+                          struct usage_total **ret_children,
+                          size_t *ret_n)
+{
+    struct children children = { .n = 0 };
+
+    do {
+        int rc = add_page(client, directory, &children);
+
+        if (rc != 0) {
+            free(children.items);
+            return rc;
+        }
+        if (children.n > n_max || children.after[0] == '\0') {
+            qsort(children.items, children.n, sizeof *children.items,
+                  compare_size);
+            children.n = MIN(children.n, n_max);
+        }
+    } while (children.after[0] != '\0');
+    *ret_children = children.items;
+    *ret_n = children.n;
+    return 0;
+}

@@ -1,0 +1,175 @@
+/* The feature level and the entry version that an op needs. */
+#include <sys/param.h>
+
+#include "cluster/meta/session_number.h"
+#include "cluster/validate/validate.h"
+#include "common/object/policy.h"
+#include "storaged/meta/apply/apply.h"
+#include "storaged/meta/apply/apply_internal.h"
+
+static bool is_encrypted(const Gabion__ObjectInfo *object)
+{
+    struct object_id id;
+
+    if (object->id.len != OBJECT_ID_SIZE) {
+        return false;
+    }
+    object_id_decode(object->id.data, &id);
+    return object_id_key(&id) != 0;
+}
+
+static bool has_encrypted(const Gabion__CommitWrites *op)
+{
+    bool has = false;
+
+    for (size_t i = 0; i < op->n_object; i++) {
+        has = has || is_encrypted(op->object[i]);
+    }
+    for (size_t i = 0; i < op->n_file; i++) {
+        has = has || op->file[i]->is_copy;
+        for (size_t j = 0; j < op->file[i]->n_extent && !has; j++) {
+            has = op->file[i]->extent[j]->stream != 0;
+        }
+    }
+    return has;
+}
+
+static bool has_whole_step(Gabion__TxnStep *const *steps, size_t n_steps)
+{
+    bool has = false;
+
+    for (size_t i = 0; i < n_steps && !has; i++) {
+        const Gabion__TxnStep *step = steps[i];
+
+        has = step->kind == TXN_STEP_PUBLISH || step->mismatch != 0 ||
+              step->condition != NULL || step->op != 0 ||
+              (step->inode != NULL && step->inode->annotation.len > 0);
+    }
+    return has;
+}
+
+static bool has_cuts(const Gabion__CommitWrites *op)
+{
+    bool has = false;
+
+    for (size_t i = 0; i < op->n_file && !has; i++) {
+        has = op->file[i]->n_hole > 0 || op->file[i]->sets_size;
+    }
+    return has;
+}
+
+static bool has_compressed(const Gabion__CommitWrites *op)
+{
+    bool has = false;
+
+    for (size_t i = 0; i < op->n_object && !has; i++) {
+        has = (op->object[i]->unit & OBJECT_COMPRESSED) != 0;
+    }
+    return has;
+}
+
+static uint32_t whole_files_if(bool is_needed)
+{
+    return is_needed ? FEATURE_LEVEL_WHOLE_FILES : FEATURE_LEVEL_BASE;
+}
+
+static uint32_t level_of_set_attr(const Gabion__SetAttr *op)
+{
+    return op->counts_in != 0
+               ? FEATURE_LEVEL_FULL_USAGE
+               : whole_files_if((op->valid & VALID_POLICY) != 0 &&
+                                policy_is_compressed(op->policy));
+}
+
+static uint32_t level_of_retention(const Gabion__SetRetention *op)
+{
+    if (op->pin != GABION__PIN_CHANGE__PIN_SET) {
+        return FEATURE_LEVEL_UNPINNING;
+    }
+    return op->retention != NULL && op->retention->is_copy
+               ? FEATURE_LEVEL_CARRYING
+               : FEATURE_LEVEL_RETENTION;
+}
+
+static bool publishes_retention(const Gabion__Publish *op)
+{
+    return op->properties != NULL && op->properties->retention != NULL;
+}
+
+static uint32_t level_of_publish(const Gabion__Publish *op)
+{
+    const Gabion__FileProperties *set = op->properties;
+
+    if (publishes_retention(op)) {
+        return FEATURE_LEVEL_RETENTION;
+    }
+    return set != NULL && (set->access_acl.len > 0 || set->policy != 0)
+               ? FEATURE_LEVEL_SHARED_OBJECTS
+               : FEATURE_LEVEL_WHOLE_FILES;
+}
+
+/* The coordinator has checked its own level with the client's op. */
+static uint32_t level_of_begin(const Gabion__TxnBegin *op)
+{
+    return whole_files_if(op->is_blank ||
+                          has_whole_step(op->step, op->n_step) ||
+                          (op->create != NULL && op->create->presets != NULL));
+}
+
+static uint32_t level_of_prepare(const Gabion__TxnPrepare *op)
+{
+    for (size_t i = 0; i < op->n_step; i++) {
+        const Gabion__Publish *publish = op->step[i]->publish;
+
+        if (publish != NULL && publishes_retention(publish)) {
+            return FEATURE_LEVEL_RETENTION;
+        }
+    }
+    return whole_files_if(has_whole_step(op->step, op->n_step));
+}
+
+static uint32_t level_of_catalog(const Gabion__ChangeCatalog *op)
+{
+    for (size_t i = 0; i < op->n_row; i++) {
+        if (op->row[i]->is_backup) {
+            return FEATURE_LEVEL_BACKUP_JOBS;
+        }
+    }
+    return FEATURE_LEVEL_HISTORY;
+}
+
+/* The dispatcher refuses an unknown op, with the same error at every level. */
+static uint32_t level_of_body(const Gabion__Op *op)
+{
+    OP_RETURN_CELL(OP_ROWS, LEVEL, FEATURE_LEVEL_BASE);
+}
+
+uint32_t apply_feature_level(const Gabion__Op *op)
+{
+    uint32_t level = level_of_body(op);
+
+    return MAX(level, whole_files_if(op->cross_shard != NULL));
+}
+
+uint32_t apply_version(const Gabion__Op *op)
+{
+    uint32_t level = apply_feature_level(op);
+
+    if (level != FEATURE_LEVEL_BASE) {
+        return 2 + level;
+    }
+    switch (op->body_case) { /* level 0 is frozen, so this list is final */
+    case GABION__OP__BODY_SET_ATTR:
+        return policy_is_encrypted(op->set_attr->policy) ? 2 : 1;
+    case GABION__OP__BODY_COMMIT_WRITES:
+        return has_encrypted(op->commit_writes) ? 2 : 1;
+    case GABION__OP__BODY_CLOSE_SESSION:
+        return session_number_client(op->session) != 0 ? 2 : 1;
+    case GABION__OP__BODY_LEAP:
+        return 2;
+    case GABION__OP__BODY_MIGRATE:
+        return op->session == 0 ? 2 + op->migrate->feature_level : 1;
+    default:
+        return 1;
+    }
+}

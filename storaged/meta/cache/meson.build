@@ -1,1 +1,0 @@
-storaged_sources += files('rare_rows.c', 'result_table.c')

@@ -1,3 +1,0 @@
-storaged_sources += files(
-  'catalog_table.c',
-)

@@ -1,4 +1,0 @@
-storaged_sources += files(
-  'meta_copy.c',
-  'meta_restore.c',
-)

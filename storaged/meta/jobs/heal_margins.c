@@ -1,0 +1,246 @@
+#include "storaged/meta/jobs/heal_margins.h"
+
+#include <errno.h>
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/array.h"
+#include "storaged/meta/query/meta_read.h"
+
+/* A report is built on a poller thread, so its work is limited. */
+#define OBJECTS_MAX 32768u
+#define GROUPS_MAX  256u
+
+struct survey {
+    uint64_t next_mark; /* it covers the objects with lower marks */
+    int32_t margin;     /* INT32_MAX: none of them is still marked */
+    size_t n_holders;
+    uint32_t holders[PLACEMENT_NODES_MAX];
+};
+
+struct heal_margins {
+    pthread_mutex_t lock; /* guards what follows */
+    struct survey last;   /* of the last complete round */
+    struct survey next;   /* of the round in progress */
+};
+
+/* ------------------------------------------------------------------- survey */
+
+static void begin_survey(struct survey *survey, uint64_t next_mark)
+{
+    survey->next_mark = next_mark;
+    survey->margin = INT32_MAX;
+    survey->n_holders = 0;
+}
+
+static void add_holder(struct survey *survey, uint32_t node)
+{
+    for (size_t i = 0; i < survey->n_holders; i++) {
+        if (survey->holders[i] == node) {
+            return;
+        }
+    }
+    if (survey->n_holders < PLACEMENT_NODES_MAX) {
+        survey->holders[survey->n_holders++] = node;
+    }
+}
+
+static void add_located(struct survey *survey, const struct heal_object *object)
+{
+    const struct heal_partial *partial = object->partial;
+
+    survey->margin = MIN(survey->margin, heal_object_reachable_margin(object));
+    for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
+        if ((object->home & 1u << i) != 0) {
+            add_holder(survey, object->list[i]);
+        } else if ((object->found & 1u << i) != 0) {
+            add_holder(survey, object->sources[i]);
+        }
+    }
+    for (uint32_t i = 0; partial != NULL && i < partial->n_holders; i++) {
+        add_holder(survey, partial->holders[i]);
+    }
+}
+
+void heal_margins_reset(struct heal_margins *margins)
+{
+    (void)pthread_mutex_lock(&margins->lock);
+    begin_survey(&margins->last, 0);
+    (void)pthread_mutex_unlock(&margins->lock);
+}
+
+int heal_margins_begin_round(struct heal_margins *margins, struct shard *shard)
+{
+    struct meta_reader *reader;
+    uint64_t next_mark = 0;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = meta_read_next_mark(reader, &next_mark);
+        shard_reader_release(shard, reader);
+    }
+    (void)pthread_mutex_lock(&margins->lock);
+    begin_survey(&margins->next, next_mark);
+    (void)pthread_mutex_unlock(&margins->lock);
+    return rc;
+}
+
+void heal_margins_add(struct heal_margins *margins,
+                      const struct heal_object *object)
+{
+    (void)pthread_mutex_lock(&margins->lock);
+    add_located(&margins->next, object);
+    (void)pthread_mutex_unlock(&margins->lock);
+}
+
+void heal_margins_end_round(struct heal_margins *margins)
+{
+    (void)pthread_mutex_lock(&margins->lock);
+    margins->last = margins->next;
+    (void)pthread_mutex_unlock(&margins->lock);
+}
+
+void heal_margins_amend(struct heal_margins *margins,
+                        const struct heal_object *object)
+{
+    (void)pthread_mutex_lock(&margins->lock);
+    add_located(&margins->last, object);
+    (void)pthread_mutex_unlock(&margins->lock);
+}
+
+/* ------------------------------------------------------------------- report */
+
+struct report {
+    const struct placement *placement; /* borrowed */
+    Gabion__ShardStatsReply *reply;    /* borrowed */
+    size_t n_objects;
+};
+
+/* Return a copy, or NULL when out of memory. */
+static uint32_t *copy_ids(const uint32_t *ids, size_t n)
+{
+    uint32_t *copy = calloc(n + 1, sizeof *copy);
+
+    return copy != NULL && n > 0 ? memcpy(copy, ids, n * sizeof *ids) : copy;
+}
+
+/* Append a copy of `group`. Errors: -ENOMEM */
+static int append_group(Gabion__ShardStatsReply *reply,
+                        const Gabion__MarginGroup *group)
+{
+    int rc = ARRAY_GROW(&reply->margin_group, reply->n_margin_group);
+    Gabion__MarginGroup *copy = rc == 0 ? malloc(sizeof *copy) : NULL;
+
+    if (copy == NULL) {
+        return -ENOMEM;
+    }
+    *copy = *group;
+    copy->lacking = copy_ids(group->lacking, group->n_lacking);
+    copy->holder = copy_ids(group->holder, group->n_holder);
+    reply->margin_group[reply->n_margin_group++] = copy;
+    return copy->lacking != NULL && copy->holder != NULL ? 0 : -ENOMEM;
+}
+
+/* List the assigned nodes that the object's writer has skipped. Lists none if
+ * the margin shows that some of their blocks have been restored since. */
+static size_t list_skipped(const struct placement *placement,
+                           const struct meta_stored_object *object,
+                           uint32_t ret_nodes[EC_BLOCKS_MAX])
+{
+    const uint32_t *list = placement_nodes(placement, &object->id);
+    size_t n = 0;
+
+    for (uint32_t i = 0; i < EC_BLOCKS_MAX && i < placement_width(placement);
+         i++) {
+        if ((object->missing & 1u << i) != 0) {
+            ret_nodes[n++] = list[i];
+        }
+    }
+    return object->margin + __builtin_popcount(object->missing) <=
+                   (int32_t)object->m
+               ? n
+               : 0;
+}
+
+/* meta_stored_object_cb. Errors: -E2BIG a limit is reached; -ENOMEM */
+static int report_object(void *context, const struct meta_stored_object *object)
+{
+    struct report *report = context;
+    Gabion__ShardStatsReply *reply = report->reply;
+    Gabion__MarginGroup group = GABION__MARGIN_GROUP__INIT;
+    uint32_t skipped[EC_BLOCKS_MAX];
+
+    if (++report->n_objects > OBJECTS_MAX ||
+        reply->n_margin_group > GROUPS_MAX) {
+        return -E2BIG;
+    }
+    group.margin = object->margin;
+    group.lacking = skipped;
+    group.n_lacking = list_skipped(report->placement, object, skipped);
+    for (size_t i = 0; i < reply->n_margin_group; i++) {
+        Gabion__MarginGroup *known = reply->margin_group[i];
+
+        if (known->n_lacking == group.n_lacking &&
+            memcmp(known->lacking, skipped,
+                   group.n_lacking * sizeof *skipped) == 0) {
+            known->margin = MIN(known->margin, group.margin);
+            return 0;
+        }
+    }
+    return append_group(reply, &group);
+}
+
+void heal_margins_report(struct heal_margins *margins,
+                         struct meta_reader *reader,
+                         const struct cluster_map *map,
+                         Gabion__ShardStatsReply *reply)
+{
+    struct report report = { .placement = map->placement, .reply = reply };
+    Gabion__MarginGroup group = GABION__MARGIN_GROUP__INIT;
+    struct survey survey;
+    int rc;
+
+    (void)pthread_mutex_lock(&margins->lock);
+    survey = margins->last;
+    (void)pthread_mutex_unlock(&margins->lock);
+    if (survey.margin == INT32_MAX && reply->n_repair > OBJECTS_MAX) {
+        return;
+    }
+    rc = meta_read_marked_since(reader, survey.next_mark, report_object,
+                                &report);
+    if (rc == 0 && survey.margin != INT32_MAX) {
+        group.margin = survey.margin;
+        group.holder = survey.holders;
+        group.n_holder = survey.n_holders;
+        rc = append_group(reply, &group);
+    }
+    while (rc != 0 && reply->n_margin_group > 0) {
+        gabion__margin_group__free_unpacked(
+            reply->margin_group[--reply->n_margin_group], NULL);
+    }
+}
+
+/* --------------------------------------------------------------- life cycle */
+
+int heal_margins_new(struct heal_margins **ret_margins)
+{
+    struct heal_margins *margins = calloc(1, sizeof *margins);
+
+    if (margins == NULL) {
+        return -ENOMEM;
+    }
+    (void)pthread_mutex_init(&margins->lock, NULL);
+    begin_survey(&margins->last, 0);
+    *ret_margins = margins;
+    return 0;
+}
+
+void heal_margins_free(struct heal_margins *margins)
+{
+    if (margins != NULL) {
+        (void)pthread_mutex_destroy(&margins->lock);
+        free(margins);
+    }
+}

@@ -1,0 +1,88 @@
+/* The healer's work on one batch of objects: locate their blocks, and restore
+ * those that are missing from their *home*, the node that the placement assigns
+ * to them. Not thread-safe. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "common/object/ec.h"
+#include "common/object/placement.h"
+#include "storaged/meta/jobs/heal_nodes.h"
+#include "storaged/meta/query/meta_read_repair.h"
+
+#define HEAL_BATCH 256u /* objects per batch */
+
+/* The nodes that a round of queries covers, for each object. */
+enum heal_scope {
+    HEAL_HOMES,    /* those assigned to its blocks */
+    HEAL_SPARES,   /* the rest of its list, if a home lacks its block */
+    HEAL_UNLISTED, /* all others, if too few blocks for a rebuild were found */
+};
+
+/* Blocks that nodes have for only some stripes of an object. A writer leaves
+ * these when nodes fill up or fail during the object, so every stripe may be
+ * readable although no node has the same block of all of them. */
+struct heal_partial {
+    uint32_t holders[EC_BLOCKS_MAX]; /* these nodes */
+    uint32_t n_holders;
+    uint32_t n_stripes;
+    uint32_t found[]; /* by stripe; bit i: block i */
+};
+
+/* An object of the batch. Bit i of a mask stands for block i of every
+ * stripe. */
+struct heal_object {
+    struct meta_stored_object stored;
+    const uint32_t *list; /* borrowed: nodes of its partition */
+    uint32_t home;        /* blocks known to be on their home node */
+    uint32_t found;       /* blocks present on some node */
+    uint32_t no_reply;    /* blocks whose home node has not replied */
+    uint32_t wanted;      /* blocks to restore, not attempted yet */
+    uint32_t sources[EC_BLOCKS_MAX]; /* a node with block i; 0: none known */
+    enum heal_scope scope;           /* of the last round that included it */
+    struct heal_partial *partial;    /* owned; NULL: there are none */
+};
+
+struct heal_work {
+    struct heal_nodes *nodes;          /* borrowed */
+    uint64_t cluster;                  /* id */
+    const struct placement *placement; /* borrowed: of the nodes' map */
+    uint64_t layout;                   /* layout fingerprint of that map */
+    uint64_t bytes_per_s_max;          /* its repair limit; 0: none */
+    bool (*is_stopping)(void *context);
+    /* Progress callback: `bytes` of blocks have just been restored. */
+    void (*restored)(void *context, uint64_t bytes);
+    void *context; /* borrowed, for is_stopping and restored */
+    struct heal_object objects[HEAL_BATCH];
+    size_t n;
+    enum heal_scope scope;       /* of the current round of queries */
+    uint64_t survey;             /* number of the current round of queries */
+    int64_t productive_until_ms; /* until then, slow nodes are put off */
+};
+
+/* Free what the objects own. The batch remains usable. */
+void heal_work_clear(struct heal_work *work);
+
+/* Locate the blocks of the batch's objects, whose `stored` the caller has set.
+ * With `sync`, blocks on their home nodes are also made durable. Errors:
+ * -ECANCELED */
+MUST_CHECK int heal_work_locate(struct heal_work *work, bool sync);
+
+/* Restore the blocks that are missing from their home nodes, as far as the
+ * required nodes are up. Slow nodes restore only some of theirs, and none while
+ * other nodes have work. Errors: -ECANCELED */
+MUST_CHECK int heal_work_restore(struct heal_work *work);
+
+/* The mask of all blocks of an object. */
+uint32_t heal_object_all(const struct heal_object *object);
+
+/* How many more of the blocks that were found or restored may be lost, in the
+ * stripe that has the fewest. */
+int32_t heal_object_reachable_margin(const struct heal_object *object);
+
+/* The margin to record. A block that is assigned to an unresponsive node counts
+ * as present, unless its writer could not store it or the recorded margin
+ * implies that it is lost. */
+int32_t heal_object_margin(const struct heal_object *object);

@@ -1,1 +1,0 @@
-storaged_sources += files('meta_read_names.c')

@@ -1,0 +1,171 @@
+/* The names of inodes in a snapshot. An inode has one name in its `parent`, and
+ * rows of `link` for the others (storaged/meta/usage/rows/parents.h). */
+#include <stdlib.h>
+
+#include "common/array.h"
+#include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/meta/snapshot/changes.h"
+#include "storaged/meta/snapshot/changes_sql.h"
+
+#define QUERIES_MAX 4096u
+
+/* A reply takes no further query after this many locations or scanned entries.
+ */
+#define LOCATIONS_MAX 4096u
+#define SCANNED_MAX   262144u
+
+/* A file with more names is reported as if its parents were unknown, because
+ * they might not fit into a reply. */
+#define NAMES_MAX 4096u
+
+/* Both select a location in the snapshot ?1. */
+static const char links[] =
+    SEEN_ROWS("?1", "ino, parent, name", "link", "ino = ?2");
+static const char entries[] =
+    SEEN_ROWS("?1",
+              "ino, parent, name",
+              "dentry",
+              "parent = ?2 AND ino BETWEEN ?3 AND ?4");
+
+/* `row` has the name, or is NULL. */
+static int add_location(Gabion__LocateReply *reply,
+                        uint64_t ino,
+                        uint64_t parent,
+                        sqlite3_stmt *row)
+{
+    Gabion__Location *location = malloc(sizeof *location);
+
+    if (location == NULL ||
+        ARRAY_GROW(&reply->location, reply->n_location) != 0) {
+        free(location);
+        return -ENOMEM;
+    }
+    gabion__location__init(location);
+    location->ino = ino;
+    location->parent = parent;
+    reply->location[reply->n_location++] = location;
+    return row != NULL ? meta_reader_copy_bytes(&location->name, row, 2) : 0;
+}
+
+static int locate_inode(struct meta_reader *reader,
+                        const struct meta_inode *inode,
+                        Gabion__LocateReply *reply)
+{
+    int64_t n_left = meta_inode_is_directory(inode)
+                         ? inode->ino != META_ROOT_INO
+                         : inode->nlink;
+    sqlite3_stmt *rows = NULL;
+    int rc = meta_sql_query(
+        &reader->sql, links,
+        (int64_t[]){ (int64_t)reader->snapshot, (int64_t)inode->ino }, 2,
+        &rows);
+
+    while (rc == 0 && n_left <= NAMES_MAX && (rc = meta_sql_row(rows)) == 0) {
+        rc = add_location(reply, inode->ino,
+                          (uint64_t)sqlite3_column_int64(rows, 1), rows);
+        n_left--;
+    }
+    (void)sqlite3_reset(rows);
+    if ((rc == 0 || rc == -ENOENT) && n_left > 0) {
+        rc = add_location(reply, inode->ino, n_left == 1 ? inode->parent : 0,
+                          NULL);
+    }
+    return rc;
+}
+
+static int compare_inos(const void *left, const void *right)
+{
+    uint64_t a = *(const uint64_t *)left;
+    uint64_t b = *(const uint64_t *)right;
+
+    return (a > b) - (a < b);
+}
+
+/* Add the entries that refer to `n` ascending inodes. */
+static int search_directory(struct meta_reader *reader,
+                            uint64_t parent,
+                            const uint64_t *inos,
+                            size_t n,
+                            Gabion__LocateReply *reply)
+{
+    sqlite3_stmt *rows = NULL;
+    int rc =
+        meta_sql_query(&reader->sql, entries,
+                       (int64_t[]){ (int64_t)reader->snapshot, (int64_t)parent,
+                                    (int64_t)inos[0], (int64_t)inos[n - 1] },
+                       4, &rows);
+
+    /* The client lists the tree if a name is left out. */
+    while (rc == 0 && reply->n_location < LOCATIONS_MAX + NAMES_MAX &&
+           (rc = meta_sql_row(rows)) == 0) {
+        uint64_t ino = (uint64_t)sqlite3_column_int64(rows, 0);
+
+        if (bsearch(&ino, inos, n, sizeof *inos, compare_inos) != NULL) {
+            rc = add_location(reply, ino, parent, rows);
+        }
+    }
+    (void)sqlite3_reset(rows);
+    return rc;
+}
+
+/* The number of queries from `first` on that are served together. */
+static uint32_t run_length(const Gabion__LocateRequest *request, uint32_t first)
+{
+    uint32_t end = first + 1;
+
+    while (end < request->n_parent &&
+           request->parent[end] == request->parent[first] &&
+           request->ino[end] > request->ino[end - 1]) {
+        end++;
+    }
+    return end - first;
+}
+
+static int fill_locations(struct meta_reader *reader,
+                          const void *request_ptr,
+                          void *reply_ptr)
+{
+    const Gabion__LocateRequest *request = request_ptr;
+    Gabion__LocateReply *reply = reply_ptr;
+    const uint64_t *own =
+        request->n_parent > 0 ? request->parent : request->ino;
+    uint64_t n_scanned = 0;
+    int rc = 0;
+
+    while (rc == 0 && reply->n_done < request->n_ino &&
+           reply->n_location < LOCATIONS_MAX && n_scanned < SCANNED_MAX) {
+        uint32_t first = reply->n_done;
+        struct meta_inode inode;
+
+        reply->n_done += run_length(request, first);
+        rc = meta_reader_inode(reader, own[first], &inode);
+        if (rc == 0 && request->n_parent > 0) {
+            n_scanned += inode.size;
+            rc = search_directory(reader, inode.ino, &request->ino[first],
+                                  reply->n_done - first, reply);
+        } else if (rc == 0) {
+            rc = locate_inode(reader, &inode, reply);
+        }
+        rc = rc == -ENOENT || rc == -EXDEV ? 0 : rc;
+    }
+    return rc;
+}
+
+int changes_locate(struct meta_reader *reader,
+                   const Gabion__LocateRequest *request,
+                   Gabion__LocateReply **ret_reply)
+{
+    Gabion__LocateReply *reply = malloc(sizeof *reply);
+    int rc = -EINVAL;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__locate_reply__init(reply);
+    if (request->snapshot != 0 && request->n_ino <= QUERIES_MAX &&
+        (request->n_parent == 0 || request->n_parent == request->n_ino)) {
+        rc = meta_reader_run_in(reader, request->snapshot, fill_locations, NULL,
+                                request, reply);
+    }
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+}

@@ -1,4 +1,0 @@
-storaged_sources += files(
-  'usage_sql.c',
-  'usage_tally.c',
-)

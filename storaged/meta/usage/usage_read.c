@@ -1,0 +1,334 @@
+#include "storaged/meta/usage/usage_read.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "cluster/usage/usage_client.h"
+#include "common/array.h"
+#include "common/mix64.h"
+#include "storaged/meta/shard/shard.h"
+#include "storaged/meta/usage/rows/usage_shares.h"
+
+#define ANCESTORS_MAX 64u
+
+/* Entries that are scanned for one page of subdirectories. */
+#define SCAN_MAX 32768u
+
+static int run_query(struct meta_reader *reader,
+                     const void *query,
+                     void *argument)
+{
+    struct usage_view view = { reader, { .connection = &reader->sql } };
+    uint32_t level = FEATURE_LEVEL_BASE;
+    int rc = meta_migrate_read_level(&reader->sql, &level);
+
+    if (rc == 0) {
+        rc = level >= FEATURE_LEVEL_USAGE
+                 ? (*(usage_query *const *)query)(&view, argument)
+                 : -EOPNOTSUPP;
+    }
+    usage_sql_close(&view.sql);
+    return rc;
+}
+
+int usage_read(struct meta_reader *reader, usage_query *query, void *argument)
+{
+    return meta_reader_run(reader, run_query, NULL, &query, argument);
+}
+
+int usage_read_shard(struct shard *shard, usage_query *query, void *argument)
+{
+    struct meta_reader *reader;
+    int rc = shard_reader_take(shard, &reader);
+
+    if (rc == 0) {
+        rc = usage_read(reader, query, argument);
+        shard_reader_release(shard, reader);
+    }
+    return rc;
+}
+
+int usage_read_position(struct usage_view *view,
+                        struct usage_position *ret_position)
+{
+    Gabion__SlotState *state = NULL;
+    int64_t counters[2];
+    int rc =
+        usage_sql_get(&view->sql, USAGE_COUNTERS, USAGE_VALUES(0), 2, counters);
+
+    if (rc == 0) {
+        rc = meta_slots_read_state(&view->reader->sql, &state);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    *ret_position = (struct usage_position){
+        .era = usage_era((uint64_t)counters[1], state->moved),
+        .applied = (uint64_t)counters[0],
+        .moved = state->moved,
+        .is_moving = state->phase != GABION__SLOT_PHASE__SLOTS_IDLE,
+    };
+    gabion__slot_state__free_unpacked(state, NULL);
+    return 0;
+}
+
+void *usage_append(void *array,
+                   size_t *n,
+                   const ProtobufCMessageDescriptor *type)
+{
+    void ***messages = array;
+    void *message =
+        ARRAY_GROW(messages, *n) == 0 ? malloc(type->sizeof_message) : NULL;
+
+    if (message != NULL) {
+        protobuf_c_message_init(type, message);
+        (*messages)[(*n)++] = message;
+    }
+    return message;
+}
+
+static uint64_t column(sqlite3_stmt *row, int index)
+{
+    return (uint64_t)sqlite3_column_int64(row, index);
+}
+
+static int end_of_rows(int rc)
+{
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* The rows of a frozen slot are still complete. */
+static int check_slot(const struct usage_view *view, uint64_t ino)
+{
+    return meta_reader_owns(view->reader, ino) ||
+                   meta_slots_state(&view->reader->slots, ino) ==
+                       META_SLOT_FROZEN
+               ? 0
+               : -EBADSLT;
+}
+
+/* ------------------------------------------------------------------ totals */
+
+static int add_owner(Gabion__DirectoryUsage *usage, sqlite3_stmt *row)
+{
+    Gabion__OwnerUsage *owner = usage_append(&usage->owner, &usage->n_owner,
+                                             &gabion__owner_usage__descriptor);
+
+    if (owner == NULL) {
+        return -ENOMEM;
+    }
+    owner->uid = (uint32_t)(column(row, 0) >> 32);
+    owner->gid = (uint32_t)column(row, 0);
+    owner->bytes = column(row, 1);
+    owner->files = column(row, 2);
+    return 0;
+}
+
+static int add_total(struct usage_view *view,
+                     uint64_t ino,
+                     bool by_owner,
+                     Gabion__UsageReply *reply)
+{
+    Gabion__DirectoryUsage *usage =
+        usage_append(&reply->directory, &reply->n_directory,
+                     &gabion__directory_usage__descriptor);
+    sqlite3_stmt *rows = NULL;
+    int rc = usage != NULL ? check_slot(view, ino) : -ENOMEM;
+
+    if (rc != 0) {
+        return rc;
+    }
+    usage->ino = ino;
+    rc = usage_sql_bind(&view->sql, USAGE_TOTALS, USAGE_VALUES((int64_t)ino),
+                        &rows);
+    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+        usage->bytes += column(rows, 1);
+        usage->files += column(rows, 2);
+        rc = by_owner ? add_owner(usage, rows) : 0;
+    }
+    return end_of_rows(rc);
+}
+
+static int add_child(Gabion__UsageReply *reply, sqlite3_stmt *entry)
+{
+    Gabion__DirectoryUsage *child = usage_append(
+        &reply->child, &reply->n_child, &gabion__directory_usage__descriptor);
+
+    if (child == NULL) {
+        return -ENOMEM;
+    }
+    child->ino = column(entry, 1);
+    return meta_reader_copy_bytes(&child->name, entry, 3);
+}
+
+static int add_children(struct usage_view *view,
+                        const Gabion__UsageRequest *request,
+                        Gabion__UsageReply *reply)
+{
+    const struct usage_values start = { { (int64_t)request->parent },
+                                        &request->after };
+    sqlite3_stmt *rows = NULL;
+    size_t n_scanned = 0;
+    int rc = check_slot(view, request->parent);
+
+    if (rc == 0) {
+        rc = usage_sql_bind(&view->sql, USAGE_ENTRIES, &start, &rows);
+    }
+    while (rc == 0 && (rc = meta_sql_row(rows)) == 0 &&
+           column(rows, 0) == request->parent) {
+        rc = S_ISDIR(column(rows, 2)) ? add_child(reply, rows) : 0;
+        if (rc == 0 && (++n_scanned == SCAN_MAX ||
+                        reply->n_child == USAGE_DIRECTORIES_MAX)) {
+            return meta_reader_copy_bytes(&reply->next, rows, 3);
+        }
+    }
+    return end_of_rows(rc);
+}
+
+/* Errors: -EINPROGRESS a step changes a name of its inode without stating it */
+static int check_intent(sqlite3_stmt *row)
+{
+    Gabion__TxnPrepare *prepare =
+        gabion__txn_prepare__unpack(NULL, (size_t)sqlite3_column_bytes(row, 0),
+                                    sqlite3_column_blob(row, 0));
+    int rc = prepare != NULL ? 0 : -ENOMEM;
+
+    for (size_t i = 0; rc == 0 && i < prepare->n_step; i++) {
+        const Gabion__TxnStep *step = prepare->step[i];
+
+        if ((step->kind == TXN_STEP_LINK || step->kind == TXN_STEP_DROP ||
+             step->kind == TXN_STEP_MOVE) &&
+            step->gained_parent == 0 && step->lost_parent == 0) {
+            rc = -EINPROGRESS;
+        }
+    }
+    gabion__txn_prepare__free_unpacked(prepare, NULL);
+    return rc;
+}
+
+static int read_stage(struct usage_view *view, Gabion__UsageStage *ret_stage)
+{
+    sqlite3_stmt *rows = NULL;
+    int64_t parent = 0;
+    int rc =
+        usage_sql_get(&view->sql, USAGE_PASS_GET, USAGE_VALUES(0), 1, &parent);
+
+    if (rc != 0 || parent == NAME_PASS_END) {
+        *ret_stage = rc != 0 ? GABION__USAGE_STAGE__STAGE_COMPLETE
+                             : GABION__USAGE_STAGE__STAGE_PASSED;
+        return end_of_rows(rc);
+    }
+    rc = usage_sql_bind(&view->sql, USAGE_INTENTS, USAGE_VALUES(0), &rows);
+    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+        rc = check_intent(rows);
+    }
+    *ret_stage = rc == -EINPROGRESS ? GABION__USAGE_STAGE__STAGE_WAITING
+                                    : GABION__USAGE_STAGE__STAGE_PASSING;
+    return rc == -EINPROGRESS ? 0 : end_of_rows(rc);
+}
+
+static int audit(struct usage_view *view, Gabion__UsageReply *reply)
+{
+    struct usage_position position = { 0 };
+    sqlite3_stmt *rows = NULL;
+    int64_t is_recovering = 0;
+    int rc = usage_sql_get(&view->sql, USAGE_SHARE_DIRTY,
+                           USAGE_VALUES(INT64_MAX), 0, NULL);
+
+    if (rc != -ENOENT) {
+        return rc;
+    }
+    rc = usage_read_position(view, &position);
+    if (rc == 0) {
+        rc = usage_sql_get(&view->sql, USAGE_RECOVERY_GET, USAGE_VALUES(0), 1,
+                           &is_recovering);
+    }
+    if (rc != 0 || position.is_moving || is_recovering != 0) {
+        return rc;
+    }
+    reply->applied = position.applied;
+    rc = usage_sql_bind(&view->sql, USAGE_AUDIT, USAGE_VALUES(0), &rows);
+    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+        uint64_t hash = 0;
+
+        for (int i = 1; i < sqlite3_column_count(rows); i++) {
+            hash = mix64(hash + column(rows, i));
+        }
+        reply->balance += column(rows, 0) * hash;
+    }
+    return end_of_rows(rc);
+}
+
+int usage_read_totals(struct usage_view *view, void *argument)
+{
+    const struct usage_exchange *exchange = argument;
+    const Gabion__UsageRequest *request = exchange->request;
+    Gabion__UsageReply *reply = exchange->reply;
+    int rc =
+        request->n_directory <= (request->by_owner ? 1 : USAGE_DIRECTORIES_MAX)
+            ? read_stage(view, &reply->stage)
+            : -EINVAL;
+
+    for (size_t i = 0; rc == 0 && i < request->n_directory; i++) {
+        rc = add_total(view, request->directory[i], request->by_owner, reply);
+    }
+    if (rc == 0 && request->parent != 0) {
+        rc = add_children(view, request, reply);
+    }
+    return rc == 0 && request->audits ? audit(view, reply) : rc;
+}
+
+/* ------------------------------------------------------------------ quotas */
+
+int usage_read_ancestors(struct usage_view *view, void *argument)
+{
+    const struct usage_exchange *exchange = argument;
+    const Gabion__AncestorsRequest *request = exchange->request;
+    Gabion__AncestorsReply *reply = exchange->reply;
+    uint64_t ino = request->ino;
+
+    if (!meta_reader_owns(view->reader, ino)) {
+        return -EBADSLT;
+    }
+    reply->ino = calloc(ANCESTORS_MAX, sizeof *reply->ino);
+    if (reply->ino == NULL) {
+        return -ENOMEM;
+    }
+    while (ino != META_ROOT_INO && meta_reader_owns(view->reader, ino) &&
+           reply->n_ino < ANCESTORS_MAX) {
+        struct meta_inode inode;
+        int rc = meta_reader_inode(view->reader, ino, &inode);
+
+        if (rc != 0 || inode.nlink == 0 ||
+            (!meta_inode_is_directory(&inode) &&
+             (inode.flags & META_INODE_COUNTED) == 0)) {
+            return end_of_rows(rc);
+        }
+        ino = reply->ino[reply->n_ino++] = meta_inode_place(&inode);
+    }
+    return 0;
+}
+
+int usage_read_quotas(struct usage_view *view, void *argument)
+{
+    const struct usage_exchange *exchange = argument;
+    Gabion__ListQuotasReply *reply = exchange->reply;
+    sqlite3_stmt *rows = NULL;
+    int rc =
+        usage_sql_bind(&view->sql, USAGE_QUOTA_ALL, USAGE_VALUES(0), &rows);
+
+    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+        Gabion__Quota *quota = usage_append(&reply->quota, &reply->n_quota,
+                                            &gabion__quota__descriptor);
+
+        if (quota == NULL) {
+            return -ENOMEM;
+        }
+        quota->kind = (Gabion__QuotaKind)column(rows, 0);
+        quota->id = column(rows, 1);
+        quota->bytes_max = column(rows, 2);
+        quota->files_max = column(rows, 3);
+        rc = meta_reader_copy_bytes(&quota->path, rows, 4);
+    }
+    return end_of_rows(rc);
+}

@@ -1,0 +1,480 @@
+/* The *sender* waits for other shards. The *receiver* serves their requests and
+ * waits only for this shard's log, so two shards cannot wait for each other. */
+#include "storaged/meta/usage/usage_service.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdlib.h>
+
+#include "cluster/usage/usage_client.h"
+#include "common/array.h"
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/thread/worker.h"
+#include "storaged/meta/shard/meta_reply.h"
+#include "storaged/meta/usage/name_pass.h"
+#include "storaged/meta/usage/quota_service.h"
+#include "storaged/meta/usage/share_sender.h"
+
+/* How long changes accumulate before they are sent. Delivered ones have waited
+ * already, and may have more shards to pass. */
+#define SEND_MS    1000
+#define FORWARD_MS 250
+
+#define ROWS_MAX   512u
+#define QUEUED_MAX 256u
+
+/* The name pass runs for this long, and then pauses for as long. */
+#define PASS_MS 100
+
+/* Disk space for converting one name, in the log and in the database. */
+#define NAME_BYTES 1024u
+
+struct requests {
+    struct rpc_request **items; /* owned, like the requests */
+    size_t n;
+};
+
+/* A worker, and the requests that wait for it. */
+struct server {
+    struct worker worker;
+    struct requests queue; /* guarded by the service's lock */
+};
+
+struct usage_service {
+    struct usage_config config;
+    struct quota_service *quotas; /* owned; NULL except in shard 0 */
+    pthread_mutex_t lock;
+    bool is_running; /* guarded by lock */
+    struct server receiver;
+    struct server sender;
+
+    /* The sender's. */
+    struct usage_client client;
+    struct name_pass pass;
+    uint64_t n_deliveries;
+};
+
+static const void *message_of(const struct rpc_request *rpc)
+{
+    return rpc_request_message(rpc);
+}
+
+static const ProtobufCMessageDescriptor *reply_type(
+    const struct rpc_request *rpc)
+{
+    const ProtobufCMessageDescriptor *type =
+        rpc_request_message(rpc)->descriptor;
+
+    if (type == &gabion__ancestors_request__descriptor) {
+        return &gabion__ancestors_reply__descriptor;
+    }
+    if (type == &gabion__allowance_request__descriptor) {
+        return &gabion__allowance_reply__descriptor;
+    }
+    if (type == &gabion__list_quotas_request__descriptor) {
+        return &gabion__list_quotas_reply__descriptor;
+    }
+    return type == &gabion__usage_request__descriptor
+               ? &gabion__usage_reply__descriptor
+               : &gabion__change_usage_reply__descriptor;
+}
+
+/* Reply with the error, unless `rc` is 0. */
+static void refuse(const struct usage_service *service,
+                   struct rpc_request *rpc,
+                   int rc)
+{
+    if (rc == -EREMCHG || rc == -ECANCELED) {
+        meta_reply_not_leader(rpc, reply_type(rpc),
+                              shard_leader_node(service->config.shard));
+    } else if (rc != 0) {
+        meta_reply_error(rpc, reply_type(rpc), -rc, NULL);
+    }
+}
+
+/* Errors: -ECANCELED; -EAGAIN the queue is full; -ENOMEM */
+static int enqueue(struct usage_service *service,
+                   struct server *server,
+                   struct rpc_request *rpc)
+{
+    struct requests *queue = &server->queue;
+    int rc = -ECANCELED;
+
+    (void)pthread_mutex_lock(&service->lock);
+    if (service->is_running) {
+        rc = queue->n < QUEUED_MAX ? ARRAY_GROW(&queue->items, queue->n)
+                                   : -EAGAIN;
+    }
+    if (rc == 0) {
+        queue->items[queue->n++] = rpc;
+        worker_wake(&server->worker);
+    }
+    (void)pthread_mutex_unlock(&service->lock);
+    return rc;
+}
+
+static struct requests take_queue(struct usage_service *service,
+                                  struct server *server)
+{
+    struct requests requests;
+
+    (void)pthread_mutex_lock(&service->lock);
+    requests = server->queue;
+    server->queue = (struct requests){ .n = 0 };
+    (void)pthread_mutex_unlock(&service->lock);
+    return requests;
+}
+
+static void cancel_queue(struct usage_service *service, struct server *server)
+{
+    struct requests requests = take_queue(service, server);
+
+    for (size_t i = 0; i < requests.n; i++) {
+        refuse(service, requests.items[i], -ECANCELED);
+    }
+    free(requests.items);
+}
+
+/* Errors: -EREMCHG, -EOPNOTSUPP */
+static int check_serving(const struct usage_service *service)
+{
+    if (usage_config_term(&service->config) == 0) {
+        return -EREMCHG;
+    }
+    return shard_feature_level(service->config.shard) >= FEATURE_LEVEL_USAGE
+               ? 0
+               : -EOPNOTSUPP;
+}
+
+/* The conversion waits while the disk is full. Sums must follow deletions. */
+static int run_op(const struct usage_service *service, Gabion__ChangeUsage *op)
+{
+    const struct usage_config *config = &service->config;
+
+    if (op->action == GABION__USAGE_ACTION__USAGE_OFFER_NAMES &&
+        !config->has_room(config->context, op->n_name * NAME_BYTES)) {
+        return -ENOSPC;
+    }
+    return shard_run_op(config->shard, clock_real_ns(),
+                        GABION__OP__BODY_CHANGE_USAGE, op);
+}
+
+/* ---------------------------------------------------------------- receiver */
+
+static int serve_read(const struct usage_service *service,
+                      struct rpc_request *rpc,
+                      usage_query *query)
+{
+    ProtobufCMessage *reply = malloc(reply_type(rpc)->sizeof_message);
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    protobuf_c_message_init(reply_type(rpc), reply);
+    rc = usage_read_shard(service->config.shard, query,
+                          &(struct usage_exchange){ message_of(rpc), reply });
+    if (rc == 0) {
+        rpc_reply(rpc, reply, NULL, 0, 0);
+    }
+    protobuf_c_message_free_unpacked(reply, NULL);
+    return rc;
+}
+
+static int serve_change(const struct usage_service *service,
+                        struct rpc_request *rpc)
+{
+    const Gabion__ChangeUsageRequest *request = message_of(rpc);
+    Gabion__ChangeUsageReply reply;
+    int rc;
+
+    gabion__change_usage_reply__init(&reply);
+    rc = request->op->quota != NULL && service->quotas != NULL
+             ? quota_service_set(service->quotas, request->op, &reply.wait_ms)
+             : run_op(service, request->op);
+    if (rc == 0) {
+        rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    }
+    return rc;
+}
+
+static int64_t receive(void *context)
+{
+    struct usage_service *service = context;
+    struct requests requests = take_queue(service, &service->receiver);
+
+    for (size_t i = 0; i < requests.n; i++) {
+        struct rpc_request *rpc = requests.items[i];
+        int rc = check_serving(service);
+
+        if (rc == 0) {
+            rc = reply_type(rpc) == &gabion__usage_reply__descriptor
+                     ? serve_read(service, rpc, usage_read_totals)
+                     : serve_change(service, rpc);
+        }
+        refuse(service, rpc, rc);
+    }
+    free(requests.items);
+    return WORKER_NO_TIMER;
+}
+
+static int dispatch(struct usage_service *service, struct rpc_request *rpc)
+{
+    const ProtobufCMessageDescriptor *type = reply_type(rpc);
+
+    if (type == &gabion__ancestors_reply__descriptor) {
+        return serve_read(service, rpc, usage_read_ancestors);
+    }
+    if (type == &gabion__usage_reply__descriptor) {
+        return enqueue(service, &service->receiver, rpc);
+    }
+    if (type == &gabion__change_usage_reply__descriptor) {
+        const Gabion__ChangeUsageRequest *request = message_of(rpc);
+
+        return enqueue(
+            service,
+            request->op != NULL ? &service->receiver : &service->sender, rpc);
+    }
+    if (service->quotas == NULL) {
+        return -EINVAL;
+    }
+    return type == &gabion__allowance_reply__descriptor
+               ? quota_service_allow(service->quotas, rpc)
+               : quota_service_list(service->quotas, rpc);
+}
+
+void usage_service_serve(struct usage_service *service, struct rpc_request *rpc)
+{
+    int rc = check_serving(service);
+
+    refuse(service, rpc, rc != 0 ? rc : dispatch(service, rpc));
+}
+
+void usage_service_set_quota(struct usage_service *service,
+                             struct rpc_request *rpc)
+{
+    const Gabion__ChangeUsageRequest *request = message_of(rpc);
+
+    if (request->op != NULL &&
+        request->op->action == GABION__USAGE_ACTION__USAGE_SET_QUOTA) {
+        usage_service_serve(service, rpc);
+    } else {
+        refuse(service, rpc, -EINVAL);
+    }
+}
+
+bool usage_service_announce(struct usage_service *service)
+{
+    return service->quotas != NULL && check_serving(service) != -EOPNOTSUPP &&
+           quota_service_announce(service->quotas);
+}
+
+Gabion__ListQuotasReply *usage_service_figures(struct usage_service *service)
+{
+    return service->quotas != NULL ? quota_service_figures(service->quotas)
+                                   : NULL;
+}
+
+/* ------------------------------------------------------------------ sender */
+
+static bool should_abort(void *context)
+{
+    const struct usage_service *service = context;
+
+    return worker_is_stopping(&service->sender.worker) ||
+           usage_config_term(&service->config) == 0;
+}
+
+static int host_read(void *context, usage_query *query, void *argument)
+{
+    const struct usage_service *service = context;
+
+    return should_abort(context)
+               ? -ECANCELED
+               : usage_read_shard(service->config.shard, query, argument);
+}
+
+static int host_change(void *context, uint32_t shard, Gabion__ChangeUsage *op)
+{
+    struct usage_service *service = context;
+
+    return shard == shard_number(service->config.shard)
+               ? run_op(service, op)
+               : usage_client_change(&service->client, shard, op, NULL);
+}
+
+static int host_get_stage(void *context,
+                          uint32_t shard,
+                          Gabion__UsageStage *ret_stage)
+{
+    struct usage_service *service = context;
+    Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
+    Gabion__UsageReply *reply = NULL;
+    int rc = usage_client_read(&service->client, shard, &request, &reply);
+
+    if (rc == 0) {
+        *ret_stage = reply->stage;
+        gabion__usage_reply__free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
+static int send_shares(struct usage_service *service,
+                       const struct usage_host *host)
+{
+    struct requests flushes = take_queue(service, &service->sender);
+    Gabion__ChangeUsageReply reply;
+    int rc = share_sender_run(host, &service->n_deliveries);
+
+    gabion__change_usage_reply__init(&reply);
+    reply.n_deliveries = service->n_deliveries;
+    reply.error = rc == -EREMCHG || rc == -ECANCELED ? EREMCHG : 0;
+    for (size_t i = 0; i < flushes.n; i++) {
+        rpc_reply(flushes.items[i], &reply.base, NULL, 0, 0);
+    }
+    free(flushes.items);
+    return rc;
+}
+
+/* Returns the time until the next step. */
+static int64_t run_jobs(struct usage_service *service,
+                        const struct usage_host *host)
+{
+    int rc = send_shares(service, host);
+    int64_t end_ms = clock_mono_ms() + PASS_MS;
+    int pass_rc;
+
+    do {
+        pass_rc = name_pass_step(&service->pass, host);
+    } while (pass_rc == 0 && clock_mono_ms() < end_ms);
+    if (pass_rc == 0) {
+        return PASS_MS;
+    }
+    if (rc == 0 && pass_rc == -EALREADY) {
+        return WORKER_NO_TIMER;
+    }
+    log_debug("usage sums are delayed shard=%" PRIu32 " error=\"%s\"",
+              host->shard, err_text(rc != 0 ? rc : pass_rc));
+    return SEND_MS;
+}
+
+static int64_t send_all(void *context)
+{
+    struct usage_service *service = context;
+    const struct cluster_view *view = service->config.view;
+    struct usage_host host = { .shard = shard_number(service->config.shard),
+                               .rows_max = ROWS_MAX,
+                               .read = host_read,
+                               .change = host_change,
+                               .get_stage = host_get_stage,
+                               .context = service };
+    struct cluster_map *map;
+    int64_t wait_ms;
+
+    if (check_serving(service) != 0) {
+        cancel_queue(service, &service->sender);
+        return WORKER_NO_TIMER;
+    }
+    service->client.map = map = view->map(view->context);
+    host.n_shards = (uint32_t)map->n_shards;
+    host.slot_shard = map->slot_shard;
+    wait_ms = run_jobs(service, &host);
+    cluster_map_unref(map);
+    return wait_ms;
+}
+
+void usage_service_wake(struct usage_service *service,
+                        const Gabion__Batch *batch)
+{
+    int64_t delay_ms = SEND_MS;
+
+    if (usage_config_term(&service->config) == 0) {
+        return;
+    }
+    /* What reaches shard 0 has mostly arrived at the root. */
+    for (size_t i = 0;
+         batch != NULL && service->quotas == NULL && i < batch->n_op; i++) {
+        const Gabion__Op *op = batch->op[i];
+
+        if (op->body_case == GABION__OP__BODY_CHANGE_USAGE &&
+            op->change_usage->action == GABION__USAGE_ACTION__USAGE_DELIVER) {
+            delay_ms = FORWARD_MS;
+        }
+    }
+    worker_wake_in(&service->sender.worker, delay_ms);
+    if (service->quotas != NULL) {
+        quota_service_wake(service->quotas);
+    }
+}
+
+/* --------------------------------------------------------------- lifecycle */
+
+int usage_service_new(const struct usage_config *config,
+                      struct usage_service **ret_service)
+{
+    struct usage_service *service = calloc(1, sizeof *service);
+
+    if (service == NULL || (shard_number(config->shard) == 0 &&
+                            quota_service_new(config, &service->quotas) != 0)) {
+        free(service);
+        return -ENOMEM;
+    }
+    service->config = *config;
+    service->client = (struct usage_client){ .rpc = config->rpc,
+                                             .timeout_ms = USAGE_CALL_MS,
+                                             .should_abort = should_abort,
+                                             .context = service };
+    (void)pthread_mutex_init(&service->lock, NULL);
+    *ret_service = service;
+    return 0;
+}
+
+static void set_running(struct usage_service *service, bool is_running)
+{
+    (void)pthread_mutex_lock(&service->lock);
+    service->is_running = is_running;
+    (void)pthread_mutex_unlock(&service->lock);
+}
+
+int usage_service_start(struct usage_service *service)
+{
+    int rc;
+
+    if (service->config.view == NULL) {
+        return 0;
+    }
+    rc = worker_start_shared(&service->receiver.worker, "usage-receiver",
+                             receive, service, 0);
+    if (rc == 0) {
+        rc = worker_start_shared(&service->sender.worker, "usage-sender",
+                                 send_all, service, 0);
+    }
+    if (rc == 0 && service->quotas != NULL) {
+        rc = quota_service_start(service->quotas);
+    }
+    set_running(service, rc == 0);
+    return rc;
+}
+
+void usage_service_stop(struct usage_service *service)
+{
+    set_running(service, false);
+    if (service->quotas != NULL) {
+        quota_service_stop(service->quotas);
+    }
+    worker_stop(&service->sender.worker);
+    worker_stop(&service->receiver.worker);
+    cancel_queue(service, &service->sender);
+    cancel_queue(service, &service->receiver);
+}
+
+void usage_service_free(struct usage_service *service)
+{
+    if (service != NULL) {
+        quota_service_free(service->quotas);
+        (void)pthread_mutex_destroy(&service->lock);
+        free(service);
+    }
+}

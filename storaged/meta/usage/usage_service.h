@@ -1,0 +1,32 @@
+/* Serves the RPCs of proto/usage.proto for one shard, and runs its share sender
+ * and its name pass. Without changes, it does nothing. Thread-safe. */
+#pragma once
+
+#include "common/rpc/rpc_server.h"
+#include "proto/usage.pb-c.h"
+#include "storaged/meta/usage/usage_config.h"
+
+struct usage_service;
+
+/* Errors: -ENOMEM; -EAGAIN no thread */
+MUST_CHECK int usage_service_new(const struct usage_config *config,
+                                 struct usage_service **ret_service);
+MUST_CHECK int usage_service_start(struct usage_service *service);
+void usage_service_stop(struct usage_service *service);
+void usage_service_free(struct usage_service *service); /* NULL is allowed */
+
+/* Report that an entry was applied or, with NULL, that the replica now serves.
+ */
+void usage_service_wake(struct usage_service *service,
+                        const Gabion__Batch *batch);
+
+/* Serve and consume any request, or one that may only set a quota. */
+void usage_service_serve(struct usage_service *service,
+                         struct rpc_request *rpc);
+void usage_service_set_quota(struct usage_service *service,
+                             struct rpc_request *rpc);
+
+/* See quota_service_announce() and quota_service_figures(). Outside shard 0 the
+ * results are false and NULL. */
+bool usage_service_announce(struct usage_service *service);
+Gabion__ListQuotasReply *usage_service_figures(struct usage_service *service);

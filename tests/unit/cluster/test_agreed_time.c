@@ -1,0 +1,237 @@
+/* The vote of the hosts' clocks, and its measurement over RPC. */
+#include <errno.h>
+#include <poll.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include <check.h>
+
+#include "cluster/time/agreed_time.h"
+#include "cluster/time/clock_vote.h"
+#include "common/clock.h"
+#include "common/rpc/rpc_server.h"
+#include "proto/block.pb-c.h"
+#include "tests/lib/host_dirs.h"
+#include "tests/run_suite.h"
+
+#define NS_PER_S INT64_C(1000000000)
+#define DAY      86400
+#define NODES    3u
+
+/* In place of an offset: why a node has not replied. */
+enum {
+    DOWN = 1000001,
+    DEAD,
+    UNBORN
+};
+
+static const struct {
+    const char *hosts; /* a letter for each node */
+    int offsets_s[6];
+    int rc;
+    int agreed_s;
+} votes[] = {
+    { "a", { 7 }, 0, 7 },
+    { "ab", { 9, 3 }, 0, 3 },
+    { "ab", { 0, DAY }, -ERANGE, 0 },
+    { "ab", { 0, DOWN }, -EHOSTUNREACH, 0 },
+    { "ab", { 5, DEAD }, 0, 5 },
+    { "ab", { 5, UNBORN }, 0, 5 },
+    { "abc", { 1, DAY, 2 }, 0, 1 },
+    { "abc", { 1, -DAY, 2 }, 0, 1 },
+    { "abc", { 0, 50, 1 }, 0, 1 },
+    { "abc", { DAY, 0, DAY }, 0, DAY },
+    { "abc", { -DAY, 0, DAY }, -ERANGE, 0 },
+    { "abc", { DOWN, 0, DAY }, -ERANGE, 0 },
+    { "abc", { DOWN, DOWN, DAY }, -EHOSTUNREACH, 0 },
+    { "abc", { DOWN, DOWN, DOWN }, -EHOSTUNREACH, 0 },
+    { "abcd", { 0, DAY, 0, DAY }, -ERANGE, 0 },
+    { "abaaca", { DAY, 4, DAY, DAY, 4, DAY }, 0, 4 },
+    { "aabbcc", { DOWN, 4, 4, DOWN, DAY, DAY }, 0, 4 },
+    { "aaa", { DAY, 4, 4 }, 0, 4 },
+    { "aaa", { DAY, DOWN, DOWN }, -EHOSTUNREACH, 0 },
+};
+
+START_TEST(a_majority_of_hosts_decides)
+{
+    struct cluster_node *nodes = calloc(6, sizeof *nodes);
+    struct cluster_map voters = { .nodes = nodes };
+    struct clock_reading readings[6];
+    struct clock_vote vote;
+    char names[6][32];
+
+    ck_assert_ptr_nonnull(nodes);
+    for (size_t i = 0; votes[_i].hosts[i] != '\0'; i++) {
+        int offset_s = votes[_i].offsets_s[i];
+
+        (void)snprintf(names[i], sizeof names[i], "%c:%zu", votes[_i].hosts[i],
+                       i + 1);
+        nodes[voters.n_nodes++] =
+            (struct cluster_node){ .address = names[i],
+                                   .is_dead = offset_s == DEAD,
+                                   .incarnation = offset_s != UNBORN };
+        readings[i] =
+            (struct clock_reading){ offset_s < DOWN, offset_s * NS_PER_S, 0 };
+    }
+    ck_assert_int_eq(clock_vote_count(&voters, readings, &vote), votes[_i].rc);
+    if (votes[_i].rc == 0) {
+        ck_assert_int_eq(vote.median.offset_ns, votes[_i].agreed_s * NS_PER_S);
+    }
+    free(nodes);
+}
+END_TEST
+
+static struct fake {
+    struct rpc_server *server;
+    atomic_int ahead_s;
+    atomic_int agreed_ahead_s; /* 0: it has no agreed time */
+} fakes[NODES];
+
+static struct cluster_map *map;
+static struct rpc_client *client;
+static struct agreed_time *agreed;
+
+static void serve(struct rpc_request *rpc, void *context)
+{
+    Gabion__NodeStatsReply reply;
+    struct fake *fake = context;
+
+    gabion__node_stats_reply__init(&reply);
+    reply.now_ns = clock_local_ns() + fake->ahead_s * NS_PER_S;
+    if (fake->agreed_ahead_s != 0) {
+        reply.agreed_ns = clock_local_ns() + fake->agreed_ahead_s * NS_PER_S;
+    }
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+static struct cluster_map *get_map(void *context)
+{
+    return cluster_map_ref(context);
+}
+
+static void setup(void)
+{
+    make_hosts(NODES);
+    map = make_map(7, NODES, "copies:1");
+    ck_assert_int_eq(rpc_client_new(false, &client), 0);
+    for (size_t i = 0; i < NODES; i++) {
+        const struct rpc_method method = {
+            "/gabion.Block/NodeStats", &gabion__node_stats_request__descriptor,
+            serve, &fakes[i]
+        };
+        struct errmsg msg = { "" };
+
+        map->nodes[i].incarnation = 1;
+        fakes[i].ahead_s = 0;
+        fakes[i].agreed_ahead_s = 0;
+        ck_assert_int_eq(
+            rpc_server_new(&(struct rpc_guard){ .listen = addresses[i] },
+                           &method, 1, 1, &fakes[i].server, &msg),
+            0);
+        ck_assert_int_eq(rpc_server_start(fakes[i].server), 0);
+    }
+}
+
+static void stop_node(size_t index)
+{
+    if (fakes[index].server != NULL) {
+        rpc_server_stop(fakes[index].server, 0);
+    }
+    rpc_server_free(fakes[index].server);
+    fakes[index].server = NULL;
+}
+
+static void teardown(void)
+{
+    agreed_time_free(agreed);
+    rpc_client_free(client);
+    for (size_t i = 0; i < NODES; i++) {
+        stop_node(i);
+    }
+    cluster_map_unref(map);
+    remove_hosts();
+}
+
+static void start(uint32_t node)
+{
+    const struct agreed_time_config config = { client, node, get_map, map };
+
+    ck_assert_int_eq(agreed_time_new(&config, &agreed), 0);
+    ck_assert_int_eq(agreed_time_start(agreed), 0);
+}
+
+static bool is_ahead(int64_t time_ns, int ahead_s)
+{
+    return llabs((time_ns - clock_local_ns()) / NS_PER_S - ahead_s) < 600;
+}
+
+static void await_result(int rc, int ahead_s)
+{
+    int64_t until_ms = clock_mono_ms() + 30000;
+    int64_t now_ns = 0;
+
+    while (agreed_time_get(agreed, &now_ns) != rc ||
+           (rc == 0 && !is_ahead(now_ns, ahead_s))) {
+        ck_assert_int_lt(clock_mono_ms(), until_ms);
+        agreed_time_refresh(agreed);
+        (void)poll(NULL, 0, 20);
+    }
+}
+
+/* As a client of nodes of an older release, and as node 1. */
+START_TEST(the_time_follows_the_majority_and_ends_without_one)
+{
+    fakes[1].ahead_s = DAY;
+    start((uint32_t)_i);
+    await_result(0, 0);
+    fakes[2].ahead_s = -DAY;
+    await_result(-EAGAIN, 0);
+    fakes[2].ahead_s = DAY;
+    await_result(0, DAY);
+    ck_assert(is_ahead(clock_real_ns(), DAY));
+    ck_assert_int_lt(agreed_time_offset_ms(agreed), -80000000);
+}
+END_TEST
+
+START_TEST(a_client_takes_the_result_of_any_node_and_not_its_clock)
+{
+    fakes[_i].ahead_s = 9 * DAY;
+    fakes[_i].agreed_ahead_s = DAY;
+    stop_node((_i + 1) % NODES);
+    stop_node((_i + 2) % NODES);
+    start(0);
+    await_result(0, DAY);
+}
+END_TEST
+
+START_TEST(a_node_alone_has_no_time)
+{
+    int64_t now_ns;
+
+    stop_node(1);
+    stop_node(2);
+    start(1);
+    agreed_time_refresh(agreed);
+    ck_assert_int_eq(agreed_time_get(agreed, &now_ns), -EAGAIN);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("agreed_time");
+    TCase *vote = tcase_create("vote");
+    TCase *rpc = tcase_create("rpc");
+
+    tcase_add_loop_test(vote, a_majority_of_hosts_decides, 0,
+                        sizeof votes / sizeof *votes);
+    suite_add_tcase(suite, vote);
+    tcase_set_timeout(rpc, 120);
+    tcase_add_checked_fixture(rpc, setup, teardown);
+    tcase_add_loop_test(rpc, the_time_follows_the_majority_and_ends_without_one,
+                        0, 2);
+    tcase_add_loop_test(
+        rpc, a_client_takes_the_result_of_any_node_and_not_its_clock, 0, NODES);
+    tcase_add_test(rpc, a_node_alone_has_no_time);
+    suite_add_tcase(suite, rpc);
+    return run_suite(suite);
+}

@@ -1,0 +1,118 @@
+/* Fetching the map when the first seeds are down. */
+#include <arpa/inet.h>
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <check.h>
+
+#include "cluster/calls/cluster_client.h"
+#include "common/clock.h"
+#include "tests/lib/node_world.h"
+#include "tests/run_suite.h"
+
+/* One after the other, each for a second, they would outlast PATIENCE_MS. */
+#define N_HUNG      60
+#define PATIENCE_MS 40000
+
+static struct node_world world;
+static int sockets[N_HUNG];
+static char addresses[N_HUNG][32];
+static const char *seeds[N_HUNG + 2]; /* the hung ones, then node 1 */
+
+/* Listen on a new port, and never accept. */
+static void hang(size_t index)
+{
+    struct sockaddr_in in = { .sin_family = AF_INET,
+                              .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+    socklen_t size = sizeof in;
+    int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    ck_assert_int_ge(fd, 0);
+    ck_assert_int_eq(bind(fd, (struct sockaddr *)&in, size), 0);
+    ck_assert_int_eq(listen(fd, 64), 0);
+    ck_assert_int_eq(getsockname(fd, (struct sockaddr *)&in, &size), 0);
+    (void)snprintf(addresses[index], sizeof addresses[index], "127.0.0.1:%u",
+                   ntohs(in.sin_port));
+    sockets[index] = fd;
+    seeds[index] = addresses[index];
+}
+
+static void set_up(void)
+{
+    node_world_init(&world, 3, 1, "");
+    for (size_t i = 0; i < N_HUNG; i++) {
+        hang(i);
+    }
+    seeds[N_HUNG] = world.addresses[1];
+}
+
+static void tear_down(void)
+{
+    node_world_close(&world);
+    for (size_t i = 0; i < N_HUNG; i++) {
+        (void)close(sockets[i]);
+    }
+}
+
+static int get_map(size_t n_seeds,
+                   uint64_t cluster,
+                   int64_t ms,
+                   struct errmsg *msg)
+{
+    const struct cluster_query query = { .seeds = seeds,
+                                         .n_seeds = n_seeds,
+                                         .cluster = cluster,
+                                         .deadline_ms = clock_mono_ms() + ms };
+    struct cluster_map *map = NULL;
+    int rc = cluster_client_get_map(world.rpc, &query, &map, msg);
+
+    ck_assert(rc == 0 ? map->id == NODE_WORLD_CLUSTER : map == NULL);
+    cluster_map_unref(map);
+    return rc;
+}
+
+START_TEST(a_node_is_found_between_hung_seeds_and_an_invalid_one)
+{
+    struct errmsg msg = { "" };
+
+    seeds[N_HUNG + 1] = "no address";
+    ck_assert_msg(get_map(N_HUNG + 2, 0, PATIENCE_MS, &msg) == 0, "%s",
+                  msg.text);
+}
+END_TEST
+
+START_TEST(a_rejection_is_reported_rather_than_the_timeouts)
+{
+    struct errmsg msg = { "" };
+
+    ck_assert_int_eq(get_map(N_HUNG + 1, 1, PATIENCE_MS, &msg), -ESTALE);
+    ck_assert_ptr_nonnull(strstr(msg.text, world.addresses[1]));
+}
+END_TEST
+
+START_TEST(hung_seeds_alone_are_unreachable)
+{
+    struct errmsg msg = { "" };
+    int rc = get_map(N_HUNG, 0, 2000, &msg);
+
+    ck_assert(rc == -ETIMEDOUT || rc == -EHOSTUNREACH);
+    ck_assert_ptr_nonnull(strstr(msg.text, "none of 60 nodes is reachable"));
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("cluster_client");
+    TCase *tcase = tcase_create("seeds");
+
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_set_timeout(tcase, 120);
+    tcase_add_test(tcase,
+                   a_node_is_found_between_hung_seeds_and_an_invalid_one);
+    tcase_add_test(tcase, a_rejection_is_reported_rather_than_the_timeouts);
+    tcase_add_test(tcase, hung_seeds_alone_are_unreachable);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
