@@ -128,7 +128,7 @@ static int release(struct client *client,
 
     lock->lock.type = FILE_LOCK_NONE;
     rc = file_locks_set_leased(client->locks, &lock->lock, &lock->holder, NULL);
-    if (rc == -EREMOTE) {
+    if (rc == -ERR_NEEDS_SHARD) {
         rc = commit(lock->file);
     }
     (void)file_locks_begin_close(client->locks, lock->lock.ino, &lock->holder);

@@ -245,14 +245,14 @@ int fs_truncate_data(struct client *client,
                      struct file *file,
                      uint64_t size)
 {
-    int rc = -EREMOTE;
+    int rc = -ERR_NEEDS_SHARD;
 
     if (S_ISREG(inode_info(inode).mode) &&
         begin_local_cut(client, inode, file)) {
         rc = file_defer_truncate(file, size);
         fs_end_owned(inode, file);
     }
-    if (rc != -EREMOTE) {
+    if (rc != -ERR_NEEDS_SHARD) {
         return rc;
     }
     rc = leases_flush_to_destroy(client->leases, inode_number(inode));
@@ -264,13 +264,13 @@ int fs_allocate_data(const struct fs_file *handle,
                      uint64_t length,
                      unsigned how)
 {
-    int rc = -EREMOTE;
+    int rc = -ERR_NEEDS_SHARD;
 
     if (begin_local_cut(handle->client, handle->inode, handle->file)) {
         rc = file_defer_allocate(handle->file, offset, length, how);
         fs_end_owned(handle->inode, handle->file);
     }
-    if (rc != -EREMOTE) {
+    if (rc != -ERR_NEEDS_SHARD) {
         return rc;
     }
     rc = leases_flush_to_destroy(handle->client->leases,

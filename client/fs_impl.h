@@ -235,7 +235,7 @@ MUST_CHECK int fs_drop_privileges(const struct fs_caller *caller,
 
 /* Turn the attributes that file_defer_attr() has buffered for an owned inode
  * into a deferred op, and buffer no more. Call before deferring an op that sets
- * the mode, owner or atime. Errors: -EREMOTE; those of file_flush() */
+ * the mode, owner or atime. Errors: -ERR_NEEDS_SHARD; those of file_flush() */
 MUST_CHECK int fs_unbuffer_attr(struct client *client, struct inode *inode);
 
 /* chmod(2), within a change that has begun. */

@@ -272,7 +272,7 @@ static int try_lock(struct fs_file *handle,
     if (rc == 0) {
         rc = file_locks_set_leased(locks, lock, &handle->locks, NULL);
     }
-    if (rc != -EREMOTE) {
+    if (rc != -ERR_NEEDS_SHARD) {
         return rc;
     }
     rc = hand_over(handle, lock);

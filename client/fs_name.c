@@ -147,7 +147,7 @@ int fs_create_inode(const struct fs_caller *caller,
     if (rc == 0) {
         rc = leases_apply(client->leases, op, ret_attr);
     }
-    if (rc == -EREMOTE) {
+    if (rc == -ERR_NEEDS_SHARD) {
         rc = submit_name(client, &op, body->parent, name, *ret_inode, ret_attr);
         if (rc == 0 && S_ISDIR(body->mode)) {
             leases_note_new(client->leases, body->ino);
@@ -269,7 +269,7 @@ int fs_link(struct client *client,
         (void)leases_acquire_inode(client->leases, ino);
         rc = leases_apply(client->leases, op, &attr);
     }
-    if (rc == -EREMOTE) {
+    if (rc == -ERR_NEEDS_SHARD) {
         rc = leases_expose(client->leases, ino, parent);
         if (rc == 0) {
             rc = fs_commit_deferred_attr(inode);
@@ -311,7 +311,7 @@ static int remove_locally(struct client *client,
     leases_prepare_inode(leases, name_cache_hint(client->names, parent, name),
                          parent, parent);
     rc = leases_apply(leases, op, NULL);
-    if (rc == -EREMOTE && is_directory &&
+    if (rc == -ERR_NEEDS_SHARD && is_directory &&
         leases_find(leases, parent, name, &ino) == 0 &&
         leases_acquire_early(leases, ino)) {
         rc = leases_apply(leases, op, NULL);
@@ -369,7 +369,7 @@ static int remove_name(struct client *client,
                  ? -EIO
                  : remove_locally(client, op, name);
     }
-    if (rc != -EREMOTE) {
+    if (rc != -ERR_NEEDS_SHARD) {
         return rc;
     }
     rc = is_directory ? leases_flush(client->leases)

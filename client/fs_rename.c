@@ -251,7 +251,7 @@ static int prepare_replace(struct client *client,
 {
     int rc = leases_can_rename(client->leases, body)
                  ? find_source(client, rename)
-                 : -EREMOTE;
+                 : -ERR_NEEDS_SHARD;
 
     if (rc == 0 && rename->is_regular) {
         rc = sync_source(client, body->ino,
@@ -262,7 +262,7 @@ static int prepare_replace(struct client *client,
 }
 
 /* Rename under leases, taking them first if that is likely to pay off.
- * Errors: -EREMOTE the shard must do it; those of rename(2) */
+ * Errors: -ERR_NEEDS_SHARD the shard must do it; those of rename(2) */
 static int rename_locally(struct client *client,
                           struct rename *rename,
                           unsigned flags)
@@ -327,9 +327,9 @@ static int rename_within_quotas(struct client *client,
     }
     if (rc == 0) {
         rc = flags != RENAME_EXCHANGE ? rename_locally(client, rename, flags)
-                                      : -EREMOTE;
+                                      : -ERR_NEEDS_SHARD;
     }
-    if (rc == -EREMOTE) {
+    if (rc == -ERR_NEEDS_SHARD) {
         rc = rename_at_shard(client, rename, flags);
     }
     quotas_note_move(client->quotas, rename->source);

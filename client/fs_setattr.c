@@ -171,7 +171,7 @@ static int order_mtime(struct inode *inode,
     return rc;
 }
 
-/* Errors: -EREMOTE the inode is not owned */
+/* Errors: -ERR_NEEDS_SHARD the inode is not owned */
 static int defer_change(struct client *client,
                         struct inode *inode,
                         Gabion__Op op,
@@ -181,7 +181,7 @@ static int defer_change(struct client *client,
     int rc;
 
     if (!fs_acquire_attr(client, inode) || !inode_begin_owned(inode)) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     rc = fs_unbuffer_attr(client, inode);
     if (rc == 0) {
@@ -235,7 +235,8 @@ static int set_metadata(const struct fs_caller *caller,
         return fs_attr_get(client, inode, ret_attr);
     }
     rc = defer_change(client, inode, op, ret_attr);
-    return rc == -EREMOTE ? submit_change(client, inode, &op, ret_attr) : rc;
+    return rc == -ERR_NEEDS_SHARD ? submit_change(client, inode, &op, ret_attr)
+                                  : rc;
 }
 
 int fs_chmod(const struct fs_caller *caller, struct inode *inode, mode_t mode)

@@ -201,8 +201,8 @@ static int chmod_by_acl(const struct fs_caller *caller,
 }
 
 /* File capabilities are not deferred: a write must be sure to find them.
- * Errors: -EREMOTE the shard must make the change; those of fs_chmod() and
- * leases_apply() */
+ * Errors: -ERR_NEEDS_SHARD the shard must make the change; those of fs_chmod()
+ * and leases_apply() */
 static int change_locally(const struct fs_caller *caller,
                           struct inode *inode,
                           const char *name,
@@ -214,7 +214,7 @@ static int change_locally(const struct fs_caller *caller,
 
     if ((is_set && strcmp(name, FS_XATTR_CAPABILITY) == 0) ||
         !fs_acquire_attr(client, inode)) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     rc = prefetch_xattrs(client, inode);
     if (rc == 0 && !inode_list_xattrs(inode, NULL, NULL)) {
@@ -248,9 +248,9 @@ static int change(const struct fs_caller *caller,
     }
     if (rc == 0) { /* only the shard updates Attr.xattr_usage */
         rc = charge.set.n == 0 ? change_locally(caller, inode, name, op)
-                               : -EREMOTE;
+                               : -ERR_NEEDS_SHARD;
     }
-    if (rc == -EREMOTE) {
+    if (rc == -ERR_NEEDS_SHARD) {
         rc = fs_submit_change(caller->client, inode, op, &attr);
     }
     quota_charge_end(&charge);

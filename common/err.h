@@ -23,7 +23,18 @@
  * to the user what is wrong, where, and what to do. */
 #pragma once
 
+#include <errno.h>
 #include <stdarg.h>
+
+/* Conditions that have no errno of their own. The values are part of the
+ * protocol, so the schemas name those. */
+#define ERR_NEEDS_SHARD    EREMOTE /* a client's cache or lease is not enough */
+#define ERR_CROSS_SHARD    EREMOTE /* the op needs a transaction */
+#define ERR_REDIRECTED     EREMOTE /* an S3 server has named another endpoint */
+#define ERR_SLOT_MOVED     EBADSLT /* no effect; route again with a newer map */
+#define ERR_MUST_COPY      ETIME   /* the extents cannot be shared any more */
+#define ERR_NOT_YET_VALID  ETIME   /* a certificate is ahead of this clock */
+#define ERR_NO_AGREED_TIME ETIME   /* the nodes agree on no time */
 
 #define MUST_CHECK __attribute__((warn_unused_result))
 #define PRINTF_LIKE(format_index, first_index) \

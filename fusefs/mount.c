@@ -599,7 +599,7 @@ static int connect_once(struct mount *mount, struct errmsg *msg)
 static bool is_transient(int rc)
 {
     return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -EAGAIN ||
-           rc == -ETIME;
+           rc == -ERR_NOT_YET_VALID;
 }
 
 /* A respawned client keeps trying until the dead mount is unmounted. */

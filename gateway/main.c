@@ -99,7 +99,7 @@ static void raise_descriptor_limit(void)
 static bool is_transient(int rc)
 {
     return rc == -EHOSTUNREACH || rc == -ETIMEDOUT || rc == -EAGAIN ||
-           rc == -ETIME || is_stop_pending();
+           rc == -ERR_NOT_YET_VALID || is_stop_pending();
 }
 
 /* Returns 0 without a backend if a signal requests a stop first. */

@@ -381,12 +381,12 @@ static int await_identity(const struct process *process,
 {
     int rc = load_identity(options, ret_identity, msg);
 
-    if (rc != -ETIME) {
+    if (rc != -ERR_NOT_YET_VALID) {
         return rc;
     }
     log_error("waiting for the clock to be set error=\"%s\"", msg->text);
     notify_send("READY=1\nSTATUS=Waiting for the clock to be set");
-    while (rc == -ETIME) {
+    while (rc == -ERR_NOT_YET_VALID) {
         notify_send("WATCHDOG=1");
         msg->text[0] = '\0';
         rc = wait_for_signal(process, CLOCK_RETRY_MS) == 0

@@ -381,8 +381,8 @@ void file_store_guess(struct file_store *store,
  * pending like written data, and are committed with it. */
 
 /* As file_truncate() and file_allocate(). The shard must have feature level 2.
- * Errors: -EREMOTE the file's size is not known, the change cannot be promised,
- * or it should free space at once; -EINVAL; those of file_write() */
+ * Errors: -ERR_NEEDS_SHARD the file's size is not known, the change cannot be
+ * promised, or it should free space at once; -EINVAL; those of file_write() */
 MUST_CHECK int file_defer_truncate(struct file *file, uint64_t size);
 MUST_CHECK int file_defer_allocate(struct file *file,
                                    uint64_t offset,

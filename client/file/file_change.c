@@ -280,7 +280,7 @@ static int defer_cut(struct file *file, const struct cut *cut)
     return file->attr_known && !is_urgent_locked(file, cut) &&
                    can_promise_locked(file, cut)
                ? cut_locked(file, cut)
-               : -EREMOTE;
+               : -ERR_NEEDS_SHARD;
 }
 
 int file_defer_truncate(struct file *file, uint64_t size)

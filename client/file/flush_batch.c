@@ -396,7 +396,7 @@ static void fail_commit(struct flush *flush, struct flush_item *item, int rc)
             ? recover_stale(flush, item)
             : session_number(flush->store->config.session) != flush->session;
 
-    if (rc == -EBADSLT ||
+    if (rc == -ERR_SLOT_MOVED ||
         (rc == -EINVAL && has_object_of_lost_session(flush))) {
         rc = -EBUSY;
     }

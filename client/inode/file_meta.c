@@ -250,7 +250,7 @@ static int clone_range(struct file_meta *base,
         rc = submit_change(meta, range->ino, &op, ret_length, ret_attr);
     }
     borrow_free(borrow);
-    return rc == -ETIME ? -EOPNOTSUPP : rc;
+    return rc == -ERR_MUST_COPY ? -EOPNOTSUPP : rc;
 }
 
 static void discarded(struct file_meta *base, uint64_t ino)

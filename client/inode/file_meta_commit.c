@@ -227,7 +227,7 @@ static int submit_with_ticket(struct file_meta_rpc *meta,
     int rc = 0;
 
     if (!is_for_shard(meta, what, shard)) {
-        return -EBADSLT;
+        return -ERR_SLOT_MOVED;
     }
     op->session = what->session;
     op->is_granted = what->is_promised;
@@ -241,10 +241,10 @@ static int submit_with_ticket(struct file_meta_rpc *meta,
 
         rc = session_submit_writes(meta->session, &commit, ret_result);
     }
-    /* -ESTALE, -EUCLEAN and -EBADSLT are results of the op itself. Other errors
-     * may only be those of the last attempt to send it. */
+    /* -ESTALE, -EUCLEAN and -ERR_SLOT_MOVED are results of the op itself. Other
+     * errors may only be those of the last attempt to send it. */
     if (ticket != NULL && rc != 0 && rc != -ESTALE && rc != -EUCLEAN &&
-        rc != -EBADSLT && op->sequence != 0) {
+        rc != -ERR_SLOT_MOVED && op->sequence != 0) {
         commit_ticket_set_in_doubt(ticket, op->sequence);
         *what->ret_ticket = ticket;
     } else {

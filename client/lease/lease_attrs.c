@@ -51,11 +51,11 @@ static void count_name(void *context, const char *name)
 }
 
 /* An access ACL sets the mode, and is stored only if it says more than that.
- * Errors: -EREMOTE the ACL is invalid, which the shard reports */
+ * Errors: -ERR_NEEDS_SHARD the ACL is invalid, which the shard reports */
 static int plan_acl(struct xattr_change *change, bool is_access)
 {
     if (S_ISLNK(change->mode)) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     if (acl_is_empty(change->value, change->size)) {
         change->value = NULL;
@@ -63,7 +63,7 @@ static int plan_acl(struct xattr_change *change, bool is_access)
     }
     if (acl_check(change->value, change->size) != 0 ||
         (!is_access && !S_ISDIR(change->mode))) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     if (is_access) {
         change->mode =
@@ -75,14 +75,14 @@ static int plan_acl(struct xattr_change *change, bool is_access)
     return 0;
 }
 
-/* Errors: -EEXIST, -ENODATA, -EREMOTE */
+/* Errors: -EEXIST, -ENODATA, -ERR_NEEDS_SHARD */
 static int plan_set(struct xattr_change *change, const Gabion__SetXattr *body)
 {
     bool is_access = strcmp(change->name, ACL_XATTR_ACCESS) == 0;
 
     if (body->value.len > INODE_XATTR_VALUE_MAX ||
         change->n_names >= XATTRS_MANY || body->flags > XATTR_REPLACE) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     change->size = body->value.len;
     change->value = change->size > 0 ? body->value.data : (const uint8_t *)"";
@@ -106,7 +106,7 @@ int lease_change_xattr(struct leases *leases, Gabion__Op op)
     struct inode *inode = inode_find(leases->config.inodes, ino);
     Gabion__SetXattr body;
     Gabion__Attr attr;
-    int rc = -EREMOTE;
+    int rc = -ERR_NEEDS_SHARD;
 
     if (inode != NULL && lease_own_attr(leases, ino, &attr) == 0 &&
         inode_list_xattrs(inode, count_name, &change)) {

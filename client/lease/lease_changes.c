@@ -30,7 +30,7 @@ static int link_locked(struct leases *leases,
     rc = lease_own_attr(leases, ino, ret_attr);
     if (rc != 0 || S_ISDIR(ret_attr->mode) || ret_attr->nlink == 0 ||
         ret_attr->nlink >= LINKS_MAX) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     what.type = ret_attr->mode & S_IFMT;
     rc = name_cache_put(leases->config.names, parent, name, what);
@@ -57,7 +57,7 @@ static bool is_seen_elsewhere(const struct leases *leases, uint64_t ino)
     return !info.is_owned && info.n_links != 1;
 }
 
-/* Errors: -ENOTDIR, -EISDIR, -ENOTEMPTY, -EREMOTE */
+/* Errors: -ENOTDIR, -EISDIR, -ENOTEMPTY, -ERR_NEEDS_SHARD */
 static int check_victim(const struct leases *leases,
                         uint64_t parent,
                         const struct name_target *victim,
@@ -68,10 +68,10 @@ static int check_victim(const struct leases *leases,
     }
     if (!lease_can_defer(leases, (const uint64_t[]){ parent, victim->ino },
                          2)) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     if (!is_directory) {
-        return is_seen_elsewhere(leases, victim->ino) ? -EREMOTE : 0;
+        return is_seen_elsewhere(leases, victim->ino) ? -ERR_NEEDS_SHARD : 0;
     }
     return name_cache_check_empty(leases->config.names, victim->ino);
 }
@@ -171,7 +171,7 @@ static bool may_replace(const struct leases *leases,
 }
 
 /* Resolve the names. An existing name is replaced only if `rename->ino` is set.
- * Errors: -ENOENT, -EREMOTE */
+ * Errors: -ENOENT, -ERR_NEEDS_SHARD */
 static int find_ends_locked(const struct leases *leases,
                             const Gabion__Rename *rename,
                             struct rename_ends *ret_ends)
@@ -190,10 +190,11 @@ static int find_ends_locked(const struct leases *leases,
     if (rc == 0) {
         ends.inos[ends.n_inos++] = ends.victim.ino;
     }
-    if (rc == -EREMOTE || (rc == 0 && !may_replace(leases, rename, &ends)) ||
+    if (rc == -ERR_NEEDS_SHARD ||
+        (rc == 0 && !may_replace(leases, rename, &ends)) ||
         !may_move(leases, rename, &ends.moved) ||
         !lease_can_defer(leases, ends.inos, ends.n_inos)) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     *ret_ends = ends;
     return 0;
@@ -298,17 +299,17 @@ int leases_apply(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
     int rc;
 
     if (!leases_are_valid(leases)) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     if (op.body_case == GABION__OP__BODY_CREATE) {
         if (!lease_is_same_shard(leases, op.create->parent, op.create->ino)) {
-            return -EREMOTE;
+            return -ERR_NEEDS_SHARD;
         }
         lease_load_default_acl(leases, op.create->parent);
     }
     rc = await_turn(leases, &op);
     if (rc != 0 || !leases_are_valid(leases)) {
-        return rc != 0 ? rc : -EREMOTE;
+        return rc != 0 ? rc : -ERR_NEEDS_SHARD;
     }
     (void)pthread_mutex_lock(&leases->change_lock);
     op.now_ns = op.now_ns != 0 ? op.now_ns : clock_real_ns();

@@ -14,7 +14,7 @@ struct default_acl {
     size_t size; /* 0: it has none */
 };
 
-/* Errors: -EREMOTE it is not cached */
+/* Errors: -ERR_NEEDS_SHARD it is not cached */
 static int get_default_acl(const struct leases *leases,
                            uint64_t directory,
                            struct default_acl *ret_acl)
@@ -29,8 +29,9 @@ static int get_default_acl(const struct leases *leases,
         ret_acl->size = 0;
         return 0;
     }
-    return rc == 0 && acl_check(ret_acl->value, ret_acl->size) == 0 ? 0
-                                                                    : -EREMOTE;
+    return rc == 0 && acl_check(ret_acl->value, ret_acl->size) == 0
+               ? 0
+               : -ERR_NEEDS_SHARD;
 }
 
 /* Mark the new inode as owned. Its parent's default ACL, or else the umask,

@@ -55,7 +55,7 @@ bool lease_can_defer(const struct leases *leases,
 
 /* The inode gets a name in the directory. If that is in another shard, a recall
  * of it does not flush the inode's later changes, so the inode needs a lease of
- * its own to stay owned. Errors: -EREMOTE */
+ * its own to stay owned. Errors: -ERR_NEEDS_SHARD */
 static int add_name(const struct leases *leases,
                     uint64_t ino,
                     uint64_t directory,
@@ -69,17 +69,17 @@ static int add_name(const struct leases *leases,
         return 0;
     }
     if (lease_own_attr(leases, ino, &attr) != 0) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     *ret_type = attr.mode & S_IFMT;
     return lease_is_same_shard(leases, ino, directory) ||
                    inode_info_of(inodes, ino).has_file_lease ||
                    inode_try_disown(inodes, ino)
                ? 0
-               : -EREMOTE;
+               : -ERR_NEEDS_SHARD;
 }
 
-/* Defer a Link, Unlink or Rename. Errors: -EREMOTE; those of
+/* Defer a Link, Unlink or Rename. Errors: -ERR_NEEDS_SHARD; those of
  * session_defer() */
 static int defer_across(const struct leases *leases,
                         const Gabion__Op *op,
@@ -116,7 +116,7 @@ static int enqueue(const struct leases *leases,
 {
     int rc = lease_can_defer(leases, inos, n_inos)
                  ? inode_defer(leases->config.inodes, inos, n_inos)
-                 : -EREMOTE;
+                 : -ERR_NEEDS_SHARD;
 
     if (rc != 0) {
         return rc;
@@ -127,7 +127,7 @@ static int enqueue(const struct leases *leases,
              : defer_across(leases, op, inos, n_inos);
     if (rc != 0) {
         inode_deferred_done(leases->config.inodes, inos, n_inos);
-        return rc == -EAGAIN ? -EREMOTE : rc;
+        return rc == -EAGAIN ? -ERR_NEEDS_SHARD : rc;
     }
     inode_deferred(leases->config.inodes, inos, n_inos,
                    session_last_deferred(leases->config.session));
@@ -177,7 +177,7 @@ int lease_own_attr(const struct leases *leases,
                     inode_attr(inode, ret_attr);
 
     inode_put(inode);
-    return is_known ? 0 : -EREMOTE;
+    return is_known ? 0 : -ERR_NEEDS_SHARD;
 }
 
 void lease_count_entry(const struct leases *leases,

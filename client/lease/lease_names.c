@@ -12,7 +12,7 @@ int lease_find_locked(const struct leases *leases,
     struct name_query query = { .parent = parent, .name = name };
     int rc = name_cache_is_leased(leases->config.names, parent)
                  ? name_cache_find(leases->config.names, &query)
-                 : -EREMOTE;
+                 : -ERR_NEEDS_SHARD;
 
     *ret_target = rc == 0 ? query.target : *ret_target;
     return rc;
@@ -61,7 +61,7 @@ int leases_prepare(struct leases *leases, uint64_t parent, const char *name)
     uint64_t ino;
     int rc = leases_find(leases, parent, name, &ino);
 
-    if (rc == -EREMOTE &&
+    if (rc == -ERR_NEEDS_SHARD &&
         (leases_acquire_early(leases, parent) || leases_has(leases, parent))) {
         struct name_query query = {
             .parent = parent,
@@ -74,7 +74,7 @@ int leases_prepare(struct leases *leases, uint64_t parent, const char *name)
     if (rc == 0 || rc == -ENOENT) {
         return 0;
     }
-    return file_error_is_transient(rc) ? rc : -EREMOTE;
+    return file_error_is_transient(rc) ? rc : -ERR_NEEDS_SHARD;
 }
 
 void leases_prepare_inode(struct leases *leases,

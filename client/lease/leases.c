@@ -240,7 +240,7 @@ int leases_find(struct leases *leases,
     int rc;
 
     if (!leases_are_valid(leases)) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     LOCK_GUARD(&leases->change_lock);
     rc = lease_find_locked(leases, parent, name, &what);

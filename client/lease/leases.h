@@ -3,8 +3,8 @@
  * No other mount can access the names in a leased directory, the inodes created
  * under that lease, or an inode with a file lease. Those *owned* inodes and the
  * names are changed locally, and the ops are deferred (session_defer()). Every
- * function that changes names returns -EREMOTE if the shard must make the
- * change. The caller then submits the op and passes the result to
+ * function that changes names returns -ERR_NEEDS_SHARD if the shard must make
+ * the change. The caller then submits the op and passes the result to
  * leases_note_name().
  *
  * Local changes reach the shards within about a second, with the data of the
@@ -144,7 +144,7 @@ void leases_announce_write(struct leases *leases, uint64_t ino);
 /* ------------------------------------------------------------------- names */
 
 /* Look up a name in a leased directory, without an RPC.
- * Errors: -ENOENT, -EREMOTE */
+ * Errors: -ENOENT, -ERR_NEEDS_SHARD */
 MUST_CHECK int leases_find(struct leases *leases,
                            uint64_t parent,
                            const char *name,
@@ -156,7 +156,7 @@ void leases_note_use(struct leases *leases, uint64_t ino, bool is_change);
 
 /* Call before changing a name: lease its directory if that is likely to pay
  * off, and resolve the name.
- * Errors: -EREMOTE; those that file_error_is_transient() matches */
+ * Errors: -ERR_NEEDS_SHARD; those that file_error_is_transient() matches */
 MUST_CHECK int leases_prepare(struct leases *leases,
                               uint64_t parent,
                               const char *name);
@@ -181,7 +181,8 @@ bool leases_has(struct leases *leases, uint64_t directory);
  * A SetAttr changes only the mode, owner and times. A Rename replaces a name
  * only if its `ino` is set, and its `data_version` is then that of
  * file_prepare_replace(), or 0.
- * Errors: -EREMOTE, -ENOMEM; those of the system call and of leases_flush() */
+ * Errors: -ERR_NEEDS_SHARD, -ENOMEM; those of the system call and of
+ * leases_flush() */
 MUST_CHECK int leases_apply(struct leases *leases,
                             Gabion__Op op,
                             Gabion__Attr *ret_attr);

@@ -125,14 +125,14 @@ bool lease_can_defer(const struct leases *leases,
                      size_t n_inos);
 
 /* Defer the op, which affects `inos`.
- * Errors: -EREMOTE submit it instead; -ENOMEM */
+ * Errors: -ERR_NEEDS_SHARD submit it instead; -ENOMEM */
 MUST_CHECK int lease_defer(const struct leases *leases,
                            const Gabion__Op *op,
                            const uint64_t *inos,
                            size_t n_inos);
 
 /* Get the attributes of an owned inode.
- * Errors: -EREMOTE it is not owned, or they are not cached */
+ * Errors: -ERR_NEEDS_SHARD it is not owned, or they are not cached */
 MUST_CHECK int lease_own_attr(const struct leases *leases,
                               uint64_t ino,
                               Gabion__Attr *ret_attr);
@@ -157,8 +157,8 @@ int lease_change_xattr(struct leases *leases, Gabion__Op op);
 /* lease_names.c --------------------------------------------------------------
  */
 
-/* Look up a name, with change_lock held. Errors: -ENOENT no such name; -EREMOTE
- * the directory is not leased, or the name is not cached */
+/* Look up a name, with change_lock held. Errors: -ENOENT no such name;
+ * -ERR_NEEDS_SHARD the directory is not leased, or the name is not cached */
 MUST_CHECK int lease_find_locked(const struct leases *leases,
                                  uint64_t parent,
                                  const char *name,

@@ -176,7 +176,7 @@ static int take(struct file_locks *locks,
     (void)pthread_mutex_lock(&locks->lock);
     rc = await_release_locked(locks, lock->ino);
     if (rc == 0 && leased_locks_find_locked(locks, lock->ino) != NULL) {
-        rc = -EREMOTE; /* leased meanwhile */
+        rc = -ERR_NEEDS_SHARD; /* leased meanwhile */
     }
     held = rc == 0 ? held_get_locked(locks, lock, holder) : NULL;
     if (held == NULL) {
@@ -249,12 +249,13 @@ int file_locks_set(struct file_locks *locks,
     ret_view->attr.ino = 0;
     do {
         rc = file_locks_set_leased(locks, lock, holder, ret_view);
-        if (rc == -EREMOTE && lock->type == FILE_LOCK_NONE) {
+        if (rc == -ERR_NEEDS_SHARD && lock->type == FILE_LOCK_NONE) {
             rc = give(locks, lock);
-        } else if (rc == -EREMOTE && !leased_locks_acquire(locks, lock)) {
+        } else if (rc == -ERR_NEEDS_SHARD &&
+                   !leased_locks_acquire(locks, lock)) {
             rc = take(locks, lock, holder, ret_view);
         }
-    } while (rc == -EREMOTE);
+    } while (rc == -ERR_NEEDS_SHARD);
     return rc;
 }
 
@@ -270,7 +271,7 @@ static void describe(const Gabion__LockFile *other,
     ret_found->owner = is_here ? other->owner : 0;
 }
 
-/* Errors: -EREMOTE the file's locks are not leased */
+/* Errors: -ERR_NEEDS_SHARD the file's locks are not leased */
 static int find_own(struct file_locks *locks,
                     const Gabion__LockFile *lock,
                     Gabion__LockFile *ret_found)
@@ -285,7 +286,7 @@ static int find_own(struct file_locks *locks,
     if (range != NULL) {
         describe(&range->lock, true, ret_found);
     }
-    return file != NULL ? 0 : -EREMOTE;
+    return file != NULL ? 0 : -ERR_NEEDS_SHARD;
 }
 
 int file_locks_find(struct file_locks *locks,

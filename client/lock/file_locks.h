@@ -74,8 +74,8 @@ MUST_CHECK int file_locks_set(struct file_locks *locks,
 
 /* As file_locks_set(), but only if this mount has leased the file's locks. No
  * other mount then gets a lock before it can see everything written here.
- * Additional error: -EREMOTE nothing was done, also if there is a view to
- * return and `ret_view` is NULL; call file_locks_set() */
+ * Additional error: -ERR_NEEDS_SHARD nothing was done, also if there is a view
+ * to return and `ret_view` is NULL; call file_locks_set() */
 MUST_CHECK int file_locks_set_leased(struct file_locks *locks,
                                      const Gabion__LockFile *lock,
                                      struct file_lock_holder *holder,

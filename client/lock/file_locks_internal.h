@@ -178,8 +178,8 @@ struct leased_file *leased_locks_find_locked(struct file_locks *locks,
 bool leased_locks_acquire(struct file_locks *locks,
                           const Gabion__LockFile *lock);
 
-/* Apply the lock under the lease. Errors: -EBUSY; -ENOMEM; -EREMOTE there is no
- * lease, or this is its first lock and `ret_view` is NULL */
+/* Apply the lock under the lease. Errors: -EBUSY; -ENOMEM; -ERR_NEEDS_SHARD
+ * there is no lease, or this is its first lock and `ret_view` is NULL */
 MUST_CHECK int leased_locks_set_locked(struct file_locks *locks,
                                        const Gabion__LockFile *lock,
                                        struct file_lock_holder *holder,

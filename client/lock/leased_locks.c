@@ -89,7 +89,7 @@ int leased_locks_set_locked(struct file_locks *locks,
     struct leased_file *file = leased_locks_find_locked(locks, lock->ino);
 
     if (file == NULL) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     if (lock->type != FILE_LOCK_NONE) {
         if (is_blocked_locked(locks, file, lock)) {
@@ -97,7 +97,7 @@ int leased_locks_set_locked(struct file_locks *locks,
         }
         if (file->view.attr.ino != 0) {
             if (ret_view == NULL) {
-                return -EREMOTE;
+                return -ERR_NEEDS_SHARD;
             }
             *ret_view = file->view;
             file->view.attr.ino = 0;

@@ -172,8 +172,9 @@ static int take_loans(struct session *session,
         }
     }
     session_result_clear(&result);
-    /* After -ETIME the source has changed, and a copy reads it again. */
-    return rc == -ETIME ? -EOPNOTSUPP : rc;
+    /* After -ERR_MUST_COPY the source has changed, and a copy reads it again.
+     */
+    return rc == -ERR_MUST_COPY ? -EOPNOTSUPP : rc;
 }
 
 int borrow_layout(struct meta_client *meta,

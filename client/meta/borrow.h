@@ -18,7 +18,8 @@ struct borrow;
 
 /* Set op->borrowed, and shorten op->length to the source's end or to what one
  * op can carry. The op refers to `*ret_borrow`, which the caller frees after
- * submitting it. If the op then fails with ETIME, the bytes must be copied.
+ * submitting it. If the op then fails with ERR_MUST_COPY, the bytes must be
+ * copied.
  *
  * Errors: -EOPNOTSUPP the bytes must be copied instead, or there are none;
  *         -EIDRM the source does not have op->source_version; -ENOMEM; those of

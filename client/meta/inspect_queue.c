@@ -121,7 +121,7 @@ int inspect_queue_run(struct inspect_queue *queue,
 
     /* The batch is no longer of one shard; or the query would have delayed the
      * others, or overfilled the reply. */
-    if (waiter.rc == -EBADSLT || waiter.rc == -EAGAIN) {
+    if (waiter.rc == -ERR_SLOT_MOVED || waiter.rc == -EAGAIN) {
         send_batch(queue->meta, &(struct inspect_waiter *){ &waiter }, 1);
     }
     *ret_info = waiter.info;

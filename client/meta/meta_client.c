@@ -446,7 +446,7 @@ int meta_client_read(struct meta_client *client,
                                         .reply_type = reply_type };
 
         rc = read_once(client, ino, call, request, ret_reply);
-        if (rc != -EBADSLT) {
+        if (rc != -ERR_SLOT_MOVED) {
             return rc;
         }
         rc = meta_client_await_slots(client, version, deadline_ms);

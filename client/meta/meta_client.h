@@ -103,9 +103,10 @@ uint32_t meta_client_shard(const struct meta_client *client, uint64_t ino);
 /* Rises whenever slots change shards; see shard_routes_slots_version(). */
 uint64_t meta_client_slots_version(const struct meta_client *client);
 
-/* Wait after a shard has replied EBADSLT to a request that was routed under
- * `version`: until that has risen, but only briefly, because it may be a node's
- * map that is out of date. Errors: -ETIMEDOUT at `deadline_ms`; -EINTR */
+/* Wait after a shard has replied ERR_SLOT_MOVED to a request that was routed
+ * under `version`: until that has risen, but only briefly, because it may be a
+ * node's map that is out of date. Errors: -ETIMEDOUT at `deadline_ms`; -EINTR
+ */
 MUST_CHECK int meta_client_await_slots(const struct meta_client *client,
                                        uint64_t version,
                                        int64_t deadline_ms);
@@ -115,10 +116,10 @@ MUST_CHECK int meta_client_await_slots(const struct meta_client *client,
  * protobuf_c_message_free_unpacked(&reply->base, NULL). */
 
 /* Send any read to the shard of an inode, or to a given shard, which may fail
- * with -EBADSLT. They set the request's cluster, shard and session. `ret_reply`
- * is the address of a pointer to the reply's type. The caller validates the
- * reply, unless the method is ListByName, FindLock or one that a function below
- * sends. */
+ * with -ERR_SLOT_MOVED. They set the request's cluster, shard and session.
+ * `ret_reply` is the address of a pointer to the reply's type. The caller
+ * validates the reply, unless the method is ListByName, FindLock or one that a
+ * function below sends. */
 MUST_CHECK int meta_client_read(struct meta_client *client,
                                 uint64_t ino,
                                 const char *method,
@@ -172,7 +173,8 @@ bool meta_client_attr_is_partial(const struct meta_client *client,
 
 /* As meta_client_find_name(), for a directory that the session has leased. It
  * does not wait for deferred ops. No name exists between `name` and `ret_next`,
- * which is empty if none follows. Additional error: -EBADSLT the slot has moved
+ * which is empty if none follows. Additional error: -ERR_SLOT_MOVED the slot
+ * has moved
  */
 MUST_CHECK int meta_client_peek_name(struct meta_client *client,
                                      uint64_t parent,
@@ -203,7 +205,7 @@ MUST_CHECK int meta_client_get_layout(struct meta_client *client,
 
 /* Run `n` queries, 1..INSPECT_QUERIES_MAX, whose inodes are all in one shard.
  * The caller must check each result for an error. Several queries fail with
- * -EBADSLT if a slot has moved meanwhile. */
+ * -ERR_SLOT_MOVED if a slot has moved meanwhile. */
 MUST_CHECK int meta_client_inspect(struct meta_client *client,
                                    Gabion__InodeQuery **queries,
                                    size_t n,
@@ -247,7 +249,7 @@ void meta_client_heartbeat(struct meta_client *client,
                            int64_t deadline_ms);
 
 /* Send a PackFileRequest, and wait a few seconds at most. Additional errors:
- * -EBUSY, -EBADSLT; -ENOSYS the node is of an earlier release */
+ * -EBUSY, -ERR_SLOT_MOVED; -ENOSYS the node is of an earlier release */
 MUST_CHECK int meta_client_pack_file(struct meta_client *client,
                                      uint64_t ino,
                                      uint64_t end);

@@ -201,8 +201,8 @@ struct session_commit {
  *
  * The op is sent under one session only, which is `op->session` unless that is
  * 0. If that session is lost, the call fails with -EIO. The op's sequence stays
- * 0 if it was never sent. After -EBADSLT a file has moved to another shard, and
- * the op has had no effect. */
+ * 0 if it was never sent. After -ERR_SLOT_MOVED a file has moved to another
+ * shard, and the op has had no effect. */
 MUST_CHECK int session_submit_writes(struct session *session,
                                      const struct session_commit *commit,
                                      struct session_result *ret_result);

@@ -227,7 +227,7 @@ static size_t take_reply(struct session *session,
         const Gabion__OpResult *result = reply->result[i];
         Gabion__OpResult repeated = GABION__OP_RESULT__INIT;
 
-        if (result->error == EBADSLT && first->result == NULL) {
+        if (result->error == ERR_SLOT_MOVED && first->result == NULL) {
             session_resubmit(session, first, &repeated);
             result = &repeated;
         }

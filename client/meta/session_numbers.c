@@ -96,7 +96,7 @@ static int take_sequence(struct session *session,
     }
     if (rc == 0) {
         /* Under a later version the slot may be in another shard. */
-        rc = numbers->slots_version == slots_version ? 0 : -EBADSLT;
+        rc = numbers->slots_version == slots_version ? 0 : -ERR_SLOT_MOVED;
         *ret_sequence = numbers->next++;
         want_refill_locked(session, shard);
     }
@@ -118,12 +118,12 @@ int session_new_ino(struct session *session, unsigned slot, uint64_t *ret_ino)
         uint64_t sequence = 0;
         int rc = version == meta_client_slots_version(meta)
                      ? take_sequence(session, index, version, &sequence)
-                     : -EBADSLT;
+                     : -ERR_SLOT_MOVED;
 
         if (rc == 0) {
             *ret_ino = ino_make(slot, sequence);
         }
-        if (rc != -EBADSLT) {
+        if (rc != -ERR_SLOT_MOVED) {
             return rc;
         }
         rc = meta_client_await_slots(meta, version, deadline_ms);

@@ -1,9 +1,9 @@
 /* Following slots to other shards.
  *
- * A shard refuses an op with EBADSLT if it no longer serves one of the op's
- * inodes. That result is final and the op has had no effect, so it is submitted
- * as a new op once the map names the new shard. An op without a result is only
- * ever retried at the shard to which it was first sent.
+ * A shard refuses an op with ERR_SLOT_MOVED if it no longer serves one of the
+ * op's inodes. That result is final and the op has had no effect, so it is
+ * submitted as a new op once the map names the new shard. An op without a
+ * result is only ever retried at the shard to which it was first sent.
  *
  * A shard recalls all exclusive leases before it hands slots over, and grants
  * none to a mount that has not seen the move. Deferred ops therefore meet a
@@ -16,8 +16,8 @@
 
 #define ATTACH_MS 1000
 
-/* The result of an op that EBADSLT has ended, or -EBADSLT if it is to be sent
- * to the new shard. Some ops were made for the old one. */
+/* The result of an op that ERR_SLOT_MOVED has ended, or -ERR_SLOT_MOVED if it
+ * is to be sent to the new shard. Some ops were made for the old one. */
 static int result_after_move(const Gabion__Op *op)
 {
     switch (op->body_case) {
@@ -30,7 +30,7 @@ static int result_after_move(const Gabion__Op *op)
     case GABION__OP__BODY_COMMIT_WRITES:
         return -EREMOTEIO;
     default:
-        return -EBADSLT;
+        return -ERR_SLOT_MOVED;
     }
 }
 
@@ -47,8 +47,8 @@ int session_submit_routed(struct session *session,
 
         submission->shard = meta_client_shard(meta, ino);
         rc = session_submit_ops(session, submission, ret_result);
-        rc = rc == -EBADSLT ? result_after_move(submission->ops[0]) : rc;
-        if (rc != -EBADSLT) {
+        rc = rc == -ERR_SLOT_MOVED ? result_after_move(submission->ops[0]) : rc;
+        if (rc != -ERR_SLOT_MOVED) {
             return rc;
         }
         rc = meta_client_await_slots(meta, version, submission->deadline_ms);

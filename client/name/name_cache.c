@@ -71,7 +71,7 @@ static int find_locked(struct name_cache *cache,
     struct name_entry *entry = name_entry_find(cache, dir->ino, query->name);
 
     if (!name_entry_is_live(entry)) {
-        return is_absent(cache, dir, query->name) ? -ENOENT : -EREMOTE;
+        return is_absent(cache, dir, query->name) ? -ENOENT : -ERR_NEEDS_SHARD;
     }
     query->n_lookups = dir->usage.n_lookups += !query->is_listing;
     query->target = entry->target;
@@ -96,7 +96,7 @@ static int find_locked(struct name_cache *cache,
 
 int name_cache_find(struct name_cache *cache, struct name_query *query)
 {
-    int rc = -EREMOTE;
+    int rc = -ERR_NEEDS_SHARD;
     NAME_CACHE_GUARD(cache);
     struct name_dir *dir = name_dir_find(cache, query->parent);
 
@@ -367,11 +367,12 @@ int name_cache_check_empty(struct name_cache *cache, uint64_t ino)
     const struct name_dir *dir = name_dir_find(cache, ino);
 
     if (dir == NULL || dir->cover != NAME_LEASED) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     if (dir->n_listed + dir->n_unlisted > 0) {
         return -ENOTEMPTY;
     }
-    return dir->scanned == NAME_COOKIE_END && dir->filter == NULL ? 0
-                                                                  : -EREMOTE;
+    return dir->scanned == NAME_COOKIE_END && dir->filter == NULL
+               ? 0
+               : -ERR_NEEDS_SHARD;
 }

@@ -56,7 +56,7 @@ struct name_query {
     uint64_t n_lookups; /* of existing names in the directory, so far */
 };
 
-/* Errors: -ENOENT no such name; -EREMOTE not known */
+/* Errors: -ENOENT no such name; -ERR_NEEDS_SHARD not known */
 MUST_CHECK int name_cache_find(struct name_cache *cache,
                                struct name_query *query);
 
@@ -125,7 +125,8 @@ size_t name_cache_n_leased(struct name_cache *cache);
 /* Whether leases should be returned, because they pin too many names. */
 bool name_cache_is_overpinned(struct name_cache *cache);
 
-/* Errors: -ENOTEMPTY; -EREMOTE not known, or the directory is not leased */
+/* Errors: -ENOTEMPTY; -ERR_NEEDS_SHARD not known, or the directory is not
+ * leased */
 MUST_CHECK int name_cache_check_empty(struct name_cache *cache, uint64_t ino);
 
 /* A deferred change of the directory, or of all, may never reach its shard.

@@ -259,7 +259,7 @@ static int learn(struct name_cache *cache, struct name_query *query, int rc)
 
 /* Look up a name of a leased directory without a flush. The names that deferred
  * ops add are pinned, and one that they remove leads to an inode with a
- * deferred op. Errors: -EREMOTE the reply is of no use */
+ * deferred op. Errors: -ERR_NEEDS_SHARD the reply is of no use */
 static int probe(struct name_cache *cache,
                  struct name_query *query,
                  inode_stamp lease)
@@ -273,7 +273,7 @@ static int probe(struct name_cache *cache,
     rc = meta_client_peek_name(cache->config.meta, query->parent, query->name,
                                &query->attr, gap.end);
     if (rc != 0 && rc != -ENOENT) {
-        return file_error_is_transient(rc) ? rc : -EREMOTE;
+        return file_error_is_transient(rc) ? rc : -ERR_NEEDS_SHARD;
     }
     (void)pthread_mutex_lock(&cache->lock);
     dir = name_dir_find(cache, query->parent);
@@ -288,7 +288,7 @@ static int probe(struct name_cache *cache,
     }
     name_cache_unlock(cache);
     if (!is_valid) {
-        return -EREMOTE;
+        return -ERR_NEEDS_SHARD;
     }
     (void)learn(cache, query, rc);
     return name_cache_find(cache, query);
@@ -301,7 +301,7 @@ int name_fetch(struct name_cache *cache, struct name_query *query)
     struct name_dir *dir;
     int rc = name_cache_find(cache, query);
 
-    if (rc != -EREMOTE) {
+    if (rc != -ERR_NEEDS_SHARD) {
         return rc;
     }
     (void)pthread_mutex_lock(&cache->lock);
@@ -316,10 +316,10 @@ int name_fetch(struct name_cache *cache, struct name_query *query)
     if (rc == 0) {
         rc = name_cache_find(cache, query);
     }
-    if (rc == -EREMOTE && lease != 0) {
+    if (rc == -ERR_NEEDS_SHARD && lease != 0) {
         rc = probe(cache, query, lease);
     }
-    if (rc != -EREMOTE) {
+    if (rc != -ERR_NEEDS_SHARD) {
         return rc;
     }
     query->stamp = inode_table_now(cache->config.inodes);

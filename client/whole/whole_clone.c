@@ -130,7 +130,7 @@ static int finish_clone(struct fs_draft *draft,
         return -ESTALE;
     }
     if (result->error != 0 && result->error != EOPNOTSUPP &&
-        result->error != ETIME) {
+        result->error != ERR_MUST_COPY) {
         return result->error == ESTALE ? -EIO : -result->error;
     }
     if (result->length > range.length) {

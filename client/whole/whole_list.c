@@ -60,7 +60,7 @@ static int query_group(struct client *client,
     }
     rc = meta_client_inspect(client->meta, list, n_queries, &reply);
     if (rc != 0) {
-        return rc == -EBADSLT ? 0 : rc;
+        return rc == -ERR_SLOT_MOVED ? 0 : rc;
     }
     for (size_t i = 0; rc == 0 && i < n_queries; i++) {
         rc = take_result(queried[i], reply->info[i]);

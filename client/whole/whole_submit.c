@@ -138,7 +138,7 @@ int whole_batch_submit(struct client *client,
     first->give_leases = NULL;
     batch->n_ops = rc == 0 ? batch->result.reply->n_result - 1 : 0;
     for (size_t i = 1; i <= batch->n_ops; i++) {
-        if (batch->result.reply->result[i]->error == EBADSLT) {
+        if (batch->result.reply->result[i]->error == ERR_SLOT_MOVED) {
             resubmit(client, effect, &batch->ops[i],
                      &batch->result.reply->result[i]);
         }

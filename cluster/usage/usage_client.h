@@ -1,8 +1,8 @@
 /* Calls the RPCs of proto/usage.proto, for nodes and tools. One thread at a
  * time may use a client. Calls block.
  *
- * Common errors: -EOPNOTSUPP the feature level is too low; -EBADSLT the map is
- * outdated; -EPROTO; those of leader_call_run() */
+ * Common errors: -EOPNOTSUPP the feature level is too low; -ERR_SLOT_MOVED the
+ * map is outdated; -EPROTO; those of leader_call_run() */
 #pragma once
 
 #include "cluster/calls/leader_call.h"

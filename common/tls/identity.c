@@ -175,7 +175,7 @@ static int describe_error(int error,
                    "%s: the certificate is not valid yet: check this machine's "
                    "clock, which shows %s",
                    path, date);
-        return -ETIME;
+        return -ERR_NOT_YET_VALID;
     }
     errmsg_set(msg,
                "%s: the certificate is not signed by a CA certificate in the "

@@ -21,9 +21,9 @@ struct identity; /* reference-counted, immutable */
 /* Read the file and make the checks that peers will make: the certificate is
  * currently valid, is signed by one of the authorities, and has a role.
  *
- * Errors, described in `msg`: -EKEYEXPIRED the certificate has expired; -ETIME
- * it is not valid yet; -EINVAL it is otherwise invalid; those of
- * pem_file_read() */
+ * Errors, described in `msg`: -EKEYEXPIRED the certificate has expired;
+ * -ERR_NOT_YET_VALID it is not valid yet; -EINVAL it is otherwise invalid;
+ * those of pem_file_read() */
 MUST_CHECK int identity_load(const char *path,
                              struct identity **ret_identity,
                              struct errmsg *msg);

@@ -45,7 +45,7 @@ int shard_call(struct rpc_client *rpc,
     rc = -leader_call_error(*ret_reply, &detail);
     if (rc != 0) {
         errmsg_set(msg, "shard %" PRIu32 ": %s", spec->shard,
-                   rc == -EBADSLT
+                   rc == -ERR_SLOT_MOVED
                        ? "slots have just moved: run the command again"
                    : *detail != '\0' ? detail
                                      : err_text(rc));
@@ -107,7 +107,7 @@ int inode_call(struct rpc_client *rpc,
             rc = -ETIMEDOUT;
         }
         cluster_map_unref(newer);
-        if ((rc != -EBADSLT && rc != -ETIMEDOUT) ||
+        if ((rc != -ERR_SLOT_MOVED && rc != -ETIMEDOUT) ||
             backoff_wait(&backoff) != 0) {
             return rc;
         }

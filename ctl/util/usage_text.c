@@ -107,7 +107,7 @@ int usage_describe_error(int rc, struct errmsg *msg)
                         "nodes, and see gabion status");
     } else if (rc == -EHOSTUNREACH || rc == -ETIMEDOUT) {
         errmsg_set(msg, "a metadata shard has no leader: see gabion status");
-    } else if (rc == -EBADSLT) {
+    } else if (rc == -ERR_SLOT_MOVED) {
         errmsg_set(msg, "the directory is moving to another shard: try again");
     } else if (rc == -EUSERS) {
         errmsg_set(msg, "the cluster has %u quotas, which is the limit",

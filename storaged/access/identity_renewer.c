@@ -74,7 +74,7 @@ static struct identity *load_own(const char *dir, uint32_t id)
         return identity;
     }
     identity_unref(identity);
-    if (rc != -ENOENT && rc != -ETIME) {
+    if (rc != -ENOENT && rc != -ERR_NOT_YET_VALID) {
         log_warn("ignoring the renewed identity error=\"%s\"",
                  rc == 0 ? "it belongs to another node" : msg.text);
     }

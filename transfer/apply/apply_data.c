@@ -53,11 +53,12 @@ static int add_clone(const struct cloning *cloning,
         rc = op_queue_add(queue, body->ino, &op);
     }
     borrow_free(borrow);
-    return rc == -EOPNOTSUPP ? -ETIME : rc;
+    return rc == -EOPNOTSUPP ? -ERR_MUST_COPY : rc;
 }
 
-/* A clone fails with ETIME if the cluster has moved its data meanwhile, or if
- * it would replace too many extents. A fresh layout and a shorter range help.
+/* A clone fails with ERR_MUST_COPY if the cluster has moved its data meanwhile,
+ * or if it would replace too many extents. A fresh layout and a shorter range
+ * help.
  */
 static int clone_by_pages(const struct cloning *cloning, Gabion__Clone body)
 {
@@ -87,7 +88,7 @@ static int clone_by_pages(const struct cloning *cloning, Gabion__Clone body)
             page.offsets[0] += body.length;
             length_max = MIN(length_max * 2, end);
             n_failures = 0;
-        } else if (rc == -ETIME && ++n_failures <= 8 * sizeof end) {
+        } else if (rc == -ERR_MUST_COPY && ++n_failures <= 8 * sizeof end) {
             length_max = (body.length + 1) / 2;
             rc = 0;
         }

@@ -196,7 +196,7 @@ static int complete(struct batch *batch, size_t first, size_t end)
 {
     int rc = fill(batch, first, end);
 
-    if (rc == -ETIME) {
+    if (rc == -ERR_MUST_COPY) {
         inspect_clear(&batch->goal);
         batch->goal.n_extents = 0;
         rc = fill(batch, first, end);

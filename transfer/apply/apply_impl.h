@@ -155,8 +155,8 @@ struct apply_file {
 };
 
 /* Replace the bytes of `target` up to the size of `goal`. If that has a layout,
- * which is consumed, the work may only be queued: after -ETIME from the queue,
- * repeat it without one. For a group, all work is only queued. */
+ * which is consumed, the work may only be queued: after -ERR_MUST_COPY from the
+ * queue, repeat it without one. For a group, all work is only queued. */
 MUST_CHECK int apply_data(const struct apply *apply,
                           struct op_queue *queue,
                           Gabion__InodeInfo *goal,

@@ -26,7 +26,7 @@ static int note_failure(void *context, const void *subject, int rc)
     struct reversal *work = context;
     const struct apply_step *step = subject;
 
-    if (rc == -ETIME && !work->is_repeating) {
+    if (rc == -ERR_MUST_COPY && !work->is_repeating) {
         work->must_repeat[step - work->steps] = true;
         return 0;
     }
@@ -105,7 +105,7 @@ static int revert(struct reversal *work, size_t i)
     rc = rc == 0 ? op_queue_add_group(&work->queue, &group)
                  : op_queue_finish(&group, rc);
     work->is_tried[i] = true;
-    if (rc == -E2BIG || rc == -ETIME) {
+    if (rc == -E2BIG || rc == -ERR_MUST_COPY) {
         work->must_repeat[i] = true;
         return 0;
     }

@@ -46,7 +46,7 @@ static int inspect_some(struct meta_client *meta,
              : meta_client_call(meta, shard, METHOD, &request.base,
                                 &gabion__inspect_reply__descriptor, &message);
     if (rc != 0) {
-        return rc == -EBADSLT && request.n_query > 1 ? 0 : rc;
+        return rc == -ERR_SLOT_MOVED && request.n_query > 1 ? 0 : rc;
     }
     reply = message;
     rc = validate_inspect_reply(&request, reply, NULL) == 0 ? 0 : -EPROTO;

@@ -29,7 +29,8 @@ static int submit_some(const struct op_queue *queue, size_t *next)
         rc = -whole_batch_result(&batch, i)->error;
         if (rc == -EOPNOTSUPP &&
             queue->ops[*next]->body_case == GABION__OP__BODY_CLONE) {
-            rc = -ETIME; /* its slot has moved, so it needs other loans */
+            rc = -ERR_MUST_COPY; /* its slot has moved, so it needs other loans
+                                  */
         }
         if (rc != 0 && queue->failed != NULL) {
             rc = queue->failed(queue->context, queue->subjects[*next], rc);

@@ -355,7 +355,8 @@ int succession_run(const struct apply_config *applied,
         call.map = map_watch_newest(applied->client->watch);
         rc = attempt(&work);
         cluster_map_unref(call.map);
-    } while ((rc == -EBADSLT || rc == -EAGAIN) && backoff_wait(&backoff) == 0);
+    } while ((rc == -ERR_SLOT_MOVED || rc == -EAGAIN) &&
+             backoff_wait(&backoff) == 0);
     if (rc != 0 && msg->text[0] == '\0') {
         errmsg_set(msg, "%s", diff_error_text(rc));
     }

@@ -123,7 +123,7 @@ static int list_trash_rules(struct work *work)
 
 static bool is_transient(int rc)
 {
-    return rc == -EBADSLT || rc == -EAGAIN || rc == -EHOSTUNREACH ||
+    return rc == -ERR_SLOT_MOVED || rc == -EAGAIN || rc == -EHOSTUNREACH ||
            rc == -ETIMEDOUT;
 }
 

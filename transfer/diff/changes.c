@@ -101,7 +101,7 @@ int changes_fetch(struct meta_client *meta,
                          slot);
         }
         rc = parallel_for(meta_client_n_shards(meta), fetch_shard, &fetch);
-        if (rc != -EBADSLT) {
+        if (rc != -ERR_SLOT_MOVED) {
             return rc;
         }
         changes_clear(changes);

@@ -168,7 +168,7 @@ static int run_queries(struct level *level, struct queries *queries)
                 meta, query->parent != 0 ? query->parent : query->node->ino);
         }
         rc = parallel_for(meta_client_n_shards(meta), query_shard, level);
-        if (rc != -EBADSLT) {
+        if (rc != -ERR_SLOT_MOVED) {
             break;
         }
         rc = meta_client_await_slots(meta, version, deadline_ms);

@@ -291,7 +291,7 @@ static CURLcode perform(struct exchange *exchange, const char *url)
 }
 
 /* The functions below return -EAGAIN or -EHOSTUNREACH to have a call retried,
- * and -EREMOTE if it has a new target. */
+ * and -ERR_REDIRECTED if it has a new target. */
 static int explain_failure(const struct exchange *exchange,
                            CURLcode result,
                            struct errmsg *msg)
@@ -391,7 +391,7 @@ static int redirect(struct exchange *exchange, struct errmsg *msg)
     if (*region != '\0') {
         (void)snprintf(target->region, sizeof target->region, "%s", region);
     }
-    return -EREMOTE;
+    return -ERR_REDIRECTED;
 }
 
 static int classify_error(long status, const char *code)
@@ -516,7 +516,7 @@ static int attempt(struct s3_client *client,
 {
     bool has_path = *path_of(client->url) != '\0' || *call->path != '\0';
     struct target target;
-    int rc = -EREMOTE;
+    int rc = -ERR_REDIRECTED;
 
     if (asprintf(&target.url, "%s%s", client->url,
                  has_path ? call->path : "/") < 0) {
@@ -524,11 +524,11 @@ static int attempt(struct s3_client *client,
     }
     (void)snprintf(target.region, sizeof target.region, "%s",
                    client->access.values[S3_SETTING_REGION]);
-    for (unsigned i = 0; rc == -EREMOTE && i <= REDIRECTIONS_MAX; i++) {
+    for (unsigned i = 0; rc == -ERR_REDIRECTED && i <= REDIRECTIONS_MAX; i++) {
         rc = attempt_at(client, call, &target, msg);
     }
     free(target.url);
-    return rc == -EREMOTE ? -EREMOTEIO : rc;
+    return rc == -ERR_REDIRECTED ? -EREMOTEIO : rc;
 }
 
 int s3_client_call(struct s3_client *client,

@@ -456,7 +456,7 @@ static struct outcome add_up(const struct trash_plan *plan)
             outcome.n_taken++;
         } else if (op->error != 0 && outcome.failure == NULL) {
             outcome.failure =
-                op->error == EBADSLT || op->error == ENOENT
+                op->error == ERR_SLOT_MOVED || op->error == ENOENT
                     ? "slots or files have just moved: run the command again"
                     : err_text(-op->error);
         } else if (op->error == 0 && op->kind == TRASH_OP_LINK) {

@@ -217,7 +217,7 @@ static int confirm(struct trash_view *view,
     if (cluster_time_adopt(call->rpc, call->map, view->msg) != 0) {
         errmsg_set(view->msg, "cannot shorten the period, because there is no "
                               "agreed time: see gabion status");
-        return -ETIME;
+        return -ERR_NO_AGREED_TIME;
     }
     errmsg_set(
         &warning,

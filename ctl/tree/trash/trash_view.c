@@ -38,7 +38,7 @@ bool trash_path_is_in(const char *path, const char *top)
 
 int trash_view_fail(const struct trash_view *view, int rc)
 {
-    if (rc == -EBADSLT || rc == -EAGAIN) {
+    if (rc == -ERR_SLOT_MOVED || rc == -EAGAIN) {
         errmsg_set(
             view->msg,
             "slots or directories have just moved: run the command again");
@@ -192,7 +192,7 @@ int trash_view_query(const struct trash_view *view,
             Gabion__ReadTrashReply *page = (Gabion__ReadTrashReply *)reply;
 
             pages->pages[pages->n++] = page;
-            rc = page->moved > map->slots_version ? -EBADSLT
+            rc = page->moved > map->slots_version ? -ERR_SLOT_MOVED
                                                   : pass_page(page, &request);
         }
     }

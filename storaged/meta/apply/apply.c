@@ -181,7 +181,7 @@ static int dispatch(struct apply *apply)
     int rc;
 
     if (op->cross_shard != NULL) {
-        return -EREMOTE; /* it returns as a TxnApply */
+        return -ERR_CROSS_SHARD; /* it returns as a TxnApply */
     }
     rc = op_has(op, OP_BY_COORDINATOR) ? 0 : apply_check_slots(apply);
     return rc != 0 ? rc : call_handler(apply, op);
@@ -296,7 +296,7 @@ int apply_store_result(struct meta_db *db,
 /* Whether the error is transient: the op will be retried. */
 static bool is_passing(const Gabion__OpResult *result)
 {
-    return result->error == EINPROGRESS || result->error == EREMOTE ||
+    return result->error == EINPROGRESS || result->error == ERR_CROSS_SHARD ||
            result->error == EAGAIN;
 }
 

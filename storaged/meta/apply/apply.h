@@ -49,7 +49,7 @@ void apply_results_free(struct apply_results *results);
  *
  * Three results are meant for the shard's leader and are never stored:
  *   EINPROGRESS  A transaction's lock or a lease blocks the op; retry shortly.
- *   EREMOTE      The op involves other shards and needs a transaction.
+ *   ERR_CROSS_SHARD  The op involves other shards and needs a transaction.
  *   EAGAIN       The transaction was planned from outdated state (Txn* ops), or
  *                the op follows one that was rejected in one of these ways.
  *

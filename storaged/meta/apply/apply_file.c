@@ -718,7 +718,7 @@ int apply_replace_range(struct apply *apply,
 
     if (rc == 0) {
         /* The client copies the bytes instead, a part at a time. */
-        rc = end < file->end ? -ETIME
+        rc = end < file->end ? -ERR_MUST_COPY
                              : meta_cut_clear(apply->db, inode, offset, end);
     }
     if (rc == 0) {

@@ -244,7 +244,7 @@ MUST_CHECK int apply_clone_local(struct apply *apply, const Gabion__Clone *op);
 
 /* Make the extents of the one file of `content` the only ones from `offset` to
  * its `end`, write the inode and add it to the result. The objects must be in
- * the tally. Errors: -ETIME the range has too many extents to delete */
+ * the tally. Errors: -ERR_MUST_COPY the range has too many extents to delete */
 MUST_CHECK int apply_replace_range(struct apply *apply,
                                    const Gabion__CommitWrites *content,
                                    uint64_t offset,

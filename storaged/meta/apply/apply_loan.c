@@ -61,7 +61,7 @@ int apply_lend_objects(struct apply *apply, const Gabion__LendObjects *op)
         rc = rc == -ENOENT && apply->op->session == 0 ? 0 : rc;
     }
     if (rc != 0) {
-        return rc == -ENOENT ? -ETIME : rc;
+        return rc == -ENOENT ? -ERR_MUST_COPY : rc;
     }
     db->counters.next_mark++;
     for (size_t i = 0; rc == 0 && i < op->n_id; i++) {
@@ -107,7 +107,8 @@ int apply_refuse_loans(struct apply *apply, const Gabion__RefuseObjects *op)
 }
 
 /* An object that is live here needs no loan. Errors:
- * -ETIME its loan is missing or refused, or it is this shard's and not live */
+ * -ERR_MUST_COPY its loan is missing or refused, or it is this shard's and not
+ * live */
 static int check_loan(struct meta_db *db,
                       const Gabion__ObjectInfo *info,
                       uint64_t loan)
@@ -121,7 +122,7 @@ static int check_loan(struct meta_db *db,
     if (rc == -ENOENT) {
         rc = object_id_shard(&id) != db->id.shard && loan != 0
                  ? meta_loan_check(db, object_id_shard(&id), loan)
-                 : -ETIME;
+                 : -ERR_MUST_COPY;
     }
     return rc;
 }
@@ -129,7 +130,7 @@ static int check_loan(struct meta_db *db,
 static int check_loans(const struct apply *apply,
                        const Gabion__BorrowedExtents *borrowed)
 {
-    int rc = borrowed->session == apply->op->session ? 0 : -ETIME;
+    int rc = borrowed->session == apply->op->session ? 0 : -ERR_MUST_COPY;
 
     for (size_t i = 0; rc == 0 && i < borrowed->content->n_object; i++) {
         rc = check_loan(apply->db, borrowed->content->object[i],
@@ -140,19 +141,19 @@ static int check_loans(const struct apply *apply,
 
 int apply_check_group(const struct apply *apply)
 {
-    int rc = apply->op->group_size <= apply->n_rest ? 0 : -ETIME;
+    int rc = apply->op->group_size <= apply->n_rest ? 0 : -ERR_MUST_COPY;
 
     if (meta_db_feature_level(apply->db) < FEATURE_LEVEL_REVOCATION) {
         return 0;
     }
     if (apply->op->continues_group) {
-        return apply->follows_success ? 0 : -ETIME;
+        return apply->follows_success ? 0 : -ERR_MUST_COPY;
     }
     for (size_t i = 1; rc == 0 && i < apply->op->group_size; i++) {
         const Gabion__Op *op = apply->rest[i];
 
         if (!op->continues_group || op->session != apply->op->session) {
-            rc = -ETIME;
+            rc = -ERR_MUST_COPY;
         } else if (validate_op(op, NULL) != 0) {
             rc = -EINVAL;
         } else if (op->body_case == GABION__OP__BODY_CLONE &&
@@ -180,7 +181,7 @@ static int check_target(struct apply *apply,
     }
     return op->borrowed->session == apply->op->session
                ? apply_check_no_appends(apply, op->ino)
-               : -ETIME;
+               : -ERR_MUST_COPY;
 }
 
 static int clone_borrowed(struct apply *apply, const Gabion__Clone *op)

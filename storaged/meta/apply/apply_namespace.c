@@ -132,7 +132,7 @@ bool apply_is_reserved(const struct meta_db *db, uint64_t ino)
 static int check_create(const struct apply *apply, const Gabion__Create *op)
 {
     if (!meta_db_owns(apply->db, op->ino) && S_ISDIR(op->mode)) {
-        return -EREMOTE;
+        return -ERR_CROSS_SHARD;
     }
     if (!apply_is_reserved(apply->db, op->ino)) { /* duplicates fail later */
         return -EINVAL;
@@ -289,7 +289,7 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
     int rc = apply_get_directory(apply, op->parent, &parent);
 
     if (rc == 0 && !meta_db_owns(apply->db, op->ino)) {
-        rc = -EREMOTE;
+        rc = -ERR_CROSS_SHARD;
     }
     if (rc == 0) {
         rc = apply_get_mutable(apply, op->ino, &inode);
@@ -326,8 +326,8 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
 
 /* ---------------------------------------------------------------- unlink */
 
-/* Read a dentry's inode, which must exist. Errors: -EREMOTE it is in another
- * shard; -EPERM it is a retained file */
+/* Read a dentry's inode, which must exist. Errors: -ERR_CROSS_SHARD it is in
+ * another shard; -EPERM it is a retained file */
 static int get_target(struct apply *apply,
                       const struct meta_dentry *dentry,
                       struct meta_inode *ret_inode)
@@ -335,7 +335,7 @@ static int get_target(struct apply *apply,
     int rc;
 
     if (!meta_db_owns(apply->db, dentry->ino)) {
-        return -EREMOTE;
+        return -ERR_CROSS_SHARD;
     }
     rc = apply_get_mutable(apply, dentry->ino, ret_inode);
     return rc == -ENOENT ? -EBADMSG : rc;
@@ -533,7 +533,7 @@ static int check_ring(struct apply *apply,
         return walk == WALK_MEETS_SOUGHT ? -EINVAL : 0;
     }
     rc = walk_up(apply, moved->directory, 0, to->directory->ino, &walk);
-    return rc == 0 && walk != WALK_MEETS_FRIEND ? -EREMOTE : rc;
+    return rc == 0 && walk != WALK_MEETS_FRIEND ? -ERR_CROSS_SHARD : rc;
 }
 
 static int check_replace(const struct apply *apply,
@@ -776,7 +776,7 @@ int apply_rename(struct apply *apply, const Gabion__Rename *op)
     } else if (rc == 0) {
         rc = meta_db_owns(apply->db, op->new_parent)
                  ? apply_get_directory(apply, op->new_parent, to.directory)
-                 : -EREMOTE;
+                 : -ERR_CROSS_SHARD;
     }
     if (rc == 0) {
         rc = get_end(apply, &from);

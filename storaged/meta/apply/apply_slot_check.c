@@ -16,16 +16,16 @@ static int check_files(const struct meta_db *db, const Gabion__CommitWrites *op)
     return rc;
 }
 
-/* Errors: -EBADSLT the client does not know of the shard's last move */
+/* Errors: -ERR_SLOT_MOVED the client does not know of the shard's last move */
 static int check_version(const struct apply *apply)
 {
     uint64_t version = apply->op->slots_version;
 
-    return version != 0 && version <= apply->db->moved ? -EBADSLT : 0;
+    return version != 0 && version <= apply->db->moved ? -ERR_SLOT_MOVED : 0;
 }
 
 /* Check that the op may get an exclusive lease. A client with an outdated map
- * would defer ops that belong to another shard. Errors: -EBADSLT,
+ * would defer ops that belong to another shard. Errors: -ERR_SLOT_MOVED,
  * -EINPROGRESS */
 static int check_new_lease(const struct apply *apply)
 {

@@ -9,7 +9,8 @@
 MUST_CHECK int apply_check_legacy_mount(struct apply *apply);
 
 /* Check that no move keeps a client's op from this shard (apply_slot_check.c).
- * Errors: -EBADSLT the op belongs to another shard, or the client's map is
- * outdated; -EINPROGRESS it must wait for the move; -EBUSY a lease is refused;
- * -EINVAL the op is internal or unknown; those of apply_check_legacy_mount() */
+ * Errors: -ERR_SLOT_MOVED the op belongs to another shard, or the client's map
+ * is outdated; -EINPROGRESS it must wait for the move; -EBUSY a lease is
+ * refused; -EINVAL the op is internal or unknown; those of
+ * apply_check_legacy_mount() */
 MUST_CHECK int apply_check_slots(struct apply *apply);

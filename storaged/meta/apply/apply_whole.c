@@ -50,7 +50,8 @@ static int peek(struct apply *apply,
     return rc;
 }
 
-/* Errors: -EREMOTE a step belongs to another shard; those of part_check() */
+/* Errors: -ERR_CROSS_SHARD a step belongs to another shard; those of
+ * part_check() */
 static int run_steps(struct apply *apply, struct whole_steps *steps)
 {
     Gabion__TxnStep *pointers[WHOLE_STEPS_MAX];
@@ -61,7 +62,7 @@ static int run_steps(struct apply *apply, struct whole_steps *steps)
     whole_steps_set_rights(steps, apply->op);
     for (size_t i = 0; i < steps->n; i++) {
         if (!meta_db_owns(apply->db, steps->steps[i].ino)) {
-            return -EREMOTE;
+            return -ERR_CROSS_SHARD;
         }
         pointers[i] = &steps->steps[i];
     }

@@ -62,5 +62,5 @@ int meta_loan_check(struct meta_db *db, uint32_t owner, uint64_t number)
     int rc = meta_db_integer(db, META_LOAN_IS_REFUSED,
                              (int64_t[]){ owner, (int64_t)number }, 2, NULL);
 
-    return rc == 0 ? -ETIME : rc == -ENOENT ? 0 : rc;
+    return rc == 0 ? -ERR_MUST_COPY : rc == -ENOENT ? 0 : rc;
 }

@@ -30,7 +30,7 @@ MUST_CHECK int meta_loan_refuse(struct meta_db *db,
                                 uint32_t owner,
                                 uint64_t number);
 
-/* Errors: -ETIME the loan has been refused */
+/* Errors: -ERR_MUST_COPY the loan has been refused */
 MUST_CHECK int meta_loan_check(struct meta_db *db,
                                uint32_t owner,
                                uint64_t number);

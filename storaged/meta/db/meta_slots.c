@@ -21,7 +21,7 @@ int meta_slots_check(const struct meta_slots *slots, uint64_t ino)
     case META_SLOT_FROZEN:
         return -EINPROGRESS;
     case META_SLOT_AWAY:
-        return -EBADSLT;
+        return -ERR_SLOT_MOVED;
     default:
         return 0;
     }

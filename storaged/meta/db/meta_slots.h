@@ -60,7 +60,7 @@ static inline bool meta_slots_serve(const struct meta_slots *slots,
 }
 
 /* Check that a move does not keep a request from the inode. Errors:
- * -EINPROGRESS its slot is frozen; -EBADSLT its slot is elsewhere */
+ * -EINPROGRESS its slot is frozen; -ERR_SLOT_MOVED its slot is elsewhere */
 MUST_CHECK int meta_slots_check(const struct meta_slots *slots, uint64_t ino);
 
 /* Read the slots of the shard `id` with a prepared META_SLOTS_QUERY. */

@@ -115,7 +115,7 @@ int meta_read_txn(struct meta_reader *reader,
     default:
         rc = -EINVAL;
     }
-    if (rc == -EBADSLT) {
+    if (rc == -ERR_SLOT_MOVED) {
         rc = -EINPROGRESS; /* until the coordinator has a newer map */
     }
     if (rc == -EINPROGRESS || rc == -EINVAL) {

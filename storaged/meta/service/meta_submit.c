@@ -308,7 +308,7 @@ static size_t count_done(const struct shard_request *request)
     for (size_t i = 0; i < request->n_ops; i++) {
         int error = request->results[i]->error;
 
-        if (error == EREMOTE || error == EINPROGRESS) {
+        if (error == ERR_CROSS_SHARD || error == EINPROGRESS) {
             return i;
         }
     }

@@ -2,12 +2,12 @@
  * passes them to the shard's log or, if they involve several shards, to its
  * coordinator, and replies.
  *
- * Apply rejects an op that turns out to involve other shards (EREMOTE), or that
- * a transaction's lock or a lease blocks (EINPROGRESS), without storing that
- * result. The op then goes to the coordinator, transparently to the mount. The
- * later ops of the same Submit were rejected with it (Op.follows), and go to
- * the log once it has completed. A Submit that has ops with Op.cross_shard goes
- * to the coordinator as a whole. */
+ * Apply rejects an op that turns out to involve other shards (ERR_CROSS_SHARD),
+ * or that a transaction's lock or a lease blocks (EINPROGRESS), without storing
+ * that result. The op then goes to the coordinator, transparently to the mount.
+ * The later ops of the same Submit were rejected with it (Op.follows), and go
+ * to the log once it has completed. A Submit that has ops with Op.cross_shard
+ * goes to the coordinator as a whole. */
 #pragma once
 
 #include <stdbool.h>

@@ -228,11 +228,12 @@ static int borrow(struct meta_db *db,
     if (rc != -ENOENT) {
         return rc;
     }
-    rc = loan != 0 ? meta_loan_check(db, object_id_shard(&id), loan) : -ETIME;
+    rc = loan != 0 ? meta_loan_check(db, object_id_shard(&id), loan)
+                   : -ERR_MUST_COPY;
     if (rc == 0) {
         rc = meta_object_create(db, info);
     }
-    return rc == -ETIME ? -EAGAIN : rc;
+    return rc == -ERR_MUST_COPY ? -EAGAIN : rc;
 }
 
 int slot_rows_import(struct meta_db *db,

@@ -365,7 +365,7 @@ static int fill_page(struct meta_reader *reader,
     for (unsigned slot = 0; rc == 0 && slot < METADATA_SLOTS; slot++) {
         if (slot_set_has(&page.slots, slot) &&
             !meta_slots_serve(&reader->slots, ino_make(slot, 1))) {
-            rc = -EBADSLT;
+            rc = -ERR_SLOT_MOVED;
         }
     }
     if (rc == 0) {

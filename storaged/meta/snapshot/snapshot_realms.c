@@ -71,7 +71,7 @@ int snapshot_read_parent(struct snapshotter *snapshotter,
     request.ino = directory;
     request.snapshot = number;
     while ((rc = read_parent_once(snapshotter, &request, deadline_ms,
-                                  ret_parent)) == -EBADSLT) {
+                                  ret_parent)) == -ERR_SLOT_MOVED) {
         (void)nanosleep(&rest, NULL);
         rc = snapshotter_load_map(snapshotter);
         if (rc != 0) {

@@ -79,7 +79,7 @@ int snapshotter_lock_end(const struct snapshotter *snapshotter,
         errmsg_set(
             msg,
             "a lock needs a time on which the nodes agree: see gabion status");
-        return -ETIME;
+        return -ERR_NO_AGREED_TIME;
     }
     *ret_until_ms = agreed_ms + (int64_t)lock_s * 1000;
     return 0;

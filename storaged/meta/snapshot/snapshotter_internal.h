@@ -46,7 +46,7 @@ int64_t snapshotter_agreed_ms(const struct snapshotter *snapshotter);
  * while the nodes agree on none. */
 int64_t snapshotter_now_ms(const struct snapshotter *snapshotter);
 
-/* The end of a lock that begins now. Errors: -ETIME */
+/* The end of a lock that begins now. Errors: -ERR_NO_AGREED_TIME */
 MUST_CHECK int snapshotter_lock_end(const struct snapshotter *snapshotter,
                                     uint32_t lock_s,
                                     int64_t *ret_until_ms,

@@ -130,7 +130,7 @@ static int run_pages(struct run *run)
 static bool is_transient(int rc)
 {
     return rc == -EREMCHG || rc == -ECANCELED || rc == -EINPROGRESS ||
-           rc == -EBADSLT || rc == -EAGAIN;
+           rc == -ERR_SLOT_MOVED || rc == -EAGAIN;
 }
 
 int64_t trash_expiry_run(struct shard *shard,

@@ -127,7 +127,7 @@ static int list_ancestors(struct meta_reader *reader,
         }
         ino = rc == 0 ? reply->rule[reply->n_rule - 1]->parent : 0;
     }
-    return rc == 0 && reply->n_rule == 0 ? -EBADSLT : rc;
+    return rc == 0 && reply->n_rule == 0 ? -ERR_SLOT_MOVED : rc;
 }
 
 static int list_page(struct meta_reader *reader,

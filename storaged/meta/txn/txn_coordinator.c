@@ -340,7 +340,8 @@ int txn_coordinator_start(struct txn_coordinator *c,
     if (client_op == NULL) {
         return -ENOMEM;
     }
-    client_op->is_stated = has_stated(ops, was_refused == EREMOTE ? 1 : n_ops);
+    client_op->is_stated =
+        has_stated(ops, was_refused == ERR_CROSS_SHARD ? 1 : n_ops);
     request.n_op = client_op->is_stated ? n_ops : 1;
     request.op = ops;
     client_op->request = meta_reply_copy(&request.base);
@@ -352,7 +353,7 @@ int txn_coordinator_start(struct txn_coordinator *c,
     client_op->cookie = cookie;
     client_op->deadline_ms = now_ms + TXN_TIMEOUT_MS;
     client_op->is_remote =
-        was_refused == EREMOTE || txn_is_remote(client_op->op, &c->map);
+        was_refused == ERR_CROSS_SHARD || txn_is_remote(client_op->op, &c->map);
     client_op->next = c->client_ops;
     c->client_ops = client_op;
     if (was_refused == EINPROGRESS) {

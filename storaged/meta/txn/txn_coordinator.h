@@ -1,7 +1,7 @@
 /* Coordinates client ops that involve several shards, by two-phase commit. Runs
  * on the leader of the shard that received the op.
  *
- *     TRY ─ EREMOTE ─► PEEK ─► BEGIN ─► transaction ─► reply
+ *     TRY ─ refused ─► PEEK ─► BEGIN ─► transaction ─► reply
  *      ▲                                     │
  *      └───────────── WAIT ◄─────────────────┘ EINPROGRESS, EAGAIN, no reply
  *
@@ -93,8 +93,8 @@ void txn_coordinator_lead(struct txn_coordinator *coordinator, int64_t now_ms);
 void txn_coordinator_resign(struct txn_coordinator *coordinator);
 
 /* Whether a request's ops must go to txn_coordinator_start() instead of the
- * log. If apply rejects an op with EREMOTE or EINPROGRESS, it must also go
- * there, with those after it. */
+ * log. If apply rejects an op with ERR_CROSS_SHARD or EINPROGRESS, it must also
+ * go there, with those after it. */
 bool txn_coordinator_is_cross_shard(const struct txn_coordinator *coordinator,
                                     Gabion__Op *const *ops,
                                     size_t n_ops);

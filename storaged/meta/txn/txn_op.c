@@ -177,7 +177,7 @@ void txn_op_complete(struct txn_coordinator *c,
 
 bool txn_is_transient(int error)
 {
-    return error == EINPROGRESS || error == EAGAIN || error == EREMOTE;
+    return error == EINPROGRESS || error == EAGAIN || error == ERR_CROSS_SHARD;
 }
 
 void txn_op_answer(struct txn_coordinator *c,
@@ -195,7 +195,7 @@ void txn_op_answer(struct txn_coordinator *c,
         txn_op_complete(c, client_op, 0, results, n);
         return;
     }
-    if (n_results > 0 && results[0]->error == EREMOTE) {
+    if (n_results > 0 && results[0]->error == ERR_CROSS_SHARD) {
         client_op->is_stated = false; /* its first op needs a plan */
         client_op->is_remote = true;
     }
@@ -209,7 +209,7 @@ static void tried(struct txn_coordinator *c,
                   Gabion__OpResult *result)
 {
     switch (result->error) {
-    case EREMOTE:
+    case ERR_CROSS_SHARD:
         client_op->is_remote = true;
         if (client_op->was_planned_single) { /* slots may be moving */
             txn_op_back_off(c, client_op, now_ms);

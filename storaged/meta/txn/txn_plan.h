@@ -75,7 +75,7 @@ enum txn_need {
 
 /* Whether the inode numbers in a client op show that it involves several
  * shards. Other cross-shard ops are detected when applying them fails with
- * EREMOTE. */
+ * ERR_CROSS_SHARD. */
 bool txn_is_remote(const Gabion__Op *op, const struct txn_map *map);
 
 /* Plan an op. An op of a type that cannot involve several shards is

@@ -87,8 +87,8 @@ bool txn_shard_is_cross_shard(const struct txn_shard *shard,
                               size_t n_ops);
 
 /* Queue ops for execution. `was_refused` is the errno with which apply has
- * rejected the first (EREMOTE or EINPROGRESS), or 0. They are borrowed until
- * the `answer` callback runs. Any thread. */
+ * rejected the first (ERR_CROSS_SHARD or EINPROGRESS), or 0. They are borrowed
+ * until the `answer` callback runs. Any thread. */
 void txn_shard_start(struct txn_shard *shard,
                      Gabion__Op **ops,
                      size_t n_ops,

@@ -104,7 +104,7 @@ static int check_slot(const struct usage_view *view, uint64_t ino)
                    meta_slots_state(&view->reader->slots, ino) ==
                        META_SLOT_FROZEN
                ? 0
-               : -EBADSLT;
+               : -ERR_SLOT_MOVED;
 }
 
 /* ------------------------------------------------------------------ totals */
@@ -288,7 +288,7 @@ int usage_read_ancestors(struct usage_view *view, void *argument)
     uint64_t ino = request->ino;
 
     if (!meta_reader_owns(view->reader, ino)) {
-        return -EBADSLT;
+        return -ERR_SLOT_MOVED;
     }
     reply->ino = calloc(ANCESTORS_MAX, sizeof *reply->ino);
     if (reply->ino == NULL) {

@@ -43,7 +43,7 @@ void *usage_append(void *array,
                    const ProtobufCMessageDescriptor *type);
 
 /* The argument of the queries below, which fill in an empty reply on the heap.
- * Errors: -EINVAL; -EBADSLT the shard does not have an inode's slot */
+ * Errors: -EINVAL; -ERR_SLOT_MOVED the shard does not have an inode's slot */
 struct usage_exchange {
     const void *request; /* borrowed */
     void *reply;         /* borrowed */

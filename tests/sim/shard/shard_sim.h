@@ -31,7 +31,7 @@
  * and comes again is always right.
  *
  * When slots move (shard_sim_moves.c), an op may succeed only at the shard that
- * serves them, and fail with EBADSLT only at another. */
+ * serves them, and fail with ERR_SLOT_MOVED only at another. */
 #pragma once
 
 #include <stdbool.h>

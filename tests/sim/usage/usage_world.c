@@ -174,7 +174,7 @@ static int run(uint64_t home, Gabion__Op__BodyCase which, void *body)
     }
     op.body_case = which;
     op.create = body; /* the members of the union are all pointers */
-    return error == EREMOTE ? run_txn(home, &op) : -error;
+    return error == ERR_CROSS_SHARD ? run_txn(home, &op) : -error;
 }
 
 /* ----------------------------------------------------------------- clients */

@@ -207,7 +207,7 @@ int trash_check_restore(struct meta_db *db,
 
 /* ------------------------------------------------------------- ChangeTrash */
 
-/* Errors: -EINPROGRESS, -EBADSLT */
+/* Errors: -EINPROGRESS, -ERR_SLOT_MOVED */
 static int check_free(const struct meta_db *db, uint64_t ino)
 {
     int rc = meta_slots_check(&db->slots, ino);

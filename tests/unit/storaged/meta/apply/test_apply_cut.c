@@ -311,7 +311,7 @@ static int clone_borrowed(uint64_t length)
 
 START_TEST(a_clone_from_another_shard_is_refused_over_too_many_extents)
 {
-    ck_assert_int_eq(clone_borrowed(SIZE), ETIME);
+    ck_assert_int_eq(clone_borrowed(SIZE), ERR_MUST_COPY);
     ck_assert_int_eq(n_rows(), N_EXTENTS);
     ck_assert_int_eq(clone_borrowed((uint64_t)META_CUT_ROWS_MAX * STRIDE), 0);
     ck_assert_int_eq(n_rows(), N_EXTENTS - META_CUT_ROWS_MAX);

@@ -130,9 +130,9 @@ START_TEST(only_own_live_objects_are_lent)
 
     ck_assert_int_eq(try_lend(object, 0)->error, EINVAL);
     ck_assert_int_eq(try_lend(foreign, OTHER + 1)->error, EINVAL);
-    ck_assert_int_eq(try_lend(unknown, OTHER)->error, ETIME);
+    ck_assert_int_eq(try_lend(unknown, OTHER)->error, ERR_MUST_COPY);
     ck_assert_int_eq(meta_fixture_set_size(&f, file, 0), 0);
-    ck_assert_int_eq(try_lend(object, OTHER)->error, ETIME);
+    ck_assert_int_eq(try_lend(object, OTHER)->error, ERR_MUST_COPY);
     ck_assert_int_eq(n_rows("loan"), 0);
 }
 END_TEST
@@ -225,8 +225,8 @@ START_TEST(a_clone_that_arrives_after_the_refusal_fails)
     run_on_loan(GABION__OP__BODY_REFUSE_OBJECTS, loan_of(1, 5));
     run_on_loan(GABION__OP__BODY_REFUSE_OBJECTS, loan_of(2, 3));
     meta_fixture_reopen(&f);
-    ck_assert_int_eq(clone_with(loan_of(1, 5)), ETIME);
-    ck_assert_int_eq(clone_with(loan_of(1, 0)), ETIME);
+    ck_assert_int_eq(clone_with(loan_of(1, 5)), ERR_MUST_COPY);
+    ck_assert_int_eq(clone_with(loan_of(1, 0)), ERR_MUST_COPY);
     ck_assert_int_eq(n_rows("extent"), 0);
     ck_assert_int_eq(clone_with(loan_of(1, 6)), 0);
     ck_assert_uint_eq(verdict(loan_of(1, 5)), OBJECT_HEALTHY);
@@ -239,7 +239,7 @@ START_TEST(a_clone_needs_loans_of_its_session_and_the_same_policy)
 
     clone_init(&clone, loan_of(1, 5));
     clone.borrowed.session++;
-    ck_assert_int_eq(clone_run(&clone), ETIME);
+    ck_assert_int_eq(clone_run(&clone), ERR_MUST_COPY);
     clone.borrowed.session--;
     clone.borrowed.policy = 0x0102;
     ck_assert_int_eq(clone_run(&clone), EOPNOTSUPP);
@@ -254,7 +254,7 @@ START_TEST(an_own_object_comes_back_only_while_it_is_live)
     ck_assert_int_eq(meta_commit_live(&f, own.object.serial),
                      SIZE - 9000 + 5000);
     ck_assert_int_eq(meta_fixture_set_size(&f, file, 0), 0);
-    ck_assert_int_eq(clone_with(own), ETIME);
+    ck_assert_int_eq(clone_with(own), ERR_MUST_COPY);
 }
 END_TEST
 
@@ -308,8 +308,8 @@ START_TEST(a_group_with_a_refused_or_missing_clone_changes_nothing)
     meta_fixture_migrate(&f, FEATURE_LEVEL_REVOCATION);
     object = write_object();
     run_on_loan(GABION__OP__BODY_REFUSE_OBJECTS, loan_of(2, 5));
-    ck_assert_int_eq(run_group(3, 5), ETIME);
-    ck_assert_int_eq(run_group(2, 9), ETIME);
+    ck_assert_int_eq(run_group(3, 5), ERR_MUST_COPY);
+    ck_assert_int_eq(run_group(2, 9), ERR_MUST_COPY);
     ck_assert_int_eq(meta_commit_live(&f, object.serial), SIZE);
     ck_assert_int_eq(run_group(3, 9), 0);
     ck_assert_uint_eq(meta_fixture_attr(&f, file).size, 9100);

@@ -49,7 +49,7 @@ START_TEST(slot_is_served_by_at_most_one_shard)
     begin_move(0, 1);
     run_until(0, PHASE(DRAINING));
     ck_assert_int_eq(get_attr_error(first, files[0]), 0);
-    ck_assert_int_eq(get_attr_error(&shards[1], files[0]), EBADSLT);
+    ck_assert_int_eq(get_attr_error(&shards[1], files[0]), ERR_SLOT_MOVED);
     ck_assert_int_eq(meta_check(shards[1].db, NULL, NULL, &findings), -EBUSY);
     run_until(0, PHASE(FROZEN));
     ck_assert_int_eq(get_attr_error(first, files[0]), EINPROGRESS);
@@ -57,13 +57,14 @@ START_TEST(slot_is_served_by_at_most_one_shard)
     ck_assert_int_eq(
         meta_fixture_set_xattr(first, META_ROOT_INO, "user.a", "", 0, 0), 0);
     run_until(0, PHASE(PURGING));
-    ck_assert_int_eq(get_attr_error(first, files[N_FILES - 1]), EBADSLT);
-    ck_assert_int_eq(write_inline(first, files[0], 0), EBADSLT);
+    ck_assert_int_eq(get_attr_error(first, files[N_FILES - 1]), ERR_SLOT_MOVED);
+    ck_assert_int_eq(write_inline(first, files[0], 0), ERR_SLOT_MOVED);
     ck_assert_int_eq(
-        meta_fixture_unlink(first, META_ROOT_INO, "directory", true), EREMOTE);
+        meta_fixture_unlink(first, META_ROOT_INO, "directory", true),
+        ERR_CROSS_SHARD);
     ck_assert_int_eq(get_attr_error(&shards[1], files[0]), 0);
     run_until(0, PHASE(IDLE));
-    ck_assert_int_eq(get_attr_error(first, files[0]), EBADSLT);
+    ck_assert_int_eq(get_attr_error(first, files[0]), ERR_SLOT_MOVED);
 }
 END_TEST
 
@@ -74,12 +75,12 @@ START_TEST(retry_gets_its_first_result_after_moves)
     ck_assert_int_eq(meta_fixture_unlink(first, directory, "a", false), 0);
     move(0, 1);
     ck_assert_int_eq(meta_fixture_unlink(first, directory, "b", false),
-                     EBADSLT);
+                     ERR_SLOT_MOVED);
     first->sequence = before;
     ck_assert_int_eq(meta_fixture_unlink(first, directory, "a", false), 0);
     move(1, 0);
     ck_assert_int_eq(meta_fixture_unlink(first, directory, "b", false),
-                     EBADSLT);
+                     ERR_SLOT_MOVED);
 }
 END_TEST
 
@@ -125,7 +126,7 @@ START_TEST(outdated_client_gets_no_lease_and_no_inode_numbers)
     run_until(0, PHASE(IDLE));
     ck_assert_uint_eq(shards[1].db->counters.next_sequence,
                       first->db->counters.next_sequence);
-    ck_assert_int_eq(reserve(first, 0), EBADSLT);
+    ck_assert_int_eq(reserve(first, 0), ERR_SLOT_MOVED);
     ck_assert_int_eq(take_lease(staying, 0), EBUSY);
     ck_assert_int_eq(reserve(first, 1), 0);
     ck_assert_int_eq(take_lease(staying, 1), 0);

@@ -66,7 +66,7 @@ static uint64_t begin_to_replace(struct publish *publish)
     ck_assert_int_eq(prepare(&link), 0);
     finish(true);
     publish_init(publish, "a");
-    ck_assert_int_eq(publish_run(publish), EREMOTE);
+    ck_assert_int_eq(publish_run(publish), ERR_CROSS_SHARD);
     whole_steps_of_publish(&publish->body, REMOTE_INO, S_IFREG, &whole);
     begin.shard = shards;
     begin.n_shard = 2;

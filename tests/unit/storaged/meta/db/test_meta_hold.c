@@ -222,7 +222,7 @@ START_TEST(an_object_is_kept_after_its_last_loan_and_not_lent_again)
     ck_assert(!is_garbage(first));
     ck_assert_int_eq(
         meta_fixture_run(&f, GABION__OP__BODY_LEND_OBJECTS, &lend)->error,
-        ETIME);
+        ERR_MUST_COPY);
 }
 END_TEST
 
