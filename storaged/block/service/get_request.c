@@ -156,7 +156,9 @@ void get_request_start(struct block_service *service,
     }
     if (rc == 0) {
         get_request_finish(service, request, &piece);
-    } else if (rc == -ENOENT && !try_get(service, request, true) &&
+    } else if (rc == -ENOENT &&
+               (read_ahead_would_overtake(service->ahead, &get) ||
+                !try_get(service, request, true)) &&
                !read_ahead_note_miss(service->ahead, &get)) {
         get_request_finish(service, request, NULL);
     }

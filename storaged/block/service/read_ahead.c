@@ -23,6 +23,7 @@
 #include "common/thread/worker.h"
 #include "storaged/block/block_get.h"
 #include "storaged/block/block_span.h"
+#include "storaged/block/block_state.h"
 #include "storaged/block/direct_buf.h"
 #include "storaged/block/direct_io.h"
 
@@ -321,6 +322,22 @@ int read_ahead_get(struct read_ahead *ahead,
     return wait_locked(stream, get);
 }
 
+static bool may_begin_object(const struct ahead_get *get)
+{
+    return get->length >= UNIT_SIZE && get->key.stripe <= DISORDER;
+}
+
+bool read_ahead_would_overtake(struct read_ahead *ahead,
+                               const struct ahead_get *get)
+{
+    struct index_row row;
+
+    return may_begin_object(get) &&
+           row_cache_find(&ahead->store->rows, &get->key, &row) &&
+           row.length <= RECORD_PAYLOAD_MAX &&
+           !block_span_is_cached(ahead->store, &row);
+}
+
 bool read_ahead_note_miss(struct read_ahead *ahead, const struct ahead_get *get)
 {
     if (get->length <= SMALL_SIZE) {
@@ -336,9 +353,10 @@ bool read_ahead_note_miss(struct read_ahead *ahead, const struct ahead_get *get)
             continue;
         }
         stream->has_missed = true;
-        if (get->length >= UNIT_SIZE && get->key.stripe <= DISORDER &&
+        if (may_begin_object(get) &&
             (stream->used_ms < ahead->streaming_until_ms ||
-             (stream->is_from_start && get->length == UNIT_SIZE))) {
+             ((stream->is_from_start || get->key.stripe < HEAD_STRIPES) &&
+              get->length == UNIT_SIZE))) {
             enqueue_locked(ahead, stream);
             return wait_locked(stream, get) == -EINPROGRESS;
         }

@@ -44,6 +44,11 @@ MUST_CHECK int read_ahead_get(struct read_ahead *ahead,
                               const struct ahead_get *get,
                               struct block_piece *ret_piece);
 
+/* Whether a get must count as a miss without trying the page cache. The attempt
+ * would start to read its block, and the first turn would then seek back. */
+bool read_ahead_would_overtake(struct read_ahead *ahead,
+                               const struct ahead_get *get);
+
 /* Report that a recorded get was not in the page cache. Only then is its stream
  * read ahead. Returns whether a turn will complete the get. */
 bool read_ahead_note_miss(struct read_ahead *ahead,

@@ -7,12 +7,14 @@
 
 #include <check.h>
 
+#include "storaged/block/block_get.h"
 #include "storaged/block/service/read_ahead.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
-#define LENGTH    100000u
-#define N_STRIPES 40u
+#define LENGTH      100000u
+#define FULL_LENGTH (256u << 10)
+#define N_STRIPES   40u
 
 static struct fault_disk disk;
 static struct block_store *store;
@@ -29,7 +31,8 @@ static void on_done(void *context, void *request, struct block_piece *piece)
     (void)sem_post(&completed);
 }
 
-/* Objects 1 and 2 are written together, with their stripes out of order. */
+/* Objects 1 and 2 are written together, with their stripes out of order.
+ * Object 4 has full blocks. */
 static void setup(void)
 {
     struct statfs fs;
@@ -44,6 +47,11 @@ static void setup(void)
         struct block_key key = fixture_key(1 + i % 2, (i / 2) ^ 1, 0);
 
         ck_assert_int_eq(fixture_put(store, &key, 0, LENGTH), 0);
+    }
+    for (uint32_t i = 0; i < 2; i++) {
+        struct block_key key = fixture_key(4, i, 0);
+
+        ck_assert_int_eq(fixture_put(store, &key, 0, FULL_LENGTH), 0);
     }
     ck_assert_int_eq(block_store_sync(store), 0);
     ck_assert(fixture_segment(0, path));
@@ -102,6 +110,22 @@ START_TEST(gets_in_order_are_read_ahead)
 }
 END_TEST
 
+START_TEST(an_early_second_get_waits_for_the_first_turn)
+{
+    struct block_piece piece = { .buf = NULL };
+    struct ahead_get get = { fixture_key(4, 1, 0), 0, FULL_LENGTH, &piece };
+    struct index_row row;
+
+    ck_assert_int_eq(block_get_find_row(store, &get.key, &row), 0);
+    ck_assert_int_eq(read_ahead_get(ahead, &get, &piece), -ENOENT);
+    ck_assert(read_ahead_would_overtake(ahead, &get) == is_cold);
+    ck_assert(read_ahead_note_miss(ahead, &get));
+    ck_assert_int_eq(sem_wait(&completed), 0);
+    ck_assert((piece.buf != NULL) == is_cold);
+    buf_unref(piece.buf);
+}
+END_TEST
+
 START_TEST(scattered_gets_read_nothing_ahead)
 {
     for (uint32_t i = 0; i < N_STRIPES; i++) {
@@ -143,6 +167,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, gets_in_order_are_read_ahead);
+    tcase_add_test(tcase, an_early_second_get_waits_for_the_first_turn);
     tcase_add_test(tcase, scattered_gets_read_nothing_ahead);
     tcase_add_test(tcase, the_store_serves_what_cannot_be_read_ahead);
     tcase_add_test(tcase, deleted_blocks_are_not_read_ahead);
