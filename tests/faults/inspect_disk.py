@@ -12,6 +12,7 @@ from pathlib import Path
 HEADER = struct.Struct("<4sBBHQ24sII")
 RECORD_BLOCK = 1
 RECORD_ALIGN = 64
+ZERO_UNIT = bytes(4096)  # what one checksum covers
 
 # The tables of a shard that describe files. They must be equal on all replicas.
 FILE_TABLES = ("inode", "dentry", "symlink", "xattr", "extent", "object")
@@ -33,7 +34,16 @@ def _segment_blocks(segment: bytes) -> Iterator[bytes]:
         end = start + HEADER.size + 4 * n_checksums
         if (kind == RECORD_BLOCK and place * RECORD_ALIGN == start
                 and segment[end:end + 4] == _crc32c(segment[start:end]).to_bytes(4, "little")):
-            yield hashlib.sha1(key + segment[end + 4:end + 4 + length]).digest()
+            payload = segment[end + 4:end + 4 + length]
+            checksums = struct.unpack_from(f"<{n_checksums}I", segment, start + HEADER.size)
+            if not _is_punched(payload, checksums):
+                yield hashlib.sha1(key + payload).digest()
+
+
+def _is_punched(payload: bytes, checksums: tuple[int, ...]) -> bool:
+    """A large block keeps its header after it is deleted or replaced."""
+    return any(payload.startswith(ZERO_UNIT, i * len(ZERO_UNIT)) and checksum != _crc32c(ZERO_UNIT)
+               for i, checksum in enumerate(checksums))
 
 
 def _crc32c(data: bytes) -> int:
