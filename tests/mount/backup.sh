@@ -51,7 +51,7 @@ kept=$(fingerprint "$mnt/kept")
 
 python3 "$here/backup_steps.py" run "$mnt" "$work/stop" >"$work/steps" 2>"$work/load.steps" &
 loads+=($!)
-wait_until 60 test -e "$mnt/steps-3/token" || fail "the load does not begin"
+wait_until 60 grep -qs '[1-9]' "$mnt/steps-3/count" || fail "the load does not begin"
 gabion identity admin/ann "$work/ann.pem" --authority "$identities/authority.pem"
 gabion identity revoke admin/ann
 gabion backup "$work/first" >"$work/said" || fail "no backup: $(cat "$work/said")"
