@@ -24,6 +24,9 @@ gabion snapshot create / good
 rm -r "$mnt/volume"
 head -c 3000k /dev/urandom | split -a3 -b3k - "$mnt/small/"
 sync -f "$mnt"
+# A follower that still has to apply these writes would use up the space that the ballast leaves.
+is_checkpointed() { [ -z "$(find "$work"/disk? -name shard-0.db-wal -size +256k)" ]; }
+wait_until 60 is_checkpointed || fail "the replicas do not come to rest"
 # The disks stay of one size: their free space differs only until the next checkpoints.
 free=$(df --output=avail -B1 "$work"/disk? | tail -n +2 | sort -n | sed -n 1p)
 for id in $(node_ids); do
