@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/feature.h"
+#include "common/thread/backoff.h"
 
 #include "client/lock/file_locks_internal.h"
 
@@ -161,7 +162,7 @@ static int serve_locked(struct file_locks *locks,
     (void)pthread_mutex_lock(&locks->lock);
     if (is_due && wait->watched == 0) {
         wait->due_ms = MIN(wait->due_ms, clock_mono_ms() + wait->pause_ms);
-        wait->pause_ms = MIN(2 * wait->pause_ms, PAUSE_MS_MAX);
+        wait->pause_ms = backoff_next(wait->pause_ms, 0, PAUSE_MS_MAX);
     }
     return rc;
 }

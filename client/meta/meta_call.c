@@ -175,8 +175,9 @@ static int await_next_attempt(struct retry_state *retry_state,
     if (rc == -EREMCHG && retry_state->n_hints++ == 0 && at_once) {
         return 0;
     }
-    if (rc == -ETIMEDOUT && retry_state->attempt_timeout_ms < ATTEMPT_MS) {
-        retry_state->attempt_timeout_ms *= 2;
+    if (rc == -ETIMEDOUT) {
+        retry_state->attempt_timeout_ms =
+            backoff_next(retry_state->attempt_timeout_ms, 0, ATTEMPT_MS);
     }
     if (rc != -EREMCHG && rc != -EAGAIN &&
         ++retry_state->n_failed % target->n_replicas != 0) {

@@ -5,6 +5,7 @@
 #include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/backoff.h"
 
 #define GRACE_MS 5000 /* allowance for the reply to arrive */
 
@@ -137,18 +138,14 @@ int map_follow_step(struct map_follow *follow,
     if (rc == 0 || rc == -EAGAIN) {
         bool is_early = clock_mono_ms() - begin_ms < REST_EARLY_MS;
 
-        follow->n_failures = 0;
+        follow->pause_ms = 0;
         *ret_delay_ms = rc == -EAGAIN && is_early ? REST_EARLY_MS : 0;
         /* Rotate, in case this replica is partitioned from the others. */
         follow->turn = (follow->turn + 1) % known->shards[0].n_replicas;
         return rc;
     }
     follow->turn++;
-    *ret_delay_ms = (int64_t)REST_MIN_MS
-                    << (follow->n_failures < 5 ? follow->n_failures : 5);
-    if (*ret_delay_ms > REST_MAX_MS) {
-        *ret_delay_ms = REST_MAX_MS;
-    }
-    follow->n_failures++;
+    follow->pause_ms = backoff_next(follow->pause_ms, REST_MIN_MS, REST_MAX_MS);
+    *ret_delay_ms = follow->pause_ms;
     return rc;
 }

@@ -28,8 +28,8 @@ struct map_follow {
     bool (*should_abort)(void *context);
     void *context; /* borrowed, for should_abort */
 
-    size_t turn;         /* private: selects the next node to poll */
-    unsigned n_failures; /* private: since the last reply */
+    size_t turn;      /* private: selects the next node to poll */
+    int64_t pause_ms; /* private: after the last failure; 0: none */
 };
 
 /* Request a map newer than `known` from one node and wait for the reply. On

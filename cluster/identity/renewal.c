@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/backoff.h"
 #include "proto/cluster.pb-c.h"
 
 #define CALL_MS 5000
@@ -137,10 +138,7 @@ int renewal_step(struct renewal *renewal,
              rc == -ENOSYS ? "no node with the authority has issued one"
                            : err_text(rc));
     renewal->pause_ms =
-        renewal->pause_ms == 0 ? RETRY_MS_MIN : 2 * renewal->pause_ms;
-    if (renewal->pause_ms > RETRY_MS_MAX) {
-        renewal->pause_ms = RETRY_MS_MAX;
-    }
+        backoff_next(renewal->pause_ms, RETRY_MS_MIN, RETRY_MS_MAX);
     renewal->retry_ms = clock_mono_ms() + renewal->pause_ms;
     return rc;
 }

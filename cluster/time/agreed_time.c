@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/metrics.h"
+#include "common/thread/backoff.h"
 #include "common/thread/worker.h"
 
 #define NS_PER_MS INT64_C(1000000)
@@ -119,7 +120,7 @@ static void measure(struct agreed_time *time, bool has_stepped)
     cluster_map_unref(map);
     time->pause_ms = has_stepped || (rc != 0 && time->last_rc == 0)
                          ? PAUSE_MS_MIN
-                         : MIN(2 * time->pause_ms, period_ms);
+                         : backoff_next(time->pause_ms, 0, period_ms);
     if (rc == 0 || rc == -ERANGE) {
         time->corrects_until_ms = now_ms + VALID_PERIODS * period_ms;
     } else if (now_ms >= time->corrects_until_ms) {

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/object/objio_impl.h"
+#include "common/thread/backoff.h"
 
 /* A small read waits at most this long for others to join it. */
 #define MERGE_HOLD_MS 4
@@ -148,7 +149,7 @@ bool objio_must_retry(const struct objio *objio, int rc)
 
 int64_t objio_next_backoff(int64_t pause_ms)
 {
-    return earlier(2 * pause_ms, RETRY_MS_MAX);
+    return backoff_next(pause_ms, 0, RETRY_MS_MAX);
 }
 
 bool objio_lacks_nodes(struct objio *objio)

@@ -15,6 +15,7 @@
 #include "common/clock.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_credentials.h"
+#include "common/thread/backoff.h"
 
 /* The first pause between new channels. It doubles up to ATTEMPT_MS, because
  * with TLS each costs milliseconds of CPU time. */
@@ -63,7 +64,7 @@ static struct rpc_channel *add_channel_locked(struct rpc_link *link,
     }
     link->attempt_ms = now_ms;
     link->retry_ms = link->next != NULL && link->route.target[0] != '\0'
-                         ? MIN(2 * link->retry_ms, ATTEMPT_MS)
+                         ? backoff_next(link->retry_ms, 0, ATTEMPT_MS)
                          : RETRY_MS;
     if (link->name != NULL && link->lookup == NULL &&
         rpc_lookup_start(link->name, on_resolved, link, &link->lookup) != 0) {

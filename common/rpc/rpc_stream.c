@@ -14,7 +14,6 @@
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 #include <sys/queue.h>
 #include <time.h>
 
@@ -30,6 +29,7 @@
 #include "common/rpc/rpc_client_internal.h"
 #include "common/rpc/rpc_message.h"
 #include "common/rpc/rpc_peer.h"
+#include "common/thread/backoff.h"
 
 #define NAP_MS_UP   100
 #define NAP_MS_DOWN 50
@@ -240,7 +240,7 @@ static void start_pause(struct rpc_stream *stream)
     stream->state = STREAM_PAUSING;
     stream->pause_end_ms = clock_mono_ms() + stream->pause_ms;
     stream->pause_ms =
-        MIN(MAX(2 * stream->pause_ms, PAUSE_MS_MIN), PAUSE_MS_MAX);
+        backoff_next(stream->pause_ms, PAUSE_MS_MIN, PAUSE_MS_MAX);
 }
 
 static void connect_stream(struct rpc_stream *stream)

@@ -23,7 +23,7 @@ int backoff_wait(struct backoff *backoff)
     if (clock_mono_ms() >= backoff->deadline_ms) {
         return -ETIMEDOUT;
     }
-    backoff->pause_ms = MIN(2 * left_ms, backoff->pause_ms_max);
+    backoff->pause_ms = backoff_next(left_ms, 0, backoff->pause_ms_max);
     for (; left_ms > 0; left_ms -= STEP_MS) {
         const struct timespec step = { 0, MIN(left_ms, STEP_MS) * 1000000 };
 
@@ -33,4 +33,10 @@ int backoff_wait(struct backoff *backoff)
         (void)nanosleep(&step, NULL);
     }
     return 0;
+}
+
+int64_t backoff_next(int64_t pause_ms, int64_t min_ms, int64_t max_ms)
+{
+    assert(pause_ms >= 0 && min_ms <= max_ms);
+    return pause_ms > max_ms / 2 ? max_ms : MAX(2 * pause_ms, min_ms);
 }

@@ -26,3 +26,7 @@ struct backoff backoff_until(int64_t deadline_ms, int64_t pause_ms);
 /* Pause before the next attempt, which may thus begin after the deadline.
  * Errors: -ETIMEDOUT the deadline had passed before the call; -EINTR */
 MUST_CHECK int backoff_wait(struct backoff *backoff);
+
+/* The pause that follows `pause_ms`, which is 0 before the first: twice as
+ * long, within the bounds. For retries that a timer schedules. */
+int64_t backoff_next(int64_t pause_ms, int64_t min_ms, int64_t max_ms);

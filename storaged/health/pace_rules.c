@@ -7,6 +7,8 @@
 
 #include <sys/param.h>
 
+#include "common/thread/backoff.h"
+
 #define SEEK_MS           8.0
 #define DISK_BYTES_PER_MS 200e3
 
@@ -111,8 +113,8 @@ void pace_rules_compare_disk(struct disk_pace *pace,
                           now_ms - pace->bad_ms < pace->hold_ms + RELAPSE_MS;
 
         pace->state = DISK_PACE_SLOW;
-        pace->hold_ms =
-            is_relapse ? MIN(2 * pace->hold_ms, HOLD_MS_MAX) : HOLD_MS_MIN;
+        pace->hold_ms = backoff_next(is_relapse ? pace->hold_ms : 0,
+                                     HOLD_MS_MIN, HOLD_MS_MAX);
         pace->bad_ms = now_ms;
     }
 }

@@ -11,6 +11,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "common/thread/backoff.h"
+
 #define VARIABLE "GABION_RESTART"
 
 #define DELAY_MIN_MS 1000
@@ -44,8 +46,7 @@ struct restart restart_plan(const struct restart *last,
 
     if (fault == DATA_FAULT_SPORADIC && last->delay_ms > 0 &&
         now_ms - last->not_before_ms < STABLE_MS) {
-        delay_ms = last->delay_ms < DELAY_MAX_MS / 2 ? 2 * last->delay_ms
-                                                     : DELAY_MAX_MS;
+        delay_ms = backoff_next(last->delay_ms, 0, DELAY_MAX_MS);
     }
     return (struct restart){ delay_ms, now_ms + delay_ms };
 }

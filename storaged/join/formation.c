@@ -14,6 +14,7 @@
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "common/thread/backoff.h"
 #include "common/thread/worker.h"
 #include "storaged/join/formation_file.h"
 
@@ -22,7 +23,7 @@
 #define CALL_MS        2000
 #define SLICE_MS       50 /* how often a round checks for a stop */
 #define BACKOFF_MIN_MS 20
-#define BACKOFF_MAX_MS 1000
+#define BACKOFF_MAX_MS 1280
 
 #define REMIND_MS 30000 /* how often the missing nodes are logged */
 #define NAMES_MAX 200   /* bytes of their ids in a line */
@@ -548,10 +549,10 @@ static int64_t run_round(void *context)
     log_progress(formation);
     if (formation->n_waited_for != n_before ||
         formation->choice != choice_before) {
-        formation->backoff_ms = BACKOFF_MIN_MS;
-    } else if (formation->backoff_ms < BACKOFF_MAX_MS) {
-        formation->backoff_ms *= 2;
+        formation->backoff_ms = 0;
     }
+    formation->backoff_ms =
+        backoff_next(formation->backoff_ms, BACKOFF_MIN_MS, BACKOFF_MAX_MS);
     return formation->backoff_ms;
 }
 

@@ -11,6 +11,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/backoff.h"
 #include "common/thread/worker.h"
 #include "proto/block.pb-c.h"
 #include "storaged/membership/verdict_quorum.h"
@@ -150,17 +151,14 @@ static void waiting_swap(struct garbage *garbage)
 
 static void target_failed(struct target *target, int rc)
 {
-    target->back_off_ms *= 2;
-    if (target->back_off_ms < GARBAGE_BACK_OFF_MIN_MS) {
-        target->back_off_ms = GARBAGE_BACK_OFF_MIN_MS;
+    if (target->back_off_ms == 0) {
         log_warn(
             "cannot delete garbage objects on a node, will retry address=%s "
             "error=\"%s\"",
             rpc_peer_address(target->peer), err_text(rc));
     }
-    if (target->back_off_ms > GARBAGE_BACK_OFF_MAX_MS) {
-        target->back_off_ms = GARBAGE_BACK_OFF_MAX_MS;
-    }
+    target->back_off_ms = backoff_next(
+        target->back_off_ms, GARBAGE_BACK_OFF_MIN_MS, GARBAGE_BACK_OFF_MAX_MS);
     target->retry_ms = clock_mono_ms() + target->back_off_ms;
 }
 

@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rpc/path/path_watch.h"
+#include "common/thread/backoff.h"
 
 struct heal_nodes {
     struct rpc_client *rpc;  /* borrowed */
@@ -129,15 +130,12 @@ static void leave_alone(struct heal_node *node, int rc)
     if (rc == -ETIMEDOUT) {
         node->batch_bytes = 1;
     }
-    node->back_off_ms *= 2;
-    if (node->back_off_ms < HEAL_BACK_OFF_MIN_MS) {
-        node->back_off_ms = HEAL_BACK_OFF_MIN_MS;
+    if (node->back_off_ms == 0) {
         log_debug("repair request failed, will retry address=%s error=%s",
                   rpc_peer_address(node->peer), err_text(rc));
     }
-    if (node->back_off_ms > HEAL_BACK_OFF_MAX_MS) {
-        node->back_off_ms = HEAL_BACK_OFF_MAX_MS;
-    }
+    node->back_off_ms = backoff_next(node->back_off_ms, HEAL_BACK_OFF_MIN_MS,
+                                     HEAL_BACK_OFF_MAX_MS);
     node->retry_ms = clock_mono_ms() + node->back_off_ms;
 }
 

@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/backoff.h"
 #include "common/thread/worker.h"
 #include "storaged/meta/jobs/heal_margins.h"
 #include "storaged/meta/jobs/heal_ops.h"
@@ -634,13 +635,9 @@ static int64_t after_round(struct healer *healer,
         /* All idle healers of the node wake together, and share one poll. */
         return POLL_MS - clock_mono_ms() % POLL_MS;
     }
-    healer->back_off_ms = any_repaired ? 0 : 2 * healer->back_off_ms;
-    if (healer->back_off_ms < HEAL_BACK_OFF_MIN_MS) {
-        healer->back_off_ms = HEAL_BACK_OFF_MIN_MS;
-    }
-    if (healer->back_off_ms > HEAL_BACK_OFF_MAX_MS) {
-        healer->back_off_ms = HEAL_BACK_OFF_MAX_MS;
-    }
+    healer->back_off_ms =
+        backoff_next(any_repaired ? 0 : healer->back_off_ms,
+                     HEAL_BACK_OFF_MIN_MS, HEAL_BACK_OFF_MAX_MS);
     healer->next_round_ms = clock_mono_ms() + healer->back_off_ms;
     return healer->back_off_ms < POLL_MS ? healer->back_off_ms : POLL_MS;
 }

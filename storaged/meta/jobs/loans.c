@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/backoff.h"
 #include "storaged/membership/verdict_quorum.h"
 #include "storaged/meta/query/meta_read_repair.h"
 
@@ -163,9 +164,8 @@ static void run_and_schedule(struct loans_schedule *schedule,
     if (rc != 0) {
         log_failure(shard, rc);
     }
-    schedule->pause_ms =
-        MAX(PAUSE_MIN_MS,
-            is_futile ? MIN(2 * schedule->pause_ms, PAUSE_MAX_MS) : 0);
+    schedule->pause_ms = backoff_next(is_futile ? schedule->pause_ms : 0,
+                                      PAUSE_MIN_MS, PAUSE_MAX_MS);
     end_ms = clock_mono_ms();
     schedule->due_ms =
         end_ms + MAX(schedule->pause_ms, PAUSE_FACTOR * (end_ms - begin_ms));

@@ -3,11 +3,11 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
+#include "common/thread/backoff.h"
 #include "common/thread/worker.h"
 #include "storaged/meta/db/meta_slots.h"
 #include "storaged/meta/jobs/backoff_set.h"
@@ -546,7 +546,7 @@ static int64_t rewriter_step(void *context)
     }
     if (rc == -ENOSPC || rc == -ETIMEDOUT || rc == -EHOSTUNREACH) {
         rewriter->refused_ms =
-            MIN(MAX(2 * rewriter->refused_ms, BACK_OFF_MS), BACK_OFF_MS_MAX);
+            backoff_next(rewriter->refused_ms, BACK_OFF_MS, BACK_OFF_MS_MAX);
         return rewriter->refused_ms;
     }
     rewriter->refused_ms = 0;

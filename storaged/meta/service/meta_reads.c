@@ -10,6 +10,7 @@
 #include "common/container.h"
 #include "common/log.h"
 #include "common/object/policy.h"
+#include "common/thread/backoff.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_find.h"
@@ -494,8 +495,7 @@ static void wait(struct pending *pending)
 {
     int64_t pause_ms = pending->pause_ms;
 
-    pending->pause_ms =
-        2 * pause_ms < PAUSE_MS_MAX ? 2 * pause_ms : PAUSE_MS_MAX;
+    pending->pause_ms = backoff_next(pause_ms, 0, PAUSE_MS_MAX);
     txn_shard_schedule(pending->reads->txns, &pending->timer, pause_ms);
 }
 

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "common/feature.h"
+#include "common/thread/backoff.h"
 #include "storaged/meta/txn/txn_internal.h"
 #include "storaged/meta/txn/txn_steps.h"
 
@@ -146,7 +147,7 @@ void txn_op_back_off(struct txn_coordinator *c,
     int64_t wait_ms = WAIT_MS_MIN;
 
     for (unsigned i = 0; i < client_op->attempts && wait_ms < max_ms; i++) {
-        wait_ms *= 2;
+        wait_ms = backoff_next(wait_ms, 0, max_ms);
     }
     client_op->attempts++;
     client_op->state = TXN_OP_WAIT;
