@@ -54,8 +54,7 @@ struct metadata_config {
     /* For tests; 0 and NULL select the defaults. */
     uint64_t snapshot_entries; /* of struct shard_config */
     uint64_t trailing;         /* of struct raft_node_config */
-    int64_t (*mono_ms)(void);  /* clocks of struct meta_service_config */
-    int64_t (*real_ns)(void);
+    int64_t (*mono_ms)(void);  /* of struct meta_service_config */
 };
 
 /* Errors, described in `msg`: -ENOMEM; -EAGAIN no thread could be created;

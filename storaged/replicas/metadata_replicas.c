@@ -126,7 +126,6 @@ static struct meta_service_config service_config(struct metadata *metadata,
         .channels = metadata->channels,
         .instances = metadata->instances,
         .rpc = metadata->config.rpc,
-        .map = map,
         .copier = metadata->config.copier,
         .keys = metadata->config.keys,
         .node = metadata->config.node,
@@ -137,7 +136,6 @@ static struct meta_service_config service_config(struct metadata *metadata,
         .resign = resign,
         .resign_context = metadata,
         .mono_ms = metadata->config.mono_ms,
-        .real_ns = metadata->config.real_ns,
     };
 }
 

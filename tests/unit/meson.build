@@ -246,6 +246,7 @@ unit_tests = {
   'storaged/meta/snapshot/test_catalog.c': ['lib/shard_world.c'],
   'storaged/meta/shard/test_shard_repair.c': ['lib/file_damage.c', 'lib/metadata_mounts.c',
     'lib/metadata_world.c', 'lib/cut_links.c'],
+  'storaged/meta/shard/test_shard_job.c': [],
   'storaged/meta/shard/test_shard_store.c': ['lib/shard_world.c'],
   'storaged/meta/trash/test_trash_rows.c': ['lib/meta_fixture.c'],
   'storaged/meta/txn/test_txn_coordinator.c': [],

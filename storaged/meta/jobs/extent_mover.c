@@ -19,16 +19,10 @@ static int claim_object(const struct extent_mover *mover,
 {
     struct shard *shard = mover->shard;
     Gabion__ClaimObject body = GABION__CLAIM_OBJECT__INIT;
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard, &reader);
+    int rc = SHARD_QUERY(shard, meta_read_next_object, &body.number);
 
     if (rc == 0) {
-        rc = meta_read_next_object(reader, &body.number);
-        shard_reader_release(shard, reader);
-    }
-    if (rc == 0) {
-        rc = shard_run_op(mover->shard, mover->real_ns(),
-                          GABION__OP__BODY_CLAIM_OBJECT, &body);
+        rc = shard_run_op(mover->shard, GABION__OP__BODY_CLAIM_OBJECT, &body);
     }
     *ret_id =
         (struct object_id){ OBJECT_SESSION_SHARD,
@@ -136,8 +130,7 @@ static int commit(const struct extent_mover *mover,
     body.n_old = moves->n_old;
     body.old = moves->old;
     body.piece = moves->pointers;
-    rc = shard_run_op(mover->shard, mover->real_ns(),
-                      GABION__OP__BODY_MOVE_EXTENTS, &body);
+    rc = shard_run_op(mover->shard, GABION__OP__BODY_MOVE_EXTENTS, &body);
     free(moves);
     return rc;
 }

@@ -18,7 +18,6 @@ struct extent_mover {
     struct shard *shard;           /* borrowed */
     struct object_copier *copier;  /* borrowed */
     struct rate_meter *rate_meter; /* borrowed: counts the bytes moved */
-    int64_t (*real_ns)(void);      /* timestamps the ops */
     bool is_awaited;               /* a client waits for each move */
     bool (*is_stopping)(void *context);
     void *context; /* borrowed, for is_stopping */

@@ -12,7 +12,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
-#include "common/thread/worker.h"
 #include "proto/block.pb-c.h"
 #include "storaged/membership/verdict_quorum.h"
 #include "storaged/meta/jobs/hold_expiry.h"
@@ -63,8 +62,8 @@ struct waiting_list {
 };
 
 struct garbage {
-    struct garbage_config config;
-    struct worker worker;
+    struct shard_job job;
+    struct cluster_map *map; /* counted: that of `targets` */
     struct rpc_queue *queue; /* owned; used by the worker only */
     struct target *targets;  /* owned: one for each node of the map */
     size_t n_calls;          /* in flight */
@@ -97,7 +96,7 @@ static struct target *target_at(struct garbage *garbage,
                                 const struct meta_garbage *object,
                                 unsigned place)
 {
-    const struct cluster_map *map = garbage->config.map;
+    const struct cluster_map *map = garbage->map;
     const struct cluster_node *node;
     struct object_id id;
 
@@ -188,7 +187,7 @@ static void call_start(struct garbage *garbage, struct target *target)
 {
     Gabion__DeleteObjectsRequest request = GABION__DELETE_OBJECTS_REQUEST__INIT;
 
-    request.cluster = garbage->config.map->id;
+    request.cluster = garbage->map->id;
     request.n_object = target->n_objects;
     request.object = target->objects;
     target->call = (struct rpc_call){
@@ -209,10 +208,10 @@ static void call_start(struct garbage *garbage, struct target *target)
  * confirmed. Returns false if there are none. */
 static bool list_objects(struct garbage *garbage)
 {
-    uint32_t width = placement_width(garbage->config.map->placement);
+    uint32_t width = placement_width(garbage->map->placement);
     bool any = false;
 
-    for (size_t i = 0; i < garbage->config.map->n_nodes; i++) {
+    for (size_t i = 0; i < garbage->map->n_nodes; i++) {
         garbage->targets[i].n_objects = 0;
     }
     for (size_t i = 0; i < garbage->n_objects; i++) {
@@ -235,7 +234,7 @@ static bool list_objects(struct garbage *garbage)
 
 static void send_deletions(struct garbage *garbage)
 {
-    size_t n_nodes = garbage->config.map->n_nodes;
+    size_t n_nodes = garbage->map->n_nodes;
 
     for (size_t i = 0; i < n_nodes; i++) {
         if (garbage->targets[i].n_objects > 0) {
@@ -244,8 +243,8 @@ static void send_deletions(struct garbage *garbage)
     }
     while (garbage->n_calls > 0) {
         (void)rpc_queue_wait(garbage->queue, clock_mono_ms() + CALL_WAIT_MS);
-        for (size_t i = 0; worker_is_stopping(&garbage->worker) && i < n_nodes;
-             i++) {
+        for (size_t i = 0;
+             worker_is_stopping(&garbage->job.worker) && i < n_nodes; i++) {
             if (garbage->targets[i].calling) {
                 rpc_call_cancel(&garbage->targets[i].call);
             }
@@ -255,21 +254,14 @@ static void send_deletions(struct garbage *garbage)
 
 /* ------------------------------------------------------------- the portion */
 
-static bool is_stopping(void *context)
-{
-    const struct garbage *garbage = context;
-
-    return worker_is_stopping(&garbage->worker);
-}
-
 /* Remove the objects from the portion that a majority of the replicas does not
  * confirm as garbage. An object that a node has already deleted was confirmed
  * in an earlier pass. */
 static int confirm_portion(struct garbage *garbage)
 {
-    const struct replica_set set = { garbage->config.rpc, garbage->config.map,
-                                     shard_number(garbage->config.shard),
-                                     is_stopping, garbage };
+    const struct replica_set set = { garbage->job.host->rpc, garbage->map,
+                                     shard_number(garbage->job.shard),
+                                     shard_job_should_abort, garbage };
     const struct verdict_claim *next = garbage->claims;
     size_t n_claims = 0;
     size_t n_kept = 0;
@@ -302,7 +294,7 @@ static int confirm_portion(struct garbage *garbage)
 /* Record the nodes that have replied for object `i`. True when all have. */
 static bool note_answers(struct garbage *garbage, size_t i)
 {
-    uint32_t width = placement_width(garbage->config.map->placement);
+    uint32_t width = placement_width(garbage->map->placement);
     bool all = true;
 
     for (unsigned place = 0; place < width; place++) {
@@ -327,8 +319,8 @@ static int forget_objects(struct garbage *garbage,
     body.id = ids;
     body.n_id = n_ids;
     body.long_ago = garbage->long_ago;
-    return shard_run_op(garbage->config.shard, garbage->config.real_ns(),
-                        GABION__OP__BODY_FORGET_OBJECTS, &body);
+    return shard_run_op(garbage->job.shard, GABION__OP__BODY_FORGET_OBJECTS,
+                        &body);
 }
 
 /* Forget the objects of the portion that all nodes have answered for; remember
@@ -362,7 +354,7 @@ static void end_back_offs(struct garbage *garbage)
 {
     int64_t now_ms = clock_mono_ms();
 
-    for (size_t i = 0; i < garbage->config.map->n_nodes; i++) {
+    for (size_t i = 0; i < garbage->map->n_nodes; i++) {
         if (garbage->targets[i].retry_ms <= now_ms) {
             garbage->targets[i].retry_ms = 0;
         }
@@ -375,7 +367,7 @@ static int64_t next_retry_ms(const struct garbage *garbage)
     int64_t now_ms = clock_mono_ms();
     int64_t wait_ms = -1;
 
-    for (size_t i = 0; i < garbage->config.map->n_nodes; i++) {
+    for (size_t i = 0; i < garbage->map->n_nodes; i++) {
         const struct target *target = &garbage->targets[i];
         int64_t left_ms = target->retry_ms - now_ms;
 
@@ -390,15 +382,8 @@ static int64_t next_retry_ms(const struct garbage *garbage)
 static int read_portion(struct garbage *garbage,
                         const struct meta_garbage *after)
 {
-    struct meta_reader *reader;
-    int rc = shard_reader_take(garbage->config.shard, &reader);
-
-    if (rc == 0) {
-        rc = meta_read_garbage(reader, after, GARBAGE_BATCH, garbage->objects,
-                               &garbage->n_objects);
-        shard_reader_release(garbage->config.shard, reader);
-    }
-    return rc;
+    return SHARD_QUERY(garbage->job.shard, meta_read_garbage, after,
+                       GARBAGE_BATCH, garbage->objects, &garbage->n_objects);
 }
 
 /* Create a target for each node of the map, keeping the retry state of known
@@ -407,7 +392,7 @@ static int make_targets(struct garbage *garbage,
                         const struct cluster_map *map,
                         struct target **ret_targets)
 {
-    const struct cluster_map *old = garbage->config.map;
+    const struct cluster_map *old = garbage->map;
     struct target *targets = calloc(map->n_nodes, sizeof *targets);
     int rc = targets != NULL ? 0 : -ENOMEM;
 
@@ -423,7 +408,7 @@ static int make_targets(struct garbage *garbage,
             targets[i].retry_ms = known->retry_ms;
             targets[i].back_off_ms = known->back_off_ms;
         }
-        rc = rpc_client_node(garbage->config.rpc, map->nodes[i].id,
+        rc = rpc_client_node(garbage->job.host->rpc, map->nodes[i].id,
                              map->nodes[i].address, &targets[i].peer);
     }
     if (rc != 0) {
@@ -438,12 +423,11 @@ static int make_targets(struct garbage *garbage,
  * places in the lists may have changed. No call may be in flight. */
 static int follow_map(struct garbage *garbage)
 {
-    const struct cluster_view *view = garbage->config.view;
-    struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
+    struct cluster_map *map = shard_job_map(&garbage->job);
     struct target *targets = NULL;
     int rc = 0;
 
-    if (map != NULL && map->version != garbage->config.map->version) {
+    if (garbage->map == NULL || map->version != garbage->map->version) {
         rc = make_targets(garbage, map, &targets);
     }
     if (targets == NULL) {
@@ -452,8 +436,8 @@ static int follow_map(struct garbage *garbage)
     }
     free(garbage->targets);
     garbage->targets = targets;
-    cluster_map_unref(garbage->config.map);
-    garbage->config.map = map;
+    cluster_map_unref(garbage->map);
+    garbage->map = map;
     for (size_t i = 0; i < garbage->waiting.n; i++) {
         garbage->waiting.items[i].answered = 0;
     }
@@ -466,23 +450,18 @@ static int follow_map(struct garbage *garbage)
  * are never deleted. */
 static int note_mark(struct garbage *garbage)
 {
-    uint32_t orphan_after_s = garbage->config.map->orphan_after_s;
+    uint32_t orphan_after_s = garbage->map->orphan_after_s;
     int64_t after_ms = orphan_after_s > 0
                            ? (int64_t)orphan_after_s * 1000 * FORGOTTEN_FACTOR
                            : FORGOTTEN_MS;
     int64_t now_ms = clock_mono_ms();
-    struct meta_reader *reader;
     uint64_t mark = 0;
     int rc;
 
     if (garbage->mark != 0 && now_ms - garbage->mark_ms < after_ms) {
         return 0;
     }
-    rc = shard_reader_take(garbage->config.shard, &reader);
-    if (rc == 0) {
-        rc = meta_read_next_mark(reader, &mark);
-        shard_reader_release(garbage->config.shard, reader);
-    }
+    rc = SHARD_QUERY(garbage->job.shard, meta_read_next_mark, &mark);
     if (rc == 0) {
         garbage->long_ago = garbage->mark;
         garbage->mark = mark;
@@ -494,15 +473,14 @@ static int note_mark(struct garbage *garbage)
 /* Objects whose last loan ends become garbage. */
 static void collect_loans_and_trash(struct garbage *garbage)
 {
-    const struct object_query query = { garbage->config.rpc,
-                                        garbage->config.map, is_stopping,
-                                        garbage };
+    const struct object_query query = { garbage->job.host->rpc, garbage->map,
+                                        shard_job_should_abort, garbage };
 
     garbage->loans_wait_ms =
-        loans_collect(&garbage->loans, garbage->config.shard, &query);
+        loans_collect(&garbage->loans, garbage->job.shard, &query);
     garbage->trash_wait_ms =
-        trash_expiry_run(garbage->config.shard, &query,
-                         retention_expiry_now_ms(garbage->config.time));
+        trash_expiry_run(garbage->job.shard, &query,
+                         retention_expiry_now_ms(garbage->job.host->time));
 }
 
 static int pass(struct garbage *garbage)
@@ -515,10 +493,10 @@ static int pass(struct garbage *garbage)
         rc = note_mark(garbage);
     }
     if (rc == 0) {
-        rc = hold_expiry_run(&garbage->holds, garbage->config.shard);
+        rc = hold_expiry_run(&garbage->holds, garbage->job.shard);
     }
     if (rc == 0) {
-        rc = retention_expiry_run(garbage->config.shard, garbage->config.time,
+        rc = retention_expiry_run(garbage->job.shard, garbage->job.host->time,
                                   &garbage->retention_wait_ms);
     }
     if (rc != 0) {
@@ -550,7 +528,7 @@ static int pass(struct garbage *garbage)
             send_deletions(garbage);
         }
         rc = settle_portion(garbage);
-    } while (rc == 0 && !worker_is_stopping(&garbage->worker));
+    } while (rc == 0 && !worker_is_stopping(&garbage->job.worker));
     waiting_swap(garbage);
     return rc;
 }
@@ -565,18 +543,10 @@ static int64_t garbage_step(void *context)
 {
     static struct log_limit limit;
     struct garbage *garbage = context;
-    uint64_t dropped;
-    int rc;
+    int rc = pass(garbage);
 
-    if (!garbage->config.serves(garbage->config.context)) {
-        return -1;
-    }
-    rc = pass(garbage);
-    if (rc < 0 && rc != -EREMCHG && rc != -ECANCELED &&
-        log_limit_allow(&limit, 60000, &dropped)) {
-        log_warn("garbage collection failed, will retry error=\"%s\"",
-                 err_text(rc));
-    }
+    shard_job_report(garbage->job.shard, &limit, "garbage collection failed",
+                     rc);
     if (rc < 0) {
         return GARBAGE_BACK_OFF_MAX_MS;
     }
@@ -588,55 +558,6 @@ static int64_t garbage_step(void *context)
 
 /* --------------------------------------------------------------- lifecycle */
 
-int garbage_new(const struct garbage_config *config,
-                struct garbage **ret_garbage)
-{
-    struct garbage *garbage = calloc(1, sizeof *garbage);
-    int rc;
-
-    if (garbage == NULL) {
-        return -ENOMEM;
-    }
-    garbage->config = *config;
-    garbage->config.map = cluster_map_ref(config->map);
-    rc = make_targets(garbage, config->map, &garbage->targets);
-    if (rc == 0) {
-        rc = rpc_queue_new(config->rpc, &garbage->queue);
-    }
-    if (rc < 0) {
-        garbage_free(garbage);
-        return rc;
-    }
-    *ret_garbage = garbage;
-    return 0;
-}
-
-void garbage_free(struct garbage *garbage)
-{
-    if (garbage == NULL) {
-        return;
-    }
-    if (garbage->queue != NULL) {
-        rpc_queue_free(garbage->queue);
-    }
-    free(garbage->waiting.items);
-    free(garbage->next.items);
-    free(garbage->targets);
-    cluster_map_unref(garbage->config.map);
-    free(garbage);
-}
-
-int garbage_start(struct garbage *garbage)
-{
-    return worker_start_shared(&garbage->worker, "garbage", garbage_step,
-                               garbage, GARBAGE_PERIOD_MS);
-}
-
-void garbage_stop(struct garbage *garbage)
-{
-    worker_stop(&garbage->worker);
-}
-
 void garbage_hold_packs(struct garbage *garbage, uint32_t ms)
 {
     atomic_store(&garbage->held_until_ms,
@@ -646,5 +567,36 @@ void garbage_hold_packs(struct garbage *garbage, uint32_t ms)
 
 void garbage_wake(struct garbage *garbage)
 {
-    worker_wake_in(&garbage->worker, GATHER_MS);
+    worker_wake_in(&garbage->job.worker, GATHER_MS);
 }
+
+static int init_job(void *state)
+{
+    struct garbage *garbage = state;
+    int rc = follow_map(garbage);
+
+    return rc != 0 ? rc
+                   : rpc_queue_new(garbage->job.host->rpc, &garbage->queue);
+}
+
+static void close_job(void *state)
+{
+    struct garbage *garbage = state;
+
+    if (garbage->queue != NULL) {
+        rpc_queue_free(garbage->queue);
+    }
+    free(garbage->waiting.items);
+    free(garbage->next.items);
+    free(garbage->targets);
+    cluster_map_unref(garbage->map);
+}
+
+const struct shard_job_type garbage_job = {
+    .name = "garbage",
+    .size = sizeof(struct garbage),
+    .pause_ms = GARBAGE_PERIOD_MS,
+    .lead = garbage_step,
+    .init = init_job,
+    .close = close_job,
+};

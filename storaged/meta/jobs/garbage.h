@@ -18,14 +18,7 @@
  * collector remembers which nodes have already replied for a waiting object. */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "cluster/map/cluster_map.h"
-#include "common/err.h"
-#include "common/rpc/rpc_client.h"
-#include "storaged/meta/shard/shard.h"
-#include "storaged/state/cluster_view.h"
+#include "storaged/meta/shard/shard_job.h"
 
 #define GARBAGE_BATCH           1024u /* objects per DeleteObjects */
 #define GARBAGE_PERIOD_MS       1000  /* minimum time between passes */
@@ -33,33 +26,9 @@
 #define GARBAGE_BACK_OFF_MAX_MS 60000
 #define GARBAGE_HOLD_MAX_MS     60000u
 
-struct garbage;
+struct garbage; /* the state of the job */
 
-struct garbage_config {
-    struct shard *shard;      /* borrowed */
-    struct agreed_time *time; /* borrowed; NULL: the local clock */
-    struct rpc_client *rpc;   /* borrowed */
-    struct cluster_map *map;  /* reference-counted: initial map */
-    /* borrowed: provides the newest map; NULL: always use `map` */
-    const struct cluster_view *view;
-    int64_t (*real_ns)(void); /* timestamps the collector's ops */
-
-    /* Returns whether this replica is the leader. */
-    bool (*serves)(void *context);
-    void *context; /* borrowed, for serves */
-};
-
-/* Errors: -ENOMEM; -EINVAL the map contains an invalid address */
-MUST_CHECK int garbage_new(const struct garbage_config *config,
-                           struct garbage **ret_garbage);
-
-/* Start the thread. Errors: -EAGAIN, -ENOMEM it cannot be created */
-MUST_CHECK int garbage_start(struct garbage *garbage);
-
-/* Stop the thread and cancel RPCs in flight. Call it before shard_stop(). Does
- * nothing if the collector was not started. */
-void garbage_stop(struct garbage *garbage);
-void garbage_free(struct garbage *garbage); /* NULL is allowed */
+extern const struct shard_job_type garbage_job;
 
 /* For the next `ms`, at most GARBAGE_HOLD_MAX_MS, delete no object that becomes
  * garbage from now on. This replaces an earlier hold. Any thread. */

@@ -73,14 +73,9 @@ void heal_margins_reset(struct heal_margins *margins)
 
 int heal_margins_begin_round(struct heal_margins *margins, struct shard *shard)
 {
-    struct meta_reader *reader;
     uint64_t next_mark = 0;
-    int rc = shard_reader_take(shard, &reader);
+    int rc = SHARD_QUERY(shard, meta_read_next_mark, &next_mark);
 
-    if (rc == 0) {
-        rc = meta_read_next_mark(reader, &next_mark);
-        shard_reader_release(shard, reader);
-    }
     (void)pthread_mutex_lock(&margins->lock);
     begin_survey(&margins->next, next_mark);
     (void)pthread_mutex_unlock(&margins->lock);

@@ -9,7 +9,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
-#include "common/thread/worker.h"
 #include "storaged/meta/jobs/heal_margins.h"
 #include "storaged/meta/jobs/heal_ops.h"
 #include "storaged/meta/jobs/heal_verify.h"
@@ -43,11 +42,10 @@
 #define BATCH_BYTES (1u << 30)
 
 struct healer {
-    struct healer_config config;
-    struct worker worker;
-    struct cluster_map *map;      /* counted: the map of `nodes` */
-    struct heal_nodes *nodes;     /* owned */
-    struct heal_work *work;       /* owned */
+    struct shard_job job;
+    struct cluster_map *map;  /* counted: the map of `nodes` */
+    struct heal_nodes *nodes; /* owned */
+    struct heal_work work;
     struct heal_verify *verify;   /* owned */
     struct heal_margins *margins; /* owned */
     int64_t next_verify_ms;       /* no pass for unverified nodes before then */
@@ -65,19 +63,12 @@ struct healer {
     uint64_t begin_repaired; /* n_repaired at begin_ms */
     uint64_t begin_bytes;    /* n_bytes at begin_ms */
     struct rate_meter rate_meter;
-    pthread_mutex_t lock;   /* guards what follows */
+
+    /* Guarded by the job's lock. */
     bool is_pass_requested; /* a pass is to begin now */
     bool is_passing;        /* a pass is in progress */
     uint64_t n_passes;      /* completed */
 };
-
-static bool is_stopping(void *context)
-{
-    const struct healer *healer = context;
-
-    return worker_is_stopping(&healer->worker) ||
-           !healer->config.serves(healer->config.context);
-}
 
 /* -------------------------------------------------------------------- speed */
 
@@ -100,21 +91,13 @@ uint64_t healer_n_passes(struct healer *healer)
 {
     uint64_t n;
 
-    (void)pthread_mutex_lock(&healer->lock);
+    (void)pthread_mutex_lock(&healer->job.lock);
     n = healer->n_passes;
-    (void)pthread_mutex_unlock(&healer->lock);
+    (void)pthread_mutex_unlock(&healer->job.lock);
     return n;
 }
 
 /* ---------------------------------------------------------------------- ops */
-
-/* Errors: -ESTALE the shard's target layout has changed; those of shard_run()
- */
-static int run_op(struct healer *healer, Gabion__Op__BodyCase which, void *body)
-{
-    return shard_run_op(healer->config.shard, healer->config.real_ns(), which,
-                        body);
-}
 
 static int set_layout(struct healer *healer, uint64_t layout, uint64_t pass)
 {
@@ -122,7 +105,7 @@ static int set_layout(struct healer *healer, uint64_t layout, uint64_t pass)
 
     body.layout = layout;
     body.pass = pass;
-    return run_op(healer, GABION__OP__BODY_SET_LAYOUT, &body);
+    return shard_run_op(healer->job.shard, GABION__OP__BODY_SET_LAYOUT, &body);
 }
 
 static int run_marks(struct healer *healer, struct heal_marks *marks)
@@ -130,7 +113,8 @@ static int run_marks(struct healer *healer, struct heal_marks *marks)
     if (marks->body.n_object == 0) {
         return 0;
     }
-    return run_op(healer, GABION__OP__BODY_MARK_OBJECTS, &marks->body);
+    return shard_run_op(healer->job.shard, GABION__OP__BODY_MARK_OBJECTS,
+                        &marks->body);
 }
 
 static int run_settled(struct healer *healer, struct heal_settlements *settled)
@@ -139,24 +123,16 @@ static int run_settled(struct healer *healer, struct heal_settlements *settled)
         return 0;
     }
     settled->body.layout = healer->layout;
-    return run_op(healer, GABION__OP__BODY_SETTLE_OBJECTS, &settled->body);
+    return shard_run_op(healer->job.shard, GABION__OP__BODY_SETTLE_OBJECTS,
+                        &settled->body);
 }
 
 /* ---------------------------------------------------------------- the map */
 
-/* The caller releases the map. */
-static struct cluster_map *newest_map(const struct healer *healer)
-{
-    const struct cluster_view *view = healer->config.view;
-
-    return view != NULL ? view->map(view->context)
-                        : cluster_map_ref(healer->config.map);
-}
-
 /* Whether the newest map has a different layout. */
 static bool is_outdated(const struct healer *healer)
 {
-    struct cluster_map *map = newest_map(healer);
+    struct cluster_map *map = shard_job_map(&healer->job);
     bool is = cluster_map_layout(map) != healer->layout;
 
     cluster_map_unref(map);
@@ -165,7 +141,7 @@ static bool is_outdated(const struct healer *healer)
 
 static int follow_map(struct healer *healer)
 {
-    struct cluster_map *map = newest_map(healer);
+    struct cluster_map *map = shard_job_map(&healer->job);
     int rc = 0;
 
     if (map == healer->map) {
@@ -183,9 +159,10 @@ static int follow_map(struct healer *healer)
     cluster_map_unref(healer->map);
     healer->map = map;
     healer->layout = cluster_map_layout(map);
-    healer->work->placement = map->placement;
-    healer->work->layout = healer->layout;
-    healer->work->bytes_per_s_max = map->repair_bytes_per_s;
+    healer->work.cluster = map->id;
+    healer->work.placement = map->placement;
+    healer->work.layout = healer->layout;
+    healer->work.bytes_per_s_max = map->repair_bytes_per_s;
     healer->next_round_ms = 0;
     return 0;
 }
@@ -193,11 +170,11 @@ static int follow_map(struct healer *healer)
 /* Whether more nodes are up than at the last check. */
 static bool have_nodes_returned(struct healer *healer)
 {
-    const struct cluster_view *view = healer->config.view;
+    const struct cluster_view *view = healer->job.host->view;
     size_t n_up = 0;
     bool any;
 
-    for (size_t i = 0; view != NULL && i < healer->map->n_nodes; i++) {
+    for (size_t i = 0; i < healer->map->n_nodes; i++) {
         n_up += view->is_up(view->context, healer->map->nodes[i].id);
     }
     any = n_up > healer->n_up;
@@ -248,9 +225,9 @@ static int publish_verified(struct healer *healer, bool has_ended)
     Gabion__MarkObjects *update =
         heal_verify_get_update(healer->verify, has_ended);
 
-    return update != NULL
-               ? run_op(healer, GABION__OP__BODY_MARK_OBJECTS, update)
-               : 0;
+    return update != NULL ? shard_run_op(healer->job.shard,
+                                         GABION__OP__BODY_MARK_OBJECTS, update)
+                          : 0;
 }
 
 void healer_apply_marks(struct healer *healer, const Gabion__MarkObjects *op)
@@ -263,7 +240,7 @@ void healer_report_margins(struct healer *healer,
                            struct meta_reader *reader,
                            Gabion__ShardStatsReply *reply)
 {
-    struct cluster_map *map = newest_map(healer);
+    struct cluster_map *map = shard_job_map(&healer->job);
 
     if (reply->n_repair > 0 && reply->layout == cluster_map_layout(map)) {
         heal_margins_report(healer->margins, reader, map, reply);
@@ -295,7 +272,7 @@ static int read_batch(struct healer *healer,
                       size_t *ret_n)
 {
     struct meta_reader *reader;
-    int rc = shard_reader_take(healer->config.shard, &reader);
+    int rc = shard_reader_take(healer->job.shard, &reader);
 
     if (rc != 0) {
         return rc;
@@ -307,14 +284,14 @@ static int read_batch(struct healer *healer,
         rc = meta_read_objects(reader, pass->n_objects > 0 ? &pass->last : NULL,
                                HEAL_BATCH, ret_stored, ret_n);
     }
-    shard_reader_release(healer->config.shard, reader);
+    shard_reader_release(healer->job.shard, reader);
     return rc;
 }
 
 /* Scan the next batch. `*ret_done`: no objects were left. */
 static int scan_batch(struct healer *healer, struct pass *pass, bool *ret_done)
 {
-    struct heal_work *work = healer->work;
+    struct heal_work *work = &healer->work;
     struct heal_marks marks = { .body = GABION__MARK_OBJECTS__INIT };
     struct meta_stored_object stored[HEAL_BATCH];
     int rc = read_batch(healer, pass, stored, &work->n);
@@ -356,16 +333,16 @@ static int random_number(uint64_t *ret_number)
 
 static void set_passing(struct healer *healer, bool is_passing)
 {
-    (void)pthread_mutex_lock(&healer->lock);
+    (void)pthread_mutex_lock(&healer->job.lock);
     healer->is_passing = is_passing;
-    (void)pthread_mutex_unlock(&healer->lock);
+    (void)pthread_mutex_unlock(&healer->job.lock);
 }
 
 static void count_pass(struct healer *healer)
 {
-    (void)pthread_mutex_lock(&healer->lock);
+    (void)pthread_mutex_lock(&healer->job.lock);
     healer->n_passes++;
-    (void)pthread_mutex_unlock(&healer->lock);
+    (void)pthread_mutex_unlock(&healer->job.lock);
 }
 
 /* List the objects since `pass->since_ms`. If that is not possible, the pass
@@ -375,7 +352,7 @@ static void list_recent(struct healer *healer, struct pass *pass)
     int64_t margin_ms = pass->only_verifies ? 0 : RECENT_MARGIN_MS;
     struct meta_reader *reader;
     int rc = pass->since_ms != HEAL_VERIFY_ALL
-                 ? shard_reader_take(healer->config.shard, &reader)
+                 ? shard_reader_take(healer->job.shard, &reader)
                  : -ERANGE;
 
     if (rc == 0) {
@@ -385,7 +362,7 @@ static void list_recent(struct healer *healer, struct pass *pass)
             rc =
                 meta_read_recent_objects(reader, pass->since_ms, &pass->recent);
         }
-        shard_reader_release(healer->config.shard, reader);
+        shard_reader_release(healer->job.shard, reader);
     }
     if (rc != 0) {
         pass->since_ms = HEAL_VERIFY_ALL;
@@ -416,7 +393,7 @@ static int run_pass(struct healer *healer, struct pass *pass)
                     (is_done && pass->only_verifies))) {
         log_info("block scan finished shard=%" PRIu32 " objects=%" PRIu64
                  " marked=%" PRIu64 " layout=%s ms=%" PRId64,
-                 shard_number(healer->config.shard), pass->n_objects,
+                 shard_number(healer->job.shard), pass->n_objects,
                  pass->n_marked, pass->number != 0 ? "new" : "old",
                  clock_mono_ms() - begin_ms);
     }
@@ -467,15 +444,11 @@ static int run_return_pass(struct healer *healer)
 static int run_due_pass(struct healer *healer)
 {
     struct pass pass = { .since_ms = HEAL_VERIFY_ALL };
-    struct meta_reader *reader;
     uint64_t layout;
     uint64_t number;
-    int rc = shard_reader_take(healer->config.shard, &reader);
+    int rc = SHARD_QUERY(healer->job.shard, meta_read_target_layout, &layout,
+                         &number);
 
-    if (rc == 0) {
-        rc = meta_read_target_layout(reader, &layout, &number);
-        shard_reader_release(healer->config.shard, reader);
-    }
     if (rc == 0 && (layout != healer->layout || number != 0)) {
         rc = switch_layout(healer);
     } else if (rc == 0 && clock_mono_ms() >= healer->next_pass_ms) {
@@ -500,19 +473,19 @@ static int read_marked(struct healer *healer,
                        struct heal_settlements *settled,
                        size_t *ret_n)
 {
-    struct heal_work *work = healer->work;
+    struct heal_work *work = &healer->work;
     struct meta_stored_object stored[HEAL_BATCH];
     struct meta_reader *reader;
     uint64_t bytes = 0;
     size_t n = 0;
-    int rc = shard_reader_take(healer->config.shard, &reader);
+    int rc = shard_reader_take(healer->job.shard, &reader);
 
     if (rc != 0) {
         return rc;
     }
     rc = meta_read_repairs(reader, last->mark != 0 ? last : NULL, HEAL_BATCH,
                            stored, &n);
-    shard_reader_release(healer->config.shard, reader);
+    shard_reader_release(healer->job.shard, reader);
     work->n = 0;
     *ret_n = 0;
     for (size_t i = 0; i < n && rc == 0 && bytes < BATCH_BYTES; i++) {
@@ -531,7 +504,7 @@ static int read_marked(struct healer *healer,
 /* Unmark the batch's complete objects, and update the margins of the others. */
 static int record_batch(struct healer *healer, struct heal_settlements *settled)
 {
-    const struct heal_work *work = healer->work;
+    const struct heal_work *work = &healer->work;
     struct heal_marks marks = { .body = GABION__MARK_OBJECTS__INIT };
     int rc;
 
@@ -558,7 +531,7 @@ static void log_begin(struct healer *healer)
     healer->begin_repaired = healer->n_repaired;
     rate_meter_begin(&healer->rate_meter);
     log_info("repairing missing or misplaced blocks shard=%" PRIu32,
-             shard_number(healer->config.shard));
+             shard_number(healer->job.shard));
 }
 
 /* Repair the next batch of marked objects; `*ret_n` is their number. */
@@ -569,14 +542,14 @@ static int heal_batch(struct healer *healer,
     struct heal_settlements settled = { .body = GABION__SETTLE_OBJECTS__INIT };
     int rc = read_marked(healer, last, &settled, ret_n);
 
-    if (rc == 0 && healer->work->n > 0 && healer->begin_ms == 0) {
+    if (rc == 0 && healer->work.n > 0 && healer->begin_ms == 0) {
         log_begin(healer);
     }
-    if (rc == 0 && healer->work->n > 0) {
-        rc = heal_work_locate(healer->work, true);
+    if (rc == 0 && healer->work.n > 0) {
+        rc = heal_work_locate(&healer->work, true);
     }
-    if (rc == 0 && healer->work->n > 0) {
-        rc = heal_work_restore(healer->work);
+    if (rc == 0 && healer->work.n > 0) {
+        rc = heal_work_restore(&healer->work);
     }
     if (rc == 0) {
         rc = record_batch(healer, &settled);
@@ -592,7 +565,7 @@ static void log_end(struct healer *healer)
 {
     log_info("block repair finished shard=%" PRIu32 " objects=%" PRIu64
              " bytes=%" PRIu64 " ms=%" PRId64,
-             shard_number(healer->config.shard),
+             shard_number(healer->job.shard),
              healer->n_repaired - healer->begin_repaired,
              healer->n_bytes - healer->begin_bytes,
              clock_mono_ms() - healer->begin_ms);
@@ -606,7 +579,7 @@ static int run_round(struct healer *healer, uint64_t *ret_n_left)
     uint64_t n_repaired = healer->n_repaired;
     uint64_t n_seen = 0;
     size_t n = 1;
-    int rc = heal_margins_begin_round(healer->margins, healer->config.shard);
+    int rc = heal_margins_begin_round(healer->margins, healer->job.shard);
 
     while (rc == 0 && n > 0) {
         rc = heal_batch(healer, &last, &n);
@@ -648,11 +621,11 @@ uint64_t healer_request_pass(struct healer *healer)
 {
     uint64_t pass;
 
-    (void)pthread_mutex_lock(&healer->lock);
+    (void)pthread_mutex_lock(&healer->job.lock);
     healer->is_pass_requested = true;
     pass = healer->n_passes + (healer->is_passing ? 2 : 1);
-    (void)pthread_mutex_unlock(&healer->lock);
-    worker_wake(&healer->worker);
+    (void)pthread_mutex_unlock(&healer->job.lock);
+    worker_wake(&healer->job.worker);
     return pass;
 }
 
@@ -661,10 +634,10 @@ static bool take_pass_request(struct healer *healer)
 {
     bool is_pass_requested;
 
-    (void)pthread_mutex_lock(&healer->lock);
+    (void)pthread_mutex_lock(&healer->job.lock);
     is_pass_requested = healer->is_pass_requested;
     healer->is_pass_requested = false;
-    (void)pthread_mutex_unlock(&healer->lock);
+    (void)pthread_mutex_unlock(&healer->job.lock);
     return is_pass_requested;
 }
 
@@ -699,98 +672,72 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
     return rc;
 }
 
+static int64_t follow(void *context)
+{
+    struct healer *healer = context;
+
+    healer->begin_ms = 0;
+    healer->n_up = 0;
+    heal_margins_reset(healer->margins);
+    return WORKER_NO_TIMER;
+}
+
 static int64_t healer_step(void *context)
 {
     static struct log_limit limit;
     struct healer *healer = context;
     int64_t wait_ms;
-    uint64_t dropped;
-    int rc;
+    int rc = heal(healer, &wait_ms);
 
-    if (!healer->config.serves(healer->config.context)) {
-        healer->begin_ms = 0;
-        healer->n_up = 0;
-        heal_margins_reset(healer->margins);
-        return -1;
-    }
-    rc = heal(healer, &wait_ms);
     if (rc == -EAGAIN || rc == -ESTALE) {
         return 0; /* there is a newer layout, or an unverified node */
     }
-    if (rc != 0 && rc != -EREMCHG && rc != -ECANCELED &&
-        log_limit_allow(&limit, 60000, &dropped)) {
-        log_warn("cannot repair objects, will retry error=\"%s\"",
-                 err_text(rc));
-    }
+    shard_job_report(healer->job.shard, &limit, "cannot repair objects", rc);
     return wait_ms;
 }
 
 /* --------------------------------------------------------------- lifecycle */
 
-int healer_new(const struct healer_config *config, struct healer **ret_healer)
+void healer_wake(struct healer *healer)
 {
-    struct healer *healer = calloc(1, sizeof *healer);
-    int rc;
-
-    if (healer == NULL) {
-        return -ENOMEM;
-    }
-    rate_meter_init(&healer->rate_meter);
-    healer->config = *config;
-    healer->config.map = cluster_map_ref(config->map);
-    healer->next_pass_ms = clock_mono_ms() + PASS_PERIOD_MS;
-    healer->work = calloc(1, sizeof *healer->work);
-    rc = healer->work != NULL ? heal_nodes_new(config->rpc, &healer->nodes)
-                              : -ENOMEM;
-    if (rc == 0) {
-        rc = heal_verify_new(config->instances, &healer->verify);
-    }
-    if (rc == 0) {
-        rc = heal_margins_new(&healer->margins);
-    }
-    if (rc != 0) {
-        healer_free(healer);
-        return rc;
-    }
-    healer->work->nodes = healer->nodes;
-    healer->work->cluster = config->map->id;
-    healer->work->is_stopping = is_stopping;
-    healer->work->restored = note_restored;
-    healer->work->context = healer;
-    *ret_healer = healer;
-    return 0;
+    worker_wake(&healer->job.worker);
 }
 
-void healer_free(struct healer *healer)
+static int init_job(void *state)
 {
-    if (healer == NULL) {
-        return;
+    struct healer *healer = state;
+    int rc = heal_nodes_new(healer->job.host->rpc, &healer->nodes);
+
+    rate_meter_init(&healer->rate_meter);
+    healer->next_pass_ms = clock_mono_ms() + PASS_PERIOD_MS;
+    healer->work.nodes = healer->nodes;
+    healer->work.is_stopping = shard_job_should_abort;
+    healer->work.restored = note_restored;
+    healer->work.context = healer;
+    if (rc == 0) {
+        rc = heal_verify_new(healer->job.host->instances, &healer->verify);
     }
+    return rc != 0 ? rc : heal_margins_new(&healer->margins);
+}
+
+static void close_job(void *state)
+{
+    struct healer *healer = state;
+
     heal_margins_free(healer->margins);
     heal_verify_free(healer->verify);
     heal_nodes_free(healer->nodes);
-    if (healer->work != NULL) {
-        heal_work_clear(healer->work);
-    }
-    free(healer->work);
+    heal_work_clear(&healer->work);
     cluster_map_unref(healer->map);
-    cluster_map_unref(healer->config.map);
     rate_meter_close(&healer->rate_meter);
-    free(healer);
 }
 
-int healer_start(struct healer *healer)
-{
-    return worker_start_shared(&healer->worker, "healer", healer_step, healer,
-                               PERIOD_MS);
-}
-
-void healer_stop(struct healer *healer)
-{
-    worker_stop(&healer->worker);
-}
-
-void healer_wake(struct healer *healer)
-{
-    worker_wake(&healer->worker);
-}
+const struct shard_job_type healer_job = {
+    .name = "healer",
+    .size = sizeof(struct healer),
+    .pause_ms = PERIOD_MS,
+    .lead = healer_step,
+    .follow = follow,
+    .init = init_job,
+    .close = close_job,
+};

@@ -20,45 +20,12 @@
  *           up to HEAL_BACK_OFF_MAX_MS or when a node returns. */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
-
-#include "cluster/map/cluster_map.h"
-#include "common/err.h"
-#include "common/rpc/rpc_client.h"
 #include "proto/metadata.pb-c.h"
-#include "storaged/meta/jobs/instance_poll.h"
-#include "storaged/meta/shard/shard.h"
-#include "storaged/state/cluster_view.h"
+#include "storaged/meta/shard/shard_job.h"
 
-struct healer;
+struct healer; /* the state of the job */
 
-struct healer_config {
-    struct shard *shard;             /* borrowed */
-    struct rpc_client *rpc;          /* borrowed */
-    struct instance_poll *instances; /* borrowed */
-    struct cluster_map *map;         /* reference-counted: initial map */
-    /* borrowed: provides the newest map; NULL: always use `map` */
-    const struct cluster_view *view;
-    int64_t (*real_ns)(void); /* timestamps the healer's ops */
-
-    /* Returns whether this replica is the leader. */
-    bool (*serves)(void *context);
-    void *context; /* borrowed, for serves */
-};
-
-/* Errors: -ENOMEM */
-MUST_CHECK int healer_new(const struct healer_config *config,
-                          struct healer **ret_healer);
-
-/* Start the thread. Errors: -EAGAIN, -ENOMEM it cannot be created */
-MUST_CHECK int healer_start(struct healer *healer);
-
-/* Stop the thread and cancel RPCs in flight; nodes still complete the requests
- * they have received. Call it before shard_stop(). Does nothing if the healer
- * was not started. */
-void healer_stop(struct healer *healer);
-void healer_free(struct healer *healer); /* NULL is allowed */
+extern const struct shard_job_type healer_job;
 
 /* Signal that objects may have been marked or the map may have changed. Cheap;
  * any thread. */

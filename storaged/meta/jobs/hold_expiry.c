@@ -7,27 +7,14 @@
 
 #define SWEEP_MS 1000
 
-static int read_holds(struct shard *shard, struct meta_holds *ret_holds)
-{
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard, &reader);
-
-    if (rc == 0) {
-        rc = meta_read_holds(reader, ret_holds);
-        shard_reader_release(shard, reader);
-    }
-    return rc;
-}
-
 /* Apply the change, and read the holds again. */
 static int run_op(struct shard *shard,
                   Gabion__ChangeHold *change,
                   struct meta_holds *ret_holds)
 {
-    int rc = shard_run_op(shard, clock_real_ns(), GABION__OP__BODY_CHANGE_HOLD,
-                          change);
+    int rc = shard_run_op(shard, GABION__OP__BODY_CHANGE_HOLD, change);
 
-    return rc != 0 ? rc : read_holds(shard, ret_holds);
+    return rc != 0 ? rc : SHARD_QUERY(shard, meta_read_holds, ret_holds);
 }
 
 /* Deduct the time since `seen_ms` from the holds whose time has not been set
@@ -82,7 +69,7 @@ static int64_t wait_ms(const struct hold_expiry *expiry,
 int hold_expiry_run(struct hold_expiry *expiry, struct shard *shard)
 {
     struct meta_holds holds = { 0 };
-    int rc = read_holds(shard, &holds);
+    int rc = SHARD_QUERY(shard, meta_read_holds, &holds);
 
     if (rc == 0 && wait_ms(expiry, &holds) == 0) {
         rc = age(expiry, shard, &holds);

@@ -1,15 +1,14 @@
 #include "storaged/meta/jobs/loans.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "common/log.h"
 #include "common/thread/backoff.h"
 #include "storaged/membership/verdict_quorum.h"
 #include "storaged/meta/query/meta_read_repair.h"
+#include "storaged/meta/shard/shard_job.h"
 
 #define BATCH CLASSIFY_OBJECTS_MAX
 
@@ -18,8 +17,6 @@
 #define PAUSE_MIN_MS 2000
 #define PAUSE_MAX_MS 30000
 #define PAUSE_FACTOR 10
-
-#define LOG_PERIOD_MS 60000
 
 struct pass {
     struct shard *shard;              /* borrowed */
@@ -55,9 +52,9 @@ static int end_confirmed(struct pass *pass, uint32_t borrower, size_t n)
         }
     }
     pass->n_ended += body.n_loan;
-    return body.n_loan == 0 ? 0
-                            : shard_run_op(pass->shard, clock_real_ns(),
-                                           GABION__OP__BODY_END_LOANS, &body);
+    return body.n_loan == 0
+               ? 0
+               : shard_run_op(pass->shard, GABION__OP__BODY_END_LOANS, &body);
 }
 
 /* End those of the `n` queried loans that `borrower` has refused. */
@@ -113,13 +110,8 @@ static int run_pass(struct pass *pass)
     int rc = 0;
 
     while (rc == 0 && n == BATCH) {
-        struct meta_reader *reader;
-
-        rc = shard_reader_take(pass->shard, &reader);
-        if (rc == 0) {
-            rc = meta_read_costly_loans(reader, &after, BATCH, pass->loans, &n);
-            shard_reader_release(pass->shard, reader);
-        }
+        rc = SHARD_QUERY(pass->shard, meta_read_costly_loans, &after, BATCH,
+                         pass->loans, &n);
         if (rc == 0 && n > 0) {
             after = pass->loans[n - 1];
             pass->n_listed += n;
@@ -129,23 +121,11 @@ static int run_pass(struct pass *pass)
     return rc;
 }
 
-static void log_failure(struct shard *shard, int rc)
-{
-    static struct log_limit limit;
-    uint64_t n_dropped;
-
-    if (rc != -EREMCHG && rc != -ECANCELED &&
-        log_limit_allow(&limit, LOG_PERIOD_MS, &n_dropped)) {
-        log_warn("cannot check the objects lent to other shards, will retry "
-                 "shard=%" PRIu32 " error=\"%s\"",
-                 shard_number(shard), err_text(rc));
-    }
-}
-
 static void run_and_schedule(struct loans_schedule *schedule,
                              struct shard *shard,
                              const struct object_query *query)
 {
+    static struct log_limit limit;
     struct pass *pass = malloc(sizeof *pass);
     int64_t begin_ms = clock_mono_ms();
     bool is_futile = false;
@@ -161,9 +141,8 @@ static void run_and_schedule(struct loans_schedule *schedule,
         schedule->is_wanted = rc != 0 || pass->n_listed > pass->n_ended;
         free(pass);
     }
-    if (rc != 0) {
-        log_failure(shard, rc);
-    }
+    shard_job_report(shard, &limit,
+                     "cannot check the objects lent to other shards", rc);
     schedule->pause_ms = backoff_next(is_futile ? schedule->pause_ms : 0,
                                       PAUSE_MIN_MS, PAUSE_MAX_MS);
     end_ms = clock_mono_ms();

@@ -37,14 +37,7 @@ struct window {
 
 static int is_upgrading(struct shard *shard, bool *ret_is_upgrading)
 {
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard, &reader);
-
-    if (rc == 0) {
-        rc = meta_read_inline_is_upgrading(reader, ret_is_upgrading);
-        shard_reader_release(shard, reader);
-    }
-    return rc;
+    return SHARD_QUERY(shard, meta_read_inline_is_upgrading, ret_is_upgrading);
 }
 
 int packer_upgrade(const struct extent_mover *mover)
@@ -57,8 +50,7 @@ int packer_upgrade(const struct extent_mover *mover)
     while ((rc = is_upgrading(mover->shard, &has_steps)) == 0 && has_steps) {
         rc = mover->is_stopping(mover->context)
                  ? -ECANCELED
-                 : shard_run_op(mover->shard, mover->real_ns(),
-                                GABION__OP__BODY_MIGRATE, &step);
+                 : shard_run_op(mover->shard, GABION__OP__BODY_MIGRATE, &step);
         if (rc != 0) {
             break;
         }
@@ -313,18 +305,12 @@ static int examine_file(const struct packer_scan *scan,
                         const struct packer_file *file,
                         struct window *window)
 {
-    struct shard *shard = scan->mover->shard;
     struct meta_inline_item *items = NULL;
-    struct meta_reader *reader;
     uint64_t size = 0;
     size_t n = 0;
-    int rc = shard_reader_take(shard, &reader);
+    int rc = SHARD_QUERY(scan->mover->shard, meta_read_inline_of_file,
+                         file->ino, file->end, REQUESTED_MAX, &items, &n);
 
-    if (rc == 0) {
-        rc = meta_read_inline_of_file(reader, file->ino, file->end,
-                                      REQUESTED_MAX, &items, &n);
-        shard_reader_release(shard, reader);
-    }
     for (size_t i = 0; i < n; i++) {
         size += items[i].length;
     }

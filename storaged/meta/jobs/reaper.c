@@ -3,13 +3,12 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdbool.h>
-#include <stdlib.h>
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/worker.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_cut.h"
+#include "storaged/meta/session/sessions.h"
 #include "storaged/meta/snapshot/rows/history_report.h"
 
 /* Maximum orphans per log entry, because other ops wait for it. */
@@ -34,19 +33,13 @@
  * that nothing could be committed, which also blocks heartbeats. */
 #define LATE_MS (REAPER_PERIOD_MS + REAP_MS + PRUNE_MS + 2000)
 
-struct reaper {
-    struct reaper_config config;
-    struct worker worker;
-};
-
-static int run_reap(struct reaper *reaper, Gabion__ReapOrphans *body)
+static int run_reap(struct shard_job *reaper, Gabion__ReapOrphans *body)
 {
-    return shard_run_op(reaper->config.shard, reaper->config.real_ns(),
-                        GABION__OP__BODY_REAP_ORPHANS, body);
+    return shard_run_op(reaper->shard, GABION__OP__BODY_REAP_ORPHANS, body);
 }
 
 /* Returns whether the session has been closed. */
-static bool close_session(struct reaper *reaper, uint64_t id)
+static bool close_session(struct shard_job *reaper, uint64_t id)
 {
     Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
     Gabion__Op op = GABION__OP__INIT;
@@ -54,19 +47,19 @@ static bool close_session(struct reaper *reaper, uint64_t id)
     int rc;
 
     body.expired = true;
-    op.now_ns = reaper->config.real_ns();
+    op.now_ns = clock_real_ns();
     op.session = id;
     op.body_case = GABION__OP__BODY_CLOSE_SESSION;
     op.close_session = &body;
-    rc = shard_run(reaper->config.shard, &op, &error);
+    rc = shard_run(reaper->shard, &op, &error);
     rc = rc < 0 ? rc : -error;
     return rc == 0 || rc == -ESTALE;
 }
 
 /* Do not expire sessions whose heartbeats this node could not receive. */
-static void pardon_if_late(struct reaper *reaper)
+static void pardon_if_late(struct shard_job *reaper)
 {
-    int64_t late_ms = sessions_detect_stall(reaper->config.sessions, LATE_MS);
+    int64_t late_ms = sessions_detect_stall(reaper->host->sessions, LATE_MS);
 
     if (late_ms > 0) {
         log_warn("process was stalled, extending session timeouts "
@@ -81,24 +74,18 @@ static int begin_grace(void *sessions, uint64_t id, uint64_t next_orphan)
 }
 
 /* Learn from the database which sessions are in their grace period. */
-static int begin_graces(struct reaper *reaper)
+static int begin_graces(struct shard_job *reaper)
 {
-    struct meta_reader *reader;
-    int rc = shard_reader_take(reaper->config.shard, &reader);
-
-    if (rc == 0) {
-        rc = meta_read_expired(reader, begin_grace, reaper->config.sessions);
-        shard_reader_release(reaper->config.shard, reader);
-    }
-    return rc;
+    return SHARD_QUERY(reaper->shard, meta_read_expired, begin_grace,
+                       reaper->host->sessions);
 }
 
 /* Expire a portion of the sessions, `*ret_n` of them. One that cannot be closed
  * stays marked, and is tried again in the next step. */
-static int expire_portion(struct reaper *reaper, size_t *ret_n)
+static int expire_portion(struct shard_job *reaper, size_t *ret_n)
 {
     uint64_t ids[PORTION];
-    size_t n = sessions_expired(reaper->config.sessions, ids, PORTION);
+    size_t n = sessions_expired(reaper->host->sessions, ids, PORTION);
     size_t n_closed = 0;
     int rc;
 
@@ -108,13 +95,13 @@ static int expire_portion(struct reaper *reaper, size_t *ret_n)
     rc = begin_graces(reaper);
     for (size_t i = 0; i < n_closed; i++) {
         log_info("session expired session=%" PRIx64, ids[i]);
-        sessions_remove(reaper->config.sessions, ids[i]);
+        sessions_remove(reaper->host->sessions, ids[i]);
     }
     *ret_n = n_closed;
     return rc;
 }
 
-static int expire(struct reaper *reaper)
+static int expire(struct shard_job *reaper)
 {
     int64_t end_ms = clock_mono_ms() + EXPIRE_MS;
     size_t n;
@@ -126,7 +113,7 @@ static int expire(struct reaper *reaper)
     return rc;
 }
 
-static int end_graces(struct reaper *reaper)
+static int end_graces(struct shard_job *reaper)
 {
     Gabion__ReapOrphans body = GABION__REAP_ORPHANS__INIT;
     uint64_t ids[PORTION];
@@ -134,7 +121,7 @@ static int end_graces(struct reaper *reaper)
 
     body.grace_over = ids;
     body.n_grace_over =
-        sessions_grace_over(reaper->config.sessions, ids, PORTION);
+        sessions_grace_over(reaper->host->sessions, ids, PORTION);
     if (body.n_grace_over == 0) {
         return 0;
     }
@@ -142,13 +129,13 @@ static int end_graces(struct reaper *reaper)
     for (size_t i = 0; rc == 0 && i < body.n_grace_over; i++) {
         log_info("grace period of an expired session ended session=%" PRIx64,
                  ids[i]);
-        sessions_end_grace(reaper->config.sessions, ids[i]);
+        sessions_end_grace(reaper->host->sessions, ids[i]);
     }
     return rc;
 }
 
 /* Free the orphans that no session has open, `*ret_n` of them. */
-static int reap_portion(struct reaper *reaper,
+static int reap_portion(struct shard_job *reaper,
                         const struct meta_orphan *orphans,
                         size_t n,
                         size_t *ret_n)
@@ -162,7 +149,7 @@ static int reap_portion(struct reaper *reaper,
         candidates[i] = (struct sessions_orphan){ .number = orphans[i].number,
                                                   .ino = orphans[i].ino };
     }
-    sessions_find_needed(reaper->config.sessions, candidates, n);
+    sessions_find_needed(reaper->host->sessions, candidates, n);
     for (size_t i = 0; i < n; i++) {
         if (!candidates[i].is_needed) {
             inos[body.n_ino++] = candidates[i].ino;
@@ -175,28 +162,13 @@ static int reap_portion(struct reaper *reaper,
     return run_reap(reaper, &body);
 }
 
-static int read_orphans(struct reaper *reaper,
-                        uint64_t after,
-                        struct meta_orphan orphans[PORTION],
-                        size_t *ret_n)
-{
-    struct meta_reader *reader;
-    int rc = shard_reader_take(reaper->config.shard, &reader);
-
-    if (rc == 0) {
-        rc = meta_read_orphans(reader, after, PORTION, orphans, ret_n);
-        shard_reader_release(reaper->config.shard, reader);
-    }
-    return rc;
-}
-
 /* Process all orphans; `*ret_more`: some are left.
  *
  * Each portion is read before the sessions are checked: a session opened after
  * the read cannot have these inodes open. If any were freed, the portion is
  * read again, because one entry frees only part of a file with very many
  * extents. */
-static int reap(struct reaper *reaper, bool *ret_more)
+static int reap(struct shard_job *reaper, bool *ret_more)
 {
     struct meta_orphan orphans[PORTION] = { 0 };
     int64_t end_ms = clock_mono_ms() + REAP_MS;
@@ -213,7 +185,8 @@ static int reap(struct reaper *reaper, bool *ret_more)
             return 0;
         }
         n_freed = 0;
-        rc = read_orphans(reaper, after, orphans, &n);
+        rc = SHARD_QUERY(reaper->shard, meta_read_orphans, after, PORTION,
+                         orphans, &n);
         if (rc == 0 && n > 0) {
             rc = reap_portion(reaper, orphans, n, &n_freed);
         }
@@ -227,24 +200,9 @@ static int reap(struct reaper *reaper, bool *ret_more)
     return rc;
 }
 
-static int read_cut_file(struct reaper *reaper,
-                         uint64_t after,
-                         uint64_t *ret_ino,
-                         uint64_t *ret_start)
-{
-    struct meta_reader *reader;
-    int rc = shard_reader_take(reaper->config.shard, &reader);
-
-    if (rc == 0) {
-        rc = meta_read_cut_file(reader, after, ret_ino, ret_start);
-        shard_reader_release(reaper->config.shard, reader);
-    }
-    return rc;
-}
-
 /* Delete the extents in cuts, an entry at a time. A file is passed over if an
  * entry has changed nothing, because it is then locked. */
-static int reap_cuts(struct reaper *reaper)
+static int reap_cuts(struct shard_job *reaper)
 {
     Gabion__ReapOrphans body = GABION__REAP_ORPHANS__INIT;
     int64_t end_ms = clock_mono_ms() + CUTS_MS;
@@ -257,7 +215,8 @@ static int reap_cuts(struct reaper *reaper)
         uint64_t ino;
         uint64_t start;
 
-        rc = read_cut_file(reaper, after, &ino, &start);
+        rc =
+            SHARD_QUERY(reaper->shard, meta_read_cut_file, after, &ino, &start);
         if (rc == 0 && ino == body.cut_file && start == last_start) {
             after = ino;
         } else if (rc == 0) {
@@ -269,21 +228,8 @@ static int reap_cuts(struct reaper *reaper)
     return rc == -ENOENT ? 0 : rc;
 }
 
-static int read_history(struct reaper *reaper,
-                        struct history_summary *ret_summary)
-{
-    struct meta_reader *reader;
-    int rc = shard_reader_take(reaper->config.shard, &reader);
-
-    if (rc == 0) {
-        rc = meta_read_history_summary(reader, ret_summary);
-        shard_reader_release(reaper->config.shard, reader);
-    }
-    return rc;
-}
-
 /* Delete the rows that only deleted snapshots have seen. */
-static int prune(struct reaper *reaper)
+static int prune(struct shard_job *reaper)
 {
     Gabion__ChangeHistory body = GABION__CHANGE_HISTORY__INIT;
     int64_t end_ms = clock_mono_ms() + PRUNE_MS;
@@ -293,9 +239,11 @@ static int prune(struct reaper *reaper)
     body.action = GABION__HISTORY_ACTION__HISTORY_PRUNE;
     while (rc == 0 && clock_mono_ms() < end_ms &&
            !worker_is_stopping(&reaper->worker) &&
-           (rc = read_history(reaper, &summary)) == 0 && summary.is_pruning) {
-        rc = shard_run_op(reaper->config.shard, reaper->config.real_ns(),
-                          GABION__OP__BODY_CHANGE_HISTORY, &body);
+           (rc = SHARD_QUERY(reaper->shard, meta_read_history_summary,
+                             &summary)) == 0 &&
+           summary.is_pruning) {
+        rc =
+            shard_run_op(reaper->shard, GABION__OP__BODY_CHANGE_HISTORY, &body);
     }
     return rc;
 }
@@ -303,15 +251,11 @@ static int prune(struct reaper *reaper)
 static int64_t reaper_step(void *context)
 {
     static struct log_limit limit;
-    struct reaper *reaper = context;
+    struct shard_job *reaper = context;
     int64_t wait_ms;
-    uint64_t dropped;
     bool more = false;
     int rc;
 
-    if (!reaper->config.serves(reaper->config.context)) {
-        return -1;
-    }
     pardon_if_late(reaper);
     rc = expire(reaper);
     if (rc == 0) {
@@ -326,47 +270,18 @@ static int64_t reaper_step(void *context)
     if (rc == 0) {
         rc = prune(reaper);
     }
-    if (rc < 0 && rc != -EREMCHG && rc != -ECANCELED &&
-        log_limit_allow(&limit, 60000, &dropped)) {
-        log_warn("cannot delete unlinked inodes, will retry error=\"%s\"",
-                 err_text(rc));
-    }
-    wait_ms = sessions_next_expiry_ms(reaper->config.sessions);
+    shard_job_report(reaper->shard, &limit, "cannot delete unlinked inodes",
+                     rc);
+    wait_ms = sessions_next_expiry_ms(reaper->host->sessions);
     if (more || wait_ms > REAPER_PERIOD_MS) {
         wait_ms = REAPER_PERIOD_MS;
     }
     return wait_ms;
 }
 
-int reaper_new(const struct reaper_config *config, struct reaper **ret_reaper)
-{
-    struct reaper *reaper = calloc(1, sizeof *reaper);
-
-    if (reaper == NULL) {
-        return -ENOMEM;
-    }
-    reaper->config = *config;
-    *ret_reaper = reaper;
-    return 0;
-}
-
-void reaper_free(struct reaper *reaper)
-{
-    free(reaper);
-}
-
-int reaper_start(struct reaper *reaper)
-{
-    return worker_start_shared(&reaper->worker, "reaper", reaper_step, reaper,
-                               REAPER_PERIOD_MS);
-}
-
-void reaper_stop(struct reaper *reaper)
-{
-    worker_stop(&reaper->worker);
-}
-
-void reaper_wake(struct reaper *reaper)
-{
-    worker_wake(&reaper->worker);
-}
+const struct shard_job_type reaper_job = {
+    .name = "reaper",
+    .size = sizeof(struct shard_job),
+    .pause_ms = REAPER_PERIOD_MS,
+    .lead = reaper_step,
+};

@@ -7,7 +7,6 @@
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/worker.h"
 #include "storaged/membership/replica_poll.h"
 #include "storaged/meta/check/meta_digest.h"
 #include "storaged/meta/shard/meta_reply.h"
@@ -43,19 +42,17 @@ struct outcome {
 };
 
 struct replica_compare {
-    struct replica_compare_config config;
-    struct worker worker;
+    struct shard_job job;
 
     /* Used by the worker only. */
     int64_t digested_ms;  /* when the last digest was finished; 0: never */
     int64_t requested_ms; /* when one was last requested, or the start */
 
-    pthread_mutex_t lock; /* guards what follows */
+    /* Guarded by the job's lock. */
     struct outcome outcome;
     struct meta_digest *captured; /* owned, with a hold on the shard's database;
                                      NULL once the worker has taken it */
     uint64_t wanted; /* the comparison to begin as the leader; 0: none */
-    bool is_stopped;
 };
 
 /* The digests of one poll that cover the same log index as this replica's. */
@@ -72,7 +69,7 @@ static void release(struct replica_compare *compare, struct meta_digest *digest)
 {
     if (digest != NULL) {
         meta_digest_free(digest);
-        shard_release(compare->config.shard);
+        shard_release(compare->job.shard);
     }
 }
 
@@ -83,22 +80,22 @@ static bool is_stopping(void *context)
     struct replica_compare *compare = context;
     bool is_superseded;
 
-    (void)pthread_mutex_lock(&compare->lock);
+    (void)pthread_mutex_lock(&compare->job.lock);
     is_superseded = compare->captured != NULL;
-    (void)pthread_mutex_unlock(&compare->lock);
-    return is_superseded || worker_is_stopping(&compare->worker) ||
-           shard_must_release(compare->config.shard);
+    (void)pthread_mutex_unlock(&compare->job.lock);
+    return is_superseded || worker_is_stopping(&compare->job.worker) ||
+           shard_must_release(compare->job.shard);
 }
 
 static void publish(struct replica_compare *compare,
                     const struct outcome *outcome)
 {
-    (void)pthread_mutex_lock(&compare->lock);
+    (void)pthread_mutex_lock(&compare->job.lock);
     if (compare->outcome.comparison == outcome->comparison &&
         compare->captured == NULL) {
         compare->outcome = *outcome;
     }
-    (void)pthread_mutex_unlock(&compare->lock);
+    (void)pthread_mutex_unlock(&compare->job.lock);
 }
 
 static int poll_replicas(struct replica_compare *compare,
@@ -108,8 +105,8 @@ static int poll_replicas(struct replica_compare *compare,
 {
     Gabion__CompareReplicasRequest request =
         GABION__COMPARE_REPLICAS_REQUEST__INIT;
-    const struct replica_set set = { compare->config.rpc, map,
-                                     shard_number(compare->config.shard),
+    const struct replica_set set = { compare->job.host->rpc, map,
+                                     shard_number(compare->job.shard),
                                      is_stopping, compare };
 
     request.cluster = map->id;
@@ -137,11 +134,11 @@ static void compute(struct replica_compare *compare,
         compare->digested_ms = clock_mono_ms();
     }
     if (rc == -EBADMSG) {
-        shard_report_damage(compare->config.shard, "its tables are malformed");
+        shard_report_damage(compare->job.shard, "its tables are malformed");
     } else if (rc != 0 && rc != -ECANCELED) {
         log_warn("cannot compare the metadata replica shard=%" PRIu32
                  " error=\"%s\"",
-                 shard_number(compare->config.shard), err_text(rc));
+                 shard_number(compare->job.shard), err_text(rc));
     }
 }
 
@@ -196,14 +193,14 @@ static void report(struct replica_compare *compare,
                    "its content differs from that of the majority at log "
                    "index %" PRIu64,
                    outcome->index);
-        shard_report_damage(compare->config.shard, why.text);
+        shard_report_damage(compare->job.shard, why.text);
         /* The replacement is compared soon, as after a start. */
         compare->digested_ms = 0;
         compare->requested_ms = clock_mono_ms();
     } else if (outcome->state == UNDECIDED && outcome->n_differing > 0) {
         log_error("metadata replicas differ and no majority agrees "
                   "shard=%" PRIu32 " index=%" PRIu64 " differing=%zu",
-                  shard_number(compare->config.shard), outcome->index,
+                  shard_number(compare->job.shard), outcome->index,
                   outcome->n_differing);
     }
 }
@@ -215,7 +212,7 @@ static void collect(struct replica_compare *compare,
                     struct outcome *outcome)
 {
     struct tally tally = {
-        .shard = &map->shards[shard_number(compare->config.shard)],
+        .shard = &map->shards[shard_number(compare->job.shard)],
         .outcome = outcome,
     };
     const struct replica_poll poll = { .receive = add_digest,
@@ -242,29 +239,24 @@ static bool is_leader(struct replica_compare *compare)
 {
     struct raft_view view;
 
-    return shard_view(compare->config.shard, &view) == 0 && view.is_leader;
+    return shard_view(compare->job.shard, &view) == 0 && view.is_leader;
 }
 
 /* The op's result does not matter: applying it has no effect. */
 static void submit(struct replica_compare *compare, uint64_t comparison)
 {
     Gabion__TakeDigest body = GABION__TAKE_DIGEST__INIT;
-    Gabion__Op op = GABION__OP__INIT;
-    int error;
     int rc;
 
     body.comparison = comparison;
-    op.now_ns = clock_real_ns();
-    op.body_case = GABION__OP__BODY_TAKE_DIGEST;
-    op.take_digest = &body;
-    rc = shard_run(compare->config.shard, &op, &error);
+    rc = shard_run_op(compare->job.shard, GABION__OP__BODY_TAKE_DIGEST, &body);
     if (rc != 0) {
         log_debug("cannot start a replica comparison error=\"%s\"",
                   err_text(rc));
     }
-    (void)pthread_mutex_lock(&compare->lock);
+    (void)pthread_mutex_lock(&compare->job.lock);
     compare->wanted = 0;
-    (void)pthread_mutex_unlock(&compare->lock);
+    (void)pthread_mutex_unlock(&compare->job.lock);
 }
 
 /* Followers wait for twice the period, so that normally only the leader
@@ -272,7 +264,7 @@ static void submit(struct replica_compare *compare, uint64_t comparison)
 static bool is_due(struct replica_compare *compare,
                    const struct cluster_map *map)
 {
-    uint32_t shard = shard_number(compare->config.shard);
+    uint32_t shard = shard_number(compare->job.shard);
     int64_t first_ms = FIRST_DELAY_MS + (int64_t)shard * SHARD_STAGGER_MS;
     int64_t period_ms = (int64_t)map->scrub_period_s * 1000;
     int64_t now_ms = clock_mono_ms();
@@ -305,18 +297,17 @@ static bool is_accepted(void *context,
 static int64_t step(void *context)
 {
     struct replica_compare *compare = context;
-    const struct cluster_view *view = compare->config.view;
-    struct cluster_map *map = view->map(view->context);
+    struct cluster_map *map = shard_job_map(&compare->job);
     struct meta_digest *digest;
     struct outcome outcome;
     uint64_t wanted;
 
-    (void)pthread_mutex_lock(&compare->lock);
+    (void)pthread_mutex_lock(&compare->job.lock);
     digest = compare->captured;
     compare->captured = NULL;
     outcome = compare->outcome;
     wanted = compare->wanted;
-    (void)pthread_mutex_unlock(&compare->lock);
+    (void)pthread_mutex_unlock(&compare->job.lock);
     if (digest != NULL) {
         compute(compare, digest, &outcome);
     }
@@ -340,7 +331,7 @@ static int64_t step(void *context)
 void replica_compare_capture(struct replica_compare *compare,
                              uint64_t comparison)
 {
-    struct meta_db *db = shard_hold(compare->config.shard);
+    struct meta_db *db = shard_hold(compare->job.shard);
     struct outcome outcome = { .comparison = comparison, .state = NONE };
     struct meta_digest *digest = NULL;
 
@@ -348,19 +339,19 @@ void replica_compare_capture(struct replica_compare *compare,
         outcome.state = DIGESTING;
         outcome.index = meta_digest_index(digest);
     } else if (db != NULL) {
-        shard_release(compare->config.shard);
+        shard_release(compare->job.shard);
     }
-    (void)pthread_mutex_lock(&compare->lock);
-    if (!compare->is_stopped) {
+    (void)pthread_mutex_lock(&compare->job.lock);
+    if (!worker_is_stopping(&compare->job.worker)) {
         struct meta_digest *older = compare->captured;
 
         compare->captured = digest;
         compare->outcome = outcome;
         digest = older;
     }
-    (void)pthread_mutex_unlock(&compare->lock);
+    (void)pthread_mutex_unlock(&compare->job.lock);
     release(compare, digest);
-    worker_wake(&compare->worker);
+    worker_wake(&compare->job.worker);
 }
 
 /* The time serves as the id, which only has to differ from recent ones. */
@@ -372,7 +363,7 @@ static void begin_locked(struct replica_compare *compare,
     }
     if (compare->wanted == 0) {
         compare->wanted = (uint64_t)clock_real_ns() | 1;
-        worker_wake(&compare->worker);
+        worker_wake(&compare->job.worker);
     }
     *outcome =
         (struct outcome){ .comparison = compare->wanted, .state = DIGESTING };
@@ -389,15 +380,15 @@ void replica_compare_serve(struct replica_compare *compare,
     gabion__compare_replicas_reply__init(&reply);
     if (request->begin && !is_leader(compare)) {
         meta_reply_not_leader(rpc, reply.base.descriptor,
-                              shard_leader_node(compare->config.shard));
+                              shard_leader_node(compare->job.shard));
         return;
     }
-    (void)pthread_mutex_lock(&compare->lock);
+    (void)pthread_mutex_lock(&compare->job.lock);
     outcome = compare->outcome;
     if (request->begin) {
         begin_locked(compare, &outcome);
     }
-    (void)pthread_mutex_unlock(&compare->lock);
+    (void)pthread_mutex_unlock(&compare->job.lock);
     reply.comparison = outcome.comparison;
     reply.state = outcome.state;
     reply.index = outcome.index;
@@ -407,45 +398,31 @@ void replica_compare_serve(struct replica_compare *compare,
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
-int replica_compare_new(const struct replica_compare_config *config,
-                        struct replica_compare **ret_compare)
+static int init_job(void *state)
 {
-    struct replica_compare *compare = calloc(1, sizeof *compare);
+    struct replica_compare *compare = state;
 
-    if (compare == NULL) {
-        return -ENOMEM;
-    }
-    compare->config = *config;
     compare->requested_ms = clock_mono_ms();
-    (void)pthread_mutex_init(&compare->lock, NULL);
-    *ret_compare = compare;
     return 0;
 }
 
-void replica_compare_free(struct replica_compare *compare)
+static void stop_job(void *state)
 {
-    if (compare == NULL) {
-        return;
-    }
-    (void)pthread_mutex_destroy(&compare->lock);
-    free(compare);
-}
-
-int replica_compare_start(struct replica_compare *compare)
-{
-    return worker_start_shared(&compare->worker, "replica_compare", step,
-                               compare, 0);
-}
-
-void replica_compare_stop(struct replica_compare *compare)
-{
+    struct replica_compare *compare = state;
     struct meta_digest *digest;
 
-    worker_stop(&compare->worker);
-    (void)pthread_mutex_lock(&compare->lock);
-    compare->is_stopped = true;
+    (void)pthread_mutex_lock(&compare->job.lock);
     digest = compare->captured;
     compare->captured = NULL;
-    (void)pthread_mutex_unlock(&compare->lock);
+    (void)pthread_mutex_unlock(&compare->job.lock);
     release(compare, digest);
 }
+
+const struct shard_job_type replica_compare_job = {
+    .name = "replica_compare",
+    .size = sizeof(struct replica_compare),
+    .lead = step,
+    .follow = step,
+    .init = init_job,
+    .stop = stop_job,
+};

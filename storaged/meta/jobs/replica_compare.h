@@ -16,37 +16,11 @@
  * `scrub_period`, but at least daily; with a period of 0 only on request. */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "storaged/meta/shard/shard_job.h"
 
-#include "cluster/map/cluster_map.h"
-#include "common/err.h"
-#include "common/rpc/rpc_client.h"
-#include "common/rpc/rpc_server.h"
-#include "storaged/meta/shard/shard.h"
-#include "storaged/state/cluster_view.h"
+struct replica_compare; /* the state of the job */
 
-struct replica_compare;
-
-struct replica_compare_config {
-    struct shard *shard;             /* borrowed */
-    struct rpc_client *rpc;          /* borrowed */
-    const struct cluster_view *view; /* borrowed */
-};
-
-/* Errors: -ENOMEM */
-MUST_CHECK int replica_compare_new(const struct replica_compare_config *config,
-                                   struct replica_compare **ret_compare);
-
-/* It must be stopped, or never have been started. NULL is allowed. */
-void replica_compare_free(struct replica_compare *compare);
-
-/* Errors: -EAGAIN  No more threads. */
-MUST_CHECK int replica_compare_start(struct replica_compare *compare);
-
-/* Abort the comparison and release the database. Call it before shard_stop(),
- * also when it was not started. */
-void replica_compare_stop(struct replica_compare *compare);
+extern const struct shard_job_type replica_compare_job;
 
 /* Capture the database for a comparison, which replaces any earlier one. Call
  * it on the apply thread, right after the commit of a TakeDigest op. */

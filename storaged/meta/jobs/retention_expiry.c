@@ -19,18 +19,6 @@ int64_t retention_expiry_now_ms(struct agreed_time *time)
     return agreed_time_get(time, &now_ns) == 0 ? MAX(now_ns / 1000000, 0) : 0;
 }
 
-static int read_end(struct shard *shard, int64_t *ret_until_ms)
-{
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard, &reader);
-
-    if (rc == 0) {
-        rc = meta_read_retention_end(reader, ret_until_ms);
-        shard_reader_release(shard, reader);
-    }
-    return rc;
-}
-
 int retention_expiry_run(struct shard *shard,
                          struct agreed_time *time,
                          int64_t *ret_wait_ms)
@@ -38,15 +26,14 @@ int retention_expiry_run(struct shard *shard,
     Gabion__EndRetention op = GABION__END_RETENTION__INIT;
     int64_t stop_ms = clock_mono_ms() + RUN_MS;
     int64_t until_ms = 0;
-    int rc = read_end(shard, &until_ms);
+    int rc = SHARD_QUERY(shard, meta_read_retention_end, &until_ms);
 
     op.agreed_ms = retention_expiry_now_ms(time);
     while (rc == 0 && until_ms != 0 && until_ms <= op.agreed_ms &&
            clock_mono_ms() < stop_ms) {
-        rc = shard_run_op(shard, clock_real_ns(),
-                          GABION__OP__BODY_END_RETENTION, &op);
+        rc = shard_run_op(shard, GABION__OP__BODY_END_RETENTION, &op);
         if (rc == 0) {
-            rc = read_end(shard, &until_ms);
+            rc = SHARD_QUERY(shard, meta_read_retention_end, &until_ms);
         }
     }
     *ret_wait_ms =

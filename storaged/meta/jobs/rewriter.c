@@ -8,7 +8,6 @@
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "common/thread/backoff.h"
-#include "common/thread/worker.h"
 #include "storaged/meta/db/meta_slots.h"
 #include "storaged/meta/jobs/backoff_set.h"
 #include "storaged/meta/jobs/busy_files.h"
@@ -49,19 +48,12 @@
 /* Objects that are emptied together. */
 #define OBJECTS_MAX 64u
 
-/* PackFile requests that may wait, and how long they are refused for a realm
- * and policy whose pack could not be stored. */
-#define REQUESTS_MAX 256u
-#define REFUSAL_MS   5000
-
-struct pack_requests {
-    struct rpc_request *rpcs[REQUESTS_MAX]; /* owned */
-    size_t n;
-};
+/* How long PackFile requests are refused for a realm and policy whose pack
+ * could not be stored. */
+#define REFUSAL_MS 5000
 
 struct rewriter {
-    struct rewriter_config config;
-    struct worker worker;
+    struct shard_job job;
     struct cluster_map *map;   /* counted: of the current step */
     struct rewrite_plan *plan; /* owned: while a step runs */
     int64_t scanned_ms;        /* end of the last scan for files */
@@ -74,42 +66,28 @@ struct rewriter {
     struct rate_meter rate_meter;
     struct extent_mover mover;
 
-    struct worker request_worker;
+    struct shard_job packer;    /* serves PackFile requests */
     struct backoff_set refused; /* its packer_scan.failed */
-    pthread_mutex_t lock;       /* guards what follows */
-    struct pack_requests requests;
-    bool takes_requests;
 };
 
 /* The database then has files that the shard does not serve. */
 static bool is_moving_slots(const struct rewriter *rewriter)
 {
-    const struct meta_db *db = shard_hold(rewriter->config.shard);
+    const struct meta_db *db = shard_hold(rewriter->job.shard);
     bool is_moving = db != NULL && meta_slots_is_moving(db);
 
     if (db != NULL) {
-        shard_release(rewriter->config.shard);
+        shard_release(rewriter->job.shard);
     }
     return is_moving;
 }
 
-static bool is_stopping(void *context)
+static bool is_stopping(void *rewriter)
 {
-    const struct rewriter *rewriter = context;
-
-    return worker_is_stopping(&rewriter->worker) || is_moving_slots(rewriter) ||
-           !rewriter->config.serves(rewriter->config.context);
+    return shard_job_should_abort(rewriter) || is_moving_slots(rewriter);
 }
 
 /* ---------------------------------------------------------------------- ops */
-
-static int run_op(struct rewriter *rewriter,
-                  Gabion__Op__BodyCase which,
-                  void *body)
-{
-    return shard_run_op(rewriter->config.shard, rewriter->config.real_ns(),
-                        which, body);
-}
 
 static int settle_note(struct rewriter *rewriter,
                        const struct meta_rewrite_item *note)
@@ -122,7 +100,8 @@ static int settle_note(struct rewriter *rewriter,
     file.mark = note->mark;
     body.n_file = 1;
     body.file = &files;
-    return run_op(rewriter, GABION__OP__BODY_SETTLE_FILES, &body);
+    return shard_run_op(rewriter->job.shard, GABION__OP__BODY_SETTLE_FILES,
+                        &body);
 }
 
 /* ----------------------------------------------------------- sparse objects */
@@ -130,7 +109,7 @@ static int settle_note(struct rewriter *rewriter,
 /* See which objects are sparse by now. */
 static int look_at_objects(struct rewriter *rewriter, int64_t quiet_ms)
 {
-    struct shard *shard = rewriter->config.shard;
+    struct shard *shard = rewriter->job.shard;
     struct meta_reader *reader;
     int rc = shard_reader_take(shard, &reader);
 
@@ -150,7 +129,7 @@ static int plan_objects(struct rewriter *rewriter,
                         size_t *ret_n,
                         bool *ret_is_held)
 {
-    struct shard *shard = rewriter->config.shard;
+    struct shard *shard = rewriter->job.shard;
     struct meta_reader *reader;
     int rc = shard_reader_take(shard, &reader);
 
@@ -253,7 +232,7 @@ static bool is_quiet(const struct rewriter *rewriter,
                      const struct meta_rewrite_item *note)
 {
     int64_t after_ns = (int64_t)rewriter->map->rewrite_after_s * 1000000000;
-    int64_t now_ns = rewriter->config.real_ns();
+    int64_t now_ns = clock_real_ns();
 
     return after_ns > 0 && (note->changed_ns < now_ns - after_ns ||
                             note->changed_ns > now_ns + after_ns);
@@ -265,15 +244,9 @@ static int plan_file(struct rewriter *rewriter,
 {
     struct objio_policy policy =
         policy_to_objio(note->policy, &rewriter->map->policy);
-    struct shard *shard = rewriter->config.shard;
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard, &reader);
 
-    if (rc == 0) {
-        rc = rewrite_plan_file(reader, &policy, note, offset, rewriter->plan);
-        shard_reader_release(shard, reader);
-    }
-    return rc;
+    return SHARD_QUERY(rewriter->job.shard, rewrite_plan_file, &policy, note,
+                       offset, rewriter->plan);
 }
 
 static int plan_inline(struct rewriter *rewriter,
@@ -281,18 +254,11 @@ static int plan_inline(struct rewriter *rewriter,
                        uint64_t *offset,
                        Gabion__CommitWrites **ret_commit)
 {
-    struct data_keys *keys = rewriter->config.keys;
-    struct shard *shard = rewriter->config.shard;
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard, &reader);
+    struct data_keys *keys = rewriter->job.host->keys;
 
-    if (rc == 0) {
-        rc = inline_copy_make(reader, note,
-                              keys != NULL ? data_keys_ring(keys) : NULL,
-                              offset, ret_commit);
-        shard_reader_release(shard, reader);
-    }
-    return rc;
+    return SHARD_QUERY(rewriter->job.shard, inline_copy_make, note,
+                       keys != NULL ? data_keys_ring(keys) : NULL, offset,
+                       ret_commit);
 }
 
 /* Encrypt or decrypt the file's inline data. Errors: -EAGAIN the file is being
@@ -307,7 +273,8 @@ static int rewrite_inline(struct rewriter *rewriter,
     while (rc == 0) {
         rc = plan_inline(rewriter, note, &offset, &commit);
         if (rc == 0) {
-            rc = run_op(rewriter, GABION__OP__BODY_COMMIT_WRITES, commit);
+            rc = shard_run_op(rewriter->job.shard,
+                              GABION__OP__BODY_COMMIT_WRITES, commit);
             gabion__commit_writes__free_unpacked(commit, NULL);
         }
     }
@@ -341,15 +308,9 @@ static int rewrite_small_files(struct rewriter *rewriter,
 {
     struct objio_policy policy =
         policy_to_objio(note->policy, &rewriter->map->policy);
-    struct shard *shard = rewriter->config.shard;
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard, &reader);
+    int rc = SHARD_QUERY(rewriter->job.shard, rewrite_plan_small_files, &policy,
+                         note, rewriter->plan, &rewriter->last_small);
 
-    if (rc == 0) {
-        rc = rewrite_plan_small_files(reader, &policy, note, rewriter->plan,
-                                      &rewriter->last_small);
-        shard_reader_release(shard, reader);
-    }
     if (rc == 0 && rewriter->plan->n > 0) {
         rc = extent_mover_run(&rewriter->mover, rewriter->plan, false);
     }
@@ -418,21 +379,6 @@ static int rewrite_busy(struct rewriter *rewriter,
     return sweep_offset != NULL ? sweep(rewriter, *note, sweep_offset) : 0;
 }
 
-static int read_note(struct rewriter *rewriter,
-                     uint64_t ino,
-                     struct meta_rewrite_item *ret_note)
-{
-    struct shard *shard = rewriter->config.shard;
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard, &reader);
-
-    if (rc == 0) {
-        rc = meta_read_rewrite_item(reader, ino, ret_note);
-        shard_reader_release(shard, reader);
-    }
-    return rc;
-}
-
 static int process_note(struct rewriter *rewriter,
                         const struct meta_rewrite_item *note)
 {
@@ -453,7 +399,8 @@ static int rewrite_files(struct rewriter *rewriter)
 
     rewriter->last_small = 0;
     while (rc == 0 && !is_stopping(rewriter)) {
-        rc = read_note(rewriter, note.ino, &note);
+        rc = SHARD_QUERY(rewriter->job.shard, meta_read_rewrite_item, note.ino,
+                         &note);
         if (rc == -ENOENT) {
             busy_files_end_scan(&rewriter->busy);
         }
@@ -476,8 +423,8 @@ static int rewrite_files(struct rewriter *rewriter)
 static int pack_files(struct rewriter *rewriter, int64_t scan_period_ms)
 {
     int64_t after_ns = (int64_t)rewriter->map->rewrite_after_s * 1000000000;
-    int64_t now_ns = rewriter->config.real_ns();
-    struct data_keys *keys = rewriter->config.keys;
+    int64_t now_ns = clock_real_ns();
+    struct data_keys *keys = rewriter->job.host->keys;
     const struct packer_scan scan = {
         .mover = &rewriter->mover,
         .plan = rewriter->plan,
@@ -510,40 +457,26 @@ static int work(struct rewriter *rewriter)
     return rc != 0 ? rc : pack_rc;
 }
 
-/* The caller gets a reference. */
-static struct cluster_map *newest_map(const struct rewriter *rewriter)
-{
-    const struct cluster_view *view = rewriter->config.view;
-
-    return view != NULL ? view->map(view->context)
-                        : cluster_map_ref(rewriter->config.map);
-}
-
 static int64_t rewriter_step(void *context)
 {
     static struct log_limit limit;
     struct rewriter *rewriter = context;
-    uint64_t dropped;
     int rc = 0;
 
-    if (!rewriter->config.serves(rewriter->config.context) ||
-        rewriter->config.copier == NULL) {
+    if (rewriter->job.host->copier == NULL) {
         return -1;
     }
     if (is_moving_slots(rewriter)) {
         return LOOK_MS;
     }
     cluster_map_unref(rewriter->map);
-    rewriter->map = newest_map(rewriter);
+    rewriter->map = shard_job_map(&rewriter->job);
     rewriter->plan = malloc(sizeof *rewriter->plan);
     rc = rewriter->plan != NULL ? work(rewriter) : -ENOMEM;
     free(rewriter->plan);
     rewriter->plan = NULL;
-    if (rc != 0 && rc != -EREMCHG && rc != -ECANCELED && rc != -ESTALE &&
-        log_limit_allow(&limit, 60000, &dropped)) {
-        log_warn("cannot rewrite objects, will retry error=\"%s\"",
-                 err_text(rc));
-    }
+    shard_job_report(rewriter->job.shard, &limit, "cannot rewrite objects",
+                     rc != -ESTALE ? rc : 0);
     if (rc == -ENOSPC || rc == -ETIMEDOUT || rc == -EHOSTUNREACH) {
         rewriter->refused_ms =
             backoff_next(rewriter->refused_ms, BACK_OFF_MS, BACK_OFF_MS_MAX);
@@ -559,8 +492,8 @@ static void pack_requested(struct rewriter *rewriter,
                            struct packer_file *files,
                            size_t n)
 {
-    struct data_keys *keys = rewriter->config.keys;
-    struct cluster_map *map = newest_map(rewriter);
+    struct data_keys *keys = rewriter->job.host->keys;
+    struct cluster_map *map = shard_job_map(&rewriter->job);
     struct extent_mover mover = rewriter->mover;
     const struct packer_scan scan = {
         .mover = &mover,
@@ -583,24 +516,21 @@ static void pack_requested(struct rewriter *rewriter,
 static int64_t request_step(void *context)
 {
     struct rewriter *rewriter = context;
-    struct packer_file files[REQUESTS_MAX] = { { 0 } };
-    struct pack_requests taken;
+    struct packer_file files[SHARD_JOB_REQUESTS_MAX] = { { 0 } };
+    struct shard_job_request taken[SHARD_JOB_REQUESTS_MAX];
+    size_t n = shard_job_take(&rewriter->packer, SHARD_JOB_REQUESTS_MAX, taken);
 
-    (void)pthread_mutex_lock(&rewriter->lock);
-    taken = rewriter->requests;
-    rewriter->requests.n = 0;
-    (void)pthread_mutex_unlock(&rewriter->lock);
-    for (size_t i = 0; i < taken.n; i++) {
+    for (size_t i = 0; i < n; i++) {
         const Gabion__PackFileRequest *request =
-            (const void *)rpc_request_message(taken.rpcs[i]);
+            (const void *)rpc_request_message(taken[i].rpc);
 
         files[i] = (struct packer_file){ request->ino, request->end, -EBUSY };
     }
-    if (taken.n > 0 && !is_stopping(rewriter)) {
-        pack_requested(rewriter, files, taken.n);
+    if (n > 0 && !is_stopping(rewriter)) {
+        pack_requested(rewriter, files, n);
     }
-    for (size_t i = 0; i < taken.n; i++) {
-        meta_reply_error(taken.rpcs[i], &gabion__pack_file_reply__descriptor,
+    for (size_t i = 0; i < n; i++) {
+        meta_reply_error(taken[i].rpc, &gabion__pack_file_reply__descriptor,
                          -files[i].rc, NULL);
     }
     return WORKER_NO_TIMER;
@@ -608,92 +538,22 @@ static int64_t request_step(void *context)
 
 void rewriter_serve_pack(struct rewriter *rewriter, struct rpc_request *rpc)
 {
-    bool is_taken;
-
-    (void)pthread_mutex_lock(&rewriter->lock);
-    is_taken = rewriter->takes_requests && rewriter->requests.n < REQUESTS_MAX;
-    if (is_taken) {
-        rewriter->requests.rpcs[rewriter->requests.n++] = rpc;
-        worker_wake(&rewriter->request_worker);
-    }
-    (void)pthread_mutex_unlock(&rewriter->lock);
-    if (!is_taken) {
+    if (rewriter->mover.copier == NULL ||
+        shard_job_enqueue(&rewriter->packer, rpc) != 0) {
         meta_reply_error(rpc, &gabion__pack_file_reply__descriptor, EBUSY,
                          NULL);
     }
 }
 
-static void set_takes_requests(struct rewriter *rewriter, bool takes_requests)
-{
-    (void)pthread_mutex_lock(&rewriter->lock);
-    rewriter->takes_requests = takes_requests;
-    (void)pthread_mutex_unlock(&rewriter->lock);
-}
+static const struct shard_job_type packer_job = { .name = "packer",
+                                                  .lead = request_step,
+                                                  .follow = request_step };
 
 /* --------------------------------------------------------------- lifecycle */
 
-int rewriter_new(const struct rewriter_config *config,
-                 struct rewriter **ret_rewriter)
-{
-    struct rewriter *rewriter = calloc(1, sizeof *rewriter);
-
-    if (rewriter == NULL) {
-        return -ENOMEM;
-    }
-    (void)pthread_mutex_init(&rewriter->lock, NULL);
-    rate_meter_init(&rewriter->rate_meter);
-    rewriter->scanned_ms = clock_mono_ms() - QUIET_MS_MAX;
-    rewriter->config = *config;
-    rewriter->config.map = cluster_map_ref(config->map);
-    rewriter->mover =
-        (struct extent_mover){ .shard = config->shard,
-                               .copier = config->copier,
-                               .rate_meter = &rewriter->rate_meter,
-                               .real_ns = config->real_ns,
-                               .is_stopping = is_stopping,
-                               .context = rewriter };
-    *ret_rewriter = rewriter;
-    return 0;
-}
-
-void rewriter_free(struct rewriter *rewriter)
-{
-    if (rewriter == NULL) {
-        return;
-    }
-    sparse_objects_close(&rewriter->sparse);
-    busy_files_close(&rewriter->busy);
-    cluster_map_unref(rewriter->map);
-    cluster_map_unref(rewriter->config.map);
-    rate_meter_close(&rewriter->rate_meter);
-    (void)pthread_mutex_destroy(&rewriter->lock);
-    free(rewriter);
-}
-
-int rewriter_start(struct rewriter *rewriter)
-{
-    int rc = worker_start_shared(&rewriter->worker, "rewriter", rewriter_step,
-                                 rewriter, PERIOD_MS);
-
-    if (rc == 0) {
-        rc = worker_start_shared(&rewriter->request_worker, "packer",
-                                 request_step, rewriter, 0);
-    }
-    set_takes_requests(rewriter, rc == 0 && rewriter->config.copier != NULL);
-    return rc;
-}
-
-void rewriter_stop(struct rewriter *rewriter)
-{
-    set_takes_requests(rewriter, false);
-    worker_stop(&rewriter->worker);
-    worker_stop(&rewriter->request_worker);
-    (void)request_step(rewriter); /* refuses the remaining requests */
-}
-
 void rewriter_wake(struct rewriter *rewriter)
 {
-    worker_wake(&rewriter->worker);
+    worker_wake(&rewriter->job.worker);
 }
 
 uint64_t rewriter_get_rate(struct rewriter *rewriter)
@@ -704,3 +564,46 @@ uint64_t rewriter_get_rate(struct rewriter *rewriter)
     rate_meter_get(&rewriter->rate_meter, &bytes_per_s, &objects_per_hour);
     return bytes_per_s;
 }
+
+static int init_job(void *state)
+{
+    struct rewriter *rewriter = state;
+
+    shard_job_add(&rewriter->job, &rewriter->packer, &packer_job);
+    rate_meter_init(&rewriter->rate_meter);
+    rewriter->scanned_ms = clock_mono_ms() - QUIET_MS_MAX;
+    rewriter->mover =
+        (struct extent_mover){ .shard = rewriter->job.shard,
+                               .copier = rewriter->job.host->copier,
+                               .rate_meter = &rewriter->rate_meter,
+                               .is_stopping = is_stopping,
+                               .context = rewriter };
+    return 0;
+}
+
+static void stop_job(void *state)
+{
+    struct rewriter *rewriter = state;
+
+    (void)request_step(rewriter); /* refuses the remaining requests */
+}
+
+static void close_job(void *state)
+{
+    struct rewriter *rewriter = state;
+
+    sparse_objects_close(&rewriter->sparse);
+    busy_files_close(&rewriter->busy);
+    cluster_map_unref(rewriter->map);
+    rate_meter_close(&rewriter->rate_meter);
+}
+
+const struct shard_job_type rewriter_job = {
+    .name = "rewriter",
+    .size = sizeof(struct rewriter),
+    .pause_ms = PERIOD_MS,
+    .lead = rewriter_step,
+    .init = init_job,
+    .stop = stop_job,
+    .close = close_job,
+};

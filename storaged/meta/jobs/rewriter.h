@@ -22,43 +22,11 @@
  * (extent_mover.h). */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "storaged/meta/shard/shard_job.h"
 
-#include "cluster/map/cluster_map.h"
-#include "common/err.h"
-#include "common/rpc/rpc_server.h"
-#include "storaged/meta/jobs/object_copier.h"
-#include "storaged/meta/shard/shard.h"
-#include "storaged/state/cluster_view.h"
+struct rewriter; /* the state of the job */
 
-struct rewriter;
-
-struct rewriter_config {
-    struct shard *shard;          /* borrowed */
-    struct data_keys *keys;       /* borrowed: encryption keys; may be NULL */
-    struct object_copier *copier; /* borrowed; NULL disables rewriting */
-    struct cluster_map *map;      /* reference-counted: initial map */
-    /* borrowed: provides the newest map; NULL: always use `map` */
-    const struct cluster_view *view;
-    int64_t (*real_ns)(void); /* timestamps the rewriter's ops */
-
-    /* Returns whether this replica is the leader. */
-    bool (*serves)(void *context);
-    void *context; /* borrowed, for serves */
-};
-
-/* Errors: -ENOMEM */
-MUST_CHECK int rewriter_new(const struct rewriter_config *config,
-                            struct rewriter **ret_rewriter);
-
-/* Start the thread. Errors: -EAGAIN, -ENOMEM it cannot be created */
-MUST_CHECK int rewriter_start(struct rewriter *rewriter);
-
-/* Stop the thread and abort the work in progress. Call it before shard_stop().
- * Does nothing if the rewriter was not started. */
-void rewriter_stop(struct rewriter *rewriter);
-void rewriter_free(struct rewriter *rewriter); /* NULL is allowed */
+extern const struct shard_job_type rewriter_job;
 
 /* Signal that this replica is the leader. Cheap; any thread. */
 void rewriter_wake(struct rewriter *rewriter);

@@ -1,6 +1,5 @@
 #include "storaged/meta/planner/planner.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <pthread.h>
@@ -11,13 +10,13 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
-#include "common/thread/worker.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/access/access.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/meta/planner/planner_internal.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/shard/meta_reply.h"
+#include "storaged/state/data_keys.h"
 
 #define JOBS_MAX 256u /* queued requests */
 #define TRIES    4u   /* on concurrent map changes */
@@ -52,14 +51,7 @@ static const ProtobufCMessageDescriptor *const reply_types[] = {
 
 int planner_read_map(struct planner *planner, struct cluster_map **ret_map)
 {
-    struct meta_reader *reader;
-    int rc = shard_reader_take(planner->config.shard, &reader);
-
-    if (rc == 0) {
-        rc = meta_read_map(reader, ret_map);
-        shard_reader_release(planner->config.shard, reader);
-    }
-    return rc;
+    return SHARD_QUERY(planner->job.shard, meta_read_map, ret_map);
 }
 
 /* Replace the current map with `map`, of the next version. Errors: -ESTALE the
@@ -83,8 +75,7 @@ static int set_map(struct planner *planner,
         return -ENOMEM;
     }
     (void)gabion__cluster_map__pack(map, body.map.data);
-    rc = shard_run_op(planner->config.shard, planner->config.real_ns(),
-                      GABION__OP__BODY_SET_MAP, &body);
+    rc = shard_run_op(planner->job.shard, GABION__OP__BODY_SET_MAP, &body);
     free(body.map.data);
     return rc;
 }
@@ -132,7 +123,7 @@ void planner_reply(struct rpc_request *rpc,
                    int rc,
                    const struct errmsg *msg)
 {
-    if (rc == -EREMCHG || rc == -ECANCELED) {
+    if (shard_has_stepped_down(rc)) {
         meta_reply_not_leader(rpc, reply_types[method], 0);
     } else {
         meta_reply_error(rpc, reply_types[method], -rc,
@@ -162,8 +153,8 @@ static int check_spread(const struct planner *planner,
         bool is_up = !node->dead && planner_nodes_is_up(planner, node->id);
 
         n_nodes += !node->dead;
-        n_have += node->id == planner->config.node ||
-                  (is_up && key_client_confirm(planner->config.rpc, node->id,
+        n_have += node->id == planner->job.host->node ||
+                  (is_up && key_client_confirm(planner->job.host->rpc, node->id,
                                                node->address, map->id, key));
     }
     if (2 * n_have > n_nodes) {
@@ -172,7 +163,7 @@ static int check_spread(const struct planner *planner,
     errmsg_set(msg,
                "only %zu of %zu nodes have encryption key %" PRIu32
                ": copy the key file from node %" PRIu32 " to all nodes",
-               n_have, n_nodes, key->number, planner->config.node);
+               n_have, n_nodes, key->number, planner->job.host->node);
     return -ENOKEY;
 }
 
@@ -191,7 +182,8 @@ static int edit_admit(struct planner *planner,
         !policy_is_encrypted(admission->policy)) {
         return placed;
     }
-    keyed = data_keys_activate(planner->config.keys, map, admission->key, msg);
+    keyed =
+        data_keys_activate(planner->job.host->keys, map, admission->key, msg);
     if (keyed == 0) {
         keyed = check_spread(planner, map, map->key[map->n_key - 1], msg);
     }
@@ -316,8 +308,7 @@ static void update_placement(struct planner *planner,
 static void run_step(struct planner *planner,
                      void (*step)(struct planner *, const struct cluster_map *))
 {
-    const struct cluster_view *view = planner->config.view;
-    struct cluster_map *map = view->map(view->context);
+    struct cluster_map *map = shard_job_map(&planner->job);
 
     step(planner, map);
     cluster_map_unref(map);
@@ -326,18 +317,14 @@ static void run_step(struct planner *planner,
 /* Make the automatic changes. Returns the delay until the next check. */
 static int64_t maintain(struct planner *planner)
 {
-    const struct cluster_view *view = planner->config.view;
     struct cluster_map *map;
     int64_t delay_ms;
 
-    if (view == NULL) {
-        return -1;
-    }
-    if (!planner->config.serves(planner->config.context)) {
+    if (planner->job.host->term == 0) {
         planner->n_seen = 0; /* a new leader restarts all timeouts */
         return POLL_MS;
     }
-    map = view->map(view->context);
+    map = shard_job_map(&planner->job);
     if (record_seen(planner, map) == 0) {
         declare_unresponsive_dead(planner, map);
     }
@@ -356,13 +343,13 @@ static struct job *take_job(struct planner *planner)
 {
     struct job *job;
 
-    (void)pthread_mutex_lock(&planner->lock);
+    (void)pthread_mutex_lock(&planner->job.lock);
     job = STAILQ_FIRST(&planner->jobs);
     if (job != NULL) {
         STAILQ_REMOVE_HEAD(&planner->jobs, link);
         planner->n_jobs--;
     }
-    (void)pthread_mutex_unlock(&planner->lock);
+    (void)pthread_mutex_unlock(&planner->job.lock);
     return job;
 }
 
@@ -380,7 +367,7 @@ static void run_job(struct planner *planner, const struct job *job)
         [PLANNER_RECLAIM] = planner_nodes_reclaim,
     };
 
-    if (!planner->config.serves(planner->config.context)) {
+    if (planner->job.host->term == 0) {
         meta_reply_not_leader(job->rpc, reply_types[job->method], 0);
         return;
     }
@@ -395,12 +382,12 @@ static int64_t plan(void *context)
     struct job *job;
 
     planner_recovery_run(planner);
-    while (!worker_is_stopping(&planner->worker) &&
+    while (!worker_is_stopping(&planner->job.worker) &&
            (job = take_job(planner)) != NULL) {
         run_job(planner, job);
         free(job);
     }
-    return worker_is_stopping(&planner->worker) ? -1 : maintain(planner);
+    return worker_is_stopping(&planner->job.worker) ? -1 : maintain(planner);
 }
 
 void planner_serve(struct planner *planner,
@@ -414,9 +401,9 @@ void planner_serve(struct planner *planner,
                          "cluster map requests must be sent to shard 0");
         return;
     }
-    if (!planner->config.serves(planner->config.context)) {
+    if (planner->job.host->term == 0) {
         meta_reply_not_leader(rpc, reply_types[method],
-                              shard_leader_node(planner->config.shard));
+                              shard_leader_node(planner->job.shard));
         return;
     }
     job = malloc(sizeof *job);
@@ -425,64 +412,56 @@ void planner_serve(struct planner *planner,
         return;
     }
     *job = (struct job){ .method = method, .rpc = rpc };
-    (void)pthread_mutex_lock(&planner->lock);
+    (void)pthread_mutex_lock(&planner->job.lock);
     if (planner->n_jobs < JOBS_MAX) {
         STAILQ_INSERT_TAIL(&planner->jobs, job, link);
         planner->n_jobs++;
         job = NULL;
     }
-    (void)pthread_mutex_unlock(&planner->lock);
+    (void)pthread_mutex_unlock(&planner->job.lock);
     if (job != NULL) {
         free(job);
         meta_reply_error(rpc, reply_types[method], EAGAIN, NULL);
         return;
     }
-    worker_wake(&planner->worker);
+    worker_wake(&planner->job.worker);
 }
 
 /* --------------------------------------------------------------- lifecycle */
 
-int planner_new(const struct planner_config *config,
-                struct planner **ret_planner)
+static int init_job(void *state)
 {
-    struct planner *planner = calloc(1, sizeof *planner);
+    struct planner *planner = state;
 
-    if (planner == NULL) {
-        return -ENOMEM;
-    }
-    planner->config = *config;
     STAILQ_INIT(&planner->jobs);
-    (void)pthread_mutex_init(&planner->lock, NULL);
-    *ret_planner = planner;
     return 0;
 }
 
-void planner_free(struct planner *planner)
+static void stop_job(void *state)
 {
-    if (planner == NULL) {
-        return;
-    }
-    assert(STAILQ_EMPTY(&planner->jobs));
-    free(planner->seen);
-    (void)pthread_mutex_destroy(&planner->lock);
-    free(planner);
-}
-
-int planner_start(struct planner *planner)
-{
-    return worker_start(&planner->worker, "planner", plan, planner, 0);
-}
-
-void planner_stop(struct planner *planner)
-{
+    struct planner *planner = state;
     struct job *job;
 
-    if (planner == NULL) {
-        return;
-    }
-    worker_stop(&planner->worker);
     while ((job = take_job(planner)) != NULL) {
         meta_reply_not_leader(job->rpc, reply_types[job->method], 0);
         free(job);
     }
 }
+
+static void close_job(void *state)
+{
+    struct planner *planner = state;
+
+    free(planner->seen);
+}
+
+const struct shard_job_type planner_job = {
+    .name = "planner",
+    .size = sizeof(struct planner),
+    .has_own_thread = true,
+    .lead = plan,
+    .follow = plan,
+    .init = init_job,
+    .stop = stop_job,
+    .close = close_job,
+};

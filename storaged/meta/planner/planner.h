@@ -6,31 +6,9 @@
  * changes. */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "storaged/meta/shard/shard_job.h"
 
-#include "common/err.h"
-#include "common/rpc/rpc_client.h"
-#include "common/rpc/rpc_server.h"
-#include "storaged/meta/shard/shard.h"
-#include "storaged/state/cluster_view.h"
-#include "storaged/state/data_keys.h"
-
-struct planner;
-
-struct planner_config {
-    struct shard *shard;    /* borrowed: shard 0 */
-    struct rpc_client *rpc; /* borrowed */
-    uint32_t node;          /* id of this node */
-    int64_t (*real_ns)(void);
-    /* borrowed; NULL: the map is changed only on request */
-    const struct cluster_view *view;
-    struct data_keys *keys; /* borrowed: encryption keys; may be NULL */
-
-    /* Returns whether this replica is the leader and is serving requests. */
-    bool (*serves)(void *context);
-    void *context; /* borrowed, for serves */
-};
+struct planner; /* the state of the job */
 
 enum planner_method {
     PLANNER_ANNOUNCE,
@@ -44,19 +22,7 @@ enum planner_method {
     PLANNER_RECLAIM
 };
 
-/* Errors: -ENOMEM */
-MUST_CHECK int planner_new(const struct planner_config *config,
-                           struct planner **ret_planner);
-
-/* The planner must be stopped, or never have been started. NULL is allowed. */
-void planner_free(struct planner *planner);
-
-/* Start the thread. Errors: -EAGAIN it cannot be created */
-MUST_CHECK int planner_start(struct planner *planner);
-
-/* Stop the thread; queued requests fail with EREMCHG. Call it before
- * shard_stop(). NULL is allowed. */
-void planner_stop(struct planner *planner);
+extern const struct shard_job_type planner_job;
 
 /* Serve and consume a request. Any thread; does not block. `planner` is NULL on
  * shards other than shard 0. */

@@ -4,15 +4,16 @@
 #include <inttypes.h>
 
 #include "cluster/map/cluster_settings.h"
+#include "common/clock.h"
 #include "common/log.h"
 #include "common/rpc/rpc_caller.h"
 #include "storaged/membership/admin_change.h"
 #include "storaged/membership/identity_change.h"
 #include "storaged/meta/planner/planner_internal.h"
 
-static uint64_t real_ms(const struct planner *planner)
+static uint64_t real_ms(void)
 {
-    return (uint64_t)(planner->config.real_ns() / 1000000);
+    return (uint64_t)(clock_real_ns() / 1000000);
 }
 
 /* Errors: those of identity_change_check_caller(), -ENOMEM */
@@ -44,8 +45,9 @@ static int edit_request(struct planner *planner,
         (const Gabion__AdministerRequest *)rpc_request_message(context);
     int rc = check_caller(map, context, NULL);
 
+    (void)planner;
     if (rc == 0) {
-        rc = admin_change_apply(map, request, real_ms(planner), msg);
+        rc = admin_change_apply(map, request, real_ms(), msg);
     }
     return rc == 0 ? check_caller(map, context, msg) : rc;
 }
@@ -121,15 +123,16 @@ static int edit_maintenance(struct planner *planner,
                             const void *context,
                             struct errmsg *msg)
 {
+    (void)planner;
     (void)context;
     (void)msg;
-    return admin_change_end_maintenance(map, real_ms(planner));
+    return admin_change_end_maintenance(map, real_ms());
 }
 
 void planner_admin_end_maintenance(struct planner *planner,
                                    const struct cluster_map *map)
 {
-    uint64_t now_ms = real_ms(planner);
+    uint64_t now_ms = real_ms();
 
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];

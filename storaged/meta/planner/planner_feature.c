@@ -53,13 +53,13 @@ static uint32_t query_node(struct planner *planner,
     struct rpc_peer *peer;
 
     if (!planner_nodes_is_up(planner, node->id) ||
-        rpc_client_node(planner->config.rpc, node->id, node->address, &peer) !=
-            0) {
+        rpc_client_node(planner->job.host->rpc, node->id, node->address,
+                        &peer) != 0) {
         return supported;
     }
     request.cluster = map->id;
     request.require = require;
-    if (rpc_call_sync(planner->config.rpc, peer, &call) == 0) {
+    if (rpc_call_sync(planner->job.host->rpc, peer, &call) == 0) {
         const Gabion__FeatureLevelReply *reply =
             (const Gabion__FeatureLevelReply *)call.reply;
 

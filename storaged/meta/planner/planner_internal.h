@@ -10,7 +10,6 @@
 #include <sys/queue.h>
 
 #include "common/log.h"
-#include "common/thread/worker.h"
 #include "storaged/meta/planner/planner.h"
 
 /* The progress of planner_recovery.c since the node has started. */
@@ -26,8 +25,7 @@ struct planner_recovery {
 };
 
 struct planner {
-    struct planner_config config;
-    struct worker worker;
+    struct shard_job job;
 
     /* Accessed only by the planner's thread. */
     struct seen *seen; /* owned: one for each node of the last map */
@@ -39,7 +37,7 @@ struct planner {
     struct log_limit slot_warnings;
     struct planner_recovery recovery;
 
-    pthread_mutex_t lock;    /* guards what follows */
+    /* Guarded by the job's lock. */
     STAILQ_HEAD(, job) jobs; /* owned: oldest first */
     size_t n_jobs;
 };

@@ -30,13 +30,13 @@ static bool is_alive(struct planner *planner,
     struct rpc_peer *peer;
     bool is_alive = false;
 
-    if (rpc_client_node(planner->config.rpc, node->id, node->address, &peer) !=
-        0) {
+    if (rpc_client_node(planner->job.host->rpc, node->id, node->address,
+                        &peer) != 0) {
         return false;
     }
     request.protocol = CLUSTER_PROTOCOL;
     request.cluster = cluster;
-    if (rpc_call_sync(planner->config.rpc, peer, &call) == 0) {
+    if (rpc_call_sync(planner->job.host->rpc, peer, &call) == 0) {
         const Gabion__HelloReply *reply =
             (const Gabion__HelloReply *)call.reply;
 
@@ -215,10 +215,9 @@ int planner_nodes_mark_dead(struct planner *planner,
 
 bool planner_nodes_is_up(const struct planner *planner, uint32_t node)
 {
-    const struct cluster_view *view = planner->config.view;
+    const struct cluster_view *view = planner->job.host->view;
 
-    return node == planner->config.node ||
-           (view != NULL && view->is_up(view->context, node));
+    return node == planner->job.host->node || view->is_up(view->context, node);
 }
 
 void planner_nodes_declare_dead(struct planner *planner,
@@ -255,7 +254,7 @@ static int check_empty(struct planner *planner,
         return 0;
     }
     if (node->is_dead) {
-        if (node_usage_all_placed(planner->config.rpc, map)) {
+        if (node_usage_all_placed(planner->job.host->rpc, map)) {
             return 0;
         }
         errmsg_set(msg,
@@ -265,7 +264,7 @@ static int check_empty(struct planner *planner,
                    id);
         return -EBUSY;
     }
-    rc = node_usage_query(planner->config.rpc, map, node, &holdings);
+    rc = node_usage_query(planner->job.host->rpc, map, node, &holdings);
     if (rc != 0) {
         errmsg_set(msg,
                    "node %" PRIu32 " is unreachable (%s): if it is permanently "
@@ -275,7 +274,7 @@ static int check_empty(struct planner *planner,
     }
     if (cluster_map_count_replicas(map, id) > 0 ||
         (holdings.n_blocks > 0 &&
-         !node_usage_all_placed(planner->config.rpc, map))) {
+         !node_usage_all_placed(planner->job.host->rpc, map))) {
         errmsg_set(msg,
                    "node %" PRIu32 " still has %" PRIu64 " blocks and %" PRIu32
                    " metadata replicas: drain it with 'gabion node drain' and "

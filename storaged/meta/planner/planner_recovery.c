@@ -141,10 +141,11 @@ static int pass_node(struct planner *planner,
     struct errmsg msg = { "" };
     bool is_done = false;
     uint64_t n_dropped;
-    int rc = cluster_client_get_map(planner->config.rpc, &query, &other, NULL);
+    int rc =
+        cluster_client_get_map(planner->job.host->rpc, &query, &other, NULL);
 
     while (rc == 0 && !is_done) {
-        rc = worker_is_stopping(&planner->worker)
+        rc = worker_is_stopping(&planner->job.worker)
                  ? -ECANCELED
                  : planner_change(planner, edit_advance,
                                   &(struct target){ other, &is_done }, &msg);
@@ -193,14 +194,7 @@ static bool pass_nodes(struct planner *planner, const struct cluster_map *map)
 
 static int read_next_session(struct planner *planner, uint64_t *ret_number)
 {
-    struct meta_reader *reader;
-    int rc = shard_reader_take(planner->config.shard, &reader);
-
-    if (rc == 0) {
-        rc = meta_read_next_session(reader, ret_number);
-        shard_reader_release(planner->config.shard, reader);
-    }
-    return rc;
+    return SHARD_QUERY(planner->job.shard, meta_read_next_session, ret_number);
 }
 
 static int run_next_op(struct planner *planner, Gabion__Op *op)
@@ -209,8 +203,8 @@ static int run_next_op(struct planner *planner, Gabion__Op *op)
     int rc;
 
     op->sequence++;
-    op->now_ns = planner->config.real_ns();
-    rc = shard_run(planner->config.shard, op, &error);
+    op->now_ns = clock_real_ns();
+    rc = shard_run(planner->job.shard, op, &error);
     return rc != 0 ? rc : -error;
 }
 
@@ -254,7 +248,7 @@ static int pass_shard(struct planner *planner,
 {
     Gabion__ListMountsRequest request = GABION__LIST_MOUNTS_REQUEST__INIT;
     const struct leader_call call = {
-        .rpc = planner->config.rpc,
+        .rpc = planner->job.host->rpc,
         .map = map,
         .shard = shard,
         .method = "/gabion.Meta/ListMounts",
@@ -318,8 +312,8 @@ static bool is_unlisted(struct planner *planner, const struct cluster_map *map)
 {
     struct raft_view view;
 
-    return shard_view(planner->config.shard, &view) == 0 &&
-           cluster_shard_replica_on(&map->shards[0], planner->config.node) !=
+    return shard_view(planner->job.shard, &view) == 0 &&
+           cluster_shard_replica_on(&map->shards[0], planner->job.host->node) !=
                view.replica;
 }
 
@@ -327,8 +321,7 @@ static bool may_be_recovered(struct planner *planner)
 {
     uint64_t next = 0;
 
-    return planner->config.view != NULL &&
-           (read_next_session(planner, &next) != 0 || next >= SESSION_SKIP_MIN);
+    return (read_next_session(planner, &next) != 0 || next >= SESSION_SKIP_MIN);
 }
 
 void planner_recovery_run(struct planner *planner)
@@ -338,8 +331,7 @@ void planner_recovery_run(struct planner *planner)
     bool has_shards = true;
     bool is_late;
 
-    if (clock_mono_ms() < recovery->due_ms ||
-        !planner->config.serves(planner->config.context)) {
+    if (clock_mono_ms() < recovery->due_ms || planner->job.host->term == 0) {
         return;
     }
     if (recovery->began_ms == 0) {
@@ -369,6 +361,6 @@ bool planner_delays_sessions(struct planner *planner)
         !may_be_recovered(planner)) {
         return false;
     }
-    worker_wake(&planner->worker);
+    worker_wake(&planner->job.worker);
     return true;
 }

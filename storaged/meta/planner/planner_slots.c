@@ -46,7 +46,7 @@ int planner_slots_check_mounts(struct planner *planner,
 {
     Gabion__ListMountsRequest request = GABION__LIST_MOUNTS_REQUEST__INIT;
     const struct leader_call call = {
-        .rpc = planner->config.rpc,
+        .rpc = planner->job.host->rpc,
         .map = map,
         .method = "/gabion.Meta/ListMounts",
         .request = &request.base,
@@ -144,9 +144,9 @@ static bool has_arrived(struct planner *planner, const struct cluster_map *map)
     request.cluster = map->id;
     request.shard = shard->id;
     if (planner_nodes_is_up(planner, node) &&
-        rpc_client_node(planner->config.rpc, node,
+        rpc_client_node(planner->job.host->rpc, node,
                         cluster_map_node(map, node)->address, &peer) == 0 &&
-        rpc_call_sync(planner->config.rpc, peer, &call) == 0) {
+        rpc_call_sync(planner->job.host->rpc, peer, &call) == 0) {
         reply = (const Gabion__ShardStatsReply *)call.reply;
     }
     has = reply != NULL && reply->moved >= map->moves[0].number;

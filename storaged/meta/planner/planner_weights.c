@@ -72,7 +72,8 @@ void planner_weights_measure(struct planner *planner,
                  planner_nodes_is_up(planner, map->nodes[i].id);
     }
     if (is_due &&
-        cluster_space_query(planner->config.rpc, map, &weighing.space) == 0 &&
+        cluster_space_query(planner->job.host->rpc, map, &weighing.space) ==
+            0 &&
         planner_change(planner, edit_weights, &weighing, &msg) == 0) {
         log_debug("weights derived from the sizes of the disks");
     }

@@ -8,7 +8,6 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
-#include "common/thread/worker.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/check/meta_crossings.h"
@@ -19,10 +18,9 @@
 #define LIST_KEPT_MS 10000
 
 struct checker {
-    struct shard *shard; /* borrowed */
-    struct worker worker;
+    struct shard_job job;
 
-    pthread_mutex_t lock;          /* guards what follows */
+    /* Guarded by the job's lock. */
     uint64_t check;                /* number of the latest; 0: none yet */
     bool is_running;               /* the latest is not done */
     int rc;                        /* its result */
@@ -38,8 +36,8 @@ static bool is_stopping(void *context)
 {
     const struct checker *checker = context;
 
-    return worker_is_stopping(&checker->worker) ||
-           shard_must_release(checker->shard);
+    return worker_is_stopping(&checker->job.worker) ||
+           shard_must_release(checker->job.shard);
 }
 
 static void log_findings(const struct meta_findings *findings)
@@ -60,37 +58,37 @@ static void run_check(struct checker *checker)
     struct meta_db *db;
     int rc = -EAGAIN;
 
-    db = shard_hold(checker->shard);
+    db = shard_hold(checker->job.shard);
     if (db != NULL) {
         rc = meta_check(db, is_stopping, checker, &findings);
-        shard_release(checker->shard);
+        shard_release(checker->job.shard);
     }
     if (rc == 0) {
         log_findings(&findings);
     }
-    (void)pthread_mutex_lock(&checker->lock);
+    (void)pthread_mutex_lock(&checker->job.lock);
     checker->rc = rc;
     checker->findings = findings;
     checker->is_running = false;
-    (void)pthread_mutex_unlock(&checker->lock);
+    (void)pthread_mutex_unlock(&checker->job.lock);
 }
 
 static void run_listing(struct checker *checker)
 {
     struct meta_crossings *list = NULL;
-    struct meta_db *db = shard_hold(checker->shard);
+    struct meta_db *db = shard_hold(checker->job.shard);
     int rc = -EAGAIN;
 
     if (db != NULL) {
         rc = meta_crossings_new(db, is_stopping, checker, &list);
-        shard_release(checker->shard);
+        shard_release(checker->job.shard);
     }
-    (void)pthread_mutex_lock(&checker->lock);
+    (void)pthread_mutex_lock(&checker->job.lock);
     checker->list_rc = rc;
     checker->list = list;
     checker->kept_until_ms = rc == 0 ? clock_mono_ms() + LIST_KEPT_MS : 0;
     checker->is_listing = false;
-    (void)pthread_mutex_unlock(&checker->lock);
+    (void)pthread_mutex_unlock(&checker->job.lock);
 }
 
 /* worker_step: run the requested scans. */
@@ -100,10 +98,10 @@ static int64_t run(void *context)
     bool is_check_wanted;
     bool is_list_wanted;
 
-    (void)pthread_mutex_lock(&checker->lock);
+    (void)pthread_mutex_lock(&checker->job.lock);
     is_check_wanted = checker->is_running;
     is_list_wanted = checker->is_listing;
-    (void)pthread_mutex_unlock(&checker->lock);
+    (void)pthread_mutex_unlock(&checker->job.lock);
     if (is_check_wanted) {
         run_check(checker);
     }
@@ -123,7 +121,7 @@ static void begin_locked(struct checker *checker)
     meta_findings_clear(&checker->findings);
     checker->check++;
     checker->is_running = true;
-    worker_wake(&checker->worker);
+    worker_wake(&checker->job.worker);
 }
 
 static void answer_locked(const struct checker *checker,
@@ -153,7 +151,7 @@ void checker_serve(struct checker *checker, struct rpc_request *rpc)
     const Gabion__CheckShardRequest *request =
         (const Gabion__CheckShardRequest *)rpc_request_message(rpc);
 
-    (void)pthread_mutex_lock(&checker->lock);
+    (void)pthread_mutex_lock(&checker->job.lock);
     if (request->check == 0) {
         begin_locked(checker);
     }
@@ -165,7 +163,7 @@ void checker_serve(struct checker *checker, struct rpc_request *rpc)
     } else {
         answer_locked(checker, rpc);
     }
-    (void)pthread_mutex_unlock(&checker->lock);
+    (void)pthread_mutex_unlock(&checker->job.lock);
 }
 
 /* ----------------------------------------------------------- list requests */
@@ -183,7 +181,7 @@ static void begin_list_locked(struct checker *checker, uint64_t listing)
     checker->list = NULL;
     checker->listing = listing;
     checker->is_listing = true;
-    worker_wake(&checker->worker);
+    worker_wake(&checker->job.worker);
 }
 
 /* Send an empty reply; the client polls again. */
@@ -253,11 +251,11 @@ static void leads(struct shard_read *read, int rc)
     if (rc != 0) {
         meta_reply_not_leader(pending->rpc,
                               &gabion__list_crossings_reply__descriptor,
-                              shard_leader_node(checker->shard));
+                              shard_leader_node(checker->job.shard));
     } else {
-        (void)pthread_mutex_lock(&checker->lock);
+        (void)pthread_mutex_lock(&checker->job.lock);
         list_locked(checker, pending->rpc);
-        (void)pthread_mutex_unlock(&checker->lock);
+        (void)pthread_mutex_unlock(&checker->job.lock);
     }
     free(pending);
 }
@@ -274,41 +272,23 @@ void checker_serve_list(struct checker *checker, struct rpc_request *rpc)
     pending->rpc = rpc;
     pending->checker = checker;
     pending->read.ready = leads;
-    shard_read(checker->shard, &pending->read);
+    shard_read(checker->job.shard, &pending->read);
 }
 
 /* --------------------------------------------------------------- lifecycle */
 
-int checker_new(struct shard *shard, struct checker **ret_checker)
+static void close_job(void *state)
 {
-    struct checker *checker = calloc(1, sizeof *checker);
+    struct checker *checker = state;
 
-    if (checker == NULL) {
-        return -ENOMEM;
-    }
-    checker->shard = shard;
-    (void)pthread_mutex_init(&checker->lock, NULL);
-    *ret_checker = checker;
-    return 0;
-}
-
-void checker_free(struct checker *checker)
-{
-    if (checker == NULL) {
-        return;
-    }
     meta_findings_clear(&checker->findings);
     meta_crossings_free(checker->list);
-    (void)pthread_mutex_destroy(&checker->lock);
-    free(checker);
 }
 
-int checker_start(struct checker *checker)
-{
-    return worker_start_shared(&checker->worker, "checker", run, checker, 0);
-}
-
-void checker_stop(struct checker *checker)
-{
-    worker_stop(&checker->worker);
-}
+const struct shard_job_type checker_job = {
+    .name = "checker",
+    .size = sizeof(struct checker),
+    .lead = run,
+    .follow = run,
+    .close = close_job,
+};

@@ -5,23 +5,11 @@
  * kept. */
 #pragma once
 
-#include <stdint.h>
+#include "storaged/meta/shard/shard_job.h"
 
-#include "common/err.h"
-#include "common/rpc/rpc_server.h"
-#include "storaged/meta/shard/shard.h"
+struct checker; /* the state of the job */
 
-struct checker;
-
-/* `shard` is borrowed. Errors: -ENOMEM */
-MUST_CHECK int checker_new(struct shard *shard, struct checker **ret_checker);
-void checker_free(struct checker *checker); /* NULL is allowed */
-
-/* Start the thread. Errors: -EAGAIN */
-MUST_CHECK int checker_start(struct checker *checker);
-
-/* Stop the thread and cancel the scan in progress. */
-void checker_stop(struct checker *checker);
+extern const struct shard_job_type checker_job;
 
 /* Serve and consume a CheckShard request for this cluster. */
 void checker_serve(struct checker *checker, struct rpc_request *rpc);

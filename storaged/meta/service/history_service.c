@@ -25,7 +25,7 @@ static void reply(struct shard *shard, struct rpc_request *rpc, int rc)
     const ProtobufCMessageDescriptor *type =
         &gabion__change_history_reply__descriptor;
 
-    if (rc == -EREMCHG || rc == -ECANCELED) {
+    if (shard_has_stepped_down(rc)) {
         meta_reply_not_leader(rpc, type, shard_leader_node(shard));
     } else {
         meta_reply_error(rpc, type, -rc,

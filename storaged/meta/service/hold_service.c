@@ -21,7 +21,7 @@ static void reply(struct shard *shard, struct rpc_request *rpc, int rc)
 {
     const ProtobufCMessageDescriptor *type = &gabion__hold_reply__descriptor;
 
-    if (rc == -EREMCHG || rc == -ECANCELED ||
+    if (shard_has_stepped_down(rc) ||
         rc == -EINPROGRESS) { /* the caller repeats the request */
         meta_reply_not_leader(rpc, type, shard_leader_node(shard));
     } else {

@@ -83,7 +83,6 @@ void lease_flush_start(struct lease_service *service,
                        void *context)
 {
     struct flush *flush = malloc(sizeof *flush);
-    struct meta_reader *reader;
     int rc;
 
     if (flush == NULL) {
@@ -96,11 +95,8 @@ void lease_flush_start(struct lease_service *service,
                              .done = done,
                              .context = context,
                              .next_probe = arc4random() };
-    rc = shard_reader_take(service->shard, &reader);
-    if (rc == 0) {
-        rc = meta_read_lease_holders(reader, add_holder, flush);
-        shard_reader_release(service->shard, reader);
-    }
+    rc =
+        SHARD_QUERY(service->shard, meta_read_lease_holders, add_holder, flush);
     flush->rc = rc != 0 ? rc : flush->rc;
     check(&flush->timer);
 }

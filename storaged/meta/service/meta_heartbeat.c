@@ -38,15 +38,12 @@ static int list_orphans(struct shard *shard, struct meta_heartbeat *heartbeat)
 {
     struct meta_orphan *orphans =
         malloc(heartbeat->orphans_max * sizeof *orphans);
-    struct meta_reader *reader;
     size_t n = 0;
-    int rc = orphans == NULL ? -ENOMEM : shard_reader_take(shard, &reader);
+    int rc = orphans == NULL ? -ENOMEM
+                             : SHARD_QUERY(shard, meta_read_orphans,
+                                           heartbeat->request->orphans_seen,
+                                           heartbeat->orphans_max, orphans, &n);
 
-    if (rc == 0) {
-        rc = meta_read_orphans(reader, heartbeat->request->orphans_seen,
-                               heartbeat->orphans_max, orphans, &n);
-        shard_reader_release(shard, reader);
-    }
     if (rc == 0 && n > 0) {
         rc = set_orphans(&heartbeat->reply, orphans, n);
     }

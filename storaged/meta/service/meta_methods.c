@@ -65,7 +65,7 @@ void meta_service_heartbeat(struct meta_service *service,
                                 heartbeat->request->session);
     heartbeat->reply.has_quotas =
         heartbeat->reply.error == 0 && usage_service_announce(service->usage);
-    reaper_wake(service->reaper);
+    worker_wake(&service->reaper->worker);
 }
 
 static void serve_heartbeat(struct meta_service *service,

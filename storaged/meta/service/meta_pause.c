@@ -188,13 +188,7 @@ static int reply_as_leader(struct question *question)
     reply.late_session = question->late;
     reply.n_late_session = question->n_late;
     if (reply.error == 0 && request->ms > 0) {
-        struct meta_reader *reader;
-
-        rc = shard_reader_take(pause->shard, &reader);
-        if (rc == 0) {
-            rc = meta_read_txns(reader, &records);
-            shard_reader_release(pause->shard, reader);
-        }
+        rc = SHARD_QUERY(pause->shard, meta_read_txns, &records);
     }
     if (rc == 0) {
         rc = reply_with(rpc, reply, &records);

@@ -21,19 +21,17 @@
 static void publish_map(struct meta_service *service)
 {
     struct cluster_map *map = NULL;
-    struct meta_reader *reader;
     int rc;
 
-    if (service->map_news == NULL || shard_number(service->shard) != 0 ||
-        shard_reader_take(service->shard, &reader) != 0) {
-        return; /* being replaced: the next leader publishes it */
+    if (service->map_news == NULL || shard_number(service->shard) != 0) {
+        return;
     }
-    rc = meta_read_map(reader, &map);
-    shard_reader_release(service->shard, reader);
+    /* If the database is being replaced, the next leader publishes it. */
+    rc = SHARD_QUERY(service->shard, meta_read_map, &map);
     if (rc == 0) {
         service->map_news(service->news_context, map);
         cluster_map_unref(map);
-    } else if (rc != -ENOENT) {
+    } else if (rc != -ENOENT && rc != -EREMCHG) {
         log_error("cluster map not readable error=\"%s\"", err_text(rc));
     }
 }
@@ -89,7 +87,7 @@ static void applied(void *context, const Gabion__Batch *batch)
             break;
         }
         if (op_has(batch->op[i], OP_ORPHANS)) {
-            reaper_wake(service->reaper);
+            worker_wake(&service->reaper->worker);
         }
         if (op_has(batch->op[i], OP_FREES)) {
             garbage_wake(service->garbage);
@@ -180,10 +178,10 @@ static void begin_step(struct pool_task *task)
     }
     lease_service_lead(service->lease_service, true);
     meta_submit_lead(service->submit, true);
-    __atomic_store_n(&service->serves, leads, __ATOMIC_RELEASE);
+    service->jobs.term = leads;
     log_info("this node now leads metadata shard=%" PRIu32 " term=%" PRIu64,
              shard_number(service->shard), leads);
-    reaper_wake(service->reaper);
+    worker_wake(&service->reaper->worker);
     garbage_wake(service->garbage);
     snapshotter_wake(service->snapshotter);
     healer_wake(service->healer);
@@ -196,7 +194,7 @@ static void led(void *context, bool leads, uint64_t term)
 {
     struct meta_service *service = context;
 
-    __atomic_store_n(&service->serves, 0, __ATOMIC_RELEASE);
+    service->jobs.term = 0;
     __atomic_store_n(&service->leads, leads ? term : 0, __ATOMIC_RELEASE);
     meta_submit_lead(service->submit, false);
     lease_service_lead(service->lease_service, false);
@@ -209,71 +207,43 @@ static void led(void *context, bool leads, uint64_t term)
     }
 }
 
+/* shard_jobs.has_room */
+static bool has_room(void *admission, uint64_t size)
+{
+    return meta_admission_take_bytes(admission, size) == 0;
+}
+
 static int jobs_new(struct meta_service *service,
                     const struct meta_service_config *config)
 {
-    int64_t (*real_ns)(void) =
-        config->real_ns != NULL ? config->real_ns : clock_real_ns;
-    struct reaper_config reaper = { service->shard, service->sessions, real_ns,
-                                    serves, service };
-    struct garbage_config garbage = { .shard = service->shard,
-                                      .time = config->time,
-                                      .rpc = config->rpc,
-                                      .map = config->map,
-                                      .view = config->view,
-                                      .real_ns = real_ns,
-                                      .serves = serves,
-                                      .context = service };
-    struct healer_config healer = { .shard = service->shard,
-                                    .rpc = config->rpc,
-                                    .instances = config->instances,
-                                    .map = config->map,
-                                    .view = config->view,
-                                    .real_ns = real_ns,
-                                    .serves = serves,
-                                    .context = service };
-    struct rewriter_config rewriter = { .shard = service->shard,
-                                        .copier = config->copier,
-                                        .keys = config->keys,
-                                        .map = config->map,
-                                        .view = config->view,
-                                        .real_ns = real_ns,
-                                        .serves = serves,
-                                        .context = service };
-    struct planner_config planner = { .shard = service->shard,
-                                      .rpc = config->rpc,
-                                      .node = config->node,
-                                      .real_ns = real_ns,
-                                      .view = config->view,
-                                      .keys = config->keys,
-                                      .serves = serves,
-                                      .context = service };
-    int rc = reaper_new(&reaper, &service->reaper);
+    const struct pin_guard_config pins = { config->rpc, config->view,
+                                           meta_methods_submit, service };
+    struct shard_jobs *jobs = &service->jobs;
 
-    if (rc == 0) {
-        rc = garbage_new(&garbage, &service->garbage);
+    *jobs = (struct shard_jobs){ .shard = service->shard,
+                                 .sessions = service->sessions,
+                                 .rpc = config->rpc,
+                                 .view = config->view,
+                                 .instances = config->instances,
+                                 .copier = config->copier,
+                                 .keys = config->keys,
+                                 .time = config->time,
+                                 .node = config->node,
+                                 .has_room = has_room,
+                                 .context = service->admission };
+    service->reaper = shard_job_new(jobs, &reaper_job);
+    service->garbage = shard_job_new(jobs, &garbage_job);
+    service->healer = shard_job_new(jobs, &healer_job);
+    service->rewriter = shard_job_new(jobs, &rewriter_job);
+    service->checker = shard_job_new(jobs, &checker_job);
+    service->usage = shard_job_new(jobs, &usage_service_job);
+    service->compare = shard_job_new(jobs, &replica_compare_job);
+    if (shard_number(service->shard) == 0) {
+        service->planner = shard_job_new(jobs, &planner_job);
+        service->snapshotter = shard_job_new(jobs, &snapshotter_job);
     }
-    if (rc == 0) {
-        rc = healer_new(&healer, &service->healer);
-    }
-    if (rc == 0) {
-        rc = rewriter_new(&rewriter, &service->rewriter);
-    }
-    if (rc == 0) {
-        meta_reads_set_jobs(service->reads, service->healer, service->rewriter);
-        rc = checker_new(service->shard, &service->checker);
-    }
-    if (rc == 0) {
-        const struct pin_guard_config pins = { config->rpc, config->map,
-                                               config->view,
-                                               meta_methods_submit, service };
-
-        rc = pin_guard_new(&pins, &service->pins);
-    }
-    if (rc == 0 && shard_number(service->shard) == 0) {
-        rc = planner_new(&planner, &service->planner);
-    }
-    return rc;
+    meta_reads_set_jobs(service->reads, service->healer, service->rewriter);
+    return jobs->rc != 0 ? jobs->rc : pin_guard_new(&pins, &service->pins);
 }
 
 static int admission_new(struct meta_service *service,
@@ -285,22 +255,6 @@ static int admission_new(struct meta_service *service,
     };
 
     return meta_admission_new(&admission, &service->admission);
-}
-
-/* usage_config.has_room */
-static bool has_room(void *admission, uint64_t size)
-{
-    return meta_admission_take_bytes(admission, size) == 0;
-}
-
-static int usage_new(struct meta_service *service,
-                     const struct meta_service_config *config)
-{
-    const struct usage_config usage = { service->shard, config->rpc,
-                                        config->view,   &service->serves,
-                                        has_room,       service->admission };
-
-    return usage_service_new(&usage, &service->usage);
 }
 
 static int submit_new(struct meta_service *service,
@@ -346,28 +300,7 @@ static int parts_new(struct meta_service *service,
         rc = meta_pause_new(service->shard, meta_submit_txns(service->submit),
                             &service->pause);
     }
-    if (rc == 0) {
-        rc = usage_new(service, config);
-    }
-    if (rc == 0) {
-        rc = jobs_new(service, config);
-    }
-    if (rc == 0) {
-        const struct replica_compare_config compare = { service->shard,
-                                                        config->rpc,
-                                                        config->view };
-
-        rc = replica_compare_new(&compare, &service->compare);
-    }
-    if (rc == 0 && shard_number(service->shard) == 0) {
-        const struct snapshotter_config snapshots = {
-            service->shard, config->rpc, config->time, config->view,
-            config->node,   serves,      service
-        };
-
-        rc = snapshotter_new(&snapshots, &service->snapshotter);
-    }
-    return rc;
+    return rc != 0 ? rc : jobs_new(service, config);
 }
 
 int meta_service_new(const struct meta_service_config *config,
@@ -417,16 +350,8 @@ void meta_service_free(struct meta_service *service)
     if (service == NULL) {
         return;
     }
-    snapshotter_free(service->snapshotter);
-    planner_free(service->planner);
-    replica_compare_free(service->compare);
-    usage_service_free(service->usage);
     pin_guard_free(service->pins);
-    checker_free(service->checker);
-    rewriter_free(service->rewriter);
-    healer_free(service->healer);
-    garbage_free(service->garbage);
-    reaper_free(service->reaper);
+    shard_jobs_free(&service->jobs);
     meta_submit_free(service->submit);
     meta_pause_free(service->pause);
     meta_reads_free(service->reads);
@@ -444,46 +369,14 @@ int meta_service_start(struct meta_service *service,
 {
     int rc = shard_start(service->shard, first, msg);
 
-    if (rc == 0) {
-        rc = reaper_start(service->reaper);
-    }
-    if (rc == 0) {
-        rc = garbage_start(service->garbage);
-    }
-    if (rc == 0) {
-        rc = healer_start(service->healer);
-    }
-    if (rc == 0) {
-        rc = rewriter_start(service->rewriter);
-    }
-    if (rc == 0) {
-        rc = usage_service_start(service->usage);
-    }
-    if (rc == 0) {
-        rc = checker_start(service->checker);
-    }
-    if (rc == 0) {
-        rc = replica_compare_start(service->compare);
-    }
-    if (rc == 0 && service->planner != NULL) {
-        rc = planner_start(service->planner);
-    }
-    return rc != 0 ? rc : snapshotter_start(service->snapshotter);
+    return rc != 0 ? rc : shard_jobs_start(&service->jobs);
 }
 
 /* Stop the background jobs, which use the shard. */
 static void stop_users(struct meta_service *service)
 {
-    snapshotter_stop(service->snapshotter);
-    planner_stop(service->planner);
-    replica_compare_stop(service->compare);
-    usage_service_stop(service->usage);
     pin_guard_stop(service->pins);
-    checker_stop(service->checker);
-    rewriter_stop(service->rewriter);
-    healer_stop(service->healer);
-    garbage_stop(service->garbage);
-    reaper_stop(service->reaper);
+    shard_jobs_stop(&service->jobs);
 }
 
 static void stop_rest(struct meta_service *service)

@@ -57,12 +57,11 @@ struct meta_service_config {
     struct recall_channels *channels; /* borrowed */
     struct rpc_client *rpc;           /* borrowed: to delete garbage on nodes */
     struct instance_poll *instances;  /* borrowed: for the healer */
-    struct cluster_map *map;          /* reference-counted */
     struct object_copier *copier; /* borrowed: for the rewriter; may be NULL */
     struct data_keys *keys;       /* borrowed: encryption keys; may be NULL */
     struct agreed_time *time;     /* borrowed; NULL: the local clock */
     uint32_t node;                /* id of this node */
-    const struct cluster_view *view; /* borrowed, as in struct planner_config */
+    const struct cluster_view *view; /* borrowed */
 
     /* Called with the map stored in shard 0, which may be new, after a map has
      * been set or this replica has become the leader. Runs on the apply thread
@@ -75,8 +74,6 @@ struct meta_service_config {
     void *resign_context; /* borrowed, for resign */
 
     int64_t (*mono_ms)(void); /* session clock; NULL: clock_mono_ms */
-    /* timestamps the service's own ops; NULL: clock_real_ns */
-    int64_t (*real_ns)(void);
 };
 
 /* Errors, described in `msg`: -EINVAL the map contains an invalid address;

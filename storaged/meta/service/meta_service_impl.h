@@ -25,7 +25,7 @@ struct meta_service {
     void (*map_news)(void *context, struct cluster_map *map); /* see config */
     void *news_context;                                       /* borrowed */
     struct agreed_time *time;                                 /* borrowed */
-    const struct cluster_view *view; /* borrowed; may be NULL */
+    const struct cluster_view *view;                          /* borrowed */
     int64_t expiry_ms;
     struct shard *shard;                 /* owned */
     struct sessions *sessions;           /* owned */
@@ -36,17 +36,19 @@ struct meta_service {
     struct meta_reads *reads;            /* owned */
     struct meta_pause *pause;            /* owned */
     struct pin_guard *pins;              /* owned */
-    struct reaper *reaper;               /* owned */
-    struct garbage *garbage;             /* owned */
-    struct healer *healer;               /* owned */
-    struct rewriter *rewriter;           /* owned */
-    struct usage_service *usage;         /* owned */
-    struct checker *checker;             /* owned */
-    struct replica_compare *compare;     /* owned */
-    struct planner *planner;             /* owned; NULL except on shard 0 */
-    struct snapshotter *snapshotter;     /* owned; NULL except on shard 0 */
+
+    struct shard_jobs jobs; /* owns the jobs below */
+    struct shard_job *reaper;
+    struct garbage *garbage;
+    struct healer *healer;
+    struct rewriter *rewriter;
+    struct usage_service *usage;
+    struct checker *checker;
+    struct replica_compare *compare;
+    struct planner *planner;         /* NULL except on shard 0 */
+    struct snapshotter *snapshotter; /* NULL except on shard 0 */
+
     uint64_t leads;              /* atomic: term as leader; 0: not the leader */
-    uint64_t serves;             /* atomic: term served; 0: not serving */
     struct shard_read begin;     /* confirms leadership before serving */
     struct pool_task begin_task; /* apply thread: loads the sessions */
     int begin_rc;                /* result of `begin` */
@@ -57,12 +59,10 @@ struct meta_service {
     uint64_t migration_term;        /* apply thread */
 };
 
-/* Whether the service `context` leads its shard and has loaded the sessions. */
-static inline bool serves(void *context)
+/* Whether the replica leads its shard and has loaded the sessions. */
+static inline bool serves(const struct meta_service *service)
 {
-    struct meta_service *service = context;
-
-    return __atomic_load_n(&service->serves, __ATOMIC_ACQUIRE) != 0;
+    return service->jobs.term != 0;
 }
 
 /* Serve a Submit request that the pin guard has passed. In meta_methods.c. */

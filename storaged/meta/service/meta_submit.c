@@ -219,7 +219,7 @@ static void reply_failure(struct submission *submission, int rc)
     const ProtobufCMessageDescriptor *type = &gabion__submit_reply__descriptor;
     struct shard *shard = submission->submit->config.shard;
 
-    if (rc == -EREMCHG || rc == -ECANCELED || rc == -ETIMEDOUT) {
+    if (shard_has_stepped_down(rc) || rc == -ETIMEDOUT) {
         meta_reply_not_leader(submission->rpc, type, shard_leader_node(shard));
     } else {
         meta_reply_error(submission->rpc, type, -rc, NULL);

@@ -56,7 +56,7 @@ static void end(struct inquiry *inquiry, int rc, const char *detail)
         &gabion__judge_objects_reply__descriptor;
     uint64_t dropped;
 
-    if (rc == -EREMCHG || rc == -ECANCELED) {
+    if (shard_has_stepped_down(rc)) {
         meta_reply_not_leader(inquiry->rpc, type,
                               shard_leader_node(inquiry->shard));
     } else {

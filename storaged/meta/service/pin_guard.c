@@ -18,8 +18,8 @@
 #define PAGE_ENTRIES 1024u
 
 struct pin_guard {
-    struct pin_guard_config config; /* counts its `map` */
-    pthread_mutex_t lock;           /* orders new jobs and the stop */
+    struct pin_guard_config config;
+    pthread_mutex_t lock; /* orders new jobs and the stop */
     atomic_bool is_stopping;
     struct thread_pool *pool; /* owned */
 };
@@ -154,8 +154,7 @@ static void run_check(struct pool_job *job)
     const Gabion__SubmitRequest *request =
         (const Gabion__SubmitRequest *)rpc_request_message(check->rpc);
 
-    check->map = config->view != NULL ? config->view->map(config->view->context)
-                                      : cluster_map_ref(config->map);
+    check->map = config->view->map(config->view->context);
     for (size_t i = 0; i < request->n_op; i++) {
         const Gabion__Op *op = request->op[i];
 
@@ -210,7 +209,6 @@ int pin_guard_new(const struct pin_guard_config *config,
         return rc;
     }
     guard->config = *config;
-    guard->config.map = cluster_map_ref(config->map);
     (void)pthread_mutex_init(&guard->lock, NULL);
     *ret_guard = guard;
     return 0;
@@ -229,7 +227,6 @@ void pin_guard_free(struct pin_guard *guard)
 {
     if (guard != NULL) {
         pin_guard_stop(guard);
-        cluster_map_unref(guard->config.map);
         (void)pthread_mutex_destroy(&guard->lock);
         free(guard);
     }

@@ -16,7 +16,6 @@ struct pin_guard;
 /* All pointers are borrowed. */
 struct pin_guard_config {
     struct rpc_client *rpc;
-    struct cluster_map *map; /* used if `view` is NULL */
     const struct cluster_view *view;
     /* Consumes a request that has been checked, on the guard's thread. */
     void (*admit)(void *context, struct rpc_request *rpc);

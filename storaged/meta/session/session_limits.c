@@ -35,14 +35,9 @@ static int recount(struct sessions *sessions,
                    struct shard *shard,
                    uint64_t session)
 {
-    struct meta_reader *reader;
     uint64_t n = 0;
-    int rc = shard_reader_take(shard, &reader);
+    int rc = SHARD_QUERY(shard, meta_read_lock_count, session, &n);
 
-    if (rc == 0) {
-        rc = meta_read_lock_count(reader, session, &n);
-        shard_reader_release(shard, reader);
-    }
     if (rc == 0) {
         sessions_set_quota(sessions, session,
                            n < SESSION_LOCKS_MAX ? SESSION_LOCKS_MAX - n : 0);

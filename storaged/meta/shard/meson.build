@@ -4,6 +4,7 @@ storaged_sources += files(
   'meta_reply.c',
   'shard.c',
   'shard_apply.c',
+  'shard_job.c',
   'shard_repair.c',
   'shard_request.c',
   'shard_shrink.c',

@@ -173,6 +173,13 @@ MUST_CHECK int shard_leave(struct shard *shard);
  * the database. NULL is allowed. */
 void shard_free(struct shard *shard);
 
+/* Whether an error only means that the replica no longer leads, or is stopping.
+ * The next leader then takes over the work. */
+static inline bool shard_has_stepped_down(int rc)
+{
+    return rc == -EREMCHG || rc == -ECANCELED;
+}
+
 /* Submit a request. Errors are reported through its `done` callback. Any
  * thread. */
 void shard_submit(struct shard *shard, struct shard_request *request);
@@ -189,7 +196,6 @@ MUST_CHECK int shard_run(struct shard *shard, Gabion__Op *op, int *ret_error);
 /* Run an op without a session, whose body has the type `which`. Errors: those
  * of shard_run(), and the op's own */
 MUST_CHECK int shard_run_op(struct shard *shard,
-                            int64_t now_ns,
                             Gabion__Op__BodyCase which,
                             void *body);
 
@@ -217,6 +223,20 @@ void shard_read(struct shard *shard, struct shard_read *read);
 MUST_CHECK int shard_reader_take(struct shard *shard,
                                  struct meta_reader **ret_reader);
 void shard_reader_release(struct shard *shard, struct meta_reader *reader);
+
+/* Evaluate `query(reader, ...)` with a reader that is taken for this call.
+ * Errors: those of shard_reader_take() and of `query` */
+#define SHARD_QUERY(replica, query, ...)                              \
+    __extension__({                                                   \
+        struct shard *query_shard = (replica);                        \
+        struct meta_reader *query_reader;                             \
+        int query_rc = shard_reader_take(query_shard, &query_reader); \
+        if (query_rc == 0) {                                          \
+            query_rc = (query)(query_reader, __VA_ARGS__);            \
+            shard_reader_release(query_shard, query_reader);          \
+        }                                                             \
+        query_rc;                                                     \
+    })
 
 /* shard_hold() keeps the database open until shard_release(), or returns NULL
  * if it is not open. Long-running holders poll shard_must_release(), which is

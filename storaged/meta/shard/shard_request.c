@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/buf.h"
+#include "common/clock.h"
 #include "common/container.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/shard/shard_internal.h"
@@ -428,16 +429,13 @@ int shard_run(struct shard *shard, Gabion__Op *op, int *ret_error)
     return run.request.rc;
 }
 
-int shard_run_op(struct shard *shard,
-                 int64_t now_ns,
-                 Gabion__Op__BodyCase which,
-                 void *body)
+int shard_run_op(struct shard *shard, Gabion__Op__BodyCase which, void *body)
 {
     Gabion__Op op = GABION__OP__INIT;
     int error;
     int rc;
 
-    op.now_ns = now_ns;
+    op.now_ns = clock_real_ns();
     op.body_case = which;
     op.create = body; /* the members of the union are all pointers */
     rc = shard_run(shard, &op, &error);

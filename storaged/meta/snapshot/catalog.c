@@ -162,7 +162,7 @@ static int submit(const struct catalog *catalog, Gabion__CatalogRow *row)
     op.version = catalog->list->version;
     op.n_row = row != NULL;
     op.row = &row;
-    rc = shard_run_op(catalog->shard, 0, GABION__OP__BODY_CHANGE_CATALOG, &op);
+    rc = shard_run_op(catalog->shard, GABION__OP__BODY_CHANGE_CATALOG, &op);
     return rc == -ESTALE ? -EREMCHG : rc;
 }
 
@@ -386,7 +386,7 @@ static void list_ready(struct shard_read *read, int rc)
         page->leader = leader;
         page->now_ms = clock_real_ns() / 1000000;
     }
-    if (rc == -EREMCHG || rc == -ECANCELED) {
+    if (shard_has_stepped_down(rc)) {
         meta_reply_not_leader(listing->rpc, type, leader);
     } else if (rc != 0) {
         meta_reply_error(listing->rpc, type, -rc, NULL);

@@ -81,7 +81,7 @@ static int take(struct snapshotter *snapshotter,
     if (!is_taken(&snapshotter->catalog, &schedule)) {
         rc = snapshot_take(snapshotter, &wanted, schedule.lock_s, false, &msg);
     }
-    if (rc == -EREMCHG || rc == -ECANCELED) {
+    if (shard_has_stepped_down(rc)) {
         return rc;
     }
     schedule.tried_ms = now_ms();

@@ -22,8 +22,8 @@ int snapshot_nodes_check_space(struct snapshotter *snapshotter,
                                struct errmsg *msg)
 {
     struct cluster_space space = { 0 };
-    int rc =
-        cluster_space_query(snapshotter->config.rpc, snapshotter->map, &space);
+    int rc = cluster_space_query(snapshotter->job.host->rpc, snapshotter->map,
+                                 &space);
     size_t n_full = 0;
     bool is_full;
 
@@ -60,18 +60,18 @@ static void start_syncs(const struct snapshotter *snapshotter,
                         struct rpc_call *calls,
                         struct syncs *syncs)
 {
-    const struct snapshotter_config *config = &snapshotter->config;
+    const struct shard_jobs *host = snapshotter->job.host;
     Gabion__SyncBlocksRequest request = GABION__SYNC_BLOCKS_REQUEST__INIT;
 
     request.cluster = snapshotter->map->id;
     for (size_t i = 0; i < snapshotter->map->n_nodes; i++) {
         const struct cluster_node *node = &snapshotter->map->nodes[i];
-        bool is_up = config->view == NULL || node->id == config->node ||
-                     config->view->is_up(config->view->context, node->id);
+        bool is_up = node->id == host->node ||
+                     host->view->is_up(host->view->context, node->id);
         struct rpc_peer *peer;
 
         if (is_up &&
-            rpc_client_node(config->rpc, node->id, node->address, &peer) == 0) {
+            rpc_client_node(host->rpc, node->id, node->address, &peer) == 0) {
             struct rpc_call *call = &calls[syncs->n_started++];
 
             *call =
@@ -119,7 +119,7 @@ int snapshot_nodes_sync(struct snapshotter *snapshotter, struct errmsg *msg)
     struct rpc_call *calls = calloc(snapshotter->map->n_nodes, sizeof *calls);
     struct syncs syncs = { 0 };
     struct rpc_queue *queue = NULL;
-    int rc = calls != NULL ? rpc_queue_new(snapshotter->config.rpc, &queue)
+    int rc = calls != NULL ? rpc_queue_new(snapshotter->job.host->rpc, &queue)
                            : -ENOMEM;
 
     if (rc == 0) {

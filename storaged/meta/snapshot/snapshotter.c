@@ -1,8 +1,6 @@
 #include "storaged/meta/snapshot/snapshotter.h"
 
-#include <assert.h>
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -15,7 +13,6 @@
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
-#define REQUESTS_MAX  256u
 #define QUEUED_MS_MAX 15000 /* then its client has repeated it, or is gone */
 #define RETRY_MS      3000
 
@@ -24,31 +21,11 @@
 
 #define REPLY_TYPE (&gabion__change_snapshot_reply__descriptor)
 
-struct snapshot_request {
-    struct rpc_request *rpc; /* owned */
-    int64_t arrived_ms;
-    STAILQ_ENTRY(snapshot_request) link;
-};
-
-/* shard_calls.should_abort */
-static bool should_abort(void *context)
-{
-    const struct snapshotter *snapshotter = context;
-
-    return worker_is_stopping(&snapshotter->worker) ||
-           !snapshotter->config.serves(snapshotter->config.context);
-}
-
 int snapshotter_load_map(struct snapshotter *snapshotter)
 {
     struct cluster_map *map = NULL;
-    struct meta_reader *reader;
-    int rc = shard_reader_take(snapshotter->config.shard, &reader);
+    int rc = SHARD_QUERY(snapshotter->job.shard, meta_read_map, &map);
 
-    if (rc == 0) {
-        rc = meta_read_map(reader, &map);
-        shard_reader_release(snapshotter->config.shard, reader);
-    }
     if (rc == 0) {
         cluster_map_unref(snapshotter->map);
         snapshotter->calls.map = snapshotter->map = map;
@@ -58,7 +35,7 @@ int snapshotter_load_map(struct snapshotter *snapshotter)
 
 int64_t snapshotter_agreed_ms(const struct snapshotter *snapshotter)
 {
-    return retention_expiry_now_ms(snapshotter->config.time);
+    return retention_expiry_now_ms(snapshotter->job.host->time);
 }
 
 int64_t snapshotter_now_ms(const struct snapshotter *snapshotter)
@@ -101,28 +78,13 @@ static void repair_if_due(struct snapshotter *snapshotter)
 
 /* ----------------------------------------------------------------- requests */
 
-static struct snapshot_request *take_request(struct snapshotter *snapshotter)
-{
-    struct snapshot_request *request;
-
-    (void)pthread_mutex_lock(&snapshotter->lock);
-    request = STAILQ_FIRST(&snapshotter->requests);
-    if (request != NULL) {
-        STAILQ_REMOVE_HEAD(&snapshotter->requests, link);
-        snapshotter->n_requests--;
-    }
-    (void)pthread_mutex_unlock(&snapshotter->lock);
-    return request;
-}
-
 /* Errors: -EREMCHG, which has the client repeat the request */
 static int check_ready(struct snapshotter *snapshotter,
-                       const struct snapshot_request *request)
+                       const struct shard_job_request *request)
 {
-    if (should_abort(snapshotter) ||
+    if (shard_job_should_abort(snapshotter) ||
         clock_mono_ms() - request->arrived_ms > QUEUED_MS_MAX ||
-        shard_feature_level(snapshotter->config.shard) <
-            FEATURE_LEVEL_HISTORY) {
+        shard_feature_level(snapshotter->job.shard) < FEATURE_LEVEL_HISTORY) {
         return -EREMCHG;
     }
     return catalog_load(&snapshotter->catalog);
@@ -130,7 +92,7 @@ static int check_ready(struct snapshotter *snapshotter,
 
 /* Consumes the request. */
 static void run_request(struct snapshotter *snapshotter,
-                        struct snapshot_request *request)
+                        const struct shard_job_request *request)
 {
     const Gabion__ChangeSnapshotRequest *message =
         (const Gabion__ChangeSnapshotRequest *)rpc_request_message(
@@ -152,13 +114,12 @@ static void run_request(struct snapshotter *snapshotter,
         gabion__change_snapshot_reply__init(&reply);
         reply.snapshot = catalog_find(&snapshotter->catalog, message->id);
         rpc_reply(request->rpc, &reply.base, NULL, 0, 0);
-    } else if (rc == -EREMCHG || rc == -ECANCELED) {
+    } else if (shard_has_stepped_down(rc)) {
         meta_reply_not_leader(request->rpc, REPLY_TYPE, 0);
     } else {
         meta_reply_error(request->rpc, REPLY_TYPE, -rc,
                          msg.text[0] != '\0' ? msg.text : NULL);
     }
-    free(request);
 }
 
 /* A client may only set and release the holds of mirrors. */
@@ -178,8 +139,6 @@ static bool exceeds_role(struct rpc_request *rpc)
 
 void snapshotter_serve(struct snapshotter *snapshotter, struct rpc_request *rpc)
 {
-    struct snapshot_request *request = NULL;
-
     if (exceeds_role(rpc)) {
         meta_reply_error(rpc, REPLY_TYPE, EACCES,
                          "only administrators may do that");
@@ -190,25 +149,12 @@ void snapshotter_serve(struct snapshotter *snapshotter, struct rpc_request *rpc)
                          "snapshots are managed by shard 0");
         return;
     }
-    if (should_abort(snapshotter)) {
+    if (shard_job_should_abort(snapshotter)) {
         meta_reply_not_leader(rpc, REPLY_TYPE,
-                              shard_leader_node(snapshotter->config.shard));
+                              shard_leader_node(snapshotter->job.shard));
         return;
     }
-    (void)pthread_mutex_lock(&snapshotter->lock);
-    if (snapshotter->n_requests < REQUESTS_MAX &&
-        !worker_is_stopping(&snapshotter->worker)) {
-        request = malloc(sizeof *request);
-    }
-    if (request != NULL) {
-        *request = (struct snapshot_request){ .rpc = rpc,
-                                              .arrived_ms = clock_mono_ms() };
-        STAILQ_INSERT_TAIL(&snapshotter->requests, request, link);
-        snapshotter->n_requests++;
-        worker_wake(&snapshotter->worker);
-    }
-    (void)pthread_mutex_unlock(&snapshotter->lock);
-    if (request == NULL) {
+    if (shard_job_enqueue(&snapshotter->job, rpc) != 0) {
         meta_reply_error(rpc, REPLY_TYPE, EBUSY,
                          "too many snapshot commands are waiting");
     }
@@ -220,7 +166,7 @@ static int64_t maintain(struct snapshotter *snapshotter)
 {
     int64_t wait_ms;
 
-    if (should_abort(snapshotter)) {
+    if (shard_job_should_abort(snapshotter)) {
         return WORKER_NO_TIMER;
     }
     if (catalog_load(&snapshotter->catalog) != 0) {
@@ -242,12 +188,12 @@ static int64_t maintain(struct snapshotter *snapshotter)
 static int64_t step(void *context)
 {
     struct snapshotter *snapshotter = context;
-    struct snapshot_request *request = take_request(snapshotter);
+    struct shard_job_request request;
     int64_t wait_ms;
 
-    if (request != NULL) {
-        run_request(snapshotter, request);
-        worker_wake(&snapshotter->worker);
+    if (shard_job_take(&snapshotter->job, 1, &request) > 0) {
+        run_request(snapshotter, &request);
+        worker_wake(&snapshotter->job.worker);
     }
     wait_ms = maintain(snapshotter);
     shard_calls_close(&snapshotter->calls);
@@ -261,58 +207,45 @@ void snapshotter_wake(struct snapshotter *snapshotter)
 {
     if (snapshotter != NULL) {
         atomic_store(&snapshotter->may_differ, true);
-        worker_wake(&snapshotter->worker);
+        worker_wake(&snapshotter->job.worker);
     }
 }
 
-int snapshotter_new(const struct snapshotter_config *config,
-                    struct snapshotter **ret_snapshotter)
+static int init_job(void *state)
 {
-    struct snapshotter *snapshotter = calloc(1, sizeof *snapshotter);
+    struct snapshotter *snapshotter = state;
 
-    if (snapshotter == NULL) {
-        return -ENOMEM;
-    }
-    snapshotter->config = *config;
-    snapshotter->catalog.shard = config->shard;
-    snapshotter->calls.rpc = config->rpc;
-    snapshotter->calls.should_abort = should_abort;
+    snapshotter->catalog.shard = snapshotter->job.shard;
+    snapshotter->calls.rpc = snapshotter->job.host->rpc;
+    snapshotter->calls.should_abort = shard_job_should_abort;
     snapshotter->calls.context = snapshotter;
-    STAILQ_INIT(&snapshotter->requests);
-    (void)pthread_mutex_init(&snapshotter->lock, NULL);
-    *ret_snapshotter = snapshotter;
     return 0;
 }
 
-void snapshotter_free(struct snapshotter *snapshotter)
+static void stop_job(void *state)
 {
-    if (snapshotter != NULL) {
-        assert(STAILQ_EMPTY(&snapshotter->requests));
-        catalog_close(&snapshotter->catalog);
-        cluster_map_unref(snapshotter->map);
-        (void)pthread_mutex_destroy(&snapshotter->lock);
-        free(snapshotter);
+    struct snapshotter *snapshotter = state;
+    struct shard_job_request request;
+
+    while (shard_job_take(&snapshotter->job, 1, &request) > 0) {
+        meta_reply_not_leader(request.rpc, REPLY_TYPE, 0);
     }
 }
 
-int snapshotter_start(struct snapshotter *snapshotter)
+static void close_job(void *state)
 {
-    return snapshotter != NULL
-               ? worker_start_shared(&snapshotter->worker, "snapshotter", step,
-                                     snapshotter, 0)
-               : 0;
+    struct snapshotter *snapshotter = state;
+
+    catalog_close(&snapshotter->catalog);
+    cluster_map_unref(snapshotter->map);
 }
 
-void snapshotter_stop(struct snapshotter *snapshotter)
-{
-    struct snapshot_request *request;
-
-    if (snapshotter == NULL) {
-        return;
-    }
-    worker_stop(&snapshotter->worker);
-    while ((request = take_request(snapshotter)) != NULL) {
-        meta_reply_not_leader(request->rpc, REPLY_TYPE, 0);
-        free(request);
-    }
-}
+const struct shard_job_type snapshotter_job = {
+    .name = "snapshotter",
+    .size = sizeof(struct snapshotter),
+    .lead = step,
+    .follow = step,
+    .init = init_job,
+    .stop = stop_job,
+    .close = close_job,
+};

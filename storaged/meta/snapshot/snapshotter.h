@@ -2,42 +2,13 @@
  * and by schedule, one at a time (docs/design/taking-snapshots.md). */
 #pragma once
 
-#include <stdbool.h>
+#include "storaged/meta/shard/shard_job.h"
 
-#include "cluster/time/agreed_time.h"
-#include "common/err.h"
-#include "common/rpc/rpc_client.h"
-#include "common/rpc/rpc_server.h"
-#include "storaged/meta/shard/shard.h"
-#include "storaged/state/cluster_view.h"
+struct snapshotter; /* the state of the job */
 
-struct snapshotter;
-
-/* All pointers are borrowed. */
-struct snapshotter_config {
-    struct shard *shard;
-    struct rpc_client *rpc;
-    struct agreed_time *time;
-    const struct cluster_view *view; /* NULL: all nodes are up */
-    uint32_t node;                   /* this one */
-    bool (*serves)(void *context);   /* whether the replica leads */
-    void *context;
-};
-
-/* Errors: -ENOMEM */
-MUST_CHECK int snapshotter_new(const struct snapshotter_config *config,
-                               struct snapshotter **ret_snapshotter);
+extern const struct shard_job_type snapshotter_job;
 
 /* The other shards have no such job, so all functions below accept NULL. */
-
-/* It must be stopped, or never have been started. */
-void snapshotter_free(struct snapshotter *snapshotter);
-
-/* Errors: -EAGAIN */
-MUST_CHECK int snapshotter_start(struct snapshotter *snapshotter);
-
-/* Abort the current step, and refuse the waiting requests. */
-void snapshotter_stop(struct snapshotter *snapshotter);
 
 /* Have the shards compared with the catalog, because the replica has begun to
  * lead or the map has changed. Any thread. */

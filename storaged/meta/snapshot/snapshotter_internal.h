@@ -11,23 +11,15 @@
  * snapshot. */
 #pragma once
 
-#include <pthread.h>
 #include <stdatomic.h>
-#include <sys/queue.h>
 
 #include "cluster/snapshot/shard_calls.h"
-#include "common/thread/worker.h"
 #include "storaged/meta/snapshot/catalog.h"
 #include "storaged/meta/snapshot/snapshotter.h"
 
 struct snapshotter {
-    struct snapshotter_config config;
-    struct worker worker;
+    struct shard_job job;
     atomic_bool may_differ; /* the shards' lists, from the catalog */
-
-    pthread_mutex_t lock;                     /* guards the next two members */
-    STAILQ_HEAD(, snapshot_request) requests; /* owned */
-    size_t n_requests;
 
     /* Used by the worker only. */
     struct catalog catalog;

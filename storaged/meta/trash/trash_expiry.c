@@ -1,21 +1,19 @@
 #include "storaged/meta/trash/trash_expiry.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <sys/param.h>
 
 #include "cluster/meta/trash_key.h"
 #include "cluster/trash/trash_rules.h"
 #include "common/clock.h"
-#include "common/log.h"
+#include "storaged/meta/shard/shard_job.h"
 #include "storaged/meta/trash/trash_read.h"
 
 /* The collector's other work waits for at most this many ops. */
 #define OPS_MAX 32u
 
-#define CALL_MS       2000
-#define RETRY_MS      2000
-#define LOG_PERIOD_MS 60000
+#define CALL_MS  2000
+#define RETRY_MS 2000
 
 /* The agreed time may step, or come back after a disagreement. */
 #define WAIT_MS_MAX 10000
@@ -81,8 +79,7 @@ static int change_page(struct run *run, const Gabion__ReadTrashReply *page)
         return 0;
     }
     run->n_ops++;
-    return shard_run_op(run->shard, clock_real_ns(),
-                        GABION__OP__BODY_CHANGE_TRASH, &op);
+    return shard_run_op(run->shard, GABION__OP__BODY_CHANGE_TRASH, &op);
 }
 
 /* `*ret_page` stays NULL if the trash is empty. */
@@ -127,12 +124,6 @@ static int run_pages(struct run *run)
     return rc != 0 ? rc : run->walk_rc;
 }
 
-static bool is_transient(int rc)
-{
-    return rc == -EREMCHG || rc == -ECANCELED || rc == -EINPROGRESS ||
-           rc == -ERR_SLOT_MOVED || rc == -EAGAIN;
-}
-
 int64_t trash_expiry_run(struct shard *shard,
                          const struct object_query *query,
                          int64_t now_ms)
@@ -149,14 +140,10 @@ int64_t trash_expiry_run(struct shard *shard,
         .began_ms = clock_mono_ms(),
         .wait_ms = WAIT_MS_MAX,
     };
-    uint64_t n_dropped;
     int rc = run_pages(&run);
 
-    if (rc != 0 && !is_transient(rc) &&
-        log_limit_allow(&limit, LOG_PERIOD_MS, &n_dropped)) {
-        log_warn("cannot examine the trash, will retry shard=%" PRIu32
-                 " error=\"%s\"",
-                 shard_number(shard), err_text(rc));
+    if (rc != -EINPROGRESS && rc != -ERR_SLOT_MOVED && rc != -EAGAIN) {
+        shard_job_report(shard, &limit, "cannot examine the trash", rc);
     }
     return rc != 0 ? RETRY_MS : run.wait_ms;
 }

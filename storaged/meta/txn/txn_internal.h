@@ -39,7 +39,7 @@ struct txn_op {
     uint64_t tag;            /* of the call in flight; 0: none */
     int64_t due_ms;          /* time of the next attempt */
     int64_t deadline_ms;     /* deadline for completing the op */
-    unsigned attempts;
+    int64_t wait_ms;         /* before the latest attempt; 0: it is the first */
     struct txn_peeks peeks;
     struct txn_plan plan;
 };

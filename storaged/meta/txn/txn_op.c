@@ -144,12 +144,9 @@ void txn_op_back_off(struct txn_coordinator *c,
                      int64_t now_ms)
 {
     int64_t max_ms = client_op->is_stated ? BATCH_WAIT_MS_MAX : WAIT_MS_MAX;
-    int64_t wait_ms = WAIT_MS_MIN;
+    int64_t wait_ms = backoff_next(client_op->wait_ms, WAIT_MS_MIN, max_ms);
 
-    for (unsigned i = 0; i < client_op->attempts && wait_ms < max_ms; i++) {
-        wait_ms = backoff_next(wait_ms, 0, max_ms);
-    }
-    client_op->attempts++;
+    client_op->wait_ms = wait_ms;
     client_op->state = TXN_OP_WAIT;
     client_op->tag = 0;
     client_op->due_ms = now_ms + wait_ms +

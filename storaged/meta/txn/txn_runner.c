@@ -376,14 +376,8 @@ static void host_answer(void *context,
 static int host_list(void *context, struct txn_records *ret_records)
 {
     const struct txn_shard *shard = context;
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard->shard, &reader);
 
-    if (rc == 0) {
-        rc = meta_read_txns(reader, ret_records);
-        shard_reader_release(shard->shard, reader);
-    }
-    return rc;
+    return SHARD_QUERY(shard->shard, meta_read_txns, ret_records);
 }
 
 static uint32_t host_shard_of(void *context, uint64_t ino)

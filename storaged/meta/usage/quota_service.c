@@ -8,7 +8,6 @@
 #include "cluster/usage/usage_client.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/worker.h"
 #include "proto/wire.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/usage/quota_ledger.h"
@@ -34,15 +33,14 @@
 #define TICKET_TERM_SHIFT 36
 
 struct quota_service {
-    struct usage_config config;
-    struct worker worker;
+    struct shard_job job;
     atomic_bool has_changed;    /* since the largest directories were listed */
     struct usage_client client; /* the worker's, like the next field */
     int64_t largest_due_ms;
 
-    pthread_mutex_t lock; /* guards the rest */
-    uint64_t term;        /* in which the ledger was loaded */
-    bool is_outdated;     /* the table may have changed since */
+    /* Guarded by the job's lock. */
+    uint64_t term;    /* in which the ledger was loaded */
+    bool is_outdated; /* the table may have changed since */
     struct quota_ledger ledger;
     uint64_t begun; /* tickets of the latest measurements */
     uint64_t ended;
@@ -74,7 +72,7 @@ static void begin_term_locked(struct quota_service *service,
 static int load_locked(struct quota_service *service)
 {
     Gabion__ListQuotasReply empty;
-    uint64_t term = usage_config_term(&service->config);
+    uint64_t term = service->job.host->term;
     Gabion__ListQuotasReply *list;
     int rc;
 
@@ -86,7 +84,7 @@ static int load_locked(struct quota_service *service)
     if (list == NULL) {
         return -ENOMEM;
     }
-    rc = usage_read_shard(service->config.shard, usage_read_quotas,
+    rc = usage_read_shard(service->job.shard, usage_read_quotas,
                           &(struct usage_exchange){ NULL, list });
     if (rc != 0) {
         gabion__list_quotas_reply__free_unpacked(list, NULL);
@@ -105,10 +103,10 @@ static int enter(struct quota_service *service)
 {
     int rc;
 
-    (void)pthread_mutex_lock(&service->lock);
+    (void)pthread_mutex_lock(&service->job.lock);
     rc = load_locked(service);
     if (rc != 0) {
-        (void)pthread_mutex_unlock(&service->lock);
+        (void)pthread_mutex_unlock(&service->job.lock);
     }
     return rc;
 }
@@ -116,9 +114,9 @@ static int enter(struct quota_service *service)
 static void leave(struct quota_service *service)
 {
     if (service->ledger.wants_measurement) {
-        worker_wake(&service->worker);
+        worker_wake(&service->job.worker);
     }
-    (void)pthread_mutex_unlock(&service->lock);
+    (void)pthread_mutex_unlock(&service->job.lock);
 }
 
 /* ------------------------------------------------------------------ totals */
@@ -219,7 +217,7 @@ static int begin_reading(struct quota_service *service, struct reading *reading)
 static void end_reading(struct quota_service *service,
                         const struct reading *reading)
 {
-    (void)pthread_mutex_lock(&service->lock);
+    (void)pthread_mutex_lock(&service->job.lock);
     for (size_t i = 0; reading->term == service->term && i < reading->n; i++) {
         const struct usage_total *total = &reading->totals[i];
 
@@ -266,11 +264,11 @@ static void read_largest(struct quota_service *service)
     }
     if (usage_client_children(&service->client, USAGE_ROOT, LARGEST_MAX,
                               &largest, &n) == 0) {
-        (void)pthread_mutex_lock(&service->lock);
+        (void)pthread_mutex_lock(&service->job.lock);
         free(service->largest);
         service->largest = largest;
         service->n_largest = n;
-        (void)pthread_mutex_unlock(&service->lock);
+        (void)pthread_mutex_unlock(&service->job.lock);
     } else {
         atomic_store(&service->has_changed, true);
     }
@@ -281,15 +279,13 @@ static void read_largest(struct quota_service *service)
 static int64_t step(void *context)
 {
     struct quota_service *service = context;
-    const struct usage_config *config = &service->config;
     struct cluster_map *map;
     int rc;
 
-    if (usage_config_term(config) == 0 ||
-        shard_feature_level(config->shard) < FEATURE_LEVEL_USAGE) {
+    if (shard_feature_level(service->job.shard) < FEATURE_LEVEL_USAGE) {
         return WORKER_NO_TIMER;
     }
-    service->client.map = map = config->view->map(config->view->context);
+    service->client.map = map = shard_job_map(&service->job);
     rc = read_quotas(service);
     read_largest(service);
     cluster_map_unref(map);
@@ -306,7 +302,7 @@ static int64_t step(void *context)
 void quota_service_wake(struct quota_service *service)
 {
     atomic_store(&service->has_changed, true);
-    worker_wake_in(&service->worker, REFRESH_MS);
+    worker_wake_in(&service->job.worker, REFRESH_MS);
 }
 
 /* ---------------------------------------------------------------- requests */
@@ -396,7 +392,7 @@ int quota_service_allow(struct quota_service *service, struct rpc_request *rpc)
         leave(service);
     }
     if (reply.n_allowance > 0) {
-        worker_wake_in(&service->worker, REFRESH_MS);
+        worker_wake_in(&service->job.worker, REFRESH_MS);
     }
     free(reply.allowance);
     free(allowances);
@@ -483,13 +479,13 @@ int quota_service_set(struct quota_service *service,
     int rc = check_room(service, op->quota);
 
     if (rc == 0) {
-        rc = shard_run_op(service->config.shard, clock_real_ns(),
-                          GABION__OP__BODY_CHANGE_USAGE, op);
+        rc =
+            shard_run_op(service->job.shard, GABION__OP__BODY_CHANGE_USAGE, op);
     }
     if (rc != 0) {
         return rc;
     }
-    (void)pthread_mutex_lock(&service->lock);
+    (void)pthread_mutex_lock(&service->job.lock);
     service->is_outdated = true;
     rc = load_locked(service);
     *ret_wait_ms = (uint32_t)MAX(service->promised_ms - clock_mono_ms(), 0);
@@ -499,49 +495,31 @@ int quota_service_set(struct quota_service *service,
 
 /* --------------------------------------------------------------- lifecycle */
 
-static bool should_abort(void *context)
+static int init_job(void *state)
 {
-    const struct quota_service *service = context;
+    struct quota_service *service = state;
 
-    return worker_is_stopping(&service->worker) ||
-           usage_config_term(&service->config) == 0;
-}
-
-int quota_service_new(const struct usage_config *config,
-                      struct quota_service **ret_service)
-{
-    struct quota_service *service = calloc(1, sizeof *service);
-
-    if (service == NULL) {
-        return -ENOMEM;
-    }
-    service->config = *config;
-    service->client = (struct usage_client){ .rpc = config->rpc,
-                                             .timeout_ms = USAGE_CALL_MS,
-                                             .should_abort = should_abort,
-                                             .context = service };
-    (void)pthread_mutex_init(&service->lock, NULL);
-    *ret_service = service;
+    service->client =
+        (struct usage_client){ .rpc = service->job.host->rpc,
+                               .timeout_ms = USAGE_CALL_MS,
+                               .should_abort = shard_job_should_abort,
+                               .context = service };
     return 0;
 }
 
-int quota_service_start(struct quota_service *service)
+static void close_job(void *state)
 {
-    return worker_start_shared(&service->worker, "quotas", step, service,
-                               PAUSE_MS);
+    struct quota_service *service = state;
+
+    quota_ledger_close(&service->ledger);
+    free(service->largest);
 }
 
-void quota_service_stop(struct quota_service *service)
-{
-    worker_stop(&service->worker);
-}
-
-void quota_service_free(struct quota_service *service)
-{
-    if (service != NULL) {
-        quota_ledger_close(&service->ledger);
-        (void)pthread_mutex_destroy(&service->lock);
-        free(service->largest);
-        free(service);
-    }
-}
+const struct shard_job_type quota_service_job = {
+    .name = "quotas",
+    .size = sizeof(struct quota_service),
+    .pause_ms = PAUSE_MS,
+    .lead = step,
+    .init = init_job,
+    .close = close_job,
+};

@@ -2,18 +2,15 @@
  * (quota_ledger.h), and keeps the totals in it current. Thread-safe. */
 #pragma once
 
-#include "common/rpc/rpc_server.h"
 #include "proto/usage.pb-c.h"
-#include "storaged/meta/usage/usage_config.h"
+#include "storaged/meta/shard/shard_job.h"
 
-struct quota_service;
+/* The timeout of a call to another shard. It allows for an election. */
+#define USAGE_CALL_MS 3000
 
-/* Errors: -ENOMEM; -EAGAIN no thread */
-MUST_CHECK int quota_service_new(const struct usage_config *config,
-                                 struct quota_service **ret_service);
-MUST_CHECK int quota_service_start(struct quota_service *service);
-void quota_service_stop(struct quota_service *service);
-void quota_service_free(struct quota_service *service); /* NULL is allowed */
+struct quota_service; /* the state of the job */
+
+extern const struct shard_job_type quota_service_job;
 
 /* Report that totals may have changed. */
 void quota_service_wake(struct quota_service *service);

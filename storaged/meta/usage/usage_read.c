@@ -38,14 +38,7 @@ int usage_read(struct meta_reader *reader, usage_query *query, void *argument)
 
 int usage_read_shard(struct shard *shard, usage_query *query, void *argument)
 {
-    struct meta_reader *reader;
-    int rc = shard_reader_take(shard, &reader);
-
-    if (rc == 0) {
-        rc = usage_read(reader, query, argument);
-        shard_reader_release(shard, reader);
-    }
-    return rc;
+    return SHARD_QUERY(shard, usage_read, query, argument);
 }
 
 int usage_read_position(struct usage_view *view,

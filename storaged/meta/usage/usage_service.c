@@ -4,14 +4,11 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <pthread.h>
 #include <stdlib.h>
 
 #include "cluster/usage/usage_client.h"
-#include "common/array.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/worker.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/usage/name_pass.h"
 #include "storaged/meta/usage/quota_service.h"
@@ -22,8 +19,7 @@
 #define SEND_MS    1000
 #define FORWARD_MS 250
 
-#define ROWS_MAX   512u
-#define QUEUED_MAX 256u
+#define ROWS_MAX 512u
 
 /* The name pass runs for this long, and then pauses for as long. */
 #define PASS_MS 100
@@ -31,24 +27,10 @@
 /* Disk space for converting one name, in the log and in the database. */
 #define NAME_BYTES 1024u
 
-struct requests {
-    struct rpc_request **items; /* owned, like the requests */
-    size_t n;
-};
-
-/* A worker, and the requests that wait for it. */
-struct server {
-    struct worker worker;
-    struct requests queue; /* guarded by the service's lock */
-};
-
 struct usage_service {
-    struct usage_config config;
-    struct quota_service *quotas; /* owned; NULL except in shard 0 */
-    pthread_mutex_t lock;
-    bool is_running; /* guarded by lock */
-    struct server receiver;
-    struct server sender;
+    struct shard_job job; /* the sender */
+    struct shard_job receiver;
+    struct quota_service *quotas; /* borrowed; NULL except in shard 0 */
 
     /* The sender's. */
     struct usage_client client;
@@ -86,64 +68,30 @@ static void refuse(const struct usage_service *service,
                    struct rpc_request *rpc,
                    int rc)
 {
-    if (rc == -EREMCHG || rc == -ECANCELED) {
+    if (shard_has_stepped_down(rc)) {
         meta_reply_not_leader(rpc, reply_type(rpc),
-                              shard_leader_node(service->config.shard));
+                              shard_leader_node(service->job.shard));
     } else if (rc != 0) {
         meta_reply_error(rpc, reply_type(rpc), -rc, NULL);
     }
 }
 
-/* Errors: -ECANCELED; -EAGAIN the queue is full; -ENOMEM */
-static int enqueue(struct usage_service *service,
-                   struct server *server,
-                   struct rpc_request *rpc)
+static void cancel_queue(struct usage_service *service, struct shard_job *job)
 {
-    struct requests *queue = &server->queue;
-    int rc = -ECANCELED;
+    struct shard_job_request request;
 
-    (void)pthread_mutex_lock(&service->lock);
-    if (service->is_running) {
-        rc = queue->n < QUEUED_MAX ? ARRAY_GROW(&queue->items, queue->n)
-                                   : -EAGAIN;
+    while (shard_job_take(job, 1, &request) > 0) {
+        refuse(service, request.rpc, -ECANCELED);
     }
-    if (rc == 0) {
-        queue->items[queue->n++] = rpc;
-        worker_wake(&server->worker);
-    }
-    (void)pthread_mutex_unlock(&service->lock);
-    return rc;
-}
-
-static struct requests take_queue(struct usage_service *service,
-                                  struct server *server)
-{
-    struct requests requests;
-
-    (void)pthread_mutex_lock(&service->lock);
-    requests = server->queue;
-    server->queue = (struct requests){ .n = 0 };
-    (void)pthread_mutex_unlock(&service->lock);
-    return requests;
-}
-
-static void cancel_queue(struct usage_service *service, struct server *server)
-{
-    struct requests requests = take_queue(service, server);
-
-    for (size_t i = 0; i < requests.n; i++) {
-        refuse(service, requests.items[i], -ECANCELED);
-    }
-    free(requests.items);
 }
 
 /* Errors: -EREMCHG, -EOPNOTSUPP */
 static int check_serving(const struct usage_service *service)
 {
-    if (usage_config_term(&service->config) == 0) {
+    if (service->job.host->term == 0) {
         return -EREMCHG;
     }
-    return shard_feature_level(service->config.shard) >= FEATURE_LEVEL_USAGE
+    return shard_feature_level(service->job.shard) >= FEATURE_LEVEL_USAGE
                ? 0
                : -EOPNOTSUPP;
 }
@@ -151,14 +99,13 @@ static int check_serving(const struct usage_service *service)
 /* The conversion waits while the disk is full. Sums must follow deletions. */
 static int run_op(const struct usage_service *service, Gabion__ChangeUsage *op)
 {
-    const struct usage_config *config = &service->config;
+    const struct shard_jobs *host = service->job.host;
 
     if (op->action == GABION__USAGE_ACTION__USAGE_OFFER_NAMES &&
-        !config->has_room(config->context, op->n_name * NAME_BYTES)) {
+        !host->has_room(host->context, op->n_name * NAME_BYTES)) {
         return -ENOSPC;
     }
-    return shard_run_op(config->shard, clock_real_ns(),
-                        GABION__OP__BODY_CHANGE_USAGE, op);
+    return shard_run_op(host->shard, GABION__OP__BODY_CHANGE_USAGE, op);
 }
 
 /* ---------------------------------------------------------------- receiver */
@@ -174,7 +121,7 @@ static int serve_read(const struct usage_service *service,
         return -ENOMEM;
     }
     protobuf_c_message_init(reply_type(rpc), reply);
-    rc = usage_read_shard(service->config.shard, query,
+    rc = usage_read_shard(service->job.shard, query,
                           &(struct usage_exchange){ message_of(rpc), reply });
     if (rc == 0) {
         rpc_reply(rpc, reply, NULL, 0, 0);
@@ -203,10 +150,10 @@ static int serve_change(const struct usage_service *service,
 static int64_t receive(void *context)
 {
     struct usage_service *service = context;
-    struct requests requests = take_queue(service, &service->receiver);
+    struct shard_job_request request;
 
-    for (size_t i = 0; i < requests.n; i++) {
-        struct rpc_request *rpc = requests.items[i];
+    while (shard_job_take(&service->receiver, 1, &request) > 0) {
+        struct rpc_request *rpc = request.rpc;
         int rc = check_serving(service);
 
         if (rc == 0) {
@@ -216,7 +163,6 @@ static int64_t receive(void *context)
         }
         refuse(service, rpc, rc);
     }
-    free(requests.items);
     return WORKER_NO_TIMER;
 }
 
@@ -228,14 +174,13 @@ static int dispatch(struct usage_service *service, struct rpc_request *rpc)
         return serve_read(service, rpc, usage_read_ancestors);
     }
     if (type == &gabion__usage_reply__descriptor) {
-        return enqueue(service, &service->receiver, rpc);
+        return shard_job_enqueue(&service->receiver, rpc);
     }
     if (type == &gabion__change_usage_reply__descriptor) {
         const Gabion__ChangeUsageRequest *request = message_of(rpc);
 
-        return enqueue(
-            service,
-            request->op != NULL ? &service->receiver : &service->sender, rpc);
+        return shard_job_enqueue(
+            request->op != NULL ? &service->receiver : &service->job, rpc);
     }
     if (service->quotas == NULL) {
         return -EINVAL;
@@ -279,28 +224,20 @@ Gabion__ListQuotasReply *usage_service_figures(struct usage_service *service)
 
 /* ------------------------------------------------------------------ sender */
 
-static bool should_abort(void *context)
-{
-    const struct usage_service *service = context;
-
-    return worker_is_stopping(&service->sender.worker) ||
-           usage_config_term(&service->config) == 0;
-}
-
 static int host_read(void *context, usage_query *query, void *argument)
 {
     const struct usage_service *service = context;
 
-    return should_abort(context)
+    return shard_job_should_abort(context)
                ? -ECANCELED
-               : usage_read_shard(service->config.shard, query, argument);
+               : usage_read_shard(service->job.shard, query, argument);
 }
 
 static int host_change(void *context, uint32_t shard, Gabion__ChangeUsage *op)
 {
     struct usage_service *service = context;
 
-    return shard == shard_number(service->config.shard)
+    return shard == shard_number(service->job.shard)
                ? run_op(service, op)
                : usage_client_change(&service->client, shard, op, NULL);
 }
@@ -324,17 +261,17 @@ static int host_get_stage(void *context,
 static int send_shares(struct usage_service *service,
                        const struct usage_host *host)
 {
-    struct requests flushes = take_queue(service, &service->sender);
+    struct shard_job_request flushes[SHARD_JOB_REQUESTS_MAX];
+    size_t n = shard_job_take(&service->job, SHARD_JOB_REQUESTS_MAX, flushes);
     Gabion__ChangeUsageReply reply;
     int rc = share_sender_run(host, &service->n_deliveries);
 
     gabion__change_usage_reply__init(&reply);
     reply.n_deliveries = service->n_deliveries;
-    reply.error = rc == -EREMCHG || rc == -ECANCELED ? EREMCHG : 0;
-    for (size_t i = 0; i < flushes.n; i++) {
-        rpc_reply(flushes.items[i], &reply.base, NULL, 0, 0);
+    reply.error = shard_has_stepped_down(rc) ? EREMCHG : 0;
+    for (size_t i = 0; i < n; i++) {
+        rpc_reply(flushes[i].rpc, &reply.base, NULL, 0, 0);
     }
-    free(flushes.items);
     return rc;
 }
 
@@ -363,8 +300,7 @@ static int64_t run_jobs(struct usage_service *service,
 static int64_t send_all(void *context)
 {
     struct usage_service *service = context;
-    const struct cluster_view *view = service->config.view;
-    struct usage_host host = { .shard = shard_number(service->config.shard),
+    struct usage_host host = { .shard = shard_number(service->job.shard),
                                .rows_max = ROWS_MAX,
                                .read = host_read,
                                .change = host_change,
@@ -374,10 +310,10 @@ static int64_t send_all(void *context)
     int64_t wait_ms;
 
     if (check_serving(service) != 0) {
-        cancel_queue(service, &service->sender);
+        cancel_queue(service, &service->job);
         return WORKER_NO_TIMER;
     }
-    service->client.map = map = view->map(view->context);
+    service->client.map = map = shard_job_map(&service->job);
     host.n_shards = (uint32_t)map->n_shards;
     host.slot_shard = map->slot_shard;
     wait_ms = run_jobs(service, &host);
@@ -390,7 +326,7 @@ void usage_service_wake(struct usage_service *service,
 {
     int64_t delay_ms = SEND_MS;
 
-    if (usage_config_term(&service->config) == 0) {
+    if (service->job.host->term == 0) {
         return;
     }
     /* What reaches shard 0 has mostly arrived at the root. */
@@ -403,7 +339,7 @@ void usage_service_wake(struct usage_service *service,
             delay_ms = FORWARD_MS;
         }
     }
-    worker_wake_in(&service->sender.worker, delay_ms);
+    worker_wake_in(&service->job.worker, delay_ms);
     if (service->quotas != NULL) {
         quota_service_wake(service->quotas);
     }
@@ -411,70 +347,39 @@ void usage_service_wake(struct usage_service *service,
 
 /* --------------------------------------------------------------- lifecycle */
 
-int usage_service_new(const struct usage_config *config,
-                      struct usage_service **ret_service)
-{
-    struct usage_service *service = calloc(1, sizeof *service);
+static const struct shard_job_type receiver_job = { .name = "usage-receiver",
+                                                    .lead = receive,
+                                                    .follow = receive };
 
-    if (service == NULL || (shard_number(config->shard) == 0 &&
-                            quota_service_new(config, &service->quotas) != 0)) {
-        free(service);
-        return -ENOMEM;
+static int init_job(void *state)
+{
+    struct usage_service *service = state;
+
+    service->client =
+        (struct usage_client){ .rpc = service->job.host->rpc,
+                               .timeout_ms = USAGE_CALL_MS,
+                               .should_abort = shard_job_should_abort,
+                               .context = service };
+    shard_job_add(&service->job, &service->receiver, &receiver_job);
+    if (shard_number(service->job.shard) == 0) {
+        service->quotas = shard_job_new(service->job.host, &quota_service_job);
     }
-    service->config = *config;
-    service->client = (struct usage_client){ .rpc = config->rpc,
-                                             .timeout_ms = USAGE_CALL_MS,
-                                             .should_abort = should_abort,
-                                             .context = service };
-    (void)pthread_mutex_init(&service->lock, NULL);
-    *ret_service = service;
-    return 0;
+    return service->job.host->rc;
 }
 
-static void set_running(struct usage_service *service, bool is_running)
+static void stop_job(void *state)
 {
-    (void)pthread_mutex_lock(&service->lock);
-    service->is_running = is_running;
-    (void)pthread_mutex_unlock(&service->lock);
-}
+    struct usage_service *service = state;
 
-int usage_service_start(struct usage_service *service)
-{
-    int rc;
-
-    if (service->config.view == NULL) {
-        return 0;
-    }
-    rc = worker_start_shared(&service->receiver.worker, "usage-receiver",
-                             receive, service, 0);
-    if (rc == 0) {
-        rc = worker_start_shared(&service->sender.worker, "usage-sender",
-                                 send_all, service, 0);
-    }
-    if (rc == 0 && service->quotas != NULL) {
-        rc = quota_service_start(service->quotas);
-    }
-    set_running(service, rc == 0);
-    return rc;
-}
-
-void usage_service_stop(struct usage_service *service)
-{
-    set_running(service, false);
-    if (service->quotas != NULL) {
-        quota_service_stop(service->quotas);
-    }
-    worker_stop(&service->sender.worker);
-    worker_stop(&service->receiver.worker);
-    cancel_queue(service, &service->sender);
+    cancel_queue(service, &service->job);
     cancel_queue(service, &service->receiver);
 }
 
-void usage_service_free(struct usage_service *service)
-{
-    if (service != NULL) {
-        quota_service_free(service->quotas);
-        (void)pthread_mutex_destroy(&service->lock);
-        free(service);
-    }
-}
+const struct shard_job_type usage_service_job = {
+    .name = "usage-sender",
+    .size = sizeof(struct usage_service),
+    .lead = send_all,
+    .follow = send_all,
+    .init = init_job,
+    .stop = stop_job,
+};

@@ -2,18 +2,12 @@
  * and its name pass. Without changes, it does nothing. Thread-safe. */
 #pragma once
 
-#include "common/rpc/rpc_server.h"
 #include "proto/usage.pb-c.h"
-#include "storaged/meta/usage/usage_config.h"
+#include "storaged/meta/shard/shard_job.h"
 
-struct usage_service;
+struct usage_service; /* the state of the job */
 
-/* Errors: -ENOMEM; -EAGAIN no thread */
-MUST_CHECK int usage_service_new(const struct usage_config *config,
-                                 struct usage_service **ret_service);
-MUST_CHECK int usage_service_start(struct usage_service *service);
-void usage_service_stop(struct usage_service *service);
-void usage_service_free(struct usage_service *service); /* NULL is allowed */
+extern const struct shard_job_type usage_service_job;
 
 /* Report that an entry was applied or, with NULL, that the replica now serves.
  */

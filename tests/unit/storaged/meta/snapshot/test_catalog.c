@@ -21,7 +21,7 @@ static void setup(void)
     shard_world_start(&world);
     migrate.feature_level = FEATURE_LEVEL_HISTORY;
     ck_assert_int_eq(
-        shard_run_op(world.shard, 0, GABION__OP__BODY_MIGRATE, &migrate), 0);
+        shard_run_op(world.shard, GABION__OP__BODY_MIGRATE, &migrate), 0);
     current.shard = deposed.shard = world.shard;
     ck_assert_int_eq(catalog_load(&current), 0);
     ck_assert_int_eq(catalog_load(&deposed), 0);
