@@ -5,6 +5,7 @@ cluster_sources = files(
   'calls/join_address.c',
   'calls/key_client.c',
   'calls/leader_call.c',
+  'calls/leader_search.c',
   'calls/map_follow.c',
   'identity/renewal.c',
   'map/cluster_admins.c',

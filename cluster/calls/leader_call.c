@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cluster/calls/leader_search.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
 
@@ -94,11 +95,11 @@ int leader_call_run(const struct leader_call *call,
 {
     struct backoff backoff = backoff_until(call->deadline_ms, PAUSE_MS);
     const struct cluster_shard *shard = &call->map->shards[call->shard];
-    uint32_t leader = call->first_node;
+    struct leader_search search = { .node = call->first_node };
 
-    for (size_t turn = 0; clock_mono_ms() < call->deadline_ms; turn++) {
-        uint32_t node =
-            leader != 0 ? leader : shard->replicas[turn % shard->n_replicas];
+    while (clock_mono_ms() < call->deadline_ms) {
+        uint32_t node = leader_search_node(&search, shard);
+        uint32_t leader;
         int rc;
 
         if (call->should_abort != NULL && call->should_abort(call->context)) {
@@ -111,10 +112,8 @@ int leader_call_run(const struct leader_call *call,
         if (rc == 0 || rc == -ENOMEM || rc == -EACCES) {
             return rc;
         }
-        if (leader == node) {
-            leader = 0;
-        }
-        if (leader == 0 && backoff_wait(&backoff) != 0) {
+        if (!leader_search_advance(&search, shard, leader) &&
+            backoff_wait(&backoff) != 0) {
             break;
         }
     }

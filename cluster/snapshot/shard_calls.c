@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "cluster/calls/leader_call.h"
+#include "cluster/calls/leader_search.h"
 #include "common/clock.h"
 
 #define REST_MS 20 /* between the attempts for a shard, after the second */
@@ -19,7 +20,7 @@ struct search {
     enum search_state state;
     uint32_t shard;
     size_t n_attempts;
-    size_t replica_index; /* the last one that was tried without a hint */
+    struct leader_search leader;
     int64_t due_ms;
     struct rpc_call call;
 };
@@ -58,9 +59,8 @@ static void try_next(const struct run *run,
         finish(run, search, run->is_aborted ? -ECANCELED : -EHOSTUNREACH, NULL);
         return;
     }
-    *node = hint != 0 && hint != *node
-                ? hint
-                : place->replicas[++search->replica_index % place->n_replicas];
+    (void)leader_search_advance(&search->leader, place, hint);
+    *node = search->leader.node;
     search->state = SEARCH_RESTING;
     search->due_ms = ++search->n_attempts > 2 ? clock_mono_ms() + REST_MS : 0;
 }
@@ -85,7 +85,8 @@ static void start(const struct run *run, struct search *search)
     } else {
         request = round->prepare(round->context, search->shard);
     }
-    *id = *id != 0 ? *id : map->shards[search->shard].replicas[0];
+    search->leader.node = *id;
+    *id = leader_search_node(&search->leader, &map->shards[search->shard]);
     node = cluster_map_node(map, *id);
     if (request == NULL) {
         search->state = SEARCH_OVER;

@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <sys/queue.h>
 
+#include "cluster/calls/leader_search.h"
 #include "common/log.h"
 #include "storaged/meta/planner/planner.h"
 
@@ -32,7 +33,7 @@ struct planner {
     size_t n_seen;     /* 0: this replica has not served recently */
     /* map version that needs no further placement changes */
     uint64_t placed_version;
-    size_t polled; /* which replica of a move's destination to query next */
+    struct leader_search polled; /* in the destination of a move */
     uint64_t moved_version; /* of the map in which it last finished a move */
     struct log_limit slot_warnings;
     struct planner_recovery recovery;

@@ -129,7 +129,7 @@ static int64_t begin_move(struct planner *planner,
 static bool has_arrived(struct planner *planner, const struct cluster_map *map)
 {
     const struct cluster_shard *shard = &map->shards[map->moves[0].to];
-    uint32_t node = shard->replicas[planner->polled % shard->n_replicas];
+    uint32_t node = leader_search_node(&planner->polled, shard);
     Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
     struct rpc_call call = { .method = "/gabion.Meta/ShardStats",
                              .lane = RPC_CONTROL,
@@ -143,14 +143,17 @@ static bool has_arrived(struct planner *planner, const struct cluster_map *map)
 
     request.cluster = map->id;
     request.shard = shard->id;
-    if (planner_nodes_is_up(planner, node) &&
+    if (cluster_map_node(map, node) != NULL &&
+        planner_nodes_is_up(planner, node) &&
         rpc_client_node(planner->job.host->rpc, node,
                         cluster_map_node(map, node)->address, &peer) == 0 &&
         rpc_call_sync(planner->job.host->rpc, peer, &call) == 0) {
         reply = (const Gabion__ShardStatsReply *)call.reply;
     }
     has = reply != NULL && reply->moved >= map->moves[0].number;
-    planner->polled += reply == NULL || !reply->leads;
+    if (reply == NULL || !reply->leads) {
+        (void)leader_search_advance(&planner->polled, shard, 0);
+    }
     rpc_call_clear(&call);
     return has;
 }
@@ -164,7 +167,7 @@ static void finish_move(struct planner *planner, const struct cluster_map *map)
         planner_change(planner, edit_finish, move, &msg) == 0) {
         log_info("slots moved move=%" PRIu64 " from=%" PRIu32 " to=%" PRIu32,
                  move->number, move->from, move->to);
-        planner->polled = 0;
+        planner->polled = (struct leader_search){ 0 };
         planner->moved_version = map->version + 1;
     }
 }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/queue.h>
 
+#include "cluster/calls/leader_search.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/container.h"
@@ -66,11 +67,11 @@ struct txn_runner {
     struct worker worker;
     uint16_t slot_shard[METADATA_SLOTS]; /* atomic: that of `map` */
 
-    pthread_mutex_t lock;         /* guards what follows */
-    pthread_cond_t idle;          /* a call has ended, or a shard is removed */
-    STAILQ_HEAD(, event) events;  /* owned, in order */
-    struct cluster_map *map;      /* counted: the newest */
-    uint32_t leaders[SHARDS_MAX]; /* presumed leader; 0: unknown */
+    pthread_mutex_t lock;        /* guards what follows */
+    pthread_cond_t idle;         /* a call has ended, or a shard is removed */
+    STAILQ_HEAD(, event) events; /* owned, in order */
+    struct cluster_map *map;     /* counted: the newest */
+    struct leader_search leaders[SHARDS_MAX]; /* where the next call begins */
 
     /* Used by the worker only. */
     LIST_HEAD(, txn_shard) shards; /* borrowed */
@@ -83,12 +84,12 @@ struct call {
     uint64_t tag;
     Gabion__TxnRequest *request; /* owned */
     unsigned attempts;           /* so far */
-    uint32_t node;               /* the current target */
-    struct rpc_call rpc;         /* to another node */
-    struct txn_job job;          /* here */
-    Gabion__TxnReply *reply;     /* owned: of the job */
-    struct txn_timer timer;      /* while that waits for recalls */
-    uint64_t ticket;             /* for shared_leases_check() */
+    struct leader_search search;
+    struct rpc_call rpc;     /* to another node */
+    struct txn_job job;      /* here */
+    Gabion__TxnReply *reply; /* owned: of the job */
+    struct txn_timer timer;  /* while that waits for recalls */
+    uint64_t ticket;         /* for shared_leases_check() */
 };
 
 /* ------------------------------------------------------------------- events */
@@ -165,44 +166,22 @@ static void call_end(struct call *call, int rc, Gabion__TxnReply *reply)
     (void)pthread_mutex_unlock(&runner->lock);
 }
 
-/* The replicas of the target shard, from the newest map. */
-static struct cluster_shard target_shard(const struct call *call)
-{
-    struct txn_runner *runner = call->shard->runner;
-    struct cluster_shard place;
-
-    (void)pthread_mutex_lock(&runner->lock);
-    place = runner->map->shards[call->request->shard];
-    (void)pthread_mutex_unlock(&runner->lock);
-    return place;
-}
-
-/* The node after `node` among the replicas of the shard. */
-static uint32_t next_replica(const struct cluster_shard *place, uint32_t node)
-{
-    for (size_t i = 0; i + 1 < place->n_replicas; i++) {
-        if (place->replicas[i] == node) {
-            return place->replicas[i + 1];
-        }
-    }
-    return place->replicas[0];
-}
-
 /* The target is not the leader or is unreachable: try `leader`, or else the
  * next replica. Returns false once all have been tried; the coordinator then
  * retries later. */
 static bool call_retry(struct call *call, uint32_t leader)
 {
     struct txn_runner *runner = call->shard->runner;
-    const struct cluster_shard place = target_shard(call);
+    const struct cluster_shard *place;
+    bool is_over;
 
-    call->node = leader != 0 && leader != call->node
-                     ? leader
-                     : next_replica(&place, call->node);
     (void)pthread_mutex_lock(&runner->lock);
-    runner->leaders[call->request->shard] = call->node;
+    place = &runner->map->shards[call->request->shard];
+    (void)leader_search_advance(&call->search, place, leader);
+    runner->leaders[call->request->shard] = call->search;
+    is_over = call->attempts > place->n_replicas;
     (void)pthread_mutex_unlock(&runner->lock);
-    if (call->attempts > place.n_replicas) {
+    if (is_over) {
         return false;
     }
     call_send(call);
@@ -241,10 +220,10 @@ static void call_done(struct rpc_call *rpc)
 static void forget_leader(const struct call *call)
 {
     struct txn_runner *runner = call->shard->runner;
-    uint32_t *leader = &runner->leaders[call->request->shard];
+    uint32_t *leader = &runner->leaders[call->request->shard].node;
 
     (void)pthread_mutex_lock(&runner->lock);
-    if (*leader == call->node) {
+    if (*leader == call->search.node) {
         *leader = 0;
     }
     (void)pthread_mutex_unlock(&runner->lock);
@@ -254,7 +233,7 @@ static void call_send(struct call *call)
 {
     struct txn_runner *runner = call->shard->runner;
     struct rpc_peer *peer =
-        runner->config.peer(runner->config.context, call->node);
+        runner->config.peer(runner->config.context, call->search.node);
     int rc = -EHOSTUNREACH;
 
     call->attempts++;
@@ -348,16 +327,14 @@ static void host_call(void *context,
     call->request->shard = number;
     (void)pthread_mutex_lock(&runner->lock);
     shard->n_calls++;
-    call->node = runner->leaders[number];
+    call->search = runner->leaders[number];
+    (void)leader_search_node(&call->search, &runner->map->shards[number]);
     (void)pthread_mutex_unlock(&runner->lock);
     if (number == shard_number(shard->shard)) {
         call->job.message = call->request;
         call->job.done = job_done;
         txn_serve(shard->shard, &call->job);
         return;
-    }
-    if (call->node == 0) {
-        call->node = target_shard(call).replicas[0];
     }
     call_send(call);
 }

@@ -25,6 +25,9 @@ START_TEST(pauses_double_up_to_their_limit)
     }
     ck_assert_int_ge(clock_mono_ms() - start_ms, 10 + 20 + 30);
     ck_assert_int_eq(backoff.pause_ms, 30);
+    ck_assert_int_eq(backoff_next(0, 10, 30), 10);
+    ck_assert_int_eq(backoff_next(15, 10, 31), 30);
+    ck_assert_int_eq(backoff_next(INT64_MAX, 10, 30), 30);
 }
 END_TEST
 
