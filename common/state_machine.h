@@ -65,3 +65,14 @@ static inline void state_move(const struct state_machine *machine,
     }
     *state = to;
 }
+
+/* As state_move(), for a state that other threads read without the lock. */
+static inline void state_move_atomic(const struct state_machine *machine,
+                                     _Atomic state_id *state,
+                                     state_id to)
+{
+    state_id moved = *state;
+
+    state_move(machine, &moved, to);
+    *state = moved;
+}

@@ -19,6 +19,7 @@ static struct file *new_file(struct file_store *store, uint64_t ino)
     file->since = OP_POSITION_NONE;
     file->active_since = OP_POSITION_NONE;
     file->removed_at = OP_POSITION_NONE;
+    file->loading_offset = LOADING_NONE;
     file->log.env = &store->env;
     file->log.pool = file_pool(file);
     file->log.put_error = &file->put_error;
@@ -30,12 +31,12 @@ static struct file *new_file(struct file_store *store, uint64_t ino)
 
 static void free_file(struct file *file)
 {
-    assert(pending_is_empty(&file->active) && !file->is_flushing &&
-           file->promised == 0);
+    assert(!file_is_dirty_locked(file));
+    file_check_locked(file);
     stripe_log_seal(&file->log);
     pending_clear(&file->active);
     layout_map_clear(&file->layout);
-    extent_map_clear(&file->inlined);
+    extent_map_clear(&file->inlined.ranges);
     (void)pthread_cond_destroy(&file->changed);
     (void)pthread_mutex_destroy(&file->lock);
     (void)pthread_mutex_destroy(&file->flush_lock);
@@ -102,22 +103,23 @@ void file_set_dirty_locked(struct file *file)
         file->active_since = session_last_deferred(store->config.session);
         file->active.n_losses = session_n_data_losses(store->config.session);
     }
-    if (file->is_dirty) {
+    if (file_is_dirty_locked(file)) {
         return;
     }
-    file->is_dirty = true;
+    state_move(&file_dirty_machine, &file->dirty_state, DIRTY_OPEN);
     file_set_base_locked(file);
     LOCK_GUARD(&store->lock);
     file->refs++;
     file->dirty_number = ++store->n_dirtied;
     file->since = file->active_since;
     link_dirty(file);
+    file_check_locked(file);
 }
 
 void file_mark_closed_dirty_locked(struct file *file)
 {
-    if (file->is_dirty && !file->is_closed_dirty) {
-        file->is_closed_dirty = true;
+    if (file->dirty_state == DIRTY_OPEN) {
+        state_move(&file_dirty_machine, &file->dirty_state, DIRTY_CLOSED);
         file->store->n_left++;
     }
 }
@@ -132,7 +134,7 @@ void file_restart_age_locked(struct file *file)
 {
     struct file_store *store = file->store;
 
-    assert(file->is_dirty);
+    assert(file_is_dirty_locked(file));
     LOCK_GUARD(&store->lock);
     TAILQ_REMOVE(&store->dirty, file, dirty_link);
     link_dirty(file);
@@ -142,11 +144,10 @@ void file_set_clean_locked(struct file *file)
 {
     struct file_store *store = file->store;
 
-    if (!file->is_dirty) {
+    if (!file_is_dirty_locked(file)) {
         return;
     }
-    if (file->is_closed_dirty) {
-        file->is_closed_dirty = false;
+    if (file->dirty_state == DIRTY_CLOSED) {
         store->n_left--;
     }
     assert(pending_is_empty(&file->active));
@@ -155,8 +156,8 @@ void file_set_clean_locked(struct file *file)
     file_order_release_locked(file);
     free(file->origin);
     file->origin = NULL;
-    file->is_dirty = false;
-    file->is_stuck = false;
+    state_move(&file_dirty_machine, &file->dirty_state, DIRTY_NO);
+    file_unstick_locked(file);
     file->active_since = OP_POSITION_NONE;
     LOCK_GUARD(&store->lock);
     file->since = OP_POSITION_NONE;
@@ -166,6 +167,15 @@ void file_set_clean_locked(struct file *file)
     TAILQ_REMOVE(&store->dirty, file, dirty_link);
     assert(file->refs > 1);
     file->refs--;
+    file_check_locked(file);
+}
+
+void file_unstick_locked(struct file *file)
+{
+    if (file_is_stuck(file)) {
+        state_move_atomic(&file_flushed_machine, &file->flushed_state,
+                          FLUSHED_FAILED);
+    }
 }
 
 /* The size with the pending data, if the committed data has `size`. */
@@ -179,7 +189,8 @@ static uint64_t overlay_size_locked(const struct file *file, uint64_t size)
 
 uint64_t file_size_locked(const struct file *file)
 {
-    return overlay_size_locked(file, file->attr_known ? file->attr.size : 0);
+    return overlay_size_locked(
+        file, file_has_attr_locked(file) ? file->attr.size : 0);
 }
 
 int64_t file_ctime_locked(const struct file *file)
@@ -201,9 +212,12 @@ int file_take_error_locked(struct file *file)
 
 void file_set_attr_locked(struct file *file, const struct file_attr *attr)
 {
-    if (!file->attr_known || attr->data_version >= file->attr.data_version) {
+    if (!file_has_attr_locked(file) ||
+        attr->data_version >= file->attr.data_version) {
         file->attr = *attr;
-        file->attr_known = true;
+    }
+    if (!file_has_attr_locked(file)) {
+        state_move(&file_known_machine, &file->known_state, KNOWN_ATTR);
     }
 }
 
@@ -212,7 +226,7 @@ void file_set_attr_locked(struct file *file, const struct file_attr *attr)
  * there would make the bytes before it unreadable too. */
 bool file_replaces_locked(const struct file *file, uint64_t offset)
 {
-    return !file->attr_known || offset < file->truncated_size ||
+    return !file_has_attr_locked(file) || offset < file->truncated_size ||
            (file->attr.allocated > 0 &&
             offset - offset % FILE_BLOCK_SIZE < file->attr.size);
 }
@@ -221,7 +235,8 @@ void file_set_base_locked(struct file *file)
 {
     file->base = (struct file_basis){
         .is_late = true,
-        .data_version = file->attr_known ? file->attr.data_version : UINT64_MAX,
+        .data_version =
+            file_has_attr_locked(file) ? file->attr.data_version : UINT64_MAX,
         .mtime_ns = file->attr.mtime_ns,
         .attr_version = file->attr.attr_version,
     };
@@ -245,7 +260,7 @@ void file_set_conditional_locked(struct file *file)
 
 bool file_has_failed(const struct file *file)
 {
-    return file->has_failed;
+    return file->flushed_state != FLUSHED_OK;
 }
 
 bool file_check_losses(struct file *file, uint64_t *n_seen)
@@ -260,14 +275,15 @@ bool file_check_losses(struct file *file, uint64_t *n_seen)
 void file_created(struct file *file, const struct file_attr *attr)
 {
     LOCK_GUARD(&file->lock);
-    if (!file->attr_known && attr->size == 0) {
-        file->attr = *attr;
-        file->attr_known = true;
+    if (!file_has_attr_locked(file) && attr->size == 0) {
+        file_set_attr_locked(file, attr);
         if (layout_map_punch(&file->layout, 0, UINT64_MAX) == 0) {
             file_begin_layout_locked(file, attr);
         }
-        file->is_new = true;
-        file->knows_inlined = true;
+        if (file->age_state == AGE_UNKNOWN) {
+            state_move(&file_age_machine, &file->age_state, AGE_NEW);
+        }
+        file->inlined.is_known = true;
     }
 }
 
@@ -284,13 +300,14 @@ void file_expect_stream(struct file *file, uint64_t size)
 void file_revalidate(struct file *file, const struct file_attr *attr)
 {
     LOCK_GUARD(&file->lock);
-    if (!file->attr_known || attr->data_version > file->attr.data_version) {
+    if (!file_has_attr_locked(file) ||
+        attr->data_version > file->attr.data_version) {
         file_set_attr_locked(file, attr);
     }
     file->attr.attr_version = MAX(file->attr.attr_version, attr->attr_version);
     /* During a flush the new version may be that flush's own. The flush then
      * updates the layout, unless it is needed earlier. */
-    if (!file->is_flushing) {
+    if (!file_is_flushing_locked(file)) {
         file_drop_old_layout_locked(file);
     }
 }
@@ -302,7 +319,8 @@ void file_overlay_attr(struct file *file, struct file_attr *attr)
 
     LOCK_GUARD(&file->lock);
     file->attr.ctime_ns = MAX(file->attr.ctime_ns, attr->ctime_ns);
-    if (file->attr_known && file->attr.data_version > attr->data_version) {
+    if (file_has_attr_locked(file) &&
+        file->attr.data_version > attr->data_version) {
         *attr = file->attr;
     }
     hidden = MAX(pending_hidden_bytes(&file->active, attr->size),
@@ -334,7 +352,7 @@ bool file_defer_attr(struct file *file,
     }
     LOCK_GUARD(&file->lock);
     bool is_held =
-        file->is_new && !file->is_gone && !file->has_attr_ops &&
+        file->age_state == AGE_NEW && !file->is_gone &&
         (!file->is_closed || (is_alone && file_order_hold_locked(file)));
 
     if (is_held) {
@@ -357,7 +375,7 @@ bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns)
         return false;
     }
     LOCK_GUARD(&file->lock);
-    bool is_held = file->is_dirty && file_order_hold_locked(file);
+    bool is_held = file_is_dirty_locked(file) && file_order_hold_locked(file);
 
     if (is_held) {
         pending_set(&file->active, &set, file_ctime_locked(file));
@@ -370,7 +388,8 @@ bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns)
 bool file_stop_deferring_attr(struct file *file)
 {
     LOCK_GUARD(&file->lock);
-    file->has_attr_ops = true;
+    state_move(&file_age_machine, &file->age_state,
+               file_is_new_locked(file) ? AGE_NEW_WITH_OPS : AGE_OLD);
     file->active.set.valid &= SET_ATTR_MTIME;
     return (file->flushing.set.valid & ~SET_ATTR_MTIME) == 0;
 }

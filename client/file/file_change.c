@@ -40,14 +40,15 @@ static int changed_locked(struct file *file,
     }
     if (from == 0 && to == UINT64_MAX) {
         file->active.basis.is_late = false; /* none of that data is left */
-        file->is_stuck = false;
+        file_unstick_locked(file);
         file->put_error = 0;
     }
-    if (file->layout_valid && attr->data_version != file->layout_version) {
+    if (file_has_layout_locked(file) &&
+        attr->data_version != file->layout_version) {
         /* The version increment must come from this change. If the change had
          * no effect, it came from another mount. */
         bool has_effect =
-            !file->attr_known || attr->size != file->attr.size ||
+            !file_has_attr_locked(file) || attr->size != file->attr.size ||
             (extent_map_find(&file->layout.extents, from, &first) &&
              first.offset < to);
 
@@ -98,7 +99,7 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
     LOCK_GUARD(&file->flush_lock);
     /* A truncation that leaves nothing of data that cannot be stored replaces
      * the pending cuts, and does not wait for them. */
-    is_replacing = size == 0 && file->has_failed;
+    is_replacing = size == 0 && file_has_failed(file);
     rc = is_replacing ? file_resolve_held(file) : prepare_change_held(file);
     if (rc == 0) {
         rc = meta->set_size(meta, file->ino, size, mtime_ns, &attr);
@@ -188,7 +189,7 @@ static bool hides_more_locked(const struct file *file, const struct cut *cut)
 static bool must_flush_first(struct file *file, const struct cut *cut)
 {
     LOCK_GUARD(&file->lock);
-    return file->is_dirty && hides_more_locked(file, cut) &&
+    return file_is_dirty_locked(file) && hides_more_locked(file, cut) &&
            !file->store->is_failing &&
            (file->since < session_last_deferred(file->store->config.session) ||
             file->active.holes.count >= HOLES_MAX);
@@ -223,7 +224,7 @@ static bool can_promise_locked(struct file *file, const struct cut *cut)
     file_set_dirty_locked(file); /* only a flush ends the hold */
     if (file->active.basis.is_late) {
         file->active.basis.is_late = false;
-        file->is_stuck = false;
+        file_unstick_locked(file);
         file_set_base_locked(file);
     }
     return true;
@@ -256,8 +257,8 @@ static int cut_locked(struct file *file, const struct cut *cut)
     active->end = MAX(active->end, cut->size);
     /* The shard must see a cut that removes nothing here, because another mount
      * may have late data in that range (W3). */
-    if (cut->from < cut->to && !file->is_new && !pending_has_cuts(active) &&
-        active->map.bytes == 0) {
+    if (cut->from < cut->to && !file_is_new_locked(file) &&
+        !pending_has_cuts(active) && active->map.bytes == 0) {
         active->end = file_size_locked(file);
         active->sets_size = true;
     }
@@ -277,7 +278,7 @@ static int defer_cut(struct file *file, const struct cut *cut)
     if (rc != 0 || file->is_fenced) {
         return rc != 0 ? rc : -EIO;
     }
-    return file->attr_known && !is_urgent_locked(file, cut) &&
+    return file_has_attr_locked(file) && !is_urgent_locked(file, cut) &&
                    can_promise_locked(file, cut)
                ? cut_locked(file, cut)
                : -ERR_NEEDS_SHARD;
@@ -395,7 +396,7 @@ static int share_extents(struct file *source,
         file_drop_layout_locked(file);
         file_set_attr_locked(file, &attr);
         file_set_base_locked(file);
-        file->is_new = false;
+        state_move(&file_age_machine, &file->age_state, AGE_OLD);
     }
     return rc;
 }
@@ -413,7 +414,7 @@ static bool should_share(struct file *source,
     uint64_t size;
 
     (void)pthread_mutex_lock(&source->lock);
-    size = source->attr_known ? file_size_locked(source) : UINT64_MAX;
+    size = file_has_attr_locked(source) ? file_size_locked(source) : UINT64_MAX;
     (void)pthread_mutex_unlock(&source->lock);
 
     /* A copy is written back with other files. A clone waits for up to three

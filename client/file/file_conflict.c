@@ -26,7 +26,7 @@ struct content {
 void file_set_origin(struct file *file, const struct file_origin *origin)
 {
     LOCK_GUARD(&file->lock);
-    if (file->is_dirty && file->origin == NULL) {
+    if (file_is_dirty_locked(file) && file->origin == NULL) {
         file->origin = malloc(sizeof *origin);
     }
     if (file->origin != NULL) {
@@ -105,7 +105,7 @@ int file_keep_conflict_held(struct file *file)
     int rc;
 
     (void)pthread_mutex_lock(&file->lock);
-    assert(file->is_flushing);
+    assert(file->flushing_state == FLUSHING_TAKEN);
     is_due = file->flushing.promised > 0 && !file->flushing.is_fenced;
     if (file->origin != NULL) {
         origin = *file->origin;

@@ -36,7 +36,7 @@ void file_fence(struct file *file)
     file->is_fenced = file->n_changes > 0;
     /* The calling thread may be the one that commits `flushing`, so that is
      * only marked. */
-    file->flushing.is_fenced = file->is_flushing;
+    file->flushing.is_fenced = file_is_flushing_locked(file);
     size = file->active.map.bytes;
     if (size > 0 || file->active.set.valid != 0) {
         file_discarded_locked(file, size, "lock expired");
@@ -55,7 +55,7 @@ bool file_is_fenced(struct file *file)
 void file_unlocked(struct file *file)
 {
     LOCK_GUARD(&file->lock);
-    if (file->has_failed) {
+    if (file_has_failed(file)) {
         file_set_conditional_locked(file);
     }
 }

@@ -478,7 +478,7 @@ static int flush_and_report(struct file *file, enum flush_how how)
 
     (void)atomic_compare_exchange_strong(&file->order.write_number, &number, 0);
     LOCK_GUARD(&file->lock);
-    file->is_new = false;
+    state_move(&file_age_machine, &file->age_state, AGE_OLD);
     earlier_rc = file->is_gone ? -EIO : file->lost_error;
     file->lost_error = 0;
     /* Data that failed earlier is now stored, or `rc` has the error. */
@@ -594,7 +594,7 @@ static int defer_commit(struct file *file)
 
     LOCK_GUARD(&file->flush_lock);
     (void)pthread_mutex_lock(&file->lock);
-    is_new = file->is_new &&
+    is_new = file_is_new_locked(file) &&
              pending_logged_bytes(&file->active) <= FILE_INLINE_WRITE_MAX;
     (void)pthread_mutex_unlock(&file->lock);
     if (is_new) {
@@ -611,7 +611,7 @@ int file_prepare_replace(struct file *file, uint64_t *ret_version)
         rc = file_sync_to_replace(file);
     }
     LOCK_GUARD(&file->lock);
-    *ret_version = file->attr_known ? file->attr.data_version : 0;
+    *ret_version = file_has_attr_locked(file) ? file->attr.data_version : 0;
     return rc;
 }
 
@@ -626,8 +626,7 @@ void file_store_commit_rejected(struct file_store *store, uint64_t ino)
     file_discarded_locked(file, file->attr.allocated,
                           "the shard rejected the deferred commit");
     file->lost_error = -EIO;
-    file->attr_known = false;
-    file_drop_layout_locked(file);
+    file_drop_attr_locked(file);
     (void)pthread_mutex_unlock(&file->lock);
     file_put(file);
 }

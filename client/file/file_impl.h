@@ -37,6 +37,7 @@
 #include "client/data/write_memory.h"
 #include "client/file/file.h"
 #include "client/file/file_list.h"
+#include "client/file/file_state.h"
 #include "client/meta/lost_reply.h"
 #include "client/meta/session.h"
 #include "client/meta/session_order.h"
@@ -76,13 +77,6 @@ enum flush_how {
     FLUSH_DEFER,  /* inline, with file_commit.is_deferred */
 };
 
-/* Why a file keeps its shard open (session_order_hold()). */
-enum file_hold {
-    HOLD_NONE,
-    HOLD_ACTIVE, /* a promise has not been taken by a flush yet */
-    HOLD_TAKEN,
-};
-
 /* The promises that precede a file's pending changes: see file_order.c. Guarded
  * by the store's lock. */
 struct file_order {
@@ -95,9 +89,21 @@ struct file_order {
     _Atomic uint64_t write_number; /* 0: none */
     _Atomic pid_t write_thread;
     /* Guarded by the file's lock instead. */
-    _Atomic enum file_hold hold;
-    _Atomic uint64_t own; /* those after `follows` up to this are the file's */
+    _Atomic state_id hold; /* enum file_hold_state */
+    _Atomic uint64_t own;  /* those after `follows` up to this are the file's */
 };
+
+/* The committed data that is inline: see file_inline.c. */
+struct file_inlined {
+    struct extent_map ranges; /* committed since the last packing */
+    uint64_t end;             /* of the last inline write */
+    int64_t pack_after_ms;    /* earliest next packing; clock_mono_ms() */
+    bool is_known;            /* little is inline apart from `ranges` */
+    bool is_synced_here;      /* has small synced writes of this mount */
+};
+
+/* The loading_offset while no thread fetches the layout. */
+#define LOADING_NONE UINT64_MAX
 
 struct file {
     struct file_store *store; /* borrowed */
@@ -120,55 +126,85 @@ struct file {
     struct commit_ticket *ticket; /* counted, if `flushing` is in doubt */
     uint64_t ticket_version;      /* data version known at that commit */
 
-    pthread_mutex_t lock;     /* guards all below */
-    pthread_cond_t changed;   /* signaled when is_loading is cleared */
-    struct pending active;    /* newest bytes */
-    struct pending flushing;  /* being committed */
-    struct stripe_log log;    /* where bytes of `active` are appended */
-    _Atomic uint32_t policy;  /* see file_set_policy() */
-    uint32_t log_policy;      /* the policy of log.env */
-    _Atomic bool is_stream;   /* see file_expect_stream() */
-    struct layout_map layout; /* committed extents; empty unless layout_valid */
-    struct extent_map inlined;     /* committed inline since the last packing */
-    struct file_attr attr;         /* latest from the shard, if attr_known */
+    pthread_mutex_t lock; /* guards all below */
+
+    /* See file_state.h. */
+    state_id dirty_state;
+    state_id flushing_state;
+    _Atomic state_id flushed_state;
+    state_id known_state;
+    state_id age_state;
+
+    /* The calls of applications. */
+    bool is_closed;        /* file_close() was called */
+    bool is_gone;          /* the shard does not have the inode */
+    bool is_fenced;        /* see file_is_fenced() */
+    unsigned n_changes;    /* see file_begin_change() */
+    int lost_error;        /* data was discarded; reported once; 0: none */
+    _Atomic int put_error; /* data is not stored yet; reported once; or 0 */
+    uint64_t n_losses;     /* see file_check_losses() */
+
+    /* The pending data. */
+    struct pending active;         /* newest bytes */
+    struct pending flushing;       /* being committed */
+    struct stripe_log log;         /* where bytes of `active` are appended */
+    _Atomic uint32_t policy;       /* see file_set_policy() */
+    uint32_t log_policy;           /* the policy of log.env */
     struct file_basis base;        /* see file_set_base_locked() */
     uint64_t checked_version;      /* known not to overtake the late data */
-    uint64_t layout_version;       /* data version of layout */
-    uint64_t layout_base;          /* see layout_fetch.c */
-    uint64_t loading_offset;       /* of the first page, while is_loading */
-    uint64_t inlined_end;          /* of the last inline write */
     _Atomic uint64_t active_since; /* `since` of active alone */
-    uint64_t removed_at;     /* see file_store_discard(); or OP_POSITION_NONE */
-    int64_t pack_after_ms;   /* earliest next packing; clock_mono_ms() */
+    uint64_t removed_at; /* see file_store_discard(); or OP_POSITION_NONE */
+    int64_t storing_since_ms; /* start of a flush's LOG_WAIT_FULL; 0: none */
+    _Atomic bool is_stream;   /* see file_expect_stream() */
+
+    /* The promise of that data. */
+    _Atomic bool is_refused;    /* see file_promise_refused() */
+    uint32_t promise_shard;     /* that has granted `promised` */
+    _Atomic uint64_t promised;  /* the granted bytes that it holds */
+    struct file_origin *origin; /* owned, or NULL: only while it is dirty */
+
+    /* The committed data, as far as known_state specifies. */
+    struct file_attr attr; /* latest from the shard */
+    struct layout_map layout;
+    uint64_t layout_version; /* data version of layout */
+    uint64_t layout_base;    /* see layout_fetch.c */
     uint64_t fetched_size;   /* file size when layout was fetched */
     uint64_t truncated_size; /* largest size before a local truncation */
-    uint64_t n_losses;       /* see file_check_losses() */
-    _Atomic uint64_t promised; /* the granted bytes that it holds */
-    int64_t storing_since_ms;  /* start of a flush's LOG_WAIT_FULL; 0: none */
-    uint32_t promise_shard;    /* that has granted `promised` */
-    unsigned n_changes;        /* see file_begin_change() */
-    bool is_fenced;            /* see file_is_fenced() */
-    _Atomic bool is_refused;   /* see file_promise_refused() */
-    _Atomic bool is_stuck; /* only its own calls and writeback retry it (W4) */
-    bool is_gone;          /* the shard does not have the inode */
-    _Atomic bool has_failed; /* the last flush failed */
-    bool layout_valid;       /* layout_version is set */
-    bool knows_inlined;      /* little is inline apart from `inlined` */
-    bool is_synced_here;     /* has small synced writes of this mount */
-    bool attr_known;         /* attr is valid */
-    bool is_new;             /* newly created: see file_defer_attr() */
-    bool has_attr_ops;       /* see file_stop_deferring_attr() */
-    bool is_closed;          /* file_close() was called */
-    bool
-        is_closed_dirty; /* closed while dirty: counted in the store's n_left */
-    bool is_flushing;    /* `flushing` may be non-empty */
-    bool is_loading;     /* a thread is fetching the layout */
-    bool is_dirty;       /* in the store's list, which holds a reference */
-    int lost_error;      /* data was discarded; reported once; 0: none */
-    _Atomic int put_error; /* data is not stored yet; reported once; or 0 */
-    struct file_origin *origin; /* owned, or NULL: only while it is dirty */
+    uint64_t loading_offset; /* of the first page that is being fetched */
+    pthread_cond_t changed;  /* signaled when that becomes LOADING_NONE */
+    struct file_inlined inlined;
     struct readahead readahead;
 };
+
+static inline bool file_is_dirty_locked(const struct file *file)
+{
+    return file->dirty_state != DIRTY_NO;
+}
+
+static inline bool file_is_flushing_locked(const struct file *file)
+{
+    return file->flushing_state != FLUSHING_NONE;
+}
+
+static inline bool file_is_stuck(const struct file *file)
+{
+    return file->flushed_state == FLUSHED_STUCK;
+}
+
+static inline bool file_has_attr_locked(const struct file *file)
+{
+    return file->known_state != KNOWN_NOTHING;
+}
+
+static inline bool file_has_layout_locked(const struct file *file)
+{
+    return file->known_state == KNOWN_LAYOUT;
+}
+
+static inline bool file_is_new_locked(const struct file *file)
+{
+    return file->age_state == AGE_NEW || file->age_state == AGE_NEW_WITH_OPS;
+}
 
 /* A bit for the policy of file_store_env(), which is never stored. Blocks are
  * up to LARGE_BLOCK_FACTOR times the cluster's unit, which saves RPCs. */
@@ -201,7 +237,7 @@ struct file_store {
     _Atomic int refusal_rc;       /* see file_store_refusal() */
     _Atomic size_t n_refused;     /* files with is_refused set */
     _Atomic uint64_t promised;    /* the sum over the files */
-    _Atomic size_t n_left;        /* files with is_closed_dirty set */
+    _Atomic size_t n_left;        /* files in DIRTY_CLOSED */
     _Atomic uint64_t short_bytes; /* buffers held by short objects */
     _Atomic uint64_t n_cursors;   /* layout cursors that may cache */
     _Atomic uint64_t n_extents_fetched;
@@ -238,6 +274,9 @@ void file_restart_age_locked(struct file *file);
 /* Remove the file from the dirty list. The caller holds the file's lock, and a
  * reference besides that of the list. */
 void file_set_clean_locked(struct file *file);
+
+/* Let every flush include the file again, if it is stuck. */
+void file_unstick_locked(struct file *file);
 
 /* The file size that applications on this mount see. If `attr` is not known,
  * the result covers only the pending data. */
@@ -367,6 +406,9 @@ MUST_CHECK int file_load_layout_locked(struct file *file,
 void file_begin_layout_locked(struct file *file, const struct file_attr *attr);
 
 void file_drop_layout_locked(struct file *file);
+
+/* Drop the cached attributes, and the layout with them. */
+void file_drop_attr_locked(struct file *file);
 
 /* Drop the cached layout if a later data version of the file is known. */
 void file_drop_old_layout_locked(struct file *file);

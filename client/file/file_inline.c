@@ -18,8 +18,8 @@
 
 bool file_may_inline_locked(const struct file *file)
 {
-    return file->attr_known && file->attr.size > 0 &&
-           file->inlined.bytes < INLINE_SIZE_MAX;
+    return file_has_attr_locked(file) && file->attr.size > 0 &&
+           file->inlined.ranges.bytes < INLINE_SIZE_MAX;
 }
 
 /* Earlier writers may have left inline data that only the shard knows of. */
@@ -29,11 +29,12 @@ static bool is_due(struct file *file, bool is_closed, uint64_t *ret_end)
     bool due;
 
     (void)pthread_mutex_lock(&file->lock);
-    size = is_closed && !file->knows_inlined ? file->attr.allocated
-                                             : file->inlined.bytes;
-    due = file->is_synced_here && clock_mono_ms() >= file->pack_after_ms &&
+    size = is_closed && !file->inlined.is_known ? file->attr.allocated
+                                                : file->inlined.ranges.bytes;
+    due = file->inlined.is_synced_here &&
+          clock_mono_ms() >= file->inlined.pack_after_ms &&
           (is_closed ? size > FILE_INLINE_MAX : size >= INLINE_SIZE_MAX);
-    *ret_end = file->inlined_end;
+    *ret_end = file->inlined.end;
     (void)pthread_mutex_unlock(&file->lock);
     return due && !objio_lacks_nodes(file->store->config.objio);
 }
@@ -42,7 +43,7 @@ static bool is_due(struct file *file, bool is_closed, uint64_t *ret_end)
  * must not fill the gaps: see layout_fetch.c. */
 static void forget_packed_locked(struct file *file)
 {
-    EXTENT_MAP_FOR_EACH (range, &file->inlined) {
+    EXTENT_MAP_FOR_EACH (range, &file->inlined.ranges) {
         if (extent_map_cut(&file->layout.extents, range.offset, range.length) !=
                 0 ||
             extent_map_cut(&file->layout.complete, range.offset,
@@ -51,7 +52,7 @@ static void forget_packed_locked(struct file *file)
         }
     }
     file->layout_base = file->layout_version;
-    extent_map_clear(&file->inlined);
+    extent_map_clear(&file->inlined.ranges);
 }
 
 static void pack_held(struct file *file, uint64_t end)
@@ -60,13 +61,13 @@ static void pack_held(struct file *file, uint64_t end)
     int rc = meta->pack(meta, file->ino, end);
 
     LOCK_GUARD(&file->lock);
-    file->knows_inlined = rc == 0;
+    file->inlined.is_known = rc == 0;
     if (rc != 0) {
         log_debug("cannot move inline data into an object ino=%#" PRIx64
                   " error=\"%s\"",
                   file->ino, err_text(rc));
-        file->pack_after_ms = clock_mono_ms() + RETRY_MS;
-    } else if (file->inlined.bytes > FILE_INLINE_MAX) {
+        file->inlined.pack_after_ms = clock_mono_ms() + RETRY_MS;
+    } else if (file->inlined.ranges.bytes > FILE_INLINE_MAX) {
         forget_packed_locked(file);
     }
 }

@@ -8,18 +8,27 @@ void file_begin_layout_locked(struct file *file, const struct file_attr *attr)
     file->fetched_size = attr->size;
     file->layout_base = attr->data_version;
     file->layout_version = attr->data_version;
-    file->layout_valid = true;
+    state_move(&file_known_machine, &file->known_state, KNOWN_LAYOUT);
 }
 
 void file_drop_layout_locked(struct file *file)
 {
     layout_map_clear(&file->layout);
-    file->layout_valid = false;
+    if (file_has_layout_locked(file)) {
+        state_move(&file_known_machine, &file->known_state, KNOWN_ATTR);
+    }
+}
+
+void file_drop_attr_locked(struct file *file)
+{
+    file_drop_layout_locked(file);
+    state_move(&file_known_machine, &file->known_state, KNOWN_NOTHING);
 }
 
 void file_drop_old_layout_locked(struct file *file)
 {
-    if (file->layout_valid && file->layout_version < file->attr.data_version) {
+    if (file_has_layout_locked(file) &&
+        file->layout_version < file->attr.data_version) {
         file_drop_layout_locked(file);
     }
 }
@@ -34,9 +43,9 @@ static void note_inline_locked(struct file *file,
         const struct extent *extent = &write->extents[i];
 
         if (extent->data != NULL) {
-            file->inlined_end = extent->offset + extent->length;
-            rc = extent_map_add(&file->inlined, extent->offset,
-                                file->inlined_end);
+            file->inlined.end = extent->offset + extent->length;
+            rc = extent_map_add(&file->inlined.ranges, extent->offset,
+                                file->inlined.end);
         }
     }
 }
@@ -88,7 +97,8 @@ void file_committed(struct file *file,
     }
     LOCK_GUARD(&file->lock);
     note_inline_locked(file, write);
-    if (file->layout_valid && file->layout_version != attr->data_version) {
+    if (file_has_layout_locked(file) &&
+        file->layout_version != attr->data_version) {
         /* If the version is not the next one, or the write need not have raised
          * it, another mount may have changed the file. */
         if (file->layout_version + 1 == attr->data_version &&
@@ -154,5 +164,5 @@ void file_find_locked(const struct file *file,
     *ret_piece = file_piece_of(is_known ? &extent : NULL, offset, end);
     /* Nothing was ever committed beyond the size. */
     ret_piece->is_unknown =
-        !is_known && (!file->attr_known || offset < file->attr.size);
+        !is_known && (!file_has_attr_locked(file) || offset < file->attr.size);
 }

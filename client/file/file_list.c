@@ -18,7 +18,7 @@ static bool is_wanted_locked(const struct file *file,
     }
     if ((wanted->shard != UINT32_MAX && file_shard(file) != wanted->shard &&
          !(wanted->has_open_shard && file->order.hold != HOLD_NONE)) ||
-        (wanted->omits_stuck && file->is_stuck)) {
+        (wanted->omits_stuck && file_is_stuck(file))) {
         return false;
     }
     *n_due += is_due;

@@ -66,7 +66,7 @@ static bool fits_one_commit_locked(const struct file *file)
         uint32_t other_pool = file_pool(other);
 
         if (object_pool_shard(other_pool) == object_pool_shard(pool) &&
-            !other->is_stuck &&
+            !file_is_stuck(other) &&
             (room-- == 0 || other_pool != pool ||
              other->policy != file->policy)) {
             return false;
@@ -130,7 +130,7 @@ bool file_order_hold_locked(struct file *file)
         return false;
     }
     file_order_release_locked(file);
-    file->order.hold = HOLD_ACTIVE;
+    state_move_atomic(&file_hold_machine, &file->order.hold, HOLD_ACTIVE);
     if (session_order_get(session).last == next) {
         file->order.own = next;
     }
@@ -140,7 +140,7 @@ bool file_order_hold_locked(struct file *file)
 void file_order_release_locked(struct file *file)
 {
     if (file->order.hold != HOLD_NONE) {
-        file->order.hold = HOLD_NONE;
+        state_move_atomic(&file_hold_machine, &file->order.hold, HOLD_NONE);
         session_order_release(file->store->config.session);
     }
 }
@@ -150,7 +150,7 @@ void file_order_release_locked(struct file *file)
 bool file_order_freeze(struct file *file, uint64_t last)
 {
     LOCK_GUARD(&file->store->lock);
-    bool is_wanted = file->order.follows <= last || file->has_failed;
+    bool is_wanted = file->order.follows <= last || file_has_failed(file);
 
     file->order.is_frozen = file->order.is_frozen || is_wanted;
     return is_wanted;
@@ -159,7 +159,7 @@ bool file_order_freeze(struct file *file, uint64_t last)
 void file_order_taken_locked(struct file *file)
 {
     if (file->order.hold == HOLD_ACTIVE) {
-        file->order.hold = HOLD_TAKEN;
+        state_move_atomic(&file_hold_machine, &file->order.hold, HOLD_TAKEN);
     }
     LOCK_GUARD(&file->store->lock);
     file->order.is_frozen = false;

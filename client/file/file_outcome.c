@@ -35,13 +35,13 @@ void file_discarded_locked(struct file *file, uint64_t size, const char *reason)
 
 void file_begin_flush_locked(struct file *file)
 {
-    assert(!file->is_flushing);
+    state_move(&file_flushing_machine, &file->flushing_state, FLUSHING_TAKEN);
     stripe_log_seal(&file->log);
     file->log.pool = file_pool(file);
     file->flushing = file->active;
     file->active = (struct pending){ .n_objects = 0 };
     file->active_since = OP_POSITION_NONE;
-    file->is_flushing = true;
+    file_check_locked(file);
 }
 
 void file_end_flush_locked(struct file *file)
@@ -51,7 +51,8 @@ void file_end_flush_locked(struct file *file)
     pending_retire(&file->flushing);
     pending_clear(&file->flushing);
     file_trim_promise_locked(file);
-    file->is_flushing = false;
+    state_move(&file_flushing_machine, &file->flushing_state, FLUSHING_NONE);
+    file_check_locked(file);
 }
 
 void file_redirty_locked(struct file *file)
@@ -151,7 +152,7 @@ int file_resolve_held(struct file *file)
     if (file->ticket == NULL) {
         return 0;
     }
-    assert(file->is_flushing);
+    assert(file->flushing_state == FLUSHING_IN_DOUBT);
     rc = commit_ticket_resolve(file->ticket, &outcome);
     if (rc == 0 && outcome != COMMIT_NOT_APPLIED) {
         rc = fetch_attr(file, &attr, &last);
@@ -218,7 +219,7 @@ static int drop_overtaken_held(struct file *file)
  * expired unnoticed. Such data is not marked as late yet. */
 static bool needs_session_check_locked(const struct file *file)
 {
-    return file->is_dirty &&
+    return file_is_dirty_locked(file) &&
            file->attr.data_version > file->base.data_version &&
            clock_boot_ms() >= session_alive_until(file->store->config.session);
 }

@@ -42,8 +42,9 @@ static bool is_certain_locked(struct file *file)
     struct file_store *store = file->store;
     uint64_t logged = logged_bytes_locked(file);
 
-    if (store->is_failing || file->has_failed || file->storing_since_ms != 0 ||
-        file->active.basis.is_late || file->flushing.basis.is_late) {
+    if (store->is_failing || file_has_failed(file) ||
+        file->storing_since_ms != 0 || file->active.basis.is_late ||
+        file->flushing.basis.is_late) {
         return false;
     }
     return logged == 0 ||
@@ -59,13 +60,13 @@ bool file_promise_locked(struct file *file)
     uint64_t more = active + flushing - MIN(active + flushing, file->promised);
 
     if (active == file->active.promised &&
-        flushing == file->flushing.promised && !file->has_failed) {
+        flushing == file->flushing.promised && !file_has_failed(file)) {
         return true;
     }
     if (file->promised == 0) {
         file->promise_shard = file_shard(file);
     }
-    if (!is_certain_locked(file) || !file->is_dirty ||
+    if (!is_certain_locked(file) || !file_is_dirty_locked(file) ||
         !file_order_hold_locked(file) ||
         !session_promise(file->store->config.session, file->promise_shard, more,
                          file_destroys_locked(file, &file->active))) {
@@ -146,7 +147,7 @@ static bool is_all_promised(struct file *file)
 {
     LOCK_GUARD(&file->lock);
     return (file->active.promised > 0 || pending_is_empty(&file->active)) &&
-           (file->flushing.promised > 0 || !file->is_flushing);
+           (file->flushing.promised > 0 || !file_is_flushing_locked(file));
 }
 
 /* During a known outage, only a few pages may be added to the shard. */
@@ -157,13 +158,13 @@ static bool guard(struct file *file)
                          : LOG_KEPT_MAX;
 
     LOCK_GUARD(&file->lock);
-    if (file->is_stuck || file->storing_since_ms != 0 ||
+    if (file_is_stuck(file) || file->storing_since_ms != 0 ||
         logged_bytes_locked(file) > limit || !has_room_locked(file) ||
         !pending_pin(&file->active) || !pending_pin(&file->flushing)) {
         return false;
     }
     file->active.is_guarded = !pending_is_empty(&file->active);
-    file->flushing.is_guarded = file->is_flushing;
+    file->flushing.is_guarded = file_is_flushing_locked(file);
     return true;
 }
 
@@ -233,9 +234,10 @@ int file_store_refusal(struct file_store *store)
 bool file_destroys_locked(const struct file *file,
                           const struct pending *pending)
 {
-    return (!file->attr_known || file->attr.allocated > 0) &&
-           pending_changes_below(pending, file->attr_known ? file->attr.size
-                                                           : UINT64_MAX);
+    return (!file_has_attr_locked(file) || file->attr.allocated > 0) &&
+           pending_changes_below(pending, file_has_attr_locked(file)
+                                              ? file->attr.size
+                                              : UINT64_MAX);
 }
 
 void file_note_change_locked(struct file *file, uint64_t offset)
@@ -277,8 +279,7 @@ int file_check_destroy_locked(const struct file *file)
 void file_set_gone_locked(struct file *file)
 {
     file->is_gone = true;
-    file->attr_known = false;
-    file_drop_layout_locked(file);
+    file_drop_attr_locked(file);
 }
 
 void file_store_creation_rejected(struct file_store *store, uint64_t ino)
@@ -297,7 +298,7 @@ void file_store_creation_rejected(struct file_store *store, uint64_t ino)
         file_discarded_locked(file, size,
                               "the shard rejected the file's creation");
         pending_discard(&file->active);
-        file->flushing.is_fenced = file->is_flushing;
+        file->flushing.is_fenced = file_is_flushing_locked(file);
         file_trim_promise_locked(file);
         file_set_gone_locked(file);
         (void)pthread_mutex_unlock(&file->lock);
@@ -323,7 +324,7 @@ void file_store_disowned(struct file_store *store, uint64_t ino)
     if (file != NULL) {
         (void)pthread_mutex_lock(&file->lock);
         file->active.is_exclusive = !pending_is_empty(&file->active);
-        file->flushing.is_exclusive = file->is_flushing;
+        file->flushing.is_exclusive = file_is_flushing_locked(file);
         (void)pthread_mutex_unlock(&file->lock);
         file_put(file);
     }
@@ -332,7 +333,7 @@ void file_store_disowned(struct file_store *store, uint64_t ino)
 void file_left_behind_locked(struct file *file)
 {
     if (file->active.is_exclusive || file->flushing.is_exclusive ||
-        file->is_closed_dirty) {
+        file->dirty_state == DIRTY_CLOSED) {
         file_set_conditional_locked(file);
     }
 }

@@ -195,7 +195,8 @@ static bool collect_ahead_locked(struct read *read)
         struct file_piece piece;
 
         file_find_locked(file, start, end, &piece);
-        if (piece.is_unknown && (has_unlocked || !file->layout_valid)) {
+        if (piece.is_unknown &&
+            (has_unlocked || !file_has_layout_locked(file))) {
             break;
         }
         if (piece.is_unknown) {
@@ -216,7 +217,7 @@ static bool collect_ahead_locked(struct read *read)
 static void cut_locked(struct read *read, size_t length)
 {
     const struct file *file = read->file;
-    bool is_outgrown = file->layout_valid &&
+    bool is_outgrown = file_has_layout_locked(file) &&
                        file->layout_version < file->attr.data_version &&
                        file->fetched_size < file->attr.size;
     uint64_t size = is_outgrown ? file->fetched_size : file_size_locked(file);
@@ -270,7 +271,7 @@ static int load_locked(struct read *read, size_t length)
             file_may_be_overtaken_locked(file)) {
             checked_version = file->attr.data_version;
             rc = drop_overtaken_locked(file);
-        } else if (!file->attr_known || needs_layout_locked(read)) {
+        } else if (!file_has_attr_locked(file) || needs_layout_locked(read)) {
             rc = file_load_layout_locked(file, read->offset, length);
         } else {
             break;
@@ -403,7 +404,7 @@ static bool has_changed(const struct read *read, uint64_t version)
     struct file *file = read->file;
 
     LOCK_GUARD(&file->lock);
-    if (!file->layout_valid || file->layout_version == version) {
+    if (!file_has_layout_locked(file) || file->layout_version == version) {
         file_drop_layout_locked(file);
         return file_load_layout_locked(file, read->offset, read->length) == 0 &&
                file->layout_version != version;

@@ -170,7 +170,7 @@ static struct file *oldest_stuck(struct file_store *store)
 
     LOCK_GUARD(&store->lock);
     TAILQ_FOREACH (file, &store->dirty, dirty_link) {
-        if (file->is_stuck) {
+        if (file_is_stuck(file)) {
             file->refs++;
             return file;
         }
@@ -193,7 +193,7 @@ static int retry_stuck(struct file_store *store)
 
         rc = flush_list(store, file_list_collect(store, wanted), FLUSH_COMMIT,
                         LOG_WAIT_BRIEF);
-        if (file->is_stuck) {
+        if (file_is_stuck(file)) {
             store->retry_ms = clock_mono_ms() + store->config.writeback_ms;
         }
         file_put(file);
@@ -463,7 +463,7 @@ static bool prepare_hand_over(struct file *file, uint64_t flushed)
     }
     file_store_disowned(file->store, file->ino);
     if (session_order_reach(session, file_shard(file)) != SESSION_IS_DOWN &&
-        !(file->ino == flushed && file->has_failed)) {
+        !(file->ino == flushed && file_has_failed(file))) {
         return true;
     }
     file_set_late(file);
@@ -503,7 +503,8 @@ int file_store_commit_closed(struct file_store *store, uint64_t ino)
         return 0;
     }
     (void)pthread_mutex_lock(&file->lock);
-    is_due = file->is_closed_dirty || (file->is_closed && file->is_dirty);
+    is_due = file->dirty_state == DIRTY_CLOSED ||
+             (file->is_closed && file_is_dirty_locked(file));
     (void)pthread_mutex_unlock(&file->lock);
     rc = is_due ? file_flush(file) : 0;
     file_put(file);
@@ -544,8 +545,9 @@ void file_store_discard(struct file_store *store, uint64_t ino)
     }
     (void)pthread_mutex_lock(&file->lock);
     file->removed_at = now;
-    file->is_stuck = false; /* its data need not be stored now */
-    is_next = file->is_dirty && !file->has_failed && file->since + 1 >= now;
+    file_unstick_locked(file); /* its data need not be stored now */
+    is_next = file_is_dirty_locked(file) && !file_has_failed(file) &&
+              file->since + 1 >= now;
     was_sent = pending_was_sent(&file->active);
     (void)pthread_mutex_unlock(&file->lock);
     if (is_next && !was_sent) {

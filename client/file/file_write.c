@@ -72,7 +72,8 @@ static enum place choose_place(const struct file *file, uint64_t end)
     if (MAX(size, end) > FILE_INLINE_MAX || file->active.map.count > 0) {
         return PLACE_LOG;
     }
-    return file->attr_known ? place_by_content(file, size) : PLACE_UNKNOWN;
+    return file_has_attr_locked(file) ? place_by_content(file, size)
+                                      : PLACE_UNKNOWN;
 }
 
 static int write_small(struct file *file, const struct request *request)
@@ -230,7 +231,7 @@ static int try_write(struct file *file, struct request *request, bool append_to)
         return -EIO;
     }
     if (append_to) {
-        if (!file->attr_known) {
+        if (!file_has_attr_locked(file)) {
             return NEED_LAYOUT;
         }
         request->offset = file_size_locked(file);

@@ -57,10 +57,11 @@ static void choose_basis_locked(const struct flush *flush,
             break;
         }
     }
-    file->ticket_version = file->attr_known ? file->attr.data_version : 0;
+    file->ticket_version =
+        file_has_attr_locked(file) ? file->attr.data_version : 0;
     if (!item->basis.is_late) {
         item->basis.data_version =
-            file->attr_known ? file->attr.data_version : UINT64_MAX;
+            file_has_attr_locked(file) ? file->attr.data_version : UINT64_MAX;
         item->basis.mtime_ns = file->attr.mtime_ns;
         item->basis.attr_version = file->attr.attr_version;
     }
@@ -86,9 +87,9 @@ static bool choose_inline_locked(const struct flush *flush, struct file *file)
     if (flush->how == FLUSH_DEFER) {
         return true;
     }
-    file->is_synced_here = true;
+    file->inlined.is_synced_here = true;
     return file_may_inline_locked(file) ||
-           (is_urgent && file->inlined.bytes == 0);
+           (is_urgent && file->inlined.ranges.bytes == 0);
 }
 
 bool flush_is_in_pool(const struct flush_object *object)
@@ -107,7 +108,7 @@ static void take(struct flush *flush, struct flush_item *item)
     item->is_taken = item->rc == 0 && !pending_is_empty(&file->active);
     if (item->is_taken) {
         file_begin_flush_locked(file);
-        file->is_new = false;
+        state_move(&file_age_machine, &file->age_state, AGE_OLD);
         file_restart_age_locked(file);
         choose_basis_locked(flush, item);
         item->is_inline = choose_inline_locked(flush, file);
@@ -253,7 +254,8 @@ static bool build_item(struct flush *flush, struct flush_item *item)
     }
     item->n_extents = flush->n_extents - item->first_extent;
     LOCK_GUARD(&item->file->lock);
-    grows = !item->file->attr_known || pending->end > item->file->attr.size;
+    grows = !file_has_attr_locked(item->file) ||
+            pending->end > item->file->attr.size;
     return item->n_extents > 0 || grows || pending->set.valid != 0 ||
            pending_has_cuts(pending);
 }
@@ -506,12 +508,18 @@ static void finish_item(struct flush *flush, struct flush_item *item)
     struct file *file = item->file;
 
     LOCK_GUARD(&file->lock);
-    file->has_failed = item->rc != 0;
+    if (item->rc == 0 || !file_has_failed(file)) {
+        state_move_atomic(&file_flushed_machine, &file->flushed_state,
+                          item->rc == 0 ? FLUSHED_OK : FLUSHED_FAILED);
+    }
     file->order.may_retry = item->rc != 0 && file->since != OP_POSITION_NONE;
     if (item->rc != 0 && item->rc != -ERESTART) {
         file_left_behind_locked(file);
     }
     if (file->ticket != NULL) {
+        state_move(&file_flushing_machine, &file->flushing_state,
+                   FLUSHING_IN_DOUBT);
+        file_check_locked(file);
         return;
     }
     if (item->rc != 0 && item->is_taken) {
@@ -520,8 +528,13 @@ static void finish_item(struct flush *flush, struct flush_item *item)
         /* What could not be stored before is stored now. */
         file->put_error = 0;
     }
-    file->is_stuck = (item->rc == -ENOSPC || item->rc == FLUSH_STALLED) &&
-                     !file_is_pinned_locked(file) && file->active.basis.is_late;
+    if ((item->rc == -ENOSPC || item->rc == FLUSH_STALLED) &&
+        !file_is_pinned_locked(file) && file->active.basis.is_late) {
+        state_move_atomic(&file_flushed_machine, &file->flushed_state,
+                          FLUSHED_STUCK);
+    } else {
+        file_unstick_locked(file);
+    }
     file_end_flush_locked(file);
     if (file->order.hold == HOLD_TAKEN && file->promised == 0 &&
         item->rc != -ERESTART && !file_error_is_transient(item->rc)) {

@@ -46,7 +46,7 @@ static void pack_objects(struct flush *flush)
 
     for (size_t i = 0; i < n && rc == 0; i++) {
         if (flush->objects[i].is_live &&
-            !flush->objects[i].item->file->has_failed) {
+            !file_has_failed(flush->objects[i].item->file)) {
             rc = pack_object(flush, &flush->objects[i]);
         }
     }

@@ -90,7 +90,7 @@ static struct fetch plan_locked(const struct file *file, uint64_t offset)
 
 static bool can_fill_locked(const struct file *file, const struct fetch *fetch)
 {
-    return file->layout_valid && file->attr_known && !fetch->is_mixed &&
+    return file_has_layout_locked(file) && !fetch->is_mixed &&
            fetch->attr.data_version >= file->layout_base &&
            fetch->attr.data_version <= file->layout_version &&
            file->layout.extents.count < KEPT_EXTENTS_MAX &&
@@ -112,7 +112,7 @@ static int replace_locked(struct file *file, struct fetch *fetch)
 static int install_locked(struct file *file, struct fetch *fetch, bool anyway)
 {
     bool is_stale =
-        fetch->is_mixed || (file->attr_known &&
+        fetch->is_mixed || (file_has_attr_locked(file) &&
                             fetch->attr.data_version < file->attr.data_version);
     int rc;
 
@@ -137,18 +137,17 @@ static int load_locked(struct file *file,
                        uint64_t end,
                        bool anyway)
 {
-    bool is_first = !file->is_loading;
+    bool is_first = file->loading_offset == LOADING_NONE;
     int rc;
 
     if (is_first) {
-        file->is_loading = true;
         file->loading_offset = fetch->start;
     }
     (void)pthread_mutex_unlock(&file->lock);
     rc = fetch_pages(file, fetch, end);
     (void)pthread_mutex_lock(&file->lock);
     if (is_first) {
-        file->is_loading = false;
+        file->loading_offset = LOADING_NONE;
         (void)pthread_cond_broadcast(&file->changed);
     }
     if (rc == 0) {
@@ -171,12 +170,12 @@ int file_load_layout_locked(struct file *file, uint64_t offset, uint64_t length)
         uint64_t unknown = layout_map_first_unknown(&file->layout, start, end);
         struct fetch fetch;
 
-        if (unknown == end && file->attr_known) {
+        if (unknown == end && file_has_attr_locked(file)) {
             break;
         }
         /* After a change, what is known may be lost again during the fetch. */
         fetch = plan_locked(file, n == 0 && unknown < end ? unknown : start);
-        if (file->is_loading && file->loading_offset == fetch.start) {
+        if (file->loading_offset == fetch.start) {
             (void)pthread_cond_wait(&file->changed, &file->lock);
             file_drop_old_layout_locked(file);
         } else {
@@ -194,7 +193,7 @@ int file_load_layout(struct file *file,
 
     LOCK_GUARD(&file->lock);
     file_drop_old_layout_locked(file);
-    *ret_fetched = !file->layout_valid;
+    *ret_fetched = !file_has_layout_locked(file);
     if (*ret_fetched) {
         rc = file_load_layout_locked(file, 0, 1);
     }

@@ -12,6 +12,7 @@ client_sources += files(
   'file_promise.c',
   'file_read.c',
   'file_seek.c',
+  'file_state.c',
   'file_store.c',
   'file_write.c',
   'flush_batch.c',
