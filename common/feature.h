@@ -31,6 +31,9 @@
 /* Streams carry locks, rules, volumes and the names of S3 users. */
 #define FEATURE_LEVEL_CARRYING FEATURE_LEVEL_REVOCATION
 
+/* S3 users can have key pairs of their own choice. */
+#define FEATURE_LEVEL_IMPORTED_KEYS FEATURE_LEVEL_REVOCATION
+
 /* Inodes record their names, and shards keep usage sums and quotas. */
 #define FEATURE_LEVEL_USAGE FEATURE_LEVEL_GRANTS
 

@@ -233,6 +233,12 @@ int client_set_s3(struct rpc_client *rpc,
         message.uid = next.uid;
         message.gid = next.gid;
         message.owns_client = next.owns_client;
+        if (next.import.id[0] != '\0') {
+            message.imported_key = next.import.id;
+            message.sealed_secret =
+                (ProtobufCBinaryData){ sizeof next.import.sealed,
+                                       next.import.sealed };
+        }
         change.user = &message;
     }
     gabion__change_client_request__init(&request);

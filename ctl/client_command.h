@@ -7,6 +7,7 @@
 struct client_request {
     struct client_new client;
     struct client_limits limits;
+    struct access_key_pair pair; /* to import; its id is NULL if none */
 };
 
 /* Their tree_group.parsers and tree_command.parse_operand. */

@@ -3,18 +3,20 @@
  * The functions that print a user print the secret key as well, except for
  * s3_user_list(). All errors are described in `msg`, and include those of
  * map_change() and shard_call(). */
+#include "ctl/s3_user.h"
+
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/argument_values.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
-#include "ctl/client_command.h"
 #include "ctl/util/json.h"
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
@@ -30,6 +32,18 @@
 static bool is_user(const struct cluster_client_entry *client)
 {
     return !client->is_removed && client->s3.access_key[0] != '\0';
+}
+
+static const char *public_id(const struct cluster_client_entry *client)
+{
+    return access_key_public_id(client->s3.access_key, &client->s3.import);
+}
+
+static struct access_key_pair pair_to_import(const struct tree_call *call)
+{
+    const struct client_request *request = call->request;
+
+    return request->pair;
 }
 
 static int find_user(const struct tree_call *call,
@@ -183,7 +197,7 @@ static json_t *user_json(const struct cluster_client_entry *client)
 
     json_put(&object, "uid", json_uint(client->s3.uid));
     json_put(&object, "gid", json_uint(client->s3.gid));
-    json_put(&object, "access_key", json_text(client->s3.access_key));
+    json_put(&object, "access_key", json_text(public_id(client)));
     return object;
 }
 
@@ -193,7 +207,8 @@ static int print_keys(const struct tree_call *call,
                       struct errmsg *msg)
 {
     char secret[ACCESS_KEY_SECRET_SIZE];
-    int rc = access_key_derive_secret(master, client->s3.access_key, secret);
+    int rc = access_key_find_secret(master, client->s3.access_key,
+                                    &client->s3.import, secret);
 
     if (rc != 0) {
         errmsg_set(msg, "cannot derive the secret key: %s", err_text(rc));
@@ -202,10 +217,10 @@ static int print_keys(const struct tree_call *call,
 
         json_put(&object, "secret_key", json_text(secret));
         json_print(object, call->file);
-    } else {
+    } else if (call->file != NULL) {
         (void)fprintf(call->file,
                       "AWS_ACCESS_KEY_ID=%s\nAWS_SECRET_ACCESS_KEY=%s\n",
-                      client->s3.access_key, secret);
+                      public_id(client), secret);
     }
     return rc;
 }
@@ -234,7 +249,7 @@ static int compare_names(const void *a, const void *b)
 static void print_user(const struct cluster_client_entry *client, FILE *file)
 {
     (void)fprintf(file, "%s %s owner=%" PRIu32 ":%" PRIu32, client->name,
-                  client->s3.access_key, client->s3.uid, client->s3.gid);
+                  public_id(client), client->s3.uid, client->s3.gid);
     client_print_settings(client, file);
 }
 
@@ -274,6 +289,32 @@ static int s3_user_list(const struct tree_call *call, struct errmsg *msg)
 
 /* ----------------------------------------------------------------- changes */
 
+/* Errors: -EOPNOTSUPP; -EEXIST another user has the access key */
+static int check_import(const struct tree_call *call, struct errmsg *msg)
+{
+    const struct cluster_map *map = call->map;
+    const char *id = pair_to_import(call).id;
+
+    if (id != NULL && map->feature_level < FEATURE_LEVEL_IMPORTED_KEYS) {
+        errmsg_set(msg,
+                   "importing a key pair needs feature level %u: upgrade and "
+                   "start all nodes",
+                   FEATURE_LEVEL_IMPORTED_KEYS);
+        return -EOPNOTSUPP;
+    }
+    for (size_t i = 0; id != NULL && i < map->n_clients; i++) {
+        const struct cluster_client_entry *other = &map->clients[i];
+
+        if (is_user(other) && strcmp(public_id(other), id) == 0 &&
+            strcmp(other->name, call->operands[0]) != 0) {
+            errmsg_set(msg, "the access key '%s' belongs to S3 user '%s'", id,
+                       other->name);
+            return -EEXIST;
+        }
+    }
+    return 0;
+}
+
 /* Give the client a new key with the owner in `user`, and print it. */
 static int issue_key(const struct tree_call *call,
                      const struct cluster_client_entry *client,
@@ -285,7 +326,12 @@ static int issue_key(const struct tree_call *call,
     int rc;
 
     changed.s3 = *user;
+    changed.s3.import = (struct access_key_import){ 0 };
     rc = access_key_generate_id(changed.s3.access_key);
+    if (rc == 0 && pair_to_import(call).id != NULL) {
+        rc = access_key_seal(master, changed.s3.access_key,
+                             pair_to_import(call), &changed.s3.import);
+    }
     if (rc != 0) {
         errmsg_set(msg, "cannot generate an access key: %s", err_text(rc));
         return rc;
@@ -393,6 +439,9 @@ static int s3_user_add(struct tree_call *call,
     struct access_key_master master;
     int rc = prepare_cluster(call, &master, msg);
 
+    if (rc == 0) {
+        rc = check_import(call, msg);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -406,6 +455,18 @@ static int s3_user_add(struct tree_call *call,
     return rc == 0 ? issue_key(call, entry, &user, &master, msg) : rc;
 }
 
+static bool has_pair(const struct cluster_client_entry *client,
+                     const struct access_key_master *master,
+                     struct access_key_pair pair)
+{
+    char secret[ACCESS_KEY_SECRET_SIZE];
+
+    return pair.id != NULL && strcmp(pair.id, public_id(client)) == 0 &&
+           access_key_find_secret(master, client->s3.access_key,
+                                  &client->s3.import, secret) == 0 &&
+           strcmp(pair.secret, secret) == 0;
+}
+
 /* Replace the user's key pair and print the user. Errors: -ENOENT */
 static int s3_user_rotate(const struct tree_call *call, struct errmsg *msg)
 {
@@ -415,6 +476,12 @@ static int s3_user_rotate(const struct tree_call *call, struct errmsg *msg)
 
     if (rc == 0) {
         rc = read_master(call, &master, msg);
+    }
+    if (rc == 0) {
+        rc = check_import(call, msg);
+    }
+    if (rc == 0 && has_pair(client, &master, pair_to_import(call))) {
+        return print_keys(call, client, &master, msg);
     }
     return rc == 0 ? issue_key(call, client, &client->s3, &master, msg) : rc;
 }
@@ -447,13 +514,76 @@ static int run_add(const struct tree_call *call, struct errmsg *msg)
     return rc;
 }
 
+int s3_user_ensure(const struct tree_call *call,
+                   struct client_request *request,
+                   struct errmsg *msg)
+{
+    const struct cluster_client_entry *client;
+    struct tree_call copy = *call;
+
+    copy.request = request;
+    copy.operands = &request->client.name;
+    if (find_user(&copy, &client, NULL) != 0) {
+        return run_add(&copy, msg);
+    }
+    return request->pair.id != NULL ? s3_user_rotate(&copy, msg) : 0;
+}
+
+/* --------------------------------------------------------- the command line */
+
+static const char *read_variable(const char *name)
+{
+    const char *value = getenv(name); /* NOLINT: one thread */
+
+    return value != NULL && *value != '\0' ? value : NULL;
+}
+
+int s3_user_read_pair(struct access_key_pair *ret_pair, struct errmsg *msg)
+{
+    const char *id = read_variable("GABION_S3_ACCESS_KEY");
+    const char *secret = read_variable("GABION_S3_SECRET_KEY");
+
+    *ret_pair = (struct access_key_pair){ id, secret };
+    if (id == NULL && secret == NULL) {
+        return 0;
+    }
+    if (id == NULL || !access_key_is_importable(id)) {
+        return argument_refuse("GABION_S3_ACCESS_KEY must have 3 to 64 "
+                               "letters, digits and characters of -_.@",
+                               msg);
+    }
+    if (secret == NULL || !access_key_is_secret(secret)) {
+        return argument_refuse("GABION_S3_SECRET_KEY must have 8 to 128 "
+                               "printable ASCII characters",
+                               msg);
+    }
+    return 0;
+}
+
+static int read_import(struct tree_call *call, struct errmsg *msg)
+{
+    struct client_request *request = call->request;
+    int rc;
+
+    if (!tree_call_has(call, "import")) {
+        return 0;
+    }
+    rc = s3_user_read_pair(&request->pair, msg);
+    if (rc == 0 && request->pair.id == NULL) {
+        rc = argument_refuse("--import needs GABION_S3_ACCESS_KEY and "
+                             "GABION_S3_SECRET_KEY in the environment",
+                             msg);
+    }
+    return rc;
+}
+
 /* clang-format off */
 static const char help[] =
     "gabion s3 user list [--json]\n"
     "gabion s3 user add NAME [--owner USER] [--path DIR] [--mode ro|rw]\n"
-    "                   [--squash root|all] [--json]\n"
+    "                   [--squash root|all] [--import] [--json]\n"
     "gabion s3 user show NAME [--json]\n"
-    "gabion s3 user rotate NAME [--json]\n"
+    "gabion s3 user rotate NAME [--import] [--json]\n"
     "gabion s3 user remove NAME\n"
     "\n"
     "Manage the users of the S3 gateway, gabion-s3. A user is a client that has an\n"
@@ -472,6 +602,8 @@ static const char help[] =
     "          Its buckets stay; a new client of the same name does not own them\n"
     "\n"
     "Options:\n" CLUSTER_OPTIONS JSON_OPTION
+    "  --import         add, rotate: use the existing key pair in the variables\n"
+    "                   GABION_S3_ACCESS_KEY and GABION_S3_SECRET_KEY\n"
     "\n"
     "Options of add:\n"
     "  --owner USER[:GROUP]\n"
@@ -495,12 +627,14 @@ static const char help[] =
 static const struct tree_command subcommands[] = {
     { "list", .run = s3_user_list },
     { "add", .required = { "the user name" },
-      .options = { "path=", "owner=", "mode=", "squash=" },
-      .parse_operand = client_parse_name, .run = run_add },
+      .options = { "path=", "owner=", "mode=", "squash=", "import" },
+      .parse_operand = client_parse_name, .check = read_import,
+      .run = run_add },
     { "show", .required = { "the user name" },
       .parse_operand = client_parse_name, .run = s3_user_show },
-    { "rotate", .required = { "the user name" },
-      .parse_operand = client_parse_name, .run = s3_user_rotate },
+    { "rotate", .required = { "the user name" }, .options = { "import" },
+      .parse_operand = client_parse_name, .check = read_import,
+      .run = s3_user_rotate },
     { "remove", .required = { "the user name" },
       .parse_operand = client_parse_name, .run = s3_user_remove },
     { 0 },

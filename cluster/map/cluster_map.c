@@ -106,6 +106,12 @@ static void decode_s3_user(const Gabion__S3User *from,
     ret_user->uid = from->uid;
     ret_user->gid = from->gid;
     ret_user->owns_client = from->owns_client;
+    if (from->sealed_secret.len == sizeof ret_user->import.sealed) {
+        (void)snprintf(ret_user->import.id, sizeof ret_user->import.id, "%s",
+                       from->imported_key);
+        memcpy(ret_user->import.sealed, from->sealed_secret.data,
+               from->sealed_secret.len);
+    }
 }
 
 static int decode_clients(const Gabion__ClusterMap *message,
@@ -369,6 +375,17 @@ static int encode_s3_user(const struct cluster_s3_user *user,
     client->s3->uid = user->uid;
     client->s3->gid = user->gid;
     client->s3->owns_client = user->owns_client;
+    if (user->import.id[0] != '\0') {
+        ProtobufCBinaryData *sealed = &client->s3->sealed_secret;
+
+        client->s3->imported_key = strdup(user->import.id);
+        sealed->data = malloc(sizeof user->import.sealed);
+        if (client->s3->imported_key == NULL || sealed->data == NULL) {
+            return -ENOMEM;
+        }
+        sealed->len = sizeof user->import.sealed;
+        memcpy(sealed->data, user->import.sealed, sealed->len);
+    }
     client->s3->access_key = strdup(user->access_key);
     return client->s3->access_key != NULL ? 0 : -ENOMEM;
 }

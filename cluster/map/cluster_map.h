@@ -85,6 +85,7 @@ struct cluster_s3_user {
     char access_key[ACCESS_KEY_ID_SIZE]; /* "": the client is not an S3 user */
     uint32_t uid, gid;
     bool owns_client;
+    struct access_key_import import;
 };
 
 /* A client that may mount, use S3 gateways, or both. */

@@ -1,14 +1,23 @@
 #include "common/crypto/access_key.h"
 
+#include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "common/crypto/aead.h"
 #include "common/crypto/digest.h"
 #include "common/encoding.h"
 
 /* Lets people and secret scanners recognize an id. */
 #define ID_PREFIX "GAB"
+
+#define DERIVED_LENGTH 40u
+#define PADDED_SIZE    (ACCESS_KEY_SECRET_SIZE - 1)
+
+_Static_assert(ACCESS_KEY_SEALED_SIZE == sizeof(struct aead_seal) + PADDED_SIZE,
+               "the format of a sealed secret key");
 
 int access_key_generate_master(struct access_key_master *ret_master)
 {
@@ -49,7 +58,93 @@ int access_key_derive_secret(const struct access_key_master *master,
                          strlen(id), mac);
 
     if (rc == 0) {
-        encoding_to_hex(mac, (ACCESS_KEY_SECRET_SIZE - 1) / 2, ret_secret);
+        encoding_to_hex(mac, DERIVED_LENGTH / 2, ret_secret);
     }
+    return rc;
+}
+
+bool access_key_is_importable(const char *id)
+{
+    size_t length = strspn(id, "ABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
+                               "abcdefghijklmnopqrstuvwxyz-_.@");
+
+    return length >= 3 && length < ACCESS_KEY_IMPORTED_ID_SIZE &&
+           id[length] == '\0';
+}
+
+bool access_key_is_secret(const char *text)
+{
+    size_t length = 0;
+
+    while (text[length] >= ' ' && text[length] <= '~') {
+        length++;
+    }
+    return length >= 8 && length <= PADDED_SIZE && text[length] == '\0';
+}
+
+/* The label is not an id, so no derived secret key reveals the result. */
+static int derive_sealing_key(const struct access_key_master *master,
+                              struct cipher_key *ret_key)
+{
+    static const char label[] = "imported secret keys";
+
+    _Static_assert(sizeof ret_key->bytes == DIGEST_SHA256_SIZE, "one HMAC");
+    return digest_hmac(DIGEST_SHA256, master->bytes, sizeof master->bytes,
+                       label, strlen(label), ret_key->bytes);
+}
+
+int access_key_seal(const struct access_key_master *master,
+                    const char *id,
+                    struct access_key_pair pair,
+                    struct access_key_import *ret_import)
+{
+    struct aead_seal seal = { 0 };
+    const struct aead_message message = { (const uint8_t *)id, strlen(id),
+                                          ret_import->sealed + sizeof seal,
+                                          PADDED_SIZE };
+    struct cipher_key key;
+    int rc = derive_sealing_key(master, &key);
+
+    assert(access_key_is_importable(pair.id));
+    assert(access_key_is_secret(pair.secret));
+    memset(ret_import, 0, sizeof *ret_import);
+    (void)snprintf(ret_import->id, sizeof ret_import->id, "%s", pair.id);
+    if (rc == 0) {
+        memcpy(message.data, pair.secret, strlen(pair.secret));
+        rc = aead_encrypt(&key, message, &seal);
+    }
+    memcpy(ret_import->sealed, &seal, sizeof seal);
+    explicit_bzero(&key, sizeof key);
+    return rc;
+}
+
+const char *access_key_public_id(const char *id,
+                                 const struct access_key_import *import)
+{
+    return import->id[0] != '\0' ? import->id : id;
+}
+
+int access_key_find_secret(const struct access_key_master *master,
+                           const char *id,
+                           const struct access_key_import *import,
+                           char ret_secret[ACCESS_KEY_SECRET_SIZE])
+{
+    const struct aead_message message = { (const uint8_t *)id, strlen(id),
+                                          (uint8_t *)ret_secret, PADDED_SIZE };
+    struct aead_seal seal;
+    struct cipher_key key;
+    int rc;
+
+    if (import->id[0] == '\0') {
+        return access_key_derive_secret(master, id, ret_secret);
+    }
+    memcpy(&seal, import->sealed, sizeof seal);
+    memcpy(ret_secret, import->sealed + sizeof seal, PADDED_SIZE);
+    ret_secret[PADDED_SIZE] = '\0';
+    rc = derive_sealing_key(master, &key);
+    if (rc == 0) {
+        rc = aead_decrypt(&key, message, seal);
+    }
+    explicit_bzero(&key, sizeof key);
     return rc;
 }

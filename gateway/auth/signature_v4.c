@@ -5,6 +5,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/crypto/access_key.h"
 #include "common/encoding.h"
 
 #include "gateway/http/text.h"
@@ -12,12 +13,11 @@
 #include "gateway/protocol/encoding.h"
 #include "gateway/protocol/reply.h"
 
-#define HEX_SIZE        ENCODING_HEX_SIZE(DIGEST_SHA256_SIZE)
-#define DAY_LENGTH      8u /* "20130524" */
-#define TIMESTAMP_SIZE  sizeof "20130524T000000Z"
-#define SCOPE_END       "/s3/aws4_request"
-#define SCOPE_SIZE_MAX  128u
-#define SECRET_SIZE_MAX 128u
+#define HEX_SIZE       ENCODING_HEX_SIZE(DIGEST_SHA256_SIZE)
+#define DAY_LENGTH     8u /* "20130524" */
+#define TIMESTAMP_SIZE sizeof "20130524T000000Z"
+#define SCOPE_END      "/s3/aws4_request"
+#define SCOPE_SIZE_MAX 128u
 
 #define EMPTY_SHA256 \
     "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855"
@@ -388,7 +388,7 @@ static const char *canonical_request(const struct s3_request *request,
 /* The signing key is a chain of HMACs over the parts of the scope. */
 static int derive_key(struct signature *signature, const char *secret)
 {
-    char first[SECRET_SIZE_MAX];
+    char first[sizeof "AWS4" + ACCESS_KEY_SECRET_SIZE];
     const void *key = first;
     size_t key_size;
     int rc = 0;

@@ -126,6 +126,7 @@ static struct user *new_user(struct arena *arena,
     user->id = client->id;
     memcpy(user->name, client->name, sizeof user->name);
     memcpy(user->access_key, client->s3.access_key, sizeof user->access_key);
+    user->import = client->s3.import;
     user->uid = squash(client, client->s3.uid);
     user->gid = squash(client, client->s3.gid);
     user->path = client->confines.number != 0
@@ -174,7 +175,9 @@ static bool has_uid(const struct cluster_client_entry *client, const void *uid)
 
 static bool has_key(const struct cluster_client_entry *client, const void *key)
 {
-    return strcmp(client->s3.access_key, key) == 0;
+    return strcmp(
+               access_key_public_id(client->s3.access_key, &client->s3.import),
+               key) == 0;
 }
 
 static bool is_within(const struct cluster_client_entry *client,
@@ -262,7 +265,7 @@ enum s3_error users_find_key(struct s3_request *request,
     struct access_key_master master;
     int rc;
 
-    if (user == NULL && access_key_is_id(access_key)) {
+    if (user == NULL && access_key_is_importable(access_key)) {
         refresh_map(request->users);
         user = find(request, has_key, access_key);
     }
@@ -271,7 +274,8 @@ enum s3_error users_find_key(struct s3_request *request,
     }
     rc = get_master(request->users, &master);
     if (rc == 0) {
-        rc = access_key_derive_secret(&master, access_key, ret_secret);
+        rc = access_key_find_secret(&master, user->access_key, &user->import,
+                                    ret_secret);
     }
     explicit_bzero(&master, sizeof master);
     *ret_user = user;
@@ -289,7 +293,7 @@ static const struct cluster_client_entry *current_client(
         cluster_map_client(map, user->id);
 
     return client != NULL && !client->is_removed &&
-                   has_key(client, user->access_key)
+                   strcmp(client->s3.access_key, user->access_key) == 0
                ? client
                : NULL;
 }

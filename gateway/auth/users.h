@@ -25,6 +25,7 @@ struct user {
     size_t n_aliases;
     char name[ROLE_NAME_SIZE];
     char access_key[ACCESS_KEY_ID_SIZE];
+    struct access_key_import import;
     uint32_t uid, gid; /* of new files, after the client's --squash */
     /* The client's --path, from the root of the filesystem, such as
      * "/buckets/www"; "": not confined to a directory. */

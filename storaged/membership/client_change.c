@@ -261,20 +261,14 @@ static int set_limits(Gabion__ClusterMap *map,
 /* NULL when out of memory. */
 static Gabion__S3User *copy_s3_user(const Gabion__S3User *user)
 {
-    Gabion__S3User *copy = malloc(sizeof *copy);
+    uint8_t *bytes = malloc(gabion__s3_user__get_packed_size(user));
+    Gabion__S3User *copy = NULL;
 
-    if (copy == NULL) {
-        return NULL;
+    if (bytes != NULL) {
+        copy = gabion__s3_user__unpack(NULL, gabion__s3_user__pack(user, bytes),
+                                       bytes);
     }
-    gabion__s3_user__init(copy);
-    copy->uid = user->uid;
-    copy->gid = user->gid;
-    copy->owns_client = user->owns_client;
-    copy->access_key = strdup(user->access_key);
-    if (copy->access_key == NULL) {
-        free(copy);
-        return NULL;
-    }
+    free(bytes);
     return copy;
 }
 
@@ -290,7 +284,26 @@ static bool is_new_access_key(const Gabion__ClusterMap *map, const char *key)
             return false;
         }
     }
-    return access_key_is_id(key);
+    return true;
+}
+
+/* Whether a client other than `client` has the id that `user` imports. */
+static bool is_import_taken(const Gabion__ClusterMap *map,
+                            const Gabion__Client *client,
+                            const Gabion__S3User *user)
+{
+    const char *id = user->imported_key;
+
+    for (size_t i = 0; id[0] != '\0' && i < map->n_client; i++) {
+        const Gabion__S3User *other = map->client[i]->s3;
+
+        if (other != NULL && other != client->s3 &&
+            (strcmp(other->access_key, id) == 0 ||
+             strcmp(other->imported_key, id) == 0)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 static int set_s3_user(Gabion__ClusterMap *map,
@@ -311,7 +324,11 @@ static int set_s3_user(Gabion__ClusterMap *map,
     if (strcmp(access_key_of(client->s3), request->s3->previous_key) != 0) {
         return -EBUSY;
     }
-    if (user != NULL && !is_new_access_key(map, user->access_key)) {
+    if (user != NULL && (!validate_has_key_pair(user) ||
+                         !is_new_access_key(map, user->access_key) ||
+                         is_import_taken(map, client, user) ||
+                         (user->imported_key[0] != '\0' &&
+                          map->feature_level < FEATURE_LEVEL_IMPORTED_KEYS))) {
         return -EINVAL;
     }
     clear_s3_user(client);

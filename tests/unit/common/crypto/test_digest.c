@@ -1,5 +1,6 @@
 /* Digests, and the access keys that are derived with them. The expected values
  * come from Python's hashlib and hmac. */
+#include <errno.h>
 #include <string.h>
 
 #include <check.h>
@@ -86,6 +87,28 @@ START_TEST(generated_ids_are_valid_and_differ)
 }
 END_TEST
 
+START_TEST(imported_secret_needs_its_master_and_id)
+{
+    const struct access_key_master master = { { 7 } };
+    const struct access_key_master other = { { 8 } };
+    char longest[ACCESS_KEY_SECRET_SIZE + 1] = "";
+    const struct access_key_pair pair = { "ann", longest + 1 };
+    char secret[ACCESS_KEY_SECRET_SIZE];
+    struct access_key_import import;
+
+    memset(longest, 's', ACCESS_KEY_SECRET_SIZE);
+    ck_assert(!access_key_is_secret(longest));
+    ck_assert_int_eq(access_key_seal(&master, "A", pair, &import), 0);
+    ck_assert_ptr_null(memmem(&import, sizeof import, longest, 8));
+    ck_assert_int_eq(access_key_find_secret(&master, "A", &import, secret), 0);
+    ck_assert_str_eq(secret, pair.secret);
+    ck_assert_int_eq(access_key_find_secret(&master, "B", &import, secret),
+                     -EBADMSG);
+    ck_assert_int_eq(access_key_find_secret(&other, "A", &import, secret),
+                     -EBADMSG);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("digest");
@@ -96,6 +119,7 @@ int main(void)
                         sizeof hmacs / sizeof *hmacs);
     tcase_add_test(tcase, secret_key_derivation_is_stable);
     tcase_add_test(tcase, generated_ids_are_valid_and_differ);
+    tcase_add_test(tcase, imported_secret_needs_its_master_and_id);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -1,0 +1,17 @@
+/* The part of `gabion s3 user` that `gabion server` shares. */
+#pragma once
+
+#include "ctl/client_command.h"
+
+/* Read $GABION_S3_ACCESS_KEY and $GABION_S3_SECRET_KEY. The id is NULL if
+ * neither is set. Errors: -EINVAL, described in `msg` */
+MUST_CHECK int s3_user_read_pair(struct access_key_pair *ret_pair,
+                                 struct errmsg *msg);
+
+/* Add the user that `request` describes unless it exists, and give it the pair
+ * in `request`, if any. Prints new keys to `call->file` unless that is NULL.
+ * Errors, described in `msg`: -EEXIST another user has the access key; those of
+ * map_change() */
+MUST_CHECK int s3_user_ensure(const struct tree_call *call,
+                              struct client_request *request,
+                              struct errmsg *msg);
