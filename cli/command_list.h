@@ -7,6 +7,8 @@
 
 /* In the order of `gabion --help`. GROUP(df) is the struct `df_group`. */
 #define COMMAND_GROUPS(HEADING, GROUP) \
+    HEADING("On one machine") \
+    GROUP(server) \
     HEADING("Monitoring") \
     GROUP(status) GROUP(df) GROUP(du) GROUP(top) GROUP(dashboard) GROUP(mounts) \
     HEADING("Configuration") \

@@ -15,6 +15,8 @@
 #include "common/array.h"
 #include "common/config/setting.h"
 #include "common/fd_io.h"
+#include "common/memory/arena.h"
+#include "common/rpc_address.h"
 
 #define SERVICE_USER "gabion"
 #define CONF_PREFIX  "storaged-"
@@ -169,32 +171,62 @@ int node_files_put_conf(const char *dir,
     return finish_draft(&draft, 0, path, msg);
 }
 
-static bool is_data_line(const char *line)
-{
-    const char *key = line;
-    size_t length = config_trim(&key, strcspn(line, "=:"));
+/* ------------------------------------------------------------------ editing */
 
-    return length == strlen("data") && strncasecmp(key, "data", length) == 0;
+/* A change of the lines of a file. Any member may be left out. */
+struct edit {
+    const char *key;
+    /* Returns the value that replaces `old` in a line with `key`, or NULL to
+     * remove the line. */
+    const char *(*change)(struct edit *edit, const char *old);
+    const char *value;  /* for `change` */
+    uint64_t host_key;  /* for change_host() */
+    const char *ending; /* appended unless a line has `key` */
+    bool is_changed;
+    struct arena arena;
+};
+
+static void edit_line(struct edit *edit, const char *line, FILE *to)
+{
+    size_t end = strcspn(line, "=:");
+    const char *key = line;
+    const char *old = line + end + (line[end] != '\0');
+    size_t key_length = config_trim(&key, end);
+    size_t old_length = config_trim(&old, strcspn(old, "\r\n"));
+    const char *new;
+
+    if (edit->key == NULL || key_length != strlen(edit->key) ||
+        strncasecmp(key, edit->key, key_length) != 0) {
+        (void)fputs(line, to);
+        return;
+    }
+    old = arena_copy(&edit->arena, old, old_length);
+    new = edit->change(edit, old);
+    if (new != NULL) {
+        (void)fprintf(to, "%s = %s\n", edit->key, new);
+    }
+    edit->is_changed |= new == NULL || strcmp(new, old) != 0;
+    edit->ending = NULL;
 }
 
-/* Copy the file `path` to `to`, with `data` as its data directory unless that
- * is NULL. */
-static int copy_lines(const char *path,
-                      const char *data,
+static int edit_lines(struct edit *edit,
+                      const char *path,
                       FILE *to,
                       struct errmsg *msg)
 {
     FILE *from = fopen(path, "re");
     int rc = from != NULL ? 0 : -errno;
+    bool lacks_newline = false;
     char *line = NULL;
     size_t size = 0;
 
     while (from != NULL && getline(&line, &size, from) > 0) {
-        if (data != NULL && is_data_line(line)) {
-            (void)fprintf(to, "data = %s\n", data);
-        } else {
-            (void)fputs(line, to);
-        }
+        edit_line(edit, line, to);
+        lacks_newline = strchr(line, '\n') == NULL;
+    }
+    if (edit->ending != NULL) {
+        (void)fprintf(to, "%s%s", lacks_newline ? "\n" : "", edit->ending);
+        edit->is_changed = true;
     }
     if (from != NULL) {
         rc = feof(from) != 0 ? 0 : -EIO;
@@ -207,23 +239,74 @@ static int copy_lines(const char *path,
     return rc;
 }
 
-int node_files_set_data(const char *dir,
-                        uint32_t node,
-                        const char *data,
-                        struct errmsg *msg)
+/* Write the edited file `from` to `to` if `is_changed`, and release the edit.
+ */
+static int edit_file(struct edit *edit,
+                     const char *from,
+                     const char *to,
+                     struct errmsg *msg)
 {
-    char path[NODE_FILES_PATH_SIZE];
     struct draft draft = { 0 };
+    int rc = -ENOMEM;
+
+    draft.file = open_memstream(&draft.text, &draft.size);
+    if (draft.file != NULL) {
+        rc = edit_lines(edit, from, draft.file, msg);
+        rc = finish_draft(&draft, rc == 0 && !edit->is_changed ? -EALREADY : rc,
+                          to, msg);
+    }
+    arena_close(&edit->arena);
+    return rc == -EALREADY ? 0 : rc;
+}
+
+int node_files_copy(const char *from, const char *to, struct errmsg *msg)
+{
+    return edit_file(&(struct edit){ .is_changed = true }, from, to, msg);
+}
+
+static const char *change_value(struct edit *edit, const char *old)
+{
+    (void)old;
+    return edit->value;
+}
+
+int node_files_set(const char *dir,
+                   uint32_t node,
+                   const char *key,
+                   const char *value,
+                   struct errmsg *msg)
+{
+    struct edit edit = { .key = key, .change = change_value, .value = value };
+    char path[NODE_FILES_PATH_SIZE];
     int rc = conf_path(dir, node, path, msg);
 
-    if (rc != 0) {
-        return rc;
+    if (rc == 0 && value != NULL) {
+        edit.ending = arena_printf(&edit.arena, "%s = %s\n", key, value);
     }
-    draft.file = open_memstream(&draft.text, &draft.size);
-    return draft.file != NULL
-               ? finish_draft(&draft, copy_lines(path, data, draft.file, msg),
-                              path, msg)
-               : -ENOMEM;
+    return rc == 0 ? edit_file(&edit, path, path, msg) : rc;
+}
+
+static const char *change_host(struct edit *edit, const char *old)
+{
+    return rpc_address_host_key(old) == edit->host_key
+               ? arena_printf(&edit->arena, "%s:%u", edit->value,
+                              rpc_address_port(old))
+               : old;
+}
+
+int node_files_move_host(const char *dir,
+                         const char *address,
+                         const char *host,
+                         struct errmsg *msg)
+{
+    struct edit edit = { .key = "address",
+                         .change = change_host,
+                         .value = host,
+                         .host_key = rpc_address_host_key(address) };
+    char path[NODE_FILES_PATH_SIZE];
+    int rc = node_files_path(dir, "cluster.conf", path, msg);
+
+    return rc == 0 ? edit_file(&edit, path, path, msg) : rc;
 }
 
 int node_files_add_node(const char *dir,
@@ -233,25 +316,19 @@ int node_files_add_node(const char *dir,
 {
     char path[NODE_FILES_PATH_SIZE];
     struct cluster_map *map = NULL;
-    struct draft draft = { 0 };
-    char *added = NULL;
     int rc = node_files_path(dir, "cluster.conf", path, msg);
 
     if (rc == 0) {
         rc = cluster_map_load(path, &map, msg);
     }
     if (rc == 0 && cluster_map_node(map, node) == NULL) {
-        added = cluster_map_print_added(map, node, address);
-        draft.file =
-            added != NULL ? open_memstream(&draft.text, &draft.size) : NULL;
-        rc = draft.file != NULL ? 0 : -ENOMEM;
+        char *added = cluster_map_print_added(map, node, address);
+
+        rc = added != NULL
+                 ? edit_file(&(struct edit){ .ending = added }, path, path, msg)
+                 : -ENOMEM;
+        free(added);
     }
-    if (draft.file != NULL) {
-        rc = copy_lines(path, NULL, draft.file, msg);
-        (void)fputs(added, draft.file);
-        rc = finish_draft(&draft, rc, path, msg);
-    }
-    free(added);
     cluster_map_unref(map);
     return rc;
 }

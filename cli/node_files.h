@@ -21,8 +21,8 @@ MUST_CHECK int node_files_path(const char *dir,
                                char *path,
                                struct errmsg *msg);
 
-/* Atomically create or replace a world-readable file. Errors: that of the
- * failed step */
+/* Atomically create or replace a file, with mode 0644 less the umask. Errors:
+ * that of the failed step */
 MUST_CHECK int node_files_put(const char *path,
                               const char *text,
                               struct errmsg *msg);
@@ -56,12 +56,26 @@ MUST_CHECK int node_files_put_conf(const char *dir,
                                    const struct node_files_conf *conf,
                                    struct errmsg *msg);
 
-/* Change the data directory in storaged-ID.conf, and keep all other lines.
+/* Set a key in storaged-ID.conf, or remove it if `value` is NULL, and keep all
+ * other lines. The file is written only if it changes.
  * Errors: those of reading the file, and of node_files_put() */
-MUST_CHECK int node_files_set_data(const char *dir,
-                                   uint32_t node,
-                                   const char *data,
-                                   struct errmsg *msg);
+MUST_CHECK int node_files_set(const char *dir,
+                              uint32_t node,
+                              const char *key,
+                              const char *value,
+                              struct errmsg *msg);
+
+/* In cluster.conf, move all nodes on the host of `address` to `host`.
+ * Errors: those of node_files_set() */
+MUST_CHECK int node_files_move_host(const char *dir,
+                                    const char *address,
+                                    const char *host,
+                                    struct errmsg *msg);
+
+/* Copy a text file with node_files_put(). Errors: those of node_files_set() */
+MUST_CHECK int node_files_copy(const char *from,
+                               const char *to,
+                               struct errmsg *msg);
 
 /* Append a node to cluster.conf, unless that has it.
  * Errors: those of cluster_map_load() and node_files_put() */

@@ -11,6 +11,7 @@
 #include "cli/local_path.h"
 #include "cluster/calls/hold_client.h"
 #include "common/feature.h"
+#include "ctl/util/program.h"
 
 /* clang-format off */
 static const char help[] =
@@ -64,7 +65,7 @@ static int exec_storaged(const struct tree_call *call, struct errmsg *msg)
     for (size_t i = 0; i < call->n_seeds; i++) {
         argv[n++] = call->seeds[i];
     }
-    (void)execvp(argv[0], argv);
+    program_exec("storaged", argv[0], argv);
     arena_close(&arena);
     errmsg_set(msg, "cannot run gabion-storaged: install the package "
                     "gabion-server, or add the program to PATH");

@@ -84,11 +84,10 @@ static int print_nodes(FILE *file,
     return rc;
 }
 
-/* Write and load cluster.conf. An invalid file is removed again. */
-static int write_conf(const char *path,
-                      const struct create_plan *plan,
-                      struct cluster_map **ret_map,
-                      struct errmsg *msg)
+int create_conf(const char *path,
+                const struct create_plan *plan,
+                struct cluster_map **ret_map,
+                struct errmsg *msg)
 {
     char policy[POLICY_TEXT_SIZE];
     uint64_t id = 0;
@@ -106,6 +105,10 @@ static int write_conf(const char *path,
         (void)fprintf(file, "[cluster]\nid = %016" PRIx64 "\npolicy = %s\n", id,
                       policy);
         rc = print_nodes(file, plan, msg);
+        if (rc == 0 && (fflush(file) != 0 || fsync(fileno(file)) != 0)) {
+            rc = -errno;
+            errmsg_set(msg, "cannot write %s: %s", path, err_text(rc));
+        }
     }
     if (file == NULL || fclose(file) != 0) {
         rc = -errno;
@@ -260,7 +263,7 @@ static struct node_space measure(const char *path)
     };
 }
 
-static int print_forecast(const struct host_setup *setup,
+int create_print_forecast(const struct host_setup *setup,
                           const struct cluster_map *map,
                           uint32_t n_local)
 {
@@ -317,7 +320,7 @@ static int report_and_start(const char *authority,
     int rc;
 
     (void)fprintf(setup->file, "Created a cluster in %s.\n\n", setup->dir);
-    rc = print_forecast(setup, map, plan->hosts[0].n_disks);
+    rc = create_print_forecast(setup, map, plan->hosts[0].n_disks);
     if (rc == 0) {
         rc = print_joins(authority, plan, setup, msg);
     }
@@ -356,7 +359,7 @@ int create_cluster(const struct create_plan *plan,
         rc = node_files_path(dir, "cluster.conf", conf, msg);
     }
     if (rc == 0) {
-        rc = write_conf(conf, plan, &map, msg);
+        rc = create_conf(conf, plan, &map, msg);
     }
     if (rc == 0) {
         rc = write_files(setup, authority, plan->hosts[0].n_disks, msg);

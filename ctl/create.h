@@ -37,6 +37,19 @@ MUST_CHECK int create_cluster(const struct create_plan *plan,
                               const struct host_setup *setup,
                               struct errmsg *msg);
 
+/* The first step of create_cluster(): write the new file cluster.conf at
+ * `path`, and load it. An invalid file is removed again. */
+MUST_CHECK int create_conf(const char *path,
+                           const struct create_plan *plan,
+                           struct cluster_map **ret_map,
+                           struct errmsg *msg);
+
+/* Print what a new cluster stores and survives. Its first `n_local` nodes are
+ * on the disks of `setup`. Errors: -ENOMEM */
+MUST_CHECK int create_print_forecast(const struct host_setup *setup,
+                                     const struct cluster_map *map,
+                                     uint32_t n_local);
+
 /* Issue an identity for `role` to the new file `path`, signed by the authority
  * in the file `authority`.
  *

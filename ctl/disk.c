@@ -446,8 +446,8 @@ static int replace(struct machine *machine,
                                conf->metadata, msg);
     }
     if (rc == 0) {
-        rc = node_files_set_data(setup->dir, conf->id, setup->disks->data[0],
-                                 msg);
+        rc = node_files_set(setup->dir, conf->id, "data", setup->disks->data[0],
+                            msg);
     }
     if (rc == 0) {
         (void)fprintf(setup->file,

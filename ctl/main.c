@@ -7,8 +7,8 @@
 #include "cli/tree_arguments.h"
 #include "common/buf.h"
 #include "common/log.h"
-#include "ctl/tree/transfer_exec.h"
 #include "ctl/util/newest_map.h"
+#include "ctl/util/program.h"
 
 /* clang-format off */
 static const char overview_start[] =
@@ -103,7 +103,7 @@ static int dispatch(struct tree_call *call, char *const *argv)
     } else if (call->command->run != NULL) {
         rc = run_command(call, &msg);
     } else {
-        transfer_exec(argv);
+        program_exec("transfer", "gabion-transfer", argv);
         errmsg_set(&msg, "cannot run gabion-transfer: install it beside "
                          "gabion, or add it to PATH");
         rc = -EHOSTUNREACH;

@@ -24,6 +24,7 @@ subdir('tree')
 subdir('status')
 subdir('fsck')
 subdir('dashboard')
+subdir('server')
 
 ctl_lib = static_library('ctl', ctl_sources, dependencies: [cli, jansson, microhttpd])
 ctl = declare_dependency(link_with: ctl_lib, dependencies: [cli, jansson])

@@ -61,6 +61,18 @@ static bool is_plain(const char *path)
     return true;
 }
 
+int host_disks_check_plain(const char *path, struct errmsg *msg)
+{
+    if (!is_plain(path)) {
+        errmsg_set(msg,
+                   "%s: a path with a space or one of %s cannot be used in a "
+                   "systemd unit: mount the disk elsewhere",
+                   path, &SPECIAL[1]);
+        return -EINVAL;
+    }
+    return 0;
+}
+
 /* Replace `*path` by its canonical form. */
 static int resolve(char **path, dev_t *ret_device, struct errmsg *msg)
 {
@@ -83,14 +95,7 @@ static int resolve(char **path, dev_t *ret_device, struct errmsg *msg)
     }
     free(*path);
     *path = real;
-    if (!is_plain(real)) {
-        errmsg_set(msg,
-                   "%s: a path with a space or one of %s cannot be used in a "
-                   "systemd unit: mount the disk elsewhere",
-                   real, &SPECIAL[1]);
-        return -EINVAL;
-    }
-    return 0;
+    return host_disks_check_plain(real, msg);
 }
 
 bool host_disks_is_within(const char *path, const char *top)
@@ -100,7 +105,7 @@ bool host_disks_is_within(const char *path, const char *top)
     return strncmp(path, top, n) == 0 && (path[n] == '\0' || path[n] == '/');
 }
 
-static int check_apart(const char *a, const char *b, struct errmsg *msg)
+int host_disks_check_apart(const char *a, const char *b, struct errmsg *msg)
 {
     if (host_disks_is_within(a, b) || host_disks_is_within(b, a)) {
         errmsg_set(msg,
@@ -148,10 +153,10 @@ int host_disks_resolve(struct host_disks *disks,
     for (size_t i = 0; i < disks->n && rc == 0; i++) {
         rc = resolve(&disks->data[i], &devices[i], msg);
         if (rc == 0 && disks->metadata != NULL) {
-            rc = check_apart(disks->data[i], disks->metadata, msg);
+            rc = host_disks_check_apart(disks->data[i], disks->metadata, msg);
         }
         for (size_t j = 0; j < i && rc == 0; j++) {
-            rc = check_apart(disks->data[j], disks->data[i], msg);
+            rc = host_disks_check_apart(disks->data[j], disks->data[i], msg);
         }
     }
     for (size_t i = 0; i < disks->n && rc == 0; i++) {
@@ -160,7 +165,9 @@ int host_disks_resolve(struct host_disks *disks,
     return rc;
 }
 
-int host_disks_check_empty(const char *path, struct errmsg *msg)
+int host_disks_check_only(const char *path,
+                          const char *name,
+                          struct errmsg *msg)
 {
     DIR *dir = opendir(path);
     const struct dirent *entry;
@@ -173,7 +180,8 @@ int host_disks_check_empty(const char *path, struct errmsg *msg)
     }
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): the stream is this thread's */
     while (rc == 0 && (entry = readdir(dir)) != NULL) {
-        if (fnmatch("@(.|..|lost+found)", entry->d_name, FNM_EXTMATCH) != 0) {
+        if (fnmatch("@(.|..|lost+found)", entry->d_name, FNM_EXTMATCH) != 0 &&
+            strcmp(entry->d_name, name) != 0) {
             errmsg_set(msg,
                        "%s is not empty, it has '%s': a node needs an empty "
                        "disk or directory",
@@ -183,4 +191,9 @@ int host_disks_check_empty(const char *path, struct errmsg *msg)
     }
     (void)closedir(dir);
     return rc;
+}
+
+int host_disks_check_empty(const char *path, struct errmsg *msg)
+{
+    return host_disks_check_only(path, "", msg);
 }

@@ -40,3 +40,18 @@ bool host_disks_is_within(const char *path, const char *top);
 /* Check that a directory has no entry but lost+found.
  * Errors, described in `msg`: -ENOTEMPTY; those of opendir(3) */
 MUST_CHECK int host_disks_check_empty(const char *path, struct errmsg *msg);
+
+/* Like host_disks_check_empty(), but also allow the entry `name`. */
+MUST_CHECK int host_disks_check_only(const char *path,
+                                     const char *name,
+                                     struct errmsg *msg);
+
+/* Check that a path can be written in storaged.conf and in a systemd unit.
+ * Errors: -EINVAL, described in `msg` */
+MUST_CHECK int host_disks_check_plain(const char *path, struct errmsg *msg);
+
+/* Check that neither of two canonical paths contains the other.
+ * Errors: -EINVAL, described in `msg` */
+MUST_CHECK int host_disks_check_apart(const char *a,
+                                      const char *b,
+                                      struct errmsg *msg);

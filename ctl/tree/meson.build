@@ -9,7 +9,6 @@ ctl_sources += files(
   'snapshot_edit.c',
   'snapshot_schedule.c',
   'snapshot_show.c',
-  'transfer_exec.c',
   'tree_path.c',
   'verify.c',
   'volume.c',

@@ -8,6 +8,7 @@ ctl_sources += files(
   'node_name.c',
   'node_set.c',
   'node_wait.c',
+  'program.c',
   'shard_call.c',
   'shard_session.c',
   'size_text.c',

@@ -1,0 +1,256 @@
+#include "ctl/server/children.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/signalfd.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+
+#define PAUSE_MS_MIN 500
+#define PAUSE_MS_MAX 32000
+
+int children_init(struct children *children, bool is_verbose)
+{
+    struct sigaction hangup;
+    sigset_t set;
+
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, SIGCHLD);
+    (void)sigaddset(&set, SIGINT);
+    (void)sigaddset(&set, SIGTERM);
+    /* A blocked signal is delivered even under nohup(1). */
+    if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN) {
+        (void)sigaddset(&set, SIGHUP);
+    }
+    (void)signal(SIGCHLD, SIG_DFL);
+    (void)signal(SIGPIPE, SIG_IGN);
+    (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
+    *children = (struct children){
+        .signals = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK),
+        .is_verbose = is_verbose,
+    };
+    return children->signals >= 0 ? 0 : -errno;
+}
+
+void children_close(struct children *children)
+{
+    children_stop(children, 0);
+    (void)close(children->signals);
+}
+
+void children_add(struct children *children, struct child *child)
+{
+    assert(children->n < CHILDREN_MAX && child->pid == 0);
+    child->output = -1;
+    children->list[children->n++] = child;
+}
+
+/* ------------------------------------------------------------------ output */
+
+static void relay_line(const struct children *children, struct child *child)
+{
+    const char *line = child->line;
+    bool is_routine;
+
+    child->line[child->line_size] = '\0';
+    child->line_size = 0;
+    is_routine = strstr(line, "Z info ") != NULL &&
+                 strstr(line, "Z info audit ") == NULL;
+    if (!child->is_ready && strstr(line, child->ready_text) != NULL) {
+        child->is_ready = true;
+        is_routine = true;
+    }
+    if (children->is_verbose || !is_routine) {
+        (void)fprintf(stderr, "[%s] %s\n", child->name, line);
+    }
+}
+
+static void close_output(struct child *child)
+{
+    if (child->output >= 0) {
+        (void)close(child->output);
+        child->output = -1;
+    }
+}
+
+/* Returns whether there was any output. */
+static bool relay(const struct children *children, struct child *child)
+{
+    char bytes[4096];
+    ssize_t n =
+        child->output >= 0 ? read(child->output, bytes, sizeof bytes) : 0;
+
+    for (ssize_t i = 0; i < n; i++) {
+        if (bytes[i] != '\n') {
+            child->line[child->line_size++] = bytes[i];
+        }
+        if (bytes[i] == '\n' || child->line_size == sizeof child->line - 1) {
+            relay_line(children, child);
+        }
+    }
+    if (n == 0) {
+        close_output(child);
+    }
+    return n > 0;
+}
+
+/* -------------------------------------------------------------- life cycle */
+
+/* The child leaves the terminal's session, so that ^C reaches only the parent,
+ * which stops the children in order. */
+static _Noreturn void enter(const struct child *child, pid_t parent, int output)
+{
+    sigset_t none;
+    int status = EXIT_FAILURE;
+
+    (void)setsid();
+    (void)sigemptyset(&none);
+    (void)pthread_sigmask(SIG_SETMASK, &none, NULL);
+    if (output >= 0) {
+        (void)dup2(output, STDOUT_FILENO);
+        (void)dup2(output, STDERR_FILENO);
+    }
+    closefrom(STDERR_FILENO + 1);
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && getppid() == parent) {
+        status = child->main(child);
+    }
+    (void)fflush(stdout);
+    _exit(status);
+}
+
+static void handle_end(struct child *child, int status)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    close_output(child);
+    child->pid = 0;
+    child->status = status;
+    child->n_ends++;
+    if (child->name == NULL || child->start_ms == INT64_MAX) {
+        child->start_ms = INT64_MAX;
+        return;
+    }
+    if (child->pause_ms == 0 || now_ms - child->start_ms > PAUSE_MS_MAX) {
+        child->pause_ms = PAUSE_MS_MIN;
+    } else if (child->pause_ms < PAUSE_MS_MAX) {
+        child->pause_ms *= 2;
+    }
+    child->start_ms = now_ms + child->pause_ms;
+    (void)fprintf(stderr, "[%s] ended with %s %d\n", child->name,
+                  WIFEXITED(status) ? "status" : "signal",
+                  WIFEXITED(status) ? WEXITSTATUS(status) : WTERMSIG(status));
+}
+
+static void start(struct child *child)
+{
+    pid_t parent = getpid();
+    int ends[2] = { -1, -1 };
+
+    (void)fflush(stdout);
+    child->start_ms = clock_mono_ms();
+    child->pid =
+        child->name == NULL || pipe2(ends, O_CLOEXEC) == 0 ? fork() : -1;
+    if (child->pid == 0) {
+        enter(child, parent, ends[1]);
+    }
+    if (child->pid < 0) {
+        perror("gabion: cannot start a process");
+    }
+    child->output = ends[0];
+    if (ends[0] >= 0) {
+        (void)fcntl(ends[0], F_SETFL, O_NONBLOCK);
+        (void)close(ends[1]);
+    }
+    if (child->pid < 0) {
+        handle_end(child, W_EXITCODE(EXIT_FAILURE, 0));
+    }
+}
+
+/* As pid 1, the process also inherits children that are not in the list. */
+static void reap(struct children *children)
+{
+    int status;
+    pid_t pid;
+
+    while ((pid = waitpid(-1, &status, WNOHANG)) > 0) {
+        for (size_t i = 0; i < children->n; i++) {
+            if (children->list[i]->pid == pid) {
+                while (relay(children, children->list[i])) {
+                }
+                handle_end(children->list[i], status);
+            }
+        }
+    }
+}
+
+/* Errors: -EINTR a new signal requests the end */
+static int handle_event(struct children *children)
+{
+    struct pollfd fds[CHILDREN_MAX + 1] = { { children->signals, POLLIN, 0 } };
+    struct signalfd_siginfo info;
+    int timeout_ms = -1;
+    int rc = 0;
+
+    for (size_t i = 0; i < children->n; i++) {
+        struct child *child = children->list[i];
+
+        if (child->pid == 0 && child->start_ms <= clock_mono_ms()) {
+            start(child);
+        }
+        if (child->pid == 0) {
+            timeout_ms = PAUSE_MS_MIN;
+        }
+        fds[i + 1] = (struct pollfd){ child->output, POLLIN, 0 };
+    }
+    (void)poll(fds, children->n + 1, timeout_ms);
+    for (size_t i = 0; i < children->n; i++) {
+        if (fds[i + 1].revents != 0) {
+            (void)relay(children, children->list[i]);
+        }
+    }
+    while (read(children->signals, &info, sizeof info) > 0) {
+        rc = info.ssi_signo != SIGCHLD ? -EINTR : rc;
+    }
+    reap(children);
+    children->is_ending |= rc != 0;
+    return rc;
+}
+
+int children_poll(struct children *children)
+{
+    return children->is_ending ? -EINTR : handle_event(children);
+}
+
+/* Returns whether any of the children is running. */
+static bool signal_from(struct children *children, size_t first, int signo)
+{
+    bool is_running = false;
+
+    for (size_t i = first; i < children->n; i++) {
+        children->list[i]->start_ms = INT64_MAX;
+        if (children->list[i]->pid > 0) {
+            (void)kill(children->list[i]->pid, signo);
+            is_running = true;
+        }
+    }
+    return is_running;
+}
+
+void children_stop(struct children *children, size_t first)
+{
+    int signo = SIGTERM;
+
+    assert(first <= children->n);
+    while (signal_from(children, first, signo)) {
+        signo = handle_event(children) != 0 ? SIGKILL : 0;
+    }
+    children->n = first;
+}

@@ -1,0 +1,62 @@
+/* Supervises child processes: relays their output to stderr with their names,
+ * and restarts those that end. Children die with their parent. For a process
+ * with one thread, which may be pid 1. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "ctl/host/host_disks.h"
+
+#define CHILDREN_MAX (HOST_DISKS_MAX + 3)
+
+struct child;
+
+/* Runs in the new process, and returns its exit status unless it executes a
+ * program. */
+typedef int child_main_fn(const struct child *child);
+
+/* The caller zeroes it and sets the first four members, which are borrowed. */
+struct child {
+    const char *name; /* NULL: a task, which runs once and prints directly */
+    child_main_fn *main;
+    void *context;
+    const char *ready_text; /* part of the line that reports readiness */
+
+    pid_t pid;     /* 0: not running */
+    int status;    /* of waitpid(2), once it has ended */
+    bool is_ready; /* it has printed `ready_text` */
+    unsigned n_ends;
+    int output;       /* owned; -1: closed */
+    int64_t start_ms; /* of the current or the next run; INT64_MAX: none */
+    int64_t pause_ms; /* before the last restart */
+    size_t line_size;
+    char line[2048];
+};
+
+struct children {
+    struct child *list[CHILDREN_MAX]; /* borrowed */
+    size_t n;
+    int signals;     /* owned: a signalfd */
+    bool is_ending;  /* a signal has requested the end */
+    bool is_verbose; /* also relay the info lines that are not audit events */
+};
+
+/* Take over SIGCHLD, SIGINT, SIGTERM and SIGHUP. Errors: those of signalfd(2)
+ */
+MUST_CHECK int children_init(struct children *children, bool is_verbose);
+
+/* Stop all children, and release the rest. */
+void children_close(struct children *children);
+
+/* Have the next children_poll() start the child. */
+void children_add(struct children *children, struct child *child);
+
+/* Start the children that are due, then wait for an event and handle it.
+ * Errors: -EINTR a signal has requested the end, now or earlier */
+MUST_CHECK int children_poll(struct children *children);
+
+/* End the children from index `first` on, wait for them and remove them. They
+ * get SIGTERM, and SIGKILL if another signal requests the end meanwhile. */
+void children_stop(struct children *children, size_t first);

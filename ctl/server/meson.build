@@ -1,0 +1,7 @@
+ctl_sources += files(
+  'children.c',
+  'server.c',
+  'server_command.c',
+  'server_disks.c',
+  'server_tasks.c',
+)

@@ -1,0 +1,210 @@
+/* The command line of `gabion server`. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/argument_values.h"
+#include "cli/command_list.h"
+#include "common/config.h"
+#include "common/rpc_address.h"
+#include "ctl/s3_user.h"
+#include "ctl/server/server.h"
+
+#define S3_PORT 9000
+
+/* clang-format off */
+static const char help[] =
+    "gabion server DIR... [--address HOST[:PORT]] [--s3 ADDRESS:PORT] [OPTIONS]\n"
+    "\n"
+    "Run a cluster on this machine, with a node for each directory, the S3 gateway\n"
+    "and the dashboard, until it is interrupted. Each DIR should be a disk of its\n"
+    "own. If all are empty, the cluster is created. Otherwise their order does not\n"
+    "matter, and an empty one is left alone, because its disk may not be mounted.\n"
+    "\n"
+    "The S3 user admin gets the key pair in GABION_S3_ACCESS_KEY and\n"
+    "GABION_S3_SECRET_KEY if they are set, and otherwise a generated one.\n"
+    "\n"
+    "Options:\n"
+    "  --address HOST[:PORT]\n"
+    "                   this machine's name, for mounts and nodes on others. The\n"
+    "                   nodes then listen on all interfaces, also at later starts. A\n"
+    "                   new cluster gets the ports from PORT on (default:\n"
+    "                   127.0.0.1:7700)\n"
+    "  --s3 ADDRESS:PORT\n"
+    "                   where to serve S3, or no (default: 127.0.0.1:9000)\n"
+    "  --s3-config FILE\n"
+    "                   further settings of the gateway: see gabion-s3 --help\n"
+    "  --dashboard ADDRESS:PORT\n"
+    "                   where to serve the dashboard, or no (default:\n"
+    "                   127.0.0.1:7600). Off loopback it needs HTTPS and --login\n"
+    "  --tls-certificate FILE\n"
+    "                   serve S3 and the dashboard over HTTPS with this PEM chain\n"
+    "  --tls-key FILE   the certificate's private key\n"
+    "  --login FILE     the dashboard's users, one USER:PASSWORD per line\n"
+    "  --policy POLICY  of a new cluster: ec:K+M or copies:N (default: ec:4+2 with\n"
+    "                   six disks or more, otherwise up to three copies)\n"
+    "  --metadata DIR   keep the metadata of new nodes there, on a mirrored SSD\n"
+    "  --dir DIR        keep the keys and settings there, instead of on each disk\n"
+    "  --replace [ID=]DIR\n"
+    "                   rebuild the node whose disk is missing on this empty one\n"
+    "  --add DIR        add this empty disk to the cluster\n"
+    "  --verbose        also log routine events\n"
+    "\n"
+    "Exit status: 0 stopped by a signal; 1 failure; 3 usage error.\n"
+    "\n"
+    "Examples:\n"
+    "  gabion server ~/gabion\n"
+    "  gabion server /srv/disk{1..6} --address host1 --s3 :9000\n"
+    "  gabion server /srv/disk{1..6} --replace /srv/disk2\n";
+/* clang-format on */
+
+/* Like --data of other commands, `dir.path` may be a list. */
+static int add_dirs(struct tree_call *call,
+                    struct server_dir dir,
+                    struct errmsg *msg)
+{
+    struct server_options *options = call->request;
+    struct host_disks list = { 0 };
+    int rc = host_disks_add(&list, dir.path, msg);
+
+    if (rc == 0 && options->n_dirs + list.n > HOST_DISKS_MAX) {
+        errmsg_set(msg, "a server has at most %u disks", HOST_DISKS_MAX);
+        rc = -EINVAL;
+    }
+    for (size_t i = 0; i < list.n && rc == 0; i++) {
+        dir.path = arena_strdup(&call->arena, list.data[i]);
+        options->dirs[options->n_dirs++] = dir;
+    }
+    host_disks_clear(&list);
+    return rc;
+}
+
+static int parse_dir(struct tree_call *call,
+                     const char *text,
+                     struct errmsg *msg)
+{
+    if (strpbrk(text, "{*") != NULL) {
+        errmsg_set(msg,
+                   "the shell has not expanded '%s': list the directories, in "
+                   "bash as /srv/disk{1..6}",
+                   text);
+        return -EINVAL;
+    }
+    return add_dirs(call, (struct server_dir){ text, SERVER_IGNORE, 0 }, msg);
+}
+
+static int parse_add(struct tree_call *call,
+                     const char *text,
+                     struct errmsg *msg)
+{
+    return add_dirs(call, (struct server_dir){ text, SERVER_ADD, 0 }, msg);
+}
+
+static int parse_replace(struct tree_call *call,
+                         const char *text,
+                         struct errmsg *msg)
+{
+    struct server_dir dir = { text, SERVER_REPLACE, 0 };
+    size_t length = strspn(text, "0123456789");
+    int rc = 0;
+
+    if (text[length] == '=') {
+        dir.path += length + 1;
+        rc = argument_parse_number("node id",
+                                   arena_copy(&call->arena, text, length), 1,
+                                   UINT16_MAX, &dir.replaced, msg);
+    }
+    return rc == 0 ? add_dirs(call, dir, msg) : rc;
+}
+
+static int parse_address(struct tree_call *call,
+                         const char *text,
+                         struct errmsg *msg)
+{
+    struct server_options *options = call->request;
+    char *address = NULL;
+    int rc = config_parse_address(text, &address, msg);
+
+    arena_defer(&call->arena, free, address);
+    options->address = address;
+    return rc;
+}
+
+/* `*ret_address` is NULL if the option turns the service off. */
+static int read_listen(struct tree_call *call,
+                       const char *option,
+                       uint16_t port,
+                       const char **ret_address,
+                       struct errmsg *msg)
+{
+    const char *text = tree_call_option(call, option);
+    char *address = NULL;
+    int rc = 0;
+
+    if (text == NULL || !config_is_off(text)) {
+        rc = config_parse_listen(text != NULL ? text : "127.0.0.1", port,
+                                 &address, msg);
+    }
+    if (address != NULL && rpc_address_port(address) == 0) {
+        errmsg_set(msg, "--%s needs a port other than 0", option);
+        rc = -EINVAL;
+    }
+    arena_defer(&call->arena, free, address);
+    *ret_address = address;
+    return rc;
+}
+
+static int check(struct tree_call *call, struct errmsg *msg)
+{
+    struct server_options *options = call->request;
+    struct dashboard_options *web = &options->dashboard;
+    int rc = read_listen(call, "s3", S3_PORT, &options->s3, msg);
+
+    options->config = tree_call_option(call, "dir");
+    options->metadata = tree_call_option(call, "metadata");
+    options->policy = tree_call_option(call, "policy");
+    options->s3_config = tree_call_option(call, "s3-config");
+    options->is_verbose = tree_call_has(call, "verbose");
+    web->tls_certificate = tree_call_option(call, "tls-certificate");
+    web->tls_key = tree_call_option(call, "tls-key");
+    web->login = tree_call_option(call, "login");
+    if (rc == 0) {
+        rc = read_listen(call, "dashboard", DASHBOARD_PORT, &web->listen, msg);
+    }
+    if (rc == 0) {
+        rc = dashboard_check(web, msg);
+    }
+    return rc == 0 ? s3_user_read_pair(&options->pair, msg) : rc;
+}
+
+static int run(const struct tree_call *call, struct errmsg *msg)
+{
+    return server_run(call->request, msg);
+}
+
+static const struct tree_parser parsers[] = {
+    { "add", parse_add },
+    { "replace", parse_replace },
+    { "address", parse_address },
+    { "policy", argument_check_policy },
+    { 0 },
+};
+
+const struct tree_group server_group = {
+    .name = "server",
+    .summary = "run a cluster on this machine, with S3 and the dashboard",
+    .help = help,
+    .flags =
+        TREE_LOCAL | TREE_NO_CLUSTER_OPTIONS | TREE_NO_JSON | TREE_PRECHECKED,
+    .command = { .required = { "a directory for the data" },
+                 .n_optional = TREE_ANY_NUMBER,
+                 .options = { "address=", "s3=", "s3-config=", "dashboard=",
+                              "tls-certificate=", "tls-key=", "login=",
+                              "policy=", "metadata=", "dir=", "replace=",
+                              "add=", "verbose" },
+                 .parse_operand = parse_dir,
+                 .check = check,
+                 .run = run },
+    .parsers = parsers,
+    .request_size = sizeof(struct server_options),
+};

@@ -1,0 +1,127 @@
+#!/bin/bash
+# `gabion server` as a user other than root: S3 with existing keys, and disks that are swapped,
+# unmounted, replaced and added. Then the cluster leaves loopback and gets a second host.
+if [ -z "${GABION_OWN_NETWORK:-}" ]; then
+    unshare --net true 2>/dev/null || {
+        echo "SKIP: needs a network namespace"
+        exit 77
+    }
+    GABION_OWN_NETWORK=1 exec unshare --net "$0" "$@"
+fi
+ip link set lo up
+ip address add 192.0.2.1/24 dev lo
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
+log=$work/cluster/node0/log
+mkdir -p "${log%/*}" "$work/bin"
+# The user may have no access to the build directory.
+cp "$build"/{ctl/gabion,storaged/gabion-storaged,gateway/gabion-s3} "$work/bin/"
+server=(setpriv --reuid 65534 --regid 65534 --clear-groups "$work/bin/gabion" server)
+install -d -o 65534 "$work/disks"
+cd "$work/disks"
+export GABION_S3_ACCESS_KEY=old-admin GABION_S3_SECRET_KEY='old/secret+key'
+
+gabion() {
+    GABION_CONFIG_DIR=$work/disks/c/config "$build/ctl/gabion" "$@"
+}
+
+is_ready() {
+    ! has_ended "${loads[0]}" || fail "the server has ended"
+    grep -qx 'Gabion is ready.' "$log"
+}
+
+start() {
+    : >"$log"
+    "${server[@]}" "$@" >>"$log" 2>&1 &
+    loads[0]=$!
+    wait_until 120 is_ready || fail "the server does not become ready"
+}
+
+no_port_is_open() {
+    [ -z "$(ss -Hltn)" ]
+}
+
+stop() {
+    kill "${loads[0]}"
+    wait "${loads[0]}" || fail "the server stops with status $?"
+    no_port_is_open || fail "a child has outlived the server"
+}
+
+# refuses TEXT ARGUMENT...
+refuses() {
+    ! timeout 120 "${server[@]}" "${@:2}" >"$work/said" 2>&1 && grep -qF -- "$1" "$work/said" ||
+        fail "server ${*:2} did not say '$1': $(cat "$work/said")"
+}
+
+# s3 PATH [CURL-OPTION...]
+s3() {
+    curl -fsS --noproxy '*' --aws-sigv4 aws:amz:us-east-1:s3 -u "$GABION_S3_ACCESS_KEY:$GABION_S3_SECRET_KEY" \
+        -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:2}" "http://127.0.0.1:9000/$1"
+}
+
+has_object() {
+    s3 photos/cat | cmp - "$work/cat"
+}
+
+GABION_S3_SECRET_KEY=short refuses GABION_S3_SECRET_KEY a
+refuses 'is not empty' "$work/bin"
+refuses 'overlap' a ./a
+refuses 'needs 6 disks' a b c --policy ec:4+2
+# The creation stops half-way, and the next start resumes it.
+chmod 500 c
+refuses 'Permission denied' a b c
+chmod 700 c
+refuses 'was interrupted' a b
+start a b c
+refuses 'in use by another gabion server' c
+[ -z "$(ss -Hltn | awk '$4 !~ /127\.0\.0\.1/')" ] || fail "a port is not on loopback: $(ss -Hltn)"
+curl -fsS --noproxy '*' http://127.0.0.1:7600/ | contains -i gabion || fail "no dashboard"
+head -c 2M /dev/urandom >"$work/cat"
+s3 photos -X PUT
+s3 photos/cat -T "$work/cat"
+read -ra command < <(sed -n "s,^mount: *,$build/fusefs/,; s,MOUNTPOINT,$mnt,p" "$log")
+"${command[@]}"
+cmp "$work/cat" "$mnt/buckets/photos/cat"
+[ "$(stat -c %u "$mnt")" = 65534 ] || fail "the filesystem does not belong to the user"
+fusermount3 -u "$mnt"
+
+expect_error "belongs to S3 user 'admin'" gabion s3 user add ann --import
+GABION_S3_ACCESS_KEY=ann gabion s3 user add ann --import >/dev/null
+GABION_S3_ACCESS_KEY=ann s3 letters -X PUT
+! grep -rqsF "$GABION_S3_SECRET_KEY" . "$log" || fail "the secret key is stored or logged"
+
+kill -9 "$(pgrep -P "${loads[0]}" -x gabion-s3)"
+wait_until 60 has_object 2>/dev/null || fail "the gateway is not restarted"
+kill -9 "${loads[0]}"
+wait_until 60 no_port_is_open || fail "the children of a killed server go on"
+
+# The first disk is not mounted, the others are swapped, and the secret key is new.
+mv a old && mv b a && mv c b && mv a c
+install -d -o 65534 a
+echo 'reserve = 1M' >>c/config/storaged-2.conf
+GABION_S3_SECRET_KEY=another-secret
+start a b c
+must_log 'the disk of node 1 is missing'
+has_object
+GABION_S3_SECRET_KEY='old/secret+key' expect_error 403 s3 photos/cat
+[ -z "$(ls -A a)" ] || fail "the server has written to an empty mount point"
+grep -q '^reserve' c/config/storaged-2.conf || fail "a setting is lost"
+stop
+
+refuses 'not a name or an address of this machine' b c --address 198.51.100.1
+start a b c --replace a --add d --address 192.0.2.1
+token=$(gabion node add 192.0.2.2:7800 | grep -oP 'node join \K\S+')
+mkdir e "$work/host2"
+gabion node join "$token" 192.0.2.1 --dir "$work/host2" --data e >/dev/null
+"$build/storaged/gabion-storaged" --config "$work/host2/storaged-5.conf" 2>"$work/host2/log" &
+loads+=($!)
+gabion rebalance >/dev/null
+await_status 'code == 0 and s["hosts"] == 2 and len(s["nodes"]) == 5'
+gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
+has_object
+cmp old/config/data.key a/config/data.key
+kill "${loads[1]}"
+wait "${loads[1]}"
+stop
+loads=()
+refuses 'both have node 1' old a b c d
