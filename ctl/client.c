@@ -12,6 +12,7 @@
 #include "ctl/tree/realm.h"
 #include "ctl/util/cluster_time.h"
 #include "ctl/util/map_change.h"
+#include "proto/services.pb-c.h"
 
 /* Complete `request` for the client `role` and send it. `*ret_number` is the
  * number of a confined client. */
@@ -24,10 +25,7 @@ static int send_change(struct rpc_client *rpc,
 {
     struct leader_call call = { .rpc = rpc,
                                 .map = map,
-                                .method = "/gabion.Cluster/ChangeClient",
-                                .request = &request->base,
-                                .reply_type =
-                                    &gabion__change_client_reply__descriptor };
+                                RPC_CALL(rpc_cluster_change_client, request) };
     ProtobufCMessage *reply = NULL;
     char copy[ROLE_NAME_SIZE];
     int rc;

@@ -17,6 +17,7 @@
 #include "common/tls/identity.h"
 #include "common/tls/key_request.h"
 #include "common/tls/trust_bootstrap.h"
+#include "proto/services.pb-c.h"
 
 /* The cluster may have to elect a leader first. */
 #define CALL_MS  20000
@@ -93,10 +94,8 @@ static int send_request(struct rpc_client *rpc,
                         struct errmsg *msg)
 {
     Gabion__JoinRequest request;
-    struct rpc_call call = { .method = "/gabion.Cluster/Join",
+    struct rpc_call call = { RPC_CALL(rpc_cluster_join, &request),
                              .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type = &gabion__join_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + CALL_MS };
     struct rpc_peer *peer;
     Gabion__JoinReply *reply;

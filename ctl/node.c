@@ -11,6 +11,7 @@
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/node_name.h"
+#include "proto/services.pb-c.h"
 
 static void print_changed(const struct tree_call *call,
                           uint32_t node,
@@ -107,10 +108,7 @@ int node_add_one(struct rpc_client *rpc,
     Gabion__AddNodeRequest request;
     struct leader_call call = { .rpc = rpc,
                                 .map = map,
-                                .method = "/gabion.Cluster/AddNode",
-                                .request = &request.base,
-                                .reply_type =
-                                    &gabion__add_node_reply__descriptor };
+                                RPC_CALL(rpc_cluster_add_node, &request) };
     ProtobufCMessage *reply = NULL;
     struct zone zone = node->zone;
     char copy[RPC_TARGET_SIZE_MAX];
@@ -236,10 +234,8 @@ int node_dead(const struct tree_call *call, struct errmsg *msg)
     Gabion__DeclareDeadRequest request = GABION__DECLARE_DEAD_REQUEST__INIT;
     struct leader_call leader = { .rpc = call->rpc,
                                   .map = call->map,
-                                  .method = "/gabion.Cluster/DeclareDead",
-                                  .request = &request.base,
-                                  .reply_type =
-                                      &gabion__declare_dead_reply__descriptor };
+                                  RPC_CALL(rpc_cluster_declare_dead,
+                                           &request) };
     ProtobufCMessage *reply = NULL;
     int rc;
 
@@ -287,10 +283,7 @@ static int send_change(struct rpc_client *rpc,
 {
     struct leader_call call = { .rpc = rpc,
                                 .map = map,
-                                .method = "/gabion.Cluster/ChangeNode",
-                                .request = &request->base,
-                                .reply_type =
-                                    &gabion__change_node_reply__descriptor };
+                                RPC_CALL(rpc_cluster_change_node, request) };
     ProtobufCMessage *reply = NULL;
     int rc;
 

@@ -21,6 +21,7 @@
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
 #include "ctl/util/shard_session.h"
+#include "proto/services.pb-c.h"
 
 #define ROOT_INO UINT64_C(1)
 #define NOBODY   65534u
@@ -71,9 +72,7 @@ static int inspect(const struct tree_call *call,
     Gabion__InodeQuery *queries[] = { &query };
     const struct call_spec spec = {
         .shard = call->map->slot_shard[ino_slot(ino)],
-        .method = "/gabion.Meta/Inspect",
-        .request = &request.base,
-        .reply_type = &gabion__inspect_reply__descriptor,
+        RPC_CALL(rpc_meta_inspect, &request),
     };
     ProtobufCMessage *message;
     int rc;

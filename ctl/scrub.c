@@ -13,6 +13,7 @@
 #include "ctl/util/json.h"
 #include "ctl/util/shard_call.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define POLL_NS 500000000
 
@@ -42,12 +43,9 @@ static void query_node(struct rpc_client *rpc,
     request.cluster = map->id;
     request.begin = options->now;
     request.allow_deletion = options->allow_deletion;
-    rc = node_call(
-        rpc, node,
-        &(struct call_spec){ .method = "/gabion.Block/Scrub",
-                             .request = &request.base,
-                             .reply_type = &gabion__scrub_reply__descriptor },
-        &reply);
+    rc = node_call(rpc, node,
+                   &(struct call_spec){ RPC_CALL(rpc_block_scrub, &request) },
+                   &reply);
     *report = (struct report){ .reply = (Gabion__ScrubReply *)reply };
     rc = rc == 0 ? report->reply->error : rc;
     if (rc != 0) {

@@ -19,6 +19,7 @@
 #include "ctl/util/map_change.h"
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
+#include "proto/services.pb-c.h"
 
 #define POLL_NS 200000000
 
@@ -41,9 +42,8 @@ static int query_stats(struct rpc_client *rpc,
                        struct errmsg *msg)
 {
     Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
-    const struct call_spec spec = { shard, "/gabion.Meta/ShardStats",
-                                    &request.base,
-                                    &gabion__shard_stats_reply__descriptor };
+    const struct call_spec spec = { shard,
+                                    RPC_CALL(rpc_meta_shard_stats, &request) };
     ProtobufCMessage *reply = NULL;
     int rc;
 

@@ -10,6 +10,10 @@ foreach p : ['annotation', 'block', 'carried', 'changes', 'cluster', 'metadata',
               '--c_out=' + meson.project_build_root(),
               meson.current_source_dir() / p + '.proto'])
 endforeach
+generated += custom_target('services.pb-c',
+  input: ['compile-services', 'services.proto'],
+  output: ['services.pb-c.c', 'services.pb-c.h'],
+  command: [find_program('python3'), '@INPUT@', '@OUTPUT@'])
 
 # Generated code is not ours to mend: without warnings, in a library of its own.
 generated_lib = static_library('proto_generated', generated,

@@ -10,6 +10,7 @@
 #include "common/container.h"
 #include "common/rpc/rpc_caller.h"
 #include "proto/cluster.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/access/access.h"
 
 #define WAIT_MS_MAX 60000u /* upper limit of a long poll */
@@ -18,7 +19,6 @@ struct cluster_service {
     uint64_t cluster;
     struct map_tracker *maps; /* borrowed */
     struct data_keys *keys;   /* borrowed */
-    struct rpc_method methods[2];
 };
 
 /* A GetMap request that waits for a new map. */
@@ -232,18 +232,6 @@ int cluster_service_new(uint64_t cluster,
     service->cluster = cluster;
     service->maps = maps;
     service->keys = keys;
-    service->methods[0] = (struct rpc_method){
-        .path = "/gabion.Cluster/GetMap",
-        .request_type = &gabion__get_map_request__descriptor,
-        .handler = handle_get_map,
-        .context = service,
-    };
-    service->methods[1] = (struct rpc_method){
-        .path = "/gabion.Cluster/GetKey",
-        .request_type = &gabion__get_key_request__descriptor,
-        .handler = handle_get_key,
-        .context = service,
-    };
     *ret_service = service;
     return 0;
 }
@@ -253,10 +241,8 @@ void cluster_service_free(struct cluster_service *service)
     free(service);
 }
 
-const struct rpc_method *cluster_service_methods(
-    struct cluster_service *service,
-    size_t *ret_n)
+void cluster_service_bind(struct cluster_service *service,
+                          struct rpc_bindings *bindings)
 {
-    *ret_n = sizeof service->methods / sizeof *service->methods;
-    return service->methods;
+    RPC_BIND_ALL(bindings, RPCS_OF_CLUSTER_SERVICE, service);
 }

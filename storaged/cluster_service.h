@@ -1,4 +1,4 @@
-/* The cluster service, "/gabion.Cluster/...". It returns the cluster map,
+/* The cluster service. It returns the cluster map,
  * either immediately or once a newer one exists, and the keys for encrypted
  * data. */
 #pragma once
@@ -22,7 +22,6 @@ MUST_CHECK int cluster_service_new(uint64_t cluster,
 /* No request may be in progress. NULL is allowed. */
 void cluster_service_free(struct cluster_service *service);
 
-/* Return the RPC methods for rpc_server_new(); the array is borrowed. */
-const struct rpc_method *cluster_service_methods(
-    struct cluster_service *service,
-    size_t *ret_n);
+/* Add its RPCs, which borrow `service`, to those of a server. */
+void cluster_service_bind(struct cluster_service *service,
+                          struct rpc_bindings *bindings);

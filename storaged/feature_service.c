@@ -4,6 +4,7 @@
 
 #include "common/feature.h"
 #include "proto/cluster.pb-c.h"
+#include "proto/services.pb-c.h"
 
 /* The superblock is written once per level, so the poller may wait for it. */
 static void handle_feature_level(struct rpc_request *rpc, void *context)
@@ -23,12 +24,8 @@ static void handle_feature_level(struct rpc_request *rpc, void *context)
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
-struct rpc_method feature_service_method(struct feature_service *service)
+void feature_service_bind(struct feature_service *service,
+                          struct rpc_bindings *bindings)
 {
-    return (struct rpc_method){
-        .path = "/gabion.Cluster/FeatureLevel",
-        .request_type = &gabion__feature_level_request__descriptor,
-        .handler = handle_feature_level,
-        .context = service,
-    };
+    RPC_BIND_ALL(bindings, RPCS_OF_FEATURE_SERVICE, service);
 }

@@ -1,4 +1,4 @@
-/* "/gabion.Cluster/FeatureLevel": a node reports the highest feature level that
+/* Cluster.FeatureLevel: a node reports the highest feature level that
  * it supports, and commits itself to a level when the planner requests that. */
 #pragma once
 
@@ -12,5 +12,6 @@ struct feature_service {
     struct superblock *superblock; /* borrowed */
 };
 
-/* The method, for rpc_server_new(). It borrows `service`. */
-struct rpc_method feature_service_method(struct feature_service *service);
+/* Add its RPCs, which borrow `service`, to those of a server. */
+void feature_service_bind(struct feature_service *service,
+                          struct rpc_bindings *bindings);

@@ -63,7 +63,6 @@
 #define LOG_PAGES_MIN  256u
 #define LOG_PAGES_MAX  16384u
 #define STOP_GRACE_MS  5000
-#define METHODS_MAX    96u
 
 /* In order of creation; released in reverse. */
 struct node {
@@ -95,11 +94,9 @@ struct node {
     struct expiry expiry;
     struct node_report report;
     struct feature_service features;
-    struct access access;                        /* of the server */
-    struct rpc_server *server;                   /* owned */
-    struct rpc_method methods[METHODS_MAX];      /* of all services */
-    struct access_wrapper wrappers[METHODS_MAX]; /* wrap some of the methods */
-    size_t n_methods;
+    struct access access;      /* of the server */
+    struct rpc_server *server; /* owned */
+    struct access_wrapper wrappers[RPC_BINDINGS_MAX];
     bool is_started;
 };
 
@@ -395,16 +392,6 @@ static int make_report(struct node *node, const char *data)
     return rc;
 }
 
-static void add_methods(struct node *node,
-                        const struct rpc_method *methods,
-                        size_t n)
-{
-    assert(node->n_methods + n <= METHODS_MAX);
-    for (size_t i = 0; i < n; i++) {
-        node->methods[node->n_methods++] = methods[i];
-    }
-}
-
 /* A second poller costs every small call a wake-up, which pays off only with
  * many cores. */
 static unsigned n_pollers(void)
@@ -449,39 +436,31 @@ static int make_server(struct node *node,
                                      .identity = node->identity,
                                      .admit = access_admit,
                                      .context = &node->access };
-    const struct rpc_method features = feature_service_method(&node->features);
-    const struct rpc_method gauge = pace_watch_method(node->pace);
-    const struct rpc_method *methods;
-    size_t n;
+    struct rpc_bindings bindings = { .n = 0 };
 
     node->features =
         (struct feature_service){ config->map->id, node->superblock };
-    add_methods(node, &features, 1);
-    add_methods(node, &gauge, 1);
-    methods = block_service_methods(node->blocks, &n);
-    add_methods(node, methods, n);
-    methods = restore_service_methods(node->restores, &n);
-    add_methods(node, methods, n);
-    methods = cluster_service_methods(node->cluster, &n);
-    add_methods(node, methods, n);
-    methods = scrub_service_methods(node->scrub_service, &n);
-    add_methods(node, methods, n);
-    methods = metadata_methods(node->meta, &n);
-    add_methods(node, methods, n);
-    methods = formation_methods(node->formation, &n);
-    add_methods(node, methods, n);
-    methods = registrar_methods(node->registrar, &n);
-    add_methods(node, methods, n);
+    feature_service_bind(&node->features, &bindings);
+    pace_watch_bind(node->pace, &bindings);
+    block_service_bind(node->blocks, &bindings);
+    restore_service_bind(node->restores, &bindings);
+    cluster_service_bind(node->cluster, &bindings);
+    scrub_service_bind(node->scrub_service, &bindings);
+    metadata_bind(node->meta, &bindings);
+    formation_bind(node->formation, &bindings);
+    if (node->registrar != NULL) {
+        registrar_bind(node->registrar, &bindings);
+    }
     node->access.callers = node->callers;
     node->access.admins = node->admins;
     node->access.time = node->time;
     node->access.maps = node->maps;
     node->access.throttle = node->throttle;
-    for (size_t i = 0; node->identity != NULL && i < node->n_methods; i++) {
-        access_wrap_method(&node->access, &node->methods[i],
+    for (size_t i = 0; node->identity != NULL && i < bindings.n; i++) {
+        access_wrap_method(&node->access, &bindings.items[i],
                            &node->wrappers[i]);
     }
-    return rpc_server_new(&guard, node->methods, node->n_methods, n_pollers(),
+    return rpc_server_new(&guard, bindings.items, bindings.n, n_pollers(),
                           &node->server, msg);
 }
 

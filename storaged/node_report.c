@@ -8,6 +8,8 @@
 #include "common/metrics.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc/rpc_caller.h"
+#include "common/rpc/rpc_metrics.h"
+#include "proto/services.pb-c.h"
 
 #define CALLER_EXPIRY "gabion_caller_certificate_expiry_timestamp_seconds"
 
@@ -50,12 +52,12 @@ static void send_with_callers(const struct node_report *report,
 /* Fill in the statistics of one method of the server that received `request`.
  * Returns `calls`. */
 static Gabion__ServedCalls *get_served(const struct rpc_request *request,
-                                       const char *method,
+                                       const struct rpc_method *method,
                                        Gabion__ServedCalls *calls)
 {
     gabion__served_calls__init(calls);
-    metric_table_sum(rpc_server_calls(rpc_request_server(request)), method,
-                     &calls->n, &calls->sum_ns);
+    metric_table_sum(rpc_server_calls(rpc_request_server(request)),
+                     rpc_metrics_name(method->path), &calls->n, &calls->sum_ns);
     return calls;
 }
 
@@ -80,10 +82,10 @@ void node_report_send(void *context,
         rpc_reply(request, &reply->base, NULL, 0, 0);
         return;
     }
-    reply->puts = get_served(request, "PutBlock", &served[0]);
-    reply->gets = get_served(request, "GetBlock", &served[1]);
-    reply->syncs = get_served(request, "SyncBlocks", &served[2]);
-    reply->submits = get_served(request, "Submit", &served[3]);
+    reply->puts = get_served(request, &rpc_block_put_block, &served[0]);
+    reply->gets = get_served(request, &rpc_block_get_block, &served[1]);
+    reply->syncs = get_served(request, &rpc_block_sync_blocks, &served[2]);
+    reply->submits = get_served(request, &rpc_meta_submit, &served[3]);
     if (meta_space_measure(report->space, &usage,
                            &reply->metadata_filesystem) == 0) {
         reply->metadata_total = usage.total;

@@ -7,6 +7,7 @@
 #include "common/feature.h"
 #include "common/thread/lock_guard.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 void policies_init(struct policies *policies,
                    const struct policies_config *config)
@@ -78,9 +79,7 @@ static int request_admission(struct policies *policies,
     struct leader_call call = {
         .rpc = policies->config.rpc,
         .map = map,
-        .method = "/gabion.Cluster/AdmitPolicy",
-        .request = &request.base,
-        .reply_type = &gabion__admit_policy_reply__descriptor,
+        RPC_CALL(rpc_cluster_admit_policy, &request),
         .deadline_ms = clock_mono_ms() + policies->config.timeout_ms,
         .should_abort = should_abort,
         .context = &policies->config,

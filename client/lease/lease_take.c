@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/feature.h"
+#include "proto/services.pb-c.h"
 
 #include "client/lease/leases_internal.h"
 
@@ -229,8 +230,7 @@ static int take_in_turn(struct leases *leases, const struct lease_wish *wish)
     if (!lease_table_await_return(leases->table, wish->ino,
                                   clock_mono_ms() + SETTLE_MS)) {
         rc = meta_client_read(leases->config.meta, wish->ino,
-                              "/gabion.Meta/GetAttr", &request.base,
-                              &gabion__attr_reply__descriptor, &reply);
+                              RPC_ARGS(rpc_meta_get_attr, &request, &reply));
         gabion__attr_reply__free_unpacked(reply, NULL);
     }
     return rc != 0 ? rc : try_take(leases, wish);

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 
 #include "client/lock/file_locks_internal.h"
 
@@ -308,8 +309,7 @@ int file_locks_find(struct file_locks *locks,
     }
     request.lock = &wanted;
     rc = meta_client_read(locks->config.meta, lock->ino,
-                          "/gabion.Meta/FindLock", &request.base,
-                          &gabion__find_lock_reply__descriptor, &reply);
+                          RPC_ARGS(rpc_meta_find_lock, &request, &reply));
     if (rc != 0) {
         return rc;
     }

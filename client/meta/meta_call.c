@@ -69,7 +69,7 @@ static bool conclude(struct shard_routes *routes,
         shot->rc = -error;
         log_debug("metadata call failed method=%s shard=%u node=%u error=%s "
                   "detail=%s",
-                  shot->call.method, shot->call.shard, shot->target.node,
+                  shot->call.method->path, shot->call.shard, shot->target.node,
                   err_text(shot->rc), detail);
     }
     shot->reply = shot->rc == 0 ? rpc_call_take_reply(&shot->rpc) : NULL;
@@ -88,7 +88,6 @@ static void start(struct meta_caller *caller,
     shot->rpc = (struct rpc_call){ .method = shot->call.method,
                                    .lane = RPC_CONTROL,
                                    .request = shot->call.request,
-                                   .reply_type = shot->call.reply_type,
                                    .deadline_ms = deadline_ms };
     rpc_call_start(queue, shot->target.peer, &shot->rpc);
 }
@@ -217,7 +216,8 @@ int meta_call_run(struct meta_caller *caller,
             return last_error(rc);
         }
         log_debug("retrying metadata call method=%s shard=%u node=%u error=%s",
-                  call->method, call->shard, shot.target.node, err_text(rc));
+                  call->method->path, call->shard, shot.target.node,
+                  err_text(rc));
         rc = await_next_attempt(&retry_state, &shot.target, rc, at_once);
         if (rc != 0) {
             return rc;

@@ -42,9 +42,8 @@ struct meta_caller {
 
 struct meta_call {
     uint32_t shard;
-    const char *method;              /* static */
+    const struct rpc_method *method; /* static */
     const ProtobufCMessage *request; /* borrowed */
-    const ProtobufCMessageDescriptor *reply_type;
     int64_t deadline_ms; /* overrides timeout_ms and hard; 0: use those of the
                             meta_caller */
     unsigned attempts;   /* result: how often the request was sent */

@@ -10,6 +10,7 @@
 #include "cluster/snapshot/op_stamp.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
+#include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/meta/meta_client_internal.h"
@@ -431,9 +432,8 @@ static int read_once(struct meta_client *client,
 
 int meta_client_read(struct meta_client *client,
                      uint64_t ino,
-                     const char *method,
+                     const struct rpc_method *method,
                      ProtobufCMessage *request,
-                     const ProtobufCMessageDescriptor *reply_type,
                      void *ret_reply)
 {
     int64_t deadline_ms = meta_client_deadline_ms(client);
@@ -442,8 +442,7 @@ int meta_client_read(struct meta_client *client,
     do {
         uint64_t version = meta_client_slots_version(client);
         const struct meta_call call = { .shard = meta_client_shard(client, ino),
-                                        .method = method,
-                                        .reply_type = reply_type };
+                                        .method = method };
 
         rc = read_once(client, ino, call, request, ret_reply);
         if (rc != -ERR_SLOT_MOVED) {
@@ -456,14 +455,11 @@ int meta_client_read(struct meta_client *client,
 
 int meta_client_call(struct meta_client *client,
                      uint32_t shard,
-                     const char *method,
+                     const struct rpc_method *method,
                      ProtobufCMessage *request,
-                     const ProtobufCMessageDescriptor *reply_type,
                      void *ret_reply)
 {
-    const struct meta_call call = { .shard = shard,
-                                    .method = method,
-                                    .reply_type = reply_type };
+    const struct meta_call call = { .shard = shard, .method = method };
 
     return read_once(client, 0, call, request, ret_reply);
 }
@@ -482,8 +478,8 @@ int meta_client_find_name(struct meta_client *client,
 
     request.parent = parent;
     request.name = wire_text(name);
-    rc = meta_client_read(client, parent, "/gabion.Meta/Lookup", &request.base,
-                          &gabion__attr_reply__descriptor, &reply);
+    rc = meta_client_read(client, parent,
+                          RPC_ARGS(rpc_meta_lookup, &request, &reply));
     if (rc == 0) {
         *ret_attr = attr_copy(reply->attr);
         *ret_shared = reply->is_shared;
@@ -507,8 +503,7 @@ int meta_client_peek_name(struct meta_client *client,
     request.wants_next = true;
     (void)snprintf(ret_next, NAME_LENGTH_MAX + 1, "%s", name);
     rc = meta_client_call(client, meta_client_shard(client, parent),
-                          "/gabion.Meta/Lookup", &request.base,
-                          &gabion__attr_reply__descriptor, &reply);
+                          RPC_ARGS(rpc_meta_lookup, &request, &reply));
     if (rc != 0) {
         return rc;
     }
@@ -568,8 +563,8 @@ int meta_client_get_attrs(struct meta_client *client,
     request.ino = ino;
     request.also = also;
     request.n_also = n;
-    return meta_client_read(client, ino, "/gabion.Meta/GetAttr", &request.base,
-                            &gabion__attr_reply__descriptor, ret_reply);
+    return meta_client_read(client, ino,
+                            RPC_ARGS(rpc_meta_get_attr, &request, ret_reply));
 }
 
 int meta_client_announce_writes(struct meta_client *client,
@@ -578,9 +573,7 @@ int meta_client_announce_writes(struct meta_client *client,
 {
     Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
     const struct meta_call call = { .shard = meta_client_shard(client, ino),
-                                    .method = "/gabion.Meta/GetAttr",
-                                    .reply_type =
-                                        &gabion__attr_reply__descriptor,
+                                    .method = &rpc_meta_get_attr,
                                     .deadline_ms = deadline_ms };
     Gabion__AttrReply *reply;
     int rc;
@@ -614,9 +607,8 @@ int meta_client_read_dir(struct meta_client *client,
 {
     Gabion__ReadDirRequest request = *query;
 
-    return meta_client_read(client, request.ino, "/gabion.Meta/ReadDir",
-                            &request.base, &gabion__read_dir_reply__descriptor,
-                            ret_reply);
+    return meta_client_read(client, request.ino,
+                            RPC_ARGS(rpc_meta_read_dir, &request, ret_reply));
 }
 
 int meta_client_read_link(struct meta_client *client,
@@ -630,8 +622,8 @@ int meta_client_read_link(struct meta_client *client,
 
     request.ino = ino;
     request.snapshot = snapshot;
-    rc = meta_client_read(client, ino, "/gabion.Meta/ReadLink", &request.base,
-                          &gabion__read_link_reply__descriptor, &reply);
+    rc = meta_client_read(client, ino,
+                          RPC_ARGS(rpc_meta_read_link, &request, &reply));
     if (rc == 0) {
         memcpy(ret_target, reply->target.data, reply->target.len);
         ret_target[reply->target.len] = '\0';
@@ -646,9 +638,8 @@ int meta_client_get_xattr(struct meta_client *client,
 {
     Gabion__GetXattrRequest request = *query;
 
-    return meta_client_read(client, request.ino, "/gabion.Meta/GetXattr",
-                            &request.base, &gabion__get_xattr_reply__descriptor,
-                            ret_reply);
+    return meta_client_read(client, request.ino,
+                            RPC_ARGS(rpc_meta_get_xattr, &request, ret_reply));
 }
 
 int meta_client_get_layout(struct meta_client *client,
@@ -658,9 +649,8 @@ int meta_client_get_layout(struct meta_client *client,
     Gabion__GetLayoutRequest request = *query;
 
     request.reads_compressed = true;
-    return meta_client_read(client, request.ino, "/gabion.Meta/GetLayout",
-                            &request.base,
-                            &gabion__get_layout_reply__descriptor, ret_reply);
+    return meta_client_read(client, request.ino,
+                            RPC_ARGS(rpc_meta_get_layout, &request, ret_reply));
 }
 
 int meta_client_inspect(struct meta_client *client,
@@ -671,15 +661,13 @@ int meta_client_inspect(struct meta_client *client,
     Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
     uint64_t ino = queries[0]->ino;
     const struct meta_call call = { .shard = meta_client_shard(client, ino),
-                                    .method = "/gabion.Meta/Inspect",
-                                    .reply_type =
-                                        &gabion__inspect_reply__descriptor };
+                                    .method = &rpc_meta_inspect };
 
     request.query = queries;
     request.n_query = n;
     return n > 1 ? read_once(client, ino, call, &request.base, ret_reply)
                  : meta_client_read(client, ino, call.method, &request.base,
-                                    call.reply_type, ret_reply);
+                                    ret_reply);
 }
 
 int meta_client_renew_leases(struct meta_client *client,
@@ -689,9 +677,7 @@ int meta_client_renew_leases(struct meta_client *client,
     Gabion__RenewSharesRequest request = *query;
     struct meta_call call = {
         .shard = query->shard,
-        .method = "/gabion.Meta/RenewShares",
-        .request = &request.base,
-        .reply_type = &gabion__renew_shares_reply__descriptor,
+        RPC_CALL(rpc_meta_renew_shares, &request),
         .deadline_ms = clock_mono_ms() + SHARED_LEASE_TERM_MS,
         .is_held = query->wait_ms > 0,
     };
@@ -709,9 +695,7 @@ int meta_client_pack_file(struct meta_client *client,
     Gabion__PackFileRequest request = GABION__PACK_FILE_REQUEST__INIT;
     struct meta_call call = {
         .shard = meta_client_shard(client, ino),
-        .method = "/gabion.Meta/PackFile",
-        .request = &request.base,
-        .reply_type = &gabion__pack_file_reply__descriptor,
+        RPC_CALL(rpc_meta_pack_file, &request),
         .deadline_ms = clock_mono_ms() + PACK_MS,
     };
     ProtobufCMessage *reply = NULL;
@@ -751,9 +735,7 @@ int meta_client_submit(struct meta_client *client,
 {
     Gabion__SubmitRequest request = GABION__SUBMIT_REQUEST__INIT;
     struct meta_call call = { .shard = submission->shard,
-                              .method = "/gabion.Meta/Submit",
-                              .request = &request.base,
-                              .reply_type = &gabion__submit_reply__descriptor,
+                              RPC_CALL(rpc_meta_submit, &request),
                               .deadline_ms = submission->deadline_ms };
     unsigned n_waits = 0;
     int rc;

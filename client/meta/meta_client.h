@@ -117,20 +117,18 @@ MUST_CHECK int meta_client_await_slots(const struct meta_client *client,
 
 /* Send any read to the shard of an inode, or to a given shard, which may fail
  * with -ERR_SLOT_MOVED. They set the request's cluster, shard and session.
- * `ret_reply` is the address of a pointer to the reply's type. The caller
+ * Pass the last three arguments with RPC_ARGS(). The caller
  * validates the reply, unless the method is ListByName, FindLock or one that a
  * function below sends. */
 MUST_CHECK int meta_client_read(struct meta_client *client,
                                 uint64_t ino,
-                                const char *method,
+                                const struct rpc_method *method,
                                 ProtobufCMessage *request,
-                                const ProtobufCMessageDescriptor *reply_type,
                                 void *ret_reply);
 MUST_CHECK int meta_client_call(struct meta_client *client,
                                 uint32_t shard,
-                                const char *method,
+                                const struct rpc_method *method,
                                 ProtobufCMessage *request,
-                                const ProtobufCMessageDescriptor *reply_type,
                                 void *ret_reply);
 
 /* Look up a name. The attributes come from the inode's own shard, which may

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 
 #include "client/meta/meta_client_internal.h"
 
@@ -26,9 +27,8 @@ int meta_client_count_shards(struct meta_client *client,
         requests[i].cluster = client->cluster;
         requests[i].shard = first + (uint32_t)i;
         shots[i].call.shard = requests[i].shard;
-        shots[i].call.method = "/gabion.Meta/ShardStats";
+        shots[i].call.method = &rpc_meta_shard_stats;
         shots[i].call.request = &requests[i].base;
-        shots[i].call.reply_type = &gabion__shard_stats_reply__descriptor;
     }
     meta_call_scatter(&client->caller, shots, n, deadline_ms);
     for (size_t i = 0; i < n; i++) {
@@ -87,10 +87,8 @@ static void start_node(struct rpc_queue *queue,
     request.shard = list;
     parts->n_sent = request.n_shard;
     parts->rpc = (struct rpc_call){
-        .method = "/gabion.Meta/NodeHeartbeat",
+        RPC_CALL(rpc_meta_node_heartbeat, &request),
         .lane = RPC_CONTROL,
-        .request = &request.base,
-        .reply_type = &gabion__node_heartbeat_reply__descriptor,
         .deadline_ms = deadline_ms,
     };
     rpc_call_start(queue, parts->target.peer, &parts->rpc);
@@ -172,9 +170,7 @@ static void send_singly(struct meta_client *client,
             left[n_left] = &beats[i];
             shots[n_left++] = (struct meta_scatter_call){
                 .call = { .shard = beats[i].request.shard,
-                          .method = "/gabion.Meta/Heartbeat",
-                          .request = &beats[i].request.base,
-                          .reply_type = &gabion__heartbeat_reply__descriptor },
+                          RPC_CALL(rpc_meta_heartbeat, &beats[i].request) },
             };
         }
     }

@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
+#include "proto/services.pb-c.h"
 
 #define PERIOD_MS 1000
 #define POLL_MS   20
@@ -145,9 +146,8 @@ static int request_locked(struct allowances *allowances,
     request.measures = ticket != NULL;
     request.ticket = ticket != NULL ? *ticket : 0;
     (void)pthread_mutex_unlock(&allowances->lock);
-    rc = meta_client_read(allowances->meta, 0, "/gabion.Meta/Allowance",
-                          &request.base, &gabion__allowance_reply__descriptor,
-                          ret_reply);
+    rc = meta_client_read(allowances->meta, 0,
+                          RPC_ARGS(rpc_meta_allowance, &request, ret_reply));
     (void)pthread_mutex_lock(&allowances->lock);
     if (rc != 0 || (*ret_reply)->n_allowance != set->n) {
         return rc != 0 ? rc : -EPROTO;

@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/mix64.h"
 #include "common/thread/lock_guard.h"
+#include "proto/services.pb-c.h"
 
 #include "client/quota/quotas_impl.h"
 
@@ -74,9 +75,8 @@ int quotas_fetch_parent(struct quotas *quotas,
     int rc;
 
     request.ino = ino;
-    rc = meta_client_read(quotas->config.meta, ino, "/gabion.Meta/Ancestors",
-                          &request.base, &gabion__ancestors_reply__descriptor,
-                          &reply);
+    rc = meta_client_read(quotas->config.meta, ino,
+                          RPC_ARGS(rpc_meta_ancestors, &request, &reply));
     if (rc != 0) {
         return rc;
     }
@@ -240,8 +240,7 @@ int quotas_total(struct quotas *quotas,
     request.n_directory = 1;
     if (rc == 0) {
         rc = meta_client_read(quotas->config.meta, directory,
-                              "/gabion.Meta/Usage", &request.base,
-                              &gabion__usage_reply__descriptor, &reply);
+                              RPC_ARGS(rpc_meta_usage, &request, &reply));
     }
     if (rc != 0) {
         return rc;

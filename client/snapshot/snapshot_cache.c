@@ -7,6 +7,7 @@
 
 #include "cluster/meta/ino.h"
 #include "common/thread/lock_guard.h"
+#include "proto/services.pb-c.h"
 
 #define PAGE_ENTRIES  1024u
 #define NEIGHBORS_MAX LAYOUTS_ALSO_MAX
@@ -352,9 +353,8 @@ int snapshot_cache_attr(struct snapshot_cache *cache,
     request.ino = inode->attr.ino;
     request.also = also;
     request.n_also = choose(cache, inode, PART_ATTR, also);
-    rc = meta_client_read(cache->meta, request.ino, "/gabion.Meta/GetAttr",
-                          &request.base, &gabion__attr_reply__descriptor,
-                          &reply);
+    rc = meta_client_read(cache->meta, request.ino,
+                          RPC_ARGS(rpc_meta_get_attr, &request, &reply));
     if (rc != 0) {
         inode->attr.mode = S_IFDIR | 0555;
         inode->attr.nlink = 2;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/snapshot/snapshot_impl.h"
@@ -123,9 +124,8 @@ static int get_annotation(struct xattr_output *output,
     request.snapshot = inode->snapshot;
     request.query = bodies;
     request.n_query = 1;
-    rc = meta_client_read(client->meta, body.ino, "/gabion.Meta/Inspect",
-                          &request.base, &gabion__inspect_reply__descriptor,
-                          &reply);
+    rc = meta_client_read(client->meta, body.ino,
+                          RPC_ARGS(rpc_meta_inspect, &request, &reply));
     if (rc == 0) {
         rc = fs_export_annotation(reply->info[0], file, &value);
     }

@@ -6,6 +6,7 @@
 
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
+#include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
 /* A depth that no valid tree reaches. */
@@ -38,10 +39,9 @@ int snapshot_find_all(struct meta_client *meta,
     Gabion__ListSnapshotsReply *list = NULL;
 
     do {
-        void *page;
+        Gabion__ListSnapshotsReply *page;
         int rc = meta_client_call(
-            meta, 0, "/gabion.Meta/ListSnapshots", &request.base,
-            &gabion__list_snapshots_reply__descriptor, &page);
+            meta, 0, RPC_ARGS(rpc_meta_list_snapshots, &request, &page));
 
         if (rc == 0 && list != NULL) {
             rc = append_page(list, page);
@@ -60,13 +60,12 @@ int snapshot_find_all(struct meta_client *meta,
 /* Send a request about `attr->ino`, and replace `*attr` by that of the reply.
  */
 static int read_attr(struct meta_client *meta,
-                     const char *method,
+                     const struct rpc_method *method,
                      ProtobufCMessage *request,
                      Gabion__Attr *attr)
 {
     Gabion__AttrReply *reply;
-    int rc = meta_client_read(meta, attr->ino, method, request,
-                              &gabion__attr_reply__descriptor, &reply);
+    int rc = meta_client_read(meta, attr->ino, method, request, &reply);
 
     if (rc == 0) {
         *attr = attr_copy(reply->attr);
@@ -81,7 +80,7 @@ int snapshot_find_attr(struct meta_client *meta, struct snapshot_inode *inode)
 
     request.snapshot = inode->snapshot;
     request.ino = inode->attr.ino;
-    return read_attr(meta, "/gabion.Meta/GetAttr", &request.base, &inode->attr);
+    return read_attr(meta, &rpc_meta_get_attr, &request.base, &inode->attr);
 }
 
 int snapshot_find_child(struct meta_client *meta,
@@ -94,7 +93,7 @@ int snapshot_find_child(struct meta_client *meta,
     request.snapshot = inode->snapshot;
     request.parent = inode->attr.ino;
     request.name = name;
-    rc = read_attr(meta, "/gabion.Meta/Lookup", &request.base, &inode->attr);
+    rc = read_attr(meta, &rpc_meta_lookup, &request.base, &inode->attr);
     return rc == -EXDEV ? -ENOENT : rc;
 }
 

@@ -5,6 +5,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/feature.h"
+#include "proto/services.pb-c.h"
 
 #include "client/snapshot/snapshot_impl.h"
 
@@ -48,9 +49,8 @@ static bool set_reader(struct client *client,
     request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_SET_READER;
     request.number = snapshot;
     request.reader = &reader;
-    rc = meta_client_call(client->meta, 0, "/gabion.Meta/ChangeSnapshot",
-                          &request.base,
-                          &gabion__change_snapshot_reply__descriptor, &reply);
+    rc = meta_client_call(client->meta, 0,
+                          RPC_ARGS(rpc_meta_change_snapshot, &request, &reply));
     gabion__change_snapshot_reply__free_unpacked(reply, NULL);
     client->snapshots->is_hold_denied = rc == -EACCES;
     return rc == 0 || rc == -ENOENT;

@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/whole/whole_impl.h"
@@ -181,8 +182,7 @@ static int read_page(struct client *client,
 
     if (rc == 0) {
         rc = meta_client_read(client->meta, request->ino,
-                              "/gabion.Meta/ListByName", &request->base,
-                              &gabion__list_by_name_reply__descriptor, &reply);
+                              RPC_ARGS(rpc_meta_list_by_name, request, &reply));
     }
     if (rc != 0) {
         return rc;

@@ -3,6 +3,7 @@
 
 #include "cluster/snapshot/snapshot_client.h"
 #include "common/feature.h"
+#include "proto/services.pb-c.h"
 
 #include "client/quota/quotas.h"
 #include "client/whole/whole_impl.h"
@@ -18,9 +19,8 @@ static int has_trash_rule(struct client *client,
     int rc;
 
     request.directory = directory;
-    rc = meta_client_read(client->meta, directory, "/gabion.Meta/ReadTrash",
-                          &request.base, &gabion__read_trash_reply__descriptor,
-                          &reply);
+    rc = meta_client_read(client->meta, directory,
+                          RPC_ARGS(rpc_meta_read_trash, &request, &reply));
     for (size_t i = 0; rc == 0 && i < reply->n_rule; i++) {
         if (reply->rule[i]->ino == directory) {
             *ret_has = reply->rule[i]->is_set;
@@ -40,8 +40,8 @@ static int has_schedule(struct client *client,
 
     request.lists_schedules = true;
     request.after = directory - 1;
-    rc = meta_client_call(client->meta, 0, SNAPSHOT_LIST_METHOD, &request.base,
-                          &gabion__list_snapshots_reply__descriptor, &reply);
+    rc = meta_client_call(client->meta, 0,
+                          RPC_ARGS(rpc_meta_list_snapshots, &request, &reply));
     *ret_has = rc == 0 && reply->n_schedule > 0 &&
                reply->schedule[0]->directory == directory;
     gabion__list_snapshots_reply__free_unpacked(reply, NULL);

@@ -16,6 +16,7 @@
 #include "common/rpc/rpc_prepare.h"
 #include "common/thread/job_local.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 
 /* Reads up to this size use the control channel. */
 #define CONTROL_GET_MAX (16u << 10)
@@ -373,13 +374,12 @@ static void start_put(struct block_queue *queue, struct transfer *transfer)
     request.keeper = queue->client->is_background;
     request.stream = op->stream;
     request.makes_room = op->makes_room;
-    call->method = "/gabion.Block/PutBlock";
+    call->method = &rpc_block_put_block;
     call->lane = RPC_DATA;
     call->request = &request.base;
     call->payload = op->buf;
     call->payload_offset = op->buf_offset;
     call->payload_size = op->length;
-    call->reply_type = &gabion__put_block_reply__descriptor;
     rpc_call_start(queue->rpc, transfer->node->peer, call);
 }
 
@@ -425,10 +425,9 @@ static void start_get(struct block_queue *queue, struct transfer *transfer)
     fill_more(&more, op);
     request.n_more = op->n_more;
     request.more = more.pointers;
-    call->method = "/gabion.Block/GetBlock";
+    call->method = &rpc_block_get_block;
     call->lane = op->length <= CONTROL_GET_MAX ? RPC_CONTROL : RPC_DATA;
     call->request = &request.base;
-    call->reply_type = &gabion__get_block_reply__descriptor;
     rpc_call_start(queue->rpc, transfer->node->peer, call);
 }
 
@@ -439,10 +438,9 @@ static void start_sync(struct block_queue *queue, struct transfer *transfer)
 
     request.cluster = queue->client->cluster;
     request.keeper = queue->client->is_background;
-    call->method = "/gabion.Block/SyncBlocks";
+    call->method = &rpc_block_sync_blocks;
     call->lane = RPC_CONTROL;
     call->request = &request.base;
-    call->reply_type = &gabion__sync_blocks_reply__descriptor;
     rpc_call_start(queue->rpc, transfer->node->peer, call);
 }
 

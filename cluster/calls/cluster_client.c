@@ -10,6 +10,7 @@
 #include "common/log.h"
 #include "common/thread/backoff.h"
 #include "common/tls/identity.h"
+#include "proto/services.pb-c.h"
 
 /* The time limit for one seed, and the pause after all have been tried. */
 #define SEED_MS  1500
@@ -161,10 +162,8 @@ static int run_batch(struct rpc_client *rpc,
     Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
     struct rpc_queue *queue = rpc_client_thread_queue(rpc);
     const struct rpc_call call = {
-        .method = "/gabion.Cluster/GetMap",
+        RPC_CALL(rpc_cluster_get_map, &request),
         .lane = RPC_CONTROL,
-        .request = &request.base,
-        .reply_type = &gabion__get_map_reply__descriptor,
         .deadline_ms = MIN(clock_mono_ms() + SEED_MS, query->deadline_ms),
         .done = on_finished,
         .context = batch,

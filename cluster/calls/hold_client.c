@@ -6,6 +6,7 @@
 #include "cluster/calls/leader_call.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
+#include "proto/services.pb-c.h"
 
 /* Longer than an election. Once a shard has failed, the others have had that
  * time too. */
@@ -50,9 +51,7 @@ int hold_client_change(struct rpc_client *rpc,
     Gabion__HoldRequest request = GABION__HOLD_REQUEST__INIT;
     struct leader_call call = { .rpc = rpc,
                                 .map = map,
-                                .method = "/gabion.Meta/Hold",
-                                .request = &request.base,
-                                .reply_type = &gabion__hold_reply__descriptor };
+                                RPC_CALL(rpc_meta_hold, &request) };
     int first_rc = 0;
 
     request.cluster = map->id;

@@ -1,4 +1,4 @@
-/* Changes the holds of backups on objects: "/gabion.Meta/Hold". */
+/* Changes the holds of backups on objects: Meta.Hold. */
 #pragma once
 
 #include "cluster/map/cluster_map.h"

@@ -5,6 +5,7 @@
 
 #include "common/clock.h"
 #include "common/thread/backoff.h"
+#include "proto/services.pb-c.h"
 
 /* The time limit for one node. */
 #define NODE_MS 1000
@@ -40,10 +41,8 @@ static int ask(struct rpc_client *rpc,
                struct cipher_key *ret_key,
                struct errmsg *msg)
 {
-    struct rpc_call call = { .method = "/gabion.Cluster/GetKey",
+    struct rpc_call call = { RPC_CALL(rpc_cluster_get_key, request),
                              .lane = RPC_CONTROL,
-                             .request = &request->base,
-                             .reply_type = &gabion__get_key_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + NODE_MS };
     struct rpc_peer *peer;
     int rc = rpc_client_node(rpc, node, address, &peer);

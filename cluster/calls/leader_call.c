@@ -63,7 +63,6 @@ static int ask(const struct leader_call *call,
         .method = call->method,
         .lane = RPC_CONTROL,
         .request = call->request,
-        .reply_type = call->reply_type,
         .deadline_ms = clock_mono_ms() +
                        (call->attempt_ms != 0 ? call->attempt_ms : ATTEMPT_MS)
     };

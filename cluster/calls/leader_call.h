@@ -14,13 +14,12 @@ struct leader_call {
     struct rpc_client *rpc;        /* borrowed */
     const struct cluster_map *map; /* borrowed */
     uint32_t shard;
-    const char *method;
+    /* Its reply must have the fields `error`, `detail` and `leader`. */
+    const struct rpc_method *method;
     const ProtobufCMessage *request; /* borrowed, with cluster and shard */
-    /* Must have the fields `error`, `detail` and `leader`. */
-    const ProtobufCMessageDescriptor *reply_type;
-    int64_t deadline_ms; /* clock_mono_ms() */
-    int64_t attempt_ms;  /* the timeout at each node; 0: a second */
-    uint32_t first_node; /* the presumed leader, or 0 */
+    int64_t deadline_ms;             /* clock_mono_ms() */
+    int64_t attempt_ms;              /* the timeout at each node; 0: a second */
+    uint32_t first_node;             /* the presumed leader, or 0 */
     uint32_t *replier; /* may be NULL; set to the node that has replied, or 0 */
 
     /* Called before each attempt; returns true to cancel the call. May be NULL.

@@ -6,6 +6,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
+#include "proto/services.pb-c.h"
 
 #define GRACE_MS 5000 /* allowance for the reply to arrive */
 
@@ -89,10 +90,8 @@ static int ask(struct map_follow *follow,
     uint32_t wait_ms =
         follow->waits_long ? MAP_FOLLOW_LONG_WAIT_MS : MAP_FOLLOW_WAIT_MS;
     struct rpc_call call = {
-        .method = "/gabion.Cluster/GetMap",
+        RPC_CALL(rpc_cluster_get_map, &request),
         .lane = RPC_CONTROL,
-        .request = &request.base,
-        .reply_type = &gabion__get_map_reply__descriptor,
         .deadline_ms = clock_mono_ms() + wait_ms + GRACE_MS,
     };
     struct rpc_peer *peer;

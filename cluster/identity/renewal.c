@@ -9,6 +9,7 @@
 #include "common/log.h"
 #include "common/thread/backoff.h"
 #include "proto/cluster.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define CALL_MS 5000
 
@@ -55,10 +56,8 @@ static int ask(const struct renewal *renewal,
                const struct key_request *key)
 {
     Gabion__RenewRequest request;
-    struct rpc_call call = { .method = "/gabion.Cluster/Renew",
+    struct rpc_call call = { RPC_CALL(rpc_cluster_renew, &request),
                              .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type = &gabion__renew_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + CALL_MS };
     const Gabion__RenewReply *reply;
     struct rpc_peer *peer;

@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define QUERY_MS 2000
 
@@ -315,10 +316,9 @@ static void start_query(struct rpc_client *rpc,
         return;
     }
     request.cluster = map->id;
-    call->method = "/gabion.Block/NodeStats";
+    call->method = &rpc_block_node_stats;
     call->lane = RPC_CONTROL;
     call->request = &request.base;
-    call->reply_type = &gabion__node_stats_reply__descriptor;
     call->deadline_ms = clock_mono_ms() + QUERY_MS;
     call->done = take_reply;
     call->context = query;

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define CALL_MS   1000
 #define LEADER_MS 6000 /* longer than an election */
@@ -37,9 +38,8 @@ static void rest(uint64_t time_ms)
 static struct shard_round round_of(ProtobufCMessage *request,
                                    int64_t attempt_ms)
 {
-    return (struct shard_round){ .method = "/gabion.Meta/Pause",
+    return (struct shard_round){ .method = &rpc_meta_pause,
                                  .request = request,
-                                 .reply_type = &gabion__pause_reply__descriptor,
                                  .attempt_ms = attempt_ms };
 }
 

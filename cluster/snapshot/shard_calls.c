@@ -100,7 +100,6 @@ static void start(const struct run *run, struct search *search)
         search->call = (struct rpc_call){ .method = round->method,
                                           .lane = RPC_CONTROL,
                                           .request = request,
-                                          .reply_type = round->reply_type,
                                           .deadline_ms = clock_mono_ms() +
                                                          round->attempt_ms,
                                           .done = ignore };

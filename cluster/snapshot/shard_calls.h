@@ -30,10 +30,9 @@ struct shard_calls {
 };
 
 struct shard_round {
-    const char *method;
+    const struct rpc_method *method;
     ProtobufCMessage *request; /* borrowed; gets each shard's number */
-    const ProtobufCMessageDescriptor *reply_type;
-    int64_t attempt_ms; /* the timeout of each call */
+    int64_t attempt_ms;        /* the timeout of each call */
     /* How long to search for a leader. 0: make one call, to the node of the
      * previous round. */
     int64_t search_ms;

@@ -10,6 +10,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/feature.h"
+#include "proto/services.pb-c.h"
 
 #define LEADER_MS 8000
 
@@ -95,10 +96,7 @@ static int fetch_page(const struct snapshot_client *client,
                       struct errmsg *msg)
 {
     Gabion__ListSnapshotsRequest request = GABION__LIST_SNAPSHOTS_REQUEST__INIT;
-    struct leader_call call = { .method = SNAPSHOT_LIST_METHOD,
-                                .request = &request.base,
-                                .reply_type =
-                                    &gabion__list_snapshots_reply__descriptor,
+    struct leader_call call = { RPC_CALL(rpc_meta_list_snapshots, &request),
                                 .first_node = list->leader };
     ProtobufCMessage *page = NULL;
     int rc;
@@ -183,10 +181,7 @@ static int send_change(const struct snapshot_client *client,
                        ProtobufCMessage **ret_reply,
                        struct errmsg *msg)
 {
-    struct leader_call call = { .method = SNAPSHOT_CHANGE_METHOD,
-                                .request = &request->base,
-                                .reply_type =
-                                    &gabion__change_snapshot_reply__descriptor,
+    struct leader_call call = { RPC_CALL(rpc_meta_change_snapshot, request),
                                 .attempt_ms = ATTEMPT_MS };
 
     for (int i = 0; i < ATTEMPTS; i++) {

@@ -9,9 +9,6 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/snapshot.pb-c.h"
 
-#define SNAPSHOT_LIST_METHOD   "/gabion.Meta/ListSnapshots"
-#define SNAPSHOT_CHANGE_METHOD "/gabion.Meta/ChangeSnapshot"
-
 /* All pointers are borrowed. */
 struct snapshot_client {
     struct rpc_client *rpc;

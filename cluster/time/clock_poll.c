@@ -6,6 +6,7 @@
 #include "cluster/time/clock_vote.h"
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define NS_PER_MS INT64_C(1000000)
 
@@ -92,10 +93,8 @@ static void run_queries(const struct clock_poll *poll,
         } else if (rpc_client_node(poll->rpc, nodes[i].id, nodes[i].address,
                                    &peer) == 0) {
             queries[i].call = (struct rpc_call){
-                .method = "/gabion.Block/NodeStats",
+                RPC_CALL(rpc_block_node_stats, &request),
                 .lane = RPC_CONTROL,
-                .request = &request.base,
-                .reply_type = &gabion__node_stats_reply__descriptor,
                 .deadline_ms = start_ms + DEADLINE_MS,
                 .done = take_reply,
                 .context = &queries[i],

@@ -8,6 +8,7 @@
 #include "cluster/meta/ino.h"
 #include "cluster/meta/trash_key.h"
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 
 struct known_rule {
     struct hash_link link;
@@ -77,9 +78,8 @@ static int fetch(struct trash_rules *rules, uint64_t directory)
     request.shard = call.map->slot_shard[ino_slot(directory)];
     request.directory = directory;
     call.shard = request.shard;
-    call.method = "/gabion.Meta/ReadTrash";
+    call.method = &rpc_meta_read_trash;
     call.request = &request.base;
-    call.reply_type = &gabion__read_trash_reply__descriptor;
     call.deadline_ms = clock_mono_ms() + rules->timeout_ms;
     rc = leader_call_run(&call, &message);
     if (rc != 0) {

@@ -10,6 +10,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/feature.h"
+#include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
 #define POLL_US 20000
@@ -58,9 +59,7 @@ int usage_client_read(struct usage_client *client,
 {
     const struct leader_call spec = {
         .shard = shard,
-        .method = "/gabion.Meta/Usage",
-        .request = &request->base,
-        .reply_type = &gabion__usage_reply__descriptor,
+        RPC_CALL(rpc_meta_usage, request),
     };
     void *reply;
     int rc;
@@ -87,10 +86,9 @@ int usage_client_change(struct usage_client *client,
     Gabion__ChangeUsageRequest request = GABION__CHANGE_USAGE_REQUEST__INIT;
     const struct leader_call spec = {
         .shard = shard,
-        .method = op != NULL && op->quota != NULL ? "/gabion.Meta/SetQuota"
-                                                  : "/gabion.Meta/ChangeUsage",
+        .method = op != NULL && op->quota != NULL ? &rpc_meta_set_quota
+                                                  : &rpc_meta_change_usage,
         .request = &request.base,
-        .reply_type = &gabion__change_usage_reply__descriptor,
     };
     void *message = NULL;
     int rc;
@@ -116,9 +114,7 @@ int usage_client_list_quotas(struct usage_client *client,
 {
     Gabion__ListQuotasRequest request = GABION__LIST_QUOTAS_REQUEST__INIT;
     const struct leader_call spec = {
-        .method = "/gabion.Meta/ListQuotas",
-        .request = &request.base,
-        .reply_type = &gabion__list_quotas_reply__descriptor,
+        RPC_CALL(rpc_meta_list_quotas, &request),
     };
     int64_t deadline_ms = clock_mono_ms() + 2 * client->timeout_ms;
 

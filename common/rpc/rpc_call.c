@@ -46,14 +46,13 @@ struct rpc_queue {
 };
 
 struct rpc_call_impl {
-    struct rpc_event event;  /* the tag; first */
-    struct rpc_call *call;   /* borrowed */
-    struct rpc_queue *queue; /* borrowed */
-    struct rpc_peer *peer;   /* borrowed */
-    struct rpc_peer *relay;  /* borrowed; NULL: the call is direct */
-    size_t lane;             /* the index of its link */
-    const ProtobufCMessageDescriptor *request_type; /* static */
-    LIST_ENTRY(rpc_call_impl) link;                 /* in queue->in_flight */
+    struct rpc_event event;         /* the tag; first */
+    struct rpc_call *call;          /* borrowed */
+    struct rpc_queue *queue;        /* borrowed */
+    struct rpc_peer *peer;          /* borrowed */
+    struct rpc_peer *relay;         /* borrowed; NULL: the call is direct */
+    size_t lane;                    /* the index of its link */
+    LIST_ENTRY(rpc_call_impl) link; /* in queue->in_flight */
     struct rpc_exchange exchange;
     int64_t started_ns;       /* clock_mono_ns() */
     struct rpc_message reply; /* its header is call->reply meanwhile */
@@ -169,7 +168,7 @@ static void add_relay_header(struct rpc_call_impl *impl, grpc_op *op)
     char text[RPC_HEADER_SIZE];
 
     (void)snprintf(text, sizeof text, "%" PRIu32 " %s", impl->peer->node,
-                   impl->call->method);
+                   impl->call->method->path);
     impl->header = rpc_header(text);
     op->data.send_initial_metadata.count = 1;
     op->data.send_initial_metadata.metadata = &impl->header;
@@ -236,6 +235,7 @@ static int try_start(struct rpc_queue *queue,
     struct rpc_call_impl *impl = calloc(1, sizeof *impl);
     int rc;
 
+    assert(call->request->descriptor == call->method->request_type);
     if (impl == NULL) {
         return -ENOMEM;
     }
@@ -250,14 +250,13 @@ static int try_start(struct rpc_queue *queue,
     impl->queue = queue;
     impl->peer = peer;
     impl->relay = __atomic_load_n(&peer->relay, __ATOMIC_ACQUIRE);
-    impl->request_type = call->request->descriptor;
     impl->started_ns = clock_mono_ns();
     grpc_metadata_array_init(&impl->initial_metadata);
     grpc_metadata_array_init(&impl->trailing_metadata);
     impl->details = grpc_empty_slice();
     impl->exchange = (struct rpc_exchange){ .method = impl->relay != NULL
                                                           ? RPC_FORWARD_METHOD
-                                                          : call->method,
+                                                          : call->method->path,
                                             .cq = queue->cq,
                                             .deadline_ms = call->deadline_ms,
                                             .start = start_batch };
@@ -361,8 +360,9 @@ static void note_failure(struct rpc_call_impl *impl)
                     : strndup((const char *)GRPC_SLICE_START_PTR(impl->details),
                               GRPC_SLICE_LENGTH(impl->details));
     log_debug("rpc failed method=%s peer=%s error=%s status=%d detail=\"%s\"",
-              impl->call->method, impl->peer->address, err_text(impl->call->rc),
-              (int)impl->status, rpc_call_reason(impl->call));
+              impl->call->method->path, impl->peer->address,
+              err_text(impl->call->rc), (int)impl->status,
+              rpc_call_reason(impl->call));
 }
 
 static void decode_reply(struct rpc_call_impl *impl)
@@ -371,7 +371,8 @@ static void decode_reply(struct rpc_call_impl *impl)
     grpc_byte_buffer *received = impl->received;
 
     impl->received = NULL;
-    call->rc = rpc_message_unpack(call->reply_type, received, &impl->reply);
+    call->rc =
+        rpc_message_unpack(call->method->reply_type, received, &impl->reply);
     if (call->rc == -EBADMSG) {
         call->rc = -EPROTO;
     }
@@ -385,8 +386,8 @@ static void note_symptoms(const struct rpc_call_impl *impl, int64_t duration_ns)
     bool is_stuck = duration_ns >= STUCK_NS;
     unsigned symptoms = RPC_SYMPTOM_SLOW;
 
-    if (protobuf_c_message_descriptor_get_field_by_name(impl->request_type,
-                                                        "wait_ms") != NULL ||
+    if (protobuf_c_message_descriptor_get_field_by_name(
+            impl->call->method->request_type, "wait_ms") != NULL ||
         (is_broken && !is_stuck)) {
         symptoms = is_broken ? RPC_SYMPTOM_FAILED : 0;
     } else if (!rpc_status_is_reply(impl->status)) {
@@ -409,7 +410,7 @@ static void count_call(const struct rpc_call_impl *impl)
         (call->rc != 0 && !rpc_status_is_reply(impl->status))) {
         note_symptoms(impl, duration_ns);
     }
-    rpc_client_count(impl->queue->client, rpc_metrics_name(call->method),
+    rpc_client_count(impl->queue->client, rpc_metrics_name(call->method->path),
                      call->rc != 0 ? call->rc : rpc_metrics_error(call->reply),
                      duration_ns);
 }

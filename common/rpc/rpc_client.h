@@ -15,6 +15,7 @@
 
 #include "common/buf.h"
 #include "common/err.h"
+#include "common/rpc/rpc_method.h"
 
 struct identity;
 struct metric_table;
@@ -95,7 +96,7 @@ struct rpc_queue *rpc_client_thread_queue(struct rpc_client *client);
  * `context`, keeps it valid until `done` has run, and then calls
  * rpc_call_clear(). */
 struct rpc_call {
-    const char *method; /* "/gabion.Block/PutBlock"; static */
+    const struct rpc_method *method; /* static; see RPC_CALL() */
     enum rpc_lane lane;
     const ProtobufCMessage *request; /* borrowed until rpc_call_start returns */
     struct buf *payload;   /* borrowed or NULL: sent by reference as the
@@ -105,8 +106,7 @@ struct rpc_call {
                               longer than until `done` */
     size_t payload_offset; /* in payload */
     size_t payload_size;   /* 0: no payload */
-    const ProtobufCMessageDescriptor *reply_type;
-    int64_t deadline_ms; /* in clock_mono_ms(); required */
+    int64_t deadline_ms;   /* in clock_mono_ms(); required */
 
     /* Called exactly once, from rpc_queue_wait() on the queue of the call. */
     void (*done)(struct rpc_call *call);

@@ -60,7 +60,7 @@ struct rpc_request {
     struct request_lane *lane; /* borrowed */
     struct rpc_request *next;  /* in lane->recycled */
     /* Borrowed: that of the lane, unless the call has been forwarded. */
-    const struct rpc_method *method;
+    const struct rpc_binding *binding;
     enum request_state state;
     grpc_call *call;            /* owned from arrival until the reply is sent */
     bool is_probe;              /* not counted as a call */
@@ -81,9 +81,9 @@ struct rpc_request {
     struct envelope envelope[]; /* one if the lane's method is raw */
 };
 
-static bool is_raw(const struct rpc_method *method)
+static bool is_raw(const struct rpc_binding *binding)
 {
-    return method != NULL && method->request_type == NULL;
+    return binding != NULL && binding->method->request_type == NULL;
 }
 
 /* ---------------------------------------------------------------- requests */
@@ -100,7 +100,7 @@ static struct rpc_request *take_request(struct request_lane *lane)
     }
     request =
         calloc(1, sizeof *request +
-                      (is_raw(lane->method) ? sizeof *request->envelope : 0));
+                      (is_raw(lane->binding) ? sizeof *request->envelope : 0));
     if (request != NULL) {
         request->event.run = run_event;
         request->lane = lane;
@@ -129,7 +129,7 @@ static int arm_one(struct request_lane *lane)
     request->received = NULL;
     request->sent = NULL;
     grpc_metadata_array_init(&request->metadata);
-    if (lane->method != NULL) {
+    if (lane->binding != NULL) {
         error = grpc_server_request_registered_call(
             lane->grpc, lane->handle, &request->call, &request->deadline,
             &request->metadata, &request->received, lane->replies->cq, lane->cq,
@@ -146,19 +146,20 @@ static int arm_one(struct request_lane *lane)
     return 0;
 }
 
-static bool may_wait(const struct rpc_method *method)
+static bool may_wait(const struct rpc_binding *binding)
 {
-    return is_raw(method) ? strcmp(method->path, RPC_DELIVER_METHOD) == 0
-                          : protobuf_c_message_descriptor_get_field_by_name(
-                                method->request_type, "wait_ms") != NULL;
+    return is_raw(binding)
+               ? strcmp(binding->method->path, RPC_DELIVER_METHOD) == 0
+               : protobuf_c_message_descriptor_get_field_by_name(
+                     binding->method->request_type, "wait_ms") != NULL;
 }
 
 static bool has_room(const struct request_lane *lane)
 {
     size_t n = lane->n_serving + lane->n_armed;
 
-    return n < SERVING_MAX ||
-           (n < WAITING_MAX && lane->method != NULL && may_wait(lane->method));
+    return n < SERVING_MAX || (n < WAITING_MAX && lane->binding != NULL &&
+                               may_wait(lane->binding));
 }
 
 /* Arm requests up to the limit. After -ENOMEM, the next call makes up for
@@ -279,7 +280,7 @@ const ProtobufCMessage *rpc_request_message(const struct rpc_request *request)
 int rpc_request_caller(const struct rpc_request *request,
                        struct rpc_caller *ret_caller)
 {
-    if (request->method == request->lane->method) {
+    if (request->binding == request->lane->binding) {
         return rpc_caller_find(request->call, ret_caller);
     }
     ret_caller->call = request->call;
@@ -290,9 +291,9 @@ int rpc_request_caller(const struct rpc_request *request,
                : -EACCES;
 }
 
-const char *rpc_request_method(const struct rpc_request *request)
+const struct rpc_method *rpc_request_method(const struct rpc_request *request)
 {
-    return request->method->path;
+    return request->binding->method;
 }
 
 const struct rpc_server *rpc_request_server(const struct rpc_request *request)
@@ -327,17 +328,18 @@ static void log_malformed(const struct rpc_request *request)
     (void)!rpc_request_caller(request, &caller); /* only for the address */
     rpc_caller_address(&caller, peer);
     log_warn("malformed request refused method=%s peer=%s more=%llu",
-             request->method->path, peer, (unsigned long long)n_dropped);
+             request->binding->method->path, peer,
+             (unsigned long long)n_dropped);
 }
 
 static void serve(struct rpc_request *request)
 {
-    const struct rpc_method *method = request->method;
+    const struct rpc_binding *binding = request->binding;
     grpc_byte_buffer *received = request->received;
     struct errmsg why;
     int rc;
 
-    if (method == NULL) {
+    if (binding == NULL) {
         rpc_reject(request, -ENOSYS, "no such method");
         return;
     }
@@ -346,7 +348,7 @@ static void serve(struct rpc_request *request)
         rpc_reject(request, rc, why.text);
         return;
     }
-    if (received == NULL && !is_raw(method)) {
+    if (received == NULL && !is_raw(binding)) {
         /* The client cancelled before its message was complete. */
         count_call(request, -ECANCELED);
         start_reply(request, GRPC_STATUS_CANCELLED, NULL);
@@ -360,9 +362,9 @@ static void serve(struct rpc_request *request)
                     "the request is too large");
         return;
     }
-    if (!is_raw(method)) {
+    if (!is_raw(binding)) {
         request->received = NULL;
-        rc = rpc_message_unpack(method->request_type, received,
+        rc = rpc_message_unpack(binding->method->request_type, received,
                                 &request->message);
     }
     if (rc == -ENOMEM) {
@@ -371,7 +373,7 @@ static void serve(struct rpc_request *request)
         log_malformed(request);
         rpc_reject(request, -EINVAL, "malformed request");
     } else {
-        method->handler(request, method->context);
+        binding->handler(request, binding->context);
     }
 }
 
@@ -379,7 +381,7 @@ static void serve(struct rpc_request *request)
 static void release_arrival(struct rpc_request *request)
 {
     grpc_metadata_array_destroy(&request->metadata);
-    if (request->lane->method == NULL) {
+    if (request->lane->binding == NULL) {
         grpc_call_details_destroy(&request->details);
     }
 }
@@ -427,10 +429,10 @@ static void on_arrival(struct rpc_request *request, bool is_ok)
     lane->n_serving++;
     (void)rpc_request_arm(lane);
     request->is_probe =
-        lane->method == NULL &&
+        lane->binding == NULL &&
         grpc_slice_str_cmp(request->details.method, RPC_PROBE_METHOD) == 0;
-    request->method = lane->method;
-    if (is_raw(lane->method)) {
+    request->binding = lane->binding;
+    if (is_raw(lane->binding)) {
         copy_header(request);
     }
     release_arrival(request);
@@ -500,7 +502,7 @@ void reply_queue_close(struct reply_queue *replies)
 
 const char *rpc_request_header(const struct rpc_request *request)
 {
-    assert(is_raw(request->method));
+    assert(is_raw(request->binding));
     return request->envelope->header;
 }
 
@@ -540,14 +542,14 @@ void rpc_request_serve_for(struct rpc_request *request,
                            const char *address,
                            const char *serial)
 {
-    const struct rpc_method *found =
-        rpc_server_find_method(request->lane->server, method);
+    const struct rpc_binding *found =
+        rpc_server_find_binding(request->lane->server, method);
     struct envelope *envelope = request->envelope;
 
-    assert(is_raw(request->method));
+    assert(is_raw(request->binding));
     (void)snprintf(envelope->role, sizeof envelope->role, "%s", role);
     (void)snprintf(envelope->address, sizeof envelope->address, "%s", address);
     (void)snprintf(envelope->serial, sizeof envelope->serial, "%s", serial);
-    request->method = is_raw(found) ? NULL : found;
+    request->binding = is_raw(found) ? NULL : found;
     serve(request);
 }

@@ -31,7 +31,7 @@ struct request_lane {
     grpc_server *grpc;                 /* of the server */
     grpc_completion_queue *cq;         /* of the poller */
     struct reply_queue *replies;       /* of the poller */
-    const struct rpc_method *method;   /* NULL: unknown methods */
+    const struct rpc_binding *binding; /* NULL: unknown methods */
     void *handle;                      /* gRPC's handle of the method */
     struct metric_calls *calls;        /* of the method; may be NULL */
     struct log_limit *malformed_limit; /* limits logs of malformed requests */

@@ -46,8 +46,8 @@ struct rpc_server {
     struct rpc_event shut_down;         /* gRPC's tag; must be first */
     grpc_server *grpc;                  /* owned */
     struct rpc_server_streams *streams; /* owned */
-    struct rpc_method *methods;         /* owned */
-    size_t n_methods;
+    struct rpc_binding *bindings;       /* owned */
+    size_t n_bindings;
     struct rpc_guard guard; /* server_identity has the current identity */
     struct rpc_server_identity *server_identity; /* owned */
     struct metric_table *calls;                  /* owned */
@@ -101,7 +101,7 @@ static bool is_guarded(const struct rpc_server *server)
 /* `caller` is NULL if it has no role. */
 static int admit(const struct rpc_server *server,
                  const struct rpc_caller *caller,
-                 const char *method,
+                 const struct rpc_method *method,
                  struct errmsg *why)
 {
     if (caller == NULL) {
@@ -113,7 +113,7 @@ static int admit(const struct rpc_server *server,
 
 int rpc_server_authorize(const struct rpc_server *server,
                          grpc_call *call,
-                         const char *method,
+                         const struct rpc_method *method,
                          struct errmsg *why)
 {
     struct rpc_caller caller;
@@ -139,12 +139,13 @@ int rpc_server_authorize_request(const struct rpc_server *server,
                  rpc_request_method(request), why);
 }
 
-const struct rpc_method *rpc_server_find_method(const struct rpc_server *server,
-                                                const char *path)
+const struct rpc_binding *rpc_server_find_binding(
+    const struct rpc_server *server,
+    const char *path)
 {
-    for (size_t i = 0; i < server->n_methods; i++) {
-        if (strcmp(server->methods[i].path, path) == 0) {
-            return &server->methods[i];
+    for (size_t i = 0; i < server->n_bindings; i++) {
+        if (strcmp(server->bindings[i].method->path, path) == 0) {
+            return &server->bindings[i];
         }
     }
     return NULL;
@@ -241,30 +242,30 @@ static int init_poller(struct rpc_server *server, struct poller *poller)
     poller->cq = grpc_completion_queue_create_for_next(NULL);
     grpc_server_register_completion_queue(server->grpc, poller->cq, NULL);
     reply_queue_init(&poller->replies);
-    poller->lanes = calloc(server->n_methods + 1, sizeof *poller->lanes);
+    poller->lanes = calloc(server->n_bindings + 1, sizeof *poller->lanes);
     if (poller->lanes == NULL) {
         return -ENOMEM;
     }
-    poller->n_lanes = server->n_methods + 1;
+    poller->n_lanes = server->n_bindings + 1;
     return 0;
 }
 
 static void init_lanes(struct rpc_server *server, size_t i, void *handle)
 {
-    const char *name = i < server->n_methods
-                           ? rpc_metrics_name(server->methods[i].path)
+    const char *name = i < server->n_bindings
+                           ? rpc_metrics_name(server->bindings[i].method->path)
                            : "unknown";
     struct metric_calls *calls = metric_table_get(server->calls, name);
 
     for (unsigned p = 0; p < server->n_pollers; p++) {
-        bool is_known = i < server->n_methods;
+        bool is_known = i < server->n_bindings;
 
         server->pollers[p].lanes[i] = (struct request_lane){
             .server = server,
             .grpc = server->grpc,
             .cq = server->pollers[p].cq,
             .replies = &server->pollers[p].replies,
-            .method = is_known ? &server->methods[i] : NULL,
+            .binding = is_known ? &server->bindings[i] : NULL,
             .handle = handle,
             .calls = calls,
             .malformed_limit = &server->malformed_limit,
@@ -276,9 +277,9 @@ static void init_lanes(struct rpc_server *server, size_t i, void *handle)
 /* Errors: -EINVAL a method is listed twice */
 static int register_methods(struct rpc_server *server)
 {
-    for (size_t i = 0; i < server->n_methods; i++) {
+    for (size_t i = 0; i < server->n_bindings; i++) {
         void *handle = grpc_server_register_method(
-            server->grpc, server->methods[i].path, NULL,
+            server->grpc, server->bindings[i].method->path, NULL,
             GRPC_SRM_PAYLOAD_READ_INITIAL_BYTE_BUFFER, 0);
 
         if (handle == NULL) {
@@ -286,22 +287,32 @@ static int register_methods(struct rpc_server *server)
         }
         init_lanes(server, i, handle);
     }
-    init_lanes(server, server->n_methods, NULL);
+    init_lanes(server, server->n_bindings, NULL);
     return 0;
 }
 
-static int copy_methods(struct rpc_server *server,
-                        const struct rpc_method *methods,
-                        size_t n_methods)
+void rpc_bind(struct rpc_bindings *bindings,
+              const struct rpc_method *method,
+              rpc_handler *handler,
+              void *context)
 {
-    server->methods = calloc(n_methods + 1, sizeof *methods);
-    if (server->methods == NULL) {
+    assert(bindings->n < RPC_BINDINGS_MAX);
+    bindings->items[bindings->n++] =
+        (struct rpc_binding){ method, handler, context };
+}
+
+static int copy_bindings(struct rpc_server *server,
+                         const struct rpc_binding *bindings,
+                         size_t n_bindings)
+{
+    server->bindings = calloc(n_bindings + 1, sizeof *bindings);
+    if (server->bindings == NULL) {
         return -ENOMEM;
     }
-    for (size_t i = 0; i < n_methods; i++) {
-        server->methods[i] = methods[i];
+    for (size_t i = 0; i < n_bindings; i++) {
+        server->bindings[i] = bindings[i];
     }
-    server->n_methods = n_methods;
+    server->n_bindings = n_bindings;
     return 0;
 }
 
@@ -327,8 +338,8 @@ static struct rpc_server *alloc_server(unsigned n_pollers)
 }
 
 int rpc_server_new(const struct rpc_guard *guard,
-                   const struct rpc_method *methods,
-                   size_t n_methods,
+                   const struct rpc_binding *bindings,
+                   size_t n_bindings,
                    unsigned n_pollers,
                    struct rpc_server **ret_server,
                    struct errmsg *msg)
@@ -358,7 +369,7 @@ int rpc_server_new(const struct rpc_guard *guard,
         rc = metric_table_new(&server->calls);
     }
     if (rc == 0) {
-        rc = copy_methods(server, methods, n_methods);
+        rc = copy_bindings(server, bindings, n_bindings);
     }
     for (unsigned i = 0; rc == 0 && i < n_pollers; i++) {
         rc = init_poller(server, &server->pollers[i]);
@@ -380,19 +391,19 @@ int rpc_server_new(const struct rpc_guard *guard,
 }
 
 int rpc_server_add_stream(struct rpc_server *server,
-                          const struct rpc_stream_method *method)
+                          const struct rpc_stream_binding *binding)
 {
     void *handle;
     int rc = 0;
 
     assert(!server->is_started);
-    handle = grpc_server_register_method(server->grpc, method->path, NULL,
-                                         GRPC_SRM_PAYLOAD_NONE, 0);
+    handle = grpc_server_register_method(server->grpc, binding->method->path,
+                                         NULL, GRPC_SRM_PAYLOAD_NONE, 0);
     if (handle == NULL) {
         return -EINVAL;
     }
     for (unsigned p = 0; rc == 0 && p < server->n_pollers; p++) {
-        rc = rpc_server_streams_add(server->streams, method, handle,
+        rc = rpc_server_streams_add(server->streams, binding, handle,
                                     server->pollers[p].cq);
     }
     return rc;
@@ -408,7 +419,7 @@ int rpc_server_start(struct rpc_server *server)
     for (unsigned p = 0; rc == 0 && p < server->n_pollers; p++) {
         struct poller *poller = &server->pollers[p];
 
-        for (size_t i = 0; rc == 0 && i <= server->n_methods; i++) {
+        for (size_t i = 0; rc == 0 && i <= server->n_bindings; i++) {
             rc = rpc_request_arm(&poller->lanes[i]);
         }
     }
@@ -553,7 +564,7 @@ void rpc_server_free(struct rpc_server *server)
     (void)pthread_cond_destroy(&server->idle);
     (void)pthread_mutex_destroy(&server->lock);
     free(server->pollers);
-    free(server->methods);
+    free(server->bindings);
     metric_table_free(server->calls);
     free(server);
 }

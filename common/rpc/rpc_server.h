@@ -14,6 +14,7 @@
 
 #include "common/buf.h"
 #include "common/err.h"
+#include "common/rpc/rpc_method.h"
 
 struct identity;
 struct metric_table;
@@ -26,12 +27,38 @@ struct rpc_request; /* one call being served; owned by the handler until
 
 typedef void rpc_handler(struct rpc_request *request, void *context);
 
-struct rpc_method {
-    const char *path; /* "/gabion.Block/PutBlock"; static */
-    const ProtobufCMessageDescriptor *request_type;
+struct rpc_binding {
+    const struct rpc_method *method; /* static */
     rpc_handler *handler;
     void *context; /* borrowed, for the handler */
 };
+
+#define RPC_BINDINGS_MAX 128u
+
+/* Collects the bindings of several modules for one server. Zero-initialize. */
+struct rpc_bindings {
+    struct rpc_binding items[RPC_BINDINGS_MAX];
+    size_t n;
+};
+
+void rpc_bind(struct rpc_bindings *bindings,
+              const struct rpc_method *method,
+              rpc_handler *handler,
+              void *context);
+
+/* Bind each method of a generated list, RPCS_OF_..., to its handler. */
+#define RPC_BIND_ALL(bindings, list, context) \
+    do {                                      \
+        list(RPC_BIND_ROW, bindings, context) \
+    } while (0)
+#define RPC_BIND_ROW(name, handler, bindings, context) \
+    rpc_bind(bindings, &(name), handler, context);
+
+/* Initialize an array, indexed by rpc_method.id, with the handlers of a list.
+ */
+#define RPC_HANDLERS(list)                  list(RPC_HANDLER_ROW, 0)
+#define RPC_HANDLER_ROW(name, handler, ...) RPC_HANDLER_AT(name##_ID, handler)
+#define RPC_HANDLER_AT(id, handler)         [id] = (handler),
 
 /* A server's listen address, identity and authorization callback. */
 struct rpc_guard {
@@ -40,19 +67,19 @@ struct rpc_guard {
      * called. */
     struct identity *identity;
 
-    /* Authorize `caller` for `method`, the path of an rpc_method or
-     * rpc_stream_method. It is called again every second while a stream
-     * delivers frames. Returns 0, or -EACCES or -ENOMEM with the reason in
-     * `why`, which is sent to the caller. Runs on a poller and must be short.
-     * If NULL, any peer may call any method, even without an identity. */
+    /* Authorize `caller` for `method`. It is called again every second while a
+     * stream delivers frames. Returns 0, or -EACCES or -ENOMEM with the reason
+     * in `why`, which is sent to the caller. Runs on a poller and must be
+     * short. If NULL, any peer may call any method, even without an identity.
+     */
     int (*admit)(void *context,
                  const struct rpc_caller *caller,
-                 const char *method,
+                 const struct rpc_method *method,
                  struct errmsg *why);
     void *context; /* borrowed, for `admit` */
 };
 
-/* Bind the guard's address and prepare to serve `methods` (copied). Nothing is
+/* Bind the guard's address and prepare to serve `bindings` (copied). Nothing is
  * served before rpc_server_start(). A port in use is an error, described in
  * `msg`. `n_pollers` threads poll and run handlers. One is best up to about two
  * cores; a second adds a wake-up to every small call.
@@ -64,8 +91,8 @@ struct rpc_guard {
  * Errors: -EADDRINUSE or another bind error, -EINVAL, -EPERM not loopback,
  * -ENOMEM */
 MUST_CHECK int rpc_server_new(const struct rpc_guard *guard,
-                              const struct rpc_method *methods,
-                              size_t n_methods,
+                              const struct rpc_binding *bindings,
+                              size_t n_bindings,
                               unsigned n_pollers,
                               struct rpc_server **ret_server,
                               struct errmsg *msg);
@@ -76,8 +103,8 @@ MUST_CHECK int rpc_server_new(const struct rpc_guard *guard,
  * frame, which identifies it, has been accepted. The next frame is not received
  * until `frame` returns, so a slow callback delays its client and the
  * poller. */
-struct rpc_stream_method {
-    const char *path; /* "/gabion.Raft/Messages"; static */
+struct rpc_stream_binding {
+    const struct rpc_method *method; /* static */
 
     /* Called when a stream is opened. Returning -EINVAL, -EACCES, -EAGAIN or
      * -ENOMEM rejects the stream, and no further callback runs for it. */
@@ -93,10 +120,10 @@ struct rpc_stream_method {
     void *context; /* borrowed, for opened */
 };
 
-/* Serve streams, too; before rpc_server_start(). `method` is copied.
+/* Serve streams, too; before rpc_server_start(). `binding` is copied.
  * Errors: -EINVAL a method twice; -ENOMEM */
 MUST_CHECK int rpc_server_add_stream(struct rpc_server *server,
-                                     const struct rpc_stream_method *method);
+                                     const struct rpc_stream_binding *binding);
 
 MUST_CHECK int rpc_server_start(struct rpc_server *server);
 
@@ -147,8 +174,8 @@ const ProtobufCMessage *rpc_request_message(const struct rpc_request *request);
 MUST_CHECK int rpc_request_caller(const struct rpc_request *request,
                                   struct rpc_caller *ret_caller);
 
-/* The path of its method. Static. */
-const char *rpc_request_method(const struct rpc_request *request);
+/* The method that was called. Static. */
+const struct rpc_method *rpc_request_method(const struct rpc_request *request);
 
 /* The server that received the request. */
 const struct rpc_server *rpc_request_server(const struct rpc_request *request);

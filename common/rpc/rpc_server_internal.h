@@ -17,7 +17,7 @@ void rpc_server_leave(struct rpc_server *server);
  * Errors: -EACCES, with the reason in `why` */
 MUST_CHECK int rpc_server_authorize(const struct rpc_server *server,
                                     grpc_call *call,
-                                    const char *method,
+                                    const struct rpc_method *method,
                                     struct errmsg *why);
 
 /* Like rpc_server_authorize(), for the caller of a unary request, which may
@@ -27,5 +27,6 @@ MUST_CHECK int rpc_server_authorize_request(const struct rpc_server *server,
                                             struct errmsg *why);
 
 /* The unary method with this path, borrowed, or NULL. */
-const struct rpc_method *rpc_server_find_method(const struct rpc_server *server,
-                                                const char *path);
+const struct rpc_binding *rpc_server_find_binding(
+    const struct rpc_server *server,
+    const char *path);

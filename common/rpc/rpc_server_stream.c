@@ -39,7 +39,7 @@ struct server_stream;
 struct stream_lane {
     struct stream_lane *next;           /* in the streams' list */
     struct rpc_server_streams *streams; /* borrowed */
-    struct rpc_stream_method method;
+    struct rpc_stream_binding binding;
     void *handle;              /* gRPC's name of the method */
     grpc_completion_queue *cq; /* borrowed */
     unsigned n_armed;
@@ -220,7 +220,7 @@ static int authorize(struct server_stream *stream)
     }
     stream->authorized_until_ms = now_ms + AUTHORIZED_MS;
     return rpc_server_authorize(lane->streams->server, stream->call,
-                                lane->method.path, &why);
+                                lane->binding.method, &why);
 }
 
 static bool enlist(struct server_stream *stream)
@@ -264,7 +264,7 @@ static void on_arrival(struct rpc_event *event, bool is_ok)
     await_close(stream);
     rc = authorize(stream);
     if (rc == 0) {
-        rc = lane->method.opened(lane->method.context, &stream->state);
+        rc = lane->binding.opened(lane->binding.context, &stream->state);
     }
     stream->is_opened = rc == 0;
     if (rc == 0) {
@@ -287,7 +287,7 @@ static void finish_batch(struct server_stream *stream)
     LIST_REMOVE(stream, link);
     (void)pthread_mutex_unlock(&lane->streams->lock);
     if (stream->is_opened) {
-        lane->method.closed(stream->state);
+        lane->binding.closed(stream->state);
     }
     grpc_call_unref(stream->call);
     free(stream);
@@ -299,7 +299,7 @@ static void finish_batch(struct server_stream *stream)
 /* Pass a frame to the method as contiguous bytes. */
 static int deliver(struct server_stream *stream, grpc_byte_buffer *frame)
 {
-    const struct rpc_stream_method *method = &stream->lane->method;
+    const struct rpc_stream_binding *binding = &stream->lane->binding;
     const grpc_slice_buffer *slices = &frame->data.raw.slice_buffer;
     grpc_byte_buffer_reader reader;
     grpc_slice whole;
@@ -310,17 +310,17 @@ static int deliver(struct server_stream *stream, grpc_byte_buffer *frame)
         return -EINVAL;
     }
     if (slices->count == 1) {
-        return method->frame(stream->state,
-                             GRPC_SLICE_START_PTR(slices->slices[0]),
-                             GRPC_SLICE_LENGTH(slices->slices[0]));
+        return binding->frame(stream->state,
+                              GRPC_SLICE_START_PTR(slices->slices[0]),
+                              GRPC_SLICE_LENGTH(slices->slices[0]));
     }
     if (grpc_byte_buffer_reader_init(&reader, frame) == 0) {
         return -EINVAL;
     }
     whole = grpc_byte_buffer_reader_readall(&reader);
     grpc_byte_buffer_reader_destroy(&reader);
-    rc = method->frame(stream->state, GRPC_SLICE_START_PTR(whole),
-                       GRPC_SLICE_LENGTH(whole));
+    rc = binding->frame(stream->state, GRPC_SLICE_START_PTR(whole),
+                        GRPC_SLICE_LENGTH(whole));
     grpc_slice_unref(whole);
     return rc;
 }
@@ -385,7 +385,7 @@ int rpc_server_streams_new(struct rpc_server *server,
 }
 
 int rpc_server_streams_add(struct rpc_server_streams *streams,
-                           const struct rpc_stream_method *method,
+                           const struct rpc_stream_binding *binding,
                            void *handle,
                            grpc_completion_queue *cq)
 {
@@ -395,7 +395,7 @@ int rpc_server_streams_add(struct rpc_server_streams *streams,
         return -ENOMEM;
     }
     lane->streams = streams;
-    lane->method = *method;
+    lane->binding = *binding;
     lane->handle = handle;
     lane->cq = cq;
     lane->next = streams->lanes;

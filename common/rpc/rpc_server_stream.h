@@ -12,10 +12,10 @@ MUST_CHECK int rpc_server_streams_new(struct rpc_server *server,
                                       grpc_server *grpc,
                                       struct rpc_server_streams **ret_streams);
 
-/* Serve `method`, registered as `handle`, on the poller of `cq`.
+/* Serve `binding`, registered as `handle`, on the poller of `cq`.
  * Errors: -ENOMEM */
 MUST_CHECK int rpc_server_streams_add(struct rpc_server_streams *streams,
-                                      const struct rpc_stream_method *method,
+                                      const struct rpc_stream_binding *binding,
                                       void *handle,
                                       grpc_completion_queue *cq);
 

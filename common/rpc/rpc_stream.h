@@ -36,7 +36,7 @@ void rpc_streams_free(struct rpc_streams *streams);
 
 struct rpc_stream_config {
     struct rpc_peer *peer; /* borrowed; the control channel is used */
-    const char *method;    /* "/gabion.Raft/Messages"; static */
+    const char *method;    /* its path; static */
     /* Maximum bytes queued; 0: 32 MiB. A frame sent on an idle stream may
      * exceed it. */
     size_t queue_max;

@@ -11,6 +11,7 @@
 #include "ctl/status/mount_list.h"
 #include "ctl/status/node_list.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define TIMEOUT_MS      3000
 #define ELECTION_MS     1000 /* how long an election may delay a sample */
@@ -31,10 +32,8 @@ static struct cluster_map *query_newer_map(const struct sampler *sampler,
                                            const char *address)
 {
     Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
-    struct rpc_call call = { .method = "/gabion.Cluster/GetMap",
+    struct rpc_call call = { RPC_CALL(rpc_cluster_get_map, &request),
                              .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type = &gabion__get_map_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + TIMEOUT_MS };
     struct cluster_map *map = NULL;
     struct rpc_peer *peer;
@@ -161,13 +160,10 @@ static int query_scrub(struct rpc_client *rpc, struct sample *sample)
             rpc_client_node(rpc, map->nodes[i].id, map->nodes[i].address,
                             &peer) == 0) {
             queries[i] = (struct scrub_query){
-                .call = { .method = "/gabion.Block/Scrub",
+                .call = { RPC_CALL(rpc_block_scrub, &request),
                           .lane = RPC_CONTROL,
-                          .request = &request.base,
-                          .reply_type = &gabion__scrub_reply__descriptor,
                           .deadline_ms = clock_mono_ms() + TIMEOUT_MS,
-                          .done = take_scrub,
-                          .context = &queries[i] },
+                          .done = take_scrub, .context = &queries[i] },
                 .sample = sample,
                 .node = &sample->nodes[i],
                 .n_open = &n_open,

@@ -9,6 +9,7 @@
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "ctl/util/shard_call.h"
+#include "proto/services.pb-c.h"
 
 #define POLL_NS 20000000
 
@@ -38,11 +39,10 @@ static int request_page(const struct comparison *comparison,
     request.shard = shard;
     request.listing = comparison->listing;
     request.after = after;
-    rc = shard_call(
-        comparison->rpc, comparison->map,
-        &(struct call_spec){ shard, "/gabion.Meta/ListCrossings", &request.base,
-                             &gabion__list_crossings_reply__descriptor },
-        &reply, comparison->msg);
+    rc = shard_call(comparison->rpc, comparison->map,
+                    &(struct call_spec){
+                        shard, RPC_CALL(rpc_meta_list_crossings, &request) },
+                    &reply, comparison->msg);
     if (rc != 0) {
         return rc;
     }
@@ -146,11 +146,10 @@ static int take_inode(const struct comparison *comparison, uint64_t ino)
     request.cluster = comparison->map->id;
     request.shard = shard;
     request.ino = ino;
-    rc = shard_call(comparison->rpc, comparison->map,
-                    &(struct call_spec){ shard, "/gabion.Meta/GetAttr",
-                                         &request.base,
-                                         &gabion__attr_reply__descriptor },
-                    &message, comparison->msg);
+    rc = shard_call(
+        comparison->rpc, comparison->map,
+        &(struct call_spec){ shard, RPC_CALL(rpc_meta_get_attr, &request) },
+        &message, comparison->msg);
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }

@@ -11,6 +11,7 @@
 #include "common/array.h"
 #include "common/feature.h"
 #include "ctl/util/shard_call.h"
+#include "proto/services.pb-c.h"
 
 #define ROOT_INO 1u
 
@@ -170,8 +171,7 @@ static int find_extents(struct finder *finder,
 
         rc = call_shard(finder,
                         &(struct call_spec){
-                            shard, "/gabion.Meta/FindExtents", &request.base,
-                            &gabion__find_extents_reply__descriptor },
+                            shard, RPC_CALL(rpc_meta_find_extents, &request) },
                         &message);
         if (rc != 0) {
             return rc;
@@ -247,9 +247,8 @@ static int get_parent(struct finder *finder, uint64_t ino, uint64_t *ret_parent)
     request.ino = ino;
     request.snapshot = finder->snapshot;
     rc = call_shard(finder,
-                    &(struct call_spec){ request.shard, "/gabion.Meta/GetAttr",
-                                         &request.base,
-                                         &gabion__attr_reply__descriptor },
+                    &(struct call_spec){
+                        request.shard, RPC_CALL(rpc_meta_get_attr, &request) },
                     &message);
     if (rc != 0) {
         return rc == -EXDEV ? -ENOENT : rc;
@@ -311,12 +310,11 @@ static int get_name(struct finder *finder,
         const Gabion__ReadDirReply *reply;
         ProtobufCMessage *message;
 
-        rc =
-            call_shard(finder,
-                       &(struct call_spec){
-                           request.shard, "/gabion.Meta/ReadDir", &request.base,
-                           &gabion__read_dir_reply__descriptor },
-                       &message);
+        rc = call_shard(
+            finder,
+            &(struct call_spec){ request.shard,
+                                 RPC_CALL(rpc_meta_read_dir, &request) },
+            &message);
         if (rc != 0) {
             return rc;
         }
@@ -413,11 +411,10 @@ static int find_names(struct finder *finder,
         const Gabion__FindNamesReply *reply;
         ProtobufCMessage *message;
 
-        rc = call_shard(
-            finder,
-            &(struct call_spec){ shard, "/gabion.Meta/FindNames", &request.base,
-                                 &gabion__find_names_reply__descriptor },
-            &message);
+        rc = call_shard(finder,
+                        &(struct call_spec){
+                            shard, RPC_CALL(rpc_meta_find_names, &request) },
+                        &message);
         if (rc != 0) {
             return rc;
         }

@@ -12,6 +12,7 @@
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define POLL_NS 100000000
 
@@ -34,12 +35,10 @@ static int ask(struct rpc_client *rpc,
     request.cluster = map->id;
     request.shard = shard->id;
     request.check = check;
-    rc = node_call(rpc, node,
-                   &(struct call_spec){
-                       .method = "/gabion.Meta/CheckShard",
-                       .request = &request.base,
-                       .reply_type = &gabion__check_shard_reply__descriptor },
-                   &reply);
+    rc = node_call(
+        rpc, node,
+        &(struct call_spec){ RPC_CALL(rpc_meta_check_shard, &request) },
+        &reply);
     *ret_reply = (Gabion__CheckShardReply *)reply;
     return rc;
 }

@@ -21,6 +21,7 @@
 #include "ctl/util/shard_call.h"
 #include "ctl/util/size_text.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define PAGE 1024u /* objects that are checked together; at most FIND_MAX */
 
@@ -119,8 +120,7 @@ static int list_page(struct fsck *fsck,
     }
     rc = shard_call(
         fsck->rpc, fsck->map,
-        &(struct call_spec){ shard, "/gabion.Meta/ListObjects", &request.base,
-                             &gabion__list_objects_reply__descriptor },
+        &(struct call_spec){ shard, RPC_CALL(rpc_meta_list_objects, &request) },
         &message, &fsck->msg);
     if (rc != 0) {
         return rc;
@@ -258,13 +258,10 @@ static void report_block(const struct fsck *fsck, const struct bad_block *block)
     key.index = block->key.index;
     request.cluster = fsck->map->id;
     request.key = &key;
-    if (node != NULL &&
-        node_call(fsck->rpc, node,
-                  &(struct call_spec){
-                      .method = "/gabion.Block/VerifyBlock",
-                      .request = &request.base,
-                      .reply_type = &gabion__verify_block_reply__descriptor },
-                  &reply) == 0) {
+    if (node != NULL && node_call(fsck->rpc, node,
+                                  &(struct call_spec){ RPC_CALL(
+                                      rpc_block_verify_block, &request) },
+                                  &reply) == 0) {
         protobuf_c_message_free_unpacked(reply, NULL);
     }
 }

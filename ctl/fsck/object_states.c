@@ -5,6 +5,7 @@
 #include <inttypes.h>
 
 #include "ctl/util/shard_call.h"
+#include "proto/services.pb-c.h"
 
 /* A borrower reports whether it uses an object under any loan number. */
 #define ANY_LOAN 1u
@@ -14,9 +15,9 @@ static int call(const struct object_states *query,
                 struct errmsg *msg)
 {
     Gabion__JudgeObjectsRequest request = GABION__JUDGE_OBJECTS_REQUEST__INIT;
-    const struct call_spec spec = { query->shard, "/gabion.Meta/JudgeObjects",
-                                    &request.base,
-                                    &gabion__judge_objects_reply__descriptor };
+    const struct call_spec spec = {
+        query->shard, RPC_CALL(rpc_meta_judge_objects, &request)
+    };
     Gabion__HeldObject held[CLASSIFY_OBJECTS_MAX];
     Gabion__HeldObject *pointers[CLASSIFY_OBJECTS_MAX];
     uint8_t ids[CLASSIFY_OBJECTS_MAX][OBJECT_ID_SIZE];

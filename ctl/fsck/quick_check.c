@@ -4,6 +4,7 @@
 
 #include "ctl/util/shard_call.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 
 /* One request, which is sent to all nodes. */
 struct query {
@@ -53,9 +54,7 @@ static bool query_node(struct query *query,
 
     if (node_call(rpc, node,
                   &(struct call_spec){
-                      .method = "/gabion.Block/CheckObjects",
-                      .request = &query->request.base,
-                      .reply_type = &gabion__check_objects_reply__descriptor },
+                      RPC_CALL(rpc_block_check_objects, &query->request) },
                   &message) != 0) {
         return false;
     }

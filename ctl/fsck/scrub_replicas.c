@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define POLL_NS 100000000
 
@@ -29,9 +30,7 @@ static Gabion__CompareReplicasReply *query(const struct scope *scope,
     Gabion__CompareReplicasRequest request =
         GABION__COMPARE_REPLICAS_REQUEST__INIT;
     const struct call_spec spec = {
-        .method = "/gabion.Meta/CompareReplicas",
-        .request = &request.base,
-        .reply_type = &gabion__compare_replicas_reply__descriptor,
+        RPC_CALL(rpc_meta_compare_replicas, &request),
     };
     Gabion__CompareReplicasReply *reply;
     ProtobufCMessage *message;

@@ -9,6 +9,7 @@
 #include "cluster/calls/leader_call.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/size_text.h"
+#include "proto/services.pb-c.h"
 
 /* Two heartbeats are overdue, or one of an idle mount. */
 #define UNRESPONSIVE_MS 7000u
@@ -54,9 +55,7 @@ int mount_list_fetch(struct rpc_client *rpc,
     const struct leader_call call = {
         .rpc = rpc,
         .map = map,
-        .method = "/gabion.Meta/ListMounts",
-        .request = &request.base,
-        .reply_type = &gabion__list_mounts_reply__descriptor,
+        RPC_CALL(rpc_meta_list_mounts, &request),
         .deadline_ms = deadline_ms,
     };
     Gabion__ListMountsReply *list;

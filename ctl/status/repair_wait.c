@@ -13,6 +13,7 @@
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define STATS_TIMEOUT_MS 3000
 #define POLL_NS          500000000
@@ -49,9 +50,8 @@ static void request_pass(struct waiter *waiter,
     request.cluster = waiter->map->id;
     request.shard = shard->id;
     if (shard_call(waiter->rpc, waiter->map,
-                   &(struct call_spec){ shard->id, "/gabion.Meta/Repair",
-                                        &request.base,
-                                        &gabion__repair_reply__descriptor },
+                   &(struct call_spec){ shard->id,
+                                        RPC_CALL(rpc_meta_repair, &request) },
                    &reply, NULL) == 0) {
         *pending =
             (struct pass_request){ shard->leader->term,

@@ -18,6 +18,7 @@
 #include "ctl/status/status_space.h"
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define MEMBERS_MAX 15u /* of a group */
 #define RETRY_MS    100 /* between queries during an election */
@@ -217,17 +218,15 @@ static int start_query(struct query *query,
         gabion__node_stats_request__init(&query->node_request);
         query->node_request.cluster = map->id;
         query->node_request.callers = true;
-        call->method = "/gabion.Block/NodeStats";
+        call->method = &rpc_block_node_stats;
         call->request = &query->node_request.base;
-        call->reply_type = &gabion__node_stats_reply__descriptor;
     } else {
         gabion__shard_stats_request__init(&query->shard_request);
         query->shard_request.cluster = map->id;
         query->shard_request.shard = query->shard;
         query->shard_request.margin_groups = true;
-        call->method = "/gabion.Meta/ShardStats";
+        call->method = &rpc_meta_shard_stats;
         call->request = &query->shard_request.base;
-        call->reply_type = &gabion__shard_stats_reply__descriptor;
     }
     ++*query->n_open;
     query->sent_ns = clock_boot_ns();

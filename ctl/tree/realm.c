@@ -7,6 +7,7 @@
 #include "cluster/meta/ino.h"
 #include "ctl/util/shard_call.h"
 #include "ctl/util/shard_session.h"
+#include "proto/services.pb-c.h"
 
 #define ROOT_INO UINT64_C(1)
 
@@ -41,9 +42,7 @@ static int look_up(struct rpc_client *rpc,
     Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
     struct call_spec spec = {
         .shard = map->slot_shard[ino_slot(place->parent)],
-        .method = "/gabion.Meta/Lookup",
-        .request = &request.base,
-        .reply_type = &gabion__attr_reply__descriptor,
+        RPC_CALL(rpc_meta_lookup, &request),
     };
     ProtobufCMessage *reply = NULL;
     int rc;

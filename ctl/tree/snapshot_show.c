@@ -9,6 +9,7 @@
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/size_text.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define CALL_MS   1000
 #define LEADER_MS 4000
@@ -37,10 +38,7 @@ int snapshot_space_read(const struct tree_call *call,
                         struct errmsg *msg)
 {
     Gabion__ReadHistoryRequest request = GABION__READ_HISTORY_REQUEST__INIT;
-    struct shard_round round = { .method = "/gabion.Meta/ReadHistory",
-                                 .request = &request.base,
-                                 .reply_type =
-                                     &gabion__read_history_reply__descriptor,
+    struct shard_round round = { RPC_CALL(rpc_meta_read_history, &request),
                                  .attempt_ms = CALL_MS,
                                  .search_ms = LEADER_MS };
 

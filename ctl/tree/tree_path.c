@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/config.h"
 #include "ctl/util/shard_call.h"
+#include "proto/services.pb-c.h"
 
 #define ROOT_INO     UINT64_C(1)
 #define PAGE_ENTRIES 4096u
@@ -31,9 +32,8 @@ static int look_up(const struct walk *walk,
                    struct tree_path *found)
 {
     Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
-    const struct inode_spec spec = { parent, "/gabion.Meta/Lookup",
-                                     &request.base,
-                                     &gabion__attr_reply__descriptor };
+    const struct inode_spec spec = { parent,
+                                     RPC_CALL(rpc_meta_lookup, &request) };
     ProtobufCMessage *reply = NULL;
     const Gabion__Attr *attr;
     int rc;
@@ -198,9 +198,8 @@ static int prepend_name(const struct walk *walk,
                         char path[PATH_MAX])
 {
     Gabion__ReadDirRequest request = GABION__READ_DIR_REQUEST__INIT;
-    const struct inode_spec spec = { parent, "/gabion.Meta/ReadDir",
-                                     &request.base,
-                                     &gabion__read_dir_reply__descriptor };
+    const struct inode_spec spec = { parent,
+                                     RPC_CALL(rpc_meta_read_dir, &request) };
     bool is_last = false;
     int rc = -ENOENT;
 

@@ -16,6 +16,7 @@
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
+#include "proto/services.pb-c.h"
 
 #define ROOT_INO UINT64_C(1)
 
@@ -52,13 +53,10 @@ static int change_client(const struct tree_call *call,
                          const Gabion__ChangeClientRequest *request,
                          struct errmsg *msg)
 {
-    struct leader_call leader = {
-        .rpc = call->rpc,
-        .map = call->map,
-        .method = "/gabion.Cluster/ChangeClient",
-        .request = &request->base,
-        .reply_type = &gabion__change_client_reply__descriptor
-    };
+    struct leader_call leader = { .rpc = call->rpc,
+                                  .map = call->map,
+                                  RPC_CALL(rpc_cluster_change_client,
+                                           request) };
     ProtobufCMessage *reply = NULL;
     int rc = map_change(&leader, &reply, msg);
 

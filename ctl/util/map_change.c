@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
+#include "proto/services.pb-c.h"
 
 #define CALL_MS  15000
 #define PAUSE_MS 200 /* before a retry */
@@ -23,10 +24,8 @@ static uint64_t query_version(struct rpc_client *rpc,
                               uint32_t wait_ms)
 {
     Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
-    struct rpc_call call = { .method = "/gabion.Cluster/GetMap",
+    struct rpc_call call = { RPC_CALL(rpc_cluster_get_map, &request),
                              .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type = &gabion__get_map_reply__descriptor,
                              .deadline_ms =
                                  clock_mono_ms() + wait_ms + REPLY_MS };
     struct rpc_peer *peer;
@@ -136,10 +135,7 @@ int map_change_administer(struct rpc_client *rpc,
 {
     struct leader_call call = { .rpc = rpc,
                                 .map = map,
-                                .method = "/gabion.Cluster/Administer",
-                                .request = &request->base,
-                                .reply_type =
-                                    &gabion__administer_reply__descriptor };
+                                RPC_CALL(rpc_cluster_administer, request) };
     ProtobufCMessage *reply = NULL;
     int rc = map_change_check_level(map, msg);
 

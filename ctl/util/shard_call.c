@@ -9,6 +9,7 @@
 #include "cluster/snapshot/snapshot_client.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
+#include "proto/services.pb-c.h"
 
 /* Longer than an election. */
 #define CALL_TIMEOUT_MS 10000
@@ -30,7 +31,6 @@ int shard_call(struct rpc_client *rpc,
                                 .shard = spec->shard,
                                 .method = spec->method,
                                 .request = spec->request,
-                                .reply_type = spec->reply_type,
                                 .deadline_ms =
                                     clock_mono_ms() + CALL_TIMEOUT_MS };
     const char *detail;
@@ -64,9 +64,7 @@ static bool has_leader(struct rpc_client *rpc,
         .rpc = rpc,
         .map = map,
         .shard = shard,
-        .method = SNAPSHOT_LIST_METHOD,
-        .request = &request.base,
-        .reply_type = &gabion__list_snapshots_reply__descriptor,
+        RPC_CALL(rpc_meta_list_snapshots, &request),
         .deadline_ms = clock_mono_ms() + PROBE_MS
     };
     ProtobufCMessage *reply = NULL;
@@ -95,8 +93,7 @@ int inode_call(struct rpc_client *rpc,
 
     for (;;) {
         const struct call_spec call = { map->slot_shard[ino_slot(spec->ino)],
-                                        spec->method, spec->request,
-                                        spec->reply_type };
+                                        spec->method, spec->request };
         int rc;
 
         leader_call_address(spec->request, map, call.shard);
@@ -127,7 +124,6 @@ int node_call(struct rpc_client *rpc,
     struct rpc_call call = { .method = spec->method,
                              .lane = RPC_CONTROL,
                              .request = spec->request,
-                             .reply_type = spec->reply_type,
                              .deadline_ms = clock_mono_ms() + CALL_TIMEOUT_MS };
     struct rpc_peer *peer;
     int rc = rpc_client_node(rpc, node->id, node->address, &peer);

@@ -9,9 +9,8 @@
 
 struct call_spec {
     uint32_t shard; /* node_call() does not need it */
-    const char *method;
+    const struct rpc_method *method;
     const ProtobufCMessage *request; /* borrowed, with cluster and shard */
-    const ProtobufCMessageDescriptor *reply_type;
 };
 
 /* Call the leader of the shard. On success `*ret_reply` reports no error, and
@@ -27,9 +26,8 @@ MUST_CHECK int shard_call(struct rpc_client *rpc,
 
 struct inode_spec {
     uint64_t ino;
-    const char *method;
+    const struct rpc_method *method;
     ProtobufCMessage *request; /* borrowed; gets its cluster and shard */
-    const ProtobufCMessageDescriptor *reply_type;
 };
 
 /* Like shard_call(), to the shard of an inode, also if its slot has moved since

@@ -5,6 +5,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "ctl/util/shard_call.h"
+#include "proto/services.pb-c.h"
 
 int shard_session_submit_all(struct shard_session *session,
                              Gabion__Op **ops,
@@ -15,9 +16,7 @@ int shard_session_submit_all(struct shard_session *session,
     Gabion__SubmitRequest request = GABION__SUBMIT_REQUEST__INIT;
     struct call_spec spec = {
         .shard = session->shard,
-        .method = "/gabion.Meta/Submit",
-        .request = &request.base,
-        .reply_type = &gabion__submit_reply__descriptor,
+        RPC_CALL(rpc_meta_submit, &request),
     };
     ProtobufCMessage *message = NULL;
     int rc;

@@ -28,7 +28,7 @@ struct access {
 /* rpc_guard.admit; the context is a struct access. */
 MUST_CHECK int access_admit(void *context,
                             const struct rpc_caller *caller,
-                            const char *method,
+                            const struct rpc_method *method,
                             struct errmsg *why);
 
 /* Wraps the handler of a method. */
@@ -38,13 +38,13 @@ struct access_wrapper {
     void *context;
 };
 
-/* Wrap the handler of `method`. Each request is first authorized against its
+/* Wrap the handler of `binding`. Each request is first authorized against its
  * client's confinement (storaged/access/authorize.h),
  * then delayed if the client has rate limits (storaged/access/throttle.h). For
  * servers that have an identity. `ret_wrapper` must live as long as the method;
  * it is unused for methods that no client may call. */
 void access_wrap_method(struct access *access,
-                        struct rpc_method *method,
+                        struct rpc_binding *binding,
                         struct access_wrapper *ret_wrapper);
 
 /* If the request would change the cluster, log its caller. The handler calls

@@ -13,6 +13,7 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/state/map_tracker.h"
 
 #define WAITING_MAX 64u
@@ -85,9 +86,7 @@ static int call_leader(struct admin_recorder *recorder,
     const struct leader_call call = {
         .rpc = recorder->rpc,
         .map = map,
-        .method = "/gabion.Cluster/Administer",
-        .request = &request.base,
-        .reply_type = &gabion__administer_reply__descriptor,
+        RPC_CALL(rpc_cluster_administer, &request),
         .deadline_ms = clock_mono_ms() + CALL_MS,
         .should_abort = should_abort,
         .context = &recorder->worker,

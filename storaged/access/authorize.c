@@ -9,6 +9,7 @@
 #include "cluster/meta/op_table.h"
 #include "cluster/meta/root_only.h"
 #include "cluster/meta/session_number.h"
+#include "proto/services.pb-c.h"
 #include "proto/snapshot.pb-c.h"
 #include "storaged/access/authorize_usage.h"
 
@@ -286,11 +287,9 @@ static int check_op(const struct authorizer *authorizer,
 
 /* The request is validated first, so that its ops are safe to inspect. */
 static int check_submit(const struct authorizer *authorizer,
-                        const ProtobufCMessage *message,
+                        const Gabion__SubmitRequest *request,
                         struct errmsg *why)
 {
-    const Gabion__SubmitRequest *request =
-        (const Gabion__SubmitRequest *)message;
     int rc = 0;
 
     if (validate_submit(request, why) != 0) {
@@ -314,11 +313,9 @@ static int check_submit(const struct authorizer *authorizer,
 /* ------------------------------------------------------------------ queries */
 
 static int check_lookup(const struct authorizer *authorizer,
-                        const ProtobufCMessage *message,
+                        const Gabion__LookupRequest *request,
                         struct errmsg *why)
 {
-    const Gabion__LookupRequest *request =
-        (const Gabion__LookupRequest *)message;
     bool is_up =
         request->name.len == 2 && memcmp(request->name.data, "..", 2) == 0;
     int rc = check_session(authorizer, request->session, why);
@@ -335,11 +332,9 @@ static int check_lookup(const struct authorizer *authorizer,
 }
 
 static int check_get_attr(const struct authorizer *authorizer,
-                          const ProtobufCMessage *message,
+                          const Gabion__GetAttrRequest *request,
                           struct errmsg *why)
 {
-    const Gabion__GetAttrRequest *request =
-        (const Gabion__GetAttrRequest *)message;
     int rc = check_session(authorizer, request->session, why);
 
     if (rc == 0) {
@@ -349,11 +344,9 @@ static int check_get_attr(const struct authorizer *authorizer,
 }
 
 static int check_read_dir(const struct authorizer *authorizer,
-                          const ProtobufCMessage *message,
+                          const Gabion__ReadDirRequest *request,
                           struct errmsg *why)
 {
-    const Gabion__ReadDirRequest *request =
-        (const Gabion__ReadDirRequest *)message;
     int rc = check_session(authorizer, request->session, why);
 
     if (rc == 0) {
@@ -363,19 +356,16 @@ static int check_read_dir(const struct authorizer *authorizer,
 }
 
 static int check_read_link(const struct authorizer *authorizer,
-                           const ProtobufCMessage *message,
+                           const Gabion__ReadLinkRequest *request,
                            struct errmsg *why)
 {
-    return check_ino(authorizer,
-                     ((const Gabion__ReadLinkRequest *)message)->ino, why);
+    return check_ino(authorizer, request->ino, why);
 }
 
 static int check_get_xattr(const struct authorizer *authorizer,
-                           const ProtobufCMessage *message,
+                           const Gabion__GetXattrRequest *request,
                            struct errmsg *why)
 {
-    const Gabion__GetXattrRequest *request =
-        (const Gabion__GetXattrRequest *)message;
     int rc = check_session(authorizer, request->session, why);
 
     if (rc == 0) {
@@ -385,11 +375,9 @@ static int check_get_xattr(const struct authorizer *authorizer,
 }
 
 static int check_get_layout(const struct authorizer *authorizer,
-                            const ProtobufCMessage *message,
+                            const Gabion__GetLayoutRequest *request,
                             struct errmsg *why)
 {
-    const Gabion__GetLayoutRequest *request =
-        (const Gabion__GetLayoutRequest *)message;
     int rc = check_ino(authorizer, request->ino, why);
 
     if (rc == 0 && request->session != 0) {
@@ -401,11 +389,9 @@ static int check_get_layout(const struct authorizer *authorizer,
 }
 
 static int check_inspect(const struct authorizer *authorizer,
-                         const ProtobufCMessage *message,
+                         const Gabion__InspectRequest *request,
                          struct errmsg *why)
 {
-    const Gabion__InspectRequest *request =
-        (const Gabion__InspectRequest *)message;
     int rc = check_session(authorizer, request->session, why);
 
     for (size_t i = 0; i < request->n_query && rc == 0; i++) {
@@ -420,11 +406,9 @@ static int check_inspect(const struct authorizer *authorizer,
 }
 
 static int check_list_by_name(const struct authorizer *authorizer,
-                              const ProtobufCMessage *message,
+                              const Gabion__ListByNameRequest *request,
                               struct errmsg *why)
 {
-    const Gabion__ListByNameRequest *request =
-        (const Gabion__ListByNameRequest *)message;
     int rc = check_session(authorizer, request->session, why);
 
     return rc != 0 ? rc : check_ino(authorizer, request->ino, why);
@@ -432,11 +416,11 @@ static int check_list_by_name(const struct authorizer *authorizer,
 
 /* The reply is filtered. Like squashing, this changes the request. */
 static int check_list_snapshots(const struct authorizer *authorizer,
-                                const ProtobufCMessage *message,
+                                const Gabion__ListSnapshotsRequest *message,
                                 struct errmsg *why)
 {
     union {
-        const ProtobufCMessage *message;
+        const Gabion__ListSnapshotsRequest *message;
         Gabion__ListSnapshotsRequest *list;
     } request = { message };
 
@@ -446,11 +430,9 @@ static int check_list_snapshots(const struct authorizer *authorizer,
 }
 
 static int check_find_lock(const struct authorizer *authorizer,
-                           const ProtobufCMessage *message,
+                           const Gabion__FindLockRequest *request,
                            struct errmsg *why)
 {
-    const Gabion__FindLockRequest *request =
-        (const Gabion__FindLockRequest *)message;
     int rc = check_session(authorizer, request->session, why);
 
     return rc != 0 || request->lock == NULL
@@ -459,11 +441,9 @@ static int check_find_lock(const struct authorizer *authorizer,
 }
 
 static int check_heartbeat(const struct authorizer *authorizer,
-                           const ProtobufCMessage *message,
+                           const Gabion__HeartbeatRequest *request,
                            struct errmsg *why)
 {
-    const Gabion__HeartbeatRequest *request =
-        (const Gabion__HeartbeatRequest *)message;
     int rc = check_session(authorizer, request->session, why);
 
     return rc != 0
@@ -472,35 +452,29 @@ static int check_heartbeat(const struct authorizer *authorizer,
 }
 
 static int check_node_heartbeat(const struct authorizer *authorizer,
-                                const ProtobufCMessage *message,
+                                const Gabion__NodeHeartbeatRequest *request,
                                 struct errmsg *why)
 {
-    const Gabion__NodeHeartbeatRequest *request =
-        (const Gabion__NodeHeartbeatRequest *)message;
     int rc = 0;
 
     for (size_t i = 0; i < request->n_shard && rc == 0; i++) {
-        rc = check_heartbeat(authorizer, &request->shard[i]->base, why);
+        rc = check_heartbeat(authorizer, request->shard[i], why);
     }
     return rc;
 }
 
 static int check_await(const struct authorizer *authorizer,
-                       const ProtobufCMessage *message,
+                       const Gabion__AwaitRecallRequest *request,
                        struct errmsg *why)
 {
-    return check_session(authorizer,
-                         ((const Gabion__AwaitRecallRequest *)message)->session,
-                         why);
+    return check_session(authorizer, request->session, why);
 }
 
 static int check_renew_shares(const struct authorizer *authorizer,
-                              const ProtobufCMessage *message,
+                              const Gabion__RenewSharesRequest *request,
                               struct errmsg *why)
 {
-    return check_session(authorizer,
-                         ((const Gabion__RenewSharesRequest *)message)->session,
-                         why);
+    return check_session(authorizer, request->session, why);
 }
 
 /* ------------------------------------------------------------------- blocks */
@@ -514,11 +488,9 @@ static int check_read_key(const struct authorizer *authorizer,
 }
 
 static int check_get_block(const struct authorizer *authorizer,
-                           const ProtobufCMessage *message,
+                           const Gabion__GetBlockRequest *request,
                            struct errmsg *why)
 {
-    const Gabion__GetBlockRequest *request =
-        (const Gabion__GetBlockRequest *)message;
     int rc = check_read_key(authorizer, request->key, why);
 
     for (size_t i = 0; i < request->n_more && rc == 0; i++) {
@@ -528,11 +500,9 @@ static int check_get_block(const struct authorizer *authorizer,
 }
 
 static int check_put_block(const struct authorizer *authorizer,
-                           const ProtobufCMessage *message,
+                           const Gabion__PutBlockRequest *request,
                            struct errmsg *why)
 {
-    const Gabion__PutBlockRequest *request =
-        (const Gabion__PutBlockRequest *)message;
     int rc = check_writer(authorizer, why);
 
     if (rc == 0 && request->makes_room) {
@@ -545,28 +515,28 @@ static int check_put_block(const struct authorizer *authorizer,
 }
 
 static int check_pack_file(const struct authorizer *authorizer,
-                           const ProtobufCMessage *message,
+                           const Gabion__PackFileRequest *request,
                            struct errmsg *why)
 {
-    uint64_t ino = ((const Gabion__PackFileRequest *)message)->ino;
+    uint64_t ino = request->ino;
     int rc = check_writer(authorizer, why);
 
     return rc != 0 ? rc : check_ino(authorizer, ino, why);
 }
 
 static int check_admit_policy(const struct authorizer *authorizer,
-                              const ProtobufCMessage *message,
+                              const void *request,
                               struct errmsg *why)
 {
-    (void)message;
+    (void)request;
     return check_writer(authorizer, why);
 }
 
 static int check_get_key(const struct authorizer *authorizer,
-                         const ProtobufCMessage *message,
+                         const Gabion__GetKeyRequest *request,
                          struct errmsg *why)
 {
-    uint32_t realm = ((const Gabion__GetKeyRequest *)message)->realm;
+    uint32_t realm = request->realm;
 
     if (has_realm(authorizer, realm)) {
         return 0;
@@ -580,61 +550,29 @@ static int check_get_key(const struct authorizer *authorizer,
 
 /* For requests that reveal nothing about files. */
 static int check_nothing(const struct authorizer *authorizer,
-                         const ProtobufCMessage *message,
+                         const void *request,
                          struct errmsg *why)
 {
     (void)authorizer;
-    (void)message;
+    (void)request;
     (void)why;
     return 0;
 }
 
-/* All request types that mounts send. */
-static const struct {
-    const ProtobufCMessageDescriptor *type;
-    int (*check)(const struct authorizer *authorizer,
-                 const ProtobufCMessage *message,
-                 struct errmsg *why);
-} checks[] = {
-    { &gabion__get_block_request__descriptor, check_get_block },
-    { &gabion__put_block_request__descriptor, check_put_block },
-    { &gabion__sync_blocks_request__descriptor, check_nothing },
-    { &gabion__submit_request__descriptor, check_submit },
-    { &gabion__lookup_request__descriptor, check_lookup },
-    { &gabion__get_attr_request__descriptor, check_get_attr },
-    { &gabion__get_layout_request__descriptor, check_get_layout },
-    { &gabion__pack_file_request__descriptor, check_pack_file },
-    { &gabion__read_dir_request__descriptor, check_read_dir },
-    { &gabion__read_link_request__descriptor, check_read_link },
-    { &gabion__get_xattr_request__descriptor, check_get_xattr },
-    { &gabion__inspect_request__descriptor, check_inspect },
-    { &gabion__list_by_name_request__descriptor, check_list_by_name },
-    { &gabion__list_snapshots_request__descriptor, check_list_snapshots },
-    { &gabion__find_lock_request__descriptor, check_find_lock },
-    { &gabion__heartbeat_request__descriptor, check_heartbeat },
-    { &gabion__node_heartbeat_request__descriptor, check_node_heartbeat },
-    { &gabion__await_recall_request__descriptor, check_await },
-    { &gabion__renew_shares_request__descriptor, check_renew_shares },
-    { &gabion__shard_stats_request__descriptor, check_nothing },
-    { &gabion__allowance_request__descriptor, authorize_allowance },
-    { &gabion__ancestors_request__descriptor, authorize_ancestors },
-    { &gabion__usage_request__descriptor, authorize_usage },
-    { &gabion__node_stats_request__descriptor, check_nothing },
-    { &gabion__get_map_request__descriptor, check_nothing },
-    { &gabion__admit_policy_request__descriptor, check_admit_policy },
-    { &gabion__renew_request__descriptor, check_nothing },
-    { &gabion__get_key_request__descriptor, check_get_key },
-};
-
 int authorize_request(const struct authorizer *authorizer,
+                      const struct rpc_method *method,
                       const ProtobufCMessage *request,
                       struct errmsg *why)
 {
-    for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
-        if (checks[i].type == request->descriptor) {
-            return checks[i].check(authorizer, request, why);
-        }
+#define CONFINE(name, confine, cost) \
+    case name##_ID:                  \
+        return confine(authorizer, (const name##_REQUEST *)request, why);
+
+    switch (method->id) {
+        RPCS_FOR_MOUNTS(CONFINE)
+    default:
+        errmsg_set(why,
+                   "this request type is not allowed for confined clients");
+        return -EACCES;
     }
-    errmsg_set(why, "this request type is not allowed for confined clients");
-    return -EACCES;
 }

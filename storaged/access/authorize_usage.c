@@ -34,20 +34,16 @@ static int require(bool is_allowed, struct errmsg *why)
 }
 
 int authorize_ancestors(const struct authorizer *authorizer,
-                        const ProtobufCMessage *message,
+                        const Gabion__AncestorsRequest *request,
                         struct errmsg *why)
 {
-    const Gabion__AncestorsRequest *request =
-        (const Gabion__AncestorsRequest *)message;
-
     return require(is_inside_or_around(authorizer, request->ino), why);
 }
 
 int authorize_usage(const struct authorizer *authorizer,
-                    const ProtobufCMessage *message,
+                    const Gabion__UsageRequest *request,
                     struct errmsg *why)
 {
-    const Gabion__UsageRequest *request = (const Gabion__UsageRequest *)message;
     bool is_allowed =
         !request->audits &&
         (request->parent == 0 || is_inside(authorizer, request->parent));
@@ -68,11 +64,9 @@ static bool is_inquiry(const Gabion__AllowanceClaim *claim)
 }
 
 int authorize_allowance(const struct authorizer *authorizer,
-                        const ProtobufCMessage *message,
+                        const Gabion__AllowanceRequest *request,
                         struct errmsg *why)
 {
-    const Gabion__AllowanceRequest *request =
-        (const Gabion__AllowanceRequest *)message;
     bool is_allowed =
         session_number_client(request->session) == authorizer->confines->number;
 

@@ -6,11 +6,11 @@
 #include "storaged/access/authorize.h"
 
 MUST_CHECK int authorize_ancestors(const struct authorizer *authorizer,
-                                   const ProtobufCMessage *message,
+                                   const Gabion__AncestorsRequest *request,
                                    struct errmsg *why);
 MUST_CHECK int authorize_usage(const struct authorizer *authorizer,
-                               const ProtobufCMessage *message,
+                               const Gabion__UsageRequest *request,
                                struct errmsg *why);
 MUST_CHECK int authorize_allowance(const struct authorizer *authorizer,
-                                   const ProtobufCMessage *message,
+                                   const Gabion__AllowanceRequest *request,
                                    struct errmsg *why);

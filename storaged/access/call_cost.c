@@ -1,11 +1,12 @@
 #include "storaged/access/call_cost.h"
 
-#include <stdbool.h>
 #include <stddef.h>
 
 #include "cluster/meta/op.h"
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
+#include "proto/snapshot.pb-c.h"
 #include "proto/usage.pb-c.h"
 
 /* Count the bytes of inline data, which is stored in the shard. */
@@ -44,69 +45,67 @@ static struct call_cost cost_of_submit(const Gabion__SubmitRequest *request)
     return cost;
 }
 
-static struct call_cost cost_of_get(const Gabion__GetBlockRequest *request,
-                                    uint32_t k)
+static struct call_cost cost_of_get(const Gabion__GetBlockRequest *request)
 {
     uint64_t bytes = request->length;
 
     for (size_t i = 0; i < request->n_more; i++) {
         bytes += request->more[i]->length;
     }
-    return (struct call_cost){ CALL_READ, 1 + request->n_more, bytes * k };
+    return (struct call_cost){ CALL_READ, 1 + request->n_more, bytes };
 }
 
-static bool is_query(const ProtobufCMessageDescriptor *type)
+static struct call_cost cost_of_layout(const Gabion__GetLayoutRequest *request)
 {
-    static const struct {
-        const ProtobufCMessageDescriptor *type;
-    } queries[] = {
-        { &gabion__lookup_request__descriptor },
-        { &gabion__get_attr_request__descriptor },
-        { &gabion__read_dir_request__descriptor },
-        { &gabion__ancestors_request__descriptor },
-        { &gabion__usage_request__descriptor },
-        { &gabion__pack_file_request__descriptor },
-        { &gabion__read_link_request__descriptor },
-        { &gabion__get_xattr_request__descriptor },
-        { &gabion__list_by_name_request__descriptor },
-        { &gabion__find_lock_request__descriptor },
-    };
-
-    for (size_t i = 0; i < sizeof queries / sizeof *queries; i++) {
-        if (queries[i].type == type) {
-            return true;
-        }
-    }
-    return false;
+    return (struct call_cost){ CALL_METADATA, 1 + request->n_also, 0 };
 }
 
-struct call_cost call_cost_of(const ProtobufCMessage *request,
+static struct call_cost cost_of_inspect(const Gabion__InspectRequest *request)
+{
+    return (struct call_cost){ CALL_METADATA, request->n_query, 0 };
+}
+
+static struct call_cost one_write(const void *request)
+{
+    (void)request;
+    return (struct call_cost){ CALL_WRITE, 1, 0 };
+}
+
+static struct call_cost one_query(const void *request)
+{
+    (void)request;
+    return (struct call_cost){ CALL_METADATA, 1, 0 };
+}
+
+static struct call_cost no_cost(const void *request)
+{
+    (void)request;
+    return (struct call_cost){ .ops = 0 };
+}
+
+static struct call_cost cost_of_message(const struct rpc_method *method,
+                                        const ProtobufCMessage *request)
+{
+#define COST(name, confine, cost) \
+    case name##_ID:               \
+        return cost((const name##_REQUEST *)request);
+
+    switch (method->id) {
+        RPCS_FOR_MOUNTS(COST)
+    default:
+        return one_query(request);
+    }
+}
+
+struct call_cost call_cost_of(const struct rpc_method *method,
+                              const ProtobufCMessage *request,
                               uint64_t payload_size,
                               uint32_t k)
 {
-    const ProtobufCMessageDescriptor *type = request->descriptor;
+    struct call_cost cost = cost_of_message(method, request);
 
-    if (type == &gabion__submit_request__descriptor) {
-        return cost_of_submit((const Gabion__SubmitRequest *)request);
+    if (cost.kind != CALL_METADATA) {
+        cost.bytes = (cost.bytes + payload_size) * k;
     }
-    if (type == &gabion__put_block_request__descriptor) {
-        return (struct call_cost){ CALL_WRITE, 1, payload_size * k };
-    }
-    if (type == &gabion__sync_blocks_request__descriptor) {
-        return (struct call_cost){ CALL_WRITE, 1, 0 };
-    }
-    if (type == &gabion__get_block_request__descriptor) {
-        return cost_of_get((const Gabion__GetBlockRequest *)request, k);
-    }
-    if (type == &gabion__get_layout_request__descriptor) {
-        size_t n_also = ((const Gabion__GetLayoutRequest *)request)->n_also;
-
-        return (struct call_cost){ CALL_METADATA, 1 + n_also, 0 };
-    }
-    if (type == &gabion__inspect_request__descriptor) {
-        size_t n_queries = ((const Gabion__InspectRequest *)request)->n_query;
-
-        return (struct call_cost){ CALL_METADATA, n_queries, 0 };
-    }
-    return (struct call_cost){ CALL_METADATA, is_query(type), 0 };
+    return cost;
 }

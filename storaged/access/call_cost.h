@@ -3,7 +3,7 @@
 
 #include <stdint.h>
 
-#include <protobuf-c/protobuf-c.h>
+#include "common/rpc/rpc_method.h"
 
 /* Each kind has its own token buckets, so that a client that writes at its
  * limit can still read. */
@@ -26,6 +26,7 @@ struct call_cost {
  *
  * `k` is the number of data blocks per stripe. A node sees one block of each
  * stripe, so a block is charged as k times its size. */
-struct call_cost call_cost_of(const ProtobufCMessage *request,
+struct call_cost call_cost_of(const struct rpc_method *method,
+                              const ProtobufCMessage *request,
                               uint64_t payload_size,
                               uint32_t k);

@@ -124,7 +124,8 @@ void throttle_submit(struct throttle *throttle,
     int rc = 0;
 
     if (call->limits.ops != 0 || call->limits.bytes != 0) {
-        cost = call_cost_of(rpc_request_message(call->request),
+        cost = call_cost_of(rpc_request_method(call->request),
+                            rpc_request_message(call->request),
                             rpc_request_payload_size(call->request), call->k);
     }
     if (cost.ops != 0) {

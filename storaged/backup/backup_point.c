@@ -7,6 +7,7 @@
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/raft.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define CALL_MS 4000
 
@@ -34,13 +35,10 @@ static ProtobufCMessage *prepare_copy(void *context, uint32_t shard)
 static int begin_copies(struct cluster_pause *pause, struct errmsg *msg)
 {
     struct point *point = pause->context;
-    const struct shard_round round = {
-        .method = "/gabion.Raft/FetchDatabase",
-        .reply_type = &gabion__fetch_database_reply__descriptor,
-        .attempt_ms = CALL_MS,
-        .prepare = prepare_copy,
-        .context = point
-    };
+    const struct shard_round round = { .method = &rpc_raft_fetch_database,
+                                       .attempt_ms = CALL_MS,
+                                       .prepare = prepare_copy,
+                                       .context = point };
 
     shard_calls_run(&point->calls, &round);
     for (uint32_t i = 0; i < point->calls.map->n_shards; i++) {

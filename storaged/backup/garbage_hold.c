@@ -6,6 +6,7 @@
 #include "common/clock.h"
 #include "common/thread/worker.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define HOLD_MS  15000
 #define RENEW_MS 3000
@@ -47,14 +48,10 @@ static void start_calls(struct garbage_hold *hold,
             rpc_client_node(hold->rpc, node->id, node->address, &peer) != 0) {
             continue;
         }
-        *call =
-            (struct rpc_call){ .method = "/gabion.Meta/Pause",
-                               .lane = RPC_CONTROL,
-                               .request = &request.base,
-                               .reply_type = &gabion__pause_reply__descriptor,
-                               .deadline_ms = clock_mono_ms() + CALL_MS,
-                               .done = end_call,
-                               .context = hold };
+        *call = (struct rpc_call){ RPC_CALL(rpc_meta_pause, &request),
+                                   .lane = RPC_CONTROL,
+                                   .deadline_ms = clock_mono_ms() + CALL_MS,
+                                   .done = end_call, .context = hold };
         hold->n_in_flight++;
         rpc_call_start(queue, peer, call);
     }

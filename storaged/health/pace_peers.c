@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc_address.h"
+#include "proto/services.pb-c.h"
 
 #define DISK_QUERY_MS 500
 #define LINK_QUERY_MS 3000 /* it may queue behind much data */
@@ -101,9 +102,7 @@ void pace_peers_choose(struct pace_peers *peers,
 static struct rpc_call prepare(const Gabion__GaugeRequest *request,
                                int64_t timeout_ms)
 {
-    return (struct rpc_call){ .method = PACE_PEERS_METHOD,
-                              .request = &request->base,
-                              .reply_type = &gabion__gauge_reply__descriptor,
+    return (struct rpc_call){ RPC_CALL(rpc_block_gauge, request),
                               .deadline_ms = clock_mono_ms() + timeout_ms };
 }
 

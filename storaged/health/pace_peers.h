@@ -12,8 +12,7 @@
 #include "proto/block.pb-c.h"
 #include "storaged/health/pace_rules.h"
 
-#define PACE_PEERS_METHOD "/gabion.Block/Gauge"
-#define PACE_PEERS_MAX    5u
+#define PACE_PEERS_MAX 5u
 
 /* The caller zeroes it and sets the fields up to `request`. All pointers are
  * borrowed. */

@@ -14,6 +14,7 @@
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc_address.h"
 #include "common/thread/worker.h"
+#include "proto/services.pb-c.h"
 #include "storaged/health/pace_peers.h"
 
 #define SAMPLE_MS 500
@@ -237,11 +238,9 @@ static void handle_gauge(struct rpc_request *rpc, void *context)
               request->echo ? PACE_ECHO_SIZE : 0);
 }
 
-struct rpc_method pace_watch_method(struct pace_watch *watch)
+void pace_watch_bind(struct pace_watch *watch, struct rpc_bindings *bindings)
 {
-    return (struct rpc_method){ PACE_PEERS_METHOD,
-                                &gabion__gauge_request__descriptor,
-                                handle_gauge, watch };
+    RPC_BIND_ALL(bindings, RPCS_OF_PACE_WATCH, watch);
 }
 
 static struct pace_peers find_peers(struct pace_watch *watch, bool is_for_link)

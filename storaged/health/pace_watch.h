@@ -30,8 +30,8 @@ struct pace_watch_config {
 MUST_CHECK int pace_watch_new(const struct pace_watch_config *config,
                               struct pace_watch **ret_watch);
 
-/* For rpc_server_new(). */
-struct rpc_method pace_watch_method(struct pace_watch *watch);
+/* Add its RPCs, which borrow `watch`, to those of a server. */
+void pace_watch_bind(struct pace_watch *watch, struct rpc_bindings *bindings);
 
 /* Errors: -EAGAIN */
 MUST_CHECK int pace_watch_start(struct pace_watch *watch);

@@ -16,6 +16,7 @@
 #include "common/log.h"
 #include "common/thread/backoff.h"
 #include "common/thread/worker.h"
+#include "proto/services.pb-c.h"
 #include "storaged/join/formation_file.h"
 
 /* The timeout of one round of calls. The pause between rounds doubles while
@@ -60,8 +61,7 @@ struct formation {
     uint32_t conf;           /* checksum of the map */
     struct rpc_client *rpc;  /* borrowed */
     formation_done *done;
-    void *context; /* borrowed, for done */
-    struct rpc_method method;
+    void *context;        /* borrowed, for done */
     struct worker worker; /* the thread */
 
     pthread_mutex_t lock;      /* guards what follows; the thread alone changes
@@ -337,10 +337,8 @@ static void call_all(struct formation *formation, struct rpc_queue *queue)
         struct peer *peer = &formation->peers[i];
 
         peer->call = (struct rpc_call){
-            .method = "/gabion.Cluster/Hello",
+            RPC_CALL(rpc_cluster_hello, &formation->request),
             .lane = RPC_CONTROL,
-            .request = &formation->request.base,
-            .reply_type = &gabion__hello_reply__descriptor,
             .deadline_ms = clock_mono_ms() + CALL_MS,
             .done = take_reply,
             .context = &formation->n_open,
@@ -643,12 +641,6 @@ int formation_new(const struct formation_config *config,
     formation->done = config->done;
     formation->context = config->context;
     formation->backoff_ms = BACKOFF_MIN_MS;
-    formation->method = (struct rpc_method){
-        .path = "/gabion.Cluster/Hello",
-        .request_type = &gabion__hello_request__descriptor,
-        .handler = handle_hello,
-        .context = formation,
-    };
     (void)pthread_mutex_init(&formation->lock, NULL);
     fill_request(formation);
     rc = make_parts(formation, msg);
@@ -703,9 +695,7 @@ const struct formation_list *formation_get_list(struct formation *formation)
                                                            : NULL;
 }
 
-const struct rpc_method *formation_methods(struct formation *formation,
-                                           size_t *ret_n)
+void formation_bind(struct formation *formation, struct rpc_bindings *bindings)
 {
-    *ret_n = 1;
-    return &formation->method;
+    RPC_BIND_ALL(bindings, RPCS_OF_FORMATION, formation);
 }

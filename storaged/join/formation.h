@@ -96,7 +96,6 @@ enum formation_state formation_state(struct formation *formation);
  * state FORMATION_WAITING. The list is borrowed. Callable from any thread. */
 const struct formation_list *formation_get_list(struct formation *formation);
 
-/* Return the RPC methods for rpc_server_new(); the array is borrowed. They must
- * be served for as long as the node runs, for peers that start late. */
-const struct rpc_method *formation_methods(struct formation *formation,
-                                           size_t *ret_n);
+/* Add its RPCs to those of a server. They must be served for as long as the
+ * node runs, for peers that start late. */
+void formation_bind(struct formation *formation, struct rpc_bindings *bindings);

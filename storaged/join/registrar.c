@@ -21,6 +21,7 @@
 #include "common/tls/authority.h"
 #include "common/tls/join_token.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/join/formation.h"
 #include "storaged/join/join_log.h"
 #include "storaged/state/map_tracker.h"
@@ -47,8 +48,7 @@ struct registrar {
     _Atomic unsigned n_joins;  /* in the pool */
     struct join_log *log;      /* owned; of that thread */
     struct log_limit refusals;
-    bool is_stopping;        /* atomic */
-    struct rpc_method renew; /* for the node's own server */
+    bool is_stopping; /* atomic */
 };
 
 /* ------------------------------------------------------------ using a token */
@@ -72,9 +72,7 @@ static int record_in_cluster(struct registrar *registrar,
     struct leader_call call = {
         .rpc = registrar->rpc,
         .map = map,
-        .method = "/gabion.Cluster/AdmitJoin",
-        .request = &request.base,
-        .reply_type = &gabion__admit_join_reply__descriptor,
+        RPC_CALL(rpc_cluster_admit_join, &request),
         .deadline_ms = clock_mono_ms() + CALL_MS,
         .should_abort = is_stopping,
         .context = registrar,
@@ -499,12 +497,6 @@ int registrar_new(const struct registrar_config *config,
     registrar->maps = config->maps;
     registrar->rpc = config->rpc;
     registrar->keys = config->keys != NULL ? strdup(config->keys) : NULL;
-    registrar->renew = (struct rpc_method){
-        .path = "/gabion.Cluster/Renew",
-        .request_type = &gabion__renew_request__descriptor,
-        .handler = serve_renew,
-        .context = registrar,
-    };
     rc = authority_load(config->authority, &registrar->authority, msg);
     if (rc == 0 &&
         !authority_is_in_bundle(registrar->authority,
@@ -557,16 +549,13 @@ void registrar_start(struct registrar *registrar)
     const struct rpc_guard unauthenticated = { .listen = registrar->listen,
                                                .identity =
                                                    registrar->identity };
-    const struct rpc_method method = {
-        .path = "/gabion.Cluster/Join",
-        .request_type = &gabion__join_request__descriptor,
-        .handler = serve_join,
-        .context = registrar,
-    };
+    struct rpc_bindings bindings = { .n = 0 };
     struct errmsg msg = { "" };
-    int rc = rpc_server_new(&unauthenticated, &method, 1, 1, &registrar->server,
-                            &msg);
+    int rc;
 
+    RPC_BIND_ALL(&bindings, RPCS_OF_JOIN_PORT, registrar);
+    rc = rpc_server_new(&unauthenticated, bindings.items, bindings.n, 1,
+                        &registrar->server, &msg);
     if (rc == 0) {
         rc = rpc_server_start(registrar->server);
     }
@@ -592,9 +581,7 @@ void registrar_identify(struct registrar *registrar, struct identity *identity)
     }
 }
 
-const struct rpc_method *registrar_methods(struct registrar *registrar,
-                                           size_t *ret_n)
+void registrar_bind(struct registrar *registrar, struct rpc_bindings *bindings)
 {
-    *ret_n = registrar != NULL ? 1 : 0;
-    return registrar != NULL ? &registrar->renew : NULL;
+    RPC_BIND_ALL(bindings, RPCS_OF_REGISTRAR, registrar);
 }

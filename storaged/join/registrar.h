@@ -60,6 +60,5 @@ void registrar_stop(struct registrar *registrar);
  * NULL. */
 void registrar_identify(struct registrar *registrar, struct identity *identity);
 
-/* Return the RPC methods for the node's main server; the array is borrowed. */
-const struct rpc_method *registrar_methods(struct registrar *registrar,
-                                           size_t *ret_n);
+/* Add its RPCs to those of the node's main server. */
+void registrar_bind(struct registrar *registrar, struct rpc_bindings *bindings);

@@ -10,6 +10,7 @@
 #include "common/feature.h"
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define CALL_MS    5000
 #define GET_MAP_MS 1000
@@ -42,10 +43,7 @@ static int call_leader(struct announce *announce, const struct cluster_map *map)
     Gabion__AnnounceRequest request;
     struct leader_call call = { .rpc = announce->rpc,
                                 .map = map,
-                                .method = "/gabion.Cluster/Announce",
-                                .request = &request.base,
-                                .reply_type =
-                                    &gabion__announce_reply__descriptor,
+                                RPC_CALL(rpc_cluster_announce, &request),
                                 .deadline_ms = clock_mono_ms() + CALL_MS,
                                 .should_abort = announce->should_abort,
                                 .context = announce->context };
@@ -79,10 +77,8 @@ static struct cluster_map *get_newer_map(struct rpc_client *rpc,
                                          const struct cluster_map *known)
 {
     Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
-    struct rpc_call call = { .method = "/gabion.Cluster/GetMap",
+    struct rpc_call call = { RPC_CALL(rpc_cluster_get_map, &request),
                              .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type = &gabion__get_map_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + GET_MAP_MS };
     struct cluster_map *newer = NULL;
     struct rpc_peer *peer;

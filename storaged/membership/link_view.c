@@ -8,8 +8,7 @@
 #include "common/rpc/path/path_watch.h"
 #include "common/thread/worker.h"
 #include "proto/cluster.pb-c.h"
-
-#define METHOD "/gabion.Cluster/ReportLink"
+#include "proto/services.pb-c.h"
 
 #define PERIOD_MS 1000
 #define CALL_MS   1000
@@ -132,11 +131,9 @@ static void handle_report(struct rpc_request *rpc, void *context)
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 
-struct rpc_method link_view_method(struct link_view *view)
+void link_view_bind(struct link_view *view, struct rpc_bindings *bindings)
 {
-    return (struct rpc_method){ METHOD,
-                                &gabion__report_link_request__descriptor,
-                                handle_report, view };
+    RPC_BIND_ALL(bindings, RPCS_OF_LINK_VIEW, view);
 }
 
 /* Returns whether there is a call to wait for. */
@@ -155,9 +152,7 @@ static bool start_report(struct link_view *view,
     request.cluster = view->cluster;
     request.node = view->node;
     *ret_call = (struct rpc_call){
-        .method = METHOD,
-        .request = &request.base,
-        .reply_type = &gabion__report_link_reply__descriptor,
+        RPC_CALL(rpc_cluster_report_link, &request),
         .deadline_ms = clock_mono_ms() + CALL_MS,
     };
     rpc_call_start(queue, peer, ret_call);

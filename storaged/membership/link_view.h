@@ -26,8 +26,8 @@ MUST_CHECK int link_view_new(struct rpc_client *rpc,
                              uint32_t node,
                              struct link_view **ret_view);
 
-/* For rpc_server_new(). */
-struct rpc_method link_view_method(struct link_view *view);
+/* Add its RPCs, which borrow `view`, to those of a server. */
+void link_view_bind(struct link_view *view, struct rpc_bindings *bindings);
 
 /* Start and stop sending reports. Errors: -EAGAIN */
 MUST_CHECK int link_view_start(struct link_view *view);

@@ -5,6 +5,7 @@
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define CALL_MS 2000
 
@@ -14,11 +15,8 @@ static int count_blocks(struct rpc_client *rpc,
                         struct node_usage *usage)
 {
     Gabion__NodeStatsRequest request = GABION__NODE_STATS_REQUEST__INIT;
-    struct rpc_call call = { .method = "/gabion.Block/NodeStats",
+    struct rpc_call call = { RPC_CALL(rpc_block_node_stats, &request),
                              .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type =
-                                 &gabion__node_stats_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + CALL_MS };
     int rc;
 
@@ -47,12 +45,9 @@ static int query_replica(struct rpc_client *rpc,
 
     request.cluster = cluster;
     request.shard = shard;
-    *call =
-        (struct rpc_call){ .method = "/gabion.Meta/ShardStats",
-                           .lane = RPC_CONTROL,
-                           .request = &request.base,
-                           .reply_type = &gabion__shard_stats_reply__descriptor,
-                           .deadline_ms = clock_mono_ms() + CALL_MS };
+    *call = (struct rpc_call){ RPC_CALL(rpc_meta_shard_stats, &request),
+                               .lane = RPC_CONTROL,
+                               .deadline_ms = clock_mono_ms() + CALL_MS };
     rc = rpc_call_sync(rpc, peer, call);
     return rc != 0 ? rc
                    : -((const Gabion__ShardStatsReply *)call->reply)->error;

@@ -9,6 +9,7 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define IDLE_MS  5000 /* poll interval, if no new map wakes the thread */
 #define RETRY_MS 500
@@ -42,11 +43,8 @@ static bool confirms_removal(struct replica_manager *manager,
 {
     Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
     struct rpc_client *rpc = manager->config.announce.rpc;
-    struct rpc_call call = { .method = "/gabion.Meta/ShardStats",
+    struct rpc_call call = { RPC_CALL(rpc_meta_shard_stats, &request),
                              .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type =
-                                 &gabion__shard_stats_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + CALL_MS };
     const Gabion__ShardStatsReply *reply;
     struct rpc_peer *peer;
@@ -98,10 +96,7 @@ static void reclaim(struct replica_manager *manager,
     Gabion__ReclaimRequest request = GABION__RECLAIM_REQUEST__INIT;
     struct leader_call call = { .rpc = announce->rpc,
                                 .map = map,
-                                .method = "/gabion.Cluster/Reclaim",
-                                .request = &request.base,
-                                .reply_type =
-                                    &gabion__reclaim_reply__descriptor,
+                                RPC_CALL(rpc_cluster_reclaim, &request),
                                 .deadline_ms = clock_mono_ms() + RECLAIM_MS,
                                 .should_abort = should_abort,
                                 .context = manager };

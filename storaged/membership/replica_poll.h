@@ -23,9 +23,8 @@ struct replica_set {
 };
 
 struct replica_poll {
-    const char *method;
+    const struct rpc_method *method;
     const ProtobufCMessage *request; /* borrowed */
-    const ProtobufCMessageDescriptor *reply_type;
 
     /* Receives the finished call to the replica at `place` in the map's list.
      * Returns true when the remaining replies are not needed. */

@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
+#include "proto/services.pb-c.h"
 
 #define RETRY_FOR_MS   1000
 #define RETRY_PAUSE_MS 100
@@ -104,9 +105,7 @@ static int hold_ballot(struct ballot *ballot, const struct replica_set *set)
     struct backoff backoff =
         backoff_until(clock_mono_ms() + RETRY_FOR_MS, RETRY_PAUSE_MS);
     const struct replica_poll poll = {
-        .method = "/gabion.Meta/ReadVerdicts",
-        .request = &ballot->request.base,
-        .reply_type = &gabion__judge_objects_reply__descriptor,
+        RPC_CALL(rpc_meta_read_verdicts, &ballot->request),
         .receive = receive,
         .context = ballot,
     };

@@ -4,7 +4,7 @@
  * its own database: garbage, refused (orphans) or healthy (surplus copies).
  * That database may be damaged. So the blocks are deleted only when a majority
  * of the replicas in the cluster map return the same verdict from their own
- * databases ("/gabion.Meta/ReadVerdicts").
+ * databases (Meta.ReadVerdicts).
  *
  * A replica of a release without that method cannot vote and is left out of the
  * count, so that space is reclaimed during an upgrade. A replica that is

@@ -112,16 +112,6 @@ struct rpc_peer *metadata_find_peer(void *context, uint32_t node)
     return peer;
 }
 
-static void add_methods(struct metadata *metadata,
-                        const struct rpc_method *methods,
-                        size_t n)
-{
-    assert(metadata->n_methods + n <= METADATA_METHODS_MAX);
-    memcpy(metadata->methods + metadata->n_methods, methods,
-           n * sizeof *methods);
-    metadata->n_methods += n;
-}
-
 /* -------------------------------------------------------------------- parts */
 
 static int connections_new(struct metadata *metadata)
@@ -253,9 +243,6 @@ int metadata_new(const struct metadata_config *config,
                  struct errmsg *msg)
 {
     struct metadata *metadata = calloc(1, sizeof *metadata);
-    const struct rpc_method *methods;
-    struct rpc_method method;
-    size_t n;
     int rc;
 
     if (metadata == NULL) {
@@ -274,17 +261,6 @@ int metadata_new(const struct metadata_config *config,
         metadata_free(metadata);
         return rc;
     }
-    methods = meta_router_methods(metadata->router, &n);
-    add_methods(metadata, methods, n);
-    add_methods(metadata, read_check_method(metadata->reads), 1);
-    method = copy_source_method(metadata->copies);
-    add_methods(metadata, &method, 1);
-    method = meta_space_method(metadata->room);
-    add_methods(metadata, &method, 1);
-    method = link_view_method(metadata->links);
-    add_methods(metadata, &method, 1);
-    methods = relay_methods(metadata->relay, &n);
-    add_methods(metadata, methods, n);
     *ret_metadata = metadata;
     return 0;
 }
@@ -316,11 +292,14 @@ void metadata_free(struct metadata *metadata)
     free(metadata);
 }
 
-const struct rpc_method *metadata_methods(struct metadata *metadata,
-                                          size_t *ret_n)
+void metadata_bind(struct metadata *metadata, struct rpc_bindings *bindings)
 {
-    *ret_n = metadata->n_methods;
-    return metadata->methods;
+    meta_router_bind(metadata->router, bindings);
+    read_check_bind(metadata->reads, bindings);
+    copy_source_bind(metadata->copies, bindings);
+    meta_space_bind(metadata->room, bindings);
+    link_view_bind(metadata->links, bindings);
+    relay_bind(metadata->relay, bindings);
 }
 
 struct meta_space *metadata_get_space(struct metadata *metadata)

@@ -67,9 +67,8 @@ MUST_CHECK int metadata_new(const struct metadata_config *config,
  * is allowed. */
 void metadata_free(struct metadata *metadata);
 
-/* Return the unary RPC methods for rpc_server_new(); the array is borrowed. */
-const struct rpc_method *metadata_methods(struct metadata *metadata,
-                                          size_t *ret_n);
+/* Add its RPCs, which borrow `metadata`, to those of a server. */
+void metadata_bind(struct metadata *metadata, struct rpc_bindings *bindings);
 
 /* Attach to `server` (borrowed), which must have been created with the methods.
  * Call before rpc_server_start(). Errors: -ENOMEM, -EAGAIN */

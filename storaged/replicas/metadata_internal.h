@@ -19,8 +19,6 @@
 #include "storaged/replicas/leader_balance.h"
 #include "storaged/replicas/metadata.h"
 
-#define METADATA_METHODS_MAX 80u
-
 /* The replica of one shard. metadata_open() and metadata_close() modify it;
  * between them, only the replica_manager thread does. */
 struct metadata_replica {
@@ -62,10 +60,8 @@ struct metadata {
     struct metadata_bootstrap_info
         bootstrap; /* holds a map reference; when open */
     struct metadata_replica replicas[META_SHARDS_MAX];
-    struct cluster_view view; /* for the planner */
-    bool is_started;          /* `peers` and `reads` are started */
-    struct rpc_method methods[METADATA_METHODS_MAX];
-    size_t n_methods;
+    struct cluster_view view;  /* for the planner */
+    bool is_started;           /* `peers` and `reads` are started */
     atomic_uint feature_level; /* of the newest map */
 
     pthread_mutex_t lock;    /* guards what follows */

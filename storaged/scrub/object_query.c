@@ -6,6 +6,7 @@
 #include "cluster/calls/leader_call.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "proto/services.pb-c.h"
 
 #define CALL_MS 3000
 
@@ -80,9 +81,7 @@ static int query_shard(const struct object_query *object_query,
         .rpc = object_query->rpc,
         .map = object_query->map,
         .shard = shard_of(&objects[0]),
-        .method = "/gabion.Meta/JudgeObjects",
-        .request = &buffer->request.base,
-        .reply_type = &gabion__judge_objects_reply__descriptor,
+        RPC_CALL(rpc_meta_judge_objects, &buffer->request),
         .deadline_ms = clock_mono_ms() + CALL_MS,
         .should_abort = object_query->should_abort,
         .context = object_query->context,

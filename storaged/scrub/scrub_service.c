@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 
 struct scrub_service {
     struct block_store *store;     /* borrowed */
@@ -13,7 +14,6 @@ struct scrub_service {
     struct cluster_view view;
     struct inventory *inventory; /* owned */
     struct scrubber *scrubber;   /* owned */
-    struct rpc_method method;
 };
 
 /* cluster_view.map */
@@ -104,11 +104,6 @@ int scrub_service_new(const struct scrub_service_config *config,
     scrub_service->cluster = config->cluster;
     scrub_service->view.map = newest_map;
     scrub_service->view.context = scrub_service;
-    scrub_service->method =
-        (struct rpc_method){ .path = "/gabion.Block/Scrub",
-                             .request_type = &gabion__scrub_request__descriptor,
-                             .handler = handle_scrub,
-                             .context = scrub_service };
     inventory.view = scrubber.view = &scrub_service->view;
     rc = inventory_new(&inventory, &scrub_service->inventory);
     if (rc == 0) {
@@ -154,10 +149,8 @@ void scrub_service_stop(struct scrub_service *scrub_service)
     inventory_stop(scrub_service->inventory);
 }
 
-const struct rpc_method *scrub_service_methods(
-    struct scrub_service *scrub_service,
-    size_t *ret_n)
+void scrub_service_bind(struct scrub_service *scrub_service,
+                        struct rpc_bindings *bindings)
 {
-    *ret_n = 1;
-    return &scrub_service->method;
+    RPC_BIND_ALL(bindings, RPCS_OF_SCRUB_SERVICE, scrub_service);
 }

@@ -1,5 +1,5 @@
 /* Runs a node's background disk maintenance. The scrubber finds damaged blocks
- * and the inventory finds unneeded ones. "/gabion.Block/Scrub" reports on
+ * and the inventory finds unneeded ones. Block.Scrub reports on
  * both. */
 #pragma once
 
@@ -49,7 +49,6 @@ void scrub_service_get_stats(struct scrub_service *scrub_service,
                              struct scrub_state *ret_scrub,
                              struct inventory_stats *ret_inventory);
 
-/* Return the RPC methods for rpc_server_new(); the array is borrowed. */
-const struct rpc_method *scrub_service_methods(
-    struct scrub_service *scrub_service,
-    size_t *ret_n);
+/* Add its RPCs, which borrow `scrub_service`, to those of a server. */
+void scrub_service_bind(struct scrub_service *scrub_service,
+                        struct rpc_bindings *bindings);

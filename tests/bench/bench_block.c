@@ -13,6 +13,7 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/block/block_store.h"
 #include "storaged/block/service/block_service.h"
 
@@ -179,9 +180,8 @@ static void start(struct bench *bench,
         slot->get.cluster = CLUSTER;
         slot->get.key = &slot->key;
         slot->get.length = get_size;
-        slot->call.method = "/gabion.Block/GetBlock";
+        slot->call.method = &rpc_block_get_block;
         slot->call.request = &slot->get.base;
-        slot->call.reply_type = &gabion__get_block_reply__descriptor;
     } else {
         gabion__put_block_request__init(&slot->put);
         slot->put.cluster = CLUSTER;
@@ -189,11 +189,10 @@ static void start(struct bench *bench,
         slot->put.length = BLOCK_SIZE;
         slot->put.checksum = bench->checksums;
         slot->put.n_checksum = checksum_units(BLOCK_SIZE);
-        slot->call.method = "/gabion.Block/PutBlock";
+        slot->call.method = &rpc_block_put_block;
         slot->call.request = &slot->put.base;
         slot->call.payload = bench->block;
         slot->call.payload_size = BLOCK_SIZE;
-        slot->call.reply_type = &gabion__put_block_reply__descriptor;
     }
     rpc_call_start(queue, peer, &slot->call);
 }
@@ -225,19 +224,18 @@ static void bench_service(struct bench *bench)
                                                    .cluster = CLUSTER,
                                                    .node = 1 };
     struct block_service *service = NULL;
-    const struct rpc_method *methods;
+    struct rpc_bindings bindings = { .n = 0 };
     struct rpc_server *server = NULL;
     struct rpc_client *client = NULL;
     struct rpc_peer *peer = NULL;
     struct errmsg msg = { "" };
     char address[64];
-    size_t n;
     int rc = block_service_new(&options, &service);
 
     if (rc == 0) {
-        methods = block_service_methods(service, &n);
+        block_service_bind(service, &bindings);
         rc = rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
-                            methods, n, 2, &server, &msg);
+                            bindings.items, bindings.n, 2, &server, &msg);
     }
     if (rc == 0) {
         rc = rpc_server_start(server);

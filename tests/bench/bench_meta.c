@@ -14,6 +14,7 @@
 
 #include "common/buf.h"
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/meta_ops.h"
 #include "tests/lib/metadata_world.h"
 
@@ -51,8 +52,7 @@ static uint64_t submit(struct op_box *box)
     request.cluster = WORLD_CLUSTER;
     request.op = &box->pointer;
     request.n_op = 1;
-    if (metadata_world_call(&world, leader, "/gabion.Meta/Submit",
-                            &request.base, &gabion__submit_reply__descriptor,
+    if (metadata_world_call(&world, leader, &rpc_meta_submit, &request.base,
                             &message) != 0) {
         die("the call failed");
     }
@@ -73,8 +73,7 @@ static void read_attr(void)
 
     request.cluster = WORLD_CLUSTER;
     request.ino = 1;
-    if (metadata_world_call(&world, leader, "/gabion.Meta/GetAttr",
-                            &request.base, &gabion__attr_reply__descriptor,
+    if (metadata_world_call(&world, leader, &rpc_meta_get_attr, &request.base,
                             &message) != 0 ||
         ((const Gabion__AttrReply *)message)->error != 0) {
         die("the read failed");

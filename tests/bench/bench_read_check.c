@@ -20,6 +20,7 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/raft/rpc/read_check.h"
 
 #define N_NODES       3u /* node 1 leads */
@@ -106,9 +107,9 @@ static int serve(uint32_t node, char **addresses)
         .cluster = 1, .node = node, .view = view, .peer = find_peer
     };
     struct read_check *check;
-    struct rpc_method methods[2] = { { "/gabion.Block/SyncBlocks",
-                                       &gabion__sync_blocks_request__descriptor,
-                                       on_sync, &check } };
+    struct rpc_bindings bindings = {
+        { { &rpc_block_sync_blocks, on_sync, &check } }, 1
+    };
     struct rpc_server *server;
     struct errmsg msg;
     char byte;
@@ -123,9 +124,9 @@ static int serve(uint32_t node, char **addresses)
             abort();
         }
     }
-    methods[1] = *read_check_method(check);
-    if (rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, methods,
-                       2, 1, &server, &msg) != 0 ||
+    read_check_bind(check, &bindings);
+    if (rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
+                       bindings.items, bindings.n, 1, &server, &msg) != 0 ||
         rpc_server_start(server) != 0 || read_check_start(check, server) != 0) {
         abort();
     }
@@ -211,9 +212,7 @@ static void start(struct rpc_queue *queue,
     gabion__sync_blocks_request__init(&request);
     request.cluster = order;
     reader->call = (struct rpc_call){
-        .method = "/gabion.Block/SyncBlocks",
-        .request = &request.base,
-        .reply_type = &gabion__sync_blocks_reply__descriptor,
+        RPC_CALL(rpc_block_sync_blocks, &request),
         .deadline_ms = clock_mono_ms() + 5000,
     };
     reader->start_ns = clock_mono_ns();

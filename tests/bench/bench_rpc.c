@@ -21,6 +21,7 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define N_SERVERS     6
 #define UNIT          (256u << 10)
@@ -69,13 +70,10 @@ static void on_ping(struct rpc_request *request, void *context)
 /* Serve until stdin ends. */
 static int serve(unsigned n_pollers)
 {
-    static const struct rpc_method methods[] = {
-        { "/gabion.Block/PutBlock", &gabion__put_block_request__descriptor,
-          on_put, NULL },
-        { "/gabion.Block/GetBlock", &gabion__get_block_request__descriptor,
-          on_get, NULL },
-        { "/gabion.Block/SyncBlocks", &gabion__sync_blocks_request__descriptor,
-          on_ping, NULL },
+    static const struct rpc_binding methods[] = {
+        { &rpc_block_put_block, on_put, NULL },
+        { &rpc_block_get_block, on_get, NULL },
+        { &rpc_block_sync_blocks, on_ping, NULL },
     };
     struct rpc_server *server;
     struct errmsg msg;
@@ -242,7 +240,8 @@ static void report(struct bench *bench,
 static void must(const struct rpc_call *call)
 {
     if (call->rc != 0) {
-        (void)fprintf(stderr, "%s: %s\n", call->method, err_text(call->rc));
+        (void)fprintf(stderr, "%s: %s\n", call->method->path,
+                      err_text(call->rc));
         abort();
     }
 }
@@ -254,10 +253,7 @@ static void bench_ping(struct bench *bench)
     begin(bench);
     while (!is_over(bench)) {
         Gabion__SyncBlocksRequest request = GABION__SYNC_BLOCKS_REQUEST__INIT;
-        struct rpc_call call = { .method = "/gabion.Block/SyncBlocks",
-                                 .request = &request.base,
-                                 .reply_type =
-                                     &gabion__sync_blocks_reply__descriptor,
+        struct rpc_call call = { RPC_CALL(rpc_block_sync_blocks, &request),
                                  .deadline_ms = clock_mono_ms() + 5000 };
         int64_t start = clock_mono_ns();
         int rc = rpc_call_sync(bench->client, bench->servers[0].peer, &call);
@@ -283,12 +279,11 @@ static void start_put(struct bench *bench,
     request.length = UNIT;
     request.n_checksum = N_CHECKSUMS;
     request.checksum = checksums;
-    call->method = "/gabion.Block/PutBlock";
+    call->method = &rpc_block_put_block;
     call->lane = RPC_DATA;
     call->request = &request.base;
     call->payload = bench->payload;
     call->payload_size = UNIT;
-    call->reply_type = &gabion__put_block_reply__descriptor;
     call->deadline_ms = clock_mono_ms() + 5000;
     rpc_call_start(bench->queue, peer, call);
 }
@@ -300,10 +295,9 @@ static void start_get(struct bench *bench,
     Gabion__GetBlockRequest request = GABION__GET_BLOCK_REQUEST__INIT;
 
     request.length = UNIT;
-    call->method = "/gabion.Block/GetBlock";
+    call->method = &rpc_block_get_block;
     call->lane = RPC_DATA;
     call->request = &request.base;
-    call->reply_type = &gabion__get_block_reply__descriptor;
     call->deadline_ms = clock_mono_ms() + 5000;
     rpc_call_start(bench->queue, peer, call);
 }

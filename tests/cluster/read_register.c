@@ -19,6 +19,7 @@
 #include "common/rpc/rpc_client.h"
 #include "common/tls/identity.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define IN_FLIGHT  16
 #define TIMEOUT_MS 20000
@@ -56,10 +57,8 @@ static void begin(struct look *look)
     request.cluster = look->reader->cluster;
     request.ino = look->reader->ino;
     look->call = (struct rpc_call){
-        .method = "/gabion.Meta/GetAttr",
+        RPC_CALL(rpc_meta_get_attr, &request),
         .lane = RPC_CONTROL,
-        .request = &request.base,
-        .reply_type = &gabion__attr_reply__descriptor,
         .deadline_ms = clock_mono_ms() + TIMEOUT_MS,
         .done = answered,
         .context = look,

@@ -20,6 +20,7 @@
 #include "ctl/util/shard_call.h"
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define MAP_MS 10000
 
@@ -36,9 +37,7 @@ static int ask_name(const struct cluster *cluster,
     Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
     struct call_spec question = {
         .shard = cluster->map->slot_shard[ino_slot(parent)],
-        .method = "/gabion.Meta/Lookup",
-        .request = &request.base,
-        .reply_type = &gabion__attr_reply__descriptor,
+        RPC_CALL(rpc_meta_lookup, &request),
     };
     ProtobufCMessage *reply = NULL;
     int rc;
@@ -63,9 +62,7 @@ static int ask_layout(const struct cluster *cluster,
     Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
     struct call_spec question = {
         .shard = cluster->map->slot_shard[ino_slot(ino)],
-        .method = "/gabion.Meta/GetLayout",
-        .request = &request.base,
-        .reply_type = &gabion__get_layout_reply__descriptor,
+        RPC_CALL(rpc_meta_get_layout, &request),
     };
     ProtobufCMessage *reply = NULL;
     int rc;
@@ -97,9 +94,7 @@ static int ask_block(const struct cluster *cluster,
     Gabion__BlockKey key = GABION__BLOCK_KEY__INIT;
     Gabion__GetBlockRequest request = GABION__GET_BLOCK_REQUEST__INIT;
     const struct call_spec question = {
-        .method = "/gabion.Block/GetBlock",
-        .request = &request.base,
-        .reply_type = &gabion__get_block_reply__descriptor,
+        RPC_CALL(rpc_block_get_block, &request),
     };
     int rc = -ENOENT;
 

@@ -8,6 +8,7 @@
 #include "common/buf.h"
 #include "common/checksum.h"
 #include "proto/raft.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/db/meta_copy.h"
 
 static struct liar {
@@ -104,11 +105,10 @@ void copy_liar_begin(enum lie lie,
     }
 }
 
-struct rpc_method copy_liar_method(void)
+struct rpc_binding copy_liar_method(void)
 {
-    return (struct rpc_method){
-        .path = "/gabion.Raft/FetchDatabase",
-        .request_type = &gabion__fetch_database_request__descriptor,
+    return (struct rpc_binding){
+        .method = &rpc_raft_fetch_database,
         .handler = answer,
     };
 }

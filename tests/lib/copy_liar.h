@@ -30,6 +30,6 @@ void copy_liar_begin(enum lie lie,
                      uint64_t size,
                      uint64_t applied);
 /* For an rpc_server. */
-struct rpc_method copy_liar_method(void);
+struct rpc_binding copy_liar_method(void);
 /* Answer whom LIE_SILENT has kept waiting; before the server is stopped. */
 void copy_liar_end(void);

@@ -12,6 +12,7 @@
 
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate.h"
+#include "proto/services.pb-c.h"
 
 #include "client/meta/meta_client_internal.h"
 
@@ -511,21 +512,14 @@ void meta_fake_init(struct meta_fake *fake, size_t n_nodes, size_t n_shards)
 void meta_fake_start(struct meta_fake *fake, uint32_t id)
 {
     struct meta_fake_node *node = &fake->nodes[id - 1];
-    const struct rpc_method methods[] = {
-        { "/gabion.Meta/Submit", &gabion__submit_request__descriptor,
-          handle_submit, node },
-        { "/gabion.Meta/Heartbeat", &gabion__heartbeat_request__descriptor,
-          handle_heartbeat, node },
-        { "/gabion.Meta/GetAttr", &gabion__get_attr_request__descriptor,
-          handle_get_attr, node },
-        { "/gabion.Meta/Lookup", &gabion__lookup_request__descriptor,
-          handle_lookup, node },
-        { "/gabion.Meta/ReadDir", &gabion__read_dir_request__descriptor,
-          handle_read_dir, node },
-        { "/gabion.Meta/ShardStats", &gabion__shard_stats_request__descriptor,
-          handle_stats, node },
-        { "/gabion.Cluster/GetMap", &gabion__get_map_request__descriptor,
-          handle_get_map, node },
+    const struct rpc_binding methods[] = {
+        { &rpc_meta_submit, handle_submit, node },
+        { &rpc_meta_heartbeat, handle_heartbeat, node },
+        { &rpc_meta_get_attr, handle_get_attr, node },
+        { &rpc_meta_lookup, handle_lookup, node },
+        { &rpc_meta_read_dir, handle_read_dir, node },
+        { &rpc_meta_shard_stats, handle_stats, node },
+        { &rpc_cluster_get_map, handle_get_map, node },
     };
     struct errmsg msg = { "" };
     char listen[64];

@@ -9,6 +9,7 @@
 #include <sqlite3.h>
 
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/check/meta_check.h"
 
 #define PATIENCE_MS 60000
@@ -115,9 +116,8 @@ static void flush_replica(struct metadata_world *world,
     request.cluster = WORLD_CLUSTER;
     request.shard = shard;
     if (world->nodes[node].server != NULL &&
-        metadata_world_call(
-            world, node, "/gabion.Meta/ShardStats", &request.base,
-            &gabion__shard_stats_reply__descriptor, &reply) == 0) {
+        metadata_world_call(world, node, &rpc_meta_shard_stats, &request.base,
+                            &reply) == 0) {
         protobuf_c_message_free_unpacked(reply, NULL);
     }
 }
@@ -191,9 +191,8 @@ uint64_t applied(struct metadata_world *world, uint32_t node, uint32_t shard)
 
     request.cluster = WORLD_CLUSTER;
     request.shard = shard;
-    if (metadata_world_call(
-            world, node, "/gabion.Meta/ShardStats", &request.base,
-            &gabion__shard_stats_reply__descriptor, &message) == 0) {
+    if (metadata_world_call(world, node, &rpc_meta_shard_stats, &request.base,
+                            &message) == 0) {
         reply = (const Gabion__ShardStatsReply *)message;
         index = reply->error == 0 ? reply->applied : 0;
         protobuf_c_message_free_unpacked(message, NULL);

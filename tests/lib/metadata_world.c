@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/service/meta_service.h"
 #include "tests/lib/loopback.h"
 
@@ -137,10 +138,9 @@ void metadata_world_start(struct metadata_world *world, uint32_t node)
     };
     struct metadata_bootstrap_info bootstrap = { .map = world->map,
                                                  .created_ns = 1 };
-    const struct rpc_method *methods;
+    struct rpc_bindings bindings = { .n = 0 };
     struct errmsg msg = { "" };
     char dir[96];
-    size_t n_methods;
 
     (void)snprintf(dir, sizeof dir, "%s/node%u", world->dir, node);
     (void)mkdir(dir, 0755);
@@ -148,11 +148,11 @@ void metadata_world_start(struct metadata_world *world, uint32_t node)
     config.dir = dir;
     config.rpc = n->rpc;
     need(metadata_new(&config, &n->metadata, &msg), "metadata_new", &msg);
-    methods = metadata_methods(n->metadata, &n_methods);
+    metadata_bind(n->metadata, &bindings);
     need(rpc_server_new(
              &(struct rpc_guard){
                  .listen = cluster_map_node(world->map, node)->address },
-             methods, n_methods, 1, &n->server, &msg),
+             bindings.items, bindings.n, 1, &n->server, &msg),
          "server", &msg);
     need(metadata_start(n->metadata, n->server), "metadata_start", NULL);
     need(metadata_open(n->metadata, &bootstrap, &msg), "metadata_open", &msg);
@@ -195,16 +195,14 @@ void metadata_world_close(struct metadata_world *world)
 
 int metadata_world_call(struct metadata_world *world,
                         uint32_t node,
-                        const char *method,
+                        const struct rpc_method *method,
                         const ProtobufCMessage *request,
-                        const ProtobufCMessageDescriptor *reply_type,
                         ProtobufCMessage **ret_reply)
 {
     struct rpc_call call = {
         .method = method,
         .lane = RPC_CONTROL,
         .request = request,
-        .reply_type = reply_type,
         .deadline_ms =
             clock_mono_ms() + (world->call_ms > 0 ? world->call_ms : CALL_MS),
     };
@@ -250,9 +248,8 @@ int metadata_world_submit(struct metadata_world *world,
         if (node == world->shunned) {
             continue;
         }
-        if (metadata_world_call(
-                world, node, "/gabion.Meta/Submit", &request.base,
-                &gabion__submit_reply__descriptor, &message) != 0) {
+        if (metadata_world_call(world, node, &rpc_meta_submit, &request.base,
+                                &message) != 0) {
             continue;
         }
         reply = (const Gabion__SubmitReply *)message;
@@ -285,9 +282,8 @@ uint32_t metadata_world_leader(struct metadata_world *world, uint32_t shard)
             int error;
 
             if (world->nodes[i].server == NULL ||
-                metadata_world_call(
-                    world, i, "/gabion.Meta/Submit", &request.base,
-                    &gabion__submit_reply__descriptor, &message) != 0) {
+                metadata_world_call(world, i, &rpc_meta_submit, &request.base,
+                                    &message) != 0) {
                 continue;
             }
             error = ((const Gabion__SubmitReply *)message)->error;

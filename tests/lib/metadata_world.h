@@ -62,9 +62,8 @@ void metadata_world_stop(struct metadata_world *world, uint32_t node);
  * protobuf_c_message_free_unpacked(). Answers the error of the call. */
 int metadata_world_call(struct metadata_world *world,
                         uint32_t node,
-                        const char *method,
+                        const struct rpc_method *method,
                         const ProtobufCMessage *request,
-                        const ProtobufCMessageDescriptor *reply_type,
                         ProtobufCMessage **ret_reply);
 
 /* Submit an op to whoever leads the shard, over and over until it is answered.

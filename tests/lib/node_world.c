@@ -18,6 +18,7 @@
 #include "ctl/status/status.h"
 #include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/state/state_file.h"
 #include "tests/lib/loopback.h"
 
@@ -210,9 +211,7 @@ static int submit(struct node_world *world, Gabion__Op *op, uint64_t *ret_ino)
         struct leader_call call = {
             .rpc = world->rpc,
             .map = map,
-            .method = "/gabion.Meta/Submit",
-            .request = &request.base,
-            .reply_type = &gabion__submit_reply__descriptor,
+            RPC_CALL(rpc_meta_submit, &request),
             .deadline_ms = clock_mono_ms() + 2000,
         };
         ProtobufCMessage *message = NULL;
@@ -281,11 +280,8 @@ static Gabion__ShardStatsReply *ask(struct node_world *world,
                                     uint32_t shard)
 {
     Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
-    struct rpc_call call = { .method = "/gabion.Meta/ShardStats",
+    struct rpc_call call = { RPC_CALL(rpc_meta_shard_stats, &request),
                              .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type =
-                                 &gabion__shard_stats_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + 2000 };
     Gabion__ShardStatsReply *reply = NULL;
     struct rpc_peer *peer;
@@ -388,9 +384,8 @@ static bool has_migrated(struct node_world *world,
     Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
     Gabion__InodeQuery *queries = &query;
-    const struct inode_spec spec = { ino_make(slot, 1), "/gabion.Meta/Inspect",
-                                     &request.base,
-                                     &gabion__inspect_reply__descriptor };
+    const struct inode_spec spec = { ino_make(slot, 1),
+                                     RPC_CALL(rpc_meta_inspect, &request) };
     struct errmsg msg = { "" };
     ProtobufCMessage *reply;
 

@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define HANG_MS 60000
 
@@ -125,13 +126,10 @@ static void on_sync(struct rpc_request *request, void *context)
 
 int world_start(struct world *w, const char *listen, struct errmsg *msg)
 {
-    const struct rpc_method methods[] = {
-        { "/gabion.Block/PutBlock", &gabion__put_block_request__descriptor,
-          on_put, w },
-        { "/gabion.Block/GetBlock", &gabion__get_block_request__descriptor,
-          on_get, w },
-        { "/gabion.Block/SyncBlocks", &gabion__sync_blocks_request__descriptor,
-          on_sync, w },
+    const struct rpc_binding methods[] = {
+        { &rpc_block_put_block, on_put, w },
+        { &rpc_block_get_block, on_get, w },
+        { &rpc_block_sync_blocks, on_sync, w },
     };
     int rc = rpc_server_new(&(struct rpc_guard){ .listen = listen }, methods,
                             N(methods), 2, &w->server, msg);
@@ -225,12 +223,8 @@ int rpc_put(struct rpc_peer *to,
 {
     Gabion__PutBlockRequest request = GABION__PUT_BLOCK_REQUEST__INIT;
     uint32_t checksums[64] = { 1, 2, 3 };
-    struct rpc_call call = { .method = "/gabion.Block/PutBlock",
-                             .lane = lane,
-                             .request = &request.base,
-                             .payload = buf,
-                             .payload_size = size,
-                             .reply_type = &gabion__put_block_reply__descriptor,
+    struct rpc_call call = { RPC_CALL(rpc_block_put_block, &request),
+                             .lane = lane, .payload = buf, .payload_size = size,
                              .deadline_ms = clock_mono_ms() + SOON_MS };
     int rc;
 
@@ -252,10 +246,8 @@ int rpc_put(struct rpc_peer *to,
 int rpc_get(struct rpc_peer *from, enum rpc_lane lane, size_t size)
 {
     Gabion__GetBlockRequest request = GABION__GET_BLOCK_REQUEST__INIT;
-    struct rpc_call call = { .method = "/gabion.Block/GetBlock",
+    struct rpc_call call = { RPC_CALL(rpc_block_get_block, &request),
                              .lane = lane,
-                             .request = &request.base,
-                             .reply_type = &gabion__get_block_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + SOON_MS };
     uint8_t *expected = malloc(size + 1);
     uint8_t *got = malloc(size + 1);
@@ -290,9 +282,8 @@ void rpc_start_sync(struct rpc_queue *on,
     Gabion__SyncBlocksRequest request = GABION__SYNC_BLOCKS_REQUEST__INIT;
 
     request.cluster = order;
-    call->method = "/gabion.Block/SyncBlocks";
+    call->method = &rpc_block_sync_blocks;
     call->request = &request.base;
-    call->reply_type = &gabion__sync_blocks_reply__descriptor;
     call->deadline_ms = deadline_ms;
     rpc_call_start(on, to, call);
     call->request = NULL;

@@ -9,6 +9,7 @@
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/apply/apply.h"
 
 struct service_fixture fixture;
@@ -77,9 +78,8 @@ static void fake_init(struct fake_node *fake)
     *fake = (struct fake_node){ 0 };
     (void)pthread_mutex_init(&fake->lock, NULL);
     (void)snprintf(fake->address, sizeof fake->address, "127.0.0.1:0");
-    fake->methods[fake->n_methods++] = (struct rpc_method){
-        .path = "/gabion.Block/DeleteObjects",
-        .request_type = &gabion__delete_objects_request__descriptor,
+    fake->methods[fake->n_methods++] = (struct rpc_binding){
+        .method = &rpc_block_delete_objects,
         .handler = delete_objects,
         .context = fake,
     };
@@ -182,17 +182,16 @@ void fixture_start(void)
     struct metadata_bootstrap_info bootstrap = { .map = fixture.map,
                                                  .created_ns = 1 };
     int64_t deadline_ms = clock_mono_ms() + 30000;
-    const struct rpc_method *methods;
+    struct rpc_bindings bindings = { .n = 0 };
     struct errmsg msg = { "" };
     char address[32];
-    size_t n;
 
     ck_assert_msg(metadata_new(&config, &fixture.metadata, &msg) == 0, "%s",
                   msg.text);
-    methods = metadata_methods(fixture.metadata, &n);
+    metadata_bind(fixture.metadata, &bindings);
     ck_assert_int_eq(
-        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, methods,
-                       n, 2, &fixture.server, &msg),
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
+                       bindings.items, bindings.n, 2, &fixture.server, &msg),
         0);
     ck_assert_int_eq(metadata_start(fixture.metadata, fixture.server), 0);
     ck_assert_msg(metadata_open(fixture.metadata, &bootstrap, &msg) == 0, "%s",
@@ -248,14 +247,12 @@ void fixture_teardown(void)
 /* ------------------------------------------------------------------ calls */
 
 /* A copy of the reply, for free_reply(). */
-void *fixture_call(const char *method,
-                   const ProtobufCMessage *request,
-                   const ProtobufCMessageDescriptor *reply_type)
+void *fixture_call(const struct rpc_method *method,
+                   const ProtobufCMessage *request)
 {
     struct rpc_call rpc = {
         .method = method,
         .request = request,
-        .reply_type = reply_type,
         .deadline_ms = clock_mono_ms() + 20000,
     };
     ProtobufCMessage *reply;
@@ -266,7 +263,7 @@ void *fixture_call(const char *method,
     size = protobuf_c_message_get_packed_size(rpc.reply);
     packed = malloc(size + 1);
     ck_assert_uint_eq(protobuf_c_message_pack(rpc.reply, packed), size);
-    reply = protobuf_c_message_unpack(reply_type, NULL, size, packed);
+    reply = protobuf_c_message_unpack(method->reply_type, NULL, size, packed);
     ck_assert_ptr_nonnull(reply);
     free(packed);
     rpc_call_clear(&rpc);
@@ -285,8 +282,7 @@ Gabion__SubmitReply *fixture_submit(Gabion__Op **ops, size_t n)
     request.cluster = FIXTURE_CLUSTER;
     request.op = ops;
     request.n_op = n;
-    return fixture_call("/gabion.Meta/Submit", &request.base,
-                        &gabion__submit_reply__descriptor);
+    return fixture_call(&rpc_meta_submit, &request.base);
 }
 
 /* Submit one op; the error of the request or of the op, negative. */
@@ -336,8 +332,7 @@ int fixture_get_attr(uint64_t ino)
 
     request.cluster = FIXTURE_CLUSTER;
     request.ino = ino;
-    reply = fixture_call("/gabion.Meta/GetAttr", &request.base,
-                         &gabion__attr_reply__descriptor);
+    reply = fixture_call(&rpc_meta_get_attr, &request.base);
     rc = -reply->error;
     free_reply(reply);
     return rc;
@@ -355,8 +350,7 @@ Gabion__HeartbeatReply *mount_heartbeat(const struct mount *mount,
     request.orphans_seen = seen;
     request.held = held;
     request.n_held = n;
-    return fixture_call("/gabion.Meta/Heartbeat", &request.base,
-                        &gabion__heartbeat_reply__descriptor);
+    return fixture_call(&rpc_meta_heartbeat, &request.base);
 }
 
 int mount_beat(const struct mount *mount,
@@ -378,8 +372,7 @@ Gabion__ShardStatsReply fixture_stats(void)
     Gabion__ShardStatsReply copy;
 
     request.cluster = FIXTURE_CLUSTER;
-    reply = fixture_call("/gabion.Meta/ShardStats", &request.base,
-                         &gabion__shard_stats_reply__descriptor);
+    reply = fixture_call(&rpc_meta_shard_stats, &request.base);
     ck_assert_int_eq(reply->error, 0);
     copy = *reply;
     free_reply(reply);

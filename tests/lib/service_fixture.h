@@ -21,8 +21,8 @@
 
 /* A block service of the map; node `place + 1`. */
 struct fake_node {
-    struct rpc_server *server;               /* owned; NULL: down */
-    struct rpc_method methods[FAKE_METHODS]; /* a test may add some */
+    struct rpc_server *server;                /* owned; NULL: down */
+    struct rpc_binding methods[FAKE_METHODS]; /* a test may add some */
     size_t n_methods;
     char address[32];
     pthread_mutex_t lock;
@@ -66,9 +66,8 @@ unsigned fake_times_deleted(struct fake_node *fake,
                             const struct object_id *object);
 
 /* Call the service. A copy of the reply, for free_reply(). */
-void *fixture_call(const char *method,
-                   const ProtobufCMessage *request,
-                   const ProtobufCMessageDescriptor *reply_type);
+void *fixture_call(const struct rpc_method *method,
+                   const ProtobufCMessage *request);
 void free_reply(void *reply);
 
 Gabion__SubmitReply *fixture_submit(Gabion__Op **ops, size_t n);

@@ -9,6 +9,7 @@
 
 #include "common/clock.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 
 struct fake fakes[N_NODES];
 struct rpc_client *rpc;
@@ -76,11 +77,9 @@ static void answer_shard(struct rpc_request *request, void *context)
 
 static void start_fake(struct fake *fake, uint32_t id)
 {
-    const struct rpc_method methods[] = {
-        { "/gabion.Block/NodeStats", &gabion__node_stats_request__descriptor,
-          answer_node, fake },
-        { "/gabion.Meta/ShardStats", &gabion__shard_stats_request__descriptor,
-          answer_shard, fake },
+    const struct rpc_binding methods[] = {
+        { &rpc_block_node_stats, answer_node, fake },
+        { &rpc_meta_shard_stats, answer_shard, fake },
     };
     struct errmsg msg = { "" };
 

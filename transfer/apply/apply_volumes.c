@@ -5,6 +5,7 @@
 #include "cluster/meta/ino.h"
 #include "common/feature.h"
 #include "ctl/tree/volume.h"
+#include "proto/services.pb-c.h"
 
 #include "client/cluster/map_watch.h"
 #include "client/fs_whole.h"
@@ -22,9 +23,8 @@ static int check_gone(struct meta_client *meta, uint64_t directory)
     int rc;
 
     request.after_ino = directory;
-    rc = meta_client_read(meta, directory, "/gabion.Meta/ReadTrash",
-                          &request.base, &gabion__read_trash_reply__descriptor,
-                          &reply);
+    rc = meta_client_read(meta, directory,
+                          RPC_ARGS(rpc_meta_read_trash, &request, &reply));
     if (rc == 0 && reply->n_entry > 0 && reply->entry[0]->ino == directory) {
         rc = -EBUSY;
     }

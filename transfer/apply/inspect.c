@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
-#define METHOD   "/gabion.Meta/Inspect"
 #define ROOT_INO 1u
 
 /* Query the inode `first`, and those before `end` in its shard. Any result of
@@ -21,7 +21,6 @@ static int inspect_some(struct meta_client *meta,
     uint64_t ino = inspection->inos[first];
     uint32_t shard = meta_client_shard(meta, ino);
     Gabion__InspectReply *reply;
-    void *message;
     int rc;
 
     request.snapshot = inspection->snapshot;
@@ -41,14 +40,13 @@ static int inspect_some(struct meta_client *meta,
         }
     }
     rc = request.n_query == 1
-             ? meta_client_read(meta, ino, METHOD, &request.base,
-                                &gabion__inspect_reply__descriptor, &message)
-             : meta_client_call(meta, shard, METHOD, &request.base,
-                                &gabion__inspect_reply__descriptor, &message);
+             ? meta_client_read(meta, ino,
+                                RPC_ARGS(rpc_meta_inspect, &request, &reply))
+             : meta_client_call(meta, shard,
+                                RPC_ARGS(rpc_meta_inspect, &request, &reply));
     if (rc != 0) {
         return rc == -ERR_SLOT_MOVED && request.n_query > 1 ? 0 : rc;
     }
-    reply = message;
     rc = validate_inspect_reply(&request, reply, NULL) == 0 ? 0 : -EPROTO;
     for (size_t i = 0; rc == 0 && i < request.n_query; i++) {
         if (reply->info[i]->error != EAGAIN || request.n_query == 1) {
@@ -68,17 +66,15 @@ static int inspect_root(struct meta_client *meta,
 {
     Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
     Gabion__AttrReply *reply;
-    void *message;
     int rc;
 
     request.ino = ROOT_INO;
     request.snapshot = snapshot;
-    rc = meta_client_read(meta, ROOT_INO, "/gabion.Meta/GetAttr", &request.base,
-                          &gabion__attr_reply__descriptor, &message);
+    rc = meta_client_read(meta, ROOT_INO,
+                          RPC_ARGS(rpc_meta_get_attr, &request, &reply));
     if (rc != 0) {
         return rc;
     }
-    reply = message;
     *ret_info = reply->attr != NULL ? malloc(sizeof **ret_info) : NULL;
     if (*ret_info != NULL) {
         gabion__inode_info__init(*ret_info);

@@ -4,6 +4,7 @@
 
 #include "cluster/map/cluster_aliases.h"
 #include "ctl/util/map_change.h"
+#include "proto/services.pb-c.h"
 
 static void add(struct arena *arena,
                 Gabion__Carried *carried,
@@ -52,13 +53,10 @@ int carry_users_apply(const struct tree_call *call,
                       struct errmsg *msg)
 {
     Gabion__ChangeClientRequest request;
-    struct leader_call leader = {
-        .rpc = call->rpc,
-        .map = call->map,
-        .method = "/gabion.Cluster/ChangeClient",
-        .request = &request.base,
-        .reply_type = &gabion__change_client_reply__descriptor
-    };
+    struct leader_call leader = { .rpc = call->rpc,
+                                  .map = call->map,
+                                  RPC_CALL(rpc_cluster_change_client,
+                                           &request) };
     ProtobufCMessage *reply = NULL;
     bool has_change = false;
     int rc;

@@ -8,6 +8,7 @@
 
 #include "cluster/map/slot_set.h"
 #include "common/array.h"
+#include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
 #include "transfer/diff/parallel.h"
@@ -60,10 +61,9 @@ static int fetch_shard(void *context, size_t shard)
     request.slots = wire_bytes(&fetch->slots[shard], sizeof(struct slot_set));
     request.limit = PAGE_ROWS;
     do {
-        void *page;
+        Gabion__ChangesReply *page;
         int rc = meta_client_call(fetch->meta, (uint32_t)shard,
-                                  "/gabion.Meta/Changes", &request.base,
-                                  &gabion__changes_reply__descriptor, &page);
+                                  RPC_ARGS(rpc_meta_changes, &request, &page));
 
         if (rc == 0) {
             rc = add_page(fetch, page);
@@ -71,7 +71,7 @@ static int fetch_shard(void *context, size_t shard)
         if (rc != 0) {
             return rc;
         }
-        request.cursor = ((Gabion__ChangesReply *)page)->next;
+        request.cursor = page->next;
     } while (request.cursor != NULL);
     return 0;
 }
@@ -156,9 +156,9 @@ int changes_visit_ranges(struct meta_client *meta,
     do {
         Gabion__ChangedRangesReply *page;
 
-        rc = meta_client_read(meta, request.ino, "/gabion.Meta/ChangedRanges",
-                              &request.base,
-                              &gabion__changed_ranges_reply__descriptor, &page);
+        rc = meta_client_read(
+            meta, request.ino,
+            RPC_ARGS(rpc_meta_changed_ranges, &request, &page));
         if (rc == 0) {
             rc = visit_page(page, request.offset, visit, context);
             request.offset = page->next;

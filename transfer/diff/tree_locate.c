@@ -9,6 +9,7 @@
 #include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "proto/changes.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #include "transfer/diff/parallel.h"
 #include "transfer/diff/tree.h"
@@ -79,7 +80,6 @@ static int send_queries(struct level *level, struct query **queries, size_t n)
     uint64_t inos[QUERIES_MAX];
     uint64_t parents[QUERIES_MAX];
     Gabion__LocateReply *reply;
-    void *message;
     int rc;
 
     for (size_t i = 0; i < n; i++) {
@@ -92,12 +92,10 @@ static int send_queries(struct level *level, struct query **queries, size_t n)
     request.parent = parents;
     request.n_parent = level->current == &level->searches ? n : 0;
     rc = meta_client_call(level->tree->meta, queries[0]->shard,
-                          "/gabion.Meta/Locate", &request.base,
-                          &gabion__locate_reply__descriptor, &message);
+                          RPC_ARGS(rpc_meta_locate, &request, &reply));
     if (rc != 0) {
         return rc;
     }
-    reply = message;
     rc = reply->n_done > 0 && reply->n_done <= n ? 0 : -EPROTO;
     (void)pthread_mutex_lock(&level->lock);
     for (size_t i = 0; rc == 0 && i < reply->n_location; i++) {

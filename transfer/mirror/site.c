@@ -11,6 +11,7 @@
 #include "common/config.h"
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/map_change.h"
+#include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/client.h"
@@ -182,10 +183,7 @@ int site_set_access(const struct site *site,
     Gabion__ChangeClientRequest request;
     struct leader_call call = { .rpc = site->cluster.rpc,
                                 .map = site->map,
-                                .method = "/gabion.Cluster/ChangeClient",
-                                .request = &request.base,
-                                .reply_type =
-                                    &gabion__change_client_reply__descriptor };
+                                RPC_CALL(rpc_cluster_change_client, &request) };
     ProtobufCMessage *reply = NULL;
     int rc;
 

@@ -31,8 +31,7 @@
 
 struct relay {
     struct rpc_client *client; /* borrowed */
-    struct rpc_method methods[4];
-    pthread_mutex_t lock; /* guards what follows; taken before a link's */
+    pthread_mutex_t lock;      /* guards what follows; taken before a link's */
     LIST_HEAD(, forward) forwards; /* owned */
     bool is_stopped;
 };
@@ -212,22 +211,27 @@ int relay_new(struct rpc_client *client, struct relay **ret_relay)
     if (relay == NULL) {
         return -ENOMEM;
     }
-    *relay = (struct relay){
-        .client = client,
-        .methods = { { RPC_FORWARD_METHOD, NULL, handle_forward, relay },
-                     { RPC_DELIVER_METHOD, NULL, handle_deliver, relay },
-                     { RPC_ECHO_METHOD, NULL, handle_echo, relay },
-                     { PACE_METHOD, NULL, handle_pace, relay } },
-    };
+    *relay = (struct relay){ .client = client };
     (void)pthread_mutex_init(&relay->lock, NULL);
     *ret_relay = relay;
     return 0;
 }
 
-const struct rpc_method *relay_methods(struct relay *relay, size_t *ret_n)
+void relay_bind(struct relay *relay, struct rpc_bindings *bindings)
 {
-    *ret_n = sizeof relay->methods / sizeof *relay->methods;
-    return relay->methods;
+    static const struct rpc_method forward = { .path = RPC_FORWARD_METHOD,
+                                               .callers = RPC_FOR_MOUNTS };
+    static const struct rpc_method deliver = { .path = RPC_DELIVER_METHOD,
+                                               .callers = RPC_FOR_NODES };
+    static const struct rpc_method echo = { .path = RPC_ECHO_METHOD,
+                                            .callers = RPC_FOR_MOUNTS };
+    static const struct rpc_method pace = { .path = PACE_METHOD,
+                                            .callers = RPC_FOR_MOUNTS };
+
+    rpc_bind(bindings, &forward, handle_forward, relay);
+    rpc_bind(bindings, &deliver, handle_deliver, relay);
+    rpc_bind(bindings, &echo, handle_echo, relay);
+    rpc_bind(bindings, &pace, handle_pace, relay);
 }
 
 void relay_stop(struct relay *relay)

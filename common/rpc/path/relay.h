@@ -19,8 +19,8 @@ struct relay;
  * address: see path_watch.h. Errors: -ENOMEM */
 MUST_CHECK int relay_new(struct rpc_client *client, struct relay **ret_relay);
 
-/* The methods for rpc_server_new(). The array is borrowed. */
-const struct rpc_method *relay_methods(struct relay *relay, size_t *ret_n);
+/* Add its RPCs, which borrow `relay`, to those of a server. */
+void relay_bind(struct relay *relay, struct rpc_bindings *bindings);
 
 /* Fail the calls that are being forwarded, and all later ones. Call this before
  * rpc_server_stop(). */

@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "ctl/util/shard_call.h"
+#include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
 #define ROOT_INO     UINT64_C(1)
@@ -19,9 +20,8 @@ int live_tree_list(const struct tree_call *call,
                    struct errmsg *msg)
 {
     Gabion__ReadDirRequest request = GABION__READ_DIR_REQUEST__INIT;
-    const struct inode_spec spec = { directory, "/gabion.Meta/ReadDir",
-                                     &request.base,
-                                     &gabion__read_dir_reply__descriptor };
+    const struct inode_spec spec = { directory,
+                                     RPC_CALL(rpc_meta_read_dir, &request) };
     bool is_last = false;
     int rc = 0;
 
@@ -55,10 +55,10 @@ int live_tree_look_up(const struct tree_call *call,
 {
     Gabion__LookupRequest child = GABION__LOOKUP_REQUEST__INIT;
     Gabion__GetAttrRequest own = GABION__GET_ATTR_REQUEST__INIT;
-    const struct inode_spec spec = {
-        ino, name.len > 0 ? "/gabion.Meta/Lookup" : "/gabion.Meta/GetAttr",
-        name.len > 0 ? &child.base : &own.base, &gabion__attr_reply__descriptor
-    };
+    const struct inode_spec spec = { ino,
+                                     name.len > 0 ? &rpc_meta_lookup
+                                                  : &rpc_meta_get_attr,
+                                     name.len > 0 ? &child.base : &own.base };
     ProtobufCMessage *reply = NULL;
     const Gabion__Attr *attr;
     int rc;

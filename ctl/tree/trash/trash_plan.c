@@ -11,6 +11,7 @@
 #include "common/terminal/path_print.h"
 #include "ctl/tree/realm.h"
 #include "ctl/util/shard_call.h"
+#include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
 /* The order makes every interruption safe: nothing appears unprotected, and no
@@ -57,9 +58,8 @@ static int read_acl(const struct live_tree *live,
                     ProtobufCBinaryData *ret_acl)
 {
     Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
-    const struct inode_spec spec = { attr->ino, "/gabion.Meta/GetXattr",
-                                     &request.base,
-                                     &gabion__get_xattr_reply__descriptor };
+    const struct inode_spec spec = { attr->ino,
+                                     RPC_CALL(rpc_meta_get_xattr, &request) };
     ProtobufCMessage *reply = NULL;
     int rc;
 

@@ -16,6 +16,7 @@
 #include "ctl/tree/trash/live_tree.h"
 #include "ctl/tree/trash/trash_walk.h"
 #include "ctl/util/shard_call.h"
+#include "proto/services.pb-c.h"
 
 #define ROOT_INO UINT64_C(1)
 #define CALL_MS  10000
@@ -72,8 +73,7 @@ static int change_shard(const struct trash_view *view,
                         Gabion__ChangeTrash *change)
 {
     Gabion__TrashRequest request = GABION__TRASH_REQUEST__INIT;
-    const struct call_spec spec = { shard, "/gabion.Meta/Trash", &request.base,
-                                    &gabion__hold_reply__descriptor };
+    const struct call_spec spec = { shard, RPC_CALL(rpc_meta_trash, &request) };
     ProtobufCMessage *reply;
     int rc;
 
@@ -179,9 +179,9 @@ int trash_view_query(const struct trash_view *view,
 
     request.cluster = map->id;
     while (rc == 0 && request.shard < map->n_shards) {
-        const struct call_spec spec = { request.shard, "/gabion.Meta/ReadTrash",
-                                        &request.base,
-                                        &gabion__read_trash_reply__descriptor };
+        const struct call_spec spec = {
+            request.shard, RPC_CALL(rpc_meta_read_trash, &request)
+        };
         ProtobufCMessage *reply = NULL;
 
         rc = ARRAY_GROW(&pages->pages, pages->n);

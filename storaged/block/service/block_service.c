@@ -13,7 +13,9 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
+#include "common/rpc/rpc_metrics.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/block/direct_io.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/background_gets.h"
@@ -43,7 +45,7 @@ struct sync_waiter {
 };
 
 int32_t block_outcome_error(struct block_service *service,
-                            const char *method,
+                            const struct rpc_request *request,
                             const struct outcome *outcome)
 {
     uint64_t n_dropped;
@@ -52,7 +54,8 @@ int32_t block_outcome_error(struct block_service *service,
         log_limit_allow(&service->refused, REFUSED_PERIOD_MS, &n_dropped) !=
             0) {
         log_warn("request refused method=%s detail=\"%s\" more=%" PRIu64,
-                 method, outcome->msg.text, n_dropped);
+                 rpc_metrics_name(rpc_request_method(request)->path),
+                 outcome->msg.text, n_dropped);
     }
     return -outcome->rc;
 }
@@ -134,7 +137,7 @@ static void put_block(struct block_service *service,
                         : block_store_put(service->store, &key, &payload);
     }
     gabion__put_block_reply__init(&reply);
-    reply.error = block_outcome_error(service, "PutBlock", &outcome);
+    reply.error = block_outcome_error(service, request, &outcome);
     reply.detail = block_outcome_detail(&outcome);
     reply.instance = block_store_instance(service->store);
     rpc_reply(request, &reply.base, NULL, 0, 0);
@@ -162,7 +165,7 @@ static void reply_sync(struct block_service *service,
     Gabion__SyncBlocksReply reply;
 
     gabion__sync_blocks_reply__init(&reply);
-    reply.error = block_outcome_error(service, "SyncBlocks", outcome);
+    reply.error = block_outcome_error(service, request, outcome);
     reply.detail = block_outcome_detail(outcome);
     reply.instance = block_store_instance(service->store);
     rpc_reply(request, &reply.base, NULL, 0, 0);
@@ -250,7 +253,7 @@ static void serve_delete(struct rpc_request *request, void *context)
     outcome.rc =
         delete_objects(service, (const void *)rpc_request_message(request),
                        &reply.n_blocks, &outcome.msg);
-    reply.error = block_outcome_error(service, "DeleteObjects", &outcome);
+    reply.error = block_outcome_error(service, request, &outcome);
     reply.detail = block_outcome_detail(&outcome);
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
@@ -273,7 +276,7 @@ static void serve_list(struct rpc_request *request, void *context)
         outcome.rc =
             block_list_read(service->store, message, &list, &outcome.msg);
     }
-    reply.error = block_outcome_error(service, "ListBlocks", &outcome);
+    reply.error = block_outcome_error(service, request, &outcome);
     reply.detail = block_outcome_detail(&outcome);
     reply.n_block = list.n;
     reply.block = list.infos;
@@ -302,7 +305,7 @@ static void serve_verify(struct rpc_request *request, void *context)
     if (outcome.rc == 0) {
         outcome.rc = get_request_verify(service, &key);
     }
-    reply.error = block_outcome_error(service, "VerifyBlock", &outcome);
+    reply.error = block_outcome_error(service, request, &outcome);
     reply.detail = block_outcome_detail(&outcome);
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
@@ -386,7 +389,7 @@ static void serve_stats(struct rpc_request *request, void *context)
             return;
         }
     }
-    reply.error = block_outcome_error(service, "NodeStats", &outcome);
+    reply.error = block_outcome_error(service, request, &outcome);
     reply.detail = block_outcome_detail(&outcome);
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
@@ -537,29 +540,6 @@ static void on_stats(struct rpc_request *request, void *context)
     }
 }
 
-static void set_methods(struct block_service *service)
-{
-    const struct rpc_method methods[] = {
-        { "/gabion.Block/PutBlock", &gabion__put_block_request__descriptor,
-          on_put, service },
-        { "/gabion.Block/GetBlock", &gabion__get_block_request__descriptor,
-          on_get, service },
-        { "/gabion.Block/SyncBlocks", &gabion__sync_blocks_request__descriptor,
-          on_sync, service },
-        { "/gabion.Block/DeleteObjects",
-          &gabion__delete_objects_request__descriptor, on_delete, service },
-        { "/gabion.Block/ListBlocks", &gabion__list_blocks_request__descriptor,
-          on_list, service },
-        { "/gabion.Block/VerifyBlock",
-          &gabion__verify_block_request__descriptor, on_verify, service },
-        { "/gabion.Block/NodeStats", &gabion__node_stats_request__descriptor,
-          on_stats, service },
-    };
-
-    _Static_assert(sizeof methods == sizeof service->methods, "N_METHODS");
-    memcpy(service->methods, methods, sizeof methods);
-}
-
 int block_service_new(const struct block_service_options *options,
                       struct block_service **ret_service)
 {
@@ -575,7 +555,6 @@ int block_service_new(const struct block_service_options *options,
     service->incarnation = options->incarnation;
     service->sync_job.run = run_sync;
     (void)pthread_mutex_init(&service->lock, NULL);
-    set_methods(service);
     rc = thread_pool_new("block-io",
                          options->n_threads > 0 ? options->n_threads
                                                 : BLOCK_SERVICE_THREADS,
@@ -612,11 +591,10 @@ int block_service_new(const struct block_service_options *options,
     return 0;
 }
 
-const struct rpc_method *block_service_methods(struct block_service *service,
-                                               size_t *ret_n)
+void block_service_bind(struct block_service *service,
+                        struct rpc_bindings *bindings)
 {
-    *ret_n = N_METHODS;
-    return service->methods;
+    RPC_BIND_ALL(bindings, RPCS_OF_BLOCK_SERVICE, service);
 }
 
 void block_service_free(struct block_service *service)

@@ -1,4 +1,4 @@
-/* The RPC handlers of a node's block service, "/gabion.Block/...".
+/* The RPC handlers of a node's block service.
  *
  * Poller threads do not block on the disk. They serve reads of cached data and,
  * while the disk keeps up, puts. The service's own threads do everything else.
@@ -36,9 +36,9 @@ struct block_service_options {
 MUST_CHECK int block_service_new(const struct block_service_options *options,
                                  struct block_service **ret_service);
 
-/* Return the RPC methods for rpc_server_new(); the array is borrowed. */
-const struct rpc_method *block_service_methods(struct block_service *service,
-                                               size_t *ret_n);
+/* Add its RPCs, which borrow `service`, to those of a server. */
+void block_service_bind(struct block_service *service,
+                        struct rpc_bindings *bindings);
 
 /* Have `send` complete and send each full NodeStats reply, on a thread that may
  * block, and each reply to `clock_only`, on one that must not. `context` is

@@ -8,8 +8,6 @@
 #include "common/thread/thread_pool.h"
 #include "storaged/block/service/block_service.h"
 
-#define N_METHODS 7u
-
 struct block_service {
     struct block_store *store;     /* borrowed */
     struct read_ahead *ahead;      /* owned */
@@ -36,7 +34,6 @@ struct block_service {
     pthread_mutex_t lock;        /* guards what follows */
     struct sync_waiter *waiters; /* owned: for the next sync */
     struct errmsg conf_warning;
-    struct rpc_method methods[N_METHODS];
 };
 
 /* The result and the error text that every reply contains. */
@@ -47,7 +44,7 @@ struct outcome {
 
 /* Return the `error` of a reply, and log a refused request. */
 int32_t block_outcome_error(struct block_service *service,
-                            const char *method,
+                            const struct rpc_request *request,
                             const struct outcome *outcome);
 
 /* Return the `detail` of a reply; borrowed from `outcome`. */

@@ -74,7 +74,7 @@ static void reply_get(struct block_service *service,
     Gabion__GetBlockReply reply;
 
     gabion__get_block_reply__init(&reply);
-    reply.error = block_outcome_error(service, "GetBlock", outcome);
+    reply.error = block_outcome_error(service, request, outcome);
     reply.detail = block_outcome_detail(outcome);
     if (outcome->rc == 0) {
         reply.block_length = piece->block_length;

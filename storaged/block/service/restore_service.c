@@ -17,6 +17,7 @@
 #include "common/thread/lock_guard.h"
 #include "common/token_bucket.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/block/block_presence.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/request_job.h"
@@ -36,12 +37,6 @@
  * run has at most the bytes of one second. */
 #define RUN_SIZE (16u << 20)
 
-enum method {
-    CHECK,
-    RESTORE,
-    N_METHODS
-};
-
 struct restore_service {
     struct restore_options options;
     struct block_client *client;  /* owned */
@@ -58,7 +53,6 @@ struct restore_service {
     bool stopping;
     struct token_count limit; /* the map's repair_limit */
     struct token_bucket bucket;
-    struct rpc_method methods[N_METHODS];
 };
 
 /* Whether `layout` is that of the node's newest map. */
@@ -531,14 +525,6 @@ int restore_service_new(const struct restore_options *options,
     (void)pthread_mutex_init(&service->stream_lock, NULL);
     (void)pthread_mutex_init(&service->lock, NULL);
     clock_cond_init(&service->stopped);
-    service->methods[CHECK] =
-        (struct rpc_method){ "/gabion.Block/CheckObjects",
-                             &gabion__check_objects_request__descriptor,
-                             on_check, service };
-    service->methods[RESTORE] =
-        (struct rpc_method){ "/gabion.Block/RestoreBlocks",
-                             &gabion__restore_blocks_request__descriptor,
-                             on_restore, service };
     rc = make_objio(service);
     if (rc == 0) {
         rc = thread_pool_new_shared("repair-check", 1, &service->checks);
@@ -560,12 +546,10 @@ struct objio *restore_service_objio(struct restore_service *service)
     return service->objio;
 }
 
-const struct rpc_method *restore_service_methods(
-    struct restore_service *service,
-    size_t *ret_n)
+void restore_service_bind(struct restore_service *service,
+                          struct rpc_bindings *bindings)
 {
-    *ret_n = N_METHODS;
-    return service->methods;
+    RPC_BIND_ALL(bindings, RPCS_OF_RESTORE_SERVICE, service);
 }
 
 uint64_t restore_service_bytes(const struct restore_service *service)

@@ -1,6 +1,6 @@
-/* The repair part of a node's block service. "/gabion.Block/CheckObjects"
+/* The repair part of a node's block service. Block.CheckObjects
  * reports which blocks of given objects the node has.
- * "/gabion.Block/RestoreBlocks" makes the node fetch or rebuild blocks. Shard
+ * Block.RestoreBlocks makes the node fetch or rebuild blocks. Shard
  * leaders call both methods (storaged/meta/jobs/healer.h).
  *
  * The service's threads read the blocks from other nodes, then verify, store
@@ -55,10 +55,9 @@ MUST_CHECK int restore_service_set_map(struct restore_service *service,
  * restore_service_free(). */
 struct objio *restore_service_objio(struct restore_service *service);
 
-/* Return the RPC methods for rpc_server_new(); the array is borrowed. */
-const struct rpc_method *restore_service_methods(
-    struct restore_service *service,
-    size_t *ret_n);
+/* Add its RPCs, which borrow `service`, to those of a server. */
+void restore_service_bind(struct restore_service *service,
+                          struct rpc_bindings *bindings);
 
 /* Bytes of blocks that have been restored here since the start. */
 uint64_t restore_service_bytes(const struct restore_service *service);

@@ -13,6 +13,7 @@
 #include "common/log.h"
 #include "common/thread/backoff.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/membership/verdict_quorum.h"
 #include "storaged/meta/jobs/hold_expiry.h"
 #include "storaged/meta/jobs/loans.h"
@@ -191,10 +192,8 @@ static void call_start(struct garbage *garbage, struct target *target)
     request.n_object = target->n_objects;
     request.object = target->objects;
     target->call = (struct rpc_call){
-        .method = "/gabion.Block/DeleteObjects",
+        RPC_CALL(rpc_block_delete_objects, &request),
         .lane = RPC_CONTROL,
-        .request = &request.base,
-        .reply_type = &gabion__delete_objects_reply__descriptor,
         .deadline_ms = clock_mono_ms() + CALL_DEADLINE_MS,
         .done = call_done,
         .context = target,

@@ -162,16 +162,14 @@ static void call_done(struct rpc_call *call)
 }
 
 void heal_node_call(struct heal_node *node,
-                    const char *method,
+                    const struct rpc_method *method,
                     const ProtobufCMessage *request,
-                    const ProtobufCMessageDescriptor *reply_type,
                     int64_t timeout_ms)
 {
     assert(!node->is_calling);
     node->call = (struct rpc_call){ .method = method,
                                     .lane = RPC_CONTROL,
                                     .request = request,
-                                    .reply_type = reply_type,
                                     .deadline_ms = clock_mono_ms() + timeout_ms,
                                     .done = call_done,
                                     .context = node };

@@ -78,9 +78,8 @@ bool heal_node_is_slow(const struct heal_node *node);
 /* Start an RPC to the node, for which heal_node_is_ready() must be true.
  * `method` is a static string. */
 void heal_node_call(struct heal_node *node,
-                    const char *method,
+                    const struct rpc_method *method,
                     const ProtobufCMessage *request,
-                    const ProtobufCMessageDescriptor *reply_type,
                     int64_t timeout_ms);
 
 /* Whether any call is in flight. */

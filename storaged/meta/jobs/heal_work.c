@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/object/stripe.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 
 #define CHECK_TIMEOUT_MS 20000
 
@@ -281,8 +282,8 @@ static bool check_node(struct heal_work *work,
     node->context = work;
     node->on_reply = objects_checked;
     node->n_requested = request.n_object;
-    heal_node_call(node, "/gabion.Block/CheckObjects", &request.base,
-                   &gabion__check_objects_reply__descriptor, CHECK_TIMEOUT_MS);
+    heal_node_call(node, &rpc_block_check_objects, &request.base,
+                   CHECK_TIMEOUT_MS);
     return true;
 }
 
@@ -491,8 +492,7 @@ static bool restore_on(struct heal_work *work, struct heal_node *node)
         node->context = work;
         node->on_reply = blocks_restored;
         node->n_requested = batch.request.n_block;
-        heal_node_call(node, "/gabion.Block/RestoreBlocks", &batch.request.base,
-                       &gabion__restore_blocks_reply__descriptor,
+        heal_node_call(node, &rpc_block_restore_blocks, &batch.request.base,
                        RESTORE_TIMEOUT_MS);
     }
     return true;

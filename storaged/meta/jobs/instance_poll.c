@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/jobs/heal_nodes.h"
 
 #define TIMEOUT_MS 5000
@@ -127,8 +128,8 @@ static void run_round_locked(struct instance_poll *poll)
             poll->results[i].sent_ms = begin_ms;
             nodes[i].context = &poll->results[i];
             nodes[i].on_reply = take_reply;
-            heal_node_call(&nodes[i], "/gabion.Block/NodeStats", &request.base,
-                           &gabion__node_stats_reply__descriptor, TIMEOUT_MS);
+            heal_node_call(&nodes[i], &rpc_block_node_stats, &request.base,
+                           TIMEOUT_MS);
         }
     }
     do {

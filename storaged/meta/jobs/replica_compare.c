@@ -10,6 +10,7 @@
 #include "storaged/membership/replica_poll.h"
 #include "storaged/meta/check/meta_digest.h"
 #include "storaged/meta/shard/meta_reply.h"
+#include "proto/services.pb-c.h"
 
 #define PERIOD_MIN_MS 5000
 #define PERIOD_MAX_MS ((int64_t)24 * 3600 * 1000)
@@ -112,9 +113,8 @@ static int poll_replicas(struct replica_compare *compare,
     request.cluster = map->id;
     request.shard = set.shard;
     request.begin = begin;
-    poll.method = "/gabion.Meta/CompareReplicas";
+    poll.method = &rpc_meta_compare_replicas;
     poll.request = &request.base;
-    poll.reply_type = &gabion__compare_replicas_reply__descriptor;
     return replica_poll_run(&set, &poll);
 }
 
@@ -379,7 +379,7 @@ void replica_compare_serve(struct replica_compare *compare,
 
     gabion__compare_replicas_reply__init(&reply);
     if (request->begin && !is_leader(compare)) {
-        meta_reply_not_leader(rpc, reply.base.descriptor,
+        meta_reply_not_leader(rpc,
                               shard_leader_node(compare->job.shard));
         return;
     }

@@ -39,7 +39,7 @@ void admission_change_client(struct planner *planner, struct rpc_request *rpc)
     int rc = planner_change(planner, edit_change_client, &edit, &msg);
 
     if (rc != 0) {
-        planner_reply(rpc, PLANNER_CHANGE_CLIENT, rc, &msg);
+        planner_reply(rpc, rc, &msg);
         return;
     }
     log_info("client %s client=%s",
@@ -82,7 +82,6 @@ void admission_admit_join(struct planner *planner, struct rpc_request *rpc)
         (const Gabion__AdmitJoinRequest *)rpc_request_message(rpc);
     struct errmsg msg = { "" };
 
-    planner_reply(rpc, PLANNER_ADMIT_JOIN,
-                  planner_change(planner, edit_admit_join, request, &msg),
+    planner_reply(rpc, planner_change(planner, edit_admit_join, request, &msg),
                   &msg);
 }

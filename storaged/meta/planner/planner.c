@@ -11,6 +11,7 @@
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/access/access.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/meta/planner/planner_internal.h"
@@ -30,21 +31,8 @@ struct seen {
 
 /* A queued request. */
 struct job {
-    enum planner_method method;
     struct rpc_request *rpc; /* owned */
     STAILQ_ENTRY(job) link;
-};
-
-static const ProtobufCMessageDescriptor *const reply_types[] = {
-    [PLANNER_ANNOUNCE] = &gabion__announce_reply__descriptor,
-    [PLANNER_ADD_NODE] = &gabion__add_node_reply__descriptor,
-    [PLANNER_DECLARE_DEAD] = &gabion__declare_dead_reply__descriptor,
-    [PLANNER_CHANGE_NODE] = &gabion__change_node_reply__descriptor,
-    [PLANNER_CHANGE_CLIENT] = &gabion__change_client_reply__descriptor,
-    [PLANNER_ADMIT_JOIN] = &gabion__admit_join_reply__descriptor,
-    [PLANNER_ADMIT_POLICY] = &gabion__admit_policy_reply__descriptor,
-    [PLANNER_ADMINISTER] = &gabion__administer_reply__descriptor,
-    [PLANNER_RECLAIM] = &gabion__reclaim_reply__descriptor,
 };
 
 /* --------------------------------------------------------------------- map */
@@ -118,15 +106,12 @@ int planner_change(struct planner *planner,
     return rc == -ESTALE ? -EREMCHG : rc;
 }
 
-void planner_reply(struct rpc_request *rpc,
-                   enum planner_method method,
-                   int rc,
-                   const struct errmsg *msg)
+void planner_reply(struct rpc_request *rpc, int rc, const struct errmsg *msg)
 {
     if (shard_has_stepped_down(rc)) {
-        meta_reply_not_leader(rpc, reply_types[method], 0);
+        meta_reply_not_leader(rpc, 0);
     } else {
-        meta_reply_error(rpc, reply_types[method], -rc,
+        meta_reply_error(rpc, -rc,
                          msg->text[0] != '\0' || rc == 0 ? msg->text : NULL);
     }
 }
@@ -206,7 +191,7 @@ static void serve_admit_policy(struct planner *planner, struct rpc_request *rpc)
     gabion__admit_policy_reply__init(&reply);
     rc = planner_change(planner, edit_admit, &admission, &msg);
     if (rc != 0) {
-        planner_reply(rpc, PLANNER_ADMIT_POLICY, rc, &msg);
+        planner_reply(rpc, rc, &msg);
         return;
     }
     log_info("storage policy enabled k=%" PRIu32 " m=%" PRIu32 " key=%" PRIu32,
@@ -356,23 +341,15 @@ static struct job *take_job(struct planner *planner)
 static void run_job(struct planner *planner, const struct job *job)
 {
     static void (*const serve[])(struct planner *, struct rpc_request *) = {
-        [PLANNER_ANNOUNCE] = planner_nodes_announce,
-        [PLANNER_ADD_NODE] = planner_nodes_add,
-        [PLANNER_DECLARE_DEAD] = planner_nodes_declare_dead,
-        [PLANNER_CHANGE_NODE] = planner_nodes_change,
-        [PLANNER_CHANGE_CLIENT] = admission_change_client,
-        [PLANNER_ADMIT_JOIN] = admission_admit_join,
-        [PLANNER_ADMIT_POLICY] = serve_admit_policy,
-        [PLANNER_ADMINISTER] = planner_admin_serve,
-        [PLANNER_RECLAIM] = planner_nodes_reclaim,
+        RPC_HANDLERS(RPCS_OF_PLANNER)
     };
 
     if (planner->job.host->term == 0) {
-        meta_reply_not_leader(job->rpc, reply_types[job->method], 0);
+        meta_reply_not_leader(job->rpc, 0);
         return;
     }
     access_log_change(job->rpc);
-    serve[job->method](planner, job->rpc);
+    serve[rpc_request_method(job->rpc)->id](planner, job->rpc);
 }
 
 /* worker_step */
@@ -390,28 +367,26 @@ static int64_t plan(void *context)
     return worker_is_stopping(&planner->job.worker) ? -1 : maintain(planner);
 }
 
-void planner_serve(struct planner *planner,
-                   enum planner_method method,
-                   struct rpc_request *rpc)
+void planner_serve(struct planner *planner, struct rpc_request *rpc)
 {
     struct job *job;
 
     if (planner == NULL) {
-        meta_reply_error(rpc, reply_types[method], EINVAL,
+        meta_reply_error(rpc, EINVAL,
                          "cluster map requests must be sent to shard 0");
         return;
     }
     if (planner->job.host->term == 0) {
-        meta_reply_not_leader(rpc, reply_types[method],
+        meta_reply_not_leader(rpc,
                               shard_leader_node(planner->job.shard));
         return;
     }
     job = malloc(sizeof *job);
     if (job == NULL) {
-        meta_reply_error(rpc, reply_types[method], ENOMEM, NULL);
+        meta_reply_error(rpc, ENOMEM, NULL);
         return;
     }
-    *job = (struct job){ .method = method, .rpc = rpc };
+    *job = (struct job){ .rpc = rpc };
     (void)pthread_mutex_lock(&planner->job.lock);
     if (planner->n_jobs < JOBS_MAX) {
         STAILQ_INSERT_TAIL(&planner->jobs, job, link);
@@ -421,7 +396,7 @@ void planner_serve(struct planner *planner,
     (void)pthread_mutex_unlock(&planner->job.lock);
     if (job != NULL) {
         free(job);
-        meta_reply_error(rpc, reply_types[method], EAGAIN, NULL);
+        meta_reply_error(rpc, EAGAIN, NULL);
         return;
     }
     worker_wake(&planner->job.worker);
@@ -443,7 +418,7 @@ static void stop_job(void *state)
     struct job *job;
 
     while ((job = take_job(planner)) != NULL) {
-        meta_reply_not_leader(job->rpc, reply_types[job->method], 0);
+        meta_reply_not_leader(job->rpc, 0);
         free(job);
     }
 }

@@ -10,25 +10,11 @@
 
 struct planner; /* the state of the job */
 
-enum planner_method {
-    PLANNER_ANNOUNCE,
-    PLANNER_ADD_NODE,
-    PLANNER_DECLARE_DEAD,
-    PLANNER_CHANGE_NODE,
-    PLANNER_CHANGE_CLIENT,
-    PLANNER_ADMIT_JOIN,
-    PLANNER_ADMIT_POLICY,
-    PLANNER_ADMINISTER,
-    PLANNER_RECLAIM
-};
-
 extern const struct shard_job_type planner_job;
 
 /* Serve and consume a request. Any thread; does not block. `planner` is NULL on
  * shards other than shard 0. */
-void planner_serve(struct planner *planner,
-                   enum planner_method method,
-                   struct rpc_request *rpc);
+void planner_serve(struct planner *planner, struct rpc_request *rpc);
 
 /* Whether requests for a session number must be retried, because shard 0 has
  * been recovered and the other shards may know higher numbers. This lasts a few

@@ -1,4 +1,4 @@
-/* Serves "/gabion.Cluster/Administer", and ends maintenance at its time limit.
+/* Serves Cluster.Administer, and ends maintenance at its time limit.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -114,7 +114,7 @@ void planner_admin_serve(struct planner *planner, struct rpc_request *rpc)
     if (rc == 0) {
         log_change(request);
     }
-    planner_reply(rpc, PLANNER_ADMINISTER, rc, &msg);
+    planner_reply(rpc, rc, &msg);
 }
 
 /* planner_edit */

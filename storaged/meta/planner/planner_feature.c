@@ -15,6 +15,7 @@
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/planner/planner_internal.h"
 
 #define CALL_TIMEOUT_MS 2000
@@ -43,10 +44,8 @@ static uint32_t query_node(struct planner *planner,
 {
     Gabion__FeatureLevelRequest request = GABION__FEATURE_LEVEL_REQUEST__INIT;
     struct rpc_call call = {
-        .method = "/gabion.Cluster/FeatureLevel",
+        RPC_CALL(rpc_cluster_feature_level, &request),
         .lane = RPC_CONTROL,
-        .request = &request.base,
-        .reply_type = &gabion__feature_level_reply__descriptor,
         .deadline_ms = clock_mono_ms() + CALL_TIMEOUT_MS,
     };
     uint32_t supported = FEATURE_LEVEL_BASE;

@@ -64,10 +64,7 @@ int planner_change(struct planner *planner,
                    struct errmsg *msg);
 
 /* Reply to the request with the outcome of a change. */
-void planner_reply(struct rpc_request *rpc,
-                   enum planner_method method,
-                   int rc,
-                   const struct errmsg *msg);
+void planner_reply(struct rpc_request *rpc, int rc, const struct errmsg *msg);
 
 /* Whether the node is up. */
 bool planner_nodes_is_up(const struct planner *planner, uint32_t node);

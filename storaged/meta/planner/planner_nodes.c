@@ -5,6 +5,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/membership/map_spread.h"
@@ -22,10 +23,8 @@ static bool is_alive(struct planner *planner,
                      const Gabion__Node *node)
 {
     Gabion__HelloRequest request = GABION__HELLO_REQUEST__INIT;
-    struct rpc_call call = { .method = "/gabion.Cluster/Hello",
+    struct rpc_call call = { RPC_CALL(rpc_cluster_hello, &request),
                              .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type = &gabion__hello_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + PROBE_MS };
     struct rpc_peer *peer;
     bool is_alive = false;
@@ -117,7 +116,7 @@ void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc)
                  " address=%s",
                  request->node, request->incarnation, request->address);
     }
-    planner_reply(rpc, PLANNER_ANNOUNCE, rc, &msg);
+    planner_reply(rpc, rc, &msg);
 }
 
 /* -------------------------------------------------------------- add a node */
@@ -170,7 +169,7 @@ void planner_nodes_add(struct planner *planner, struct rpc_request *rpc)
     int rc = planner_change(planner, edit_add_node, &addition, &msg);
 
     if (rc != 0) {
-        planner_reply(rpc, PLANNER_ADD_NODE, rc, &msg);
+        planner_reply(rpc, rc, &msg);
         return;
     }
     log_info("node added node=%" PRIu32 " address=%s", node,
@@ -234,7 +233,7 @@ void planner_nodes_declare_dead(struct planner *planner,
     } else {
         rc = planner_nodes_mark_dead(planner, request->node, &msg);
     }
-    planner_reply(rpc, PLANNER_DECLARE_DEAD, rc, &msg);
+    planner_reply(rpc, rc, &msg);
 }
 
 /* ----------------------------------------------------------- change a node */
@@ -345,7 +344,7 @@ void planner_nodes_change(struct planner *planner, struct rpc_request *rpc)
         log_info("node %s node=%" PRIu32, words[request->change],
                  request->node);
     }
-    planner_reply(rpc, PLANNER_CHANGE_NODE, rc, &msg);
+    planner_reply(rpc, rc, &msg);
 }
 
 /* ----------------------------------------------------------------- reclaim */
@@ -377,5 +376,5 @@ void planner_nodes_reclaim(struct planner *planner, struct rpc_request *rpc)
                  "shard=%" PRIu32 " node=%" PRIu32,
                  request->group, request->node);
     }
-    planner_reply(rpc, PLANNER_RECLAIM, rc, &msg);
+    planner_reply(rpc, rc, &msg);
 }

@@ -18,6 +18,7 @@
 #include "cluster/calls/leader_call.h"
 #include "cluster/meta/session_number.h"
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/db/meta_restore.h"
 #include "storaged/meta/planner/planner_internal.h"
@@ -251,9 +252,7 @@ static int pass_shard(struct planner *planner,
         .rpc = planner->job.host->rpc,
         .map = map,
         .shard = shard,
-        .method = "/gabion.Meta/ListMounts",
-        .request = &request.base,
-        .reply_type = &gabion__list_mounts_reply__descriptor,
+        RPC_CALL(rpc_meta_list_mounts, &request),
         .deadline_ms = clock_mono_ms() + CALL_MS,
     };
     ProtobufCMessage *reply;

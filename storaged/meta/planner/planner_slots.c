@@ -8,6 +8,7 @@
 #include "cluster/map/cluster_slots.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "proto/services.pb-c.h"
 #include "storaged/membership/slot_change.h"
 #include "storaged/meta/planner/planner_internal.h"
 
@@ -48,9 +49,7 @@ int planner_slots_check_mounts(struct planner *planner,
     const struct leader_call call = {
         .rpc = planner->job.host->rpc,
         .map = map,
-        .method = "/gabion.Meta/ListMounts",
-        .request = &request.base,
-        .reply_type = &gabion__list_mounts_reply__descriptor,
+        RPC_CALL(rpc_meta_list_mounts, &request),
         .deadline_ms = clock_mono_ms() + CALL_MS,
     };
     const Gabion__ListMountsReply *list;
@@ -131,11 +130,8 @@ static bool has_arrived(struct planner *planner, const struct cluster_map *map)
     const struct cluster_shard *shard = &map->shards[map->moves[0].to];
     uint32_t node = leader_search_node(&planner->polled, shard);
     Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
-    struct rpc_call call = { .method = "/gabion.Meta/ShardStats",
+    struct rpc_call call = { RPC_CALL(rpc_meta_shard_stats, &request),
                              .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type =
-                                 &gabion__shard_stats_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + CALL_MS };
     const Gabion__ShardStatsReply *reply = NULL;
     struct rpc_peer *peer;

@@ -146,8 +146,6 @@ static void answer_locked(const struct checker *checker,
 
 void checker_serve(struct checker *checker, struct rpc_request *rpc)
 {
-    const ProtobufCMessageDescriptor *type =
-        &gabion__check_shard_reply__descriptor;
     const Gabion__CheckShardRequest *request =
         (const Gabion__CheckShardRequest *)rpc_request_message(rpc);
 
@@ -156,10 +154,10 @@ void checker_serve(struct checker *checker, struct rpc_request *rpc)
         begin_locked(checker);
     }
     if (request->check != 0 && request->check != checker->check) {
-        meta_reply_error(rpc, type, ESTALE,
+        meta_reply_error(rpc, ESTALE,
                          "unknown check id; start the check again");
     } else if (!checker->is_running && checker->rc != 0) {
-        meta_reply_error(rpc, type, -checker->rc, NULL);
+        meta_reply_error(rpc, -checker->rc, NULL);
     } else {
         answer_locked(checker, rpc);
     }
@@ -236,7 +234,7 @@ static void list_locked(struct checker *checker, struct rpc_request *rpc)
         rc = answer_page_locked(checker, rpc);
     }
     if (rc != 0) {
-        meta_reply_error(rpc, &gabion__list_crossings_reply__descriptor, -rc,
+        meta_reply_error(rpc, -rc,
                          rc == -ESTALE
                              ? "unknown listing id; start the listing again"
                              : NULL);
@@ -250,7 +248,6 @@ static void leads(struct shard_read *read, int rc)
 
     if (rc != 0) {
         meta_reply_not_leader(pending->rpc,
-                              &gabion__list_crossings_reply__descriptor,
                               shard_leader_node(checker->job.shard));
     } else {
         (void)pthread_mutex_lock(&checker->job.lock);
@@ -265,8 +262,7 @@ void checker_serve_list(struct checker *checker, struct rpc_request *rpc)
     struct pending *pending = calloc(1, sizeof *pending);
 
     if (pending == NULL) {
-        meta_reply_error(rpc, &gabion__list_crossings_reply__descriptor, ENOMEM,
-                         NULL);
+        meta_reply_error(rpc, ENOMEM, NULL);
         return;
     }
     pending->rpc = rpc;

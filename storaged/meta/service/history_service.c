@@ -22,13 +22,10 @@ struct pending {
 
 static void reply(struct shard *shard, struct rpc_request *rpc, int rc)
 {
-    const ProtobufCMessageDescriptor *type =
-        &gabion__change_history_reply__descriptor;
-
     if (shard_has_stepped_down(rc)) {
-        meta_reply_not_leader(rpc, type, shard_leader_node(shard));
+        meta_reply_not_leader(rpc, shard_leader_node(shard));
     } else {
-        meta_reply_error(rpc, type, -rc,
+        meta_reply_error(rpc, -rc,
                          rc == -ENOSPC
                              ? "the disks for metadata are full: delete files "
                                "or snapshots, or add space"

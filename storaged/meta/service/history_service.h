@@ -1,4 +1,4 @@
-/* "/gabion.Meta/ChangeHistory", with which the leader of shard 0 changes a
+/* Meta.ChangeHistory, with which the leader of shard 0 changes a
  * shard's list of snapshots. */
 #pragma once
 

@@ -19,13 +19,11 @@ struct pending {
 
 static void reply(struct shard *shard, struct rpc_request *rpc, int rc)
 {
-    const ProtobufCMessageDescriptor *type = &gabion__hold_reply__descriptor;
-
     if (shard_has_stepped_down(rc) ||
         rc == -EINPROGRESS) { /* the caller repeats the request */
-        meta_reply_not_leader(rpc, type, shard_leader_node(shard));
+        meta_reply_not_leader(rpc, shard_leader_node(shard));
     } else {
-        meta_reply_error(rpc, type, -rc, NULL);
+        meta_reply_error(rpc, -rc, NULL);
     }
 }
 

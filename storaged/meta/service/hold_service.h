@@ -1,5 +1,5 @@
 /* The RPCs that keep or release deleted data, which a full shard accepts too:
- * "/gabion.Meta/Hold" and "/gabion.Meta/Trash" (proto/metadata.proto). */
+ * Meta.Hold and Meta.Trash (proto/metadata.proto). */
 #pragma once
 
 #include "common/rpc/rpc_server.h"

@@ -41,7 +41,7 @@ static void send_reply(struct rpc_request *rpc,
     if (rc == 0) {
         rpc_reply(rpc, reply, NULL, 0, 0);
     } else {
-        recall_channel_refuse(rpc, reply->descriptor, rc);
+        recall_channel_refuse(rpc, rc);
     }
 }
 
@@ -142,8 +142,7 @@ static void renew_if_leading(struct shard_read *read, int rc)
 
     (void)pthread_mutex_lock(&service->lock);
     if (rc != 0 || !service->is_leading) {
-        recall_channel_refuse(renewal->rpc,
-                              &gabion__renew_shares_reply__descriptor, rc);
+        recall_channel_refuse(renewal->rpc, rc);
     } else {
         recall_channel_hold(&service->source, renewal->rpc,
                             shared_leases_renew(service->source.shared_leases,
@@ -165,8 +164,7 @@ void lease_service_renew(struct lease_service *service, struct rpc_request *rpc)
                               request->acked);
     flush(service);
     if (renewal == NULL) {
-        recall_channel_refuse(rpc, &gabion__renew_shares_reply__descriptor,
-                              -ENOMEM);
+        recall_channel_refuse(rpc, -ENOMEM);
         return;
     }
     *renewal = (struct renewal){

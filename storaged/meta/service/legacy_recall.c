@@ -30,7 +30,7 @@ static void try_reply_locked(struct legacy_poll *poll, bool is_due)
     reply.ino = recalls.inos;
     reply.n_ino = recalls.n_inos;
     if (!poll->recall->is_leading) {
-        meta_reply_not_leader(poll->rpc, reply.base.descriptor, 0);
+        meta_reply_not_leader(poll->rpc, 0);
     } else if (is_due || reply.n_ino > 0) {
         rpc_reply(poll->rpc, &reply.base, NULL, 0, 0);
     } else {
@@ -62,8 +62,7 @@ void legacy_recall_serve(struct legacy_recall *recall,
     struct legacy_poll *poll = malloc(sizeof *poll);
 
     if (poll == NULL) {
-        meta_reply_error(rpc, &gabion__await_recall_reply__descriptor, ENOMEM,
-                         NULL);
+        meta_reply_error(rpc, ENOMEM, NULL);
         return;
     }
     *poll = (struct legacy_poll){ .timer.run = time_out,

@@ -158,7 +158,7 @@ void meta_heartbeat_serve_node(struct rpc_request *rpc,
 
     gabion__node_heartbeat_reply__init(&reply);
     if (request->n_shard > SHARDS_MAX) {
-        meta_reply_error(rpc, reply.base.descriptor, EINVAL,
+        meta_reply_error(rpc, EINVAL,
                          "more heartbeats than a cluster can have shards");
         return;
     }

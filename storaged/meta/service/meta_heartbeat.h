@@ -1,5 +1,5 @@
 /* Heartbeats, which keep a session alive and report new orphans to it. A
- * "/gabion.Meta/Heartbeat" request has one, and a "/gabion.Meta/NodeHeartbeat"
+ * Meta.Heartbeat request has one, and a Meta.NodeHeartbeat
  * request has one for each of several shards. */
 #pragma once
 

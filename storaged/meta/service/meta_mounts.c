@@ -106,8 +106,6 @@ void meta_mounts_serve(struct shard *shard,
                        const struct cluster_view *view,
                        struct rpc_request *rpc)
 {
-    const ProtobufCMessageDescriptor *type =
-        &gabion__list_mounts_reply__descriptor;
     struct listing listing = {
         .sessions = sessions,
         .map = view != NULL ? view->map(view->context) : NULL,
@@ -127,9 +125,9 @@ void meta_mounts_serve(struct shard *shard,
     if (rc == 0) {
         rpc_reply(rpc, &listing.reply.base, NULL, 0, 0);
     } else if (rc == -EREMCHG) {
-        meta_reply_not_leader(rpc, type, shard_leader_node(shard));
+        meta_reply_not_leader(rpc, shard_leader_node(shard));
     } else {
-        meta_reply_error(rpc, type, -rc, NULL);
+        meta_reply_error(rpc, -rc, NULL);
     }
     for (size_t i = 0; i < listing.reply.n_mount; i++) {
         gabion__mount_info__free_unpacked(listing.reply.mount[i], NULL);
@@ -167,9 +165,7 @@ uint64_t meta_mounts_session(const struct rpc_request *rpc)
     return session;
 }
 
-bool meta_mounts_admit(const struct cluster_view *view,
-                       struct rpc_request *rpc,
-                       const ProtobufCMessageDescriptor *reply_type)
+bool meta_mounts_admit(const struct cluster_view *view, struct rpc_request *rpc)
 {
     struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
     bool is_evicted = map != NULL && map->n_evicted > 0 &&
@@ -177,7 +173,7 @@ bool meta_mounts_admit(const struct cluster_view *view,
 
     cluster_map_unref(map);
     if (is_evicted) {
-        meta_reply_error(rpc, reply_type, EACCES,
+        meta_reply_error(rpc, EACCES,
                          "an administrator has evicted this mount");
     }
     return !is_evicted;

@@ -28,7 +28,7 @@ void meta_mounts_record(struct sessions *sessions,
  * or only closes it. */
 uint64_t meta_mounts_session(const struct rpc_request *rpc);
 
-/* Serve and consume a "/gabion.Meta/ListMounts" request, on the leader. `view`
+/* Serve and consume a Meta.ListMounts request, on the leader. `view`
  * may be NULL. */
 void meta_mounts_serve(struct shard *shard,
                        struct sessions *sessions,
@@ -36,8 +36,7 @@ void meta_mounts_serve(struct shard *shard,
                        struct rpc_request *rpc);
 
 /* Whether to serve a request of any method. If not, it belongs to an evicted
- * session and has been consumed with a reply of type `reply_type`. `view` may
+ * session and has been consumed. `view` may
  * be NULL. */
 bool meta_mounts_admit(const struct cluster_view *view,
-                       struct rpc_request *rpc,
-                       const ProtobufCMessageDescriptor *reply_type);
+                       struct rpc_request *rpc);

@@ -204,8 +204,7 @@ static void answer(struct shard_read *read, int rc)
     struct shard *shard = question->pause->shard;
 
     if (rc != 0 || reply_as_leader(question) != 0) {
-        meta_reply_not_leader(question->rpc, &gabion__pause_reply__descriptor,
-                              shard_leader_node(shard));
+        meta_reply_not_leader(question->rpc, shard_leader_node(shard));
     }
     free(question);
 }
@@ -244,7 +243,7 @@ void meta_pause_serve(struct meta_pause *pause,
     }
     if (rc != 0) {
         meta_reply_error(
-            rpc, &gabion__pause_reply__descriptor, -rc,
+            rpc, -rc,
             rc == -EBUSY ? "a backup or snapshot has paused the shard" : NULL);
         return;
     }

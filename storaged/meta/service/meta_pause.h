@@ -1,4 +1,4 @@
-/* Pausing a shard: "/gabion.Meta/Pause" (proto/metadata.proto).
+/* Pausing a shard: Meta.Pause (proto/metadata.proto).
  *
  * During a pause, requests wait in the shard's queue. The pause ends at its
  * owner's request, when this replica loses the leadership, or after a timeout,

@@ -12,6 +12,7 @@
 #include "common/object/policy.h"
 #include "common/thread/backoff.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_find.h"
 #include "storaged/meta/query/meta_read_names.h"
@@ -29,38 +30,6 @@
 #define LOCK_WAIT_MS 2000
 #define PAUSE_MS_MIN 2
 #define PAUSE_MS_MAX 64
-
-/* A reply of any type. Each type begins with its ProtobufCMessage. */
-union reply {
-    ProtobufCMessage *message;
-    Gabion__AttrReply *attr;
-    Gabion__ReadDirReply *dir;
-    Gabion__ReadLinkReply *link;
-    Gabion__GetXattrReply *xattr;
-    Gabion__GetLayoutReply *layout;
-    Gabion__InspectReply *inspect;
-    Gabion__ListByNameReply *list;
-    Gabion__ChangesReply *changes;
-    Gabion__LocateReply *locations;
-    Gabion__ChangedRangesReply *ranges;
-    Gabion__FindLockReply *lock;
-    Gabion__ReadTrashReply *trash;
-    Gabion__ListObjectsReply *objects;
-    Gabion__FindExtentsReply *extents;
-    Gabion__FindNamesReply *names;
-    Gabion__ReadHistoryReply *history;
-};
-
-/* Validate a request and read its reply, which is allocated on the heap.
- * Errors: -EINVAL invalid request; those of meta_read.h */
-typedef int read_fn(struct meta_reader *reader,
-                    const void *request,
-                    union reply *ret_reply);
-
-struct call {
-    struct meta_method method;
-    read_fn *read; /* NULL: ShardStats, which every replica serves */
-};
 
 struct meta_reads {
     struct shard *shard;                 /* borrowed */
@@ -82,67 +51,59 @@ static uint32_t clamp(uint32_t limit, uint32_t max)
 }
 
 static int read_lookup(struct meta_reader *reader,
-                       const void *message,
-                       union reply *ret_reply)
+                       const Gabion__LookupRequest *request,
+                       Gabion__AttrReply **ret_reply)
 {
-    const Gabion__LookupRequest *request = message;
-
     if (!is_ino(request->parent) || request->name.len == 0 ||
         request->name.len > NAME_LENGTH_MAX) {
         return -EINVAL;
     }
-    return meta_read_lookup(reader, request, &ret_reply->attr);
+    return meta_read_lookup(reader, request, ret_reply);
 }
 
 static int read_attr(struct meta_reader *reader,
-                     const void *message,
-                     union reply *ret_reply)
+                     const Gabion__GetAttrRequest *request,
+                     Gabion__AttrReply **ret_reply)
 {
-    const Gabion__GetAttrRequest *request = message;
-
     if (!is_ino(request->ino) || request->n_also > ATTRS_ALSO_MAX) {
         return -EINVAL;
     }
-    return meta_read_attr(reader, request, &ret_reply->attr);
+    return meta_read_attr(reader, request, ret_reply);
 }
 
 static int read_dir(struct meta_reader *reader,
-                    const void *message,
-                    union reply *ret_reply)
+                    const Gabion__ReadDirRequest *message,
+                    Gabion__ReadDirReply **ret_reply)
 {
-    Gabion__ReadDirRequest request = *(const Gabion__ReadDirRequest *)message;
+    Gabion__ReadDirRequest request = *message;
 
     if (!is_ino(request.ino) || request.after > INT64_MAX ||
         request.limit == 0 || request.n_also > DIRS_ALSO_MAX) {
         return -EINVAL;
     }
     request.limit = clamp(request.limit, META_DIR_LIMIT);
-    return meta_read_names(reader, &request, &ret_reply->dir);
+    return meta_read_names(reader, &request, ret_reply);
 }
 
 static int read_link(struct meta_reader *reader,
-                     const void *message,
-                     union reply *ret_reply)
+                     const Gabion__ReadLinkRequest *request,
+                     Gabion__ReadLinkReply **ret_reply)
 {
-    const Gabion__ReadLinkRequest *request = message;
-
     if (!is_ino(request->ino)) {
         return -EINVAL;
     }
-    return meta_read_link(reader, request, &ret_reply->link);
+    return meta_read_link(reader, request, ret_reply);
 }
 
 static int read_xattr(struct meta_reader *reader,
-                      const void *message,
-                      union reply *ret_reply)
+                      const Gabion__GetXattrRequest *request,
+                      Gabion__GetXattrReply **ret_reply)
 {
-    const Gabion__GetXattrRequest *request = message;
-
     if (!is_ino(request->ino) || request->name.len > NAME_LENGTH_MAX ||
         request->n_also > XATTRS_ALSO_MAX) {
         return -EINVAL;
     }
-    return meta_read_xattr(reader, request, &ret_reply->xattr);
+    return meta_read_xattr(reader, request, ret_reply);
 }
 
 /* Adapt a layout for a mount that cannot read compressed objects. It would
@@ -170,11 +131,10 @@ static void hide_compression(Gabion__GetLayoutReply *reply)
 }
 
 static int read_layout(struct meta_reader *reader,
-                       const void *message,
-                       union reply *ret_reply)
+                       const Gabion__GetLayoutRequest *message,
+                       Gabion__GetLayoutReply **ret_reply)
 {
-    Gabion__GetLayoutRequest request =
-        *(const Gabion__GetLayoutRequest *)message;
+    Gabion__GetLayoutRequest request = *message;
     int rc;
 
     if (!is_ino(request.ino) || request.offset > INT64_MAX ||
@@ -182,116 +142,71 @@ static int read_layout(struct meta_reader *reader,
         return -EINVAL;
     }
     request.limit = clamp(request.limit, META_LAYOUT_LIMIT);
-    rc = meta_read_layout(reader, &request, &ret_reply->layout);
+    rc = meta_read_layout(reader, &request, ret_reply);
     if (rc == 0 && !request.reads_compressed) {
-        hide_compression(ret_reply->layout);
+        hide_compression(*ret_reply);
     }
     return rc;
 }
 
 static int inspect(struct meta_reader *reader,
-                   const void *message,
-                   union reply *ret_reply)
+                   const Gabion__InspectRequest *request,
+                   Gabion__InspectReply **ret_reply)
 {
-    int rc = validate_inspect(message, NULL);
+    int rc = validate_inspect(request, NULL);
 
-    return rc != 0 ? rc
-                   : meta_read_inspect(reader, message, &ret_reply->inspect);
+    return rc != 0 ? rc : meta_read_inspect(reader, request, ret_reply);
 }
 
 static int list_by_name(struct meta_reader *reader,
-                        const void *message,
-                        union reply *ret_reply)
+                        const Gabion__ListByNameRequest *request,
+                        Gabion__ListByNameReply **ret_reply)
 {
-    int rc = validate_list_by_name(message, NULL);
+    int rc = validate_list_by_name(request, NULL);
 
-    return rc != 0 ? rc
-                   : meta_read_list_by_name(reader, message, &ret_reply->list);
-}
-
-static int list_changes(struct meta_reader *reader,
-                        const void *message,
-                        union reply *ret_reply)
-{
-    return changes_list(reader, message, &ret_reply->changes);
-}
-
-static int locate(struct meta_reader *reader,
-                  const void *message,
-                  union reply *ret_reply)
-{
-    return changes_locate(reader, message, &ret_reply->locations);
-}
-
-static int list_ranges(struct meta_reader *reader,
-                       const void *message,
-                       union reply *ret_reply)
-{
-    return changes_ranges(reader, message, &ret_reply->ranges);
+    return rc != 0 ? rc : meta_read_list_by_name(reader, request, ret_reply);
 }
 
 static int find_lock(struct meta_reader *reader,
-                     const void *message,
-                     union reply *ret_reply)
+                     const Gabion__FindLockRequest *request,
+                     Gabion__FindLockReply **ret_reply)
 {
-    const Gabion__FindLockRequest *request = message;
     int rc =
         request->lock != NULL ? validate_lock(request->lock, NULL) : -EINVAL;
 
-    return rc != 0 ? rc
-                   : meta_read_file_lock(reader, request, &ret_reply->lock);
-}
-
-static int read_trash(struct meta_reader *reader,
-                      const void *message,
-                      union reply *ret_reply)
-{
-    return trash_read(reader, message, &ret_reply->trash);
+    return rc != 0 ? rc : meta_read_file_lock(reader, request, ret_reply);
 }
 
 static int list_objects(struct meta_reader *reader,
-                        const void *message,
-                        union reply *ret_reply)
+                        const Gabion__ListObjectsRequest *message,
+                        Gabion__ListObjectsReply **ret_reply)
 {
-    Gabion__ListObjectsRequest request =
-        *(const Gabion__ListObjectsRequest *)message;
+    Gabion__ListObjectsRequest request = *message;
 
     if (request.limit == 0 ||
         (request.after.len != 0 && request.after.len != OBJECT_ID_SIZE)) {
         return -EINVAL;
     }
     request.limit = clamp(request.limit, FIND_MAX);
-    return meta_read_objects_list(reader, &request, &ret_reply->objects);
+    return meta_read_objects_list(reader, &request, ret_reply);
 }
 
 static int find_extents(struct meta_reader *reader,
-                        const void *message,
-                        union reply *ret_reply)
+                        const Gabion__FindExtentsRequest *request,
+                        Gabion__FindExtentsReply **ret_reply)
 {
-    const Gabion__FindExtentsRequest *request = message;
     int rc = validate_find_extents(request, NULL);
 
-    return rc != 0
-               ? rc
-               : meta_read_find_extents(reader, request, &ret_reply->extents);
+    return rc != 0 ? rc : meta_read_find_extents(reader, request, ret_reply);
 }
 
 static int find_names(struct meta_reader *reader,
-                      const void *message,
-                      union reply *ret_reply)
+                      const Gabion__FindNamesRequest *request,
+                      Gabion__FindNamesReply **ret_reply)
 {
-    const Gabion__FindNamesRequest *request = message;
     int rc = validate_find_names(request, NULL);
 
-    return rc != 0 ? rc
-                   : meta_read_find_names(reader, request, &ret_reply->names);
-}
-
-static int read_history(struct meta_reader *reader,
-                        const void *message,
-                        union reply *ret_reply)
-{
-    return meta_read_history(reader, message, &ret_reply->history);
+    return rc != 0 ? rc : meta_read_find_names(reader, request, ret_reply);
 }
 
 /* When out of memory the list stays empty, as for an unknown membership. */
@@ -334,63 +249,26 @@ static void add_speeds(const struct meta_reads *reads,
     reply->rewrite_bytes_per_s = rewriter_get_rate(reads->rewriter);
 }
 
-static const struct call calls[META_READS_METHODS] = {
-    { { "/gabion.Meta/Lookup", &gabion__lookup_request__descriptor,
-        &gabion__attr_reply__descriptor },
-      read_lookup },
-    { { "/gabion.Meta/GetAttr", &gabion__get_attr_request__descriptor,
-        &gabion__attr_reply__descriptor },
-      read_attr },
-    { { "/gabion.Meta/ReadDir", &gabion__read_dir_request__descriptor,
-        &gabion__read_dir_reply__descriptor },
-      read_dir },
-    { { "/gabion.Meta/ReadLink", &gabion__read_link_request__descriptor,
-        &gabion__read_link_reply__descriptor },
-      read_link },
-    { { "/gabion.Meta/GetXattr", &gabion__get_xattr_request__descriptor,
-        &gabion__get_xattr_reply__descriptor },
-      read_xattr },
-    { { "/gabion.Meta/GetLayout", &gabion__get_layout_request__descriptor,
-        &gabion__get_layout_reply__descriptor },
-      read_layout },
-    { { "/gabion.Meta/Inspect", &gabion__inspect_request__descriptor,
-        &gabion__inspect_reply__descriptor },
-      inspect },
-    { { "/gabion.Meta/ListByName", &gabion__list_by_name_request__descriptor,
-        &gabion__list_by_name_reply__descriptor },
-      list_by_name },
-    { { "/gabion.Meta/Changes", &gabion__changes_request__descriptor,
-        &gabion__changes_reply__descriptor },
-      list_changes },
-    { { "/gabion.Meta/Locate", &gabion__locate_request__descriptor,
-        &gabion__locate_reply__descriptor },
-      locate },
-    { { "/gabion.Meta/ChangedRanges",
-        &gabion__changed_ranges_request__descriptor,
-        &gabion__changed_ranges_reply__descriptor },
-      list_ranges },
-    { { "/gabion.Meta/FindLock", &gabion__find_lock_request__descriptor,
-        &gabion__find_lock_reply__descriptor },
-      find_lock },
-    { { "/gabion.Meta/ReadTrash", &gabion__read_trash_request__descriptor,
-        &gabion__read_trash_reply__descriptor },
-      read_trash },
-    { { "/gabion.Meta/ListObjects", &gabion__list_objects_request__descriptor,
-        &gabion__list_objects_reply__descriptor },
-      list_objects },
-    { { "/gabion.Meta/FindExtents", &gabion__find_extents_request__descriptor,
-        &gabion__find_extents_reply__descriptor },
-      find_extents },
-    { { "/gabion.Meta/FindNames", &gabion__find_names_request__descriptor,
-        &gabion__find_names_reply__descriptor },
-      find_names },
-    { { "/gabion.Meta/ReadHistory", &gabion__read_history_request__descriptor,
-        &gabion__read_history_reply__descriptor },
-      read_history },
-    { { "/gabion.Meta/ShardStats", &gabion__shard_stats_request__descriptor,
-        &gabion__shard_stats_reply__descriptor },
-      NULL },
-};
+/* Have the handler validate the request and read its reply, which is allocated
+ * on the heap. Errors: -EINVAL invalid request; those of meta_read.h */
+static int call_handler(struct meta_reader *reader,
+                        const struct rpc_request *rpc,
+                        ProtobufCMessage **ret_reply)
+{
+#define READ(name, handler, request)                                         \
+    case name##_ID: {                                                        \
+        name##_REPLY *reply = NULL;                                          \
+        int rc = handler(reader, (const name##_REQUEST *)(request), &reply); \
+        *ret_reply = (ProtobufCMessage *)reply;                              \
+        return rc;                                                           \
+    }
+
+    switch (rpc_request_method(rpc)->id) {
+        RPCS_OF_META_READS(READ, rpc_request_message(rpc))
+    default:
+        return -EINVAL;
+    }
+}
 
 /* A read that waits for the leadership check, or for a transaction or a lease
  * to end. */
@@ -399,14 +277,13 @@ struct pending {
     struct txn_timer timer;
     struct rpc_request *rpc;  /* owned */
     struct meta_reads *reads; /* borrowed */
-    const struct call *call;  /* static */
     int64_t deadline_ms;      /* no retry after this time */
     int64_t pause_ms;         /* before the next try */
 };
 
 /* Run the call on the last commit. `*ret_reply` is to be freed after 0. */
 static int run(const struct pending *pending,
-               union reply *ret_reply,
+               ProtobufCMessage **ret_reply,
                struct meta_lease_conflict *ret_conflict)
 {
     struct shard *shard = pending->reads->shard;
@@ -414,8 +291,7 @@ static int run(const struct pending *pending,
     int rc = shard_reader_take(shard, &reader);
 
     if (rc == 0) {
-        rc = pending->call->read(reader, rpc_request_message(pending->rpc),
-                                 ret_reply);
+        rc = call_handler(reader, pending->rpc, ret_reply);
         *ret_conflict = meta_reader_take_conflict(reader);
         shard_reader_release(shard, reader);
     }
@@ -426,21 +302,23 @@ static int run(const struct pending *pending,
  * awaits. The queue then sets the error of the reply. */
 static void enqueue(struct pending *pending,
                     struct meta_lease_conflict *conflict,
-                    union reply reply)
+                    ProtobufCMessage *reply)
 {
     struct lease_service *leases = pending->reads->lease_service;
     const Gabion__GetAttrRequest *request =
         (const void *)rpc_request_message(pending->rpc);
+    Gabion__AttrReply *attr = (Gabion__AttrReply *)reply;
+    bool is_get_attr = rpc_request_method(pending->rpc) == &rpc_meta_get_attr;
 
-    if (pending->call->read == read_attr && request->announces_writes) {
+    if (is_get_attr && request->announces_writes) {
         lease_queue_note_writer(lease_service_queue(leases), request->ino,
                                 request->session);
     }
-    if (pending->call->read == read_attr && request->awaits_turn) {
+    if (is_get_attr && request->awaits_turn) {
         if (clock_mono_ms() >= pending->deadline_ms) {
-            reply.attr->error = EBUSY;
-        } else if (reply.attr->error == 0 || conflict->ino != 0) {
-            reply.attr->error = -lease_service_await_turn(
+            attr->error = EBUSY;
+        } else if (attr->error == 0 || conflict->ino != 0) {
+            attr->error = -lease_service_await_turn(
                 leases, request, conflict->holder, &pending->pause_ms);
         }
     } else if (conflict->ino != 0) {
@@ -451,22 +329,20 @@ static void enqueue(struct pending *pending,
     }
 }
 
-static void reply_failure(const struct meta_method *method,
-                          struct rpc_request *rpc,
-                          int rc)
+static void reply_failure(struct rpc_request *rpc, int rc)
 {
     static struct log_limit limit;
     uint64_t dropped;
 
     if (rc == -EREMCHG) {
-        meta_reply_not_leader(rpc, method->reply_type, 0);
+        meta_reply_not_leader(rpc, 0);
         return;
     }
     if (rc != -EINVAL && log_limit_allow(&limit, 60000, &dropped)) {
-        log_error("metadata read failed method=%s error=\"%s\"", method->path,
-                  err_text(rc));
+        log_error("metadata read failed method=%s error=\"%s\"",
+                  rpc_request_method(rpc)->path, err_text(rc));
     }
-    meta_reply_error(rpc, method->reply_type, -rc,
+    meta_reply_error(rpc, -rc,
                      rc == -EINVAL ? "a request field is out of range" : NULL);
 }
 
@@ -503,14 +379,12 @@ static void read_ready(struct shard_read *read, int rc)
 {
     struct pending *pending = CONTAINER_OF(read, struct pending, read);
     struct meta_reads *reads = pending->reads;
-    const struct call *call = pending->call;
     uint64_t commit_seq = shared_leases_commit_seq(reads->shared_leases);
     struct meta_lease_conflict conflict;
-    union reply reply = { NULL };
+    ProtobufCMessage *reply = NULL;
 
     if (rc != 0) {
-        meta_reply_not_leader(pending->rpc, call->method.reply_type,
-                              shard_leader_node(reads->shard));
+        meta_reply_not_leader(pending->rpc, shard_leader_node(reads->shard));
         free(pending);
         return;
     }
@@ -518,18 +392,18 @@ static void read_ready(struct shard_read *read, int rc)
     if (rc == 0) {
         enqueue(pending, &conflict, reply);
     }
-    if (rc == 0 && meta_reply_get_error(reply.message) == EINPROGRESS) {
-        protobuf_c_message_free_unpacked(reply.message, NULL);
+    if (rc == 0 && meta_reply_get_error(reply) == EINPROGRESS) {
+        protobuf_c_message_free_unpacked(reply, NULL);
         if (clock_mono_ms() < pending->deadline_ms) {
             wait(pending);
             return;
         }
         rc = -EREMCHG; /* the client retries */
     } else if (rc == 0) {
-        answer(reads, commit_seq, pending->rpc, reply.message);
+        answer(reads, commit_seq, pending->rpc, reply);
     }
     if (rc != 0) {
-        reply_failure(&call->method, pending->rpc, rc);
+        reply_failure(pending->rpc, rc);
     }
     free(pending);
 }
@@ -588,9 +462,7 @@ static int add_details(struct meta_reads *reads,
     return rc;
 }
 
-static void serve_stats(struct meta_reads *reads,
-                        const struct call *call,
-                        struct rpc_request *rpc)
+void meta_reads_serve_stats(struct meta_reads *reads, struct rpc_request *rpc)
 {
     Gabion__ShardStatsReply *reply;
     int rc = meta_reads_get_stats(reads, &reply);
@@ -601,7 +473,7 @@ static void serve_stats(struct meta_reads *reads,
     if (rc == 0) {
         answer(reads, 0, rpc, &reply->base);
     } else {
-        reply_failure(&call->method, rpc, rc);
+        reply_failure(rpc, rc);
     }
 }
 
@@ -613,30 +485,16 @@ void meta_reads_set_jobs(struct meta_reads *reads,
     reads->rewriter = rewriter;
 }
 
-const struct meta_method *meta_reads_method(size_t place)
+void meta_reads_serve(struct meta_reads *reads, struct rpc_request *rpc)
 {
-    return &calls[place].method;
-}
+    struct pending *pending = calloc(1, sizeof *pending);
 
-void meta_reads_serve(struct meta_reads *reads,
-                      size_t place,
-                      struct rpc_request *rpc)
-{
-    const struct call *call = &calls[place];
-    struct pending *pending;
-
-    if (call->read == NULL) {
-        serve_stats(reads, call, rpc);
-        return;
-    }
-    pending = calloc(1, sizeof *pending);
     if (pending == NULL) {
-        meta_reply_error(rpc, call->method.reply_type, ENOMEM, NULL);
+        meta_reply_error(rpc, ENOMEM, NULL);
         return;
     }
     pending->rpc = rpc;
     pending->reads = reads;
-    pending->call = call;
     pending->deadline_ms = clock_mono_ms() + LOCK_WAIT_MS;
     pending->read.ready = read_ready;
     pending->pause_ms = PAUSE_MS_MIN;

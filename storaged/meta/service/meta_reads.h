@@ -1,9 +1,7 @@
-/* The read-only RPCs of the metadata service: Lookup, GetAttr, ReadDir,
- * ReadLink, GetXattr, GetLayout, Inspect, ListByName, FindLock, ListObjects,
- * FindExtents, FindNames, and ShardStats. Reads are linearizable: the leader
- * confirms its leadership (shard_read()), then reads from the last commit,
- * which costs microseconds. ShardStats describes this replica, whether or not
- * it is the leader. */
+/* The read-only RPCs of the metadata service. Reads are linearizable: the
+ * leader confirms its leadership (shard_read()), then reads from the last
+ * commit, which costs microseconds. ShardStats describes this replica, whether
+ * or not it is the leader. */
 #pragma once
 
 #include <stdint.h>
@@ -16,8 +14,6 @@
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/txn/txn_runner.h"
-
-#define META_READS_METHODS 18u
 
 /* Maximum entries in a reply, regardless of the limit in the request. */
 #define META_DIR_LIMIT    4096u
@@ -47,12 +43,6 @@ void meta_reads_free(struct meta_reads *reads);
 MUST_CHECK int meta_reads_get_stats(struct meta_reads *reads,
                                     Gabion__ShardStatsReply **ret_reply);
 
-/* The static description of the method with index `place`,
- * 0..META_READS_METHODS-1. */
-const struct meta_method *meta_reads_method(size_t place);
-
-/* Serve and consume a request for this cluster to the method with index
- * `place`. */
-void meta_reads_serve(struct meta_reads *reads,
-                      size_t place,
-                      struct rpc_request *rpc);
+/* Serve and consume a request of RPCS_OF_META_READS, or one for ShardStats. */
+void meta_reads_serve(struct meta_reads *reads, struct rpc_request *rpc);
+void meta_reads_serve_stats(struct meta_reads *reads, struct rpc_request *rpc);

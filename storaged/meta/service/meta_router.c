@@ -4,45 +4,35 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "proto/services.pb-c.h"
 #include "storaged/meta/service/meta_heartbeat.h"
 #include "storaged/meta/shard/meta_reply.h"
-
-/* One method of all shards. */
-struct route {
-    struct meta_router *router; /* borrowed: the owner */
-    size_t place;               /* of the method among those of a service */
-};
 
 struct meta_router {
     uint64_t cluster;
     pthread_rwlock_t lock; /* guards services; held while one is handed a
                               request, which takes microseconds */
     struct meta_service *services[META_SHARDS_MAX]; /* borrowed, or NULL */
-    struct route routes[META_SERVICE_METHODS];
-    struct rpc_method methods[META_SERVICE_METHODS + 1]; /* and NodeHeartbeat */
 };
 
 static void handle(struct rpc_request *rpc, void *context)
 {
-    const struct route *route = context;
-    struct meta_router *router = route->router;
-    const ProtobufCMessageDescriptor *reply_type =
-        meta_service_method(route->place)->reply_type;
+    struct meta_router *router = context;
     uint32_t shard;
     struct meta_service *service;
 
-    if (!meta_request_is_for(rpc, router->cluster, reply_type)) {
+    if (!meta_request_is_for(rpc, router->cluster)) {
         return;
     }
     shard = meta_request_shard(rpc);
     (void)pthread_rwlock_rdlock(&router->lock);
     service = shard < META_SHARDS_MAX ? router->services[shard] : NULL;
     if (service != NULL) {
-        meta_service_serve(service, route->place, rpc);
+        meta_service_serve(service, rpc);
     }
     (void)pthread_rwlock_unlock(&router->lock);
     if (service == NULL) {
-        meta_reply_not_leader(rpc, reply_type, 0);
+        meta_reply_not_leader(rpc, 0);
     }
 }
 
@@ -64,8 +54,7 @@ static void handle_node_heartbeat(struct rpc_request *rpc, void *context)
 {
     struct meta_router *router = context;
 
-    if (meta_request_is_for(rpc, router->cluster,
-                            &gabion__node_heartbeat_reply__descriptor)) {
+    if (meta_request_is_for(rpc, router->cluster)) {
         meta_heartbeat_serve_node(rpc, route_heartbeat, router);
     }
 }
@@ -79,23 +68,6 @@ int meta_router_new(uint64_t cluster, struct meta_router **ret_router)
     }
     router->cluster = cluster;
     (void)pthread_rwlock_init(&router->lock, NULL);
-    for (size_t i = 0; i < META_SERVICE_METHODS; i++) {
-        const struct meta_method *method = meta_service_method(i);
-
-        router->routes[i] = (struct route){ router, i };
-        router->methods[i] = (struct rpc_method){
-            .path = method->path,
-            .request_type = method->request_type,
-            .handler = handle,
-            .context = &router->routes[i],
-        };
-    }
-    router->methods[META_SERVICE_METHODS] = (struct rpc_method){
-        .path = "/gabion.Meta/NodeHeartbeat",
-        .request_type = &gabion__node_heartbeat_request__descriptor,
-        .handler = handle_node_heartbeat,
-        .context = router,
-    };
     *ret_router = router;
     return 0;
 }
@@ -132,9 +104,14 @@ void meta_router_visit(struct meta_router *router,
     (void)pthread_rwlock_unlock(&router->lock);
 }
 
-const struct rpc_method *meta_router_methods(struct meta_router *router,
-                                             size_t *ret_n)
+void meta_router_bind(struct meta_router *router, struct rpc_bindings *bindings)
 {
-    *ret_n = sizeof router->methods / sizeof *router->methods;
-    return router->methods;
+#define ROUTE(name, handler, context) \
+    rpc_bind(bindings, &(name), handle, context);
+    RPCS_OF_META_READS(ROUTE, router)
+    RPCS_OF_META_METHODS(ROUTE, router)
+    RPCS_OF_USAGE_SERVICE(ROUTE, router)
+    RPCS_OF_PLANNER(ROUTE, router)
+#undef ROUTE
+    RPC_BIND_ALL(bindings, RPCS_OF_META_ROUTER, router);
 }

@@ -34,6 +34,6 @@ void meta_router_visit(struct meta_router *router,
                                      struct meta_service *service),
                        void *context);
 
-/* The methods, for rpc_server_new(); borrowed. */
-const struct rpc_method *meta_router_methods(struct meta_router *router,
-                                             size_t *ret_n);
+/* Add its RPCs, which borrow `router`, to those of a server. */
+void meta_router_bind(struct meta_router *router,
+                      struct rpc_bindings *bindings);

@@ -1,4 +1,4 @@
-/* The metadata service of one replica of a shard, "/gabion.Meta/...": its RPC
+/* The metadata service of one replica of a shard: its RPC
  * handlers and the components behind them (shard, sessions, reaper, garbage
  * collector).
  *
@@ -40,8 +40,6 @@
 
 #define META_EXPIRY_MS 15000
 
-#define META_SERVICE_METHODS 52u
-
 struct agreed_time;    /* cluster/time/agreed_time.h */
 struct meta_heartbeat; /* meta_heartbeat.h */
 struct meta_service;
@@ -82,14 +80,10 @@ MUST_CHECK int meta_service_new(const struct meta_service_config *config,
                                 struct meta_service **ret_service,
                                 struct errmsg *msg);
 
-/* The static description of the method with index `place`,
- * 0..META_SERVICE_METHODS-1. */
-const struct meta_method *meta_service_method(size_t place);
-
-/* Serve and consume a request for this cluster and shard to the method with
- * index `place`. Any thread; does not block. */
+/* Serve and consume a request for this cluster and shard. Any thread; does not
+ * block. */
 void meta_service_serve(struct meta_service *service,
-                        size_t place,
+
                         struct rpc_request *rpc);
 
 /* Process one heartbeat for this shard, as meta_heartbeat_run() does. Any

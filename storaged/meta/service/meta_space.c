@@ -8,10 +8,9 @@
 
 #include "common/clock.h"
 #include "proto/raft.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/service/meta_router.h"
 #include "storaged/state/space.h"
-
-#define METHOD "/gabion.Raft/Room"
 
 struct meta_space {
     struct meta_space_config config; /* without its dir */
@@ -64,14 +63,9 @@ int meta_space_measure(struct meta_space *room,
     return rc != 0 ? rc : space_identity(room->dir, ret_filesystem);
 }
 
-struct rpc_method meta_space_method(struct meta_space *room)
+void meta_space_bind(struct meta_space *room, struct rpc_bindings *bindings)
 {
-    return (struct rpc_method){
-        .path = METHOD,
-        .request_type = &gabion__room_request__descriptor,
-        .handler = handle_room,
-        .context = room,
-    };
+    RPC_BIND_ALL(bindings, RPCS_OF_META_SPACE, room);
 }
 
 /* ------------------------------------------------------------------- asking */
@@ -95,10 +89,8 @@ static bool ask(struct meta_space *room,
     }
     request.cluster = room->config.cluster;
     *ret_call = (struct rpc_call){
-        .method = METHOD,
+        RPC_CALL(rpc_raft_room, &request),
         .lane = RPC_CONTROL,
-        .request = &request.base,
-        .reply_type = &gabion__room_reply__descriptor,
         .deadline_ms = clock_mono_ms() + META_SPACE_QUERY_MS,
         .done = finished,
     };

@@ -1,4 +1,4 @@
-/* Client and server of "/gabion.Raft/Room", the RPC with which nodes query each
+/* Client and server of Raft.Room, the RPC with which nodes query each
  * other's fitness to lead: their free space for metadata, their links, and
  * their backlog.
  *
@@ -45,8 +45,8 @@ MUST_CHECK int meta_space_measure(struct meta_space *room,
                                   struct space_usage *ret_usage,
                                   uint64_t *ret_filesystem);
 
-/* For rpc_server_new(). */
-struct rpc_method meta_space_method(struct meta_space *room);
+/* Add its RPCs, which borrow `room`, to those of a server. */
+void meta_space_bind(struct meta_space *room, struct rpc_bindings *bindings);
 
 /* Store the reply of each of the `n` nodes, which the caller frees, or NULL
  * after an error. Queries the nodes in parallel and waits for at most

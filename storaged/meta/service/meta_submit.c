@@ -216,13 +216,12 @@ static void reply_results(struct submission *submission,
 
 static void reply_failure(struct submission *submission, int rc)
 {
-    const ProtobufCMessageDescriptor *type = &gabion__submit_reply__descriptor;
     struct shard *shard = submission->submit->config.shard;
 
     if (shard_has_stepped_down(rc) || rc == -ETIMEDOUT) {
-        meta_reply_not_leader(submission->rpc, type, shard_leader_node(shard));
+        meta_reply_not_leader(submission->rpc, shard_leader_node(shard));
     } else {
-        meta_reply_error(submission->rpc, type, -rc, NULL);
+        meta_reply_error(submission->rpc, -rc, NULL);
     }
     submission_free(submission);
 }
@@ -389,12 +388,12 @@ static void begin(struct meta_submit *submit,
     struct submission *submission = calloc(1, sizeof *submission);
 
     if (submission == NULL) {
-        meta_reply_error(rpc, &gabion__submit_reply__descriptor, ENOMEM, NULL);
+        meta_reply_error(rpc, ENOMEM, NULL);
         return;
     }
     complete(submit, request);
     if (guard_mirrors(submit->config.view, request) != 0) {
-        meta_reply_error(rpc, &gabion__submit_reply__descriptor, EROFS, NULL);
+        meta_reply_error(rpc, EROFS, NULL);
         free(submission);
         return;
     }
@@ -418,7 +417,6 @@ static void begin(struct meta_submit *submit,
 
 void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
 {
-    const ProtobufCMessageDescriptor *type = &gabion__submit_reply__descriptor;
     const Gabion__SubmitRequest *request =
         (const Gabion__SubmitRequest *)rpc_request_message(rpc);
     struct errmsg msg = { "" };
@@ -427,18 +425,18 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
 
     if (validate_submit(request, &msg) < 0 ||
         check_ops(request, &session, &msg) < 0) {
-        meta_reply_error(rpc, type, EINVAL, msg.text);
+        meta_reply_error(rpc, EINVAL, msg.text);
         return;
     }
     if (exceeds_role(rpc, request)) {
         meta_reply_error(
-            rpc, type, EACCES,
+            rpc, EACCES,
             "only administrators may manage mirrors, retention or the trash");
         return;
     }
     if (session != 0 && !has_only_probes(request) &&
         sessions_touch(submit->config.sessions, session) < 0) {
-        meta_reply_error(rpc, type, ESTALE, "the session has expired");
+        meta_reply_error(rpc, ESTALE, "the session has expired");
         return;
     }
     sessions_note_ops(submit->config.sessions, session, request->n_op);
@@ -448,7 +446,7 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
     }
     rc = check_level(submit->config.shard, request);
     if (rc == -EOPNOTSUPP) {
-        meta_reply_error(rpc, type, EOPNOTSUPP,
+        meta_reply_error(rpc, EOPNOTSUPP,
                          "the cluster's feature level is too low for this op; "
                          "it rises once all nodes are upgraded and running");
         return;
@@ -461,11 +459,11 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
         rc = meta_admission_take(submit->config.admission, request);
     }
     if (rc == -EREMCHG) {
-        meta_reply_not_leader(rpc, type, 0);
+        meta_reply_not_leader(rpc, 0);
         return;
     }
     if (rc < 0) {
-        meta_reply_error(rpc, type, -rc, NULL);
+        meta_reply_error(rpc, -rc, NULL);
         return;
     }
     begin(submit, rpc, request, session);
@@ -491,29 +489,28 @@ static void foreign_done(struct txn_job *job, const Gabion__TxnReply *reply)
 
 void meta_submit_serve_txn(struct meta_submit *submit, struct rpc_request *rpc)
 {
-    const ProtobufCMessageDescriptor *type = &gabion__txn_reply__descriptor;
     const Gabion__TxnRequest *request =
         (const Gabion__TxnRequest *)rpc_request_message(rpc);
     struct errmsg msg = { "" };
     struct foreign *foreign;
 
     if (validate_txn_request(request, &msg) < 0) {
-        meta_reply_error(rpc, type, EINVAL, msg.text);
+        meta_reply_error(rpc, EINVAL, msg.text);
         return;
     }
     if (request->body_case == GABION__TXN_REQUEST__BODY_OP &&
         !op_is_of_peer(request->op)) {
-        meta_reply_error(rpc, type, EINVAL,
+        meta_reply_error(rpc, EINVAL,
                          "clients may not submit this internal op");
         return;
     }
     if (meta_admission_take_chunk(submit->config.admission, request) != 0) {
-        meta_reply_error(rpc, type, ENOSPC, NULL);
+        meta_reply_error(rpc, ENOSPC, NULL);
         return;
     }
     foreign = calloc(1, sizeof *foreign);
     if (foreign == NULL) {
-        meta_reply_error(rpc, type, ENOMEM, NULL);
+        meta_reply_error(rpc, ENOMEM, NULL);
         return;
     }
     foreign->rpc = rpc;

@@ -52,19 +52,17 @@ static const Gabion__JudgeObjectsRequest *request_of(
 static void end(struct inquiry *inquiry, int rc, const char *detail)
 {
     static struct log_limit limit;
-    const ProtobufCMessageDescriptor *type =
-        &gabion__judge_objects_reply__descriptor;
     uint64_t dropped;
 
     if (shard_has_stepped_down(rc)) {
-        meta_reply_not_leader(inquiry->rpc, type,
+        meta_reply_not_leader(inquiry->rpc,
                               shard_leader_node(inquiry->shard));
     } else {
         if (rc != -EINVAL && log_limit_allow(&limit, 60000, &dropped)) {
             log_error("cannot look up the status of objects error=\"%s\"",
                       err_text(rc));
         }
-        meta_reply_error(inquiry->rpc, type, -rc, detail);
+        meta_reply_error(inquiry->rpc, -rc, detail);
     }
     free(inquiry);
 }
@@ -257,8 +255,7 @@ static struct inquiry *begin(struct shard *shard, struct rpc_request *rpc)
     int rc;
 
     if (inquiry == NULL) {
-        meta_reply_error(rpc, &gabion__judge_objects_reply__descriptor, ENOMEM,
-                         NULL);
+        meta_reply_error(rpc, ENOMEM, NULL);
         return NULL;
     }
     inquiry->shard = shard;

@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/rpc/rpc_caller.h"
 #include "common/thread/thread_pool.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 #define CALL_MS      5000
@@ -64,9 +65,7 @@ static int read_attr(const struct check *check,
                      uint64_t ino,
                      Gabion__Attr *ret_attr)
 {
-    const struct leader_call call = { .method = "/gabion.Meta/GetAttr",
-                                      .reply_type =
-                                          &gabion__attr_reply__descriptor };
+    const struct leader_call call = { .method = &rpc_meta_get_attr };
     Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
     ProtobufCMessage *reply = NULL;
     int rc;
@@ -97,10 +96,7 @@ static int check_entry(const struct check *check,
 
 static int check_entries(const struct check *check, uint64_t directory)
 {
-    const struct leader_call call = {
-        .method = "/gabion.Meta/ListByName",
-        .reply_type = &gabion__list_by_name_reply__descriptor
-    };
+    const struct leader_call call = { .method = &rpc_meta_list_by_name };
     Gabion__ListByNameRequest request = GABION__LIST_BY_NAME_REQUEST__INIT;
     uint8_t from[NAME_LENGTH_MAX + 1];
     bool is_end = false;
@@ -191,7 +187,7 @@ bool pin_guard_take(struct pin_guard *guard, struct rpc_request *rpc)
             (struct check){ .job.run = run_check, .guard = guard, .rpc = rpc };
         thread_pool_submit(guard->pool, &check->job);
     } else {
-        meta_reply_error(rpc, &gabion__submit_reply__descriptor, EAGAIN, NULL);
+        meta_reply_error(rpc, EAGAIN, NULL);
     }
     (void)pthread_mutex_unlock(&guard->lock);
     return true;

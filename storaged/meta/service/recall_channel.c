@@ -40,15 +40,13 @@ struct recall_channels {
 
 /* ----------------------------------------------------------------- replying */
 
-void recall_channel_refuse(struct rpc_request *rpc,
-                           const ProtobufCMessageDescriptor *type,
-                           int rc)
+void recall_channel_refuse(struct rpc_request *rpc, int rc)
 {
     if (rc == -ESTALE) {
-        meta_reply_error(rpc, type, ESTALE,
+        meta_reply_error(rpc, ESTALE,
                          "the session is unknown to this shard's leader");
     } else { /* the client retries */
-        meta_reply_not_leader(rpc, type, 0);
+        meta_reply_not_leader(rpc, 0);
     }
 }
 
@@ -82,7 +80,7 @@ static bool try_reply_locked(struct recall_channel *channel,
 
     gabion__renew_shares_reply__init(&reply);
     if (rc != 0) {
-        recall_channel_refuse(renewal->rpc, reply.base.descriptor, rc);
+        recall_channel_refuse(renewal->rpc, rc);
         return true;
     }
     if (channel->scope == WHOLE_NODE) {
@@ -194,8 +192,7 @@ void recall_channel_hold(struct recall_source *source,
     (void)pthread_mutex_lock(&source->channels->lock);
     channel = use_locked(source, (const void *)rpc_request_message(rpc));
     if (channel == NULL) {
-        recall_channel_refuse(rpc, &gabion__renew_shares_reply__descriptor,
-                              -ENOMEM);
+        recall_channel_refuse(rpc, -ENOMEM);
     } else if (!try_reply_locked(channel, &renewal, false)) {
         try_held_locked(channel, true);
         assert(channel->held.rpc == NULL); /* L7 */

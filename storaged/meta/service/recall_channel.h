@@ -56,6 +56,4 @@ void recall_channel_notify_all(struct recall_source *source);
 bool recall_channel_expire(struct recall_source *source);
 
 /* Reply with an error of shared_leases.h. */
-void recall_channel_refuse(struct rpc_request *rpc,
-                           const ProtobufCMessageDescriptor *type,
-                           int rc);
+void recall_channel_refuse(struct rpc_request *rpc, int rc);

@@ -16,6 +16,7 @@
 #include "common/fd_io.h"
 #include "common/log.h"
 #include "proto/raft.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/db/meta_copy.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/sql/meta_create.h"
@@ -128,10 +129,8 @@ static int ask(struct take *take, struct rpc_call *call)
     request.offset = take->offset;
     request.applied_min = take->fetch->applied_min;
     *call = (struct rpc_call){
-        .method = "/gabion.Raft/FetchDatabase",
+        RPC_CALL(rpc_raft_fetch_database, &request),
         .lane = RPC_DATA,
-        .request = &request.base,
-        .reply_type = &gabion__fetch_database_reply__descriptor,
         .deadline_ms = clock_mono_ms() + stall_timeout_ms(take),
         .done = done,
     };

@@ -19,6 +19,7 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "proto/raft.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/db/meta_copy.h"
 #include "storaged/meta/shard/meta_reply.h"
 
@@ -161,8 +162,7 @@ static struct source_group *find_work(const struct copy_source *source)
 
 static void refuse(struct rpc_request *rpc, int error, const char *detail)
 {
-    meta_reply_error(rpc, &gabion__fetch_database_reply__descriptor, error,
-                     detail);
+    meta_reply_error(rpc, error, detail);
 }
 
 static void answer_chunk(struct source_group *group,
@@ -407,8 +407,7 @@ static void handle_fetch(struct rpc_request *rpc, void *context)
     struct waiting *waiting;
     int error = 0;
 
-    if (!meta_request_is_for(rpc, source->cluster,
-                             &gabion__fetch_database_reply__descriptor)) {
+    if (!meta_request_is_for(rpc, source->cluster)) {
         return;
     }
     waiting = calloc(1, sizeof *waiting);
@@ -587,12 +586,7 @@ void copy_source_stop(struct copy_source *source)
     (void)pthread_mutex_unlock(&source->lock);
 }
 
-struct rpc_method copy_source_method(struct copy_source *source)
+void copy_source_bind(struct copy_source *source, struct rpc_bindings *bindings)
 {
-    return (struct rpc_method){
-        .path = "/gabion.Raft/FetchDatabase",
-        .request_type = &gabion__fetch_database_request__descriptor,
-        .handler = handle_fetch,
-        .context = source,
-    };
+    RPC_BIND_ALL(bindings, RPCS_OF_COPY_SOURCE, source);
 }

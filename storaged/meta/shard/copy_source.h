@@ -1,5 +1,5 @@
 /* Serves copies of this node's metadata databases to other nodes:
- * "/gabion.Raft/FetchDatabase" (proto/raft.proto).
+ * Raft.FetchDatabase (proto/raft.proto).
  *
  * There is one per node. Requests are queued for its single thread, so no
  * poller blocks on disk I/O. The thread makes one copy at a time (meta_copy.h)
@@ -51,5 +51,6 @@ MUST_CHECK int copy_source_add(struct copy_source *source,
                                struct meta_db *db);
 void copy_source_remove(struct copy_source *source, uint32_t group);
 
-/* "/gabion.Raft/FetchDatabase" */
-struct rpc_method copy_source_method(struct copy_source *source);
+/* Add its RPCs, which borrow `source`, to those of a server. */
+void copy_source_bind(struct copy_source *source,
+                      struct rpc_bindings *bindings);

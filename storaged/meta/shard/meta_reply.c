@@ -24,21 +24,19 @@ static unsigned field_offset(const ProtobufCMessageDescriptor *type,
     return field->offset;
 }
 
-static void log_refusal(const ProtobufCMessageDescriptor *reply_type,
-                        const char *detail)
+static void log_refusal(const struct rpc_request *request, const char *detail)
 {
     static struct log_limit limit;
     uint64_t n_dropped;
 
     if (log_limit_allow(&limit, REFUSED_PERIOD_MS, &n_dropped)) {
         log_warn("request refused reply=%s detail=\"%s\" more=%" PRIu64,
-                 reply_type->short_name, detail, n_dropped);
+                 rpc_request_method(request)->reply_type->short_name, detail,
+                 n_dropped);
     }
 }
 
-bool meta_request_is_for(struct rpc_request *request,
-                         uint64_t cluster,
-                         const ProtobufCMessageDescriptor *reply_type)
+bool meta_request_is_for(struct rpc_request *request, uint64_t cluster)
 {
     const ProtobufCMessage *message = rpc_request_message(request);
     static const char detail[] = "this node belongs to another cluster";
@@ -50,8 +48,8 @@ bool meta_request_is_for(struct rpc_request *request,
     if (asked == cluster) {
         return true;
     }
-    log_refusal(reply_type, detail);
-    meta_reply_error(request, reply_type, ESTALE, detail);
+    log_refusal(request, detail);
+    meta_reply_error(request, ESTALE, detail);
     return false;
 }
 
@@ -68,11 +66,12 @@ uint32_t meta_request_shard(const struct rpc_request *request)
 
 /* Answer with nothing but these fields. */
 static void reply_head(struct rpc_request *request,
-                       const ProtobufCMessageDescriptor *reply_type,
                        int32_t error,
                        char *detail,
                        uint32_t leader)
 {
+    const ProtobufCMessageDescriptor *reply_type =
+        rpc_request_method(request)->reply_type;
     union {
         ProtobufCMessage base;
         max_align_t align;
@@ -93,7 +92,6 @@ static void reply_head(struct rpc_request *request,
 }
 
 void meta_reply_error(struct rpc_request *request,
-                      const ProtobufCMessageDescriptor *reply_type,
                       int error,
                       const char *detail)
 {
@@ -101,18 +99,16 @@ void meta_reply_error(struct rpc_request *request,
 
     errmsg_set(&text, "%s", detail != NULL ? detail : err_text(error));
     if (error == EINVAL) {
-        log_refusal(reply_type, text.text);
+        log_refusal(request, text.text);
     }
-    reply_head(request, reply_type, error, text.text, 0);
+    reply_head(request, error, text.text, 0);
 }
 
-void meta_reply_not_leader(struct rpc_request *request,
-                           const ProtobufCMessageDescriptor *reply_type,
-                           uint32_t leader)
+void meta_reply_not_leader(struct rpc_request *request, uint32_t leader)
 {
     char detail[] = "this replica is not the shard's leader";
 
-    reply_head(request, reply_type, EREMCHG, detail, leader);
+    reply_head(request, EREMCHG, detail, leader);
 }
 
 int meta_reply_get_error(const ProtobufCMessage *reply)

@@ -10,33 +10,21 @@
 
 #include "common/rpc/rpc_server.h"
 
-/* A method of the service. */
-struct meta_method {
-    const char *path; /* "/gabion.Meta/Lookup" */
-    const ProtobufCMessageDescriptor *request_type;
-    const ProtobufCMessageDescriptor *reply_type;
-};
-
 /* Whether the request is for this cluster. If not, the function consumes it and
- * sends ESTALE in a reply of type `reply_type`. Such requests are logged, with
+ * replies with ESTALE. Such requests are logged, with
  * a rate limit. */
-bool meta_request_is_for(struct rpc_request *request,
-                         uint64_t cluster,
-                         const ProtobufCMessageDescriptor *reply_type);
+bool meta_request_is_for(struct rpc_request *request, uint64_t cluster);
 
 /* Send a reply that contains only the error (a positive errno) and the detail;
  * NULL selects the error's standard text. Consumes the request. EINVAL, which a
  * Gabion mount never causes, is logged, with a rate limit. */
 void meta_reply_error(struct rpc_request *request,
-                      const ProtobufCMessageDescriptor *reply_type,
                       int error,
                       const char *detail);
 
 /* Reply with EREMCHG, since this replica is not the leader, and with the
  * presumed leader's node, or 0 if none is known. Consumes the request. */
-void meta_reply_not_leader(struct rpc_request *request,
-                           const ProtobufCMessageDescriptor *reply_type,
-                           uint32_t leader);
+void meta_reply_not_leader(struct rpc_request *request, uint32_t leader);
 
 /* The shard that a request names. */
 uint32_t meta_request_shard(const struct rpc_request *request);

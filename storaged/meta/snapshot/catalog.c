@@ -371,8 +371,6 @@ static void reply_confined(const struct listing *listing,
 /* shard_read.ready */
 static void list_ready(struct shard_read *read, int rc)
 {
-    const ProtobufCMessageDescriptor *type =
-        &gabion__list_snapshots_reply__descriptor;
     struct listing *listing = CONTAINER_OF(read, struct listing, read);
     const Gabion__ListSnapshotsRequest *request =
         (const Gabion__ListSnapshotsRequest *)rpc_request_message(listing->rpc);
@@ -387,9 +385,9 @@ static void list_ready(struct shard_read *read, int rc)
         page->now_ms = clock_real_ns() / 1000000;
     }
     if (shard_has_stepped_down(rc)) {
-        meta_reply_not_leader(listing->rpc, type, leader);
+        meta_reply_not_leader(listing->rpc, leader);
     } else if (rc != 0) {
-        meta_reply_error(listing->rpc, type, -rc, NULL);
+        meta_reply_error(listing->rpc, -rc, NULL);
     } else if (request->confined_to != 0 && listing->view != NULL) {
         reply_confined(listing, page, request->confined_to);
     } else {
@@ -406,8 +404,7 @@ void catalog_serve_list(struct shard *shard,
     struct listing *listing = malloc(sizeof *listing);
 
     if (listing == NULL) {
-        meta_reply_error(rpc, &gabion__list_snapshots_reply__descriptor, ENOMEM,
-                         NULL);
+        meta_reply_error(rpc, ENOMEM, NULL);
         return;
     }
     *listing = (struct listing){

@@ -3,6 +3,7 @@
 
 #include "cluster/calls/leader_call.h"
 #include "cluster/snapshot/snapshot_rules.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define READ_MS   1000
@@ -21,10 +22,7 @@ void shard_lists_read(struct snapshotter *snapshotter, bool omits_list)
 {
     Gabion__ReadHistoryRequest request = GABION__READ_HISTORY_REQUEST__INIT;
     const struct shard_round round = {
-        .method = "/gabion.Meta/ReadHistory",
-        .request = &request.base,
-        .reply_type = &gabion__read_history_reply__descriptor,
-        .attempt_ms = READ_MS,
+        RPC_CALL(rpc_meta_read_history, &request), .attempt_ms = READ_MS,
         .search_ms = READ_MS * 3 / 2
     };
 
@@ -34,9 +32,7 @@ void shard_lists_read(struct snapshotter *snapshotter, bool omits_list)
 
 struct shard_round shard_lists_round(void)
 {
-    return (struct shard_round){ .method = "/gabion.Meta/ChangeHistory",
-                                 .reply_type =
-                                     &gabion__change_history_reply__descriptor,
+    return (struct shard_round){ .method = &rpc_meta_change_history,
                                  .attempt_ms = CHANGE_MS };
 }
 

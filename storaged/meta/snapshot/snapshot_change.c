@@ -1,4 +1,4 @@
-/* The actions of "/gabion.Meta/ChangeSnapshot". */
+/* The actions of Meta.ChangeSnapshot. */
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>

@@ -5,6 +5,7 @@
 #include "cluster/map/cluster_space.h"
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define SYNC_MS 20000
@@ -75,14 +76,10 @@ static void start_syncs(const struct snapshotter *snapshotter,
             struct rpc_call *call = &calls[syncs->n_started++];
 
             *call =
-                (struct rpc_call){ .method = "/gabion.Block/SyncBlocks",
+                (struct rpc_call){ RPC_CALL(rpc_block_sync_blocks, &request),
                                    .lane = RPC_CONTROL,
-                                   .request = &request.base,
-                                   .reply_type =
-                                       &gabion__sync_blocks_reply__descriptor,
                                    .deadline_ms = clock_mono_ms() + SYNC_MS,
-                                   .done = synced,
-                                   .context = syncs };
+                                   .done = synced, .context = syncs };
             rpc_call_start(queue, peer, call);
         }
     }

@@ -11,6 +11,7 @@
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define ROOT_INO UINT64_C(1)
@@ -30,10 +31,7 @@ static int read_parent_once(struct snapshotter *snapshotter,
     const struct leader_call call = { .rpc = calls->rpc,
                                       .map = calls->map,
                                       .shard = shard,
-                                      .method = "/gabion.Meta/GetAttr",
-                                      .request = &request->base,
-                                      .reply_type =
-                                          &gabion__attr_reply__descriptor,
+                                      RPC_CALL(rpc_meta_get_attr, request),
                                       .deadline_ms = deadline_ms,
                                       .first_node = calls->results[shard].node,
                                       .should_abort = calls->should_abort,

@@ -19,7 +19,6 @@
 /* A delayed message can make a shard list a snapshot after it was compared. */
 #define COMPARE_MS 120000
 
-#define REPLY_TYPE (&gabion__change_snapshot_reply__descriptor)
 
 int snapshotter_load_map(struct snapshotter *snapshotter)
 {
@@ -115,9 +114,9 @@ static void run_request(struct snapshotter *snapshotter,
         reply.snapshot = catalog_find(&snapshotter->catalog, message->id);
         rpc_reply(request->rpc, &reply.base, NULL, 0, 0);
     } else if (shard_has_stepped_down(rc)) {
-        meta_reply_not_leader(request->rpc, REPLY_TYPE, 0);
+        meta_reply_not_leader(request->rpc, 0);
     } else {
-        meta_reply_error(request->rpc, REPLY_TYPE, -rc,
+        meta_reply_error(request->rpc, -rc,
                          msg.text[0] != '\0' ? msg.text : NULL);
     }
 }
@@ -140,22 +139,20 @@ static bool exceeds_role(struct rpc_request *rpc)
 void snapshotter_serve(struct snapshotter *snapshotter, struct rpc_request *rpc)
 {
     if (exceeds_role(rpc)) {
-        meta_reply_error(rpc, REPLY_TYPE, EACCES,
-                         "only administrators may do that");
+        meta_reply_error(rpc, EACCES, "only administrators may do that");
         return;
     }
     if (snapshotter == NULL) {
-        meta_reply_error(rpc, REPLY_TYPE, EINVAL,
-                         "snapshots are managed by shard 0");
+        meta_reply_error(rpc, EINVAL, "snapshots are managed by shard 0");
         return;
     }
     if (shard_job_should_abort(snapshotter)) {
-        meta_reply_not_leader(rpc, REPLY_TYPE,
+        meta_reply_not_leader(rpc,
                               shard_leader_node(snapshotter->job.shard));
         return;
     }
     if (shard_job_enqueue(&snapshotter->job, rpc) != 0) {
-        meta_reply_error(rpc, REPLY_TYPE, EBUSY,
+        meta_reply_error(rpc, EBUSY,
                          "too many snapshot commands are waiting");
     }
 }
@@ -228,7 +225,7 @@ static void stop_job(void *state)
     struct shard_job_request request;
 
     while (shard_job_take(&snapshotter->job, 1, &request) > 0) {
-        meta_reply_not_leader(request.rpc, REPLY_TYPE, 0);
+        meta_reply_not_leader(request.rpc, 0);
     }
 }
 

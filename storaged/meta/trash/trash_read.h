@@ -4,7 +4,7 @@
 
 #include "storaged/meta/query/meta_read.h"
 
-/* "/gabion.Meta/ReadTrash". */
+/* Meta.ReadTrash. */
 MUST_CHECK int trash_read(struct meta_reader *reader,
                           const Gabion__ReadTrashRequest *request,
                           Gabion__ReadTrashReply **ret_reply);

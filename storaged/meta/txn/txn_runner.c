@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/thread/worker.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_coordinator.h"
@@ -238,10 +239,8 @@ static void call_send(struct call *call)
 
     call->attempts++;
     call->rpc = (struct rpc_call){
-        .method = "/gabion.Meta/Txn",
+        RPC_CALL(rpc_meta_txn, call->request),
         .lane = RPC_CONTROL,
-        .request = &call->request->base,
-        .reply_type = &gabion__txn_reply__descriptor,
         .deadline_ms = clock_mono_ms() + CALL_MS,
         .done = call_done,
     };

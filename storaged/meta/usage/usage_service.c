@@ -13,6 +13,7 @@
 #include "storaged/meta/usage/name_pass.h"
 #include "storaged/meta/usage/quota_service.h"
 #include "storaged/meta/usage/share_sender.h"
+#include "proto/services.pb-c.h"
 
 /* How long changes accumulate before they are sent. Delivered ones have waited
  * already, and may have more shards to pass. */
@@ -43,36 +44,16 @@ static const void *message_of(const struct rpc_request *rpc)
     return rpc_request_message(rpc);
 }
 
-static const ProtobufCMessageDescriptor *reply_type(
-    const struct rpc_request *rpc)
-{
-    const ProtobufCMessageDescriptor *type =
-        rpc_request_message(rpc)->descriptor;
-
-    if (type == &gabion__ancestors_request__descriptor) {
-        return &gabion__ancestors_reply__descriptor;
-    }
-    if (type == &gabion__allowance_request__descriptor) {
-        return &gabion__allowance_reply__descriptor;
-    }
-    if (type == &gabion__list_quotas_request__descriptor) {
-        return &gabion__list_quotas_reply__descriptor;
-    }
-    return type == &gabion__usage_request__descriptor
-               ? &gabion__usage_reply__descriptor
-               : &gabion__change_usage_reply__descriptor;
-}
-
 /* Reply with the error, unless `rc` is 0. */
 static void refuse(const struct usage_service *service,
                    struct rpc_request *rpc,
                    int rc)
 {
     if (shard_has_stepped_down(rc)) {
-        meta_reply_not_leader(rpc, reply_type(rpc),
+        meta_reply_not_leader(rpc,
                               shard_leader_node(service->job.shard));
     } else if (rc != 0) {
-        meta_reply_error(rpc, reply_type(rpc), -rc, NULL);
+        meta_reply_error(rpc, -rc, NULL);
     }
 }
 
@@ -114,13 +95,15 @@ static int serve_read(const struct usage_service *service,
                       struct rpc_request *rpc,
                       usage_query *query)
 {
-    ProtobufCMessage *reply = malloc(reply_type(rpc)->sizeof_message);
+    const ProtobufCMessageDescriptor *type =
+        rpc_request_method(rpc)->reply_type;
+    ProtobufCMessage *reply = malloc(type->sizeof_message);
     int rc;
 
     if (reply == NULL) {
         return -ENOMEM;
     }
-    protobuf_c_message_init(reply_type(rpc), reply);
+    protobuf_c_message_init(type, reply);
     rc = usage_read_shard(service->job.shard, query,
                           &(struct usage_exchange){ message_of(rpc), reply });
     if (rc == 0) {
@@ -157,7 +140,7 @@ static int64_t receive(void *context)
         int rc = check_serving(service);
 
         if (rc == 0) {
-            rc = reply_type(rpc) == &gabion__usage_reply__descriptor
+            rc = rpc_request_method(rpc) == &rpc_meta_usage
                      ? serve_read(service, rpc, usage_read_totals)
                      : serve_change(service, rpc);
         }
@@ -166,48 +149,59 @@ static int64_t receive(void *context)
     return WORKER_NO_TIMER;
 }
 
-static int dispatch(struct usage_service *service, struct rpc_request *rpc)
+static int serve_ancestors(struct usage_service *service, struct rpc_request *rpc)
 {
-    const ProtobufCMessageDescriptor *type = reply_type(rpc);
-
-    if (type == &gabion__ancestors_reply__descriptor) {
-        return serve_read(service, rpc, usage_read_ancestors);
-    }
-    if (type == &gabion__usage_reply__descriptor) {
-        return shard_job_enqueue(&service->receiver, rpc);
-    }
-    if (type == &gabion__change_usage_reply__descriptor) {
-        const Gabion__ChangeUsageRequest *request = message_of(rpc);
-
-        return shard_job_enqueue(
-            request->op != NULL ? &service->receiver : &service->job, rpc);
-    }
-    if (service->quotas == NULL) {
-        return -EINVAL;
-    }
-    return type == &gabion__allowance_reply__descriptor
-               ? quota_service_allow(service->quotas, rpc)
-               : quota_service_list(service->quotas, rpc);
+return serve_read(service, rpc, usage_read_ancestors);
 }
+
+static int queue_read(struct usage_service *service, struct rpc_request *rpc)
+{
+    return shard_job_enqueue( &service->receiver, rpc);
+}
+
+static int queue_change(struct usage_service *service, struct rpc_request *rpc)
+{
+    const Gabion__ChangeUsageRequest *request = message_of(rpc);
+
+    return shard_job_enqueue(
+                   request->op != NULL ? &service->receiver : &service->job,
+                   rpc);
+}
+
+static int queue_quota(struct usage_service *service, struct rpc_request *rpc)
+{
+    const Gabion__ChangeUsageRequest *request = message_of(rpc);
+
+    return request->op != NULL &&
+                   request->op->action == GABION__USAGE_ACTION__USAGE_SET_QUOTA
+               ? queue_change(service, rpc)
+               : -EINVAL;
+}
+
+static int serve_allowance(struct usage_service *service,
+                           struct rpc_request *rpc)
+{
+    return service->quotas != NULL ? quota_service_allow(service->quotas, rpc)
+                                   : -EINVAL;
+}
+
+static int serve_quotas(struct usage_service *service, struct rpc_request *rpc)
+{
+    return service->quotas != NULL ? quota_service_list(service->quotas, rpc)
+                                   : -EINVAL;
+}
+
+/* A handler consumes the request unless it fails. */
+static int (*const handlers[])(struct usage_service *, struct rpc_request *) = {
+    RPC_HANDLERS(RPCS_OF_USAGE_SERVICE)
+};
 
 void usage_service_serve(struct usage_service *service, struct rpc_request *rpc)
 {
     int rc = check_serving(service);
 
-    refuse(service, rpc, rc != 0 ? rc : dispatch(service, rpc));
-}
-
-void usage_service_set_quota(struct usage_service *service,
-                             struct rpc_request *rpc)
-{
-    const Gabion__ChangeUsageRequest *request = message_of(rpc);
-
-    if (request->op != NULL &&
-        request->op->action == GABION__USAGE_ACTION__USAGE_SET_QUOTA) {
-        usage_service_serve(service, rpc);
-    } else {
-        refuse(service, rpc, -EINVAL);
-    }
+    refuse(service, rpc,
+           rc != 0 ? rc : handlers[rpc_request_method(rpc)->id](service, rpc));
 }
 
 bool usage_service_announce(struct usage_service *service)

@@ -14,11 +14,9 @@ extern const struct shard_job_type usage_service_job;
 void usage_service_wake(struct usage_service *service,
                         const Gabion__Batch *batch);
 
-/* Serve and consume any request, or one that may only set a quota. */
+/* Serve and consume a request of RPCS_OF_USAGE_SERVICE. */
 void usage_service_serve(struct usage_service *service,
                          struct rpc_request *rpc);
-void usage_service_set_quota(struct usage_service *service,
-                             struct rpc_request *rpc);
 
 /* See quota_service_announce() and quota_service_figures(). Outside shard 0 the
  * results are false and NULL. */

@@ -16,9 +16,8 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rpc/rpc_stream.h"
+#include "proto/services.pb-c.h"
 #include "storaged/raft/raft_message.h"
-
-#define METHOD "/gabion.Raft/Messages"
 
 /* The limit on remembered senders. Their ids are not checked against the map,
  * because a new node may connect before this one has received its map. */
@@ -186,7 +185,7 @@ static void free_targets(struct target *target)
 
 static int add_target(struct raft_peers *peers, const struct cluster_node *node)
 {
-    struct rpc_stream_config config = { .method = METHOD,
+    struct rpc_stream_config config = { .method = rpc_raft_messages.path,
                                         .opening = make_opening };
     struct target *target = calloc(1, sizeof *target);
     int rc = -ENOMEM;
@@ -437,8 +436,8 @@ static void on_closed(void *state)
 
 int raft_peers_serve(struct raft_peers *peers, struct rpc_server *server)
 {
-    const struct rpc_stream_method method = { METHOD, on_opened, on_frame,
-                                              on_closed, peers };
+    const struct rpc_stream_binding method = { &rpc_raft_messages, on_opened,
+                                               on_frame, on_closed, peers };
 
     return rpc_server_add_stream(server, &method);
 }

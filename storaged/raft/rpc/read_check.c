@@ -40,8 +40,7 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "proto/raft.pb-c.h"
-
-#define METHOD "/gabion.Raft/TermCheck"
+#include "proto/services.pb-c.h"
 
 /* The delay before a failed query to a node is retried. */
 #define RETRY_MS 20
@@ -72,7 +71,6 @@ struct node {
 
 struct read_check {
     struct read_check_config config;
-    struct rpc_method method;
     struct worker worker; /* handles timeouts */
 
     pthread_mutex_t lock; /* guards what follows; taken before the queue's */
@@ -312,10 +310,8 @@ static int send_locked(struct read_check *check, struct node *node)
     request.group = node->groups;
     request.n_group = node->n_groups;
     node->call = (struct rpc_call){
-        .method = METHOD,
+        RPC_CALL(rpc_raft_term_check, &request),
         .lane = RPC_CONTROL,
-        .request = &request.base,
-        .reply_type = &gabion__term_check_reply__descriptor,
         .deadline_ms = node->sent_ms + check->config.timeout_ms,
         .done = on_reply,
         .context = node,
@@ -642,21 +638,15 @@ int read_check_new(const struct read_check_config *config,
     if (config->timeout_ms == 0) {
         check->config.timeout_ms = READ_CHECK_TIMEOUT_MS;
     }
-    check->method = (struct rpc_method){
-        .path = METHOD,
-        .request_type = &gabion__term_check_request__descriptor,
-        .handler = handle_term_check,
-        .context = check,
-    };
     check->waiting_end = &check->waiting;
     (void)pthread_mutex_init(&check->lock, NULL);
     *ret_check = check;
     return 0;
 }
 
-const struct rpc_method *read_check_method(const struct read_check *check)
+void read_check_bind(struct read_check *check, struct rpc_bindings *bindings)
 {
-    return &check->method;
+    RPC_BIND_ALL(bindings, RPCS_OF_READ_CHECK, check);
 }
 
 int read_check_start(struct read_check *check, struct rpc_server *server)

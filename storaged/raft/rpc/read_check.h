@@ -52,9 +52,9 @@ MUST_CHECK int read_check_new(const struct read_check_config *config,
 /* Call after read_check_stop(), unless never started. NULL is allowed. */
 void read_check_free(struct read_check *check);
 
-/* Return the TermCheck method for rpc_server_new(); borrowed. It replies to
- * other nodes from rpc_server_start() on, whether or not `check` is started. */
-const struct rpc_method *read_check_method(const struct read_check *check);
+/* Add TermCheck to the RPCs of a server. It replies to other nodes from
+ * rpc_server_start() on, whether or not `check` is started. */
+void read_check_bind(struct read_check *check, struct rpc_bindings *bindings);
 
 /* Start sending term checks through `server` (borrowed), which is running or
  * about to start.

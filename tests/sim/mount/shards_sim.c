@@ -11,6 +11,7 @@
 #include "cluster/meta/ino.h"
 #include "common/err.h"
 #include "common/feature.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/query/meta_read_names.h"
@@ -377,22 +378,22 @@ static int beat(uint32_t shard,
 }
 
 /* Errors: -ENOSYS it is none of them; those of the reads */
-static int read_once(const char *method,
+static int read_once(const struct rpc_method *method,
                      const ProtobufCMessage *request,
                      ProtobufCMessage **ret_reply)
 {
-#define READ(name, function, type)                             \
-    if (strcmp(method, "/gabion.Meta/" name) == 0) {           \
+#define READ(name, function)                                   \
+    if (method == &(name)) {                                   \
         return function(service.reader, (const void *)request, \
-                        (type **)(void *)ret_reply);           \
+                        (name##_REPLY **)(void *)ret_reply);   \
     }
-    READ("Lookup", meta_read_lookup, Gabion__AttrReply)
-    READ("GetAttr", meta_read_attr, Gabion__AttrReply)
-    READ("ReadDir", meta_read_names, Gabion__ReadDirReply)
-    READ("ReadLink", meta_read_link, Gabion__ReadLinkReply)
-    READ("GetXattr", meta_read_xattr, Gabion__GetXattrReply)
-    READ("GetLayout", meta_read_layout, Gabion__GetLayoutReply)
-    READ("FindLock", meta_read_file_lock, Gabion__FindLockReply)
+    READ(rpc_meta_lookup, meta_read_lookup)
+    READ(rpc_meta_get_attr, meta_read_attr)
+    READ(rpc_meta_read_dir, meta_read_names)
+    READ(rpc_meta_read_link, meta_read_link)
+    READ(rpc_meta_get_xattr, meta_read_xattr)
+    READ(rpc_meta_get_layout, meta_read_layout)
+    READ(rpc_meta_find_lock, meta_read_file_lock)
 #undef READ
     return -ENOSYS;
 }
@@ -479,17 +480,17 @@ int shards_sim_serve(const struct meta_call *call, ProtobufCMessage **ret_reply)
     if (!leads(&leader)) {
         return -EREMCHG;
     }
-    if (strcmp(call->method, "/gabion.Meta/Submit") == 0) {
+    if (call->method == &rpc_meta_submit) {
         return space_sim_refuses(request) ? -ENOSPC
                                           : submit(&leader, request, ret_reply);
     }
-    if (strcmp(call->method, "/gabion.Meta/PackFile") == 0) {
+    if (call->method == &rpc_meta_pack_file) {
         return -EBUSY; /* the shards run no jobs */
     }
-    if (strcmp(call->method, "/gabion.Meta/Heartbeat") == 0) {
+    if (call->method == &rpc_meta_heartbeat) {
         return beat(call->shard, request, ret_reply);
     }
-    if (strcmp(call->method, "/gabion.Meta/RenewShares") == 0) {
+    if (call->method == &rpc_meta_renew_shares) {
         return shares_sim_renew(request, ret_reply);
     }
     return read_it(&leader, call, ret_reply);
@@ -502,8 +503,8 @@ static void copy_late(const struct meta_call *call)
     size_t size = protobuf_c_message_get_packed_size(call->request);
     uint8_t *packed;
 
-    if (strcmp(call->method, "/gabion.Meta/Submit") != 0 ||
-        service.n_late == LATE_MAX || request->n_op == 0 ||
+    if (call->method != &rpc_meta_submit || service.n_late == LATE_MAX ||
+        request->n_op == 0 ||
         request->op[0]->body_case == GABION__OP__BODY_OPEN_SESSION) {
         return;
     }

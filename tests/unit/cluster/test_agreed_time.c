@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/host_dirs.h"
 #include "tests/run_suite.h"
 
@@ -115,10 +116,8 @@ static void setup(void)
     map = make_map(7, NODES, "copies:1");
     ck_assert_int_eq(rpc_client_new(false, &client), 0);
     for (size_t i = 0; i < NODES; i++) {
-        const struct rpc_method method = {
-            "/gabion.Block/NodeStats", &gabion__node_stats_request__descriptor,
-            serve, &fakes[i]
-        };
+        const struct rpc_binding method = { &rpc_block_node_stats, serve,
+                                            &fakes[i] };
         struct errmsg msg = { "" };
 
         map->nodes[i].incarnation = 1;

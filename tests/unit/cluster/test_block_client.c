@@ -13,6 +13,7 @@
 #include "common/memory/slices.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "tests/run_suite.h"
 
 #define BLOCK_SIZE 20000u
@@ -175,13 +176,10 @@ static void handle_sync(struct rpc_request *request, void *context)
 
 static void set_up(void)
 {
-    static const struct rpc_method methods[] = {
-        { "/gabion.Block/GetBlock", &gabion__get_block_request__descriptor,
-          handle_get, NULL },
-        { "/gabion.Block/PutBlock", &gabion__put_block_request__descriptor,
-          handle_put, NULL },
-        { "/gabion.Block/SyncBlocks", &gabion__sync_blocks_request__descriptor,
-          handle_sync, NULL },
+    static const struct rpc_binding methods[] = {
+        { &rpc_block_get_block, handle_get, NULL },
+        { &rpc_block_put_block, handle_put, NULL },
+        { &rpc_block_sync_blocks, handle_sync, NULL },
     };
     struct errmsg msg;
     char address[64];

@@ -10,6 +10,7 @@
 #include "cluster/snapshot/cluster_pause.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "tests/run_suite.h"
 
 #define TXN 7u /* shard 0 coordinates it, and shard 1 has prepared a part */
@@ -75,9 +76,7 @@ static int capture(struct cluster_pause *pause, struct errmsg *why)
 
 static void setup(void)
 {
-    const struct rpc_method method = { "/gabion.Meta/Pause",
-                                       &gabion__pause_request__descriptor,
-                                       serve, NULL };
+    const struct rpc_binding method = { &rpc_meta_pause, serve, NULL };
     char path[] = "/tmp/gabion-test-pause-XXXXXX";
     int fd = mkstemp(path);
 

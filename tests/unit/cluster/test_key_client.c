@@ -6,6 +6,7 @@
 #include "cluster/calls/key_client.h"
 #include "common/clock.h"
 #include "common/rpc/rpc_server.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/host_dirs.h"
 #include "tests/run_suite.h"
 
@@ -75,9 +76,8 @@ static int get(const int nodes[NODES], int64_t patience_ms)
     struct cipher_key key;
 
     for (size_t i = 0; i < NODES; i++) {
-        const struct rpc_method method = {
-            .path = "/gabion.Cluster/GetKey",
-            .request_type = &gabion__get_key_request__descriptor,
+        const struct rpc_binding method = {
+            .method = &rpc_cluster_get_key,
             .handler = serve,
             .context = &answers[i],
         };

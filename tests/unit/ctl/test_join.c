@@ -16,6 +16,7 @@
 #include "cluster/identity/renewal.h"
 #include "common/clock.h"
 #include "ctl/join.h"
+#include "proto/services.pb-c.h"
 #include "storaged/node.h"
 #include "tests/lib/identity_files.h"
 #include "tests/lib/loopback.h"
@@ -312,10 +313,7 @@ static void *call(void *context)
     while (!__atomic_load_n(&caller->is_over, __ATOMIC_RELAXED) &&
            caller->rc == 0) {
         Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
-        struct rpc_call get = { .method = "/gabion.Cluster/GetMap",
-                                .request = &request.base,
-                                .reply_type =
-                                    &gabion__get_map_reply__descriptor,
+        struct rpc_call get = { RPC_CALL(rpc_cluster_get_map, &request),
                                 .deadline_ms = clock_mono_ms() + PATIENCE_MS };
 
         request.protocol = CLUSTER_PROTOCOL;

@@ -13,6 +13,7 @@
 #include "common/clock.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/block/segment/segment.h"
 #include "storaged/scrub/inventory.h"
 #include "storaged/scrub/scrubber.h"
@@ -25,7 +26,7 @@
 /* The shards. */
 static struct {
     struct rpc_server *server;
-    struct rpc_method method;
+    struct rpc_binding method;
     pthread_mutex_t lock;
     uint32_t verdicts[SERIAL]; /* by serial; 0: unknown, refused when old */
     uint64_t layout;           /* 0: that of the map */
@@ -115,9 +116,7 @@ static void setup(void)
     memset(&shards, 0, sizeof shards);
     (void)pthread_mutex_init(&shards.lock, NULL);
     shards.method =
-        (struct rpc_method){ "/gabion.Meta/JudgeObjects",
-                             &gabion__judge_objects_request__descriptor,
-                             object_query, NULL };
+        (struct rpc_binding){ &rpc_meta_judge_objects, object_query, NULL };
     ck_assert_int_eq(
         rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
                        &shards.method, 1, 1, &shards.server, &msg),

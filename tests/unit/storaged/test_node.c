@@ -14,6 +14,7 @@
 #include "ctl/status/status.h"
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/node.h"
 #include "tests/lib/loopback.h"
 #include "tests/run_suite.h"
@@ -154,13 +155,9 @@ static int put_block(uint32_t id, const char *text)
     Gabion__PutBlockRequest request;
     struct buf *buf = buf_new(strlen(text));
     uint32_t checksum = checksum_crc32c(text, strlen(text));
-    struct rpc_call call = { .method = "/gabion.Block/PutBlock",
-                             .lane = RPC_DATA,
-                             .request = &request.base,
-                             .payload = buf,
-                             .payload_size = strlen(text),
-                             .reply_type =
-                                 &gabion__put_block_reply__descriptor };
+    struct rpc_call call = { RPC_CALL(rpc_block_put_block, &request),
+                             .lane = RPC_DATA, .payload = buf,
+                             .payload_size = strlen(text) };
     int error;
 
     set_key(&key);
@@ -183,11 +180,8 @@ static int get_block(uint32_t id, char text[64])
 {
     Gabion__BlockKey key;
     Gabion__GetBlockRequest request;
-    struct rpc_call call = { .method = "/gabion.Block/GetBlock",
-                             .lane = RPC_DATA,
-                             .request = &request.base,
-                             .reply_type =
-                                 &gabion__get_block_reply__descriptor };
+    struct rpc_call call = { RPC_CALL(rpc_block_get_block, &request),
+                             .lane = RPC_DATA };
     int error;
 
     set_key(&key);
@@ -262,10 +256,8 @@ static void wait_healthy(void)
 static int get_root(uint32_t id)
 {
     Gabion__GetAttrRequest request;
-    struct rpc_call call = { .method = "/gabion.Meta/GetAttr",
-                             .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type = &gabion__attr_reply__descriptor };
+    struct rpc_call call = { RPC_CALL(rpc_meta_get_attr, &request),
+                             .lane = RPC_CONTROL };
     int error;
 
     gabion__get_attr_request__init(&request);
@@ -348,10 +340,8 @@ static const struct {
 START_TEST(the_map_is_only_for_those_who_understand_it)
 {
     Gabion__GetMapRequest request;
-    struct rpc_call call = { .method = "/gabion.Cluster/GetMap",
-                             .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type = &gabion__get_map_reply__descriptor };
+    struct rpc_call call = { RPC_CALL(rpc_cluster_get_map, &request),
+                             .lane = RPC_CONTROL };
     const Gabion__GetMapReply *reply;
 
     gabion__get_map_request__init(&request);
@@ -369,11 +359,8 @@ END_TEST
 static int shard_stats(uint32_t id)
 {
     Gabion__ShardStatsRequest request;
-    struct rpc_call call = { .method = "/gabion.Meta/ShardStats",
-                             .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type =
-                                 &gabion__shard_stats_reply__descriptor };
+    struct rpc_call call = { RPC_CALL(rpc_meta_shard_stats, &request),
+                             .lane = RPC_CONTROL };
 
     int error;
 

@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/feature.h"
+#include "proto/services.pb-c.h"
 #include "tests/run_suite.h"
 
 #include "client/lock/file_locks.h"
@@ -177,9 +178,8 @@ bool __wrap_meta_client_is_interrupted(const struct meta_client *client)
 
 int __wrap_meta_client_read(struct meta_client *client,
                             uint64_t ino,
-                            const char *method,
+                            const struct rpc_method *method,
                             ProtobufCMessage *request,
-                            const ProtobufCMessageDescriptor *reply_type,
                             void *ret_reply)
 {
     const Gabion__LockFile *wanted = ((Gabion__FindLockRequest *)request)->lock;
@@ -187,8 +187,7 @@ int __wrap_meta_client_read(struct meta_client *client,
 
     (void)client;
     ck_assert_uint_eq(ino, wanted->ino);
-    ck_assert_str_eq(method, "/gabion.Meta/FindLock");
-    ck_assert_ptr_eq(reply_type, &gabion__find_lock_reply__descriptor);
+    ck_assert_ptr_eq(method, &rpc_meta_find_lock);
     gabion__find_lock_reply__init(reply);
     (void)pthread_mutex_lock(&lock);
     if (owner != 0 && owner != wanted->owner) {

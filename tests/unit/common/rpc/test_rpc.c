@@ -13,6 +13,7 @@
 #include "common/rpc/rpc_metrics.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/rpc_world.h"
 #include "tests/run_suite.h"
 
@@ -60,11 +61,8 @@ END_TEST
 START_TEST(an_unknown_method_is_ENOSYS)
 {
     for (int i = 0; i < 5; i++) {
-        Gabion__SyncBlocksRequest request = GABION__SYNC_BLOCKS_REQUEST__INIT;
-        struct rpc_call call = { .method = "/gabion.Block/Nonsense",
-                                 .request = &request.base,
-                                 .reply_type =
-                                     &gabion__sync_blocks_reply__descriptor,
+        Gabion__ScrubRequest request = GABION__SCRUB_REQUEST__INIT;
+        struct rpc_call call = { RPC_CALL(rpc_block_scrub, &request),
                                  .deadline_ms = clock_mono_ms() + SOON_MS };
 
         ck_assert_int_eq(rpc_call_sync(client, peer, &call), -ENOSYS);
@@ -77,11 +75,11 @@ END_TEST
 START_TEST(an_answer_of_another_type_is_EPROTO)
 {
     Gabion__SyncBlocksRequest request = GABION__SYNC_BLOCKS_REQUEST__INIT;
-    struct rpc_call call = { .method = "/gabion.Block/SyncBlocks",
-                             .request = &request.base,
-                             .reply_type = &gabion__block_key__descriptor,
+    struct rpc_method method = rpc_block_sync_blocks;
+struct rpc_call call = { .method = &method, .request = &request.base,
                              .deadline_ms = clock_mono_ms() + SOON_MS };
 
+method.reply_type = &gabion__block_key__descriptor;
     ck_assert_int_eq(rpc_call_sync(client, peer, &call), -EPROTO);
     ck_assert_ptr_null(call.reply);
     rpc_call_clear(&call);
@@ -286,11 +284,8 @@ static int post_sync(struct rpc_queue *on,
 
     request.cluster = order;
     *post = (struct post){
-        .call = { .method = "/gabion.Block/SyncBlocks",
-                  .request = &request.base,
-                  .reply_type = &gabion__sync_blocks_reply__descriptor,
-                  .deadline_ms = clock_mono_ms() + SOON_MS,
-                  .done = on_posted,
+        .call = { RPC_CALL(rpc_block_sync_blocks, &request),
+                  .deadline_ms = clock_mono_ms() + SOON_MS, .done = on_posted,
                   .context = post },
     };
     return rpc_call_post(on, to, &post->call);
@@ -376,9 +371,7 @@ static int long_poll(uint64_t order, rpc_should_abort *should_abort)
 {
     Gabion__SyncBlocksRequest request = GABION__SYNC_BLOCKS_REQUEST__INIT;
     struct rpc_call call = {
-        .method = "/gabion.Block/SyncBlocks",
-        .request = &request.base,
-        .reply_type = &gabion__sync_blocks_reply__descriptor,
+        RPC_CALL(rpc_block_sync_blocks, &request),
         .deadline_ms = clock_mono_ms() + SOON_MS,
     };
     int rc;
@@ -442,11 +435,8 @@ START_TEST(a_post_that_cannot_start_is_told_at_once)
     struct rpc_queue *shared;
     Gabion__PutBlockRequest request = GABION__PUT_BLOCK_REQUEST__INIT;
     struct post post = {
-        .call = { .method = "/gabion.Block/PutBlock",
-                  .request = &request.base,
-                  .reply_type = &gabion__put_block_reply__descriptor,
-                  .deadline_ms = clock_mono_ms() + SOON_MS,
-                  .done = on_posted,
+        .call = { RPC_CALL(rpc_block_put_block, &request),
+                  .deadline_ms = clock_mono_ms() + SOON_MS, .done = on_posted,
                   .context = &post },
     };
 
@@ -487,9 +477,9 @@ static void on_any(struct rpc_request *request, void *context)
 
 START_TEST(bad_arguments_are_EINVAL)
 {
-    static const struct rpc_method twice[] = {
-        { "/a/B", &gabion__block_key__descriptor, on_any, NULL },
-        { "/a/B", &gabion__block_key__descriptor, on_any, NULL },
+    static const struct rpc_binding twice[] = {
+        { &rpc_block_get_block, on_any, NULL },
+        { &rpc_block_get_block, on_any, NULL },
     };
     struct rpc_server *server;
     struct errmsg msg = { "" };

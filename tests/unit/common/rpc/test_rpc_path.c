@@ -17,6 +17,7 @@
 #include "common/rpc/path/wire_probe.h"
 #include "common/rpc/rpc_peer.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/rpc_world.h"
 #include "tests/run_suite.h"
 
@@ -59,20 +60,17 @@ static void handle_sync(struct rpc_request *request, void *context)
 
 static void start_node(struct test_node *node)
 {
-    struct rpc_method methods[8] = { { "/gabion.Block/SyncBlocks",
-                                       &gabion__sync_blocks_request__descriptor,
-                                       handle_sync, NULL } };
-    const struct rpc_method *more;
+    struct rpc_bindings bindings = {
+        { { &rpc_block_sync_blocks, handle_sync, NULL } }, 1
+    };
     struct errmsg msg;
-    size_t n;
 
     ck_assert_int_eq(rpc_client_new(false, &node->rpc), 0);
     ck_assert_int_eq(relay_new(node->rpc, &node->relay), 0);
-    more = relay_methods(node->relay, &n);
-    memcpy(methods + 1, more, n * sizeof *more);
+    relay_bind(node->relay, &bindings);
     ck_assert_int_eq(
-        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, methods,
-                       n + 1, 1, &node->server, &msg),
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
+                       bindings.items, bindings.n, 1, &node->server, &msg),
         0);
     ck_assert_int_eq(rpc_server_start(node->server), 0);
     (void)snprintf(node->address, sizeof node->address, "127.0.0.1:%d",

@@ -124,8 +124,9 @@ static void on_closed(void *state)
 
 static void start_guarded(const struct rpc_guard *guard)
 {
-    const struct rpc_stream_method method = { METHOD, on_opened, on_frame,
-                                              on_closed, &hub };
+    static const struct rpc_method frames = { .path = METHOD };
+    const struct rpc_stream_binding method = { &frames, on_opened, on_frame,
+                                               on_closed, &hub };
     struct errmsg msg = { "" };
     int64_t end = clock_mono_ms() + SOON_MS;
     int rc;
@@ -496,10 +497,13 @@ END_TEST
 START_TEST(calls_that_are_no_streams_are_refused)
 {
     Gabion__SyncBlocksRequest request = GABION__SYNC_BLOCKS_REQUEST__INIT;
-    struct rpc_call call = { .method = METHOD,
+    static const struct rpc_method unary = {
+        .path = METHOD,
+        .request_type = &gabion__sync_blocks_request__descriptor,
+        .reply_type = &gabion__sync_blocks_reply__descriptor
+    };
+    struct rpc_call call = { .method = &unary,
                              .request = &request.base,
-                             .reply_type =
-                                 &gabion__sync_blocks_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + SOON_MS };
     struct rpc_peer *peer;
 
@@ -560,7 +564,7 @@ static char relayed_addresses[2][RPC_CALLER_ADDRESS_SIZE];
 /* rpc_guard.admit */
 static int admit(void *context,
                  const struct rpc_caller *caller,
-                 const char *method,
+                 const struct rpc_method *method,
                  struct errmsg *why)
 {
     struct rpc_caller relayed = *caller;

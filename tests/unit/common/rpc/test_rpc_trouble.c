@@ -22,6 +22,7 @@
 #include "common/rpc/rpc_message.h"
 #include "common/rpc/rpc_peer.h"
 #include "common/rpc/rpc_server.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/rpc_world.h"
 #include "tests/run_suite.h"
 
@@ -256,7 +257,7 @@ static grpc_status_code raw_call(const uint8_t *data, size_t size)
         grpc_channel_create(world.address, credentials, NULL);
     grpc_call *call = grpc_channel_create_call(
         channel, NULL, GRPC_PROPAGATE_DEFAULTS, cq,
-        grpc_slice_from_static_string("/gabion.Block/PutBlock"), NULL,
+        grpc_slice_from_static_string(rpc_block_put_block.path), NULL,
         gpr_time_add(gpr_now(GPR_CLOCK_MONOTONIC),
                      gpr_time_from_millis(SOON_MS, GPR_TIMESPAN)),
         NULL);

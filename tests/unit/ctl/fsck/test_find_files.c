@@ -12,6 +12,7 @@
 #include "common/rpc/rpc_server.h"
 #include "ctl/fsck/find_files.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "tests/run_suite.h"
 
 #define KNOWN 100u /* inodes of shard 0: this one's name is there, too */
@@ -109,13 +110,10 @@ static void load_map(void)
 
 static void setup(void)
 {
-    const struct rpc_method methods[] = {
-        { "/gabion.Meta/FindExtents", &gabion__find_extents_request__descriptor,
-          answer_extents, NULL },
-        { "/gabion.Meta/FindNames", &gabion__find_names_request__descriptor,
-          answer_names, NULL },
-        { SNAPSHOT_LIST_METHOD, &gabion__list_snapshots_request__descriptor,
-          answer_snapshots, NULL },
+    const struct rpc_binding methods[] = {
+        { &rpc_meta_find_extents, answer_extents, NULL },
+        { &rpc_meta_find_names, answer_names, NULL },
+        { &rpc_meta_list_snapshots, answer_snapshots, NULL },
     };
     struct errmsg msg = { "" };
 

@@ -11,6 +11,7 @@
 #include "common/rpc/rpc_server.h"
 #include "ctl/fsck/fsck.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "tests/run_suite.h"
 
 /* What the node answers, in turn; the last one again and again. */
@@ -147,13 +148,10 @@ static void load_map(unsigned n_replicas, unsigned weight)
 
 static void setup(void)
 {
-    const struct rpc_method methods[] = {
-        { "/gabion.Meta/CheckShard", &gabion__check_shard_request__descriptor,
-          answer, NULL },
-        { "/gabion.Meta/ListCrossings",
-          &gabion__list_crossings_request__descriptor, answer_list, NULL },
-        { "/gabion.Meta/GetAttr", &gabion__get_attr_request__descriptor,
-          answer_attr, NULL },
+    const struct rpc_binding methods[] = {
+        { &rpc_meta_check_shard, answer, NULL },
+        { &rpc_meta_list_crossings, answer_list, NULL },
+        { &rpc_meta_get_attr, answer_attr, NULL },
     };
     struct errmsg msg = { "" };
 

@@ -18,6 +18,7 @@
 #include "common/rpc/rpc_server.h"
 #include "ctl/client.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/node.h"
 #include "tests/lib/identity_files.h"
 #include "tests/lib/loopback.h"
@@ -236,7 +237,7 @@ END_TEST
 /* rpc_guard.admit */
 static int admit_all(void *context,
                      const struct rpc_caller *caller,
-                     const char *method,
+                     const struct rpc_method *method,
                      struct errmsg *why)
 {
     (void)context;
@@ -338,10 +339,14 @@ static const struct {
 static bool is_refused(struct rpc_client *rpc, const char *method)
 {
     Gabion__AttrReply nothing;
-    struct rpc_call call = { .method = method,
+    const struct rpc_method by_path = { .path = method,
+                                        .request_type =
+                                            &gabion__attr_reply__descriptor,
+                                        .reply_type =
+                                            &gabion__attr_reply__descriptor };
+    struct rpc_call call = { .method = &by_path,
                              .lane = RPC_CONTROL,
                              .request = &nothing.base,
-                             .reply_type = &gabion__attr_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + PATIENCE_MS };
     struct rpc_peer *peer = NULL;
     bool is_refused;
@@ -352,6 +357,7 @@ static bool is_refused(struct rpc_client *rpc, const char *method)
     rc = rpc_call_sync(rpc, peer, &call);
     ck_assert_int_ne(rc, -EHOSTUNREACH);
     ck_assert_int_ne(rc, -ETIMEDOUT);
+    ck_assert_msg(rc != -ENOSYS, "%s is not served", method);
     is_refused = rc == -EACCES;
     if (is_refused && strcmp(method, STREAM) != 0) {
         ck_assert_ptr_nonnull(
@@ -378,6 +384,27 @@ START_TEST(each_may_do_what_its_role_is_for)
 }
 END_TEST
 
+START_TEST(every_declared_rpc_is_served_and_guarded)
+{
+    struct rpc_client *client = connect_as(identity_issue("ours", LAPTOP, 60));
+    struct rpc_client *admin =
+        connect_as(identity_issue("ours", "admin/a", 60));
+
+    for (size_t i = 0; rpc_methods[i] != NULL; i++) {
+        const struct rpc_method *method = rpc_methods[i];
+
+        if (method != &rpc_cluster_join) { /* it has its own port */
+            ck_assert_int_eq(is_refused(client, method->path),
+                             method->callers != RPC_FOR_MOUNTS);
+            ck_assert_int_eq(is_refused(admin, method->path),
+                             method->callers == RPC_FOR_NODES);
+        }
+    }
+    rpc_client_free(client);
+    rpc_client_free(admin);
+}
+END_TEST
+
 /* --------------------------------------------------------- confined clients */
 
 static struct cluster_map *fetch_map(struct rpc_client *rpc)
@@ -397,14 +424,13 @@ static struct cluster_map *fetch_map(struct rpc_client *rpc)
 
 /* What comes of a call: "" an answer, else the words of the refusal. */
 static const char *ask_for(struct rpc_client *rpc,
-                           const char *method,
+                           const struct rpc_method *method,
                            const ProtobufCMessage *request)
 {
     static char words[256];
     struct rpc_call call = { .method = method,
                              .lane = RPC_CONTROL,
                              .request = request,
-                             .reply_type = &gabion__attr_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + PATIENCE_MS };
     struct rpc_peer *peer = NULL;
     int rc;
@@ -424,7 +450,7 @@ static const char *ask_inode(struct rpc_client *rpc, uint64_t ino)
 
     request.cluster = map->id;
     request.ino = ino;
-    return ask_for(rpc, "/gabion.Meta/GetAttr", &request.base);
+    return ask_for(rpc, &rpc_meta_get_attr, &request.base);
 }
 
 static const char *ask_block(struct rpc_client *rpc, uint32_t realm)
@@ -440,7 +466,7 @@ static const char *ask_block(struct rpc_client *rpc, uint32_t realm)
     request.cluster = map->id;
     request.key = &key;
     request.length = 1;
-    return ask_for(rpc, "/gabion.Block/GetBlock", &request.base);
+    return ask_for(rpc, &rpc_block_get_block, &request.base);
 }
 
 /* Whether the words are there; those of ask_for(). */
@@ -548,12 +574,9 @@ static int64_t ask_often(struct rpc_client *rpc, unsigned *ret_n_refused)
     request.ino = 1;
     ck_assert_int_eq(rpc_client_peer(rpc, address, &peer), 0);
     for (size_t i = 0; i < N_CALLS; i++) {
-        calls[i] =
-            (struct rpc_call){ .method = "/gabion.Meta/GetAttr",
-                               .lane = RPC_CONTROL,
-                               .request = &request.base,
-                               .reply_type = &gabion__attr_reply__descriptor,
-                               .deadline_ms = start_ms + PATIENCE_MS };
+        calls[i] = (struct rpc_call){ RPC_CALL(rpc_meta_get_attr, &request),
+                                      .lane = RPC_CONTROL,
+                                      .deadline_ms = start_ms + PATIENCE_MS };
         rpc_call_start(queue, peer, &calls[i]);
     }
     *ret_n_refused = 0;
@@ -631,11 +654,11 @@ static void check_forwarded_roles(const struct rpc_server *relay)
     struct rpc_client *rpc =
         connect_through(relay, identity_issue("ours", LAPTOP, DAY_S));
 
-    ck_assert(!is_refused(rpc, "/gabion.Meta/Lookup"));
-    ck_assert(is_refused(rpc, "/gabion.Meta/ListObjects"));
-    ck_assert(is_refused(rpc, "/gabion.Meta/Txn"));
+    ck_assert(!is_refused(rpc, rpc_meta_lookup.path));
+    ck_assert(is_refused(rpc, rpc_meta_list_objects.path));
+    ck_assert(is_refused(rpc, rpc_meta_txn.path));
     ck_assert(is_refused(rpc, "/gabion.Meta/Txn node/2 here"));
-    ck_assert(is_refused(rpc, "/gabion.Cluster/Renew"));
+    ck_assert(is_refused(rpc, rpc_cluster_renew.path));
     rpc_client_free(rpc);
 }
 
@@ -681,10 +704,10 @@ static void check_forwarded_revocation(const struct rpc_server *relay)
     struct errmsg msg = { "" };
 
     while (revoke.command->run(&revoke, &msg) != 0 ||
-           !is_refused(lost, "/gabion.Meta/Lookup")) {
+           !is_refused(lost, rpc_meta_lookup.path)) {
         ck_assert_msg(clock_mono_ms() < end_ms, "not refused: %s", msg.text);
     }
-    ck_assert(!is_refused(kept, "/gabion.Meta/Lookup"));
+    ck_assert(!is_refused(kept, rpc_meta_lookup.path));
     cluster_map_unref(revoke.map);
     rpc_client_free(lost);
     rpc_client_free(kept);
@@ -698,18 +721,19 @@ START_TEST(a_forwarded_call_has_the_rights_of_its_caller)
                                      .identity =
                                          identity_make("ours", "node/2"),
                                      .admit = admit_all };
-    const struct rpc_method *list;
+    struct rpc_bindings bindings = { .n = 0 };
     struct errmsg msg = { "" };
     struct rpc_server *server;
     struct rpc_peer *target;
     struct relay *relay;
-    size_t n;
 
     ck_assert_int_eq(rpc_client_peer(rpc, address, &target), 0);
     ck_assert_int_eq(path_watch_set_nodes(rpc, 1, &target, 1, false), 0);
     ck_assert_int_eq(relay_new(rpc, &relay), 0);
-    list = relay_methods(relay, &n);
-    ck_assert_int_eq(rpc_server_new(&guard, list, n, 1, &server, &msg), 0);
+    relay_bind(relay, &bindings);
+    ck_assert_int_eq(
+        rpc_server_new(&guard, bindings.items, bindings.n, 1, &server, &msg),
+        0);
     ck_assert_int_eq(rpc_server_start(server), 0);
     check_forwarded_roles(server);
     check_forwarded_restrictions(server);
@@ -726,7 +750,7 @@ END_TEST
 int main(void)
 {
     Suite *suite = suite_create("access");
-    TCase *tc = tcase_create("access");
+    TCase *tc = tcase_create("connections");
 
     tcase_add_checked_fixture(tc, start, stop);
     tcase_set_timeout(tc, 60);
@@ -738,8 +762,14 @@ int main(void)
     tcase_add_test(tc, a_client_cannot_pose_as_a_node);
     tcase_add_test(tc, a_node_cannot_pose_as_another);
     tcase_add_test(tc, plain_text_stays_on_this_machine);
+    suite_add_tcase(suite, tc);
+
+    tc = tcase_create("roles");
+    tcase_add_checked_fixture(tc, start, stop);
+    tcase_set_timeout(tc, 60);
     tcase_add_loop_test(tc, each_may_do_what_its_role_is_for, 0,
                         sizeof methods / sizeof *methods);
+    tcase_add_test(tc, every_declared_rpc_is_served_and_guarded);
     tcase_add_test(tc, a_confined_client_has_its_directory_and_nothing_else);
     tcase_add_test(tc, a_confined_client_that_is_not_known_yet_must_wait);
     tcase_add_test(tc, a_limited_client_waits_and_others_do_not);

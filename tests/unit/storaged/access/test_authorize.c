@@ -9,6 +9,7 @@
 #include "cluster/meta/session_number.h"
 #include "proto/usage.pb-c.h"
 #include "storaged/access/authorize.h"
+#include "tests/lib/method_of.h"
 #include "tests/lib/valid_op.h"
 #include "tests/run_suite.h"
 
@@ -45,7 +46,7 @@ static void set_up(void)
 static int check(const ProtobufCMessage *request, const char *words)
 {
     struct errmsg why = { "" };
-    int rc = authorize_request(&authorizer, request, &why);
+    int rc = authorize_request(&authorizer, method_of(request), request, &why);
 
     ck_assert(rc == 0 || rc == -EACCES);
     ck_assert_msg(rc == 0 || strstr(why.text, words) != NULL, "%s", why.text);

@@ -5,6 +5,7 @@
 #include "proto/metadata.pb-c.h"
 #include "storaged/access/call_cost.h"
 #include "tests/lib/meta_ops.h"
+#include "tests/lib/method_of.h"
 #include "tests/run_suite.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -13,7 +14,8 @@ static void expect(const ProtobufCMessage *request,
                    uint64_t payload_size,
                    struct call_cost right)
 {
-    struct call_cost cost = call_cost_of(request, payload_size, 4);
+    struct call_cost cost =
+        call_cost_of(method_of(request), request, payload_size, 4);
 
     ck_assert_uint_eq(cost.ops, right.ops);
     ck_assert_uint_eq(cost.bytes, right.bytes);

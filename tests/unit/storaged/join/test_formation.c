@@ -11,6 +11,7 @@
 
 #include "common/clock.h"
 #include "common/feature.h"
+#include "proto/services.pb-c.h"
 #include "storaged/join/formation.h"
 #include "storaged/join/formation_file.h"
 #include "storaged/join/replica_id.h"
@@ -86,23 +87,22 @@ static int open_formation(size_t i,
 static void start_with(size_t i, struct cluster_map *conf)
 {
     struct host *host = &hosts[i];
-    const struct rpc_method *methods;
+    struct rpc_bindings bindings = { .n = 0 };
     struct errmsg msg = { "" };
     int64_t end_ms = clock_mono_ms() + SOON_MS;
-    size_t n;
     int rc;
 
     host->n_done = 0;
     host->done_state = FORMATION_WAITING;
     ck_assert_msg(open_formation(i, conf, &host->formation, &msg) == 0, "%s",
                   msg.text);
-    methods = formation_methods(host->formation, &n);
+    formation_bind(host->formation, &bindings);
     do { /* the port may be in its last moments of the life before */
         rc = rpc_server_new(
             &(struct rpc_guard){ .listen = addresses[i][0] != '\0'
                                                ? addresses[i]
                                                : "127.0.0.1:0" },
-            methods, n, 1, &host->server, &msg);
+            bindings.items, bindings.n, 1, &host->server, &msg);
     } while (rc == -EADDRINUSE && clock_mono_ms() < end_ms);
     ck_assert_msg(rc == 0, "%s", msg.text);
     ck_assert_int_eq(rpc_server_start(host->server), 0);
@@ -275,10 +275,8 @@ static void check_done(size_t i, enum formation_state state)
 static size_t ask_chosen(size_t i, bool *ret_agreed)
 {
     Gabion__HelloRequest request;
-    struct rpc_call call = { .method = "/gabion.Cluster/Hello",
+    struct rpc_call call = { RPC_CALL(rpc_cluster_hello, &request),
                              .lane = RPC_CONTROL,
-                             .request = &request.base,
-                             .reply_type = &gabion__hello_reply__descriptor,
                              .deadline_ms = clock_mono_ms() + SOON_MS };
     struct rpc_peer *peer;
     size_t n;

@@ -13,6 +13,7 @@
 #include "common/crypto/key_file.h"
 #include "common/object/policy.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/backup/backup.h"
 #include "storaged/offline.h"
 #include "storaged/replicas/recover.h"
@@ -96,9 +97,8 @@ START_TEST(a_wiped_node_rebuilds_its_replicas)
 END_TEST
 
 /* The answer of shard 0's leader: its error; `*ret_reply` is to be freed. */
-static int ask_leader(const char *method,
+static int ask_leader(const struct rpc_method *method,
                       const ProtobufCMessage *request,
-                      const ProtobufCMessageDescriptor *reply_type,
                       ProtobufCMessage **ret_reply)
 {
     struct cluster_map *map = node_world_get_map(&world);
@@ -106,7 +106,6 @@ static int ask_leader(const char *method,
                                 .map = map,
                                 .method = method,
                                 .request = request,
-                                .reply_type = reply_type,
                                 .deadline_ms = clock_mono_ms() + 20000 };
 
     ck_assert_int_eq(leader_call_run(&call, ret_reply), 0);
@@ -124,8 +123,7 @@ static void add_node(uint32_t node)
     request.cluster = NODE_WORLD_CLUSTER;
     request.address = world.addresses[node];
     request.weight = 100;
-    ck_assert_int_eq(ask_leader("/gabion.Cluster/AddNode", &request.base,
-                                &gabion__add_node_reply__descriptor, &reply),
+    ck_assert_int_eq(ask_leader(&rpc_cluster_add_node, &request.base, &reply),
                      0);
     ck_assert_uint_eq(((const Gabion__AddNodeReply *)reply)->node, node);
     protobuf_c_message_free_unpacked(reply, NULL);
@@ -139,8 +137,7 @@ static int declare_dead(uint32_t node)
 
     request.cluster = NODE_WORLD_CLUSTER;
     request.node = node;
-    error = ask_leader("/gabion.Cluster/DeclareDead", &request.base,
-                       &gabion__declare_dead_reply__descriptor, &reply);
+    error = ask_leader(&rpc_cluster_declare_dead, &request.base, &reply);
     protobuf_c_message_free_unpacked(reply, NULL);
     return error;
 }
@@ -259,8 +256,7 @@ static int change_node(uint32_t node, Gabion__NodeChange change)
     request.cluster = NODE_WORLD_CLUSTER;
     request.node = node;
     request.change = change;
-    error = ask_leader("/gabion.Cluster/ChangeNode", &request.base,
-                       &gabion__change_node_reply__descriptor, &reply);
+    error = ask_leader(&rpc_cluster_change_node, &request.base, &reply);
     protobuf_c_message_free_unpacked(reply, NULL);
     return error;
 }
@@ -305,8 +301,7 @@ static int admit_policy(uint32_t policy, struct errmsg *ret_detail)
 
     request.cluster = NODE_WORLD_CLUSTER;
     request.policy = policy;
-    error = ask_leader("/gabion.Cluster/AdmitPolicy", &request.base,
-                       &gabion__admit_policy_reply__descriptor, &reply);
+    error = ask_leader(&rpc_cluster_admit_policy, &request.base, &reply);
     errmsg_set(ret_detail, "%s",
                ((const Gabion__AdmitPolicyReply *)reply)->detail);
     protobuf_c_message_free_unpacked(reply, NULL);
@@ -490,9 +485,7 @@ static void attach_to_shard_1(uint64_t session)
         .rpc = world.rpc,
         .map = map,
         .shard = 1,
-        .method = "/gabion.Meta/Submit",
-        .request = &request.base,
-        .reply_type = &gabion__submit_reply__descriptor,
+        RPC_CALL(rpc_meta_submit, &request),
         .deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS,
     };
     ProtobufCMessage *reply;

@@ -19,6 +19,7 @@
 
 #include "common/clock.h"
 #include "common/rpc/rpc_stream.h"
+#include "proto/services.pb-c.h"
 #include "storaged/raft/raft_message.h"
 #include "storaged/raft/rpc/raft_peers.h"
 #include "tests/run_suite.h"
@@ -348,7 +349,7 @@ static int repeat_opening(void *context, struct buf **ret_frame)
 /* Takes `opening`. */
 static void open_stranger(struct stranger *stranger, struct buf *opening)
 {
-    struct rpc_stream_config config = { .method = "/gabion.Raft/Messages",
+    struct rpc_stream_config config = { .method = rpc_raft_messages.path,
                                         .opening = repeat_opening,
                                         .context = opening };
 

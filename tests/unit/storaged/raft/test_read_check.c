@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/rpc/rpc_peer.h"
 #include "proto/raft.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/raft/rpc/read_check.h"
 #include "tests/run_suite.h"
 
@@ -200,7 +201,7 @@ static struct rpc_peer *get_peer(void *context, uint32_t node)
     return w.nodes[node].peer;
 }
 
-static void start_server(const struct rpc_method *method,
+static void start_server(const struct rpc_binding *method,
                          const char *listen,
                          struct rpc_server **ret_server)
 {
@@ -214,9 +215,8 @@ static void start_server(const struct rpc_method *method,
 static void start_node(uint32_t id, const char *listen)
 {
     struct voter_node *node = &w.nodes[id];
-    const struct rpc_method method = { "/gabion.Raft/TermCheck",
-                                       &gabion__term_check_request__descriptor,
-                                       on_question, node };
+    const struct rpc_binding method = { &rpc_raft_term_check, on_question,
+                                        node };
 
     start_server(&method, listen, &node->server);
     ck_assert_int_eq(rpc_server_start(node->server), 0);
@@ -241,6 +241,7 @@ static void open_node(uint32_t id)
 /* The leader and `n_voters` more; 0 ms: the defaults. */
 static void open_world(size_t n_voters, int64_t fallback_ms, int64_t timeout_ms)
 {
+    struct rpc_bindings bindings = { .n = 0 };
     struct read_check_config config = { .cluster = CLUSTER,
                                         .node = 1,
                                         .fallback_ms = fallback_ms,
@@ -261,7 +262,8 @@ static void open_world(size_t n_voters, int64_t fallback_ms, int64_t timeout_ms)
     }
     config.rpc = w.client;
     ck_assert_int_eq(read_check_new(&config, &w.check), 0);
-    start_server(read_check_method(w.check), "127.0.0.1:0", &w.server);
+    read_check_bind(w.check, &bindings);
+    start_server(bindings.items, "127.0.0.1:0", &w.server);
     ck_assert_int_eq(rpc_server_start(w.server), 0);
     ck_assert_int_eq(read_check_start(w.check, w.server), 0);
 }
@@ -646,11 +648,8 @@ static int ask(struct rpc_peer *peer,
     request.cluster = cluster;
     request.group = groups;
     request.n_group = n_groups;
-    *call =
-        (struct rpc_call){ .method = "/gabion.Raft/TermCheck",
-                           .request = &request.base,
-                           .reply_type = &gabion__term_check_reply__descriptor,
-                           .deadline_ms = clock_mono_ms() + SOON_MS };
+    *call = (struct rpc_call){ RPC_CALL(rpc_raft_term_check, &request),
+                               .deadline_ms = clock_mono_ms() + SOON_MS };
     return rpc_call_sync(w.client, peer, call);
 }
 

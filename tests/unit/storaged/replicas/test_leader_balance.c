@@ -12,6 +12,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/replicas/leader_balance.h"
 #include "tests/lib/metadata_mounts.h"
@@ -273,10 +274,9 @@ static int try_create(struct mount *mount, uint32_t node)
     request.op = &op;
     request.n_op = 1;
     world.call_ms = PATIENCE_MS; /* this call is not retried */
-    ck_assert_int_eq(
-        metadata_world_call(&world, node, "/gabion.Meta/Submit", &request.base,
-                            &gabion__submit_reply__descriptor, &message),
-        0);
+    ck_assert_int_eq(metadata_world_call(&world, node, &rpc_meta_submit,
+                                         &request.base, &message),
+                     0);
     world.call_ms = 0;
     error = ((const Gabion__SubmitReply *)message)->error;
     protobuf_c_message_free_unpacked(message, NULL);

@@ -5,6 +5,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/raft/log/raft_log.h"
 #include "storaged/replicas/metadata_bootstrap.h"
@@ -107,8 +108,7 @@ START_TEST(without_a_majority_nobody_answers)
     }
     request.cluster = WORLD_CLUSTER;
     request.ino = META_ROOT_INO;
-    rc = metadata_world_call(&world, leader, "/gabion.Meta/GetAttr",
-                             &request.base, &gabion__attr_reply__descriptor,
+    rc = metadata_world_call(&world, leader, &rpc_meta_get_attr, &request.base,
                              &message);
     if (rc == 0) {
         ck_assert_int_eq(((const Gabion__AttrReply *)message)->error, EREMCHG);

@@ -7,6 +7,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/metadata_mounts.h"
 #include "tests/run_suite.h"
 
@@ -56,8 +57,8 @@ static int look_up(uint32_t node, unsigned number)
     request.cluster = WORLD_CLUSTER;
     request.parent = 1;
     request.name = (ProtobufCBinaryData){ strlen(name), (uint8_t *)name };
-    rc = metadata_world_call(&world, node, "/gabion.Meta/Lookup", &request.base,
-                             &gabion__attr_reply__descriptor, &message);
+    rc = metadata_world_call(&world, node, &rpc_meta_lookup, &request.base,
+                             &message);
     if (rc == 0) {
         rc = -((const Gabion__AttrReply *)message)->error;
         protobuf_c_message_free_unpacked(message, NULL);

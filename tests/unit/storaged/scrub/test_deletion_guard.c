@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/rpc/rpc_server.h"
+#include "proto/services.pb-c.h"
 #include "storaged/scrub/deletion_guard.h"
 #include "storaged/scrub/inventory.h"
 #include "storaged/scrub/inventory_progress.h"
@@ -33,7 +34,7 @@ enum behavior {
 
 static struct fake {
     struct rpc_server *server;
-    struct rpc_method methods[2];
+    struct rpc_binding methods[2];
     enum behavior behavior;
 } fakes[REPLICAS];
 
@@ -87,15 +88,13 @@ static void serve_verdicts(struct rpc_request *request, void *context)
 
 static void start_fake(struct fake *fake, enum behavior behavior)
 {
-    const ProtobufCMessageDescriptor *type =
-        &gabion__judge_objects_request__descriptor;
     struct errmsg msg = { "" };
 
     fake->behavior = behavior;
-    fake->methods[0] = (struct rpc_method){ "/gabion.Meta/JudgeObjects", type,
-                                            serve_judge, fake };
-    fake->methods[1] = (struct rpc_method){ "/gabion.Meta/ReadVerdicts", type,
-                                            serve_verdicts, fake };
+    fake->methods[0] =
+        (struct rpc_binding){ &rpc_meta_judge_objects, serve_judge, fake };
+    fake->methods[1] =
+        (struct rpc_binding){ &rpc_meta_read_verdicts, serve_verdicts, fake };
     ck_assert_int_eq(
         rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
                        fake->methods, behavior == OLD_RELEASE ? 1 : 2, 1,

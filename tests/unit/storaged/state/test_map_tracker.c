@@ -11,6 +11,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 #include "storaged/cluster_service.h"
 #include "storaged/state/map_tracker.h"
 #include "tests/lib/host_dirs.h"
@@ -80,17 +81,17 @@ static int open_keeper(size_t i, struct cluster_map *conf, struct errmsg *msg)
 static void start_with(size_t i, struct cluster_map *conf)
 {
     struct host *host = &hosts[i];
-    const struct rpc_method *methods;
+    struct rpc_bindings bindings = { .n = 0 };
     struct errmsg msg = { "" };
-    size_t n;
 
     ck_assert_msg(open_keeper(i, conf, &msg) == 0, "%s", msg.text);
     map_tracker_listen(host->tracker, hear, host);
     ck_assert_int_eq(
         cluster_service_new(CLUSTER, host->tracker, NULL, &host->service), 0);
-    methods = cluster_service_methods(host->service, &n);
+    cluster_service_bind(host->service, &bindings);
     ck_assert_msg(rpc_server_new(&(struct rpc_guard){ .listen = addresses[i] },
-                                 methods, n, 1, &host->server, &msg) == 0,
+                                 bindings.items, bindings.n, 1, &host->server,
+                                 &msg) == 0,
                   "%s", msg.text);
     ck_assert_int_eq(rpc_server_start(host->server), 0);
     ck_assert_int_eq(map_tracker_start(host->tracker), 0);
@@ -328,9 +329,8 @@ static void ask(struct question *question,
     question->request.protocol = 1;
     question->request.known = known;
     question->request.wait_ms = wait_ms;
-    question->call.method = "/gabion.Cluster/GetMap";
+    question->call.method = &rpc_cluster_get_map;
     question->call.request = &question->request.base;
-    question->call.reply_type = &gabion__get_map_reply__descriptor;
     question->call.deadline_ms = clock_mono_ms() + SOON_MS;
     question->call.done = note_done;
     ck_assert_int_eq(rpc_client_peer(rpc, addresses[i], &peer), 0);

@@ -15,6 +15,7 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/block/service/block_service.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
@@ -35,18 +36,17 @@ static struct rpc_peer *peer;
 static void start_node(void)
 {
     struct block_service_options options = { .cluster = CLUSTER, .node = 42 };
-    const struct rpc_method *methods;
+    struct rpc_bindings bindings = { .n = 0 };
     struct errmsg msg = { "" };
     char address[32];
-    size_t n_methods;
 
     store = fixture_open();
     options.store = store;
     ck_assert_int_eq(block_service_new(&options, &service), 0);
-    methods = block_service_methods(service, &n_methods);
+    block_service_bind(service, &bindings);
     ck_assert_int_eq(
-        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, methods,
-                       n_methods, 2, &server, &msg),
+        rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
+                       bindings.items, bindings.n, 2, &server, &msg),
         0);
     ck_assert_int_eq(rpc_server_start(server), 0);
     (void)snprintf(address, sizeof address, "127.0.0.1:%d",
@@ -99,14 +99,12 @@ static Gabion__BlockKey *wire_key(struct wire_key *wire,
 
 /* Make a call; its reply is in `call` until rpc_call_clear(). */
 static void call_node(struct rpc_call *call,
-                      const char *method,
-                      const ProtobufCMessage *request,
-                      const ProtobufCMessageDescriptor *reply_type)
+                      const struct rpc_method *method,
+                      const ProtobufCMessage *request)
 {
     call->method = method;
     call->lane = RPC_DATA;
     call->request = request;
-    call->reply_type = reply_type;
     call->deadline_ms = clock_mono_ms() + SOON_MS;
     ck_assert_int_eq(rpc_call_sync(client, peer, call), 0);
     ck_assert_ptr_nonnull(call->reply);
@@ -145,8 +143,7 @@ static int send_put(struct wire_put *wire)
     const Gabion__PutBlockReply *reply;
     int error;
 
-    call_node(&call, "/gabion.Block/PutBlock", &wire->message.base,
-              &gabion__put_block_reply__descriptor);
+    call_node(&call, &rpc_block_put_block, &wire->message.base);
     reply = (const void *)call.reply;
     error = reply->error;
     ck_assert((error == 0) == (reply->detail[0] == '\0'));
@@ -184,8 +181,7 @@ static int get(const struct block_key *key,
     request.key = wire_key(&wire, key);
     request.offset = offset;
     request.length = length;
-    call_node(&call, "/gabion.Block/GetBlock", &request.base,
-              &gabion__get_block_reply__descriptor);
+    call_node(&call, &rpc_block_get_block, &request.base);
     reply = (const void *)call.reply;
     size = rpc_call_payload_size(&call);
     error = reply->error;
@@ -220,8 +216,7 @@ static int sync_blocks(uint64_t cluster, uint64_t *ret_instance)
 
     gabion__sync_blocks_request__init(&request);
     request.cluster = cluster;
-    call_node(&call, "/gabion.Block/SyncBlocks", &request.base,
-              &gabion__sync_blocks_reply__descriptor);
+    call_node(&call, &rpc_block_sync_blocks, &request.base);
     reply = (const void *)call.reply;
     error = reply->error;
     *ret_instance = reply->instance;
@@ -244,8 +239,7 @@ static int delete_object(uint64_t serial, size_t id_size, uint64_t *ret_n)
     request.cluster = CLUSTER;
     request.n_object = 1;
     request.object = &ids;
-    call_node(&call, "/gabion.Block/DeleteObjects", &request.base,
-              &gabion__delete_objects_reply__descriptor);
+    call_node(&call, &rpc_block_delete_objects, &request.base);
     reply = (const void *)call.reply;
     error = reply->error;
     *ret_n = reply->n_blocks;
@@ -301,8 +295,7 @@ static const Gabion__GetBlockReply *get_more(struct rpc_call *call,
         more[request.n_more] = &range;
     }
     *call = (struct rpc_call){ .lane = RPC_CONTROL };
-    call_node(call, "/gabion.Block/GetBlock", &request.base,
-              &gabion__get_block_reply__descriptor);
+    call_node(call, &rpc_block_get_block, &request.base);
     return (const void *)call->reply;
 }
 
@@ -439,22 +432,10 @@ END_TEST
 
 START_TEST(other_cluster_is_refused_everywhere)
 {
-    static const struct {
-        const char *method;
-        const ProtobufCMessageDescriptor *request;
-        const ProtobufCMessageDescriptor *reply;
-    } methods[] = {
-        { "/gabion.Block/GetBlock", &gabion__get_block_request__descriptor,
-          &gabion__get_block_reply__descriptor },
-        { "/gabion.Block/SyncBlocks", &gabion__sync_blocks_request__descriptor,
-          &gabion__sync_blocks_reply__descriptor },
-        { "/gabion.Block/DeleteObjects",
-          &gabion__delete_objects_request__descriptor,
-          &gabion__delete_objects_reply__descriptor },
-        { "/gabion.Block/ListBlocks", &gabion__list_blocks_request__descriptor,
-          &gabion__list_blocks_reply__descriptor },
-        { "/gabion.Block/NodeStats", &gabion__node_stats_request__descriptor,
-          &gabion__node_stats_reply__descriptor },
+    static const struct rpc_method *const methods[] = {
+        &rpc_block_get_block,      &rpc_block_sync_blocks,
+        &rpc_block_delete_objects, &rpc_block_list_blocks,
+        &rpc_block_node_stats,
     };
 
     for (size_t i = 0; i < N(methods); i++) {
@@ -466,8 +447,8 @@ START_TEST(other_cluster_is_refused_everywhere)
         } request;
         struct rpc_call call = { .lane = RPC_CONTROL };
 
-        methods[i].request->message_init(&request.base);
-        call_node(&call, methods[i].method, &request.base, methods[i].reply);
+        methods[i]->request_type->message_init(&request.base);
+        call_node(&call, methods[i], &request.base);
         /* Every answer begins with its error. */
         ck_assert_int_eq(
             ((const Gabion__GetBlockReply *)(void *)call.reply)->error, ESTALE);
@@ -520,10 +501,8 @@ START_TEST(all_waiting_syncs_are_answered)
     request.cluster = CLUSTER;
     for (size_t i = 0; i < N(calls); i++) {
         calls[i] = (struct rpc_call){
-            .method = "/gabion.Block/SyncBlocks",
+            RPC_CALL(rpc_block_sync_blocks, &request),
             .lane = RPC_CONTROL,
-            .request = &request.base,
-            .reply_type = &gabion__sync_blocks_reply__descriptor,
             .deadline_ms = clock_mono_ms() + SOON_MS,
             .done = count,
             .context = &n_done,
@@ -549,10 +528,8 @@ START_TEST(gets_and_puts_do_not_wait_for_a_sync)
     Gabion__SyncBlocksRequest request;
     unsigned n_done = 0;
     struct rpc_call call = {
-        .method = "/gabion.Block/SyncBlocks",
+        RPC_CALL(rpc_block_sync_blocks, &request),
         .lane = RPC_CONTROL,
-        .request = &request.base,
-        .reply_type = &gabion__sync_blocks_reply__descriptor,
         .deadline_ms = clock_mono_ms() + SOON_MS,
         .done = count,
         .context = &n_done,
@@ -612,8 +589,7 @@ static int list_blocks(const struct block_key *after,
     request.cluster = CLUSTER;
     request.after = after != NULL ? wire_key(&wire, after) : NULL;
     request.limit = limit;
-    call_node(call, "/gabion.Block/ListBlocks", &request.base,
-              &gabion__list_blocks_reply__descriptor);
+    call_node(call, &rpc_block_list_blocks, &request.base);
     return ((const Gabion__ListBlocksReply *)(void *)call->reply)->error;
 }
 
@@ -660,8 +636,7 @@ START_TEST(figures_are_told)
     ck_assert_int_eq(put(&key, 0, 10000), 0);
     gabion__node_stats_request__init(&request);
     request.cluster = CLUSTER;
-    call_node(&call, "/gabion.Block/NodeStats", &request.base,
-              &gabion__node_stats_reply__descriptor);
+    call_node(&call, &rpc_block_node_stats, &request.base);
     reply = (const void *)call.reply;
     ck_assert_int_eq(reply->error, 0);
     ck_assert_uint_eq(reply->node, 42);

@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/block/service/block_service.h"
 #include "storaged/block/service/restore_service.h"
 #include "tests/lib/block_fixture.h"
@@ -49,7 +50,7 @@ static void open_store(size_t i)
     ck_assert_int_eq(block_service_new(&options, &nodes[i].blocks), 0);
 }
 
-static void start_server(size_t i, const struct rpc_method *methods, size_t n)
+static void start_server(size_t i, const struct rpc_binding *methods, size_t n)
 {
     struct errmsg msg = { "" };
 
@@ -86,15 +87,14 @@ static struct cluster_map *newest(void *context)
 static void setup(void)
 {
     struct restore_options options = { 0 };
-    const struct rpc_method *methods;
+    struct rpc_bindings bindings = { .n = 0 };
     char address[32];
-    size_t n;
 
     fixture_setup();
     open_store(0);
     open_store(1);
-    methods = block_service_methods(nodes[0].blocks, &n);
-    start_server(0, methods, n);
+    block_service_bind(nodes[0].blocks, &bindings);
+    start_server(0, bindings.items, bindings.n);
     load_map();
     ck_assert_int_eq(rpc_client_new(true, &rpc), 0);
     options.store = nodes[1].store;
@@ -103,8 +103,9 @@ static void setup(void)
     options.newest = newest;
     options.context = &map;
     ck_assert_int_eq(restore_service_new(&options, &service), 0);
-    methods = restore_service_methods(service, &n);
-    start_server(1, methods, n);
+    bindings.n = 0;
+    restore_service_bind(service, &bindings);
+    start_server(1, bindings.items, bindings.n);
     (void)snprintf(address, sizeof address, "127.0.0.1:%d",
                    rpc_server_port(nodes[1].server));
     ck_assert_int_eq(rpc_client_peer(rpc, address, &peer), 0);
@@ -151,13 +152,11 @@ static void wire_init(struct wire *wire, uint64_t serial)
 }
 
 static void call(struct rpc_call *call,
-                 const char *method,
-                 const ProtobufCMessage *request,
-                 const ProtobufCMessageDescriptor *reply_type)
+                 const struct rpc_method *method,
+                 const ProtobufCMessage *request)
 {
     call->method = method;
     call->request = request;
-    call->reply_type = reply_type;
     call->deadline_ms = clock_mono_ms() + SOON_MS;
     ck_assert_int_eq(rpc_call_sync(rpc, peer, call), 0);
 }
@@ -176,8 +175,7 @@ static int check(const struct wire *wire, uint64_t cluster, uint64_t layout)
     request.sync = true;
     request.n_object = 1;
     request.object = &object;
-    call(&c, "/gabion.Block/CheckObjects", &request.base,
-         &gabion__check_objects_reply__descriptor);
+    call(&c, &rpc_block_check_objects, &request.base);
     reply = (const Gabion__CheckObjectsReply *)c.reply;
     ck_assert_uint_eq(reply->n_held, reply->error == 0);
     result = reply->error != 0 ? -reply->error : (int)reply->held[0];
@@ -205,8 +203,7 @@ static int restore_by(uint64_t layout,
     request.layout = layout;
     request.n_block = 1;
     request.block = &blocks;
-    call(&c, "/gabion.Block/RestoreBlocks", &request.base,
-         &gabion__restore_blocks_reply__descriptor);
+    call(&c, &rpc_block_restore_blocks, &request.base);
     reply = (const Gabion__RestoreBlocksReply *)c.reply;
     ck_assert_int_eq(reply->error, 0);
     ck_assert_uint_eq(reply->n_result, 1);

@@ -86,7 +86,7 @@ static void close_source(void)
     source = NULL;
 }
 
-static struct rpc_server *serve(const struct rpc_method *method, int port)
+static struct rpc_server *serve(const struct rpc_binding *method, int port)
 {
     struct rpc_server *started;
     char listen[32];
@@ -113,9 +113,10 @@ static struct rpc_peer *peer_of(const struct rpc_server *of)
 
 static void open_server(int port)
 {
-    struct rpc_method method = copy_source_method(source);
+    struct rpc_bindings bindings = { .n = 0 };
 
-    server = serve(&method, port);
+    copy_source_bind(source, &bindings);
+    server = serve(bindings.items, port);
 }
 
 static void close_server(void)
@@ -688,7 +689,7 @@ static const struct {
 START_TEST(lies_are_found_out)
 {
     struct copy_fetch fetch = default_fetch();
-    const struct rpc_method method = copy_liar_method();
+    const struct rpc_binding method = copy_liar_method();
     struct rpc_server *liar;
     struct rpc_peer *peers[2];
     struct meta_copy_state state;

@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/db/recent_objects.h"
 #include "storaged/meta/jobs/instance_poll.h"
 #include "tests/lib/service_fixture.h"
@@ -153,17 +154,14 @@ static void setup(void)
 
         fake_stop(fake);
         fake->methods[fake->n_methods++] =
-            (struct rpc_method){ "/gabion.Block/CheckObjects",
-                                 &gabion__check_objects_request__descriptor,
-                                 check_objects, &healings[i] };
+            (struct rpc_binding){ &rpc_block_check_objects, check_objects,
+                                  &healings[i] };
         fake->methods[fake->n_methods++] =
-            (struct rpc_method){ "/gabion.Block/RestoreBlocks",
-                                 &gabion__restore_blocks_request__descriptor,
-                                 restore_blocks, &healings[i] };
+            (struct rpc_binding){ &rpc_block_restore_blocks, restore_blocks,
+                                  &healings[i] };
         fake->methods[fake->n_methods++] =
-            (struct rpc_method){ "/gabion.Block/NodeStats",
-                                 &gabion__node_stats_request__descriptor,
-                                 node_stats, &healings[i] };
+            (struct rpc_binding){ &rpc_block_node_stats, node_stats,
+                                  &healings[i] };
         fake_start(fake);
     }
     mount = mount_open();
@@ -369,8 +367,7 @@ static bool is_verified(uint64_t instance, uint64_t *ret_n_repair)
     bool is_listed = false;
 
     request.cluster = FIXTURE_CLUSTER;
-    reply = fixture_call("/gabion.Meta/ShardStats", &request.base,
-                         &gabion__shard_stats_reply__descriptor);
+    reply = fixture_call(&rpc_meta_shard_stats, &request.base);
     for (size_t i = 0; i < reply->n_verified; i++) {
         is_listed = is_listed || reply->verified[i] == instance;
     }

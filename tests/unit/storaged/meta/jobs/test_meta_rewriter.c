@@ -8,6 +8,7 @@
 #include "common/object/objio.h"
 #include "common/object/objio_impl.h"
 #include "common/object/policy.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/jobs/object_copier.h"
 #include "tests/lib/block_fake.h"
@@ -134,8 +135,7 @@ static Gabion__GetLayoutReply *get_layout(void)
     request.cluster = FIXTURE_CLUSTER;
     request.ino = file;
     request.limit = 100;
-    reply = fixture_call("/gabion.Meta/GetLayout", &request.base,
-                         &gabion__get_layout_reply__descriptor);
+    reply = fixture_call(&rpc_meta_get_layout, &request.base);
     ck_assert_int_eq(reply->error, 0);
     return reply;
 }
@@ -493,8 +493,7 @@ static int change_hold(Gabion__HoldAction action)
     change.ms = 3600000;
     request.cluster = FIXTURE_CLUSTER;
     request.change = &change;
-    reply = fixture_call("/gabion.Meta/Hold", &request.base,
-                         &gabion__hold_reply__descriptor);
+    reply = fixture_call(&rpc_meta_hold, &request.base);
     error = reply->error;
     free_reply(reply);
     return error;

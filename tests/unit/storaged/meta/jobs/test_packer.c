@@ -11,6 +11,7 @@
 #include "common/object/objio.h"
 #include "common/object/objio_impl.h"
 #include "common/object/policy.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inline.h"
 #include "storaged/meta/db/meta_migrate.h"
@@ -177,8 +178,7 @@ static struct place get_place(size_t i)
     request.ino = files[i];
     request.limit = 1;
     request.snapshot = snapshot;
-    reply = fixture_call("/gabion.Meta/GetLayout", &request.base,
-                         &gabion__get_layout_reply__descriptor);
+    reply = fixture_call(&rpc_meta_get_layout, &request.base);
     ck_assert_int_eq(reply->error, 0);
     ck_assert_uint_eq(reply->n_extent, 1);
     place.attr = *reply->attr;
@@ -367,8 +367,7 @@ static int request_pack(uint64_t ino, uint64_t end)
     request.cluster = FIXTURE_CLUSTER;
     request.ino = ino;
     request.end = end;
-    reply = fixture_call("/gabion.Meta/PackFile", &request.base,
-                         &gabion__pack_file_reply__descriptor);
+    reply = fixture_call(&rpc_meta_pack_file, &request.base);
     error = reply->error;
     free_reply(reply);
     return error;
@@ -441,8 +440,7 @@ static void hold_garbage(uint32_t ms)
 
     request.cluster = FIXTURE_CLUSTER;
     request.hold_garbage_ms = ms;
-    reply = fixture_call("/gabion.Meta/Pause", &request.base,
-                         &gabion__pause_reply__descriptor);
+    reply = fixture_call(&rpc_meta_pause, &request.base);
     ck_assert_int_eq(reply->error, 0);
     free_reply(reply);
 }

@@ -9,6 +9,7 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
@@ -52,12 +53,8 @@ static void put_stripe(uint32_t stripe)
 {
     Gabion__PutBlockRequest request = GABION__PUT_BLOCK_REQUEST__INIT;
     Gabion__BlockKey key = GABION__BLOCK_KEY__INIT;
-    struct rpc_call call = { .method = "/gabion.Block/PutBlock",
-                             .request = &request.base,
-                             .payload = buf_new(UNIT),
-                             .payload_size = UNIT,
-                             .reply_type =
-                                 &gabion__put_block_reply__descriptor };
+    struct rpc_call call = { RPC_CALL(rpc_block_put_block, &request),
+                             .payload = buf_new(UNIT), .payload_size = UNIT };
     struct buf *buf = call.payload;
     uint8_t object[OBJECT_ID_SIZE];
     uint32_t checksum;
@@ -104,9 +101,7 @@ static uint64_t count_marked(uint64_t *ret_n_lost)
     const struct leader_call call = {
         .rpc = world.rpc,
         .map = map,
-        .method = "/gabion.Meta/ShardStats",
-        .request = &request.base,
-        .reply_type = &gabion__shard_stats_reply__descriptor,
+        RPC_CALL(rpc_meta_shard_stats, &request),
         .deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS,
     };
     const Gabion__ShardStatsReply *reply;

@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "ctl/fsck/scrub_replicas.h"
 #include "proto/block.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/metadata_mounts.h"
 #include "tests/run_suite.h"
 
@@ -31,7 +32,7 @@ void __wrap_rpc_call_start(struct rpc_queue *queue,
                            struct rpc_peer *peer,
                            struct rpc_call *call)
 {
-    if (strcmp(call->method, "/gabion.Block/DeleteObjects") == 0) {
+    if (call->method == &rpc_block_delete_objects) {
         const Gabion__DeleteObjectsRequest *request =
             (const Gabion__DeleteObjectsRequest *)call->request;
 
@@ -146,10 +147,9 @@ static struct outcome outcome_of(uint32_t node)
 
     request.cluster = WORLD_CLUSTER;
     world.call_ms = PATIENCE_MS; /* this call is not retried */
-    ck_assert_int_eq(metadata_world_call(
-                         &world, node, "/gabion.Meta/CompareReplicas",
-                         &request.base,
-                         &gabion__compare_replicas_reply__descriptor, &message),
+    ck_assert_int_eq(metadata_world_call(&world, node,
+                                         &rpc_meta_compare_replicas,
+                                         &request.base, &message),
                      0);
     world.call_ms = 0;
     reply = (const Gabion__CompareReplicasReply *)message;

@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/feature.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/services.pb-c.h"
 #include "storaged/state/superblock.h"
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
@@ -84,9 +85,7 @@ START_TEST(a_node_of_an_older_release_is_not_admitted)
     struct leader_call call = {
         .rpc = world.rpc,
         .map = map,
-        .method = "/gabion.Cluster/Announce",
-        .request = &request.base,
-        .reply_type = &gabion__announce_reply__descriptor,
+        RPC_CALL(rpc_cluster_announce, &request),
         .deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS,
     };
     ProtobufCMessage *reply = NULL;

@@ -6,6 +6,7 @@
 
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
 
@@ -41,8 +42,7 @@ static Gabion__ListObjectsReply *list(const struct object_id *after,
         object_id_encode(after, id);
         request.after = (ProtobufCBinaryData){ sizeof id, id };
     }
-    return fixture_call("/gabion.Meta/ListObjects", &request.base,
-                        &gabion__list_objects_reply__descriptor);
+    return fixture_call(&rpc_meta_list_objects, &request.base);
 }
 
 START_TEST(objects_are_listed_page_by_page)
@@ -82,8 +82,7 @@ START_TEST(extents_of_objects_are_found)
     request.cluster = FIXTURE_CLUSTER;
     request.object = wanted;
     request.n_object = 2;
-    reply = fixture_call("/gabion.Meta/FindExtents", &request.base,
-                         &gabion__find_extents_reply__descriptor);
+    reply = fixture_call(&rpc_meta_find_extents, &request.base);
     ck_assert_int_eq(reply->error, 0);
     ck_assert_int_eq(validate_found_extents(&request, reply, NULL), 0);
     ck_assert(reply->end);
@@ -94,8 +93,7 @@ START_TEST(extents_of_objects_are_found)
     ck_assert_uint_eq(reply->extent[1]->length, 65536);
     free_reply(reply);
     request.ino = inos[1]; /* behind the first */
-    reply = fixture_call("/gabion.Meta/FindExtents", &request.base,
-                         &gabion__find_extents_reply__descriptor);
+    reply = fixture_call(&rpc_meta_find_extents, &request.base);
     ck_assert_uint_eq(reply->n_extent, 1);
     free_reply(reply);
 }
@@ -109,8 +107,7 @@ START_TEST(names_of_inodes_are_found)
     request.cluster = FIXTURE_CLUSTER;
     request.ino = &inos[2];
     request.n_ino = 1;
-    reply = fixture_call("/gabion.Meta/FindNames", &request.base,
-                         &gabion__find_names_reply__descriptor);
+    reply = fixture_call(&rpc_meta_find_names, &request.base);
     ck_assert_int_eq(reply->error, 0);
     ck_assert_int_eq(validate_found_names(&request, reply, NULL), 0);
     ck_assert(reply->end);
@@ -134,15 +131,13 @@ START_TEST(questions_out_of_form_are_refused)
     ck_assert_int_eq(list_reply->error, EINVAL);
     free_reply(list_reply);
     extents.cluster = FIXTURE_CLUSTER;
-    extents_reply = fixture_call("/gabion.Meta/FindExtents", &extents.base,
-                                 &gabion__find_extents_reply__descriptor);
+    extents_reply = fixture_call(&rpc_meta_find_extents, &extents.base);
     ck_assert_int_eq(extents_reply->error, EINVAL);
     free_reply(extents_reply);
     names.cluster = FIXTURE_CLUSTER;
     names.ino = twice;
     names.n_ino = 2;
-    names_reply = fixture_call("/gabion.Meta/FindNames", &names.base,
-                               &gabion__find_names_reply__descriptor);
+    names_reply = fixture_call(&rpc_meta_find_names, &names.base);
     ck_assert_int_eq(names_reply->error, EINVAL);
     free_reply(names_reply);
 }
@@ -155,8 +150,7 @@ START_TEST(repair_on_demand_looks_at_all_objects)
     Gabion__RepairReply *reply;
 
     request.cluster = FIXTURE_CLUSTER;
-    reply = fixture_call("/gabion.Meta/Repair", &request.base,
-                         &gabion__repair_reply__descriptor);
+    reply = fixture_call(&rpc_meta_repair, &request.base);
     ck_assert_int_eq(reply->error, 0);
     ck_assert_uint_gt(reply->pass, 0);
     deadline_ms = clock_mono_ms() + 30000;

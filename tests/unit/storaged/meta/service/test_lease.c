@@ -8,6 +8,7 @@
 
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/session/lease_waits.h"
 #include "storaged/meta/session/session_limits.h"
 #include "tests/lib/metadata_mounts.h"
@@ -24,9 +25,8 @@ static uint64_t dir; /* "dir", leased to the holder from birth */
 /* ------------------------------------------------------------------- calls */
 
 /* Ask whoever leads the request's shard, also the next one. */
-static void *ask(const char *method,
-                 const ProtobufCMessage *request,
-                 const ProtobufCMessageDescriptor *type)
+static void *ask(const struct rpc_method *method,
+                 const ProtobufCMessage *request)
 {
     int64_t end_ms = clock_mono_ms() + PATIENCE_MS;
     uint32_t node = 0;
@@ -37,8 +37,7 @@ static void *ask(const char *method,
         ck_assert_int_lt(clock_mono_ms(), end_ms);
         node = node % world.n_nodes + 1;
         if (world.nodes[node].server == NULL ||
-            metadata_world_call(&world, node, method, request, type, &reply) !=
-                0) {
+            metadata_world_call(&world, node, method, request, &reply) != 0) {
             continue;
         }
         /* Errors are the first field of every reply. */
@@ -61,8 +60,7 @@ static void submit(uint32_t shard, Gabion__Op **ops, size_t n, int *ret_errors)
     request.shard = shard;
     request.op = ops;
     request.n_op = n;
-    reply = ask("/gabion.Meta/Submit", &request.base,
-                &gabion__submit_reply__descriptor);
+    reply = ask(&rpc_meta_submit, &request.base);
     ck_assert_uint_eq(reply->n_result, reply->error == 0 ? n : 0);
     for (size_t i = 0; i < n; i++) {
         ret_errors[i] =
@@ -139,8 +137,7 @@ static Gabion__AwaitRecallReply *await(const struct mount *mount,
     request.cluster = WORLD_CLUSTER;
     request.session = mount->session;
     request.wait_ms = wait_ms;
-    return ask("/gabion.Meta/AwaitRecall", &request.base,
-               &gabion__await_recall_reply__descriptor);
+    return ask(&rpc_meta_await_recall, &request.base);
 }
 
 /* Wait until the holder hears that the directory is wanted. */
@@ -236,8 +233,7 @@ static int look_up_file(void)
     request.parent = dir;
     request.name = (ProtobufCBinaryData){ 4, (uint8_t *)name };
     request.session = other.session;
-    reply = ask("/gabion.Meta/Lookup", &request.base,
-                &gabion__attr_reply__descriptor);
+    reply = ask(&rpc_meta_lookup, &request.base);
     error = reply->error == 0 ? EEXIST : reply->error;
     gabion__attr_reply__free_unpacked(reply, NULL);
     return error;
@@ -341,8 +337,7 @@ static int await_turn(void)
     request.session = other.session;
     request.ino = dir;
     request.awaits_turn = true;
-    reply = ask("/gabion.Meta/GetAttr", &request.base,
-                &gabion__attr_reply__descriptor);
+    reply = ask(&rpc_meta_get_attr, &request.base);
     error = reply->error;
     gabion__attr_reply__free_unpacked(reply, NULL);
     return error;

@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "ctl/util/shard_call.h"
 #include "ctl/util/shard_session.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
@@ -24,11 +25,10 @@ static void keep_waiting(int64_t since_ms)
 }
 
 /* Call shard 0. The caller frees the reply, which is NULL after an error. */
-static void *call(const char *method,
-                  const ProtobufCMessage *request,
-                  const ProtobufCMessageDescriptor *type)
+static void *call(const struct rpc_method *method,
+                  const ProtobufCMessage *request)
 {
-    const struct call_spec spec = { 0, method, request, type };
+    const struct call_spec spec = { 0, method, request };
     ProtobufCMessage *reply;
 
     return shard_call(world.rpc, map, &spec, &reply, &msg) == 0 ? reply : NULL;
@@ -53,8 +53,7 @@ static int open_mount(uint64_t nonce, struct shard_session *ret_session)
     request.cluster = map->id;
     request.op = &box.pointer;
     request.n_op = 1;
-    reply = call("/gabion.Meta/Submit", &request.base,
-                 &gabion__submit_reply__descriptor);
+    reply = call(&rpc_meta_submit, &request.base);
     ck_assert_msg(reply != NULL, "%s", msg.text);
     *ret_session = (struct shard_session){ .rpc = world.rpc,
                                            .map = map,
@@ -95,8 +94,7 @@ static void beat(const struct shard_session *session, uint64_t orphans_seen)
     request.session = session->number;
     request.orphans_seen = orphans_seen;
     request.known = &known;
-    reply = call("/gabion.Meta/Heartbeat", &request.base,
-                 &gabion__heartbeat_reply__descriptor);
+    reply = call(&rpc_meta_heartbeat, &request.base);
     ck_assert_msg(reply != NULL, "%s", msg.text);
     free_reply(reply);
 }
@@ -154,8 +152,7 @@ static bool exists(uint64_t session, uint64_t ino)
     request.cluster = map->id;
     request.session = session;
     request.ino = ino;
-    reply = call("/gabion.Meta/GetAttr", &request.base,
-                 &gabion__attr_reply__descriptor);
+    reply = call(&rpc_meta_get_attr, &request.base);
     free_reply(reply);
     return reply != NULL;
 }
@@ -223,8 +220,7 @@ static bool is_renewed(const struct shard_session *session)
     request.session = session->number;
     for (unsigned i = 0; i < 2; i++) {
         Gabion__RenewSharesReply *reply =
-            call("/gabion.Meta/RenewShares", &request.base,
-                 &gabion__renew_shares_reply__descriptor);
+            call(&rpc_meta_renew_shares, &request.base);
 
         ck_assert_msg(reply != NULL, "%s", msg.text);
         request.acked = reply->number;
@@ -256,9 +252,7 @@ static void *call_node(uint32_t node,
                        const Gabion__NodeHeartbeatRequest *request)
 {
     struct rpc_call rpc = {
-        .method = "/gabion.Meta/NodeHeartbeat",
-        .request = &request->base,
-        .reply_type = &gabion__node_heartbeat_reply__descriptor,
+        RPC_CALL(rpc_meta_node_heartbeat, request),
         .deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS,
     };
     struct rpc_peer *peer;

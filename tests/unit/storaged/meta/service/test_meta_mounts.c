@@ -9,6 +9,7 @@
 #include "ctl/util/map_change.h"
 #include "ctl/util/shard_call.h"
 #include "ctl/util/shard_session.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
@@ -54,9 +55,8 @@ static int reserve(struct shard_session *session)
 static int beat(uint32_t shard, uint64_t session)
 {
     Gabion__HeartbeatRequest request = GABION__HEARTBEAT_REQUEST__INIT;
-    const struct call_spec spec = { shard, "/gabion.Meta/Heartbeat",
-                                    &request.base,
-                                    &gabion__heartbeat_reply__descriptor };
+    const struct call_spec spec = { shard,
+                                    RPC_CALL(rpc_meta_heartbeat, &request) };
     ProtobufCMessage *reply;
     int rc;
 

@@ -8,6 +8,7 @@
 #include <sqlite3.h>
 
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/service/meta_reads.h"
 #include "storaged/meta/shard/shard.h"
 #include "tests/lib/service_fixture.h"
@@ -45,8 +46,7 @@ START_TEST(names_and_attributes_can_be_written_and_read)
     lookup.cluster = FIXTURE_CLUSTER;
     lookup.parent = 1;
     lookup.name = (ProtobufCBinaryData){ 4, (uint8_t *)name };
-    attr = fixture_call("/gabion.Meta/Lookup", &lookup.base,
-                        &gabion__attr_reply__descriptor);
+    attr = fixture_call(&rpc_meta_lookup, &lookup.base);
     ck_assert_int_eq(attr->error, 0);
     ck_assert_uint_eq(attr->attr->ino, ino);
     free_reply(attr);
@@ -57,8 +57,7 @@ START_TEST(names_and_attributes_can_be_written_and_read)
     read_dir.ino = 1;
     read_dir.limit = UINT32_MAX;
     read_dir.plus = true;
-    entries = fixture_call("/gabion.Meta/ReadDir", &read_dir.base,
-                           &gabion__read_dir_reply__descriptor);
+    entries = fixture_call(&rpc_meta_read_dir, &read_dir.base);
     ck_assert_int_eq(entries->error, 0);
     ck_assert_uint_eq(entries->n_entry, 1);
     ck_assert_uint_eq(entries->entry[0]->attr->ino, ino);
@@ -85,8 +84,7 @@ START_TEST(symlinks_and_xattrs_can_be_written_and_read)
     ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
     read_link.cluster = FIXTURE_CLUSTER;
     read_link.ino = ino;
-    target = fixture_call("/gabion.Meta/ReadLink", &read_link.base,
-                          &gabion__read_link_reply__descriptor);
+    target = fixture_call(&rpc_meta_read_link, &read_link.base);
     ck_assert_int_eq(target->error, 0);
     ck_assert_uint_eq(target->target.len, 4);
     ck_assert_mem_eq(target->target.data, "user", 4);
@@ -103,8 +101,7 @@ START_TEST(symlinks_and_xattrs_can_be_written_and_read)
     get_xattr.cluster = FIXTURE_CLUSTER;
     get_xattr.ino = ino;
     get_xattr.name = body.name;
-    xattr = fixture_call("/gabion.Meta/GetXattr", &get_xattr.base,
-                         &gabion__get_xattr_reply__descriptor);
+    xattr = fixture_call(&rpc_meta_get_xattr, &get_xattr.base);
     ck_assert_int_eq(xattr->error, 0);
     ck_assert_mem_eq(xattr->value.data, "value", 5);
     free_reply(xattr);
@@ -120,8 +117,7 @@ static Gabion__GetLayoutReply *get_layout(uint64_t ino, uint64_t offset)
     request.ino = ino;
     request.offset = offset;
     request.limit = UINT32_MAX;
-    reply = fixture_call("/gabion.Meta/GetLayout", &request.base,
-                         &gabion__get_layout_reply__descriptor);
+    reply = fixture_call(&rpc_meta_get_layout, &request.base);
     ck_assert_int_eq(reply->error, 0);
     return reply;
 }
@@ -212,8 +208,7 @@ START_TEST(a_reply_lists_no_more_entries_than_the_limit)
     request.ino = 1;
     request.limit = 100000;
     do {
-        reply = fixture_call("/gabion.Meta/ReadDir", &request.base,
-                             &gabion__read_dir_reply__descriptor);
+        reply = fixture_call(&rpc_meta_read_dir, &request.base);
         ck_assert_int_eq(reply->error, 0);
         ck_assert_uint_le(reply->n_entry, META_DIR_LIMIT);
         ck_assert_uint_gt(reply->n_entry, 0);
@@ -229,51 +224,25 @@ START_TEST(a_reply_lists_no_more_entries_than_the_limit)
 }
 END_TEST
 
-/* Every method with its types; all have the cluster as field 1. */
+#define ROW(name, ...) { &(name) },
+
 static const struct {
-    const char *method;
-    const ProtobufCMessageDescriptor *request, *reply;
-} methods_table[] = {
-    { "/gabion.Meta/Submit", &gabion__submit_request__descriptor,
-      &gabion__submit_reply__descriptor },
-    { "/gabion.Meta/Heartbeat", &gabion__heartbeat_request__descriptor,
-      &gabion__heartbeat_reply__descriptor },
-    { "/gabion.Meta/Lookup", &gabion__lookup_request__descriptor,
-      &gabion__attr_reply__descriptor },
-    { "/gabion.Meta/GetAttr", &gabion__get_attr_request__descriptor,
-      &gabion__attr_reply__descriptor },
-    { "/gabion.Meta/ReadDir", &gabion__read_dir_request__descriptor,
-      &gabion__read_dir_reply__descriptor },
-    { "/gabion.Meta/ReadLink", &gabion__read_link_request__descriptor,
-      &gabion__read_link_reply__descriptor },
-    { "/gabion.Meta/GetXattr", &gabion__get_xattr_request__descriptor,
-      &gabion__get_xattr_reply__descriptor },
-    { "/gabion.Meta/GetLayout", &gabion__get_layout_request__descriptor,
-      &gabion__get_layout_reply__descriptor },
-    { "/gabion.Meta/Inspect", &gabion__inspect_request__descriptor,
-      &gabion__inspect_reply__descriptor },
-    { "/gabion.Meta/ListByName", &gabion__list_by_name_request__descriptor,
-      &gabion__list_by_name_reply__descriptor },
-    { "/gabion.Meta/ShardStats", &gabion__shard_stats_request__descriptor,
-      &gabion__shard_stats_reply__descriptor },
-    { "/gabion.Meta/AwaitRecall", &gabion__await_recall_request__descriptor,
-      &gabion__await_recall_reply__descriptor },
-    { "/gabion.Meta/RenewShares", &gabion__renew_shares_request__descriptor,
-      &gabion__renew_shares_reply__descriptor },
-    { "/gabion.Meta/CheckShard", &gabion__check_shard_request__descriptor,
-      &gabion__check_shard_reply__descriptor },
-};
+    const struct rpc_method *method;
+} methods_table[] = { { &rpc_meta_submit },       { &rpc_meta_heartbeat },
+                      { &rpc_meta_shard_stats },  { &rpc_meta_await_recall },
+                      { &rpc_meta_renew_shares }, { &rpc_meta_check_shard },
+                      RPCS_OF_META_READS(ROW, 0) };
 
 #define N_METHODS ((int)(sizeof methods_table / sizeof *methods_table))
 
 /* Errors are field 1 of every reply: read it through any type. */
-static int reply_error(const char *method,
-                       const ProtobufCMessage *request,
-                       const ProtobufCMessageDescriptor *type)
+static int reply_error(const struct rpc_method *method,
+                       const ProtobufCMessage *request)
 {
-    char *reply = fixture_call(method, request, type);
+    char *reply = fixture_call(method, request);
     const ProtobufCFieldDescriptor *field =
-        protobuf_c_message_descriptor_get_field_by_name(type, "error");
+        protobuf_c_message_descriptor_get_field_by_name(method->reply_type,
+                                                        "error");
     int32_t error;
 
     memcpy(&error, reply + field->offset, sizeof error);
@@ -284,7 +253,8 @@ static int reply_error(const char *method,
 /* Any request, for this cluster and shard. */
 static int ask(int method, uint64_t cluster, uint32_t shard)
 {
-    const ProtobufCMessageDescriptor *type = methods_table[method].request;
+    const ProtobufCMessageDescriptor *type =
+        methods_table[method].method->request_type;
     union {
         ProtobufCMessage base;
         char bytes[512];
@@ -299,8 +269,7 @@ static int ask(int method, uint64_t cluster, uint32_t shard)
                protobuf_c_message_descriptor_get_field_by_name(type, "shard")
                    ->offset,
            &shard, sizeof shard);
-    return reply_error(methods_table[method].method, &request.base,
-                       methods_table[method].reply);
+    return reply_error(methods_table[method].method, &request.base);
 }
 
 START_TEST(requests_for_another_cluster_are_refused)
@@ -327,17 +296,13 @@ START_TEST(reads_out_of_range_are_refused)
     Gabion__GetLayoutRequest layout = GABION__GET_LAYOUT_REQUEST__INIT;
     static uint8_t long_name[256] = { 'a' };
     const struct {
-        const char *method;
+        const struct rpc_method *method;
         const ProtobufCMessage *request;
-        const ProtobufCMessageDescriptor *reply;
     } bad[] = {
-        { "/gabion.Meta/GetAttr", &attr.base, &gabion__attr_reply__descriptor },
-        { "/gabion.Meta/Lookup", &lookup.base,
-          &gabion__attr_reply__descriptor },
-        { "/gabion.Meta/ReadDir", &dir_request.base,
-          &gabion__read_dir_reply__descriptor },
-        { "/gabion.Meta/GetLayout", &layout.base,
-          &gabion__get_layout_reply__descriptor },
+        { &rpc_meta_get_attr, &attr.base },
+        { &rpc_meta_lookup, &lookup.base },
+        { &rpc_meta_read_dir, &dir_request.base },
+        { &rpc_meta_get_layout, &layout.base },
     };
 
     attr.cluster = lookup.cluster = FIXTURE_CLUSTER;
@@ -350,8 +315,7 @@ START_TEST(reads_out_of_range_are_refused)
     layout.limit = 1;
     layout.offset = UINT64_MAX;
     for (unsigned i = 0; i < sizeof bad / sizeof *bad; i++) {
-        ck_assert_int_eq(
-            reply_error(bad[i].method, bad[i].request, bad[i].reply), EINVAL);
+        ck_assert_int_eq(reply_error(bad[i].method, bad[i].request), EINVAL);
     }
 }
 END_TEST
@@ -417,8 +381,7 @@ START_TEST(refused_requests_are_logged_once)
     (void)dup2(fileno(log), STDERR_FILENO);
     request.cluster = FIXTURE_CLUSTER;
     for (unsigned i = 0; i < 3; i++) { /* inode 0 is none */
-        free_reply(fixture_call("/gabion.Meta/GetAttr", &request.base,
-                                &gabion__attr_reply__descriptor));
+        free_reply(fixture_call(&rpc_meta_get_attr, &request.base));
     }
     (void)dup2(saved, STDERR_FILENO);
     (void)close(saved);
@@ -449,8 +412,7 @@ static Gabion__CheckShardReply *ask_check(uint64_t check)
 
     request.cluster = FIXTURE_CLUSTER;
     request.check = check;
-    return fixture_call("/gabion.Meta/CheckShard", &request.base,
-                        &gabion__check_shard_reply__descriptor);
+    return fixture_call(&rpc_meta_check_shard, &request.base);
 }
 
 /* Begin a check and wait until it is done. */
@@ -511,8 +473,7 @@ static Gabion__ListCrossingsReply *ask_list(uint64_t listing, uint64_t after)
     request.cluster = FIXTURE_CLUSTER;
     request.listing = listing;
     request.after = after;
-    return fixture_call("/gabion.Meta/ListCrossings", &request.base,
-                        &gabion__list_crossings_reply__descriptor);
+    return fixture_call(&rpc_meta_list_crossings, &request.base);
 }
 
 /* The first page of a list, which is begun if there is none. */

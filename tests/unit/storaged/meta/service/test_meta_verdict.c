@@ -5,6 +5,7 @@
 #include <check.h>
 
 #include "cluster/validate/validate.h"
+#include "proto/services.pb-c.h"
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
 
@@ -33,8 +34,7 @@ static Gabion__JudgeObjectsReply *ask(uint64_t session,
     request.cluster = FIXTURE_CLUSTER;
     request.n_object = N;
     request.object = pointers;
-    return fixture_call("/gabion.Meta/JudgeObjects", &request.base,
-                        &gabion__judge_objects_reply__descriptor);
+    return fixture_call(&rpc_meta_judge_objects, &request.base);
 }
 
 static void check_verdicts(Gabion__JudgeObjectsReply *reply,
@@ -85,8 +85,7 @@ START_TEST(bad_question_is_told)
     Gabion__JudgeObjectsReply *reply;
 
     request.cluster = FIXTURE_CLUSTER;
-    reply = fixture_call("/gabion.Meta/JudgeObjects", &request.base,
-                         &gabion__judge_objects_reply__descriptor);
+    reply = fixture_call(&rpc_meta_judge_objects, &request.base);
     ck_assert_int_eq(reply->error, EINVAL);
     free_reply(reply);
     reply = ask(0, false, 0);
