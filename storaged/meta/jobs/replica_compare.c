@@ -7,10 +7,10 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "proto/services.pb-c.h"
 #include "storaged/membership/replica_poll.h"
 #include "storaged/meta/check/meta_digest.h"
 #include "storaged/meta/shard/meta_reply.h"
-#include "proto/services.pb-c.h"
 
 #define PERIOD_MIN_MS 5000
 #define PERIOD_MAX_MS ((int64_t)24 * 3600 * 1000)
@@ -379,8 +379,7 @@ void replica_compare_serve(struct replica_compare *compare,
 
     gabion__compare_replicas_reply__init(&reply);
     if (request->begin && !is_leader(compare)) {
-        meta_reply_not_leader(rpc,
-                              shard_leader_node(compare->job.shard));
+        meta_reply_not_leader(rpc, shard_leader_node(compare->job.shard));
         return;
     }
     (void)pthread_mutex_lock(&compare->job.lock);

@@ -530,8 +530,7 @@ static int64_t request_step(void *context)
         pack_requested(rewriter, files, n);
     }
     for (size_t i = 0; i < n; i++) {
-        meta_reply_error(taken[i].rpc,
-                         -files[i].rc, NULL);
+        meta_reply_error(taken[i].rpc, -files[i].rc, NULL);
     }
     return WORKER_NO_TIMER;
 }
@@ -540,8 +539,7 @@ void rewriter_serve_pack(struct rewriter *rewriter, struct rpc_request *rpc)
 {
     if (rewriter->mover.copier == NULL ||
         shard_job_enqueue(&rewriter->packer, rpc) != 0) {
-        meta_reply_error(rpc, EBUSY,
-                         NULL);
+        meta_reply_error(rpc, EBUSY, NULL);
     }
 }
 

@@ -377,8 +377,7 @@ void planner_serve(struct planner *planner, struct rpc_request *rpc)
         return;
     }
     if (planner->job.host->term == 0) {
-        meta_reply_not_leader(rpc,
-                              shard_leader_node(planner->job.shard));
+        meta_reply_not_leader(rpc, shard_leader_node(planner->job.shard));
         return;
     }
     job = malloc(sizeof *job);

@@ -55,8 +55,7 @@ static void end(struct inquiry *inquiry, int rc, const char *detail)
     uint64_t dropped;
 
     if (shard_has_stepped_down(rc)) {
-        meta_reply_not_leader(inquiry->rpc,
-                              shard_leader_node(inquiry->shard));
+        meta_reply_not_leader(inquiry->rpc, shard_leader_node(inquiry->shard));
     } else {
         if (rc != -EINVAL && log_limit_allow(&limit, 60000, &dropped)) {
             log_error("cannot look up the status of objects error=\"%s\"",

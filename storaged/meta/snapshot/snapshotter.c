@@ -19,7 +19,6 @@
 /* A delayed message can make a shard list a snapshot after it was compared. */
 #define COMPARE_MS 120000
 
-
 int snapshotter_load_map(struct snapshotter *snapshotter)
 {
     struct cluster_map *map = NULL;
@@ -147,13 +146,11 @@ void snapshotter_serve(struct snapshotter *snapshotter, struct rpc_request *rpc)
         return;
     }
     if (shard_job_should_abort(snapshotter)) {
-        meta_reply_not_leader(rpc,
-                              shard_leader_node(snapshotter->job.shard));
+        meta_reply_not_leader(rpc, shard_leader_node(snapshotter->job.shard));
         return;
     }
     if (shard_job_enqueue(&snapshotter->job, rpc) != 0) {
-        meta_reply_error(rpc, EBUSY,
-                         "too many snapshot commands are waiting");
+        meta_reply_error(rpc, EBUSY, "too many snapshot commands are waiting");
     }
 }
 

@@ -9,11 +9,11 @@
 #include "cluster/usage/usage_client.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/usage/name_pass.h"
 #include "storaged/meta/usage/quota_service.h"
 #include "storaged/meta/usage/share_sender.h"
-#include "proto/services.pb-c.h"
 
 /* How long changes accumulate before they are sent. Delivered ones have waited
  * already, and may have more shards to pass. */
@@ -50,8 +50,7 @@ static void refuse(const struct usage_service *service,
                    int rc)
 {
     if (shard_has_stepped_down(rc)) {
-        meta_reply_not_leader(rpc,
-                              shard_leader_node(service->job.shard));
+        meta_reply_not_leader(rpc, shard_leader_node(service->job.shard));
     } else if (rc != 0) {
         meta_reply_error(rpc, -rc, NULL);
     }
@@ -149,14 +148,15 @@ static int64_t receive(void *context)
     return WORKER_NO_TIMER;
 }
 
-static int serve_ancestors(struct usage_service *service, struct rpc_request *rpc)
+static int serve_ancestors(struct usage_service *service,
+                           struct rpc_request *rpc)
 {
-return serve_read(service, rpc, usage_read_ancestors);
+    return serve_read(service, rpc, usage_read_ancestors);
 }
 
 static int queue_read(struct usage_service *service, struct rpc_request *rpc)
 {
-    return shard_job_enqueue( &service->receiver, rpc);
+    return shard_job_enqueue(&service->receiver, rpc);
 }
 
 static int queue_change(struct usage_service *service, struct rpc_request *rpc)
@@ -164,8 +164,7 @@ static int queue_change(struct usage_service *service, struct rpc_request *rpc)
     const Gabion__ChangeUsageRequest *request = message_of(rpc);
 
     return shard_job_enqueue(
-                   request->op != NULL ? &service->receiver : &service->job,
-                   rpc);
+        request->op != NULL ? &service->receiver : &service->job, rpc);
 }
 
 static int queue_quota(struct usage_service *service, struct rpc_request *rpc)

@@ -76,10 +76,11 @@ START_TEST(an_answer_of_another_type_is_EPROTO)
 {
     Gabion__SyncBlocksRequest request = GABION__SYNC_BLOCKS_REQUEST__INIT;
     struct rpc_method method = rpc_block_sync_blocks;
-struct rpc_call call = { .method = &method, .request = &request.base,
+    struct rpc_call call = { .method = &method,
+                             .request = &request.base,
                              .deadline_ms = clock_mono_ms() + SOON_MS };
 
-method.reply_type = &gabion__block_key__descriptor;
+    method.reply_type = &gabion__block_key__descriptor;
     ck_assert_int_eq(rpc_call_sync(client, peer, &call), -EPROTO);
     ck_assert_ptr_null(call.reply);
     rpc_call_clear(&call);
