@@ -22,13 +22,8 @@ static int call_shard(const struct leader_call *call)
         backoff_until(call->deadline_ms, MIGRATION_POLL_MS);
 
     for (;;) {
-        ProtobufCMessage *reply = NULL;
-        int rc = leader_call_run(call, &reply);
+        int rc = leader_call_checked(call, NULL);
 
-        if (rc == 0) {
-            rc = -leader_call_error(reply, NULL);
-            protobuf_c_message_free_unpacked(reply, NULL);
-        }
         if (rc != -EOPNOTSUPP || backoff_wait(&backoff) != 0) {
             return rc;
         }

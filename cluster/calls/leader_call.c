@@ -118,3 +118,18 @@ int leader_call_run(const struct leader_call *call,
     }
     return -EHOSTUNREACH;
 }
+
+int leader_call_checked(const struct leader_call *call,
+                        ProtobufCMessage **ret_reply)
+{
+    ProtobufCMessage *reply = NULL;
+    int rc = leader_call_run(call, &reply);
+
+    rc = rc != 0 ? rc : -leader_call_error(reply, NULL);
+    if (rc == 0 && ret_reply != NULL) {
+        *ret_reply = reply;
+    } else {
+        protobuf_c_message_free_unpacked(reply, NULL);
+    }
+    return rc;
+}

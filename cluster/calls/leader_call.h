@@ -38,6 +38,11 @@ struct leader_call {
 MUST_CHECK int leader_call_run(const struct leader_call *call,
                                ProtobufCMessage **ret_reply);
 
+/* As leader_call_run(), but also fail with the error that the reply reports.
+ * `ret_reply` is set only on success, and may be NULL. */
+MUST_CHECK int leader_call_checked(const struct leader_call *call,
+                                   ProtobufCMessage **ret_reply);
+
 /* Return the error in `reply`: a positive errno or 0. `*ret_detail` is the
  * error message, or "" if there is none, and is borrowed from the reply. */
 int leader_call_error(const ProtobufCMessage *reply, const char **ret_detail);

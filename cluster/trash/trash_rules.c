@@ -81,12 +81,11 @@ static int fetch(struct trash_rules *rules, uint64_t directory)
     call.method = &rpc_meta_read_trash;
     call.request = &request.base;
     call.deadline_ms = clock_mono_ms() + rules->timeout_ms;
-    rc = leader_call_run(&call, &message);
+    rc = leader_call_checked(&call, &message);
     if (rc != 0) {
         return rc;
     }
     reply = (const Gabion__ReadTrashReply *)message;
-    rc = -leader_call_error(message, NULL);
     for (size_t i = 0; rc == 0 && i < reply->n_rule; i++) {
         rc = add(rules, reply->rule[i], reply);
     }

@@ -36,20 +36,15 @@ static int call(struct usage_client *client,
     spec.context = client->context;
     spec.first_node = client->leaders[spec.shard];
     spec.replier = &client->leaders[spec.shard];
-    rc = leader_call_run(&spec, &reply);
+    rc = leader_call_checked(&spec, &reply);
     if (rc == -EHOSTUNREACH) {
         client->down_until_ms[spec.shard] =
             clock_mono_ms() + client->timeout_ms;
     }
     if (rc == 0) {
-        rc = -leader_call_error(reply, NULL);
+        *ret_reply = reply;
     }
-    if (rc != 0) {
-        protobuf_c_message_free_unpacked(reply, NULL);
-        return rc;
-    }
-    *ret_reply = reply;
-    return 0;
+    return rc;
 }
 
 int usage_client_read(struct usage_client *client,

@@ -91,21 +91,13 @@ static int call_leader(struct admin_recorder *recorder,
         .should_abort = should_abort,
         .context = &recorder->worker,
     };
-    ProtobufCMessage *reply = NULL;
-    const char *detail;
-    int rc;
 
     change.action = GABION__IDENTITY_ACTION__IDENTITY_RECORD;
     change.identity = &identity;
     request.cluster = map->id;
     request.body_case = GABION__ADMINISTER_REQUEST__BODY_IDENTITY;
     request.identity = &change;
-    rc = leader_call_run(&call, &reply);
-    if (rc == 0) {
-        rc = -leader_call_error(reply, &detail);
-        protobuf_c_message_free_unpacked(reply, NULL);
-    }
-    return rc;
+    return leader_call_checked(&call, NULL);
 }
 
 static int record(struct admin_recorder *recorder, struct cluster_admin *admin)

@@ -100,18 +100,13 @@ static void reclaim(struct replica_manager *manager,
                                 .deadline_ms = clock_mono_ms() + RECLAIM_MS,
                                 .should_abort = should_abort,
                                 .context = manager };
-    ProtobufCMessage *reply = NULL;
     int rc;
 
     request.cluster = map->id;
     request.node = announce->node;
     request.group = shard;
     request.replica_id = replica;
-    rc = leader_call_run(&call, &reply);
-    if (rc == 0) {
-        rc = -leader_call_error(reply, NULL);
-        protobuf_c_message_free_unpacked(reply, NULL);
-    }
+    rc = leader_call_checked(&call, NULL);
     if (rc != 0) {
         log_warn("cannot record a recovered replica in the cluster map, "
                  "retrying shard=%" PRIu32 " error=\"%s\"",

@@ -397,8 +397,7 @@ static int make_targets(struct garbage *garbage,
 
     for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
         const struct cluster_node *before =
-            garbage->targets == NULL ? NULL
-                                     : cluster_map_node(old, map->nodes[i].id);
+            old == NULL ? NULL : cluster_map_node(old, map->nodes[i].id);
 
         targets[i].garbage = garbage;
         if (before != NULL) {

@@ -544,8 +544,7 @@ void rewriter_serve_pack(struct rewriter *rewriter, struct rpc_request *rpc)
 }
 
 static const struct shard_job_type packer_job = { .name = "packer",
-                                                  .lead = request_step,
-                                                  .follow = request_step };
+                                                  .lead = request_step };
 
 /* --------------------------------------------------------------- lifecycle */
 
@@ -579,13 +578,6 @@ static int init_job(void *state)
     return 0;
 }
 
-static void stop_job(void *state)
-{
-    struct rewriter *rewriter = state;
-
-    (void)request_step(rewriter); /* refuses the remaining requests */
-}
-
 static void close_job(void *state)
 {
     struct rewriter *rewriter = state;
@@ -602,6 +594,5 @@ const struct shard_job_type rewriter_job = {
     .pause_ms = PERIOD_MS,
     .lead = rewriter_step,
     .init = init_job,
-    .stop = stop_job,
     .close = close_job,
 };

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
@@ -19,20 +18,13 @@
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/state/data_keys.h"
 
-#define JOBS_MAX 256u /* queued requests */
-#define TRIES    4u   /* on concurrent map changes */
-#define POLL_MS  1000 /* between checks for unresponsive nodes */
+#define TRIES   4u   /* on concurrent map changes */
+#define POLL_MS 1000 /* between checks for unresponsive nodes */
 
 /* When a node was last seen. */
 struct seen {
     uint32_t node;
     int64_t up_ms; /* clock_mono_ms() */
-};
-
-/* A queued request. */
-struct job {
-    struct rpc_request *rpc; /* owned */
-    STAILQ_ENTRY(job) link;
 };
 
 /* --------------------------------------------------------------------- map */
@@ -324,103 +316,51 @@ static int64_t maintain(struct planner *planner)
 
 /* -------------------------------------------------------------- the thread */
 
-static struct job *take_job(struct planner *planner)
-{
-    struct job *job;
-
-    (void)pthread_mutex_lock(&planner->job.lock);
-    job = STAILQ_FIRST(&planner->jobs);
-    if (job != NULL) {
-        STAILQ_REMOVE_HEAD(&planner->jobs, link);
-        planner->n_jobs--;
-    }
-    (void)pthread_mutex_unlock(&planner->job.lock);
-    return job;
-}
-
-static void run_job(struct planner *planner, const struct job *job)
+static void run_request(struct planner *planner, struct rpc_request *rpc)
 {
     static void (*const serve[])(struct planner *, struct rpc_request *) = {
         RPC_HANDLERS(RPCS_OF_PLANNER)
     };
 
     if (planner->job.host->term == 0) {
-        meta_reply_not_leader(job->rpc, 0);
+        meta_reply_not_leader(rpc, 0);
         return;
     }
-    access_log_change(job->rpc);
-    serve[rpc_request_method(job->rpc)->id](planner, job->rpc);
+    access_log_change(rpc);
+    serve[rpc_request_method(rpc)->id](planner, rpc);
 }
 
 /* worker_step */
 static int64_t plan(void *context)
 {
     struct planner *planner = context;
-    struct job *job;
+    struct shard_job_request request;
 
     planner_recovery_run(planner);
     while (!worker_is_stopping(&planner->job.worker) &&
-           (job = take_job(planner)) != NULL) {
-        run_job(planner, job);
-        free(job);
+           shard_job_take(&planner->job, 1, &request) > 0) {
+        run_request(planner, request.rpc);
     }
     return worker_is_stopping(&planner->job.worker) ? -1 : maintain(planner);
 }
 
 void planner_serve(struct planner *planner, struct rpc_request *rpc)
 {
-    struct job *job;
+    int rc;
 
     if (planner == NULL) {
         meta_reply_error(rpc, EINVAL,
                          "cluster map requests must be sent to shard 0");
         return;
     }
-    if (planner->job.host->term == 0) {
-        meta_reply_not_leader(rpc, shard_leader_node(planner->job.shard));
-        return;
+    rc = planner->job.host->term != 0 ? shard_job_enqueue(&planner->job, rpc)
+                                      : -EREMCHG;
+    if (rc != 0) {
+        meta_reply_result(rpc, planner->job.shard, rc, NULL);
     }
-    job = malloc(sizeof *job);
-    if (job == NULL) {
-        meta_reply_error(rpc, ENOMEM, NULL);
-        return;
-    }
-    *job = (struct job){ .rpc = rpc };
-    (void)pthread_mutex_lock(&planner->job.lock);
-    if (planner->n_jobs < JOBS_MAX) {
-        STAILQ_INSERT_TAIL(&planner->jobs, job, link);
-        planner->n_jobs++;
-        job = NULL;
-    }
-    (void)pthread_mutex_unlock(&planner->job.lock);
-    if (job != NULL) {
-        free(job);
-        meta_reply_error(rpc, EAGAIN, NULL);
-        return;
-    }
-    worker_wake(&planner->job.worker);
 }
 
 /* --------------------------------------------------------------- lifecycle */
-
-static int init_job(void *state)
-{
-    struct planner *planner = state;
-
-    STAILQ_INIT(&planner->jobs);
-    return 0;
-}
-
-static void stop_job(void *state)
-{
-    struct planner *planner = state;
-    struct job *job;
-
-    while ((job = take_job(planner)) != NULL) {
-        meta_reply_not_leader(job->rpc, 0);
-        free(job);
-    }
-}
 
 static void close_job(void *state)
 {
@@ -435,7 +375,5 @@ const struct shard_job_type planner_job = {
     .has_own_thread = true,
     .lead = plan,
     .follow = plan,
-    .init = init_job,
-    .stop = stop_job,
     .close = close_job,
 };

@@ -4,10 +4,8 @@
  * planner's thread. */
 #pragma once
 
-#include <pthread.h>
 #include <stdatomic.h>
 #include <stddef.h>
-#include <sys/queue.h>
 
 #include "cluster/calls/leader_search.h"
 #include "common/log.h"
@@ -37,10 +35,6 @@ struct planner {
     uint64_t moved_version; /* of the map in which it last finished a move */
     struct log_limit slot_warnings;
     struct planner_recovery recovery;
-
-    /* Guarded by the job's lock. */
-    STAILQ_HEAD(, job) jobs; /* owned: oldest first */
-    size_t n_jobs;
 };
 
 /* Read the current map; the caller owns a reference. Errors: those of

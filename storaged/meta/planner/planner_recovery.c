@@ -261,16 +261,13 @@ static int pass_shard(struct planner *planner,
     int rc;
 
     leader_call_address(&request.base, map, shard);
-    rc = leader_call_run(&call, &reply);
+    rc = leader_call_checked(&call, &reply);
     if (rc != 0) {
         return rc;
     }
     highest = ((const Gabion__ListMountsReply *)reply)->highest_session;
-    rc = -leader_call_error(reply, NULL);
     protobuf_c_message_free_unpacked(reply, NULL);
-    if (rc == 0) {
-        rc = read_next_session(planner, &next);
-    }
+    rc = read_next_session(planner, &next);
     return rc == 0 && highest >= next ? skip_sessions(planner, highest) : rc;
 }
 

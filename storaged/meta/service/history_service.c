@@ -22,15 +22,11 @@ struct pending {
 
 static void reply(struct shard *shard, struct rpc_request *rpc, int rc)
 {
-    if (shard_has_stepped_down(rc)) {
-        meta_reply_not_leader(rpc, shard_leader_node(shard));
-    } else {
-        meta_reply_error(rpc, -rc,
-                         rc == -ENOSPC
-                             ? "the disks for metadata are full: delete files "
-                               "or snapshots, or add space"
-                             : NULL);
-    }
+    meta_reply_result(rpc, shard, rc,
+                      rc == -ENOSPC
+                          ? "the disks for metadata are full: delete files "
+                            "or snapshots, or add space"
+                          : NULL);
 }
 
 /* shard_request.done */

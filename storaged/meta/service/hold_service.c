@@ -19,12 +19,8 @@ struct pending {
 
 static void reply(struct shard *shard, struct rpc_request *rpc, int rc)
 {
-    if (shard_has_stepped_down(rc) ||
-        rc == -EINPROGRESS) { /* the caller repeats the request */
-        meta_reply_not_leader(rpc, shard_leader_node(shard));
-    } else {
-        meta_reply_error(rpc, -rc, NULL);
-    }
+    /* After a redirection the caller repeats the request. */
+    meta_reply_result(rpc, shard, rc == -EINPROGRESS ? -EREMCHG : rc, NULL);
 }
 
 /* shard_request.done */

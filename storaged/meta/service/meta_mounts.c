@@ -124,10 +124,8 @@ void meta_mounts_serve(struct shard *shard,
     }
     if (rc == 0) {
         rpc_reply(rpc, &listing.reply.base, NULL, 0, 0);
-    } else if (rc == -EREMCHG) {
-        meta_reply_not_leader(rpc, shard_leader_node(shard));
     } else {
-        meta_reply_error(rpc, -rc, NULL);
+        meta_reply_result(rpc, shard, rc, NULL);
     }
     for (size_t i = 0; i < listing.reply.n_mount; i++) {
         gabion__mount_info__free_unpacked(listing.reply.mount[i], NULL);

@@ -218,11 +218,8 @@ static void reply_failure(struct submission *submission, int rc)
 {
     struct shard *shard = submission->submit->config.shard;
 
-    if (shard_has_stepped_down(rc) || rc == -ETIMEDOUT) {
-        meta_reply_not_leader(submission->rpc, shard_leader_node(shard));
-    } else {
-        meta_reply_error(submission->rpc, -rc, NULL);
-    }
+    meta_reply_result(submission->rpc, shard, rc == -ETIMEDOUT ? -EREMCHG : rc,
+                      NULL);
     submission_free(submission);
 }
 

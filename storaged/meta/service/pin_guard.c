@@ -37,17 +37,12 @@ static bool is_stopping(void *guard)
     return ((struct pin_guard *)guard)->is_stopping;
 }
 
-/* The caller frees `*ret_reply`, which is NULL at first, also after an error.
- */
 static int query(const struct check *check,
                  uint64_t ino,
                  struct leader_call call,
                  ProtobufCMessage *request,
                  ProtobufCMessage **ret_reply)
 {
-    const char *unused;
-    int rc;
-
     call.rpc = check->guard->config.rpc;
     call.map = check->map;
     call.shard = check->map->slot_shard[ino_slot(ino)];
@@ -56,8 +51,7 @@ static int query(const struct check *check,
     call.should_abort = is_stopping;
     call.context = check->guard;
     leader_call_address(request, call.map, call.shard);
-    rc = leader_call_run(&call, ret_reply);
-    return rc != 0 ? rc : -leader_call_error(*ret_reply, &unused);
+    return leader_call_checked(&call, ret_reply);
 }
 
 /* An inode that is gone has all zeros. */

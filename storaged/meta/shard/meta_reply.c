@@ -9,6 +9,7 @@
 
 #include "common/err.h"
 #include "common/log.h"
+#include "storaged/meta/shard/shard.h"
 
 /* Refusals of malformed requests are logged once in this time. */
 #define REFUSED_PERIOD_MS 60000
@@ -109,6 +110,18 @@ void meta_reply_not_leader(struct rpc_request *request, uint32_t leader)
     char detail[] = "this replica is not the shard's leader";
 
     reply_head(request, EREMCHG, detail, leader);
+}
+
+void meta_reply_result(struct rpc_request *request,
+                       struct shard *shard,
+                       int rc,
+                       const char *detail)
+{
+    if (shard_has_stepped_down(rc)) {
+        meta_reply_not_leader(request, shard_leader_node(shard));
+    } else {
+        meta_reply_error(request, -rc, detail);
+    }
 }
 
 int meta_reply_get_error(const ProtobufCMessage *reply)

@@ -10,6 +10,8 @@
 
 #include "common/rpc/rpc_server.h"
 
+struct shard;
+
 /* Whether the request is for this cluster. If not, the function consumes it and
  * replies with ESTALE. Such requests are logged, with
  * a rate limit. */
@@ -25,6 +27,13 @@ void meta_reply_error(struct rpc_request *request,
 /* Reply with EREMCHG, since this replica is not the leader, and with the
  * presumed leader's node, or 0 if none is known. Consumes the request. */
 void meta_reply_not_leader(struct rpc_request *request, uint32_t leader);
+
+/* Reply with `rc`, which is 0 or a negative errno, or redirect the caller if
+ * shard_has_stepped_down(). `detail` is as for meta_reply_error(). */
+void meta_reply_result(struct rpc_request *request,
+                       struct shard *shard,
+                       int rc,
+                       const char *detail);
 
 /* The shard that a request names. */
 uint32_t meta_request_shard(const struct rpc_request *request);

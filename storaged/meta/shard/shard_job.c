@@ -9,6 +9,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
+#include "storaged/meta/shard/meta_reply.h"
 
 #define LOG_PERIOD_MS 60000
 
@@ -46,13 +47,23 @@ void *shard_job_new(struct shard_jobs *jobs, const struct shard_job_type *type)
     return jobs->rc == 0 ? job : NULL;
 }
 
+void shard_job_redirect(struct shard_job *job)
+{
+    struct shard_job_request request;
+
+    while (shard_job_take(job, 1, &request) > 0) {
+        meta_reply_not_leader(request.rpc, shard_leader_node(job->shard));
+    }
+}
+
 static int64_t step(void *context)
 {
-    const struct shard_job *job = context;
+    struct shard_job *job = context;
 
     if (job->host->term != 0) {
         return job->type->lead(job->state);
     }
+    shard_job_redirect(job);
     return job->type->follow != NULL ? job->type->follow(job->state)
                                      : WORKER_NO_TIMER;
 }
@@ -78,6 +89,7 @@ void shard_jobs_stop(struct shard_jobs *jobs)
     }
     for (struct shard_job *job = jobs->last; job != NULL; job = job->previous) {
         worker_stop(&job->worker);
+        shard_job_redirect(job);
         if (job->type->stop != NULL) {
             job->type->stop(job->state);
         }

@@ -92,6 +92,7 @@ bool shard_job_should_abort(void *state);
 struct cluster_map *shard_job_map(const struct shard_job *job);
 
 /* Queue a request, and wake the job. After an error the caller still owns it.
+ * Waiting requests are redirected when the replica steps down or stops.
  * Errors: -ECANCELED the job is stopping; -EAGAIN the queue is full; -ENOMEM */
 MUST_CHECK int shard_job_enqueue(struct shard_job *job,
                                  struct rpc_request *rpc);
@@ -100,6 +101,9 @@ MUST_CHECK int shard_job_enqueue(struct shard_job *job,
 size_t shard_job_take(struct shard_job *job,
                       size_t n_max,
                       struct shard_job_request *ret_requests);
+
+/* Reply to all waiting requests that this replica is not the leader. */
+void shard_job_redirect(struct shard_job *job);
 
 /* Warn of a `failure` that the job will retry, at most once a minute for each
  * `limit`. Success and shard_has_stepped_down() are no failures. */

@@ -384,10 +384,8 @@ static void list_ready(struct shard_read *read, int rc)
         page->leader = leader;
         page->now_ms = clock_real_ns() / 1000000;
     }
-    if (shard_has_stepped_down(rc)) {
-        meta_reply_not_leader(listing->rpc, leader);
-    } else if (rc != 0) {
-        meta_reply_error(listing->rpc, -rc, NULL);
+    if (rc != 0) {
+        meta_reply_result(listing->rpc, listing->shard, rc, NULL);
     } else if (request->confined_to != 0 && listing->view != NULL) {
         reply_confined(listing, page, request->confined_to);
     } else {

@@ -41,15 +41,14 @@ static int read_parent_once(struct snapshotter *snapshotter,
     int rc;
 
     leader_call_address(&request->base, calls->map, shard);
-    rc = leader_call_run(&call, &reply);
+    rc = leader_call_checked(&call, &reply);
     if (rc != 0) {
         return rc;
     }
-    rc = -leader_call_error(reply, NULL);
     attr = ((const Gabion__AttrReply *)reply)->attr;
-    if (rc == 0 && (attr == NULL || !S_ISDIR(attr->mode) || attr->nlink == 0)) {
+    if (attr == NULL || !S_ISDIR(attr->mode) || attr->nlink == 0) {
         rc = -ENOENT;
-    } else if (rc == 0) {
+    } else {
         *ret_parent = attr->parent;
     }
     protobuf_c_message_free_unpacked(reply, NULL);

@@ -112,11 +112,9 @@ static void run_request(struct snapshotter *snapshotter,
         gabion__change_snapshot_reply__init(&reply);
         reply.snapshot = catalog_find(&snapshotter->catalog, message->id);
         rpc_reply(request->rpc, &reply.base, NULL, 0, 0);
-    } else if (shard_has_stepped_down(rc)) {
-        meta_reply_not_leader(request->rpc, 0);
     } else {
-        meta_reply_error(request->rpc, -rc,
-                         msg.text[0] != '\0' ? msg.text : NULL);
+        meta_reply_result(request->rpc, snapshotter->job.shard, rc,
+                          msg.text[0] != '\0' ? msg.text : NULL);
     }
 }
 
@@ -216,16 +214,6 @@ static int init_job(void *state)
     return 0;
 }
 
-static void stop_job(void *state)
-{
-    struct snapshotter *snapshotter = state;
-    struct shard_job_request request;
-
-    while (shard_job_take(&snapshotter->job, 1, &request) > 0) {
-        meta_reply_not_leader(request.rpc, 0);
-    }
-}
-
 static void close_job(void *state)
 {
     struct snapshotter *snapshotter = state;
@@ -240,6 +228,5 @@ const struct shard_job_type snapshotter_job = {
     .lead = step,
     .follow = step,
     .init = init_job,
-    .stop = stop_job,
     .close = close_job,
 };

@@ -49,19 +49,8 @@ static void refuse(const struct usage_service *service,
                    struct rpc_request *rpc,
                    int rc)
 {
-    if (shard_has_stepped_down(rc)) {
-        meta_reply_not_leader(rpc, shard_leader_node(service->job.shard));
-    } else if (rc != 0) {
-        meta_reply_error(rpc, -rc, NULL);
-    }
-}
-
-static void cancel_queue(struct usage_service *service, struct shard_job *job)
-{
-    struct shard_job_request request;
-
-    while (shard_job_take(job, 1, &request) > 0) {
-        refuse(service, request.rpc, -ECANCELED);
+    if (rc != 0) {
+        meta_reply_result(rpc, service->job.shard, rc, NULL);
     }
 }
 
@@ -303,7 +292,7 @@ static int64_t send_all(void *context)
     int64_t wait_ms;
 
     if (check_serving(service) != 0) {
-        cancel_queue(service, &service->job);
+        shard_job_redirect(&service->job);
         return WORKER_NO_TIMER;
     }
     service->client.map = map = shard_job_map(&service->job);
@@ -341,8 +330,7 @@ void usage_service_wake(struct usage_service *service,
 /* --------------------------------------------------------------- lifecycle */
 
 static const struct shard_job_type receiver_job = { .name = "usage-receiver",
-                                                    .lead = receive,
-                                                    .follow = receive };
+                                                    .lead = receive };
 
 static int init_job(void *state)
 {
@@ -360,19 +348,9 @@ static int init_job(void *state)
     return service->job.host->rc;
 }
 
-static void stop_job(void *state)
-{
-    struct usage_service *service = state;
-
-    cancel_queue(service, &service->job);
-    cancel_queue(service, &service->receiver);
-}
-
 const struct shard_job_type usage_service_job = {
     .name = "usage-sender",
     .size = sizeof(struct usage_service),
     .lead = send_all,
-    .follow = send_all,
     .init = init_job,
-    .stop = stop_job,
 };
