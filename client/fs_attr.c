@@ -4,11 +4,10 @@
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
+#include "common/timespec.h"
 
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
-
-#define NS_PER_S INT64_C(1000000000)
 
 ino_t fs_st_ino(const struct client *client, uint64_t ino)
 {
@@ -113,18 +112,6 @@ int fs_attr_get(struct client *client,
 
 /* ------------------------------------------------------- for the front end */
 
-static struct timespec to_timespec(int64_t ns)
-{
-    struct timespec time = { .tv_sec = ns / NS_PER_S,
-                             .tv_nsec = ns % NS_PER_S };
-
-    if (time.tv_nsec < 0) {
-        time.tv_nsec += NS_PER_S;
-        time.tv_sec--;
-    }
-    return time;
-}
-
 void fs_fill_stat(const Gabion__Attr *attr, struct stat *ret_stat)
 {
     memset(ret_stat, 0, sizeof *ret_stat);
@@ -136,9 +123,9 @@ void fs_fill_stat(const Gabion__Attr *attr, struct stat *ret_stat)
     ret_stat->st_size = (off_t)attr->size;
     ret_stat->st_blksize = FILE_BLOCK_SIZE;
     ret_stat->st_blocks = (blkcnt_t)((attr->allocated + 511) / 512);
-    ret_stat->st_atim = to_timespec(attr->atime_ns);
-    ret_stat->st_mtim = to_timespec(attr->mtime_ns);
-    ret_stat->st_ctim = to_timespec(attr->ctime_ns);
+    ret_stat->st_atim = timespec_of_ns(attr->atime_ns);
+    ret_stat->st_mtim = timespec_of_ns(attr->mtime_ns);
+    ret_stat->st_ctim = timespec_of_ns(attr->ctime_ns);
 }
 
 /* Apply the file's uncommitted writes and attribute changes. */

@@ -394,9 +394,7 @@ MUST_CHECK int fs_submit_policy(struct client *client,
 
 /* --------------------------------------------------------- fs_annotation.c */
 
-#define FS_XATTR_ANNOTATION "trusted.gabion.s3"
-
-/* Whether the caller sees FS_XATTR_ANNOTATION on the inode. */
+/* Whether the caller sees PORTABLE_XATTR on the inode. */
 bool fs_shows_annotation(const struct fs_caller *caller,
                          const Gabion__Attr *attr);
 

@@ -9,6 +9,7 @@
 #include "common/acl.h"
 #include "proto/wire.h"
 
+#include "client/annotation/portable.h"
 #include "client/fs_impl.h"
 #include "client/fs_whole.h"
 #include "client/quota/quotas.h"
@@ -20,7 +21,7 @@ static bool has_prefix(const char *name, const char *prefix)
 
 static bool is_annotation(const char *name)
 {
-    return strcmp(name, FS_XATTR_ANNOTATION) == 0;
+    return strcmp(name, PORTABLE_XATTR) == 0;
 }
 
 static bool is_access_acl(const char *name)
@@ -487,7 +488,7 @@ int fs_listxattr(const struct fs_caller *caller,
     int rc = fs_get_inode(caller->client, ino, &inode, &attr);
 
     if (rc == 0 && fs_shows_annotation(caller, &attr)) {
-        fs_xattr_add(&output, FS_XATTR_ANNOTATION, sizeof FS_XATTR_ANNOTATION);
+        fs_xattr_add(&output, PORTABLE_XATTR, sizeof PORTABLE_XATTR);
     }
     if (rc == 0 && attr.has_xattrs) {
         rc = prefetch_xattrs(caller->client, inode);

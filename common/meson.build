@@ -11,6 +11,7 @@ common_sources = files(
   'err.c',
   'fd_io.c',
   'hash_table.c',
+  'local_inode.c',
   'log.c',
   'metrics.c',
   'metrics_http.c',

@@ -16,6 +16,8 @@
 
 #include "client/annotation/record.h"
 
+#define PORTABLE_XATTR "trusted.gabion.s3"
+
 /* ext4 keeps all xattrs of an inode in one block of 4 KiB. A longer value is
  * compressed, and if that is not enough, loses the checksums of the parts. */
 #define PORTABLE_SIZE_WANTED 3584u

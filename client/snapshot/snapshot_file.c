@@ -6,6 +6,7 @@
 #include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
+#include "client/annotation/portable.h"
 #include "client/snapshot/snapshot_impl.h"
 
 int snapshot_file_layout(void *context,
@@ -152,12 +153,11 @@ int fs_snapshot_getxattr(const struct fs_caller *caller,
     }
     if (name == NULL) {
         if (fs_shows_annotation(caller, attr)) {
-            fs_xattr_add(&output, FS_XATTR_ANNOTATION,
-                         sizeof FS_XATTR_ANNOTATION);
+            fs_xattr_add(&output, PORTABLE_XATTR, sizeof PORTABLE_XATTR);
         }
         rc = attr->has_xattrs ? snapshot_file_xattr(&output, name, &node.inode)
                               : 0;
-    } else if (strcmp(name, FS_XATTR_ANNOTATION) == 0) {
+    } else if (strcmp(name, PORTABLE_XATTR) == 0) {
         rc = fs_shows_annotation(caller, attr)
                  ? get_annotation(&output, id, &node.inode)
                  : -ENODATA;

@@ -6,19 +6,18 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "cluster/validate/validate.h"
+#include "common/local_inode.h"
 #include "common/terminal/path_print.h"
+#include "common/timespec.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_find.h"
 
 #define ENTRIES 1024u /* of a directory that are read at once */
-
-#define PERMISSIONS 07777u
 
 #define LOST_FOUND "lost+found"
 
@@ -71,97 +70,68 @@ static int source_error(int rc)
 /* ---------------------------------------------------------------- attributes
  */
 
-static struct timespec to_time(int64_t ns)
+static void copy_xattr(struct meta_reader *reader,
+                       const Gabion__GetXattrRequest *request,
+                       struct local_inode *inode)
 {
-    int64_t rest = ns % 1000000000;
-    int64_t seconds = ns / 1000000000;
+    char name[NAME_LENGTH_MAX + 1];
+    Gabion__GetXattrReply *reply = NULL;
 
-    return rest < 0 ? (struct timespec){ seconds - 1, rest + 1000000000 }
-                    : (struct timespec){ seconds, rest };
-}
-
-/* Copy an extended attribute. Errors: -EOPNOTSUPP and others: the target
- * rejects it */
-static int copy_xattr(struct meta_reader *reader,
-                      const Gabion__GetXattrRequest *listing,
-                      const ProtobufCBinaryData *name,
-                      int fd)
-{
-    Gabion__GetXattrRequest request = *listing;
-    char text[NAME_LENGTH_MAX + 1] = "";
-    Gabion__GetXattrReply *reply;
-    int rc;
-
-    if (name->len > NAME_LENGTH_MAX) {
-        return -EBADMSG;
+    (void)snprintf(name, sizeof name, "%.*s", (int)request->name.len,
+                   (const char *)request->name.data);
+    if (request->name.len > NAME_LENGTH_MAX ||
+        meta_read_xattr(reader, request, &reply) != 0) {
+        local_inode_note_failure(inode, name, -EBADMSG);
+        return;
     }
-    memcpy(text, name->data, name->len);
-    request.name = *name;
-    rc = meta_read_xattr(reader, &request, &reply);
-    if (rc != 0) {
-        return source_error(rc);
-    }
-    if (reply->error == 0 &&
-        fsetxattr(fd, text, reply->value.data, reply->value.len, 0) != 0) {
-        rc = -errno;
+    if (reply->error == 0) {
+        local_inode_set_xattr(inode, name, reply->value.data, reply->value.len);
     }
     gabion__get_xattr_reply__free_unpacked(reply, NULL);
-    return rc;
 }
 
-/* Copy all extended attributes that the target accepts. Returns the first
- * error. */
-static int copy_xattrs(const struct tree_copy *copy,
-                       struct meta_reader *reader,
-                       uint64_t ino,
-                       int fd)
+static void copy_xattrs(const struct tree_copy *copy,
+                        uint64_t ino,
+                        struct local_inode *inode)
 {
+    struct meta_reader *reader = shard_copies_reader(copy->shards, ino);
     Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
     Gabion__GetXattrReply *reply;
-    int rc;
 
     request.snapshot = copy->data.snapshot;
     request.ino = ino;
-    rc = meta_read_xattr(reader, &request, &reply);
-    if (rc != 0) {
-        return source_error(rc);
+    if (reader == NULL || meta_read_xattr(reader, &request, &reply) != 0) {
+        local_inode_note_failure(inode, "the xattrs", -EBADMSG);
+        return;
     }
     for (size_t i = 0; i < reply->n_name; i++) {
-        int one_rc = copy_xattr(reader, &request, &reply->name[i], fd);
-
-        rc = rc != 0 ? rc : one_rc;
+        request.name = reply->name[i];
+        copy_xattr(reader, &request, inode);
     }
     gabion__get_xattr_reply__free_unpacked(reply, NULL);
-    return rc;
 }
 
-/* Set owner, extended attributes, mode and times, in an order in which no step
- * undoes another. `fd` is the open file or directory, or -1 for other types.
- * Attributes that the target filesystem rejects are only counted. */
+/* `fd` and `name` are as in struct local_inode. Attributes that the target
+ * filesystem rejects are only counted. */
 static void set_attributes(struct tree_copy *copy,
-                           const struct place *place,
                            const Gabion__Attr *attr,
-                           int fd)
+                           int fd,
+                           const char *name)
 {
-    struct timespec times[2] = { to_time(attr->atime_ns),
-                                 to_time(attr->mtime_ns) };
-    struct meta_reader *reader = shard_copies_reader(copy->shards, attr->ino);
-    bool is_rejected =
-        geteuid() == 0 && fchownat(place->dir, place->name, attr->uid,
-                                   attr->gid, AT_SYMLINK_NOFOLLOW) != 0;
+    struct local_inode inode = { .fd = fd,
+                                 .name = name,
+                                 .mode = attr->mode,
+                                 .uid = attr->uid,
+                                 .gid = attr->gid,
+                                 .atime_ns = attr->atime_ns,
+                                 .mtime_ns = attr->mtime_ns };
 
-    if (fd >= 0 && attr->has_xattrs && reader != NULL &&
-        copy_xattrs(copy, reader, attr->ino, fd) != 0) {
-        is_rejected = true;
+    local_inode_begin(&inode);
+    if (attr->has_xattrs && *name == '\0') {
+        copy_xattrs(copy, attr->ino, &inode);
     }
-    if (!S_ISLNK(attr->mode) &&
-        fchmodat(place->dir, place->name, attr->mode & PERMISSIONS, 0) != 0) {
-        is_rejected = true;
-    }
-    if (utimensat(place->dir, place->name, times, AT_SYMLINK_NOFOLLOW) != 0) {
-        is_rejected = true;
-    }
-    copy->n_without_attrs += is_rejected;
+    (void)local_inode_finish(&inode, NULL);
+    copy->n_without_attrs += inode.is_incomplete;
 }
 
 /* --------------------------------------------------------------------- files
@@ -229,7 +199,7 @@ static int fill_file(struct tree_copy *copy,
         rc = -errno;
     }
     if (rc == 0) {
-        set_attributes(copy, place, attr, fd);
+        set_attributes(copy, attr, fd, "");
         copy->bytes += outcome.n_copied;
         copy->n_files++;
         rc = outcome.n_lost > 0
@@ -260,6 +230,21 @@ static int copy_file(struct tree_copy *copy,
     return rc;
 }
 
+/* An inode without contents. `target` is that of a symbolic link. */
+static int copy_special(struct tree_copy *copy,
+                        const struct place *place,
+                        const Gabion__Attr *attr,
+                        const char *target)
+{
+    int rc = local_inode_create(place->dir, place->name, attr->mode,
+                                (dev_t)attr->rdev, target);
+
+    if (rc == 0) {
+        set_attributes(copy, attr, place->dir, place->name);
+    }
+    return rc;
+}
+
 static int copy_symlink(struct tree_copy *copy,
                         const struct place *place,
                         const Gabion__Attr *attr)
@@ -283,25 +268,7 @@ static int copy_symlink(struct tree_copy *copy,
         memcpy(target, reply->target.data, reply->target.len);
     }
     gabion__read_link_reply__free_unpacked(reply, NULL);
-    if (rc == 0 && symlinkat(target, place->dir, place->name) != 0) {
-        rc = -errno;
-    }
-    if (rc == 0) {
-        set_attributes(copy, place, attr, -1);
-    }
-    return rc;
-}
-
-static int copy_special(struct tree_copy *copy,
-                        const struct place *place,
-                        const Gabion__Attr *attr)
-{
-    if (mknodat(place->dir, place->name, (attr->mode & S_IFMT) | 0600,
-                (dev_t)attr->rdev) != 0) {
-        return -errno;
-    }
-    set_attributes(copy, place, attr, -1);
-    return 0;
+    return rc != 0 ? rc : copy_special(copy, place, attr, target);
 }
 
 /* Create a hard link to an inode that was already copied. Errors: also -ENOENT
@@ -332,7 +299,7 @@ static int copy_leaf(struct tree_copy *copy,
     }
     rc = S_ISREG(attr->mode)   ? copy_file(copy, place, attr)
          : S_ISLNK(attr->mode) ? copy_symlink(copy, place, attr)
-                               : copy_special(copy, place, attr);
+                               : copy_special(copy, place, attr, NULL);
     if (rc == 0 && attr->nlink > 1 &&
         ino_paths_get(&copy->seen, attr->ino) == NULL) {
         rc = ino_paths_add(&copy->seen, attr->ino, place->path);
@@ -410,7 +377,7 @@ static int copy_entry(struct tree_copy *copy,
     int rc = get_attr(copy, entry, &attr, &reply);
 
     if (reply != NULL && reply->error == EXDEV) { /* not in the snapshot */
-        rc = mkdirat(place->dir, place->name, 0700) == 0 ? 0 : -errno;
+        rc = local_inode_create(place->dir, place->name, S_IFDIR, 0, NULL);
     } else if (rc == -ENOENT) {
         report_missing(copy, place->path,
                        shard_copies_reader(copy->shards, entry->ino) == NULL
@@ -513,21 +480,17 @@ static int copy_directory(struct tree_copy *copy,
         return 0;
     }
     rc = ino_paths_add(&copy->seen, attr->ino, place->path);
-    if (rc == 0 && mkdirat(place->dir, place->name, 0700) != 0) {
-        rc = -errno;
+    if (rc == 0) {
+        rc = local_inode_create(place->dir, place->name, S_IFDIR, 0, NULL);
     }
-    if (rc != 0) {
-        return rc;
-    }
-    fd = openat(place->dir, place->name,
-                O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    fd = rc != 0 ? rc : local_inode_open_directory(place->dir, place->name);
     if (fd < 0) {
-        return -errno;
+        return fd;
     }
     copy->n_directories++;
     rc = copy_names(copy, attr->ino, fd, place->path);
     if (rc == 0) { /* last, because new entries change its times */
-        set_attributes(copy, place, attr, fd);
+        set_attributes(copy, attr, fd, "");
     }
     (void)close(fd);
     return rc;
@@ -624,10 +587,9 @@ static int copy_all_lost(struct tree_copy *copy)
     if (!is_new && errno != EEXIST) {
         return -errno;
     }
-    dir = openat(copy->to, LOST_FOUND,
-                 O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    dir = local_inode_open_directory(copy->to, LOST_FOUND);
     if (dir < 0) {
-        return -errno;
+        return dir;
     }
     for (size_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
         if (copy->shards->shards[i].reader != NULL) {
@@ -660,15 +622,14 @@ static int copy_root(struct tree_copy *copy)
                              "directories");
         return 0;
     }
-    copy->times[0] = to_time(reply->attr->atime_ns);
-    copy->times[1] = to_time(reply->attr->mtime_ns);
+    copy->times[0] = timespec_of_ns(reply->attr->atime_ns);
+    copy->times[1] = timespec_of_ns(reply->attr->mtime_ns);
     rc = ino_paths_add(&copy->seen, top, "/");
     if (rc == 0) {
         rc = copy_names(copy, top, copy->to, "");
     }
     if (rc == 0) {
-        set_attributes(copy, &(struct place){ copy->to, ".", "/" }, reply->attr,
-                       copy->to);
+        set_attributes(copy, reply->attr, copy->to, "");
     }
     gabion__attr_reply__free_unpacked(reply, NULL);
     return rc;

@@ -20,12 +20,12 @@
 
 #include "common/acl.h"
 #include "common/fd_io.h"
+#include "common/local_inode.h"
+#include "common/object/policy.h"
 
+#include "client/annotation/portable.h"
 #include "transfer/apply/properties.h"
-#include "transfer/extract/local_attributes.h"
 #include "transfer/stream/stream_plan.h"
-
-#define OPEN_DIRECTORY (O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
 #define PROBLEMS_PRINTED_MAX 100u
 
@@ -119,9 +119,10 @@ static int enter(struct local_target *local, uint32_t index)
     if (fd < 0) {
         return fd;
     }
-    fd = openat(fd, name_of(local, index)->text[STREAM_GOAL], OPEN_DIRECTORY);
+    fd = local_inode_open_directory(fd,
+                                    name_of(local, index)->text[STREAM_GOAL]);
     if (fd < 0) {
-        return -errno;
+        return fd;
     }
     (void)close_node(&local->directory);
     local->directory = (struct open_node){ index, fd };
@@ -129,20 +130,6 @@ static int enter(struct local_target *local, uint32_t index)
 }
 
 /* ------------------------------------------------------------------- names */
-
-static int make_inode(int dir, const char *name, const struct stream_node *node)
-{
-    int rc;
-
-    if (S_ISDIR(node->type)) {
-        rc = mkdirat(dir, name, 0700);
-    } else if (S_ISLNK(node->type)) {
-        rc = symlinkat(node->target, dir, name);
-    } else {
-        rc = mknodat(dir, name, node->type | 0600, node->rdev);
-    }
-    return rc == 0 ? 0 : -errno;
-}
 
 static int make_links(struct local_target *local, uint32_t index, int dir)
 {
@@ -169,7 +156,9 @@ static int create_node(struct local_target *local, uint32_t index)
     const struct stream_node *node = &local->plan->nodes[index];
     const struct stream_name *name = name_of(local, index);
     int dir = enter(local, name->parent[STREAM_GOAL]);
-    int rc = dir < 0 ? dir : make_inode(dir, name->text[STREAM_GOAL], node);
+    int rc = dir < 0 ? dir
+                     : local_inode_create(dir, name->text[STREAM_GOAL],
+                                          node->type, node->rdev, node->target);
 
     if ((rc == -EPERM || rc == -EOPNOTSUPP) && !S_ISREG(node->type) &&
         !S_ISDIR(node->type) && !local->is_file) {
@@ -197,9 +186,9 @@ static int prepare_root(struct local_target *local)
         if (mkdtemp(local->temporary) == NULL) {
             return -errno;
         }
-        local->root = open(local->temporary, OPEN_DIRECTORY);
+        local->root = local_inode_open_directory(AT_FDCWD, local->temporary);
         if (local->root < 0) {
-            return -errno;
+            return local->root;
         }
     } else if (fchown(local->root, geteuid(), (gid_t)-1) != 0 ||
                fchmod(local->root, 0700) != 0) {
@@ -240,19 +229,76 @@ static int create_nodes(struct local_target *local)
 
 /* ---------------------------------------------------------------- contents */
 
+static int read_file(void *context, uint64_t offset, void *data, size_t size)
+{
+    const struct local_inode *inode = context;
+
+    return fd_pread_all(inode->fd, data, size, offset) == (ssize_t)size ? 0
+                                                                        : -EIO;
+}
+
+/* Keep S3 metadata as a copy from a mount does. */
+static void set_annotation(struct local_inode *inode,
+                           const struct stream_inode *wanted)
+{
+    const struct portable_inode original = {
+        .bytes.content_version = STREAM_CONTENT_VERSION,
+        .size = wanted->size,
+        .is_directory = S_ISDIR(inode->mode),
+        .is_encrypted = policy_is_encrypted(wanted->policy),
+        .annotation = wanted->annotation,
+    };
+    ProtobufCBinaryData value;
+    int rc = portable_export(&original, read_file, inode, &value);
+
+    if (rc == 0) {
+        local_inode_set_xattr(inode, PORTABLE_XATTR, value.data, value.len);
+        free(value.data);
+    } else if (rc != -ENODATA) {
+        local_inode_note_failure(inode, PORTABLE_XATTR, rc);
+    }
+}
+
+static void set_xattrs(struct local_inode *inode,
+                       const struct stream_inode *wanted)
+{
+    if (*inode->name == '\0' && wanted->annotation.len > 0) {
+        set_annotation(inode, wanted);
+    }
+    for (size_t i = 0; i < wanted->n_xattrs; i++) {
+        const struct stream_xattr *xattr = &wanted->xattrs[i];
+        char name[XATTR_NAME_MAX + 1];
+
+        (void)snprintf(name, sizeof name, "%.*s", (int)xattr->name.len,
+                       (const char *)xattr->name.data);
+        local_inode_set_xattr(inode, name, xattr->value.data, xattr->value.len);
+    }
+}
+
 static void set_attributes(struct local_target *local,
                            uint32_t index,
                            int fd,
                            const char *name)
 {
-    const struct local_inode inode = { fd, name,
-                                       local->plan->nodes[index].type };
     struct local_node *node = &local->nodes[index];
+    const struct stream_inode *wanted = &node->properties.inode;
+    struct local_inode inode = {
+        .fd = fd,
+        .name = name,
+        .mode = local->plan->nodes[index].type | wanted->mode,
+        .uid = wanted->uid,
+        .gid = wanted->gid,
+        .atime_ns = wanted->mtime_ns,
+        .mtime_ns = wanted->mtime_ns,
+    };
     struct errmsg why;
 
-    if (node->has_properties && !node->is_left_out &&
-        local_attributes_set(&inode, &node->properties.inode, &why) != 0) {
-        note_problem(local, index, why.text);
+    if (node->has_properties && !node->is_left_out) {
+        local_inode_begin(&inode);
+        set_xattrs(&inode, wanted);
+        if (local_inode_finish(&inode, &why) != 0) {
+            note_problem(local, index, why.text);
+        }
     }
     properties_clear(&node->properties);
 }
@@ -448,13 +494,13 @@ static int fill_root(struct local_target *local, struct extraction *extraction)
 static bool is_empty(int parent, const char *name)
 {
     bool is_top = strcmp(name, ".") == 0;
-    int fd = openat(parent, name, OPEN_DIRECTORY);
+    int fd = local_inode_open_directory(parent, name);
     DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
     const struct dirent *entry;
     bool has_ended;
 
     if (dir == NULL) {
-        return !is_top && errno == EACCES;
+        return !is_top && fd == -EACCES;
     }
     do {
         entry = readdir(dir); // NOLINT(concurrency-mt-unsafe): a private stream
@@ -470,11 +516,11 @@ static bool is_empty(int parent, const char *name)
 
 static int open_existing(struct local_target *local)
 {
-    local->root = open(local->path, OPEN_DIRECTORY);
-    if (local->root < 0 && errno != ENOTDIR && errno != ELOOP) {
-        return errno == ENOENT && *local->path != '\0'
+    local->root = local_inode_open_directory(AT_FDCWD, local->path);
+    if (local->root < 0 && local->root != -ENOTDIR && local->root != -ELOOP) {
+        return local->root == -ENOENT && *local->path != '\0'
                    ? 0
-                   : check(local, 0, -errno);
+                   : check(local, 0, local->root);
     }
     return local->root < 0 || local->is_file || !is_empty(local->root, ".")
                ? extract_refuse_existing(local->path, local->msg)

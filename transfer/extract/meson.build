@@ -1,7 +1,6 @@
 transfer_sources += files(
   'cluster_target.c',
   'extract.c',
-  'local_attributes.c',
   'local_target.c',
   'merged_tree.c',
 )

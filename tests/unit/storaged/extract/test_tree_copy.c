@@ -1,5 +1,6 @@
 /* What `gabion extract` makes of files that are not whole, of targets that do
  * not take everything, and of paths that are not there. */
+#include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -31,6 +32,7 @@ int __real_fchownat(int dir, const char *name, uid_t uid, gid_t gid, int flags);
 
 int __wrap_fchownat(int dir, const char *name, uid_t uid, gid_t gid, int flags)
 {
+    errno = EPERM;
     return refuses_owners ? -1 : __real_fchownat(dir, name, uid, gid, flags);
 }
 
@@ -177,6 +179,26 @@ START_TEST(file_is_copied_to_a_target_without_owners)
 }
 END_TEST
 
+START_TEST(set_id_bits_are_restored_only_with_the_owner)
+{
+    Gabion__SetAttr set = GABION__SET_ATTR__INIT;
+    struct stat status;
+
+    set.ino = meta_fixture_file(&fixture, META_ROOT_INO, "program");
+    set.valid = 7; /* mode, uid and gid */
+    set.mode = 06755;
+    set.uid = geteuid();
+    set.gid = getegid();
+    ck_assert_int_eq(
+        meta_fixture_run(&fixture, GABION__OP__BODY_SET_ATTR, &set)->error, 0);
+    refuses_owners = _i == 1;
+    run();
+    ck_assert_int_eq(fstatat(copy.to, "program", &status, 0), 0);
+    ck_assert_uint_eq(status.st_mode & ALLPERMS, refuses_owners ? 0755 : 06755);
+    take_away("program");
+}
+END_TEST
+
 START_TEST(a_snapshot_is_copied_as_it_was)
 {
     meta_fixture_migrate(&fixture, FEATURE_LEVEL_HISTORY);
@@ -208,6 +230,8 @@ int main(void)
     tcase_add_test(tcase, what_is_left_of_a_file_never_bears_its_name);
     tcase_add_test(tcase, long_and_odd_paths_are_told_whole);
     tcase_add_test(tcase, file_is_copied_to_a_target_without_owners);
+    tcase_add_loop_test(tcase, set_id_bits_are_restored_only_with_the_owner, 0,
+                        2);
     tcase_add_test(tcase, a_snapshot_is_copied_as_it_was);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

@@ -1,0 +1,128 @@
+#include "common/local_inode.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "common/acl.h"
+#include "common/timespec.h"
+
+int local_inode_create(int dir,
+                       const char *name,
+                       mode_t mode,
+                       dev_t rdev,
+                       const char *target)
+{
+    int rc;
+
+    if (S_ISDIR(mode)) {
+        rc = mkdirat(dir, name, 0700);
+    } else if (S_ISLNK(mode)) {
+        rc = symlinkat(target, dir, name);
+    } else {
+        rc = mknodat(dir, name, (mode & S_IFMT) | 0600, rdev);
+    }
+    return rc == 0 ? 0 : -errno;
+}
+
+int local_inode_open_directory(int dir, const char *name)
+{
+    int fd = openat(dir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+
+    return fd >= 0 ? fd : -errno;
+}
+
+void local_inode_note_failure(struct local_inode *inode,
+                              const char *what,
+                              int rc)
+{
+    inode->is_incomplete = true;
+    if (strcmp(what, ACL_XATTR_ACCESS) == 0) {
+        inode->mode &= ~(mode_t)S_IRWXG; /* the mask, not the group's rights */
+    }
+    if (inode->rc == 0 && (rc != -EPERM || geteuid() == 0)) {
+        inode->rc = rc;
+        errmsg_set(&inode->why, "cannot set %s: %s", what,
+                   strerrordesc_np(-rc));
+    }
+}
+
+/* The owner is first, because chown(2) clears set-user-ID and capabilities. */
+void local_inode_begin(struct local_inode *inode)
+{
+    if (fchownat(inode->fd, inode->name, inode->uid, inode->gid,
+                 AT_EMPTY_PATH | AT_SYMLINK_NOFOLLOW) != 0) {
+        local_inode_note_failure(inode, "the owner", -errno);
+        inode->is_incomplete = geteuid() == 0;
+        inode->mode &= ~(mode_t)(S_ISUID | S_ISGID);
+    }
+}
+
+static void set_xattr(struct local_inode *inode,
+                      const char *name,
+                      const void *value,
+                      size_t size)
+{
+    char path[NAME_MAX + 32];
+
+    (void)snprintf(path, sizeof path, "/proc/self/fd/%d/%s", inode->fd,
+                   inode->name);
+    if ((*inode->name == '\0' ? fsetxattr(inode->fd, name, value, size, 0)
+                              : lsetxattr(path, name, value, size, 0)) != 0) {
+        local_inode_note_failure(inode, name, -errno);
+    }
+}
+
+/* The access ACL is last, because it may remove the right to set the others. */
+void local_inode_set_xattr(struct local_inode *inode,
+                           const char *name,
+                           const void *value,
+                           size_t size)
+{
+    if (strcmp(name, ACL_XATTR_ACCESS) != 0 || size == 0) {
+        set_xattr(inode, name, value, size);
+        return;
+    }
+    free(inode->acl);
+    inode->acl = malloc(size);
+    inode->acl_size = size;
+    if (inode->acl != NULL) {
+        memcpy(inode->acl, value, size);
+    } else {
+        local_inode_note_failure(inode, name, -ENOMEM);
+    }
+}
+
+int local_inode_finish(struct local_inode *inode, struct errmsg *msg)
+{
+    const struct timespec times[] = { timespec_of_ns(inode->atime_ns),
+                                      timespec_of_ns(inode->mtime_ns) };
+    bool is_open = *inode->name == '\0';
+
+    if (inode->acl != NULL) {
+        set_xattr(inode, ACL_XATTR_ACCESS, inode->acl, inode->acl_size);
+        free(inode->acl);
+        inode->acl = NULL;
+    }
+    if (!S_ISLNK(inode->mode) &&
+        (is_open ? fchmod(inode->fd, inode->mode & ALLPERMS)
+                 : fchmodat(inode->fd, inode->name, inode->mode & ALLPERMS,
+                            AT_SYMLINK_NOFOLLOW)) != 0) {
+        local_inode_note_failure(inode, "the mode", -errno);
+    }
+    if ((is_open ? futimens(inode->fd, times)
+                 : utimensat(inode->fd, inode->name, times,
+                             AT_SYMLINK_NOFOLLOW)) != 0) {
+        local_inode_note_failure(inode, "the time", -errno);
+    }
+    if (inode->rc != 0) {
+        errmsg_set(msg, "%s", inode->why.text);
+    }
+    return inode->rc;
+}
