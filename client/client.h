@@ -1,6 +1,5 @@
 /* The components of a client: cluster connection, session, caches and file
- * layer. Only the library sees them, and transfer/apply/, which submits its own
- * ops. */
+ * layer. Only the library sees them. */
 #pragma once
 
 #include <stdbool.h>

@@ -32,6 +32,7 @@ subdir('lock')
 subdir('quota')
 subdir('whole')
 subdir('snapshot')
+subdir('bulk')
 
 client_lib = static_library('client', client_sources, dependencies: cluster)
 client = declare_dependency(link_with: client_lib, dependencies: cluster)

@@ -11,7 +11,7 @@ bad=0
 # gabion-transfer has the command line of gabion.
 shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc,rpc/path} proto
     cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot})
-library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock,quota} client client/{whole,snapshot})
+library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock,quota} client client/{whole,snapshot,bulk})
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)
 node=(storaged/{sql,state,access,block/segment,block,block/service}
@@ -66,6 +66,15 @@ complain "$(sources | grep -vE '^(tests|packaging)/' | xargs dirname | sort -u |
         "${gateway[@]}" "${node[@]}" "${tool[@]}" "${transfer[@]}" | tr + '\n')" || true)" \
     "add this folder to the order in $0"
 forbid '^client/(data|file)/' '(proto|cluster)/' 'the file layer knows no messages'
+
+# The public headers of the client library include no private one.
+public='client/(fs|fs_whole|annotation/[a-z]+|cluster/(client_config|client_load|mount_source)'
+public+='|snapshot/snapshot_find|bulk/(bulk|bulk_change|bulk_data|changes|gather|inspect|op_queue|tree))\.h'
+complain "$(sources | grep -E "^(gateway/|transfer/|$public)" |
+    xargs grep -HnE '^ *# *include *"client/' | grep -vE "\"$public\"" || true)" \
+    'this header is private to the client library'
+complain "$(grep -rnwE 'Gabion__Op|GABION__OP__[A-Z_]+' transfer || true)" \
+    'use client/bulk/bulk_change.h instead of raw ops'
 
 home 'grpc' '^(common/rpc/|tests/)'
 home '(jerasure|gf_complete|reed_sol|galois)' '^common/object/ec\.c'

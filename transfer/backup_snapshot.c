@@ -33,16 +33,10 @@ static int check_no_token(const struct command_run *run,
                           uint64_t number,
                           uint64_t directory)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
-    Gabion__GetXattrReply *reply;
-    int rc;
+    int rc =
+        bulk_get_xattr(run->meta, number, directory, STREAM_TOKEN_XATTR, NULL);
 
-    query.ino = directory;
-    query.snapshot = number;
-    query.name = wire_text(STREAM_TOKEN_XATTR);
-    rc = meta_client_get_xattr(run->meta, &query, &reply);
     if (rc == 0) {
-        gabion__get_xattr_reply__free_unpacked(reply, NULL);
         return -EINPROGRESS;
     }
     return rc == -ENODATA || rc == -ENOENT || rc == -EXDEV ? 0 : rc;

@@ -18,10 +18,10 @@
 #include "ctl/util/json.h"
 #include "proto/wire.h"
 
-#include "client/client.h"
-#include "client/cluster/map_watch.h"
+#include "client/bulk/bulk.h"
 #include "client/fs_whole.h"
 #include "client/snapshot/snapshot_find.h"
+#include "transfer/apply/properties.h"
 #include "transfer/apply/succession.h"
 #include "transfer/command.h"
 #include "transfer/convert/convert.h"
@@ -40,10 +40,11 @@ static int look_up(const struct conversion *work,
                    Gabion__Attr *ret_attr)
 {
     struct snapshot_inode inode = { .attr.ino = parent };
-    int rc = snapshot_find_child(work->client->meta, wire_text(name), &inode);
+    int rc =
+        snapshot_find_child(bulk_meta(work->client), wire_text(name), &inode);
 
     if (rc == 0 && inode.attr.data_version == 0) {
-        rc = snapshot_find_attr(work->client->meta, &inode);
+        rc = snapshot_find_attr(bulk_meta(work->client), &inode);
     }
     *ret_attr = rc == 0 ? inode.attr : (Gabion__Attr){ .ino = 0 };
     return rc == -ENOENT ? 0 : rc;
@@ -56,7 +57,7 @@ static int read_state(struct conversion *work)
 
     cluster_map_unref(work->call.map);
     fs_whole_refresh_map(work->client);
-    work->call.map = map_watch_newest(work->client->watch);
+    work->call.map = fs_whole_map(work->client);
     rc = tree_path_resolve(work->call.rpc, work->call.map,
                            work->call.operands[0], &work->directory, work->msg);
     if (rc != 0) {
@@ -68,9 +69,9 @@ static int read_state(struct conversion *work)
                    CONVERT_PREFIX "%08" PRIx32, hash);
     (void)snprintf(work->draft.name, sizeof work->draft.name,
                    CONVERT_PREFIX "%08" PRIx32 ".part", hash);
-    rc = meta_client_get_attr(work->client->meta, work->directory.ino,
-                              &work->attr);
-    if (rc != 0 || work->attr.ino == FILESYSTEM_ROOT) {
+    rc = bulk_get_attr(bulk_meta(work->client), work->directory.ino,
+                       &work->attr);
+    if (rc != 0 || work->attr.ino == CLUSTER_ROOT_INO) {
         return rc;
     }
     rc = look_up(work, work->attr.parent, work->twin.name, &work->twin.attr);
@@ -81,7 +82,7 @@ static int read_state(struct conversion *work)
 
 static bool is_converted(const struct conversion *work)
 {
-    return work->attr.ino == FILESYSTEM_ROOT ||
+    return work->attr.ino == CLUSTER_ROOT_INO ||
            ino_realm(work->attr.ino) != ino_realm(work->attr.parent);
 }
 
@@ -174,10 +175,10 @@ static int copy_tree(const struct command_run *run, struct conversion *work)
         rc = diff_init(&diff, run->meta, roots, run->progress);
     }
     if (rc == 0) {
-        meta_client_end_undo(work->client->meta);
+        bulk_set_undo(work->client, false);
         rc = is_committed(work) ? find_copies(work, &diff)
                                 : apply_diff(&config, &unused);
-        meta_client_set_undo(work->client->meta);
+        bulk_set_undo(work->client, true);
     }
     progress_clear(run->progress);
     if (rc == 0) {
@@ -356,8 +357,8 @@ int command_convert(const struct command_run *run)
     rc = command_connect(run, false, &work.client);
     if (rc == 0) {
         /* All but the copy must work on a full cluster. */
-        meta_client_set_undo(work.client->meta);
-        rc = fs_whole_lock(work.client, FILESYSTEM_ROOT, MUTEX_SLOT, true,
+        bulk_set_undo(work.client, true);
+        rc = fs_whole_lock(work.client, CLUSTER_ROOT_INO, MUTEX_SLOT, true,
                            &mutex);
         errmsg_set(run->msg, "%s",
                    rc == -ETIMEDOUT ? "another conversion is running" : "");

@@ -11,7 +11,7 @@
 #include "common/log.h"
 #include "ctl/util/newest_map.h"
 
-#include "client/cluster/map_watch.h"
+#include "client/bulk/bulk.h"
 #include "transfer/command.h"
 
 typedef int command_fn(const struct command_run *run);
@@ -60,34 +60,23 @@ static command_fn *find_command(const struct tree_call *call)
     return NULL;
 }
 
-static int follow_map(void *meta, struct cluster_map *newer)
-{
-    return meta_client_set_map(meta, newer);
-}
-
 static int run_with_map(command_fn *command,
                         struct command_run *run,
                         struct cluster_map *map)
 {
-    const struct meta_client_config config = { .rpc = run->cluster.rpc,
-                                               .map = map,
-                                               .timeout_ms = COMMAND_TIMEOUT_MS,
-                                               .is_interrupted =
-                                                   is_interrupted };
-    struct map_watch *watch = NULL;
-    int rc = meta_client_new(&config, &run->meta);
+    struct bulk_reader reader = { .rpc = run->cluster.rpc,
+                                  .identity = run->call->identity,
+                                  .timeout_ms = COMMAND_TIMEOUT_MS,
+                                  .is_interrupted = is_interrupted };
+    int rc = bulk_reader_open(&reader, map);
 
     run->cluster.map = map;
-    if (rc == 0) {
-        rc = map_watch_new(config.rpc, map, run->call->identity, follow_map,
-                           run->meta, &watch);
-    }
+    run->meta = reader.meta;
     if (rc == 0) {
         catch_signals();
         rc = command(run);
     }
-    map_watch_free(watch);
-    meta_client_free(run->meta);
+    bulk_reader_close(&reader);
     return rc;
 }
 

@@ -161,7 +161,7 @@ static int remove_if_unused(struct mirror_work *work, uint32_t *ret_policy)
         site_is_volume(&work->target) || has_history(work)) {
         return 0;
     }
-    rc = meta_client_get_attr(work->run->meta, ino, &attr);
+    rc = bulk_get_attr(work->run->meta, ino, &attr);
     if (rc != 0 || attr.size > 0) {
         return rc;
     }
@@ -177,7 +177,7 @@ static int set_policy(struct mirror_work *work, uint32_t policy)
     if (rc == 0) {
         rc = properties_set_attr(&queue, work->directory.ino,
                                  &(struct stream_inode){ .policy = policy },
-                                 PROPERTIES_SET_POLICY);
+                                 BULK_SET_POLICY);
     }
     rc = op_queue_finish(&queue, rc);
     site_disconnect(&work->target);
@@ -246,7 +246,7 @@ static int prepare_target(struct mirror_work *work)
                mirror_plan_hold(&work->source, &work->target).name) == 0) {
         return 0;
     }
-    rc = meta_client_get_attr(work->run->meta, work->directory.ino, &attr);
+    rc = bulk_get_attr(work->run->meta, work->directory.ino, &attr);
     if (rc == 0 && attr.size > 0) {
         errmsg_set(
             work->run->msg,

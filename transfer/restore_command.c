@@ -8,7 +8,7 @@
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 
-#include "client/client.h"
+#include "client/bulk/bulk.h"
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/apply.h"
 #include "transfer/apply/quota_check.h"
@@ -214,7 +214,7 @@ static int restore(struct restoration *work)
         rc = rc != 0 ? rc : read_hold_add(&hold, work->before->number);
     }
     if (rc == 0 && work->is_rollback) {
-        meta_client_set_undo(client->meta);
+        bulk_set_undo(client, true);
     }
     if (rc == 0) {
         rc = compare_and_apply(work, client);
@@ -296,7 +296,7 @@ int command_rollback(const struct command_run *run)
     work.target = work.version.live;
     if (property_rule(PROPERTY_MIRROR, PROPERTY_AT_ROLLBACK) ==
             PROPERTY_RULE_REFUSE &&
-        meta_client_is_mirrored(run->meta, work.target.directory)) {
+        bulk_is_mirrored(run->meta, work.target.directory)) {
         errmsg_set(run->msg,
                    "%s is in a read-only mirror: see gabion mirror promote",
                    work.target.path);

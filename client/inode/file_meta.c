@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
+#include "cluster/meta/object_info.h"
 #include "common/crypto/inline_cipher.h"
 
 #include "client/data/read_cache.h"
@@ -52,18 +53,6 @@ static int pack(struct file_meta *base, uint64_t ino, uint64_t end)
 
 /* ------------------------------------------------------------------ layouts */
 
-static struct object_info decode_object(const Gabion__ObjectInfo *from)
-{
-    struct object_info object = { .size = from->size,
-                                  .k = from->k,
-                                  .m = from->m,
-                                  .unit = from->unit,
-                                  .missing = from->missing };
-
-    object_id_decode(from->id.data, &object.id);
-    return object;
-}
-
 /* Add an extent of a validated reply to the map, decrypting inline data.
  * `sources` has a reference to each object that has been used so far. */
 static int add_extent(struct key_ring *keys,
@@ -85,7 +74,7 @@ static int add_extent(struct key_ring *keys,
     } else {
         struct source **shared = &sources[from->object - 1];
         const struct object_info object =
-            decode_object(reply->object[from->object - 1]);
+            object_info_decode(reply->object[from->object - 1]);
 
         *shared = *shared != NULL ? *shared : source_new_object(&object);
         to.source = source_ref(*shared);
@@ -107,7 +96,7 @@ void file_meta_prefetch(struct file_store *files,
 
         if (extent->object != 0 && extent->offset < READ_CHUNK_MAX) {
             struct object_info object =
-                decode_object(layout->object[extent->object - 1]);
+                object_info_decode(layout->object[extent->object - 1]);
 
             object.may_be_deleted = true;
             file_store_guess(files, &object, extent->object_offset);

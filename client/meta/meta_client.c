@@ -40,21 +40,6 @@ static void note_mirrored(struct meta_client *client,
     }
 }
 
-void meta_client_act_as_mirror(struct meta_client *client)
-{
-    client->is_mirror = true;
-}
-
-void meta_client_set_undo(struct meta_client *client)
-{
-    client->is_undo = true;
-}
-
-void meta_client_end_undo(struct meta_client *client)
-{
-    client->is_undo = false;
-}
-
 bool meta_client_is_mirrored(const struct meta_client *client, uint64_t ino)
 {
     return !client->is_mirror && ino_realm(ino) <= MAP_CLIENTS_MAX &&

@@ -53,13 +53,6 @@ void meta_client_free(struct meta_client *client);
 MUST_CHECK int meta_client_set_map(struct meta_client *client,
                                    const struct cluster_map *map);
 
-/* Submit all ops with SubmitRequest.is_undo. */
-void meta_client_set_undo(struct meta_client *client);
-void meta_client_end_undo(struct meta_client *client);
-
-/* Submit all ops as those of a mirror (SubmitRequest.is_of_mirror). */
-void meta_client_act_as_mirror(struct meta_client *client);
-
 /* Whether the shards refuse this client's changes of the inode, because it
  * belongs to a mirror. */
 bool meta_client_is_mirrored(const struct meta_client *client, uint64_t ino);

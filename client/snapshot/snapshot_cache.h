@@ -8,6 +8,7 @@
 
 #include "common/hash_table.h"
 
+#include "client/meta/meta_client.h"
 #include "client/snapshot/snapshot_find.h"
 
 /* All members are private. */

@@ -9,6 +9,8 @@
 #include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
+#include "client/meta/meta_client.h"
+
 /* A depth that no valid tree reaches. */
 #define DEPTH_MAX 1000000u
 

@@ -2,9 +2,11 @@
  * Errors: those of meta_client.h; -ESTALE the snapshot has been deleted */
 #pragma once
 
+#include "common/err.h"
+#include "proto/metadata.pb-c.h"
 #include "proto/snapshot.pb-c.h"
 
-#include "client/meta/meta_client.h"
+struct meta_client;
 
 /* An inode in a snapshot. */
 struct snapshot_inode {

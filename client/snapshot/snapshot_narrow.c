@@ -12,6 +12,8 @@
 #include "common/array.h"
 #include "common/mix64.h"
 
+#include "client/meta/meta_client.h"
+
 #define FEW_SNAPSHOTS 16u /* are not worth a search */
 
 /* The places of a directory that does not exist, and in a deleted snapshot. */

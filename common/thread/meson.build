@@ -2,6 +2,7 @@ common_sources += files(
   'backoff.c',
   'cpu_load.c',
   'job_local.c',
+  'parallel.c',
   'process.c',
   'shared_worker.c',
   'thread_pool.c',

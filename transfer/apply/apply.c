@@ -7,10 +7,11 @@
 
 #include "cluster/meta/ino.h"
 #include "common/array.h"
+#include "common/object/policy.h"
 #include "common/terminal/path_print.h"
+#include "common/thread/parallel.h"
 
 #include "transfer/apply/apply_impl.h"
-#include "transfer/diff/parallel.h"
 
 /* diff_inode.copy, from the planning of its creation until that happens. */
 #define COPY_PLANNED UINT64_MAX
@@ -43,9 +44,8 @@ struct protections apply_protections(const struct apply *apply,
                   : at,
         .present = present,
         .is_same_inode = present != NULL && present->attr->ino == ino,
-        .default_policy =
-            policies_encrypt(&apply->config->client->policies, 0) &
-            ~POLICY_ENCRYPTED,
+        .default_policy = fs_whole_encrypted_policy(apply->config->client, 0) &
+                          ~POLICY_ENCRYPTED,
     };
 }
 

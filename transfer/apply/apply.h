@@ -56,6 +56,6 @@ struct apply_totals {
 /* A change that a shard refuses, because a file is retained or another client
  * has interfered, is a *problem*. It is printed, and the work continues.
  * Errors: -EXDEV a rollback has changed nothing, and needs diff_keep_nothing();
- * -ESTALE a snapshot has been deleted; those of session_submit() */
+ * -ESTALE a snapshot has been deleted; those of op_queue.h */
 MUST_CHECK int apply_diff(const struct apply_config *config,
                           struct apply_totals *ret_totals);

@@ -6,8 +6,8 @@
 #include "cluster/meta/ino.h"
 
 #include "client/annotation/portable.h"
+#include "client/bulk/bulk.h"
 #include "client/snapshot/snapshot_find.h"
-#include "client/whole/whole_impl.h"
 #include "transfer/apply/apply_impl.h"
 
 #define PUBLISHED_CONTENT_VERSION 1u
@@ -21,7 +21,7 @@ struct draft {
     const struct tree_name *name;      /* borrowed: its first one */
     const struct diff_inode *occupant; /* borrowed; may be NULL */
     struct apply_file file;
-    struct inode *hold; /* open, so that the shard keeps the draft */
+    struct bulk_draft hold;
     struct properties wanted;
 };
 
@@ -30,9 +30,9 @@ struct batch {
     struct op_queue *names;   /* borrowed: reports problems, and continues */
     struct op_queue contents; /* stops at any error */
     struct inspection goal;
-    struct inspection parents;       /* live */
-    struct inspection occupants;     /* live; in place of none, the parent */
-    struct properties_reader reader; /* of the goal */
+    struct inspection parents;    /* live */
+    struct inspection occupants;  /* live; in place of none, the parent */
+    struct inspect_reader reader; /* of the goal */
     struct draft drafts[PARALLEL_CHUNK_MAX];
 };
 
@@ -89,29 +89,22 @@ static int read_properties(struct batch *batch, size_t i)
 
 static int create(struct batch *batch, size_t i)
 {
-    Gabion__CreateDraft body = GABION__CREATE_DRAFT__INIT;
-    Gabion__Op op = session_op(&body.base);
-    struct client *client = batch->contents.client;
     struct draft *draft = &batch->drafts[i];
     const struct stream_inode *wanted = &draft->wanted.inode;
     uint64_t parent = batch->parents.inos[i];
     int rc = read_properties(batch, i);
 
     if (rc == 0) {
-        rc = whole_new_ino(client, parent, ino_slot(parent), &body.ino);
+        rc = bulk_draft_create(&batch->contents, parent, wanted->policy,
+                               &draft->hold);
     }
     if (rc == 0) {
-        rc = inode_hold(client->inodes, body.ino, NULL, &draft->hold);
-    }
-    if (rc == 0) {
-        body.policy = wanted->policy;
-        draft->file = (struct apply_file){ body.ino, body.policy };
-        draft->inode->copy = body.ino;
-        rc = op_queue_add(&batch->contents, body.ino, &op);
+        draft->file = (struct apply_file){ draft->hold.ino, wanted->policy };
+        draft->inode->copy = draft->hold.ino;
     }
     for (size_t j = 0; rc == 0 && j < wanted->n_xattrs; j++) {
-        rc =
-            properties_set_xattr(&batch->contents, body.ino, wanted->xattrs[j]);
+        rc = bulk_set_xattr(&batch->contents, draft->hold.ino,
+                            wanted->xattrs[j].name, wanted->xattrs[j].value);
     }
     return rc;
 }
@@ -134,11 +127,10 @@ static int fill(struct batch *batch, size_t first, size_t end)
  * diff, so they get back their times here. */
 static int relink(const struct batch *batch, const struct draft *draft)
 {
-    Gabion__Publish body = GABION__PUBLISH__INIT;
+    struct bulk_publication body = { 0 };
     const struct apply *apply = batch->apply;
     int rc = 0;
 
-    body.source = GABION__PUBLISH_SOURCE__PUBLISH_LINKED;
     body.ino = draft->file.ino;
     for (const struct tree_name *name = draft->name; rc == 0 && name != NULL;
          name = name->next) {
@@ -169,14 +161,13 @@ static int publish(const struct batch *batch, const struct draft *draft)
         .annotation = wanted->annotation
     };
     Gabion__FileProperties properties = GABION__FILE_PROPERTIES__INIT;
-    Gabion__Publish body = GABION__PUBLISH__INIT;
+    struct bulk_publication body = { 0 };
     int rc = portable_clone(&original, PUBLISHED_CONTENT_VERSION,
                             &properties.annotation);
 
     properties.mode = wanted->mode;
     properties.uid = wanted->uid;
     properties.gid = wanted->gid;
-    body.source = GABION__PUBLISH_SOURCE__PUBLISH_DRAFT;
     body.ino = draft->file.ino;
     body.properties = &properties;
     batch->names->subject = draft->name;
@@ -259,12 +250,10 @@ int apply_drafts(struct apply *apply,
     }
     rc = build(&batch);
     for (size_t i = 0; i < batch.goal.n; i++) {
-        if (batch.drafts[i].hold != NULL) {
-            inode_close(batch.drafts[i].hold);
-        }
+        bulk_draft_close(&batch.drafts[i].hold);
         properties_clear(&batch.drafts[i].wanted);
     }
-    properties_reader_close(&batch.reader);
+    inspect_reader_close(&batch.reader);
     inspect_clear(&batch.goal);
     inspect_clear(&batch.parents);
     inspect_clear(&batch.occupants);

@@ -6,15 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "cluster/meta/ino.h"
 #include "cluster/meta/name_order.h"
 #include "common/array.h"
 
+#include "client/bulk/bulk_data.h"
 #include "transfer/apply/apply_impl.h"
-
-#define COMPARE_SIZE ((size_t)1 << 20)
 
 /* A new file whose names all have the same occupant. */
 struct match {
@@ -59,59 +57,9 @@ static bool has_same_extents(const Gabion__GetLayoutReply *a,
     return true;
 }
 
-/* Compare the next piece in which either file has data, and advance `*offset`.
- * Errors: -ENXIO there is none; -EILSEQ it differs; those of file_read() */
-static int compare_piece(const struct apply_reading files[DIFF_SIDES],
-                         uint8_t *bytes,
-                         uint64_t *offset)
+static struct bulk_source source_of(const struct inspection *side, size_t i)
 {
-    uint64_t starts[DIFF_SIDES] = { 0 };
-    size_t lengths[DIFF_SIDES] = { 0 };
-    int rc = 0;
-
-    for (size_t side = 0; rc == 0 && side < DIFF_SIDES; side++) {
-        rc = file_seek(files[side].file, *offset, SEEK_DATA, &starts[side]);
-        if (rc == -ENXIO) {
-            starts[side] = UINT64_MAX;
-            rc = 0;
-        }
-    }
-    *offset = MIN(starts[0], starts[1]);
-    if (rc == 0 && *offset == UINT64_MAX) {
-        return -ENXIO;
-    }
-    for (size_t side = 0; rc == 0 && side < DIFF_SIDES; side++) {
-        rc = file_read(files[side].file, *offset, COMPARE_SIZE,
-                       bytes + side * COMPARE_SIZE, &lengths[side]);
-    }
-    *offset += lengths[0];
-    return rc == 0 && (lengths[0] != lengths[1] ||
-                       memcmp(bytes, bytes + COMPARE_SIZE, lengths[0]) != 0)
-               ? -EILSEQ
-               : rc;
-}
-
-/* A file that cannot be read counts as different. */
-static bool has_same_bytes(struct client *client,
-                           const struct inspection sides[DIFF_SIDES],
-                           size_t i)
-{
-    struct apply_reading files[DIFF_SIDES] = { 0 };
-    uint8_t *bytes = malloc(DIFF_SIDES * COMPARE_SIZE);
-    uint64_t offset = 0;
-    int rc = bytes != NULL ? 0 : -ENOMEM;
-
-    for (size_t side = 0; rc == 0 && side < DIFF_SIDES; side++) {
-        rc = apply_open(client, sides[side].snapshot, sides[side].inos[i],
-                        &files[side]);
-    }
-    while (rc == 0 && !meta_client_is_interrupted(client->meta)) {
-        rc = compare_piece(files, bytes, &offset);
-    }
-    apply_close(client, &files[DIFF_SOURCE]);
-    apply_close(client, &files[DIFF_GOAL]);
-    free(bytes);
-    return rc == -ENXIO;
+    return (struct bulk_source){ side->snapshot, side->inos[i] };
 }
 
 /* Another owner could keep access through an open descriptor, and a further
@@ -131,7 +79,8 @@ static bool is_identical(struct client *client,
            live->attr->uid == goal->attr->uid &&
            (has_same_extents(live->layout, goal->layout) ||
             (ino_realm(live->attr->ino) != ino_realm(goal->attr->ino) &&
-             has_same_bytes(client, sides, i)));
+             bulk_has_same_bytes(client, source_of(&sides[DIFF_SOURCE], i),
+                                 source_of(&sides[DIFF_GOAL], i))));
 }
 
 static void reuse(const struct match *match)

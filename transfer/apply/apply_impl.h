@@ -3,9 +3,8 @@
 
 #include <pthread.h>
 
-#include "client/client.h"
+#include "client/bulk/op_queue.h"
 #include "transfer/apply/apply.h"
-#include "transfer/apply/op_queue.h"
 #include "transfer/apply/protections.h"
 
 /* Files with at most this many extents are cloned together. */
@@ -72,7 +71,7 @@ void apply_count_data(struct apply *apply,
  * replaces `occupant`, which may be NULL. */
 MUST_CHECK int apply_publish(const struct apply *apply,
                              struct op_queue *queue,
-                             Gabion__Publish body,
+                             struct bulk_publication body,
                              const struct tree_name *name,
                              const struct diff_inode *occupant);
 
@@ -161,16 +160,3 @@ MUST_CHECK int apply_data(const struct apply *apply,
                           struct op_queue *queue,
                           Gabion__InodeInfo *goal,
                           struct apply_file target);
-
-/* A file in a snapshot that is open for reading. Zeroed at first, and closed
- * also after an error. */
-struct apply_reading {
-    uint64_t node;
-    struct file *file; /* counted */
-};
-
-MUST_CHECK int apply_open(struct client *client,
-                          uint64_t snapshot,
-                          uint64_t ino,
-                          struct apply_reading *reading);
-void apply_close(struct client *client, const struct apply_reading *reading);

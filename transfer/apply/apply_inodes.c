@@ -2,7 +2,7 @@
  * a new one may have inherited a policy and ACLs. */
 #include <errno.h>
 
-#include "client/whole/whole_impl.h"
+#include "client/bulk/bulk.h"
 #include "transfer/apply/apply_impl.h"
 #include "transfer/apply/properties.h"
 
@@ -12,7 +12,7 @@ struct chunk {
     const struct apply_step *steps; /* borrowed */
     struct inspection goal;
     struct inspection live;
-    struct properties_reader reader; /* of the goal */
+    struct inspect_reader reader; /* of the goal */
 };
 
 static bool is_created(const struct diff_inode *inode)
@@ -102,7 +102,7 @@ static int update(struct chunk *chunk,
     }
     if (wanted->policy != live->policy) {
         rc = properties_set_attr(chunk->queue, target.ino, wanted,
-                                 PROPERTIES_SET_POLICY);
+                                 BULK_SET_POLICY);
     }
     if (rc == 0 && S_ISREG(inode->type) && target.is_new) {
         rc =
@@ -158,7 +158,7 @@ int apply_inodes(struct apply *apply,
     for (size_t i = 0; rc == 0 && i < n; i++) {
         rc = steps[i].inode->is_rebuilt ? 0 : run_step(&chunk, i);
     }
-    properties_reader_close(&chunk.reader);
+    inspect_reader_close(&chunk.reader);
     inspect_clear(&chunk.live);
     inspect_clear(&chunk.goal);
     return rc;
@@ -178,7 +178,7 @@ static int note_retention(struct meta_client *meta,
         live->inos[i] = steps[i].inode->ino;
         live->names[i] = NULL;
         if (info->error != 0 || info->attr->ino != live->inos[i] ||
-            whole_is_partial(info)) {
+            inspect_is_partial(info)) {
             gabion__inode_info__free_unpacked(info, NULL);
             live->infos[i] = NULL;
         }

@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "client/whole/whole_impl.h"
+#include "client/bulk/bulk.h"
 #include "transfer/apply/apply_impl.h"
 
 int apply_leave(void *context, const void *subject, int rc)
@@ -92,7 +92,7 @@ static int adopt_chunk(struct apply *apply, struct diff_name **names, size_t n)
     }
     rc = inspect_all(apply->goal->meta, &live);
     for (size_t i = 0; rc == 0 && i < n; i++) {
-        if (live.infos[i]->error == 0 && whole_is_partial(live.infos[i])) {
+        if (live.infos[i]->error == 0 && inspect_is_partial(live.infos[i])) {
             live.inos[i] = live.infos[i]->attr->ino;
             live.names[i] = NULL;
             gabion__inode_info__free_unpacked(live.infos[i], NULL);

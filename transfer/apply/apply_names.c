@@ -9,20 +9,13 @@
 #include "common/terminal/path_print.h"
 #include "common/thread/lock_guard.h"
 #include "ctl/tree/volume.h"
-#include "proto/wire.h"
 
-#include "client/cluster/map_watch.h"
+#include "client/bulk/bulk.h"
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/apply_impl.h"
 
 PROPERTY_ASSERT(RETENTION, ROLLBACK, KEEP);
 PROPERTY_ASSERT(LEGAL_HOLD, ROLLBACK, KEEP);
-
-/* A name in the live tree. */
-struct place {
-    uint64_t parent;
-    const char *name; /* borrowed */
-};
 
 /* The entries of the map that received volumes leave to this cluster's clients.
  */
@@ -31,56 +24,24 @@ struct place {
 static int add_unlink(const struct apply *apply,
                       struct op_queue *queue,
                       const struct diff_inode *inode,
-                      struct place place)
+                      struct fs_name place)
 {
-    Gabion__Condition condition = GABION__CONDITION__INIT;
-    Gabion__Remove body = GABION__REMOVE__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    unsigned flags = S_ISDIR(inode->type) ? BULK_DIRECTORY : 0;
 
-    condition.kind = GABION__CONDITION_KIND__CONDITION_INODE;
-    condition.ino = inode->ino;
-    body.parent = place.parent;
-    body.name = wire_text(place.name);
-    body.directory = S_ISDIR(inode->type);
-    body.condition = &condition;
-    op.body_case = GABION__OP__BODY_REMOVE;
-    op.remove = &body;
     /* A version without an anchor has a locked copy in its bucket's history,
      * which is in another volume. */
-    op.manages_retention = apply->config->has_leftovers && inode->is_retained;
-    return op_queue_add(queue, place.parent, &op);
+    if (apply->config->has_leftovers && inode->is_retained) {
+        flags |= BULK_MANAGES_RETENTION;
+    }
+    return bulk_remove(queue, inode->ino, place, flags);
 }
 
 static int add_rename(struct op_queue *queue,
                       uint64_t ino,
-                      struct place from,
-                      struct place to)
+                      struct fs_name from,
+                      struct fs_name to)
 {
-    Gabion__Rename body = GABION__RENAME__INIT;
-    Gabion__Op op = GABION__OP__INIT;
-
-    body.ino = ino;
-    body.parent = from.parent;
-    body.name = wire_text(from.name);
-    body.new_parent = to.parent;
-    body.new_name = wire_text(to.name);
-    body.flags = RENAME_NOREPLACE;
-    op.body_case = GABION__OP__BODY_RENAME;
-    op.rename = &body;
-    return op_queue_add(queue, from.parent, &op);
-}
-
-static int add_link(struct op_queue *queue, uint64_t ino, struct place place)
-{
-    Gabion__Link body = GABION__LINK__INIT;
-    Gabion__Op op = GABION__OP__INIT;
-
-    body.ino = ino;
-    body.parent = place.parent;
-    body.name = wire_text(place.name);
-    op.body_case = GABION__OP__BODY_LINK;
-    op.link = &body;
-    return op_queue_add(queue, place.parent, &op);
+    return bulk_rename(queue, ino, from, to, RENAME_NOREPLACE);
 }
 
 /* A directory gets the slot of its original. The copy is thus spread over the
@@ -89,16 +50,18 @@ static int add_create_in(const struct apply *apply,
                          uint32_t realm,
                          struct op_queue *queue,
                          struct diff_inode *inode,
-                         struct place place)
+                         struct fs_name place)
 {
     struct snapshot_inode goal = { apply->goal->snapshot,
                                    { .ino = inode->ino } };
-    Gabion__Create body = GABION__CREATE__INIT;
-    Gabion__Op op = GABION__OP__INIT;
     char target[PATH_MAX + 1];
-    int rc = session_new_ino(
-        queue->client->session,
-        ino_slot(S_ISDIR(inode->type) ? inode->ino : place.parent), &body.ino);
+    struct bulk_new_inode copy = {
+        .type = inode->type,
+        .realm = realm,
+        .slot = ino_slot(S_ISDIR(inode->type) ? inode->ino : place.parent),
+        .target = target,
+    };
+    int rc = 0;
 
     target[0] = '\0';
     if (apply->config->plan != NULL) {
@@ -108,32 +71,20 @@ static int add_create_in(const struct apply *apply,
         goal.attr.rdev = node->rdev;
         (void)snprintf(target, sizeof target, "%s",
                        node->target != NULL ? node->target : "");
-    } else if (rc == 0 && S_ISLNK(inode->type)) {
-        rc = meta_client_read_link(apply->goal->meta, goal.snapshot,
-                                   goal.attr.ino, target);
-    } else if (rc == 0 && (S_ISCHR(inode->type) || S_ISBLK(inode->type))) {
+    } else if (S_ISLNK(inode->type)) {
+        rc = bulk_read_link(apply->goal->meta, goal.snapshot, goal.attr.ino,
+                            target);
+    } else if (S_ISCHR(inode->type) || S_ISBLK(inode->type)) {
         rc = snapshot_find_attr(apply->goal->meta, &goal);
     }
-    if (rc != 0) {
-        return rc;
-    }
-    inode->copy = ino_in_realm(body.ino, realm);
-    body.ino = inode->copy;
-    body.parent = place.parent;
-    body.name = wire_text(place.name);
-    body.mode = inode->type | (S_ISLNK(inode->type) ? 0777 : 0700);
-    body.rdev = goal.attr.rdev;
-    body.target = wire_text(target);
-    body.exclusive = true;
-    op.body_case = GABION__OP__BODY_CREATE;
-    op.create = &body;
-    return op_queue_add(queue, place.parent, &op);
+    copy.rdev = goal.attr.rdev;
+    return rc != 0 ? rc : bulk_create(queue, place, &copy, &inode->copy);
 }
 
 static int add_create(const struct apply *apply,
                       struct op_queue *queue,
                       struct diff_inode *inode,
-                      struct place place)
+                      struct fs_name place)
 {
     return add_create_in(apply, ino_realm(place.parent), queue, inode, place);
 }
@@ -159,7 +110,7 @@ struct new_volume {
     struct realm_place at;
     const struct apply *apply;
     struct diff_inode *inode;
-    struct place place;
+    struct fs_name place;
 };
 
 /* realm_place.create. The op needs the stamp and the rights of this client. */
@@ -179,10 +130,10 @@ static int create_volume_root(struct realm_place *at, uint32_t realm)
 static int create_volume(struct apply *apply,
                          struct diff_inode *inode,
                          const struct tree_name *name,
-                         struct place place)
+                         struct fs_name place)
 {
     const struct apply_config *config = apply->config;
-    struct tree_call call = { .rpc = config->client->rpc };
+    struct tree_call call = { .rpc = bulk_rpc(config->client) };
     struct new_volume volume = { { .parent = place.parent,
                                    .create = create_volume_root },
                                  apply,
@@ -197,7 +148,7 @@ static int create_volume(struct apply *apply,
         return -ENOMEM;
     }
     (void)pthread_mutex_lock(&apply->lock);
-    call.map = map_watch_newest(config->client->watch);
+    call.map = fs_whole_map(config->client);
     rc =
         is_optional && call.map->n_clients + CLIENTS_RESERVED >= MAP_CLIENTS_MAX
             ? -EUSERS
@@ -221,7 +172,7 @@ static int create_volume(struct apply *apply,
 /* Errors: -EBUSY it needs create_volume() */
 static int revive_volume(struct apply *apply,
                          struct diff_inode *inode,
-                         struct place place)
+                         struct fs_name place)
 {
     struct op_queue queue = { .client = apply->config->client };
     int rc;
@@ -235,34 +186,27 @@ static int revive_volume(struct apply *apply,
                    : apply_revive_volume(&queue, inode->copy, place.parent);
 }
 
-static struct place goal_place(const struct apply *apply,
-                               const struct tree_name *name)
+static struct fs_name goal_place(const struct apply *apply,
+                                 const struct tree_name *name)
 {
-    return (struct place){ apply_target(apply, name->parent->ino), name->text };
+    return (struct fs_name){ apply_target(apply, name->parent->ino),
+                             name->text };
 }
 
 /* A locked version with an anchor keeps its name there, as below a newer one.
  */
 int apply_publish(const struct apply *apply,
                   struct op_queue *queue,
-                  Gabion__Publish body,
+                  struct bulk_publication body,
                   const struct tree_name *name,
                   const struct diff_inode *occupant)
 {
-    Gabion__Condition condition = GABION__CONDITION__INIT;
-    Gabion__Op op = session_op(&body.base);
-
-    condition.kind = GABION__CONDITION_KIND__CONDITION_ABSENT;
     if (occupant != NULL) {
-        condition.kind = GABION__CONDITION_KIND__CONDITION_INODE;
-        condition.ino = occupant->ino;
-        op.manages_retention = occupant->is_anchored;
+        body.occupant = occupant->ino;
+        body.flags = occupant->is_anchored ? BULK_MANAGES_RETENTION : 0;
     }
-    body.parent = goal_place(apply, name).parent;
-    body.name = wire_text(name->text);
-    body.arrives = true;
-    body.condition = &condition;
-    return op_queue_add(queue, body.parent, &op);
+    body.to = goal_place(apply, name);
+    return bulk_publish(queue, &body);
 }
 
 /* Pin the directories above a name of the goal, as a retained file needs. */
@@ -270,14 +214,11 @@ static int add_pins(const struct apply *apply,
                     struct op_queue *queue,
                     const struct tree_name *name)
 {
-    Gabion__SetRetention body = GABION__SET_RETENTION__INIT;
-    Gabion__Op op = session_op(&body.base);
     int rc = 0;
 
-    op.manages_retention = true;
     for (; rc == 0 && name != NULL; name = name->parent->names) {
-        body.ino = goal_place(apply, name).parent;
-        rc = op_queue_add(queue, body.ino, &op);
+        rc = bulk_change_pin(queue, goal_place(apply, name).parent,
+                             GABION__PIN_CHANGE__PIN_SET);
     }
     return rc;
 }
@@ -287,9 +228,9 @@ static int add_pins(const struct apply *apply,
 static int add_name(const struct apply *apply,
                     struct op_queue *queue,
                     const struct diff_name *name,
-                    const struct place *from)
+                    const struct fs_name *from)
 {
-    Gabion__Publish body = GABION__PUBLISH__INIT;
+    struct bulk_publication body = { 0 };
     const struct tree_name *to = name->in[DIFF_GOAL];
     bool is_retained = name->inode->is_retained &&
                        (!name->inode->is_new || apply->config->plan != NULL);
@@ -300,12 +241,10 @@ static int add_name(const struct apply *apply,
         (name->occupant == NULL || !S_ISREG(name->inode->type))) {
         return from != NULL
                    ? add_rename(queue, body.ino, *from, goal_place(apply, to))
-                   : add_link(queue, body.ino, goal_place(apply, to));
+                   : bulk_link(queue, body.ino, goal_place(apply, to));
     }
-    body.source = GABION__PUBLISH_SOURCE__PUBLISH_LINKED;
     if (from != NULL) {
-        body.from_parent = from->parent;
-        body.from_name = wire_text(from->name);
+        body.from = *from;
     }
     rc = is_retained ? add_pins(apply, queue, to) : 0;
     if (rc == 0) {
@@ -322,7 +261,7 @@ static int add_name(const struct apply *apply,
 static int move_retained(const struct apply *apply,
                          struct op_queue *queue,
                          const struct diff_name *name,
-                         struct place from)
+                         struct fs_name from)
 {
     int rc = add_name(apply, queue, name, NULL);
 
@@ -341,8 +280,8 @@ static int change_name(const struct apply *apply,
     const struct tree_name *from = step->name->in[DIFF_SOURCE];
     const struct tree_name *to = step->name->in[DIFF_GOAL];
     char text[NAME_LENGTH_MAX + 1];
-    const struct place parked = { from->parent->ino, text };
-    struct place place = { from->parent->ino, from->text };
+    const struct fs_name parked = { from->parent->ino, text };
+    struct fs_name place = { from->parent->ino, from->text };
 
     (void)snprintf(text, sizeof text, "%s-%td", apply->config->temporary,
                    step->name - apply->config->diff->names);
@@ -354,7 +293,7 @@ static int change_name(const struct apply *apply,
     if (step->phase != PHASE_DETACH) {
         place = step->name->is_replaced ? parked : place;
     } else if (step->name->is_displaced) {
-        return add_link(queue, step->inode->ino, parked);
+        return bulk_link(queue, step->inode->ino, parked);
     } else if (to != NULL || S_ISDIR(step->inode->type)) {
         return add_rename(queue, step->inode->ino, place, parked);
     }
@@ -381,7 +320,7 @@ static int add_copy(struct apply *apply,
                     struct op_queue *queue,
                     struct apply_step step)
 {
-    const struct place place = goal_place(apply, step.name->in[DIFF_GOAL]);
+    const struct fs_name place = goal_place(apply, step.name->in[DIFF_GOAL]);
     struct diff_inode twin = { .ino = step.inode->ino,
                                .type = step.inode->type,
                                .is_new = true };
@@ -428,7 +367,7 @@ int apply_name(struct apply *apply,
         return change_name(apply, queue, step);
     }
     if (is_new_volume(apply, step->name)) {
-        const struct place place = goal_place(apply, to);
+        const struct fs_name place = goal_place(apply, to);
         int rc = revive_volume(apply, step->inode, place);
 
         return rc != -EBUSY ? rc : create_volume(apply, step->inode, to, place);
@@ -441,7 +380,7 @@ int apply_name(struct apply *apply,
 int apply_create_root(struct apply *apply, struct diff_inode *root)
 {
     const struct apply_config *config = apply->config;
-    const struct place place = { config->parent, config->temporary };
+    const struct fs_name place = { config->parent, config->temporary };
     struct op_queue queue = { .client = config->client };
     struct snapshot_inode goal = { apply->goal->snapshot,
                                    { .ino = root->ino } };
@@ -455,8 +394,8 @@ int apply_create_root(struct apply *apply, struct diff_inode *root)
         }
         if (config->makes_volume ||
             ino_realm(goal.attr.parent) != ino_realm(root->ino)) {
-            rc = revive_volume(apply, root,
-                               (struct place){ config->parent, config->name });
+            rc = revive_volume(
+                apply, root, (struct fs_name){ config->parent, config->name });
             apply->has_temporary_root = rc == -EBUSY;
             return rc != -EBUSY ? rc : create_volume(apply, root, NULL, place);
         }
@@ -469,8 +408,8 @@ int apply_publish_root(const struct apply *apply)
     const struct apply_config *config = apply->config;
     struct op_queue queue = { .client = config->client };
     int rc = add_rename(&queue, apply_target(apply, apply->goal->root->ino),
-                        (struct place){ config->parent, config->temporary },
-                        (struct place){ config->parent, config->name });
+                        (struct fs_name){ config->parent, config->temporary },
+                        (struct fs_name){ config->parent, config->name });
 
     return op_queue_finish(&queue, rc);
 }

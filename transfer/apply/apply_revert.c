@@ -51,7 +51,7 @@ static int add_ops(const struct reversal *work,
     wanted.mode &= S_IRWXU;
     rc = properties_set_attr(queue, live->ino, &wanted,
                              FS_SET_SIZE | FS_SET_MODE | FS_SET_UID |
-                                 FS_SET_GID | PROPERTIES_SET_POLICY);
+                                 FS_SET_GID | BULK_SET_POLICY);
     if (rc == 0) {
         rc = apply_data(work->apply, queue, goal,
                         (struct apply_file){ live->ino, wanted.policy });

@@ -5,9 +5,8 @@
 #include "cluster/meta/ino.h"
 #include "common/feature.h"
 #include "ctl/tree/volume.h"
-#include "proto/services.pb-c.h"
 
-#include "client/cluster/map_watch.h"
+#include "client/bulk/bulk.h"
 #include "client/fs_whole.h"
 #include "transfer/apply/apply_impl.h"
 
@@ -17,22 +16,14 @@
 /* Errors: -EBUSY the directory has a name, or can return from the trash */
 static int check_gone(struct meta_client *meta, uint64_t directory)
 {
-    Gabion__ReadTrashRequest request = GABION__READ_TRASH_REQUEST__INIT;
-    Gabion__ReadTrashReply *reply;
+    bool is_in_trash = false;
     Gabion__Attr attr;
-    int rc;
+    int rc = bulk_is_in_trash(meta, directory, &is_in_trash);
 
-    request.after_ino = directory;
-    rc = meta_client_read(meta, directory,
-                          RPC_ARGS(rpc_meta_read_trash, &request, &reply));
-    if (rc == 0 && reply->n_entry > 0 && reply->entry[0]->ino == directory) {
-        rc = -EBUSY;
+    if (rc != 0 || is_in_trash) {
+        return rc != 0 ? rc : -EBUSY;
     }
-    gabion__read_trash_reply__free_unpacked(reply, NULL);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = meta_client_get_attr(meta, directory, &attr);
+    rc = bulk_get_attr(meta, directory, &attr);
     if (rc == 0 && attr.nlink > 0) {
         return -EBUSY;
     }
@@ -73,17 +64,17 @@ int apply_revive_volume(struct op_queue *creation,
                         uint64_t parent)
 {
     struct client *client = creation->client;
-    struct tree_call call = { .rpc = client->rpc };
+    struct tree_call call = { .rpc = bulk_rpc(client) };
     struct fs_mutex *mutex = NULL;
     uint64_t old = 0;
-    int rc = fs_whole_lock(client, FILESYSTEM_ROOT,
+    int rc = fs_whole_lock(client, CLUSTER_ROOT_INO,
                            MUTEX_SLOT + ino_realm(root), true, &mutex);
 
     fs_whole_refresh_map(client);
-    call.map = map_watch_newest(client->watch);
+    call.map = fs_whole_map(client);
     if (rc == 0) {
-        rc =
-            check_vacant(client->meta, call.map, ino_realm(root), parent, &old);
+        rc = check_vacant(bulk_meta(client), call.map, ino_realm(root), parent,
+                          &old);
     }
     if (rc == 0) {
         rc = volume_replace_root(&call, old, root);

@@ -29,8 +29,13 @@ static bool own(struct properties *properties, ProtobufCBinaryData *bytes)
     return copy != NULL || bytes->len == 0;
 }
 
-static int add_xattr(struct properties *properties, struct stream_xattr xattr)
+/* An inspect_xattr_cb for a `struct properties`. */
+static int add_xattr(void *context,
+                     ProtobufCBinaryData name,
+                     ProtobufCBinaryData value)
 {
+    struct properties *properties = context;
+    struct stream_xattr xattr = { name, value };
     size_t n = properties->inode.n_xattrs;
     bool is_copied;
 
@@ -63,7 +68,8 @@ int properties_copy(const struct stream_inode *inode,
     rc = own(properties, &properties->inode.annotation) ? 0 : -ENOMEM;
     rc = own(properties, &properties->inode.carried) ? rc : -ENOMEM;
     for (size_t i = 0; rc == 0 && i < inode->n_xattrs; i++) {
-        rc = add_xattr(properties, inode->xattrs[i]);
+        rc = add_xattr(properties, inode->xattrs[i].name,
+                       inode->xattrs[i].value);
     }
     return rc;
 }
@@ -80,96 +86,7 @@ void properties_clear(struct properties *properties)
     *properties = (struct properties){ 0 };
 }
 
-/* ----------------------------------------------------------------- reading */
-
-static void take_known(struct properties_reader *reader,
-                       Gabion__GetXattrReply *reply)
-{
-    for (size_t i = 0; i < reply->n_also; i++) {
-        for (size_t j = 0; j < reader->inspection->n; j++) {
-            if (reader->known[j] == NULL &&
-                reader->inspection->inos[j] == reply->also[i]->ino) {
-                reader->known[j] = reply->also[i];
-                reply->also[i] = NULL;
-                break;
-            }
-        }
-    }
-}
-
-/* List the xattrs of an inode. The shard adds all small ones of that inode and
- * of the following ones. */
-static int list_xattrs(struct properties_reader *reader,
-                       size_t index,
-                       Gabion__GetXattrReply **ret_reply)
-{
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
-    const struct inspection *inspection = reader->inspection;
-    uint32_t shard = meta_client_shard(reader->meta, inspection->inos[index]);
-    uint64_t also[INSPECT_QUERIES_MAX];
-    int rc;
-
-    query.snapshot = inspection->snapshot;
-    query.ino = inspection->inos[index];
-    query.also = also;
-    for (size_t i = index; i < inspection->n; i++) {
-        if (reader->known[i] == NULL && inspection->infos[i]->error == 0 &&
-            inspection->infos[i]->attr->has_xattrs &&
-            meta_client_shard(reader->meta, inspection->inos[i]) == shard) {
-            also[query.n_also++] = inspection->inos[i];
-        }
-    }
-    rc = meta_client_get_xattr(reader->meta, &query, ret_reply);
-    if (rc == 0) {
-        take_known(reader, *ret_reply);
-    }
-    return rc;
-}
-
-static int read_xattr(const struct properties_reader *reader,
-                      size_t index,
-                      ProtobufCBinaryData name,
-                      struct properties *properties)
-{
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
-    Gabion__GetXattrReply *reply;
-    int rc;
-
-    query.snapshot = reader->inspection->snapshot;
-    query.ino = reader->inspection->inos[index];
-    query.name = name;
-    rc = meta_client_get_xattr(reader->meta, &query, &reply);
-    if (rc == 0) {
-        rc = add_xattr(properties, (struct stream_xattr){ name, reply->value });
-        gabion__get_xattr_reply__free_unpacked(reply, NULL);
-    }
-    return rc;
-}
-
-static int read_xattrs(struct properties_reader *reader,
-                       size_t index,
-                       struct properties *properties)
-{
-    Gabion__GetXattrReply *list = NULL;
-    int rc =
-        reader->known[index] == NULL ? list_xattrs(reader, index, &list) : 0;
-    const Gabion__InodeXattrs *known = reader->known[index];
-
-    if (known != NULL) {
-        for (size_t i = 0; rc == 0 && i < known->n_name; i++) {
-            rc = add_xattr(properties, (struct stream_xattr){
-                                           known->name[i], known->value[i] });
-        }
-    } else if (list != NULL) {
-        for (size_t i = 0; rc == 0 && i < list->n_name; i++) {
-            rc = read_xattr(reader, index, list->name[i], properties);
-        }
-    }
-    gabion__get_xattr_reply__free_unpacked(list, NULL);
-    return rc;
-}
-
-int properties_read(struct properties_reader *reader,
+int properties_read(struct inspect_reader *reader,
                     size_t index,
                     struct properties *properties)
 {
@@ -188,14 +105,6 @@ int properties_read(struct properties_reader *reader,
         properties->size = properties->inode.annotation.len;
     }
     return rc == 0 && info->attr->has_xattrs
-               ? read_xattrs(reader, index, properties)
+               ? inspect_xattrs(reader, index, add_xattr, properties)
                : rc;
-}
-
-void properties_reader_close(struct properties_reader *reader)
-{
-    for (size_t i = 0; i < INSPECT_QUERIES_MAX; i++) {
-        gabion__inode_xattrs__free_unpacked(reader->known[i], NULL);
-        reader->known[i] = NULL;
-    }
 }

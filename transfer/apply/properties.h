@@ -3,11 +3,11 @@
  * live inode or a stream. Resume tokens, and the annotation of the cluster's
  * root, which holds secrets, are never copied.
  *
- * Errors: -ENOMEM; those of meta_client.h and op_queue.h */
+ * Errors: -ENOMEM; those of bulk.h and op_queue.h */
 #pragma once
 
-#include "transfer/apply/inspect.h"
-#include "transfer/apply/op_queue.h"
+#include "client/bulk/bulk_change.h"
+#include "client/bulk/inspect.h"
 #include "transfer/stream/stream.h"
 
 #define CLUSTER_ROOT_INO 1u
@@ -26,19 +26,10 @@ MUST_CHECK int properties_copy(const struct stream_inode *inode,
                                struct properties *properties);
 void properties_clear(struct properties *properties);
 
-/* Reads the properties of inspected inodes, with few RPCs for their xattrs. */
-struct properties_reader {
-    struct meta_client *meta;            /* borrowed */
-    const struct inspection *inspection; /* borrowed */
-    Gabion__InodeXattrs
-        *known[INSPECT_QUERIES_MAX]; /* private; NULL at first */
-};
-
 /* The result `index` of the inspection must have no error. */
-MUST_CHECK int properties_read(struct properties_reader *reader,
+MUST_CHECK int properties_read(struct inspect_reader *reader,
                                size_t index,
                                struct properties *properties);
-void properties_reader_close(struct properties_reader *reader);
 
 /* ------------------------------------------------------ properties_apply.c */
 
@@ -65,18 +56,11 @@ MUST_CHECK int properties_set_annotation(struct op_queue *queue,
                                          ProtobufCBinaryData annotation,
                                          bool manages_retention);
 
-/* Queue one op. The other bits of `valid` are FS_SET_*. */
-#define PROPERTIES_SET_POLICY 64u
+/* Queue one op. `valid` is as in struct bulk_attr. */
 MUST_CHECK int properties_set_attr(struct op_queue *queue,
                                    uint64_t ino,
                                    const struct stream_inode *wanted,
                                    uint32_t valid);
-MUST_CHECK int properties_set_xattr(struct op_queue *queue,
-                                    uint64_t ino,
-                                    struct stream_xattr xattr);
-MUST_CHECK int properties_remove_xattr(struct op_queue *queue,
-                                       uint64_t ino,
-                                       ProtobufCBinaryData name);
 
 /* Whether an xattr with this name holds a resume token. */
 bool properties_is_token(ProtobufCBinaryData name);

@@ -8,9 +8,7 @@
 
 #include "ctl/util/size_text.h"
 
-#include "client/client.h"
-#include "client/quota/quotas.h"
-#include "transfer/apply/inspect.h"
+#include "client/bulk/inspect.h"
 
 /* What the copy adds to the directory, or to one user or group. */
 struct demand {
@@ -120,26 +118,12 @@ static void describe(const struct demand *demand, struct errmsg *msg)
                demand->amount.files);
 }
 
-static int check_demand(struct quotas *quotas,
+static int check_demand(struct client *client,
                         const struct demand *demand,
                         struct errmsg *msg)
 {
-    struct quota_target target = { 0, 0, QUOTA_NO_OWNER, QUOTA_NO_OWNER };
-    struct quota_charge charge = { 0 };
-    int rc;
+    int rc = bulk_check_quota(client, demand->kind, demand->id, demand->amount);
 
-    if (demand->kind == GABION__QUOTA_KIND__QUOTA_USER) {
-        target.uid = (uint32_t)demand->id;
-    } else if (demand->kind == GABION__QUOTA_KIND__QUOTA_GROUP) {
-        target.gid = (uint32_t)demand->id;
-    } else {
-        target.ino = demand->id;
-    }
-    rc = quotas_find(quotas, target, &charge);
-    if (rc == 0) {
-        rc = quota_charge_begin(&charge, demand->amount);
-    }
-    quota_charge_end(&charge);
     if (rc == -EDQUOT) {
         describe(demand, msg);
     }
@@ -149,14 +133,13 @@ static int check_demand(struct quotas *quotas,
 int quota_check_copy(const struct apply_config *config, struct errmsg *msg)
 {
     struct check check = { .config = config };
-    int rc =
-        session_has_quotas(config->client->session) ? count_tree(&check) : 0;
+    int rc = bulk_has_quotas(config->client) ? count_tree(&check) : 0;
 
     HASH_TABLE_FOR_EACH (link, &check.demands) {
         struct demand *demand = HASH_ENTRY(link, struct demand, link);
 
         if (rc == 0) {
-            rc = check_demand(config->client->quotas, demand, msg);
+            rc = check_demand(config->client, demand, msg);
         }
         free(demand);
     }

@@ -13,8 +13,7 @@
 #include "ctl/util/usage_text.h"
 #include "proto/wire.h"
 
-#include "client/client.h"
-#include "client/cluster/map_watch.h"
+#include "client/bulk/bulk.h"
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/lineage.h"
 
@@ -352,7 +351,7 @@ int succession_run(const struct apply_config *applied,
     call.n_operands = 0; /* for trash_view_open() */
     do {
         msg->text[0] = '\0';
-        call.map = map_watch_newest(applied->client->watch);
+        call.map = fs_whole_map(applied->client);
         rc = attempt(&work);
         cluster_map_unref(call.map);
     } while ((rc == -ERR_SLOT_MOVED || rc == -EAGAIN) &&

@@ -8,7 +8,7 @@
 #include "common/checksum.h"
 #include "common/terminal/path_print.h"
 
-#include "client/client.h"
+#include "client/bulk/bulk.h"
 #include "transfer/archive/archive_source.h"
 #include "transfer/archive/part_writer.h"
 #include "transfer/receive/receive_lost.h"
@@ -390,7 +390,7 @@ static int check_mirrors(const struct archive_send_config *config,
                                         schedule->directory, S_IFDIR };
 
         if (schedule->mirror != NULL) {
-            rc = receive_lost_is_marked(config->send->client->meta, root,
+            rc = receive_lost_is_marked(bulk_meta(config->send->client), root,
                                         has_losses);
             rc = rc == -ENOENT || rc == -EXDEV ? 0 : rc;
         }
@@ -413,10 +413,11 @@ static int note_placeholders(const struct sender *sender,
     int rc = check_mirrors(sender->config, &lost.is_suspected);
 
     if (rc == 0) {
-        rc = receive_lost_find(send->client->meta, root, &lost);
+        rc = receive_lost_find(bulk_meta(send->client), root, &lost);
     }
     if (rc == 0) {
-        rc = receive_lost_resolve(&lost, send->client->meta, root, &inos, &n);
+        rc = receive_lost_resolve(&lost, bulk_meta(send->client), root, &inos,
+                                  &n);
     }
     for (size_t i = 0; rc == 0 && i < n; i++) {
         rc = manifest_add_unreadable(manifest, inos[i]);

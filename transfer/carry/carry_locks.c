@@ -7,25 +7,12 @@
 #include "common/array.h"
 #include "common/feature.h"
 
-#include "client/client.h"
-#include "client/cluster/map_watch.h"
-#include "transfer/apply/inspect.h"
-#include "transfer/diff/changes.h"
+#include "client/bulk/bulk_change.h"
+#include "client/bulk/changes.h"
+#include "client/bulk/inspect.h"
 
 PROPERTY_ASSERT(RETENTION, SEND, COPY);
 PROPERTY_ASSERT(LEGAL_HOLD, SEND, COPY);
-
-/* Only the members of `body` must be set. */
-static int add(struct op_queue *queue, Gabion__SetRetention body)
-{
-    Gabion__Op op;
-
-    body.base = (ProtobufCMessage)PROTOBUF_C_MESSAGE_INIT(
-        &gabion__set_retention__descriptor);
-    op = session_op(&body.base);
-    op.manages_retention = true;
-    return op_queue_add(queue, body.ino, &op);
-}
 
 bool carry_locks_is_copy(const Gabion__InodeInfo *live)
 {
@@ -40,24 +27,25 @@ int carry_locks_put(struct op_queue *queue,
     const Gabion__Retention *native =
         live->attr->is_retained && !carry_locks_is_copy(live) ? live->retention
                                                               : NULL;
-    Gabion__SetRetention body = { .ino = live->attr->ino, .retention = &lock };
+    uint64_t file = live->attr->ino;
+    unsigned flags = BULK_BYPASSES_GOVERNANCE; /* to become compliance */
 
     if (native == NULL) {
         lock.is_copy = true;
-        return add(queue, body);
+        return bulk_set_retention(queue, file, lock, 0);
     }
     if (lock.hold == native->hold ||
         (lock.is_copy && lock.hold == GABION__LEGAL_HOLD__LEGAL_HOLD_OFF)) {
         lock.hold = GABION__LEGAL_HOLD__LEGAL_HOLD_UNSET;
     }
     lock.is_copy = false;
-    body.bypasses_governance = true; /* to become compliance */
-    body.sets_period =
-        lock.mode >= native->mode && lock.until_ms >= native->until_ms &&
-        (lock.mode != native->mode || lock.until_ms != native->until_ms);
-    return body.sets_period || lock.hold != GABION__LEGAL_HOLD__LEGAL_HOLD_UNSET
-               ? add(queue, body)
-               : 0;
+    if (lock.mode >= native->mode && lock.until_ms >= native->until_ms &&
+        (lock.mode != native->mode || lock.until_ms != native->until_ms)) {
+        flags |= BULK_SETS_PERIOD;
+    } else if (lock.hold == GABION__LEGAL_HOLD__LEGAL_HOLD_UNSET) {
+        return 0;
+    }
+    return bulk_set_retention(queue, file, lock, flags);
 }
 
 int carry_locks_lift(struct op_queue *queue, uint64_t file)
@@ -65,13 +53,12 @@ int carry_locks_lift(struct op_queue *queue, uint64_t file)
     Gabion__Retention none = GABION__RETENTION__INIT;
 
     none.is_copy = true;
-    return add(queue,
-               (Gabion__SetRetention){ .ino = file, .retention = &none });
+    return bulk_set_retention(queue, file, none, 0);
 }
 
 int carry_locks_pin(struct op_queue *queue, uint64_t directory)
 {
-    return add(queue, (Gabion__SetRetention){ .ino = directory });
+    return bulk_change_pin(queue, directory, GABION__PIN_CHANGE__PIN_SET);
 }
 
 /* -------------------------------------------------------------- making way */
@@ -149,7 +136,7 @@ static int examine_chunk(void *context, size_t first, size_t n)
     for (size_t i = 0; i < n; i++) {
         live.inos[i] = obstacles[i].ino;
     }
-    rc = inspect_all(way->client->meta, &live);
+    rc = inspect_all(bulk_meta(way->client), &live);
     for (size_t i = 0; rc == 0 && i < n; i++) {
         const Gabion__InodeInfo *info = live.infos[i];
 
@@ -174,7 +161,7 @@ static int note_entry(void *way, const struct tree_entry *entry)
 static int note_entries(struct way *way, uint64_t directory)
 {
     struct tree live;
-    int rc = tree_init(&live, way->client->meta, 0, directory);
+    int rc = tree_init(&live, bulk_meta(way->client), 0, directory);
 
     rc = rc != 0 ? rc : tree_list(&live, &live.root, 1, note_entry, way);
     tree_close(&live);
@@ -184,17 +171,16 @@ static int note_entries(struct way *way, uint64_t directory)
 /* The shard keeps the pin if a native lock needs it. */
 static int end_pin(struct client *client, uint64_t directory)
 {
-    Gabion__SetRetention body = { .ino = directory,
-                                  .pin = GABION__PIN_CHANGE__PIN_LOOSEN };
     struct op_queue queue = { .client = client };
     Gabion__Attr attr;
-    int rc = op_queue_finish(&queue, add(&queue, body));
+    int rc = op_queue_finish(
+        &queue,
+        bulk_change_pin(&queue, directory, GABION__PIN_CHANGE__PIN_LOOSEN));
 
-    rc = rc != 0 ? rc : meta_client_get_attr(client->meta, directory, &attr);
+    rc = rc != 0 ? rc : bulk_get_attr(bulk_meta(client), directory, &attr);
     if (rc == 0) {
-        body.pin = GABION__PIN_CHANGE__PIN_END;
-        body.loose_pin = attr.loose_pin;
-        rc = op_queue_finish(&queue, add(&queue, body));
+        rc = op_queue_finish(&queue,
+                             bulk_end_pin(&queue, directory, attr.loose_pin));
     }
     return rc;
 }
@@ -204,7 +190,7 @@ int carry_locks_make_way(struct client *client,
                          bool keeps_anchored)
 {
     struct way way = { .client = client, .keeps_anchored = keeps_anchored };
-    int rc = map_watch_has_level(client->watch, FEATURE_LEVEL_CARRYING)
+    int rc = bulk_has_level(client, FEATURE_LEVEL_CARRYING)
                  ? note_changes(&way, diff)
                  : 0;
 
@@ -258,14 +244,13 @@ static int adopt_chunk(void *context, size_t first, size_t n)
             live.inos[live.n++] = work->files[i];
         }
     }
-    rc = inspect_all(work->client->meta, &live);
+    rc = inspect_all(bulk_meta(work->client), &live);
     for (size_t i = 0; rc == 0 && i < live.n; i++) {
         if (must_adopt(live.infos[i])) {
             Gabion__Retention lock = *live.infos[i]->retention;
 
             lock.is_copy = false;
-            rc = add(&queue, (Gabion__SetRetention){ .ino = live.inos[i],
-                                                     .retention = &lock });
+            rc = bulk_set_retention(&queue, live.inos[i], lock, 0);
         }
     }
     inspect_clear(&live);
@@ -291,10 +276,10 @@ int carry_locks_adopt(struct client *client, uint64_t snapshot, uint64_t root)
 {
     struct adoption work = { .client = client };
     struct changes locks = { 0 };
-    int rc = tree_init(&work.tree, client->meta, snapshot, root);
+    int rc = tree_init(&work.tree, bulk_meta(client), snapshot, root);
 
-    if (rc == 0 && map_watch_has_level(client->watch, FEATURE_LEVEL_CARRYING)) {
-        rc = changes_fetch(client->meta, snapshot, snapshot,
+    if (rc == 0 && bulk_has_level(client, FEATURE_LEVEL_CARRYING)) {
+        rc = changes_fetch(bulk_meta(client), snapshot, snapshot,
                            GABION__CHANGE_SCOPE__SCOPE_ALL_LOCKS, &locks);
     }
     for (size_t i = 0; rc == 0 && i < locks.n_pages; i++) {

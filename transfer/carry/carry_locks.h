@@ -4,10 +4,10 @@
  * in the way. A lock that was set in this cluster is *native*: it is never
  * shortened, and its hold ends only if a user of the sender has ended it.
  *
- * Errors: those of op_queue.h and meta_client.h */
+ * Errors: those of op_queue.h and bulk.h */
 #pragma once
 
-#include "transfer/apply/op_queue.h"
+#include "client/bulk/op_queue.h"
 #include "transfer/diff/diff.h"
 
 /* Whether a copy retains the live inode. */

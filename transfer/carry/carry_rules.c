@@ -15,11 +15,9 @@
 #include "ctl/util/usage_text.h"
 #include "proto/wire.h"
 
-#include "client/client.h"
-#include "client/cluster/map_watch.h"
+#include "client/bulk/tree.h"
 #include "client/fs_whole.h"
 #include "transfer/apply/properties.h"
-#include "transfer/diff/tree.h"
 
 PROPERTY_ASSERT(QUOTA, SEND, COPY);
 PROPERTY_ASSERT(TRASH_RULE, SEND, COPY);
@@ -137,11 +135,11 @@ static int run(const struct carry_tree *tree,
     int rc;
 
     do {
-        struct cluster_map *map = map_watch_newest(tree->client->watch);
+        struct cluster_map *map = fs_whole_map(tree->client);
         struct work work = {
             .tree = tree,
-            .call = { .rpc = tree->client->rpc, .map = map },
-            .usage = { .rpc = tree->client->rpc,
+            .call = { .rpc = bulk_rpc(tree->client), .map = map },
+            .usage = { .rpc = bulk_rpc(tree->client),
                        .map = map,
                        .timeout_ms = USAGE_TIMEOUT_MS },
         };
@@ -156,7 +154,7 @@ static int run(const struct carry_tree *tree,
         free(work.present.items);
         cluster_map_unref(map);
     } while (is_transient(rc) &&
-             !meta_client_is_interrupted(tree->client->meta) &&
+             !bulk_is_interrupted(bulk_meta(tree->client)) &&
              backoff_wait(&backoff) == 0);
     return rc;
 }
@@ -195,7 +193,7 @@ int carry_rules_read(const struct carry_tree *tree,
     struct rules rules = { 0 };
     struct tree_node *node;
     struct tree goal;
-    int rc = tree_init(&goal, tree->client->meta, snapshot, tree->root);
+    int rc = tree_init(&goal, bulk_meta(tree->client), snapshot, tree->root);
 
     rc = rc != 0 ? rc : run(tree, take_present, &rules);
     for (size_t i = 0; rc == 0 && i < rules.n; i++) {
@@ -218,7 +216,7 @@ int carry_rules_read(const struct carry_tree *tree,
 
 struct update {
     struct rules wanted;
-    ProtobufCBinaryData copied; /* borrowed: the old value of the xattr */
+    ProtobufCBinaryData copied; /* owned: the old value of the xattr */
 };
 
 /* `value` is NULL to remove the quota. */
@@ -311,8 +309,8 @@ static int list_as_copied(const struct carry_tree *tree,
     for (size_t i = 0; i < n; i++) {
         keys[i] = htole64(rules->items[i].key);
     }
-    return op_queue_finish(&queue,
-                           properties_set_xattr(&queue, tree->root, xattr));
+    return op_queue_finish(
+        &queue, bulk_set_xattr(&queue, tree->root, xattr.name, xattr.value));
 }
 
 /* In this order, an interruption leaves no copy that the xattr lacks. */
@@ -355,7 +353,7 @@ static int add_wanted(const struct carry_tree *tree,
         one.names[0] = strsep(&rest, "/");
         name = wire_text(one.names[0]);
         rc = validate_name(&name, NULL) == 0
-                 ? inspect_all(tree->client->meta, &one)
+                 ? inspect_all(bulk_meta(tree->client), &one)
                  : -EBADMSG;
         if (rc == 0 &&
             (one.infos[0]->error != 0 || !S_ISDIR(one.infos[0]->attr->mode))) {
@@ -372,17 +370,10 @@ static int add_wanted(const struct carry_tree *tree,
 int carry_rules_apply(const struct carry_tree *tree,
                       const Gabion__Carried *carried)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
-    Gabion__GetXattrReply *reply = NULL;
     struct update update = { 0 };
-    int rc;
+    int rc = bulk_get_xattr(bulk_meta(tree->client), 0, tree->root,
+                            FS_XATTR_COPIED_RULES, &update.copied);
 
-    query.ino = tree->root;
-    query.name = wire_text(FS_XATTR_COPIED_RULES);
-    rc = meta_client_get_xattr(tree->client->meta, &query, &reply);
-    if (rc == 0) {
-        update.copied = reply->value;
-    }
     rc = rc == -ENODATA ? 0 : rc;
     for (size_t i = 0; rc == 0 && i < carried->n_rule; i++) {
         rc = add_wanted(tree, carried->rule[i], &update.wanted);
@@ -391,7 +382,7 @@ int carry_rules_apply(const struct carry_tree *tree,
     if (rc == 0 && update.wanted.n + update.copied.len > 0) {
         rc = run(tree, apply_update, &update);
     }
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    free(update.copied.data);
     free(update.wanted.items);
     return rc;
 }

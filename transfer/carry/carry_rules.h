@@ -3,7 +3,7 @@
  * Each stream has all of them. The target lists those that it has copied in an
  * xattr of the tree's root, so that only these end with their originals.
  *
- * Errors, which may be described in `msg`: those of meta_client.h,
+ * Errors, which may be described in `msg`: those of bulk.h,
  * usage_client.h and trash_view.h */
 #pragma once
 

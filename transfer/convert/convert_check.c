@@ -6,7 +6,7 @@
 #include "cluster/snapshot/snapshot_client.h"
 #include "ctl/util/size_text.h"
 
-#include "client/client.h"
+#include "client/bulk/bulk.h"
 #include "transfer/convert/convert.h"
 
 /* `ret_path` is empty if the directory has been removed. */
@@ -72,8 +72,7 @@ int convert_check_users(const struct conversion *work)
                                              .map = map };
     Gabion__ListSnapshotsReply *list = NULL;
     Gabion__Attr parent;
-    int rc =
-        meta_client_get_attr(work->client->meta, work->attr.parent, &parent);
+    int rc = bulk_get_attr(bulk_meta(work->client), work->attr.parent, &parent);
 
     if (rc == 0 && parent.is_sealed) {
         errmsg_set(work->msg,

@@ -2,16 +2,15 @@
  * Sealing it also recalls the lease through which a mount owns its files. */
 #include "transfer/convert/sealed_tree.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "common/array.h"
-#include "proto/wire.h"
 
-#include "client/client.h"
-#include "transfer/apply/inspect.h"
-#include "transfer/apply/op_queue.h"
+#include "client/bulk/bulk_change.h"
+#include "client/bulk/inspect.h"
 
 /* The inodes of one depth. */
 struct level {
@@ -19,19 +18,6 @@ struct level {
     size_t first;
     bool seals;
 };
-
-static int add_seal(struct op_queue *queue,
-                    uint64_t ino,
-                    Gabion__PinChange change)
-{
-    Gabion__SetRetention body = GABION__SET_RETENTION__INIT;
-    Gabion__Op op = session_op(&body.base);
-
-    body.ino = ino;
-    body.pin = change;
-    op.manages_retention = true;
-    return op_queue_add(queue, ino, &op);
-}
 
 static int add_inode(struct sealed_tree *sealed, uint64_t ino)
 {
@@ -66,12 +52,13 @@ static int examine_chunk(void *context, size_t first, size_t n)
     for (size_t i = 0; rc == 0 && i < n; i++) {
         live.inos[i] = inodes[i].node->ino;
         if (level->seals) {
-            rc = add_seal(&queue, live.inos[i], GABION__PIN_CHANGE__PIN_SEAL);
+            rc = bulk_change_pin(&queue, live.inos[i],
+                                 GABION__PIN_CHANGE__PIN_SEAL);
         }
     }
     rc = op_queue_finish(&queue, rc);
     if (rc == 0) {
-        rc = inspect_all(queue.client->meta, &live);
+        rc = inspect_all(bulk_meta(queue.client), &live);
     }
     for (size_t i = 0; rc == 0 && i < n; i++) {
         const Gabion__Attr *attr = live.infos[i]->attr;
@@ -122,7 +109,7 @@ int sealed_tree_walk(struct sealed_tree *sealed,
     int rc;
 
     *sealed = (struct sealed_tree){ .client = client };
-    rc = tree_init(&sealed->tree, client->meta, 0, root);
+    rc = tree_init(&sealed->tree, bulk_meta(client), 0, root);
     if (rc == 0) {
         rc = add_inode(sealed, root);
     }
@@ -156,8 +143,8 @@ int sealed_tree_unseal(const struct sealed_tree *sealed)
 
     for (size_t i = sealed->n_inodes; rc == 0 && i-- > 0;) {
         if (sealed->inodes[i].is_sealed) {
-            rc = add_seal(&queue, sealed->inodes[i].node->ino,
-                          GABION__PIN_CHANGE__PIN_UNSEAL);
+            rc = bulk_change_pin(&queue, sealed->inodes[i].node->ino,
+                                 GABION__PIN_CHANGE__PIN_UNSEAL);
         }
     }
     return op_queue_finish(&queue, rc);
@@ -169,19 +156,15 @@ int sealed_tree_exchange(const struct sealed_tree *sealed,
                          const char *name,
                          const char *other)
 {
-    Gabion__Rename body = GABION__RENAME__INIT;
-    Gabion__Op op = session_op(&body.base);
     struct op_queue queue = { .client = sealed->client };
-    int rc;
+    uint64_t root = sealed->tree.root->ino;
+    int rc = bulk_change_pin(&queue, root, GABION__PIN_CHANGE__PIN_RETIRE);
 
-    body.ino = sealed->tree.root->ino;
-    body.parent = body.new_parent = parent;
-    body.name = wire_text(name);
-    body.new_name = wire_text(other);
-    body.flags = RENAME_EXCHANGE;
-    rc = add_seal(&queue, body.ino, GABION__PIN_CHANGE__PIN_RETIRE);
-    return op_queue_finish(&queue,
-                           rc != 0 ? rc : op_queue_add(&queue, parent, &op));
+    if (rc == 0) {
+        rc = bulk_rename(&queue, root, (struct fs_name){ parent, name },
+                         (struct fs_name){ parent, other }, RENAME_EXCHANGE);
+    }
+    return op_queue_finish(&queue, rc);
 }
 
 static int add_removal(struct op_queue *queue,
@@ -189,17 +172,9 @@ static int add_removal(struct op_queue *queue,
                        uint64_t parent,
                        const char *name)
 {
-    Gabion__Condition condition = GABION__CONDITION__INIT;
-    Gabion__Remove body = GABION__REMOVE__INIT;
-    Gabion__Op op = session_op(&body.base);
-
-    condition.kind = GABION__CONDITION_KIND__CONDITION_INODE;
-    condition.ino = inode->node->ino;
-    body.parent = parent;
-    body.name = wire_text(name);
-    body.directory = inode->is_directory;
-    body.condition = &condition;
-    return op_queue_add(queue, parent, &op);
+    return bulk_remove(queue, inode->node->ino,
+                       (struct fs_name){ parent, name },
+                       inode->is_directory ? BULK_DIRECTORY : 0);
 }
 
 /* Remove the files or the directories below the root, from the bottom up. */
@@ -230,10 +205,10 @@ int sealed_tree_remove(const struct sealed_tree *sealed,
 
     assert(sealed->inodes[0].is_sealed);
     for (size_t i = 0; rc == 0 && i < sealed->n_inodes; i++) {
-        rc = add_seal(&queue, sealed->inodes[i].node->ino,
-                      sealed_tree_is_shared(&sealed->inodes[i])
-                          ? GABION__PIN_CHANGE__PIN_UNSEAL
-                          : GABION__PIN_CHANGE__PIN_RETIRE);
+        rc = bulk_change_pin(&queue, sealed->inodes[i].node->ino,
+                             sealed_tree_is_shared(&sealed->inodes[i])
+                                 ? GABION__PIN_CHANGE__PIN_UNSEAL
+                                 : GABION__PIN_CHANGE__PIN_RETIRE);
     }
     if (rc == 0) {
         rc = add_removals(&queue, sealed, false);

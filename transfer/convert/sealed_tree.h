@@ -6,7 +6,7 @@
  * Errors: those of tree.h and op_queue.h */
 #pragma once
 
-#include "transfer/diff/tree.h"
+#include "client/bulk/tree.h"
 
 struct client;
 

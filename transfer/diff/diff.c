@@ -9,7 +9,7 @@
 
 #include "common/array.h"
 
-#include "transfer/diff/changes.h"
+#include "client/bulk/changes.h"
 
 /* Adds the names of one side to a diff. */
 struct collector {

@@ -9,7 +9,7 @@
 
 #include "common/terminal/progress.h"
 
-#include "transfer/diff/tree.h"
+#include "client/bulk/tree.h"
 
 enum diff_side {
     DIFF_SOURCE,

@@ -15,7 +15,7 @@
 
 #include "common/clock.h"
 
-#include "client/client.h"
+#include "client/bulk/bulk.h"
 #include "transfer/receive/receive_lost.h"
 #include "transfer/send/send.h"
 #include "transfer/stream/stream_file.h"
@@ -139,10 +139,10 @@ static int send_with_lost(const struct mirror_pull *pull,
         const struct diff_root base = { config.base->number, config.root,
                                         S_IFDIR };
 
-        rc = receive_lost_find(pull->target->client->meta, copy, &lost);
+        rc = receive_lost_find(bulk_meta(pull->target->client), copy, &lost);
         if (rc == 0) {
-            rc = receive_lost_resolve(&lost, config.client->meta, base, &resent,
-                                      &config.n_resent);
+            rc = receive_lost_resolve(&lost, bulk_meta(config.client), base,
+                                      &resent, &config.n_resent);
         }
         receive_lost_clear(&lost);
     }

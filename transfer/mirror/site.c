@@ -12,9 +12,8 @@
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/map_change.h"
 #include "proto/services.pb-c.h"
-#include "proto/wire.h"
 
-#include "client/client.h"
+#include "client/bulk/bulk.h"
 #include "transfer/receive/receive.h"
 
 #define MAP_TIMEOUT_MS 8000
@@ -124,8 +123,8 @@ int site_connect(struct site *site, struct errmsg *msg)
     msg->text[0] = '\0';
     rc = fs_connect(&config, site->address.is_interrupted, &site->client, msg);
     if (rc == 0 && !site->is_source &&
-        meta_client_is_mirrored(site->client->meta, site->root)) {
-        meta_client_act_as_mirror(site->client->meta);
+        bulk_is_mirrored(bulk_meta(site->client), site->root)) {
+        bulk_act_as_mirror(site->client);
     }
     return rc;
 }
@@ -237,15 +236,9 @@ int site_has_lost(const struct site *site,
                   const Gabion__Snapshot *snapshot,
                   bool *ret_has)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
-    Gabion__GetXattrReply *reply = NULL;
-    int rc;
+    int rc = bulk_get_xattr(bulk_meta(site->client), snapshot->number,
+                            site->root, STREAM_TOKEN_XATTR "-lost", NULL);
 
-    query.snapshot = snapshot->number;
-    query.ino = site->root;
-    query.name = wire_text(STREAM_TOKEN_XATTR "-lost");
-    rc = meta_client_get_xattr(site->client->meta, &query, &reply);
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
     *ret_has = rc == 0 && snapshot->origin != 0;
     return rc == -ENODATA ? 0 : rc;
 }

@@ -63,14 +63,13 @@ static int lock_directory(struct receiver *receiver)
 static int take_over(struct receiver *receiver)
 {
     const struct receive_config *config = receiver->config;
-    uint64_t unused;
     int rc = lock_directory(receiver);
 
     if (rc == 0 && config->admit != NULL) {
         rc = config->admit(config, receiver->msg);
     }
     if (rc == 0) {
-        rc = file_store_sync(config->client->files, &unused);
+        rc = fs_sync(config->client);
     }
     if (rc == 0) {
         rc = receive_load(receiver);
@@ -365,7 +364,7 @@ int receive_abort(const struct receive_config *config,
     struct receiver receiver = new_receiver(config, ret_totals, msg);
     int rc;
 
-    meta_client_set_undo(config->client->meta);
+    bulk_set_undo(config->client, true);
     rc = take_over(&receiver);
     if (rc == 0 && ret_totals->token.origin != 0) {
         rc = discard(&receiver);

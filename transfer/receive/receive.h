@@ -78,7 +78,7 @@ MUST_CHECK int receive_stream(const struct receive_config *config,
 bool receive_copies_locks(const struct receive_config *config);
 
 /* Get the token of the unfinished transfer, or zeros.
- * Errors: those of meta_client.h */
+ * Errors: those of bulk.h */
 MUST_CHECK int receive_get_token(const struct receive_config *config,
                                  struct stream_token *ret_token);
 
@@ -98,7 +98,7 @@ MUST_CHECK int receive_find_change(const struct receive_config *config,
                                    struct errmsg *msg);
 
 /* Count the names that a received snapshot has in addition to those of its
- * stream, because object lock has kept them. Errors: those of meta_client.h */
+ * stream, because object lock has kept them. Errors: those of bulk.h */
 MUST_CHECK int receive_count_leftovers(struct client *client,
                                        const Gabion__Snapshot *snapshot,
                                        int64_t *ret_n);

@@ -12,7 +12,7 @@
 #include "cluster/snapshot/op_stamp.h"
 #include "common/mix64.h"
 
-#include "client/meta/meta_client_internal.h"
+#include "client/bulk/bulk.h"
 #include "transfer/receive/receive_impl.h"
 
 struct audit {
@@ -36,13 +36,13 @@ void receive_stamp(const struct receiver *receiver,
                    uint64_t base_origin,
                    enum receive_work work)
 {
-    receiver->config->client->meta->stamp =
-        stamp_of(receiver, base_origin, work);
+    bulk_set_stamp(receiver->config->client,
+                   stamp_of(receiver, base_origin, work));
 }
 
 bool receive_is_exclusive(const struct receiver *receiver)
 {
-    return receiver->config->client->meta->is_mirror;
+    return bulk_is_mirror(receiver->config->client);
 }
 
 static int compare_inos(const void *left, const void *right)

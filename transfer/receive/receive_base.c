@@ -114,7 +114,7 @@ static int diff_to_base(const struct receiver *receiver,
         roots[DIFF_GOAL] =
             (struct diff_root){ receiver->base->number, config->root, S_IFDIR };
     }
-    return diff_init(diff, config->client->meta, roots, config->progress);
+    return diff_init(diff, bulk_meta(config->client), roots, config->progress);
 }
 
 /* The way from the live directory to the base. Zeroed at first. */
@@ -158,7 +158,7 @@ static int compare_with_nothing(struct receiver *receiver)
 {
     const struct receive_config *config = receiver->config;
     Gabion__Attr root;
-    int rc = meta_client_get_attr(config->client->meta, config->root, &root);
+    int rc = bulk_get_attr(bulk_meta(config->client), config->root, &root);
 
     if (rc == 0 && root.size > 0) {
         receiver->foreign = strdup(config->path);

@@ -6,8 +6,6 @@
 
 #include "transfer/receive/receive_impl.h"
 
-#define PUNCH_HOLE 2u /* Allocate.how */
-
 struct finishing {
     const struct receiver *receiver;   /* borrowed */
     const struct receive_batch *batch; /* borrowed */
@@ -42,14 +40,12 @@ static struct op_queue new_queue(struct finishing *finishing)
 static int sync_data(struct finishing *finishing)
 {
     const struct receive_batch *batch = finishing->batch;
-    uint64_t unused;
-    int rc =
-        file_store_sync(finishing->receiver->config->client->files, &unused);
+    int rc = fs_sync(finishing->receiver->config->client);
 
     for (size_t i = 0; rc == 0 && i < batch->n_entries; i++) {
         const struct receive_entry *entry = &batch->entries[i];
 
-        if (entry->file != NULL && (rc = file_fsync(entry->file)) != 0) {
+        if (entry->file != NULL && (rc = bulk_file_sync(entry->file)) != 0) {
             rc = fail(finishing, &entry->node, rc);
         }
     }
@@ -60,22 +56,13 @@ static int add_cut(struct op_queue *queue,
                    uint64_t ino,
                    const struct receive_cut *cut)
 {
-    Gabion__Allocate body = GABION__ALLOCATE__INIT;
-    Gabion__Op op = GABION__OP__INIT;
-
     queue->subject = &cut->node;
     if (cut->length == 0) {
         return properties_set_attr(
             queue, ino, &(struct stream_inode){ .size = cut->offset },
             FS_SET_SIZE);
     }
-    body.ino = ino;
-    body.offset = cut->offset;
-    body.length = cut->length;
-    body.how = PUNCH_HOLE;
-    op.body_case = GABION__OP__BODY_ALLOCATE;
-    op.allocate = &body;
-    return op_queue_add(queue, ino, &op);
+    return bulk_punch_hole(queue, ino, cut->offset, cut->length);
 }
 
 static int apply_cuts(void *context, size_t first, size_t n)
@@ -107,7 +94,7 @@ static int apply_properties(void *context, size_t first, size_t n)
             live.inos[live.n++] = receiver->inodes[entries[i].node].ino;
         }
     }
-    rc = inspect_all(queue.client->meta, &live);
+    rc = inspect_all(bulk_meta(queue.client), &live);
     for (size_t i = 0; rc == 0 && i < n; i++) {
         const struct receive_entry *entry = &entries[i];
         const struct properties_target target = {
@@ -153,9 +140,7 @@ int receive_batch_finish(struct receiver *receiver,
 
 void receive_entry_clear(struct receive_entry *entry)
 {
-    if (entry->file != NULL) {
-        file_put(entry->file);
-    }
+    bulk_file_close(entry->file);
     properties_clear(&entry->properties);
     *entry = (struct receive_entry){ 0 };
 }

@@ -8,7 +8,7 @@
 #include "common/terminal/path_print.h"
 #include "ctl/tree/volume.h"
 
-#include "client/cluster/map_watch.h"
+#include "client/bulk/bulk.h"
 #include "transfer/carry/carry_locks.h"
 #include "transfer/carry/carry_rules.h"
 #include "transfer/carry/carry_users.h"
@@ -22,14 +22,14 @@ static bool is_whole_stream(const struct receiver *receiver)
 bool receive_copies_locks(const struct receive_config *config)
 {
     return config->lock_cap != RECEIVE_NO_LOCKS &&
-           map_watch_has_level(config->client->watch, FEATURE_LEVEL_CARRYING);
+           bulk_has_level(config->client, FEATURE_LEVEL_CARRYING);
 }
 
 int receive_root_carried(const struct receiver *receiver,
                          const struct stream_inode *root)
 {
     const struct receive_config *config = receiver->config;
-    struct tree_call call = { .rpc = config->client->rpc };
+    struct tree_call call = { .rpc = bulk_rpc(config->client) };
     struct errmsg why = { "" };
     struct arena arena = { 0 };
     const struct carry_tree tree = { config->client, config->root, config->path,
@@ -45,7 +45,7 @@ int receive_root_carried(const struct receiver *receiver,
     rc = carried != NULL && carried->is_of_root
              ? carry_rules_apply(&tree, carried)
              : -EBADMSG;
-    call.map = map_watch_newest(config->client->watch);
+    call.map = fs_whole_map(config->client);
     volume_remove_leftovers(&call, config->path);
     if (call.map->feature_level < FEATURE_LEVEL_CARRYING) {
         (void)fprintf(
@@ -166,7 +166,7 @@ int receive_unlock(const struct receiver *receiver, struct receive_entry *entry)
         return 0;
     }
     live = (struct inspection){ .n = 1, .inos = { inode->ino } };
-    rc = inspect_all(queue.client->meta, &live);
+    rc = inspect_all(bulk_meta(queue.client), &live);
     rc = rc != 0 ? rc : -live.infos[0]->error;
     if (rc == 0 && live.infos[0]->attr->is_retained) {
         rc = carry_locks_is_copy(live.infos[0])
@@ -175,7 +175,7 @@ int receive_unlock(const struct receiver *receiver, struct receive_entry *entry)
         rc = op_queue_finish(&queue, rc);
         rc = rc != 0
                  ? rc
-                 : meta_client_get_attr(queue.client->meta, inode->ino, &attr);
+                 : bulk_get_attr(bulk_meta(queue.client), inode->ino, &attr);
     }
     inspect_clear(&live);
     entry->is_refused = inode->is_retained = attr.is_retained;
@@ -231,9 +231,9 @@ static int pin_root(struct op_queue *queue, uint64_t root)
 
     while (rc == 0 && attr.parent > CLUSTER_ROOT_INO) {
         rc = op_queue_finish(queue, carry_locks_pin(queue, attr.parent));
-        rc = rc != 0 ? rc
-                     : meta_client_get_attr(queue->client->meta, attr.parent,
-                                            &attr);
+        rc = rc != 0
+                 ? rc
+                 : bulk_get_attr(bulk_meta(queue->client), attr.parent, &attr);
     }
     return rc;
 }

@@ -8,6 +8,7 @@
 
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/object/policy.h"
 #include "common/thread/thread_pool.h"
 
 #include "transfer/receive/receive_impl.h"
@@ -83,8 +84,9 @@ static int add_unfinished(struct writing *writing)
     int rc = ARRAY_GROW(&batch->entries, batch->n_entries);
 
     if (rc == 0) {
-        entry.file = file_find(writing->receiver->config->client->files,
-                               writing->receiver->inodes[entry.node].ino);
+        entry.file =
+            bulk_file_reopen(writing->receiver->config->client,
+                             writing->receiver->inodes[entry.node].ino);
         batch->entries[batch->n_entries++] = entry;
     }
     return rc;
@@ -149,21 +151,18 @@ static int add_cut(struct writing *writing, uint64_t offset, uint64_t length)
     return rc;
 }
 
-/* In a commit, the mtime 0 means no change. */
 static bool defer_attr(struct file *file, const struct stream_inode *wanted)
 {
-    const struct file_set set = {
-        .valid = SET_ATTR_MODE | SET_ATTR_UID | SET_ATTR_GID | SET_ATTR_ATIME |
-                 SET_ATTR_MTIME,
+    const struct bulk_attr set = {
+        .valid =
+            FS_SET_MODE | FS_SET_UID | FS_SET_GID | FS_SET_ATIME | FS_SET_MTIME,
         .mode = wanted->mode,
         .uid = wanted->uid,
         .gid = wanted->gid,
-        .atime_ns = wanted->mtime_ns,
-        .mtime_ns = wanted->mtime_ns,
+        .time_ns = wanted->mtime_ns,
     };
 
-    return file != NULL && wanted->mtime_ns != 0 &&
-           file_defer_attr(file, &set, false);
+    return file != NULL && bulk_file_defer_attr(file, &set);
 }
 
 static int end_node(struct writing *writing)
@@ -245,24 +244,18 @@ static int protect(struct client *client,
 
 static int open_file(struct writing *writing)
 {
-    static const struct file_attr empty = { .data_version = 1 };
     struct client *client = writing->receiver->config->client;
     struct receive_entry *entry = &writing->current;
     const struct receive_inode *live = &writing->receiver->inodes[entry->node];
     int rc = protect(client, live, entry->properties.inode);
 
-    if (rc == 0) {
-        rc = file_get(client->files, live->ino, &entry->file);
-    }
     if (rc != 0) {
         return rc;
     }
-    if (live->is_fresh) {
-        file_created(entry->file, &empty);
-        file_expect_stream(entry->file, entry->properties.inode.size);
-    }
-    file_set_policy(entry->file, live->policy);
-    return 0;
+    return live->is_fresh
+               ? bulk_file_open_new(client, live->ino, live->policy,
+                                    entry->properties.inode.size, &entry->file)
+               : bulk_file_open(client, live->ino, live->policy, &entry->file);
 }
 
 static int put_range(struct writing *writing,
@@ -286,8 +279,8 @@ static int put_range(struct writing *writing,
     writing->data_size += record->length;
     rc = writing->current.file == NULL ? open_file(writing) : 0;
     return rc != 0 ? rc
-                   : file_write(writing->current.file, record->offset,
-                                record->length, record->data, false);
+                   : bulk_file_write(writing->current.file, record->offset,
+                                     record->data, record->length);
 }
 
 /* ----------------------------------------------------------------- records */

@@ -6,9 +6,8 @@
 #include <stdlib.h>
 
 #include "common/acl.h"
-#include "proto/wire.h"
 
-#include "client/whole/whole_impl.h"
+#include "client/bulk/bulk.h"
 #include "transfer/receive/receive_impl.h"
 
 /* A node, with a key for sorting. */
@@ -37,14 +36,8 @@ static int compare_items(const void *left, const void *right)
 
 static int read_has_acl(struct meta_client *meta, struct receive_inode *inode)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
-    Gabion__GetXattrReply *reply = NULL;
-    int rc;
+    int rc = bulk_get_xattr(meta, 0, inode->ino, ACL_XATTR_DEFAULT, NULL);
 
-    query.ino = inode->ino;
-    query.name = wire_text(ACL_XATTR_DEFAULT);
-    rc = meta_client_get_xattr(meta, &query, &reply);
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
     inode->has_acl = rc == 0;
     return rc == -ENODATA ? 0 : rc;
 }
@@ -57,8 +50,8 @@ static int check_type(const struct receiver *receiver,
     bool fits = (attr->mode & S_IFMT) == planned ||
                 (S_ISLNK(planned) && S_ISREG(attr->mode));
     int rc = S_ISREG(planned) && S_ISLNK(attr->mode)
-                 ? receive_is_placeholder(receiver->config->client->meta, 0,
-                                          attr->ino, &fits)
+                 ? receive_is_placeholder(bulk_meta(receiver->config->client),
+                                          0, attr->ino, &fits)
                  : 0;
 
     return rc == 0 && !fits ? -EUCLEAN : rc;
@@ -90,7 +83,7 @@ static int note(struct search *search,
     };
     return search->side == STREAM_BASE && S_ISDIR(attr->mode) &&
                    attr->has_xattrs
-               ? read_has_acl(receiver->config->client->meta,
+               ? read_has_acl(bulk_meta(receiver->config->client),
                               &receiver->inodes[node])
                : 0;
 }
@@ -101,7 +94,7 @@ static int complete(struct meta_client *meta, struct inspection *inspection)
     for (size_t i = 0; i < inspection->n; i++) {
         Gabion__InodeInfo *info = inspection->infos[i];
 
-        if (info->error == 0 && whole_is_partial(info)) {
+        if (info->error == 0 && inspect_is_partial(info)) {
             inspection->inos[i] = info->attr->ino;
             inspection->names[i] = NULL;
             inspection->infos[i] = NULL;
@@ -116,7 +109,7 @@ static int find_chunk(void *context, size_t first, size_t n)
     struct search *search = context;
     const struct receiver *receiver = search->receiver;
     const struct item *items = &search->items[search->first + first];
-    struct meta_client *meta = receiver->config->client->meta;
+    struct meta_client *meta = bulk_meta(receiver->config->client);
     struct inspection inspection = { .n = n };
     int rc;
 

@@ -2,7 +2,7 @@
  * receive.c, unless they have set `msg`. */
 #pragma once
 
-#include "client/client.h"
+#include "client/bulk/bulk_data.h"
 #include "transfer/apply/properties.h"
 #include "transfer/diff/diff.h"
 #include "transfer/receive/receive.h"

@@ -18,19 +18,15 @@ static int read_count(struct client *client,
                       uint64_t root,
                       int64_t *ret_n)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
-    Gabion__GetXattrReply *reply = NULL;
+    ProtobufCBinaryData value = { 0 };
     char text[TEXT_SIZE] = "";
-    int rc;
+    int rc =
+        bulk_get_xattr(bulk_meta(client), snapshot, root, XATTR_NAME, &value);
 
-    query.snapshot = snapshot;
-    query.ino = root;
-    query.name = wire_text(XATTR_NAME);
-    rc = meta_client_get_xattr(client->meta, &query, &reply);
-    if (rc == 0 && reply->value.len > 0 && reply->value.len < sizeof text) {
-        memcpy(text, reply->value.data, reply->value.len);
+    if (rc == 0 && value.len > 0 && value.len < sizeof text) {
+        memcpy(text, value.data, value.len);
     }
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    free(value.data);
     *ret_n = strtoll(text, NULL, 10);
     return rc == -ENODATA ? 0 : rc;
 }
@@ -50,7 +46,7 @@ int receive_has_locks(const struct receiver *receiver, bool *ret_has)
 {
     const struct receive_config *config = receiver->config;
     Gabion__Attr root;
-    int rc = meta_client_get_attr(config->client->meta, config->root, &root);
+    int rc = bulk_get_attr(bulk_meta(config->client), config->root, &root);
 
     *ret_has = rc == 0 && (root.is_retained || root.loose_pin != 0 ||
                            root.ino == CLUSTER_ROOT_INO);
@@ -78,6 +74,6 @@ int receive_store_leftovers(const struct receiver *receiver)
     xattr.value = wire_text(text);
     return op_queue_finish(
         &queue,
-        n != 0 ? properties_set_xattr(&queue, config->root, xattr)
-               : properties_remove_xattr(&queue, config->root, xattr.name));
+        n != 0 ? bulk_set_xattr(&queue, config->root, xattr.name, xattr.value)
+               : bulk_remove_xattr(&queue, config->root, xattr.name));
 }

@@ -27,7 +27,7 @@ int receive_is_placeholder(struct meta_client *meta,
                            bool *ret_is)
 {
     char target[PATH_MAX + 1];
-    int rc = meta_client_read_link(meta, snapshot, ino, target);
+    int rc = bulk_read_link(meta, snapshot, ino, target);
 
     *ret_is = rc == 0 && strcmp(target, RECEIVE_LOST_TARGET) == 0;
     return rc;
@@ -62,15 +62,9 @@ int receive_lost_is_marked(struct meta_client *meta,
                            struct diff_root root,
                            bool *ret_is_marked)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
-    Gabion__GetXattrReply *reply = NULL;
-    int rc;
+    int rc =
+        bulk_get_xattr(meta, root.snapshot, root.ino, RECEIVE_LOST_XATTR, NULL);
 
-    query.snapshot = root.snapshot;
-    query.ino = root.ino;
-    query.name = wire_text(RECEIVE_LOST_XATTR);
-    rc = meta_client_get_xattr(meta, &query, &reply);
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
     *ret_is_marked = rc == 0;
     return rc == -ENODATA ? 0 : rc;
 }
@@ -137,23 +131,18 @@ int receive_lost_attributes(struct meta_client *meta,
                             const char *goal,
                             char **ret_path)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
-    Gabion__GetXattrReply *reply = NULL;
+    ProtobufCBinaryData value = { 0 };
     size_t length = strlen(goal);
-    int rc;
+    int rc = bulk_get_xattr(meta, 0, root, ATTRIBUTES_XATTR, &value);
 
     *ret_path = NULL;
-    query.ino = root;
-    query.name = wire_text(ATTRIBUTES_XATTR);
-    rc = meta_client_get_xattr(meta, &query, &reply);
-    if (rc == 0 && reply->value.len > length &&
-        reply->value.data[length] == '/' &&
-        memcmp(reply->value.data, goal, length) == 0) {
-        *ret_path = strndup((const char *)reply->value.data + length + 1,
-                            reply->value.len - length - 1);
+    if (rc == 0 && value.len > length && value.data[length] == '/' &&
+        memcmp(value.data, goal, length) == 0) {
+        *ret_path = strndup((const char *)value.data + length + 1,
+                            value.len - length - 1);
         rc = *ret_path != NULL ? 0 : -ENOMEM;
     }
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    free(value.data);
     return rc == -ENODATA ? 0 : rc;
 }
 
@@ -171,14 +160,14 @@ int receive_mark_attributes(const struct receiver *receiver, const char *path)
     if (config->goal == NULL) {
         return 0;
     }
-    rc = receive_lost_attributes(config->client->meta, config->root,
+    rc = receive_lost_attributes(bulk_meta(config->client), config->root,
                                  config->goal, &known);
     if (rc == 0 && path != NULL && known == NULL) {
         (void)snprintf(value, sizeof value, "%s/%s", config->goal, path);
         xattr.value = wire_text(value);
-        rc = properties_set_xattr(&queue, config->root, xattr);
+        rc = bulk_set_xattr(&queue, config->root, xattr.name, xattr.value);
     } else if (path == NULL && known != NULL) {
-        rc = properties_remove_xattr(&queue, config->root, xattr.name);
+        rc = bulk_remove_xattr(&queue, config->root, xattr.name);
     }
     free(known);
     return op_queue_finish(&queue, rc);
@@ -192,8 +181,9 @@ int receive_mark_lost(const struct receiver *receiver, bool is_marked)
     uint64_t root = receiver->config->root;
 
     return op_queue_finish(
-        &queue, is_marked ? properties_set_xattr(&queue, root, xattr)
-                          : properties_remove_xattr(&queue, root, xattr.name));
+        &queue, is_marked
+                    ? bulk_set_xattr(&queue, root, xattr.name, xattr.value)
+                    : bulk_remove_xattr(&queue, root, xattr.name));
 }
 
 void receive_report_lost(const struct receiver *receiver,
@@ -233,7 +223,8 @@ static int inherit_marker(const struct receiver *receiver)
     const struct diff_root base = { receiver->base->number, config->root,
                                     S_IFDIR };
     bool is_marked;
-    int rc = receive_lost_is_marked(config->client->meta, base, &is_marked);
+    int rc =
+        receive_lost_is_marked(bulk_meta(config->client), base, &is_marked);
 
     return is_marked ? receive_mark_lost(receiver, true) : rc;
 }
@@ -262,7 +253,7 @@ int receive_review_lost(const struct receiver *receiver)
                                       : 0;
 
     if (rc == 0 && !config->is_intermediate) {
-        rc = receive_lost_find(config->client->meta, live, &lost);
+        rc = receive_lost_find(bulk_meta(config->client), live, &lost);
     }
     for (size_t i = 0; rc == 0 && i < lost.n_paths; i++) {
         receive_report_lost(receiver, lost.paths[i] + 1, true);

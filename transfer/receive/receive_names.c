@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "cluster/meta/ino.h"
+#include "common/object/policy.h"
 #include "proto/wire.h"
 
 #include "client/fs_whole.h"
@@ -93,8 +94,8 @@ static int make_diff(const struct receiver *receiver, struct diff *diff)
         return -ENOMEM;
     }
     for (enum diff_side side = 0; rc == 0 && side < DIFF_SIDES; side++) {
-        rc = tree_init(&diff->trees[side], receiver->config->client->meta, 0,
-                       receiver->config->root);
+        rc = tree_init(&diff->trees[side], bulk_meta(receiver->config->client),
+                       0, receiver->config->root);
     }
     for (size_t i = 0; i < plan->n_nodes; i++) {
         const struct stream_node *node = &plan->nodes[i];
@@ -139,8 +140,7 @@ static int note_adopted(struct receiver *receiver,
     if (!made->is_reused || !S_ISDIR(made->type)) {
         return 0;
     }
-    rc =
-        meta_client_get_attr(receiver->config->client->meta, made->copy, &attr);
+    rc = bulk_get_attr(bulk_meta(receiver->config->client), made->copy, &attr);
     if (rc == 0) {
         receiver->inodes[node] = (struct receive_inode){
             .ino = attr.ino, .policy = attr.policy, .has_acl = attr.has_xattrs
@@ -171,7 +171,7 @@ int receive_encrypt(struct receiver *receiver,
     inode->policy = fs_whole_encrypted_policy(queue->client, inode->policy);
     return properties_set_attr(
         queue, inode->ino, &(struct stream_inode){ .policy = inode->policy },
-        PROPERTIES_SET_POLICY);
+        BULK_SET_POLICY);
 }
 
 static int encrypt_chunk(void *context, size_t first, size_t n)

@@ -16,34 +16,17 @@ struct replacement {
     uint64_t ino;  /* 0: it has not been created yet */
 };
 
-static int add_op(struct replacement *work,
-                  uint64_t parent,
-                  ProtobufCMessage *body)
+static int add_name(struct replacement *work, struct fs_name name)
 {
-    const Gabion__Op op = session_op(body);
+    const struct bulk_new_inode inode = {
+        .type = work->type,
+        .realm = ino_realm(name.parent),
+        .slot = ino_slot(name.parent),
+        .target = S_ISLNK(work->type) ? RECEIVE_LOST_TARGET : "",
+    };
 
-    return op_queue_add(&work->queue, parent, &op);
-}
-
-static int add_name(struct replacement *work, uint64_t parent, const char *name)
-{
-    Gabion__Create create = GABION__CREATE__INIT;
-    Gabion__Link link = GABION__LINK__INIT;
-    int rc;
-
-    link.parent = create.parent = parent;
-    link.name = create.name = wire_text(name);
-    link.ino = work->ino;
-    if (work->ino != 0) {
-        return add_op(work, parent, &link.base);
-    }
-    rc = session_new_ino(work->queue.client->session, ino_slot(parent),
-                         &create.ino);
-    work->ino = create.ino = ino_in_realm(create.ino, ino_realm(parent));
-    create.mode = work->type | (S_ISLNK(work->type) ? 0777 : 0700);
-    create.target = wire_text(S_ISLNK(work->type) ? RECEIVE_LOST_TARGET : "");
-    create.exclusive = true;
-    return rc != 0 ? rc : add_op(work, parent, &create.base);
+    return work->ino != 0 ? bulk_link(&work->queue, work->ino, name)
+                          : bulk_create(&work->queue, name, &inode, &work->ino);
 }
 
 /* The directory may already have its final mtime. */
@@ -51,17 +34,15 @@ static int replace_name(struct replacement *work,
                         uint64_t parent,
                         const char *name)
 {
-    Gabion__Remove removal = GABION__REMOVE__INIT;
+    const struct fs_name place = { parent, name };
     Gabion__Attr before;
-    int rc = meta_client_get_attr(work->queue.client->meta, parent, &before);
+    int rc = bulk_get_attr(bulk_meta(work->queue.client), parent, &before);
 
-    removal.parent = parent;
-    removal.name = wire_text(name);
     if (rc == 0) {
-        rc = add_op(work, parent, &removal.base);
+        rc = bulk_remove(&work->queue, 0, place, 0);
     }
     if (rc == 0 && work->type != 0) {
-        rc = add_name(work, parent, name);
+        rc = add_name(work, place);
     }
     if (rc == 0) {
         rc = properties_set_attr(
@@ -80,9 +61,10 @@ static int replace_listed(struct replacement *work, uint64_t old)
     };
     struct diff *listing = &work->receiver->listing;
     struct tree *tree = &listing->trees[DIFF_GOAL];
-    int rc = tree->root == NULL
-                 ? diff_init(listing, work->queue.client->meta, roots, NULL)
-                 : 0;
+    int rc =
+        tree->root == NULL
+            ? diff_init(listing, bulk_meta(work->queue.client), roots, NULL)
+            : 0;
     const struct tree_node *node = tree_find(tree, old);
 
     if (rc != 0 || node == NULL) {
@@ -135,7 +117,7 @@ static int replace_names(struct replacement *work,
 static int lift_copied_lock(struct op_queue *queue, Gabion__Attr *file)
 {
     struct inspection live = { .n = 1, .inos = { file->ino } };
-    int rc = inspect_all(queue->client->meta, &live);
+    int rc = inspect_all(bulk_meta(queue->client), &live);
 
     if (rc == 0 && carry_locks_is_copy(live.infos[0])) {
         rc = op_queue_finish(queue, carry_locks_lift(queue, file->ino));
@@ -154,7 +136,7 @@ static int replace(struct receiver *receiver, uint32_t node, uint32_t type)
                                 .type = type };
     struct receive_inode *live = &receiver->inodes[node];
     Gabion__Attr attr;
-    int rc = meta_client_get_attr(client->meta, live->ino, &attr);
+    int rc = bulk_get_attr(bulk_meta(client), live->ino, &attr);
 
     if (rc == 0 && attr.is_retained) {
         rc = lift_copied_lock(&work.queue, &attr);
@@ -180,7 +162,7 @@ static int replace(struct receiver *receiver, uint32_t node, uint32_t type)
         rc = replace_names(&work, node, &attr);
     }
     if (rc == 0 && S_ISREG(type)) {
-        rc = meta_client_get_attr(client->meta, work.ino, &attr);
+        rc = bulk_get_attr(bulk_meta(client), work.ino, &attr);
     }
     *live = (struct receive_inode){ .ino = work.ino,
                                     .policy = attr.policy,

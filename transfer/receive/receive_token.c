@@ -4,6 +4,7 @@
  * it counts only while the snapshot is missing. */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "proto/wire.h"
 
@@ -34,21 +35,18 @@ static int get(const struct receiver *receiver,
                struct place place,
                struct stream_token *ret_token)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
     struct stream_token_text text = { "" };
-    Gabion__GetXattrReply *reply;
-    int rc;
+    ProtobufCBinaryData value = { 0 };
+    int rc = bulk_get_xattr(bulk_meta(receiver->config->client), 0, place.ino,
+                            place.name, &value);
 
-    query.ino = place.ino;
-    query.name = wire_text(place.name);
-    rc = meta_client_get_xattr(receiver->config->client->meta, &query, &reply);
     if (rc != 0) {
         return rc;
     }
-    if (reply->value.len > 0 && reply->value.len < sizeof text.text) {
-        memcpy(text.text, reply->value.data, reply->value.len);
+    if (value.len > 0 && value.len < sizeof text.text) {
+        memcpy(text.text, value.data, value.len);
     }
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    free(value.data);
     return stream_token_parse(text.text, ret_token) == 0 ? 0 : -ENODATA;
 }
 
@@ -65,9 +63,9 @@ static int put(const struct receiver *receiver,
         const struct stream_token_text text = stream_token_print(token);
 
         xattr.value = wire_text(text.text);
-        rc = properties_set_xattr(&queue, place.ino, xattr);
+        rc = bulk_set_xattr(&queue, place.ino, xattr.name, xattr.value);
     } else {
-        rc = properties_remove_xattr(&queue, place.ino, xattr.name);
+        rc = bulk_remove_xattr(&queue, place.ino, xattr.name);
     }
     rc = op_queue_finish(&queue, rc);
     return rc == -ENODATA ? 0 : rc;

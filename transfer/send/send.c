@@ -7,7 +7,7 @@
 #include "cluster/meta/property_table.h"
 #include "common/mix64.h"
 
-#include "client/cluster/map_watch.h"
+#include "client/bulk/bulk.h"
 #include "transfer/diff/diff.h"
 #include "transfer/send/send_impl.h"
 
@@ -172,10 +172,9 @@ int send_stream(const struct send_config *config,
     if (rc != 0) {
         return rc;
     }
-    sender.version =
-        map_watch_has_level(config->client->watch, SEND_LEVEL_VERSION_2)
-            ? STREAM_VERSION
-            : 1;
+    sender.version = bulk_has_level(config->client, SEND_LEVEL_VERSION_2)
+                         ? STREAM_VERSION
+                         : 1;
     rc = write_stream(&sender);
     if (rc != 0 && msg->text[0] == '\0') {
         errmsg_set(msg, "cannot send %s@%s: %s", config->path,

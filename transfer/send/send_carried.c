@@ -6,11 +6,10 @@
 #include "common/array.h"
 #include "proto/wire.h"
 
-#include "client/cluster/map_watch.h"
+#include "client/bulk/changes.h"
 #include "client/snapshot/snapshot_find.h"
 #include "transfer/carry/carry_rules.h"
 #include "transfer/carry/carry_users.h"
-#include "transfer/diff/changes.h"
 #include "transfer/diff/diff.h"
 #include "transfer/send/send_impl.h"
 
@@ -146,8 +145,8 @@ int send_add_locks(const struct sender *sender, struct diff *diff)
         !send_is_carrying(sender)) {
         return 0;
     }
-    rc = tree_init(&located, config->client->meta, config->snapshot->number,
-                   config->root);
+    rc = tree_init(&located, bulk_meta(config->client),
+                   config->snapshot->number, config->root);
     if (rc == 0) {
         rc = changes_fetch(located.meta, config->base->number, located.snapshot,
                            choose_scope(config), &locks);
@@ -186,7 +185,7 @@ static int pack(const Gabion__Carried *carried, ProtobufCBinaryData *bytes)
 static int pack_root(const struct send_config *config,
                      ProtobufCBinaryData *bytes)
 {
-    struct cluster_map *map = map_watch_newest(config->client->watch);
+    struct cluster_map *map = fs_whole_map(config->client);
     Gabion__Carried carried = GABION__CARRIED__INIT;
     struct arena arena = { 0 };
     struct errmsg unused;

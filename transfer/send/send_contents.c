@@ -308,7 +308,7 @@ int send_contents(struct sender *sender)
     window->sender = sender;
     set_limit(window, WINDOW_SIZE_FIRST);
     if (!sender->is_near && sender->plan.data_size > WINDOW_SIZE_MAX) {
-        rpc_client_spread_data(sender->config->client->rpc);
+        rpc_client_spread_data(bulk_rpc(sender->config->client));
     }
     window->cursor.position = sender->start;
     window->cursor.is_in_node =

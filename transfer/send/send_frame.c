@@ -1,20 +1,17 @@
 /* Fills a frame, usually in two round trips: one for the attributes and layouts
  * of all its files, and one for their data, which is read straight into it. */
 #include <errno.h>
-#include <stdlib.h>
 #include <sys/param.h>
 
-#include "cluster/meta/ino.h"
 #include "common/array.h"
-#include "common/crypto/inline_cipher.h"
 
-#include "client/file/file_impl.h"
+#include "client/bulk/gather.h"
 #include "transfer/apply/properties.h"
 #include "transfer/send/send_impl.h"
 
 #define FIRST_PAGE_EXTENTS 8u
 #define USUAL_RECORDS_SIZE 256u /* of a part, without its data */
-#define OBJECTS_AT_A_TIME  8u
+#define NEXT_PAGE_EXTENTS  256u
 
 /* A frame of this size takes no further node. */
 #define FULL_SIZE ((size_t)4 << 20)
@@ -23,18 +20,11 @@
 #define ATTEMPTS_MAX 5u
 
 struct filling {
-    const struct sender *sender; /* borrowed */
-    struct stream_frame *frame;  /* borrowed */
-    bool is_last_attempt;
+    const struct sender *sender;  /* borrowed */
+    struct stream_frame *frame;   /* borrowed */
     Gabion__GetLayoutReply *page; /* owned: of the current node, or NULL */
     size_t extent;                /* those before it have been passed */
-    struct fetch_piece *pieces;   /* owned */
-    /* Owned, by piece: at first its place in the frame, which may still move.
-     */
-    size_t *places;
-    size_t n_pieces;
-    size_t *runs; /* owned: where the sorted pieces of each object end */
-    size_t n_runs;
+    struct gather data;
 };
 
 /* ----------------------------------------------------------------- layouts */
@@ -42,18 +32,6 @@ struct filling {
 static uint64_t end_of(const Gabion__Extent *extent)
 {
     return extent->offset + extent->length;
-}
-
-static struct object_info decode_object(const Gabion__ObjectInfo *from)
-{
-    struct object_info object = { .size = from->size,
-                                  .k = from->k,
-                                  .m = from->m,
-                                  .unit = from->unit,
-                                  .missing = from->missing };
-
-    object_id_decode(from->id.data, &object.id);
-    return object;
 }
 
 static int take_page(struct filling *filling, Gabion__InodeInfo *info)
@@ -84,11 +62,11 @@ static int fetch_page(struct filling *filling, uint32_t node, uint64_t offset)
 {
     const struct send_config *config = filling->sender->config;
     struct inspection one = { .snapshot = config->snapshot->number,
-                              .n_extents = LAYOUT_PAGE_SHORT,
+                              .n_extents = NEXT_PAGE_EXTENTS,
                               .n = 1,
                               .inos = { filling->sender->inodes[node].ino },
                               .offsets = { offset } };
-    int rc = inspect_all(config->client->meta, &one);
+    int rc = inspect_all(bulk_meta(config->client), &one);
 
     if (rc == 0) {
         rc = take_page(filling, one.infos[0]);
@@ -119,37 +97,6 @@ static struct send_range first_run(const struct filling *filling,
 
 /* ----------------------------------------------------------------- records */
 
-/* Provide an extent's part of the run with which the frame ends. */
-static int add_extent(struct filling *filling,
-                      const Gabion__Extent *extent,
-                      struct send_range run)
-{
-    uint64_t start = MAX(extent->offset, run.start);
-    size_t place = filling->frame->size - (run.end - start);
-    struct fetch_piece piece = {
-        .offset = extent->object_offset + (start - extent->offset),
-        .length = MIN(end_of(extent), run.end) - start,
-    };
-
-    if (extent->object == 0) {
-        return inline_decrypt(
-            mount_keys_ring(filling->sender->config->client->keys),
-            ino_realm(filling->page->attr->ino),
-            &(struct inline_position){ extent->stream, piece.offset },
-            extent->data.data + (start - extent->offset), piece.length,
-            filling->frame->bytes + place);
-    }
-    if (ARRAY_GROW(&filling->pieces, filling->n_pieces) != 0 ||
-        ARRAY_GROW(&filling->places, filling->n_pieces) != 0) {
-        return -ENOMEM;
-    }
-    piece.object = decode_object(filling->page->object[extent->object - 1]);
-    piece.object.may_be_deleted = !filling->is_last_attempt;
-    filling->places[filling->n_pieces] = place;
-    filling->pieces[filling->n_pieces++] = piece;
-    return 0;
-}
-
 static int add_run(struct filling *filling,
                    uint32_t node,
                    struct send_range run)
@@ -171,7 +118,11 @@ static int add_run(struct filling *filling,
          rc == 0 && !run.is_hole && i < page->n_extent &&
          page->extent[i]->offset < run.end;
          i++) {
-        rc = add_extent(filling, page->extent[i], run);
+        const struct gather_range range = {
+            run.start, run.end, filling->frame->size - record.length
+        };
+
+        rc = gather_add(&filling->data, page, page->extent[i], range);
     }
     return rc;
 }
@@ -200,7 +151,7 @@ static int add_range(struct filling *filling,
 
 /* Begin with the first part of a node, which is the result `index`. */
 static int begin_node(struct filling *filling,
-                      struct properties_reader *reader,
+                      struct inspect_reader *reader,
                       size_t index,
                       const struct send_part *part)
 {
@@ -232,8 +183,8 @@ static int add_parts(struct filling *filling,
 {
     const struct sender *sender = filling->sender;
     struct inspection all = { .snapshot = sender->config->snapshot->number };
-    struct properties_reader reader = { .meta = sender->config->client->meta,
-                                        .inspection = &all };
+    struct inspect_reader reader = { .meta = bulk_meta(sender->config->client),
+                                     .inspection = &all };
     size_t n_begun = 0;
     size_t room = 0;
     int rc;
@@ -265,49 +216,9 @@ static int add_parts(struct filling *filling,
         }
     }
     gabion__get_layout_reply__free_unpacked(filling->page, NULL);
-    properties_reader_close(&reader);
+    inspect_reader_close(&reader);
     inspect_clear(&all);
     return rc;
-}
-
-/* -------------------------------------------------------------------- data */
-
-static int compare_objects(const void *left, const void *right)
-{
-    return object_id_compare(&((const struct fetch_piece *)left)->object.id,
-                             &((const struct fetch_piece *)right)->object.id);
-}
-
-static int read_object(void *context, size_t index)
-{
-    const struct filling *filling = context;
-    size_t first = index > 0 ? filling->runs[index - 1] : 0;
-
-    return file_store_fetch(filling->sender->config->client->files,
-                            &filling->pieces[first],
-                            filling->runs[index] - first);
-}
-
-/* The client's own threads adapt only to long reads, and would be too few. */
-static int read_pieces(struct filling *filling)
-{
-    struct fetch_piece *pieces = filling->pieces;
-    size_t n = filling->n_pieces;
-
-    for (size_t i = 0; i < n; i++) {
-        pieces[i].target = filling->frame->bytes + filling->places[i];
-    }
-    qsort(pieces, n, sizeof *pieces, compare_objects);
-    for (size_t i = 1; i <= n; i++) {
-        if (i == n || compare_objects(&pieces[i - 1], &pieces[i]) != 0) {
-            if (ARRAY_GROW(&filling->runs, filling->n_runs) != 0) {
-                return -ENOMEM;
-            }
-            filling->runs[filling->n_runs++] = i;
-        }
-    }
-    return parallel_for_on(OBJECTS_AT_A_TIME, filling->n_runs, read_object,
-                           filling);
 }
 
 int send_frame(const struct sender *sender,
@@ -319,18 +230,20 @@ int send_frame(const struct sender *sender,
     int rc = -EIO;
 
     for (unsigned i = 1; rc == -EIO && i <= ATTEMPTS_MAX; i++) {
-        struct filling filling = { .sender = sender,
-                                   .frame = frame,
-                                   .is_last_attempt = i == ATTEMPTS_MAX };
+        struct filling filling = {
+            .sender = sender,
+            .frame = frame,
+            .data = { .client = sender->config->client,
+                      .buffer = &frame->bytes,
+                      .will_retry = i < ATTEMPTS_MAX },
+        };
 
         rc = add_parts(&filling, parts, n, ret_n);
-        if (rc == 0 && filling.n_pieces > 0) {
-            rc = read_pieces(&filling);
+        if (rc == 0) {
+            rc = gather_read(&filling.data);
         }
         (rc == 0 ? stream_frame_pack : stream_frame_clear)(frame);
-        free(filling.pieces);
-        free(filling.places);
-        free(filling.runs);
+        gather_close(&filling.data);
     }
     return rc;
 }

@@ -2,7 +2,7 @@
  * send_stream(), unless they have set `msg`. */
 #pragma once
 
-#include "client/client.h"
+#include "client/bulk/bulk.h"
 #include "transfer/send/send.h"
 #include "transfer/stream/stream_plan.h"
 #include "transfer/stream/stream_writer.h"

@@ -290,7 +290,7 @@ int send_plan(struct sender *sender)
         };
         sender->plan.numbering ^= mix64(config->base->id);
     }
-    rc = diff_init(&diff, config->client->meta, roots, config->progress);
+    rc = diff_init(&diff, bulk_meta(config->client), roots, config->progress);
     rc = rc != 0 ? rc : send_add_locks(sender, &diff);
     if (rc == 0 && config->n_resent > 0) {
         rc = add_resent(config, &diff);

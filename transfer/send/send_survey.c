@@ -8,11 +8,12 @@
 #include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/object/policy.h"
 #include "proto/wire.h"
 
+#include "client/bulk/changes.h"
+#include "client/bulk/inspect.h"
 #include "client/snapshot/snapshot_find.h"
-#include "transfer/apply/inspect.h"
-#include "transfer/diff/changes.h"
 #include "transfer/send/send_impl.h"
 
 /* Sending so much costs less than a request for the changed ranges. */
@@ -89,7 +90,7 @@ static int read_attrs(void *context, size_t first, size_t n)
             inspection.inos[inspection.n++] = sender->inodes[i].ino;
         }
     }
-    rc = inspect_all(config->client->meta, &inspection);
+    rc = inspect_all(bulk_meta(config->client), &inspection);
     (void)pthread_mutex_lock(&survey->lock);
     for (size_t i = 0; rc == 0 && i < inspection.n; i++) {
         const Gabion__InodeInfo *info = inspection.infos[i];
@@ -153,7 +154,8 @@ static int read_ranges(const struct sender *sender, size_t node)
                      : config->base->number,
         .newer = config->snapshot->number,
     };
-    int rc = changes_visit_ranges(config->client->meta, file, add_range, inode);
+    int rc =
+        changes_visit_ranges(bulk_meta(config->client), file, add_range, inode);
 
     return rc != 0 ? rc : fill_gap(inode, inode->size);
 }
@@ -180,8 +182,8 @@ static int read_target(struct survey *survey, size_t node)
     const struct snapshot_inode link = { sender->config->snapshot->number,
                                          { .ino = sender->inodes[node].ino } };
     char target[PATH_MAX + 1];
-    int rc = meta_client_read_link(sender->config->client->meta, link.snapshot,
-                                   link.attr.ino, target);
+    int rc = bulk_read_link(bulk_meta(sender->config->client), link.snapshot,
+                            link.attr.ino, target);
 
     if (rc != 0 || strlen(target) > SYMLINK_LENGTH_MAX) {
         return rc != 0 ? rc : -EPROTO;
@@ -198,7 +200,7 @@ static int read_details(void *context, size_t index)
     struct survey *survey = context;
     size_t node = survey->detailed[index];
 
-    if (meta_client_is_interrupted(survey->sender->config->client->meta)) {
+    if (bulk_is_interrupted(bulk_meta(survey->sender->config->client))) {
         return -EINTR;
     }
     return S_ISLNK(survey->sender->plan.nodes[node].type)

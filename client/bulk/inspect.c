@@ -1,10 +1,12 @@
-#include "transfer/apply/inspect.h"
+#include "client/bulk/inspect.h"
 
 #include <errno.h>
 #include <stdlib.h>
 
 #include "proto/services.pb-c.h"
 #include "proto/wire.h"
+
+#include "client/whole/whole_impl.h"
 
 #define ROOT_INO 1u
 
@@ -114,5 +116,108 @@ void inspect_clear(struct inspection *inspection)
     for (size_t i = 0; i < inspection->n; i++) {
         gabion__inode_info__free_unpacked(inspection->infos[i], NULL);
         inspection->infos[i] = NULL;
+    }
+}
+
+bool inspect_is_partial(const Gabion__InodeInfo *info)
+{
+    return whole_is_partial(info);
+}
+
+/* ------------------------------------------------------------------ xattrs */
+
+static void take_known(struct inspect_reader *reader,
+                       Gabion__GetXattrReply *reply)
+{
+    for (size_t i = 0; i < reply->n_also; i++) {
+        for (size_t j = 0; j < reader->inspection->n; j++) {
+            if (reader->known[j] == NULL &&
+                reader->inspection->inos[j] == reply->also[i]->ino) {
+                reader->known[j] = reply->also[i];
+                reply->also[i] = NULL;
+                break;
+            }
+        }
+    }
+}
+
+/* List the xattrs of an inode. The shard adds all small ones of that inode and
+ * of the following ones. */
+static int list_xattrs(struct inspect_reader *reader,
+                       size_t index,
+                       Gabion__GetXattrReply **ret_reply)
+{
+    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
+    const struct inspection *inspection = reader->inspection;
+    uint32_t shard = meta_client_shard(reader->meta, inspection->inos[index]);
+    uint64_t also[INSPECT_QUERIES_MAX];
+    int rc;
+
+    query.snapshot = inspection->snapshot;
+    query.ino = inspection->inos[index];
+    query.also = also;
+    for (size_t i = index; i < inspection->n; i++) {
+        if (reader->known[i] == NULL && inspection->infos[i]->error == 0 &&
+            inspection->infos[i]->attr->has_xattrs &&
+            meta_client_shard(reader->meta, inspection->inos[i]) == shard) {
+            also[query.n_also++] = inspection->inos[i];
+        }
+    }
+    rc = meta_client_get_xattr(reader->meta, &query, ret_reply);
+    if (rc == 0) {
+        take_known(reader, *ret_reply);
+    }
+    return rc;
+}
+
+static int read_xattr(const struct inspect_reader *reader,
+                      size_t index,
+                      ProtobufCBinaryData name,
+                      inspect_xattr_cb *visit,
+                      void *context)
+{
+    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
+    Gabion__GetXattrReply *reply;
+    int rc;
+
+    query.snapshot = reader->inspection->snapshot;
+    query.ino = reader->inspection->inos[index];
+    query.name = name;
+    rc = meta_client_get_xattr(reader->meta, &query, &reply);
+    if (rc == 0) {
+        rc = visit(context, name, reply->value);
+        gabion__get_xattr_reply__free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
+int inspect_xattrs(struct inspect_reader *reader,
+                   size_t index,
+                   inspect_xattr_cb *visit,
+                   void *context)
+{
+    Gabion__GetXattrReply *list = NULL;
+    int rc =
+        reader->known[index] == NULL ? list_xattrs(reader, index, &list) : 0;
+    const Gabion__InodeXattrs *known = reader->known[index];
+
+    if (known != NULL) {
+        for (size_t i = 0; rc == 0 && i < known->n_name; i++) {
+            rc = visit(context, known->name[i], known->value[i]);
+        }
+    } else if (list != NULL) {
+        for (size_t i = 0; rc == 0 && i < list->n_name; i++) {
+            rc = read_xattr(reader, index, list->name[i], visit, context);
+        }
+    }
+    gabion__get_xattr_reply__free_unpacked(list, NULL);
+    return rc;
+}
+
+void inspect_reader_close(struct inspect_reader *reader)
+{
+    for (size_t i = 0; i < INSPECT_QUERIES_MAX; i++) {
+        gabion__inode_xattrs__free_unpacked(reader->known[i], NULL);
+        reader->known[i] = NULL;
     }
 }

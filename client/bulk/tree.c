@@ -1,4 +1,4 @@
-#include "transfer/diff/tree.h"
+#include "client/bulk/tree.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -7,8 +7,9 @@
 #include <string.h>
 
 #include "common/array.h"
+#include "common/thread/parallel.h"
 
-#include "transfer/diff/parallel.h"
+#include "client/meta/meta_client.h"
 
 static struct tree_node *find_node(const struct tree *tree, uint64_t ino)
 {

@@ -2,12 +2,12 @@
  * listing directories, and upwards by locating inodes. Not thread-safe.
  *
  * Errors: -ENOMEM; -ESTALE the snapshot has been deleted; those of
- * meta_client.h */
+ * bulk.h */
 #pragma once
 
 #include "common/hash_table.h"
 
-#include "client/meta/meta_client.h"
+#include "client/bulk/bulk.h"
 
 struct tree_name {
     struct tree_name *next;   /* owned: another name of the inode */

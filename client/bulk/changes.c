@@ -1,4 +1,4 @@
-#include "transfer/diff/changes.h"
+#include "client/bulk/changes.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -8,10 +8,11 @@
 
 #include "cluster/map/slot_set.h"
 #include "common/array.h"
+#include "common/thread/parallel.h"
 #include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
-#include "transfer/diff/parallel.h"
+#include "client/meta/meta_client.h"
 
 #define PAGE_ROWS 1024u
 

@@ -8,11 +8,12 @@
 
 #include "cluster/meta/ino.h"
 #include "common/array.h"
+#include "common/thread/parallel.h"
 #include "proto/changes.pb-c.h"
 #include "proto/services.pb-c.h"
 
-#include "transfer/diff/parallel.h"
-#include "transfer/diff/tree.h"
+#include "client/bulk/tree.h"
+#include "client/meta/meta_client.h"
 
 #define QUERIES_MAX 1024u
 

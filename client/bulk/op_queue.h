@@ -1,7 +1,8 @@
-/* Collects ops, and submits them in order, many per message. Not thread-safe.
- * The client must not have cached the inodes that they change.
+/* Collects the ops of bulk_change.h, and submits them in order, many per
+ * message. Not thread-safe. The client must not have cached the inodes that
+ * they change.
  *
- * Errors: those of session_submit(), and of `failed` */
+ * Errors: those of bulk.h, and of `failed` */
 #pragma once
 
 #include <pthread.h>
@@ -37,11 +38,6 @@ struct op_queue {
     Gabion__Op *ops[OP_QUEUE_MAX]; /* owned */
     const void *subjects[OP_QUEUE_MAX];
 };
-
-/* Add a copy of an op for the shard of `ino`. Earlier ops may be submitted. */
-MUST_CHECK int op_queue_add(struct op_queue *queue,
-                            uint64_t ino,
-                            const Gabion__Op *op);
 
 /* Move the ops of a group to the queue. They are sent in one message, and thus
  * one log entry; see also Op.group_size. The group is then empty, also after an

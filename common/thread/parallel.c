@@ -1,4 +1,4 @@
-#include "transfer/diff/parallel.h"
+#include "common/thread/parallel.h"
 
 #include <assert.h>
 #include <stdatomic.h>

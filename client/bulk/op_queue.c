@@ -1,10 +1,11 @@
-#include "transfer/apply/op_queue.h"
+#include "client/bulk/op_queue.h"
 
 #include <assert.h>
 #include <stdlib.h>
 
 #include "cluster/meta/ino.h"
 
+#include "client/bulk/op_queue_impl.h"
 #include "client/whole/whole_impl.h"
 
 /* A message ends when it has this size. */

@@ -3,7 +3,7 @@
 
 #include "proto/changes.pb-c.h"
 
-#include "client/meta/meta_client.h"
+#include "client/bulk/bulk.h"
 
 struct changes {
     Gabion__ChangesReply **pages; /* owned, as each page; validated */
@@ -12,7 +12,7 @@ struct changes {
 
 /* Fill the zeroed `changes`, which the caller clears also after an error. Each
  * change is listed once, even if slots move meanwhile.
- * Errors: -ESTALE a snapshot has been deleted; those of meta_client.h */
+ * Errors: -ESTALE a snapshot has been deleted; those of bulk.h */
 MUST_CHECK int changes_fetch(struct meta_client *meta,
                              uint64_t older,
                              uint64_t newer,

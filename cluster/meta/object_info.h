@@ -1,0 +1,18 @@
+/* Decodes the validated description of an object in a layout. */
+#pragma once
+
+#include "common/object/objio.h"
+#include "proto/metadata.pb-c.h"
+
+static inline struct object_info object_info_decode(
+    const Gabion__ObjectInfo *from)
+{
+    struct object_info object = { .size = from->size,
+                                  .k = from->k,
+                                  .m = from->m,
+                                  .unit = from->unit,
+                                  .missing = from->missing };
+
+    object_id_decode(from->id.data, &object.id);
+    return object;
+}
