@@ -1,0 +1,410 @@
+/* Commits of written objects. */
+#include <errno.h>
+
+#include "common/crypto/inline_cipher.h"
+#include "storaged/meta/apply/apply_file.h"
+#include "storaged/meta/db/meta_cut.h"
+#include "storaged/meta/db/meta_extra.h"
+
+/* The attributes that a commit may set. */
+#define VALID_WITH_BYTES (VALID_MODE | VALID_UID | VALID_GID | VALID_ATIME)
+
+/* Whether the op's session may commit the object: it was created for this
+ * shard, by this session or by one that has ended. A mount that has reconnected
+ * still has objects from its previous session. */
+static bool is_id_allowed(const struct apply *apply, const struct object_id *id)
+{
+    struct meta_db *db = apply->db;
+    uint64_t session = object_id_session(id);
+
+    return object_id_shard(id) == db->id.shard &&
+           (session == apply->op->session ||
+            (session > 0 && session < db->counters.next_session &&
+             meta_db_session(db, session) == NULL));
+}
+
+static int check_objects(struct apply *apply, const Gabion__CommitWrites *op)
+{
+    for (size_t i = 0; i < op->n_object; i++) {
+        const Gabion__ObjectInfo *info = op->object[i];
+        struct object_id id;
+        int rc;
+
+        if (info->id.len != OBJECT_ID_SIZE || info->size == 0 ||
+            info->size > OBJECT_SIZE_MAX) {
+            return -EINVAL;
+        }
+        object_id_decode(info->id.data, &id);
+        if (!is_id_allowed(apply, &id)) {
+            return -EINVAL;
+        }
+        rc = meta_object_create(apply->db, info);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    return 0;
+}
+
+static bool is_extent_valid(const Gabion__CommitWrites *op,
+                            const Gabion__Extent *extent)
+{
+    if (extent->length == 0 || extent->offset > FILE_SIZE_MAX ||
+        extent->length > FILE_SIZE_MAX - extent->offset) {
+        return false;
+    }
+    if (extent->object == 0) {
+        const struct inline_position place = { extent->stream,
+                                               extent->object_offset };
+
+        return extent->data.len == extent->length &&
+               extent->length <= META_INLINE_MAX &&
+               inline_position_is_valid(&place);
+    }
+    return extent->object <= op->n_object && extent->data.len == 0 &&
+           extent->length <= op->object[extent->object - 1]->size &&
+           extent->object_offset <=
+               op->object[extent->object - 1]->size - extent->length;
+}
+
+static int check_file(struct apply *apply,
+                      const Gabion__CommitWrites *op,
+                      const Gabion__FileWrite *file)
+{
+    struct meta_inode inode;
+    uint64_t end = 0;
+    int rc;
+
+    if (file->end > FILE_SIZE_MAX) {
+        return -EFBIG;
+    }
+    if (file->set != NULL && (file->set->valid & ~VALID_WITH_BYTES) != 0) {
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < file->n_extent; i++) {
+        const Gabion__Extent *extent = file->extent[i];
+
+        if (!is_extent_valid(op, extent) || extent->offset < end) {
+            return -EINVAL;
+        }
+        end = extent->offset + extent->length;
+    }
+    for (size_t i = 0; i < file->n_hole; i++) {
+        if (file->hole[i]->offset > FILE_SIZE_MAX ||
+            file->hole[i]->length > FILE_SIZE_MAX - file->hole[i]->offset) {
+            return -EINVAL;
+        }
+    }
+    rc = apply_get_inode(apply, file->ino, &inode);
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc; /* skip a deleted file */
+    }
+    /* Older mounts would retry for ever after any other error. */
+    if ((meta_inode_is_retained(&inode) || meta_inode_is_sealed(&inode)) &&
+        apply->op->session != 0) {
+        return -ESTALE;
+    }
+    if (file->is_copy && inode.data_version != file->known_version) {
+        return -ESTALE;
+    }
+    rc = apply_check_late_write(apply, file, &inode);
+    if (rc == 0 && file->end > inode.size) {
+        rc = apply_check_no_appends(apply, inode.ino);
+    }
+    return rc != 0 ? rc : apply_file_check_regular(&inode, -EINVAL);
+}
+
+/* Whether the extent's object is already garbage. The data was then committed
+ * earlier, the mount did not receive the reply, and later changes to it take
+ * precedence. */
+static bool is_past(const struct apply *apply,
+                    const Gabion__CommitWrites *op,
+                    const Gabion__Extent *extent)
+{
+    struct object_id id;
+
+    if (extent->object == 0) {
+        return false;
+    }
+    object_id_decode(op->object[extent->object - 1]->id.data, &id);
+    return meta_object_is_garbage(apply->db, &id);
+}
+
+/* End of the run of extents that touch each other, starting with `first`.
+ * `*ret_next` is the index of the first one that is not of it. */
+static uint64_t run_end(const struct apply *apply,
+                        const Gabion__CommitWrites *op,
+                        const Gabion__FileWrite *file,
+                        size_t first,
+                        size_t *ret_next)
+{
+    uint64_t end = file->extent[first]->offset + file->extent[first]->length;
+    size_t i = first + 1;
+
+    while (i < file->n_extent && file->extent[i]->offset == end &&
+           !is_past(apply, op, file->extent[i])) {
+        end += file->extent[i]->length;
+        i++;
+    }
+    *ret_next = i;
+    return end;
+}
+
+static struct meta_extent to_meta_extent(const Gabion__CommitWrites *op,
+                                         const Gabion__Extent *extent)
+{
+    struct meta_extent result = { .offset = extent->offset,
+                                  .length = extent->length,
+                                  .object_offset = extent->object_offset };
+
+    if (extent->object == 0) {
+        result.object.serial = extent->stream;
+        result.data = extent->data.data;
+    } else {
+        object_id_decode(op->object[extent->object - 1]->id.data,
+                         &result.object);
+    }
+    return result;
+}
+
+static int write_extents(struct apply *apply,
+                         const Gabion__CommitWrites *op,
+                         const Gabion__FileWrite *file,
+                         struct meta_inode *inode)
+{
+    bool any_past = false;
+    size_t next;
+    uint64_t end = 0;
+
+    for (size_t i = 0; i < file->n_extent; i = next) {
+        uint64_t from = file->extent[i]->offset;
+        int rc;
+
+        if (is_past(apply, op, file->extent[i])) {
+            any_past = true;
+            next = i + 1;
+            continue;
+        }
+        end = run_end(apply, op, file, i, &next);
+        rc = meta_cut_clear(apply->db, inode, from, end);
+        for (size_t j = i; rc == 0 && j < next; j++) {
+            struct meta_extent extent = to_meta_extent(op, file->extent[j]);
+
+            rc = apply_file_insert(apply, inode, &extent);
+        }
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    if (any_past) {
+        inode->data_version++; /* the mount must reload the layout */
+    } else if (file->end > end) {
+        end = file->end;
+    }
+    inode->size = end > inode->size ? end : inode->size;
+    return 0;
+}
+
+/* Punch the holes and set the size, unless that was done before: is_past(). */
+static int cut(struct apply *apply,
+               const Gabion__CommitWrites *op,
+               const Gabion__FileWrite *file,
+               struct meta_inode *inode)
+{
+    uint64_t budget = META_CUT_ROWS_MAX;
+    int rc = 0;
+
+    if (file->n_hole == 0 && !file->sets_size) {
+        return 0;
+    }
+    for (size_t i = 0; i < file->n_extent; i++) {
+        if (is_past(apply, op, file->extent[i])) {
+            return 0;
+        }
+    }
+    for (size_t i = 0; rc == 0 && i < file->n_hole; i++) {
+        const Gabion__ByteRange *hole = file->hole[i];
+
+        rc = meta_cut_punch(apply->db, inode, hole->offset,
+                            hole->offset + hole->length, &budget);
+    }
+    if (rc == 0 && file->sets_size) {
+        rc = meta_cut_punch(apply->db, inode, file->end, inode->size, &budget);
+        inode->size = file->end;
+    }
+    return rc;
+}
+
+/* Whether the sender states that the commit only moves the file's bytes. */
+static bool is_move(const Gabion__FileWrite *file)
+{
+    return file->is_copy && file->end == 0;
+}
+
+/* Whether the commit is known to leave the file's bytes as they are. The shard
+ * cannot verify a client's copy. Older releases trust it, and their replicas
+ * must reach the same state. */
+static bool keeps_content(const struct apply *apply,
+                          const Gabion__FileWrite *file)
+{
+    bool is_own = apply->op->session == 0 &&
+                  apply->op->body_case == GABION__OP__BODY_COMMIT_WRITES;
+
+    return is_move(file) &&
+           (is_own || meta_db_feature_level(apply->db) < FEATURE_LEVEL_GRANTS);
+}
+
+/* Write the data and raise the versions. */
+static int write_data(struct apply *apply,
+                      const Gabion__CommitWrites *op,
+                      const Gabion__FileWrite *file,
+                      struct meta_inode *inode)
+{
+    uint64_t version = inode->data_version;
+    bool is_void = file->n_extent == 0 && file->n_hole == 0 &&
+                   apply_file_is_void_truncation(apply, inode, file->end);
+    int rc = cut(apply, op, file, inode);
+
+    if (rc == 0) {
+        rc = write_extents(apply, op, file, inode);
+    }
+    inode->data_version++;
+    /* The mark protects only the sender's own bytes from late changes, so the
+     * sender can be trusted here. */
+    if (!is_move(file)) {
+        apply_mark_write(apply, inode);
+    }
+    if (rc != 0 || !(is_void || keeps_content(apply, file))) {
+        return rc;
+    }
+    return meta_extra_keep_version(apply->db, inode->ino,
+                                   inode->data_version - version);
+}
+
+/* Set the attributes that travel with the data. `set` may stand for the mtime
+ * alone. */
+static int set_with_data(struct apply *apply,
+                         const Gabion__FileWrite *file,
+                         struct meta_inode *inode)
+{
+    if (file->mtime_ns != 0) {
+        inode->mtime_ns = file->mtime_ns;
+    }
+    return file->set != NULL ? apply_set_plain(apply, file->set, inode) : 0;
+}
+
+/* Backup programs skip a file whose ctime and size are the same. So new bytes
+ * raise the ctime even if the writer's clock is behind it, or another change
+ * has overtaken them. The first bytes of a file change its size. They are often
+ * overtaken by the writer's own rename, whose ctime programs have seen. */
+static void raise_ctime(const struct apply *apply,
+                        const Gabion__FileWrite *file,
+                        bool is_rewritten,
+                        struct meta_inode *inode)
+{
+    if (file->ctime_ns > inode->ctime_ns) {
+        inode->ctime_ns = file->ctime_ns;
+    } else if (is_rewritten && file->ctime_ns != 0 &&
+               inode->ctime_ns < INT64_MAX &&
+               meta_db_feature_level(apply->db) >= FEATURE_LEVEL_GRANTS) {
+        inode->ctime_ns++;
+    }
+}
+
+static int commit_file(struct apply *apply,
+                       const Gabion__CommitWrites *op,
+                       const Gabion__FileWrite *file)
+{
+    bool is_rewritten = false;
+    struct meta_inode inode;
+    int rc = apply_get_inode(apply, file->ino, &inode);
+
+    if (rc == -ENOENT) {
+        return apply_add_attr(apply, NULL);
+    }
+    if (rc == 0 && (file->n_extent > 0 || file->end > inode.size ||
+                    file->n_hole > 0 || file->sets_size)) {
+        is_rewritten = inode.size > 0 && !is_move(file);
+        rc = write_data(apply, op, file, &inode);
+    }
+    if (rc == 0) {
+        rc = apply_note_rewrite(apply->db, op, file, &inode);
+    }
+    if (rc == 0 && !apply_is_set_outdated(apply, file, &inode)) {
+        rc = set_with_data(apply, file, &inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (file == op->file[0]) {
+        apply_report_last_write(apply, &inode);
+    }
+    raise_ctime(apply, file, is_rewritten, &inode);
+    return apply_file_finish(apply, &inode);
+}
+
+int apply_commit_writes(struct apply *apply, const Gabion__CommitWrites *op)
+{
+    int rc = check_objects(apply, op);
+
+    for (size_t i = 0; rc == 0 && i < op->n_file; i++) {
+        rc = check_file(apply, op, op->file[i]);
+    }
+    for (size_t i = 0; rc == 0 && i < op->n_file; i++) {
+        rc = commit_file(apply, op, op->file[i]);
+    }
+    return rc;
+}
+
+int apply_check_content(struct apply *apply,
+                        const Gabion__CommitWrites *content)
+{
+    const Gabion__FileWrite *file = content->file[0];
+    int rc = check_objects(apply, content);
+
+    for (size_t i = 0; rc == 0 && i < file->n_extent; i++) {
+        rc = is_past(apply, content, file->extent[i]) ? -ESTALE : 0;
+    }
+    /* Otherwise a transaction's Begin would store the objects as garbage. */
+    meta_object_tally_reset(&apply->db->tally);
+    return rc;
+}
+
+int apply_write_content(struct apply *apply,
+                        const Gabion__CommitWrites *content,
+                        struct meta_inode *inode)
+{
+    int rc = check_objects(apply, content);
+
+    if (rc == 0) {
+        rc = write_extents(apply, content, content->file[0], inode);
+    }
+    if (rc == 0) {
+        rc = apply_note_rewrite(apply->db, content, content->file[0], inode);
+    }
+    return rc != 0 ? rc : meta_object_flush(apply->db);
+}
+
+int apply_replace_range(struct apply *apply,
+                        const Gabion__CommitWrites *content,
+                        uint64_t offset,
+                        struct meta_inode *inode)
+{
+    const Gabion__FileWrite *file = content->file[0];
+    uint64_t end = file->end;
+    int rc = meta_cut_limit(apply->db, inode->ino, offset, &end);
+
+    if (rc == 0) {
+        /* The client copies the bytes instead, a part at a time. */
+        rc = end < file->end ? -ERR_MUST_COPY
+                             : meta_cut_clear(apply->db, inode, offset, end);
+    }
+    if (rc == 0) {
+        rc = write_extents(apply, content, file, inode);
+    }
+    if (rc == 0) {
+        rc = apply_note_rewrite(apply->db, content, file, inode);
+    }
+    apply_file_touch(apply, inode);
+    return rc != 0 ? rc : apply_file_finish(apply, inode);
+}
