@@ -8,7 +8,7 @@
 #include "common/feature.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
-#include "storaged/backup/garbage_hold.h"
+#include "storaged/backup/legacy_hold.h"
 
 #define OPEN_MS  60000
 #define RENEW_MS 5000
@@ -17,7 +17,7 @@ struct backup_hold {
     const struct backup *backup; /* borrowed */
     uint64_t id;                 /* 0: there is no hold to change */
     struct worker renewer;
-    struct garbage_hold *garbage; /* owned; NULL from FEATURE_LEVEL_HOLDS on */
+    struct legacy_hold *garbage; /* owned; NULL from FEATURE_LEVEL_HOLDS on */
 };
 
 static int change(const struct backup_hold *hold,
@@ -70,7 +70,7 @@ int backup_hold_new(const struct backup *backup,
     if (backup->map->feature_level >= FEATURE_LEVEL_HOLDS) {
         rc = open_hold(hold, msg);
     } else if (backup->map->feature_level >= FEATURE_LEVEL_WHOLE_FILES) {
-        rc = garbage_hold_new(backup->rpc, backup->map, &hold->garbage);
+        rc = legacy_hold_new(backup->rpc, backup->map, &hold->garbage);
     }
     if (rc != 0) {
         backup_hold_free(hold);
@@ -104,7 +104,7 @@ void backup_hold_free(struct backup_hold *hold)
     if (hold != NULL) {
         worker_stop(&hold->renewer);
         (void)change(hold, GABION__HOLD_ACTION__HOLD_END, 0, NULL);
-        garbage_hold_free(hold->garbage);
+        legacy_hold_free(hold->garbage);
         free(hold);
     }
 }

@@ -3,7 +3,7 @@
  * A thread renews the open hold, so it ends a minute after the process is
  * killed. The holds of earlier backups stay until this one is complete. Below
  * FEATURE_LEVEL_HOLDS, objects are held only until backup_hold_free()
- * (garbage_hold.h). */
+ * (legacy_hold.h). */
 #pragma once
 
 #include <stdbool.h>

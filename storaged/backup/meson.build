@@ -4,6 +4,6 @@ storaged_sources += files(
   'backup_manifest.c',
   'backup_packs.c',
   'backup_point.c',
-  'garbage_hold.c',
+  'legacy_hold.c',
   'restore.c',
 )

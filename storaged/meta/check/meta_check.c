@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "storaged/meta/check/level_rules.h"
 #include "storaged/meta/check/meta_check_internal.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
@@ -23,30 +24,6 @@
 
 /* Whether a transaction is about to change the inode. */
 #define IS_LOCKED(ino) "((" ino ") IN (SELECT ino FROM lock WHERE name = x''))"
-
-/* The rule that an object's live bytes are those of its extents, and its size
- * for each of its `n_loans`. */
-#define LIVE_RULE(extents, n_loans)                                            \
-    "SELECT printf('object %x/%x: live %d, extents of %d bytes, %d loans',"    \
-    " o.session, o.serial, o.live, coalesce(e.bytes, 0), " n_loans ")"         \
-    " FROM object o"                                                           \
-    " LEFT JOIN (SELECT session, serial, sum(length) AS bytes FROM " extents   \
-    " WHERE session <> 0 GROUP BY session, serial) e ON e.session = o.session" \
-    " AND e.serial = o.serial"                                                 \
-    " WHERE o.live <> coalesce(e.bytes, 0) + o.size * " n_loans
-
-/* The number of rows that a table has for the object `o`. */
-#define N_ROWS(table)              \
-    "(SELECT count(*) FROM " table \
-    " WHERE session = o.session AND serial = o.serial)"
-
-/* The rule that extents end within their file, apart from `cut_bytes` of an
- * extent `e` of the inode `i`. */
-#define SIZE_RULE(cut_bytes)                                            \
-    "SELECT printf('inode %d: size %d, extents up to %d', ino, i.size," \
-    " max(e.offset + e.length)) FROM extent e JOIN inode i USING (ino)" \
-    " WHERE e.offset + e.length > i.size AND e.offset + e.length"       \
-    " - max(e.offset, i.size) > " cut_bytes " GROUP BY ino"
 
 /* Whether the object with this serial is another shard's. */
 #define IS_BORROWED(serial) "(" serial " >> 56 <> " KEY("shard") ")"
@@ -243,15 +220,6 @@ static const char *const rules[] = {
     " max(number) FROM orphan)",
 };
 
-/* The additional rules below FEATURE_LEVEL_WHOLE_FILES. */
-static const char *const older_rules[] = {
-    LIVE_RULE("extent", "0"),
-    SIZE_RULE("0"),
-    "SELECT printf('inode %d: the extent at %d has no inline bytes', ino, offset)"
-    " FROM extent"
-    " WHERE session = 0 AND data IS NULL",
-};
-
 /* The additional rules from FEATURE_LEVEL_WHOLE_FILES on. */
 static const char *const whole_rules[] = {
     SIZE_RULE("(SELECT coalesce(sum(min(c.end, e.offset + e.length)"
@@ -299,15 +267,7 @@ static const char *const whole_rules[] = {
     " WHERE draft <> 0 AND (nlink <> 0 OR NOT " META_IS_REGULAR("mode") ")",
 };
 
-#define ORPHAN_RULE(is_unused) \
-    "SELECT printf('inode %d: nlink %d, orphan %d', i.ino, i.nlink, i.orphan)" \
-    " FROM inode i" \
-    " LEFT JOIN orphan o ON o.number = i.orphan AND o.ino = i.ino" \
-    " WHERE (" is_unused ") <> (o.number IS NOT NULL) OR (i.orphan <> 0) <>" \
-    " (o.number IS NOT NULL)"
-
-/* The rules below FEATURE_LEVEL_TRASH, and from that level on. */
-static const char orphan_rule[] = ORPHAN_RULE("i.nlink = 0");
+/* The additional rules from FEATURE_LEVEL_TRASH on. */
 static const char *const trash_rules[] = {
     ORPHAN_RULE("i.nlink = 0 AND i.ino NOT IN (SELECT ino FROM trash)"),
     "SELECT printf('inode %d: is in the trash, but does not exist or is a"
@@ -321,18 +281,6 @@ static const char *const trash_rules[] = {
     " size)"
     " FROM trash_total"
     " WHERE (n, size) <> (SELECT count(*), coalesce(sum(size), 0) FROM trash)",
-};
-
-#define INLINE_RULE(n_old_extents) \
-    "SELECT printf('inode %d: the inline bytes at %d belong to no extent, or to" \
-    " several', ino, offset)" \
-    " FROM inline_data d LEFT JOIN extent e USING (ino, offset)" \
-    " WHERE (e.session IS 0 AND e.data IS NULL) + " n_old_extents " <> 1"
-
-/* The additional rules at FEATURE_LEVEL_WHOLE_FILES only. */
-static const char *const level_2_rules[] = {
-    LIVE_RULE("extent", N_ROWS("loan")),
-    INLINE_RULE("0"),
 };
 
 /* The additional rules from FEATURE_LEVEL_HOLDS on. */
@@ -514,14 +462,11 @@ static int run_rules(struct check *check)
         rc = run_list(check, trash_rules,
                       sizeof trash_rules / sizeof trash_rules[0]);
     } else if (rc == 0) {
-        rc = meta_check_rule(check->sql.handle, orphan_rule, check->findings);
+        rc = legacy_rules_check(check->sql.handle, level, check->findings);
     }
     if (rc == 0 && level >= FEATURE_LEVEL_WHOLE_FILES) {
         rc = run_list(check, whole_rules,
                       sizeof whole_rules / sizeof whole_rules[0]);
-    } else if (rc == 0) {
-        rc = run_list(check, older_rules,
-                      sizeof older_rules / sizeof older_rules[0]);
     }
     if (rc == 0 && level >= FEATURE_LEVEL_USAGE) {
         rc = meta_check_usage(check->sql.handle, check->findings);
@@ -529,9 +474,6 @@ static int run_rules(struct check *check)
     if (rc == 0 && level >= FEATURE_LEVEL_HOLDS) {
         rc = run_list(check, hold_rules,
                       sizeof hold_rules / sizeof hold_rules[0]);
-    } else if (rc == 0 && level == FEATURE_LEVEL_WHOLE_FILES) {
-        rc = run_list(check, level_2_rules,
-                      sizeof level_2_rules / sizeof level_2_rules[0]);
     }
     if (rc == 0 && level >= FEATURE_LEVEL_HISTORY) {
         rc = run_history_rules(check);

@@ -1,4 +1,4 @@
-#include "storaged/backup/garbage_hold.h"
+#include "storaged/backup/legacy_hold.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -12,7 +12,7 @@
 #define RENEW_MS 3000
 #define CALL_MS  2000
 
-struct garbage_hold {
+struct legacy_hold {
     struct rpc_client *rpc;        /* borrowed */
     const struct cluster_map *map; /* borrowed */
     struct worker worker;
@@ -24,12 +24,12 @@ struct garbage_hold {
 /* rpc_call.done */
 static void end_call(struct rpc_call *call)
 {
-    struct garbage_hold *hold = call->context;
+    struct legacy_hold *hold = call->context;
 
     hold->n_in_flight--;
 }
 
-static void start_calls(struct garbage_hold *hold,
+static void start_calls(struct legacy_hold *hold,
                         struct rpc_queue *queue,
                         const struct cluster_shard *shard)
 {
@@ -60,7 +60,7 @@ static void start_calls(struct garbage_hold *hold,
 /* worker_step */
 static int64_t renew(void *context)
 {
-    struct garbage_hold *hold = context;
+    struct legacy_hold *hold = context;
     struct rpc_queue *queue = rpc_client_thread_queue(hold->rpc);
     size_t n_calls;
 
@@ -77,11 +77,11 @@ static int64_t renew(void *context)
     return RENEW_MS;
 }
 
-int garbage_hold_new(struct rpc_client *rpc,
-                     const struct cluster_map *map,
-                     struct garbage_hold **ret_hold)
+int legacy_hold_new(struct rpc_client *rpc,
+                    const struct cluster_map *map,
+                    struct legacy_hold **ret_hold)
 {
-    struct garbage_hold *hold;
+    struct legacy_hold *hold;
     size_t n_replicas = 0;
     int rc;
 
@@ -105,7 +105,7 @@ int garbage_hold_new(struct rpc_client *rpc,
     return 0;
 }
 
-void garbage_hold_free(struct garbage_hold *hold)
+void legacy_hold_free(struct legacy_hold *hold)
 {
     if (hold != NULL) {
         worker_stop(&hold->worker);

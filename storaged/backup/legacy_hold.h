@@ -11,13 +11,13 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 
-struct garbage_hold;
+struct legacy_hold;
 
 /* Returns once the replicas that are up have received the hold. `rpc` and `map`
  * are borrowed. Errors: -ENOMEM, -EAGAIN */
-MUST_CHECK int garbage_hold_new(struct rpc_client *rpc,
-                                const struct cluster_map *map,
-                                struct garbage_hold **ret_hold);
+MUST_CHECK int legacy_hold_new(struct rpc_client *rpc,
+                               const struct cluster_map *map,
+                               struct legacy_hold **ret_hold);
 
 /* End the hold. NULL is allowed. */
-void garbage_hold_free(struct garbage_hold *hold);
+void legacy_hold_free(struct legacy_hold *hold);
