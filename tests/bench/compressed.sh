@@ -71,7 +71,7 @@ measure_stream() {
 up_and_mount --set rewrite_after=5 --set-node metrics=no
 wait_healthy "at first"
 mkdir "$mnt"/{plain,zstd}
-wait_until 60 "$build/ctl/gabion" policy "$mnt/zstd" default,zstd
+"$build/ctl/gabion" policy "$mnt/zstd" default,zstd
 [ "$mib" = 0 ] || tar -cf "$work/tar" -C "$tree" .
 [ -n "${skip_tree:-}" ] || measure_tree
 [ "$mib" != 0 ] || exit 0

@@ -68,7 +68,6 @@ connect() {
 create_cluster() {
     run "gabion cluster create /etc/gabion ${site}1; systemctl start gabion-storaged@1"
     wait_inside gabion status || fail "no cluster at $site"
-    wait_inside gabion trash list --rules || fail "the feature level does not rise at $site"
     run "gabion identity admin/s3 s3.pem --authority authority.pem; chown gabion-s3 s3.pem
         printf '%s\n' [s3] 'cluster = ${site}1' 'identity = /etc/gabion/s3.pem' \
             'buckets = /home/buckets' 'lifecycle_day = 2s' >s3.conf"

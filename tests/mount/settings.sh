@@ -14,10 +14,6 @@ is_setting() {
     [ "$(gabion config get "$1")" = "$2" ]
 }
 
-has_settings() {
-    gabion config set dead_after never >/dev/null 2>&1
-}
-
 has_warning() {
     [[ $(gabion status) == *"warning: "*"$1"* ]]
 }
@@ -65,7 +61,7 @@ up_and_mount --tls --set rewrite_after=1s
 be_admin
 mkdir "$mnt/early"
 "$build/ctl/gabion" policy "$mnt/early" default,zstd || fail "a new cluster refuses compression"
-wait_until 60 has_settings || fail "no settings: $(gabion config set dead_after never 2>&1)"
+gabion config set dead_after never >/dev/null
 wait_healthy "at first"
 
 echo "what config prints can be typed back"

@@ -6,12 +6,6 @@
 N_NODES=3 N_SHARDS=2
 [ "$(id -u)" -eq 0 ] || exit 77 # needs small filesystems
 
-set_trash() {
-    gabion trash set / --keep 1d 2>"$work/said" && return
-    grep -q "needs feature level" "$work/said" || fail "$(cat "$work/said")"
-    return 1
-}
-
 can_write() {
     dd if=/dev/urandom of="$1" bs=1M count=8 conv=fsync status=none 2>/dev/null
 }
@@ -35,8 +29,7 @@ for id in $(node_ids); do
 done
 cluster up >/dev/null
 be_admin
-# The command must work as soon as the level rises, while shards still migrate.
-wait_until 60 set_trash || fail "$(cat "$work/said")"
+gabion trash set / --keep 1d
 cluster mount "$mnt" >/dev/null
 
 echo "a hard link to a file that is being written"
