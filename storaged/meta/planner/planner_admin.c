@@ -52,14 +52,14 @@ static int edit_request(struct planner *planner,
     return rc == 0 ? check_caller(map, context, msg) : rc;
 }
 
-/* Errors: those of planner_slots_check_mounts() and planner_read_map() */
+/* Errors: those of legacy_mounts_check() and planner_read_map() */
 static int check_mounts(struct planner *planner, struct errmsg *msg)
 {
     struct cluster_map *map;
     int rc = planner_read_map(planner, &map);
 
     if (rc == 0) {
-        rc = planner_slots_check_mounts(planner, map, msg);
+        rc = legacy_mounts_check(planner, map, msg);
         cluster_map_unref(map);
     }
     return rc;

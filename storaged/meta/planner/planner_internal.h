@@ -95,9 +95,9 @@ int64_t planner_slots_advance(struct planner *planner,
 
 /* Check that all mounts can follow slots to other shards. Errors, described in
  * `msg`: -EBUSY one cannot; -EAGAIN that is not known yet */
-int planner_slots_check_mounts(struct planner *planner,
-                               const struct cluster_map *map,
-                               struct errmsg *msg);
+int legacy_mounts_check(struct planner *planner,
+                        const struct cluster_map *map,
+                        struct errmsg *msg);
 
 /* Request handlers. Each one serves and consumes its request. */
 void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc);

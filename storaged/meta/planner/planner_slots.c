@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "cluster/calls/leader_call.h"
 #include "cluster/map/cluster_slots.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -20,59 +19,6 @@
 /* Interval between attempts to begin a move, and between warnings about it. */
 #define RETRY_MS 1000
 #define WARN_MS  60000
-
-/* ------------------------------------------------------------ older mounts */
-
-static int check_mount(const Gabion__MountInfo *mount, struct errmsg *msg)
-{
-    if (mount->report != NULL || mount->evicted) {
-        return 0;
-    }
-    if (mount->address[0] == '\0') {
-        errmsg_set(msg, "the release of the mount on %s is not known yet",
-                   mount->host);
-        return -EAGAIN;
-    }
-    errmsg_set(msg,
-               "the mount on %s runs release 0.1, which cannot follow "
-               "slots to other shards: unmount it until they have moved, or "
-               "upgrade it ('gabion mounts' lists all mounts)",
-               mount->host);
-    return -EBUSY;
-}
-
-int planner_slots_check_mounts(struct planner *planner,
-                               const struct cluster_map *map,
-                               struct errmsg *msg)
-{
-    Gabion__ListMountsRequest request = GABION__LIST_MOUNTS_REQUEST__INIT;
-    const struct leader_call call = {
-        .rpc = planner->job.host->rpc,
-        .map = map,
-        RPC_CALL(rpc_meta_list_mounts, &request),
-        .deadline_ms = clock_mono_ms() + CALL_MS,
-    };
-    const Gabion__ListMountsReply *list;
-    ProtobufCMessage *reply;
-    int rc;
-
-    request.cluster = map->id;
-    if (leader_call_run(&call, &reply) != 0) {
-        errmsg_set(msg, "cannot list the mounts");
-        return -EAGAIN;
-    }
-    list = (const Gabion__ListMountsReply *)reply;
-    rc = list->error != 0 ? -EAGAIN : 0;
-    for (size_t i = 0; i < list->n_mount && rc != -EBUSY; i++) {
-        int mount_rc = check_mount(list->mount[i], msg);
-
-        rc = mount_rc != 0 ? mount_rc : rc;
-    }
-    protobuf_c_message_free_unpacked(reply, NULL);
-    return rc;
-}
-
-/* ------------------------------------------------------------------- moves */
 
 /* planner_edit */
 static int edit_begin(struct planner *planner,
@@ -110,7 +56,7 @@ static int64_t begin_move(struct planner *planner,
     uint64_t n_dropped;
     int rc = map->version == planner->moved_version
                  ? 0
-                 : planner_slots_check_mounts(planner, map, &msg);
+                 : legacy_mounts_check(planner, map, &msg);
 
     if (rc == 0) {
         rc = planner_change(planner, edit_begin, NULL, &msg);
