@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "cli/node_files.h"
+#include "common/text/path.h"
 #include "ctl/host/host_service.h"
 #include "ctl/util/node_wait.h"
 
@@ -36,8 +37,8 @@ static int check_disk(const struct node_files_list *list,
         if (conf->id == node && strcmp(conf->data, data) == 0) {
             return 0;
         }
-        if (conf->id == node || host_disks_is_within(data, conf->data) ||
-            host_disks_is_within(conf->data, data)) {
+        if (conf->id == node || path_is_within(data, conf->data) ||
+            path_is_within(conf->data, data)) {
             errmsg_set(msg,
                        "cannot use %s: node %" PRIu32 " has its data in %s. To "
                        "give it another disk, run 'gabion disk replace'",

@@ -1,14 +1,18 @@
-/* Wrap constant bytes for protobuf-c, whose type is not const although packing
- * never writes to it. Nothing is copied, so the bytes must outlive the
- * message. */
+/* The byte strings of protobuf-c. */
 #pragma once
 
+#include <errno.h>
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <protobuf-c/protobuf-c.h>
 
+/* Wrap constant bytes for protobuf-c, whose type is not const although packing
+ * never writes to it. Nothing is copied, so the bytes must outlive the
+ * message. */
 static inline ProtobufCBinaryData wire_bytes(const void *data, size_t size)
 {
     union {
@@ -22,4 +26,36 @@ static inline ProtobufCBinaryData wire_bytes(const void *data, size_t size)
 static inline ProtobufCBinaryData wire_text(const char *text)
 {
     return wire_bytes(text, strlen(text));
+}
+
+static inline bool wire_equals(const ProtobufCBinaryData *a,
+                               const ProtobufCBinaryData *b)
+{
+    return a->len == b->len &&
+           (a->len == 0 || memcmp(a->data, b->data, a->len) == 0);
+}
+
+static inline bool wire_is_text(const ProtobufCBinaryData *bytes,
+                                const char *text)
+{
+    const ProtobufCBinaryData other = wire_text(text);
+
+    return wire_equals(bytes, &other);
+}
+
+/* Give an empty field its own copy of `data`, if any. Errors: -ENOMEM */
+static inline int wire_copy(ProtobufCBinaryData *field,
+                            const void *data,
+                            size_t size)
+{
+    if (data == NULL || size == 0) {
+        return 0;
+    }
+    field->data = malloc(size);
+    if (field->data == NULL) {
+        return -ENOMEM;
+    }
+    memcpy(field->data, data, size);
+    field->len = size;
+    return 0;
 }

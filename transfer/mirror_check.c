@@ -6,6 +6,7 @@
 
 #include "cluster/usage/usage_client.h"
 #include "common/feature.h"
+#include "common/text/path.h"
 #include "common/tls/identity.h"
 #include "ctl/util/json.h"
 #include "ctl/util/mirror_figures.h"
@@ -156,9 +157,9 @@ static void check_client(struct check *check,
     if (find_top(&check->work->source, client, source_top) == -ENOENT) {
         return;
     }
-    if (tree_path_contains(top, source)) {
+    if (path_is_within(source, top)) {
         top = "";
-    } else if (tree_path_contains(source, top)) {
+    } else if (path_is_within(top, source)) {
         top += source[1] != '\0' ? strlen(source) : 0;
     } else {
         return;
@@ -178,7 +179,7 @@ static void check_client(struct check *check,
             "%s is confined to an earlier %s, which has been removed at this "
             "site: remove the %s, and add it again",
             client->name, own_top, kind);
-    } else if (!tree_path_contains(own_top, path)) {
+    } else if (!path_is_within(path, own_top)) {
         add(check, kind, "%s is confined to %s at this site, but needs %s",
             client->name, own_top, path);
     } else if (own->confines.is_read_only && !client->confines.is_read_only) {

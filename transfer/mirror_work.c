@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "cluster/snapshot/snapshot_rules.h"
+#include "common/text/path.h"
 
 /* A mirror whose directory has been removed is found by its last path. */
 static void find_existing(struct mirror_work *work)
@@ -117,8 +118,8 @@ int mirror_work_check_overlap(const struct mirror_work *work)
         const Gabion__SnapshotSchedule *other = work->schedules->schedule[i];
 
         if (other->mirror != NULL && other->directory != work->directory.ino &&
-            (tree_path_contains(other->path, path) ||
-             tree_path_contains(path, other->path))) {
+            (path_is_within(path, other->path) ||
+             path_is_within(other->path, path))) {
             errmsg_set(work->run->msg,
                        "%s overlaps the mirror %s: remove that first", path,
                        other->path);

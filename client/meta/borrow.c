@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/meta/object_info.h"
 #include "cluster/validate/validate.h"
 #include "common/feature.h"
 #include "common/object_id.h"
@@ -136,14 +137,6 @@ static void fill_op(struct borrow *borrow,
     borrow->body.policy = layout->attr->policy;
 }
 
-static uint32_t owner_of(const Gabion__ObjectInfo *object)
-{
-    struct object_id id;
-
-    object_id_decode(object->id.data, &id);
-    return object_id_shard(&id);
-}
-
 /* Take the loans of all objects that the shard `owner` has. */
 static int take_loans(struct session *session,
                       struct borrow *borrow,
@@ -156,7 +149,7 @@ static int take_loans(struct session *session,
     int rc;
 
     for (size_t i = 0; i < borrow->content.n_object; i++) {
-        if (owner_of(borrow->objects[i]) == owner) {
+        if (object_info_owner(borrow->objects[i]) == owner) {
             borrow->ids[body.n_id++] = borrow->objects[i]->id;
         }
     }
@@ -167,7 +160,7 @@ static int take_loans(struct session *session,
     body.id = borrow->ids;
     rc = session_submit_to(session, owner, &op, 0, &result);
     for (size_t i = 0; rc == 0 && i < borrow->content.n_object; i++) {
-        if (owner_of(borrow->objects[i]) == owner) {
+        if (object_info_owner(borrow->objects[i]) == owner) {
             borrow->loans[i] = result.op->loan;
         }
     }

@@ -4,6 +4,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "proto/wire.h"
+
 #include "client/meta/session_impl.h"
 
 /* ------------------------------------------------------------------ probes */
@@ -336,7 +338,7 @@ static bool is_name_reused(struct session *session,
         is_reused = op->body_case == GABION__OP__BODY_CREATE &&
                     op->create->ino == ino &&
                     op->create->parent == create->parent &&
-                    is_same_name(&op->create->name, &create->name);
+                    wire_equals(&op->create->name, &create->name);
     }
     return is_reused;
 }

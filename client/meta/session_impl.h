@@ -398,12 +398,6 @@ bool lost_reply_is_no_loss(struct session *session,
                            const struct deferred *deferred,
                            const Gabion__OpResult *result);
 
-static inline bool is_same_name(const ProtobufCBinaryData *a,
-                                const ProtobufCBinaryData *b)
-{
-    return a->len == b->len && memcmp(a->data, b->data, a->len) == 0;
-}
-
 /* session_replay.c ----------------------------------------------------------
  */
 

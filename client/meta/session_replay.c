@@ -19,6 +19,7 @@
 #include <sys/stat.h>
 
 #include "common/log.h"
+#include "proto/wire.h"
 
 #include "client/meta/session_impl.h"
 
@@ -28,12 +29,12 @@ static bool restores_name(const Gabion__Op *op, const Gabion__Rename *rename)
     if (op->body_case == GABION__OP__BODY_LINK) {
         return op->link->ino == rename->ino &&
                op->link->parent == rename->parent &&
-               is_same_name(&op->link->name, &rename->name);
+               wire_equals(&op->link->name, &rename->name);
     }
     return op->body_case == GABION__OP__BODY_RENAME &&
            op->rename->ino == rename->ino &&
            op->rename->new_parent == rename->parent &&
-           is_same_name(&op->rename->new_name, &rename->name);
+           wire_equals(&op->rename->new_name, &rename->name);
 }
 
 /* Whether the replay creates the file that the op renames, under a name that it
@@ -244,12 +245,12 @@ static ProtobufCBinaryData *next_use_locked(const struct deferred *deferred,
 
         if (op->body_case == GABION__OP__BODY_RENAME &&
             op->rename->ino == ino && op->rename->parent == parent &&
-            is_same_name(&op->rename->name, name)) {
+            wire_equals(&op->rename->name, name)) {
             return &op->rename->name;
         }
         if (op->body_case == GABION__OP__BODY_UNLINK &&
             op->unlink->ino == ino && op->unlink->parent == parent &&
-            is_same_name(&op->unlink->name, name)) {
+            wire_equals(&op->unlink->name, name)) {
             return &op->unlink->name;
         }
     }

@@ -9,6 +9,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/sorted.h"
 #include "common/thread/lock_guard.h"
 #include "proto/services.pb-c.h"
 
@@ -401,7 +402,7 @@ bool allowances_has_quota(struct allowances *allowances, uint64_t key)
     LOCK_GUARD(&allowances->lock);
     return allowances->n_keys > 0 &&
            bsearch(&key, allowances->keys, allowances->n_keys, sizeof key,
-                   quota_key_compare) != NULL;
+                   sorted_compare_u64) != NULL;
 }
 
 /* Take the amount from all accounts, or from none. An empty set never has it.

@@ -6,6 +6,7 @@
 
 #include "cluster/meta/ino.h"
 #include "common/array.h"
+#include "common/sorted.h"
 
 #include "client/quota/quotas_impl.h"
 
@@ -109,8 +110,8 @@ static int walk(struct search *search, uint64_t top)
         return rc;
     }
     qsort(search->directories, search->n_directories, sizeof top,
-          quota_key_compare);
-    qsort(list->links, list->n, sizeof *list->links, quota_key_compare);
+          sorted_compare_u64);
+    qsort(list->links, list->n, sizeof *list->links, sorted_compare_u64);
     for (size_t first = 0, end = 0; first < list->n; first = end) {
         while (end < list->n &&
                list->links[end].ino == list->links[first].ino) {
@@ -134,7 +135,7 @@ static int check_file(const struct search *search, uint64_t ino)
     int rc = quotas_fetch_parent(search->quotas, ino, &place);
     bool moves = search->n_directories > 0 &&
                  bsearch(&place, search->directories, search->n_directories,
-                         sizeof place, quota_key_compare) != NULL;
+                         sizeof place, sorted_compare_u64) != NULL;
 
     place = moves ? search->from : place;
     if (rc == 0) {

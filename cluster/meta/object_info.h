@@ -16,3 +16,12 @@ static inline struct object_info object_info_decode(
     object_id_decode(from->id.data, &object.id);
     return object;
 }
+
+/* The shard that owns the object. */
+static inline uint32_t object_info_owner(const Gabion__ObjectInfo *object)
+{
+    struct object_id id;
+
+    object_id_decode(object->id.data, &id);
+    return object_id_shard(&id);
+}

@@ -17,16 +17,6 @@ static inline bool trash_key_is_valid(const ProtobufCBinaryData *key)
     return key->len > sizeof(uint64_t) && key->len <= TRASH_KEY_MAX;
 }
 
-/* The order of keys and of their prefixes, as for memcmp(3). */
-static inline int trash_key_compare(const ProtobufCBinaryData *a,
-                                    const ProtobufCBinaryData *b)
-{
-    size_t n = a->len < b->len ? a->len : b->len;
-    int order = n > 0 ? memcmp(a->data, b->data, n) : 0;
-
-    return order != 0 ? order : (a->len > b->len) - (a->len < b->len);
-}
-
 /* Build a key in `space`. */
 static inline ProtobufCBinaryData trash_key(uint64_t parent,
                                             const ProtobufCBinaryData *name,

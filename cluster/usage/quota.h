@@ -49,15 +49,6 @@ static inline bool quota_key_is_directory(uint64_t key)
     return key <= INT64_MAX;
 }
 
-/* For bsearch(3), on keys or on structs that begin with one. */
-static inline int quota_key_compare(const void *a, const void *b)
-{
-    uint64_t first = *(const uint64_t *)a;
-    uint64_t second = *(const uint64_t *)b;
-
-    return (first > second) - (first < second);
-}
-
 static inline const char *quota_kind_name(Gabion__QuotaKind kind)
 {
     if (kind == GABION__QUOTA_KIND__QUOTA_DIRECTORY) {

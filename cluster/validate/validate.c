@@ -12,6 +12,7 @@
 #include "common/crypto/inline_cipher.h"
 #include "common/object/ec.h"
 #include "common/object/policy.h"
+#include "proto/wire.h"
 
 /* ------------------------------------------------------------------ pieces */
 
@@ -44,12 +45,6 @@ bool validate_is_type(uint32_t mode)
 static bool has_nul(const ProtobufCBinaryData *bytes)
 {
     return bytes->len > 0 && memchr(bytes->data, '\0', bytes->len) != NULL;
-}
-
-static bool equals(const ProtobufCBinaryData *bytes, const char *text)
-{
-    return bytes->len == strlen(text) &&
-           memcmp(bytes->data, text, bytes->len) == 0;
 }
 
 int validate_errno(int64_t error, struct errmsg *msg)
@@ -102,7 +97,7 @@ int validate_name(const ProtobufCBinaryData *name, struct errmsg *msg)
     }
     return REQUIRE(
         !has_nul(name) && memchr(name->data, '/', name->len) == NULL &&
-            !equals(name, ".") && !equals(name, ".."),
+            !wire_is_text(name, ".") && !wire_is_text(name, ".."),
         msg, "invalid name: it is '.' or '..', or contains '/' or NUL");
 }
 

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "common/array.h"
+#include "common/sorted.h"
 
 #define ROOT_INO 1u
 
@@ -204,11 +205,6 @@ static int compare_inodes(const void *a, const void *b)
                    ((const struct inode *)b)->ino);
 }
 
-static int compare_numbers(const void *a, const void *b)
-{
-    return compare(*(const uint64_t *)a, *(const uint64_t *)b);
-}
-
 static int compare_suspicions(const void *a_ptr, const void *b_ptr)
 {
     const struct suspicion *a = a_ptr;
@@ -234,14 +230,15 @@ static void sort_lists(struct crossings *crossings)
          compare_names);
     sort(crossings->inodes, crossings->n_inodes, sizeof(struct inode),
          compare_inodes);
-    sort(crossings->busy, crossings->n_busy, sizeof(uint64_t), compare_numbers);
+    sort(crossings->busy, crossings->n_busy, sizeof(uint64_t),
+         sorted_compare_u64);
 }
 
 static bool is_busy(const struct crossings *crossings, uint64_t ino)
 {
     return crossings->n_busy > 0 &&
            bsearch(&ino, crossings->busy, crossings->n_busy, sizeof ino,
-                   compare_numbers) != NULL;
+                   sorted_compare_u64) != NULL;
 }
 
 /* What is known of one inode. */

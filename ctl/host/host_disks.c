@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "common/array.h"
+#include "common/text/path.h"
 
 /* These have a meaning in storaged.conf or in a systemd unit. */
 #define SPECIAL " \"'\\%#;"
@@ -98,16 +99,9 @@ static int resolve(char **path, dev_t *ret_device, struct errmsg *msg)
     return host_disks_check_plain(real, msg);
 }
 
-bool host_disks_is_within(const char *path, const char *top)
-{
-    size_t n = strcmp(top, "/") == 0 ? 0 : strlen(top);
-
-    return strncmp(path, top, n) == 0 && (path[n] == '\0' || path[n] == '/');
-}
-
 int host_disks_check_apart(const char *a, const char *b, struct errmsg *msg)
 {
-    if (host_disks_is_within(a, b) || host_disks_is_within(b, a)) {
+    if (path_is_within(a, b) || path_is_within(b, a)) {
         errmsg_set(msg,
                    "%s and %s overlap: give each directory once, and none "
                    "inside another",

@@ -34,9 +34,6 @@ MUST_CHECK int host_disks_resolve(struct host_disks *disks,
                                   FILE *notes,
                                   struct errmsg *msg);
 
-/* Whether the canonical `path` is `top` or below it. */
-bool host_disks_is_within(const char *path, const char *top);
-
 /* Check that a directory has no entry but lost+found.
  * Errors, described in `msg`: -ENOTEMPTY; those of opendir(3) */
 MUST_CHECK int host_disks_check_empty(const char *path, struct errmsg *msg);

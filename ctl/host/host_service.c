@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/fd_io.h"
+#include "common/text/path.h"
 #include "ctl/host/host_disks.h"
 
 #define UNIT           "gabion-storaged@%" PRIu32
@@ -30,12 +31,10 @@ static void print_path(const char *path, FILE *file)
                   "chown -h --from=root gabion: \"$$0\"' %s\n",
                   path);
     /* The unit's sandbox hides these directories altogether. */
-    if (host_disks_is_within(path, "/home") ||
-        host_disks_is_within(path, "/root")) {
+    if (path_is_within(path, "/home") || path_is_within(path, "/root")) {
         (void)fputs("ProtectHome=read-only\n", file);
     }
-    if (host_disks_is_within(path, "/tmp") ||
-        host_disks_is_within(path, "/var/tmp")) {
+    if (path_is_within(path, "/tmp") || path_is_within(path, "/var/tmp")) {
         (void)fputs("PrivateTmp=no\n", file);
     }
 }

@@ -8,6 +8,7 @@
 #include "cli/help_options.h"
 #include "cluster/meta/ino.h"
 #include "common/config.h"
+#include "common/sorted.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/size_text.h"
@@ -98,8 +99,8 @@ static int compare_size(const void *first, const void *second)
     const struct owner *b = second;
 
     return a->used.bytes != b->used.bytes
-               ? quota_key_compare(&b->used.bytes, &a->used.bytes)
-               : quota_key_compare(a, b);
+               ? sorted_compare_u64(&b->used.bytes, &a->used.bytes)
+               : sorted_compare_u64(a, b);
 }
 
 /* Sum by user or by group, the largest first. Returns the number of sums. */
@@ -117,7 +118,7 @@ static size_t sum_owners(const Gabion__DirectoryUsage *usage,
                                                                    : owner->gid,
                             { owner->bytes, owner->files } };
     }
-    qsort(ret_owners, usage->n_owner, sizeof *ret_owners, quota_key_compare);
+    qsort(ret_owners, usage->n_owner, sizeof *ret_owners, sorted_compare_u64);
     for (size_t i = 0; i < usage->n_owner; i++) {
         if (n > 0 && ret_owners[n - 1].id == ret_owners[i].id) {
             ret_owners[n - 1].used =

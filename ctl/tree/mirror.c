@@ -6,6 +6,7 @@
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/terminal/path_print.h"
+#include "common/text/path.h"
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/json.h"
 #include "ctl/util/mirror_figures.h"
@@ -175,7 +176,7 @@ static size_t show(const struct tree_call *call,
                                 schedule->path, path, NULL) == 0
                        ? path
                        : schedule->path;
-        if (!tree_path_contains(top, row.path)) {
+        if (!path_is_within(row.path, top)) {
             continue;
         }
         row.report =

@@ -7,6 +7,7 @@
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
 #include "common/terminal/path_print.h"
+#include "common/text/path.h"
 #include "ctl/tree/snapshot.h"
 #include "ctl/tree/tree_path.h"
 
@@ -119,9 +120,9 @@ static int show(const struct tree_call *call,
                               schedule->path, current, NULL);
         }
         path = rc == 0 ? current : schedule->path;
-        if (tree_path_contains(top, path) && call->json) {
+        if (path_is_within(path, top) && call->json) {
             json_append(&array, to_json(schedule, path, is_missed));
-        } else if (tree_path_contains(top, path)) {
+        } else if (path_is_within(path, top)) {
             print(schedule, path, is_missed, call->file);
             n_shown++;
         }

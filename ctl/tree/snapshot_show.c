@@ -5,6 +5,7 @@
 
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/terminal/path_print.h"
+#include "common/text/path.h"
 #include "ctl/tree/snapshot.h"
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/size_text.h"
@@ -154,7 +155,7 @@ static void show(struct listing *listing, const Gabion__Snapshot *snapshot)
         listing->path[0] != '\0' ? listing->path : snapshot->path;
     FILE *file = listing->call->file;
 
-    if (!tree_path_contains(listing->top.path, path)) {
+    if (!path_is_within(path, listing->top.path)) {
         return;
     }
     if (listing->call->json) {

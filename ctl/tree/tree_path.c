@@ -169,13 +169,6 @@ int tree_path_resolve(struct rpc_client *rpc,
     return rc;
 }
 
-bool tree_path_contains(const char *top, const char *path)
-{
-    size_t n = top[1] != '\0' ? strlen(top) : 0;
-
-    return strncmp(top, path, n) == 0 && (path[n] == '/' || path[n] == '\0');
-}
-
 /* --------------------------------------------------------- paths of inodes */
 
 static int prepend(char path[PATH_MAX], ProtobufCBinaryData name)

@@ -51,6 +51,3 @@ MUST_CHECK int tree_path_of(struct rpc_client *rpc,
                             const char *hint,
                             char ret_path[PATH_MAX],
                             struct errmsg *msg);
-
-/* Whether `path` is `top` or below it. Both are as in struct tree_path. */
-bool tree_path_contains(const char *top, const char *path);

@@ -13,6 +13,7 @@
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "common/terminal/path_print.h"
+#include "common/text/path.h"
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
@@ -83,7 +84,7 @@ void volume_remove_leftovers(const struct tree_call *call, const char *top)
 
         name_client(client->id, name);
         if (!client->is_removed && strcmp(client->name, name) == 0 &&
-            tree_path_contains(top, client->confines.path)) {
+            path_is_within(client->confines.path, top)) {
             gabion__confines__init(&confines);
             gabion__change_client_request__init(&request);
             request.cluster = call->map->id;

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "common/fd_io.h"
+#include "common/text/path.h"
 #include "storaged/state/data_dir.h"
 
 #define DATA_KEY      "data = "
@@ -61,14 +62,6 @@ static int find_mount_point(const char *path, char ret_top[PATH_MAX])
     return 0;
 }
 
-/* Whether the canonical `path` is `top` or below it. */
-static bool is_within(const char *path, const char *top)
-{
-    size_t n = strcmp(top, "/") == 0 ? 0 : strlen(top);
-
-    return strncmp(path, top, n) == 0 && (path[n] == '\0' || path[n] == '/');
-}
-
 /* --------------------------------------------------------------- the record */
 
 static bool read_value(FILE *file, const char *key, char ret_value[PATH_MAX])
@@ -116,8 +109,8 @@ static bool applies(const struct content *content, const char *data)
     if (realpath(data, real) == NULL || find_mount_point(data, top) != 0) {
         return is_same;
     }
-    return is_within(real, content->mount_point) ||
-           (is_same && is_within(content->mount_point, top));
+    return path_is_within(real, content->mount_point) ||
+           (is_same && path_is_within(content->mount_point, top));
 }
 
 int mount_record_check(const char *record, const char *data, struct errmsg *msg)

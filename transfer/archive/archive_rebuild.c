@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/array.h"
+#include "common/sorted.h"
 
 /* A stray name must not cost gigabytes of memory. */
 #define PARTS_MAX (UINT32_C(1) << 24)
@@ -32,14 +33,6 @@ static int note_part(void *context, const char *name, uint64_t size)
     return 0;
 }
 
-static int compare_ranks(const void *a, const void *b)
-{
-    uint64_t first = *(const uint64_t *)a;
-    uint64_t second = *(const uint64_t *)b;
-
-    return (first > second) - (first < second);
-}
-
 /* A missing part joins the run of the next one.
  * Errors: also -EBADMSG there are none, or two runs have written the same */
 static int find_parts(struct store *store,
@@ -53,7 +46,8 @@ static int find_parts(struct store *store,
     if (listing.n_ranks == 0) {
         return rc != 0 ? rc : -EBADMSG;
     }
-    qsort(listing.ranks, listing.n_ranks, sizeof *listing.ranks, compare_ranks);
+    qsort(listing.ranks, listing.n_ranks, sizeof *listing.ranks,
+          sorted_compare_u64);
     for (size_t i = 0; rc == 0 && i < listing.n_ranks; i++) {
         uint64_t index = listing.ranks[i] >> 32;
 

@@ -13,6 +13,7 @@
 #include "common/array.h"
 #include "common/crypto/digest.h"
 #include "common/encoding.h"
+#include "common/sorted.h"
 
 #define VERSION 2u
 #define MAGIC   "gabion-backup"
@@ -108,19 +109,11 @@ int manifest_add_part(struct manifest *manifest, uint32_t random, size_t size)
     return add_run(manifest, run);
 }
 
-static int compare_inodes(const void *a, const void *b)
-{
-    uint64_t first = *(const uint64_t *)a;
-    uint64_t second = *(const uint64_t *)b;
-
-    return (first > second) - (first < second);
-}
-
 bool manifest_is_unreadable(const struct manifest *manifest, uint64_t ino)
 {
     return manifest->n_unreadable > 0 &&
            bsearch(&ino, manifest->unreadable, manifest->n_unreadable,
-                   sizeof ino, compare_inodes) != NULL;
+                   sizeof ino, sorted_compare_u64) != NULL;
 }
 
 int manifest_add_unreadable(struct manifest *manifest, uint64_t ino)

@@ -9,6 +9,7 @@
 #include "cluster/meta/property_table.h"
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/text/path.h"
 #include "common/thread/backoff.h"
 #include "ctl/tree/trash.h"
 #include "ctl/tree/trash/trash_view.h"
@@ -290,7 +291,7 @@ static int end_copy(struct work *work, uint64_t key)
     rc =
         tree_path_of(work->call.rpc, work->call.map, key / 2, NULL, path, NULL);
     /* A directory in the trash keeps its rule for its contents. */
-    if (rc == 0 ? tree_path_contains(work->tree->path, path)
+    if (rc == 0 ? path_is_within(path, work->tree->path)
                 : rc == -ENOENT && key % 2 == 0) {
         return put(work, key, NULL);
     }

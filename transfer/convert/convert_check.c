@@ -4,6 +4,7 @@
 
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_client.h"
+#include "common/text/path.h"
 #include "ctl/util/size_text.h"
 
 #include "client/bulk/bulk.h"
@@ -30,8 +31,8 @@ static int check_mirror(const struct conversion *work,
     char path[PATH_MAX];
     int rc = find_path(work, schedule->directory, schedule->path, path);
 
-    if (path[0] != '\0' && (tree_path_contains(path, work->directory.path) ||
-                            tree_path_contains(work->directory.path, path))) {
+    if (path[0] != '\0' && (path_is_within(work->directory.path, path) ||
+                            path_is_within(path, work->directory.path))) {
         errmsg_set(work->msg, "%s is a mirror: promote or remove that first",
                    path);
         return -EBUSY;
@@ -46,7 +47,7 @@ static int check_volume(const struct conversion *work,
     int rc =
         find_path(work, client->confines.root, client->confines.path, path);
 
-    if (rc != 0 || !tree_path_contains(work->directory.path, path) ||
+    if (rc != 0 || !path_is_within(path, work->directory.path) ||
         strcmp(work->directory.path, path) == 0) {
         return rc;
     }

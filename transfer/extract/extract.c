@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "common/text/path.h"
 #include "ctl/tree/tree_path.h"
 
 #include "transfer/stream/stream_plan.h"
@@ -75,7 +76,7 @@ static int select_path(struct extraction *extraction,
     const char *path = extraction->path != NULL ? extraction->path : "";
     struct merged_inode *top;
 
-    if (*path == '/' && *root == '/' && tree_path_contains(root, path)) {
+    if (*path == '/' && *root == '/' && path_is_within(path, root)) {
         path += strlen(root);
     }
     top = merged_tree_find(&extraction->tree, path);

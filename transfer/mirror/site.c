@@ -15,6 +15,7 @@
 
 #include "client/bulk/bulk.h"
 #include "transfer/receive/receive.h"
+#include "transfer/receive/receive_lost.h"
 
 #define MAP_TIMEOUT_MS 8000
 #define TIMEOUT_MS     30000
@@ -237,7 +238,7 @@ int site_has_lost(const struct site *site,
                   bool *ret_has)
 {
     int rc = bulk_get_xattr(bulk_meta(site->client), snapshot->number,
-                            site->root, STREAM_TOKEN_XATTR "-lost", NULL);
+                            site->root, RECEIVE_LOST_XATTR, NULL);
 
     *ret_has = rc == 0 && snapshot->origin != 0;
     return rc == -ENODATA ? 0 : rc;

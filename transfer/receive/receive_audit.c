@@ -11,6 +11,7 @@
 
 #include "cluster/snapshot/op_stamp.h"
 #include "common/mix64.h"
+#include "common/sorted.h"
 
 #include "client/bulk/bulk.h"
 #include "transfer/receive/receive_impl.h"
@@ -45,14 +46,6 @@ bool receive_is_exclusive(const struct receiver *receiver)
     return bulk_is_mirror(receiver->config->client);
 }
 
-static int compare_inos(const void *left, const void *right)
-{
-    uint64_t a = *(const uint64_t *)left;
-    uint64_t b = *(const uint64_t *)right;
-
-    return (a > b) - (a < b);
-}
-
 static bool has_root_lost_name(const struct diff *diff)
 {
     for (size_t i = 0; i < diff->n_names; i++) {
@@ -82,7 +75,7 @@ static int select_inodes(struct audit *audit, const struct diff *diff)
             audit->inos[audit->n_inos++] = inode->ino;
         }
     }
-    qsort(audit->inos, audit->n_inos, sizeof *audit->inos, compare_inos);
+    qsort(audit->inos, audit->n_inos, sizeof *audit->inos, sorted_compare_u64);
     return 0;
 }
 

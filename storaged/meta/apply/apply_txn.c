@@ -42,27 +42,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "proto/wire.h"
 #include "storaged/meta/apply/apply_part.h"
 #include "storaged/meta/db/meta_retention.h"
 
 /* ------------------------------------------------------------------- begin */
-
-/* `bytes` may be NULL. */
-static int copy_bytes(ProtobufCBinaryData *target,
-                      const uint8_t *bytes,
-                      size_t size)
-{
-    if (bytes == NULL || size == 0) {
-        return 0;
-    }
-    target->data = malloc(size);
-    if (target->data == NULL) {
-        return -ENOMEM;
-    }
-    memcpy(target->data, bytes, size);
-    target->len = size;
-    return 0;
-}
 
 /* Compute the inode that the Create would make, as a message for its shard. */
 static int work_out(struct apply *apply, const Gabion__Create *op)
@@ -90,14 +74,14 @@ static int work_out(struct apply *apply, const Gabion__Create *op)
     message->attr = meta_inode_attr(&inode);
     rc = message->attr != NULL ? 0 : -ENOMEM;
     if (rc == 0) {
-        rc = copy_bytes(&message->access_acl, acl.access, acl.size);
+        rc = wire_copy(&message->access_acl, acl.access, acl.size);
     }
     if (rc == 0 && acl.store_default) {
-        rc = copy_bytes(&message->default_acl, acl.bytes, acl.size);
+        rc = wire_copy(&message->default_acl, acl.bytes, acl.size);
     }
     if (rc == 0 && op->presets != NULL) {
-        rc = copy_bytes(&message->annotation, op->presets->annotation.data,
-                        op->presets->annotation.len);
+        rc = wire_copy(&message->annotation, op->presets->annotation.data,
+                       op->presets->annotation.len);
     }
     apply_acl_close(&acl);
     return rc;

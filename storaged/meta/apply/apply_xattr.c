@@ -6,6 +6,7 @@
 #include <sys/xattr.h>
 
 #include "common/acl.h"
+#include "proto/wire.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_xattr.h"
 
@@ -27,19 +28,14 @@ static const ProtobufCBinaryData default_name = {
     sizeof ACL_XATTR_DEFAULT - 1, (uint8_t *)(uintptr_t)ACL_XATTR_DEFAULT
 };
 
-static bool is_same(const ProtobufCBinaryData *a, const ProtobufCBinaryData *b)
-{
-    return a->len == b->len && memcmp(a->data, b->data, a->len) == 0;
-}
-
 static enum xattr_kind kind_of(const ProtobufCBinaryData *name)
 {
     static const char system[] = "system.";
 
-    if (is_same(name, &access_name)) {
+    if (wire_equals(name, &access_name)) {
         return XATTR_ACL_ACCESS;
     }
-    if (is_same(name, &default_name)) {
+    if (wire_equals(name, &default_name)) {
         return XATTR_ACL_DEFAULT;
     }
     if (name->len >= sizeof system - 1 &&

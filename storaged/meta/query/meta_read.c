@@ -7,6 +7,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "proto/wire.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
 #include "storaged/meta/query/meta_read_cut.h"
@@ -93,12 +94,6 @@ static int get_parent(struct meta_reader *reader, struct meta_inode *inode)
     return 0;
 }
 
-static bool is_name(const ProtobufCBinaryData *name, const char *text)
-{
-    return name->len == strlen(text) &&
-           memcmp(name->data, text, name->len) == 0;
-}
-
 /* Report the name that follows a missing one. A transaction might add one in
  * between. Errors: -ENOENT the reply remains that error */
 static int set_next_name(struct meta_reader *reader,
@@ -140,9 +135,9 @@ static int lookup_in_transaction(struct meta_reader *reader,
     if (rc == 0) {
         rc = meta_reader_check_lease(reader, &inode, request->session);
     }
-    if (rc == 0 && is_name(&request->name, "..")) {
+    if (rc == 0 && wire_is_text(&request->name, "..")) {
         rc = get_parent(reader, &inode);
-    } else if (rc == 0 && !is_name(&request->name, ".")) {
+    } else if (rc == 0 && !wire_is_text(&request->name, ".")) {
         bool wants_next = request->wants_next && inode.lease != 0;
 
         rc = lookup_entry(reader, request, &inode);

@@ -6,24 +6,13 @@
 
 #include "cluster/validate/validate.h"
 #include "common/array.h"
+#include "common/sorted.h"
+#include "proto/wire.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/query/meta_read_repair.h"
 
 /* Rows that one call looks through. */
 #define STRETCH 10000
-
-static int copy_bytes(ProtobufCBinaryData *target,
-                      const void *bytes,
-                      size_t size)
-{
-    target->data = malloc(size + 1);
-    if (target->data == NULL) {
-        return -ENOMEM;
-    }
-    memcpy(target->data, bytes, size);
-    target->len = size;
-    return 0;
-}
 
 /* ----------------------------------------------------------------- objects */
 
@@ -44,7 +33,7 @@ static int add_object(Gabion__ListObjectsReply *reply,
     info->m = object->m;
     info->unit = object->unit;
     object_id_encode(&object->id, id);
-    return copy_bytes(&info->id, id, sizeof id);
+    return wire_copy(&info->id, id, sizeof id);
 }
 
 static int list_objects(struct meta_reader *reader,
@@ -246,14 +235,6 @@ int meta_read_find_extents(struct meta_reader *reader,
 
 /* ------------------------------------------------------------------- names */
 
-static int compare_inos(const void *a, const void *b)
-{
-    uint64_t first = *(const uint64_t *)a;
-    uint64_t second = *(const uint64_t *)b;
-
-    return (first > second) - (first < second);
-}
-
 /* Take over the row's name if it is wanted. */
 static int take_name(sqlite3_stmt *row,
                      const Gabion__FindNamesRequest *request,
@@ -262,8 +243,8 @@ static int take_name(sqlite3_stmt *row,
     uint64_t ino = (uint64_t)sqlite3_column_int64(row, 2);
     Gabion__FoundName *found;
 
-    if (bsearch(&ino, request->ino, request->n_ino, sizeof ino, compare_inos) ==
-        NULL) {
+    if (bsearch(&ino, request->ino, request->n_ino, sizeof ino,
+                sorted_compare_u64) == NULL) {
         return 0;
     }
     found = malloc(sizeof *found);
@@ -275,8 +256,8 @@ static int take_name(sqlite3_stmt *row,
     reply->found[reply->n_found++] = found;
     found->ino = ino;
     found->parent = (uint64_t)sqlite3_column_int64(row, 0);
-    return copy_bytes(&found->name, sqlite3_column_blob(row, 1),
-                      (size_t)sqlite3_column_bytes(row, 1));
+    return wire_copy(&found->name, sqlite3_column_blob(row, 1),
+                     (size_t)sqlite3_column_bytes(row, 1));
 }
 
 /* Look through a stretch. Errors: -ENOENT it was the last one */
@@ -293,8 +274,8 @@ static int look_through_names(sqlite3_stmt *rows,
         }
         if (rc == 0 && i == STRETCH) {
             reply->parent = (uint64_t)sqlite3_column_int64(rows, 0);
-            return copy_bytes(&reply->name, sqlite3_column_blob(rows, 1),
-                              (size_t)sqlite3_column_bytes(rows, 1));
+            return wire_copy(&reply->name, sqlite3_column_blob(rows, 1),
+                             (size_t)sqlite3_column_bytes(rows, 1));
         }
     }
     return rc;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/wire.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/db/meta_xattr.h"
@@ -518,16 +519,7 @@ int meta_reader_copy_bytes(ProtobufCBinaryData *target,
 {
     size_t size = (size_t)sqlite3_column_bytes(row, column);
 
-    if (size == 0) {
-        return 0;
-    }
-    target->data = malloc(size);
-    if (target->data == NULL) {
-        return -ENOMEM;
-    }
-    memcpy(target->data, sqlite3_column_blob(row, column), size);
-    target->len = size;
-    return 0;
+    return wire_copy(target, sqlite3_column_blob(row, column), size);
 }
 
 int meta_reader_check_inode(struct meta_reader *reader, uint64_t ino)

@@ -10,6 +10,7 @@
 #include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "common/coarse_set.h"
+#include "common/sorted.h"
 
 /* See sessions_use_quota(). */
 #define RECOUNT_MS 1000
@@ -339,14 +340,6 @@ uint32_t sessions_count_writers(struct sessions *sessions, uint64_t except)
     return n;
 }
 
-static int compare_ino(const void *a, const void *b)
-{
-    uint64_t left = *(const uint64_t *)a;
-    uint64_t right = *(const uint64_t *)b;
-
-    return (left > right) - (left < right);
-}
-
 int sessions_touch(struct sessions *sessions, uint64_t id)
 {
     int rc;
@@ -372,7 +365,7 @@ int sessions_heartbeat(struct sessions *sessions,
             return -ENOMEM;
         }
         memcpy(copy, held, n_held * sizeof *copy);
-        qsort(copy, n_held, sizeof *copy, compare_ino);
+        qsort(copy, n_held, sizeof *copy, sorted_compare_u64);
     }
     (void)pthread_mutex_lock(&sessions->lock);
     session = touch_locked(sessions, id);
@@ -715,7 +708,7 @@ static void keep_held(const struct session *session,
         struct sessions_orphan *orphan = &portion->orphans[i];
 
         if (bsearch(&orphan->ino, session->held, session->n_held,
-                    sizeof orphan->ino, compare_ino) != NULL) {
+                    sizeof orphan->ino, sorted_compare_u64) != NULL) {
             orphan->is_needed = true;
         }
     }

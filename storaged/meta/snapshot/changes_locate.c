@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/array.h"
+#include "common/sorted.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/snapshot/changes.h"
 #include "storaged/meta/snapshot/changes_sql.h"
@@ -73,14 +74,6 @@ static int locate_inode(struct meta_reader *reader,
     return rc;
 }
 
-static int compare_inos(const void *left, const void *right)
-{
-    uint64_t a = *(const uint64_t *)left;
-    uint64_t b = *(const uint64_t *)right;
-
-    return (a > b) - (a < b);
-}
-
 /* Add the entries that refer to `n` ascending inodes. */
 static int search_directory(struct meta_reader *reader,
                             uint64_t parent,
@@ -100,7 +93,7 @@ static int search_directory(struct meta_reader *reader,
            (rc = meta_sql_row(rows)) == 0) {
         uint64_t ino = (uint64_t)sqlite3_column_int64(rows, 0);
 
-        if (bsearch(&ino, inos, n, sizeof *inos, compare_inos) != NULL) {
+        if (bsearch(&ino, inos, n, sizeof *inos, sorted_compare_u64) != NULL) {
             rc = add_location(reply, ino, parent, rows);
         }
     }

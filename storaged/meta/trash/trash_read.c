@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/meta/name_order.h"
 #include "cluster/meta/trash_key.h"
 #include "common/array.h"
 #include "common/feature.h"
@@ -204,7 +205,7 @@ static int list_place(struct meta_reader *reader,
     memcpy(last, place.data, place.len);
     meta_sql_bind_bytes(rows, 4, last,
                         trash_key_is_valid(&place) ? place.len : sizeof last);
-    if (trash_key_compare(&query.after.key, &place) < 0) {
+    if (name_order_compare(&query.after.key, &place) < 0) {
         query.after = (Gabion__TrashEntry){ .key = place };
     }
     rc = list_page(reader, rows, &query, reply);

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "cluster/meta/object_info.h"
 #include "common/object_id.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/slots/slot_export.h"
@@ -75,14 +76,6 @@ static void send_step(struct txn_coordinator *c, Gabion__SlotAction action)
     send_move(c, c->mover.read->slot_state->move, action);
 }
 
-static uint32_t owner_of(const Gabion__ObjectInfo *object)
-{
-    struct object_id id;
-
-    object_id_decode(object->id.data, &id);
-    return object_id_shard(&id);
-}
-
 /* Request the loans of the next owner, or send the chunk if it has all. */
 static void send_chunk(struct txn_coordinator *c)
 {
@@ -94,7 +87,7 @@ static void send_chunk(struct txn_coordinator *c)
     body.borrower = mover->read->slot_state->move->to;
     body.id = ids;
     for (size_t i = 0; chunk != NULL && i < chunk->n_object; i++) {
-        uint32_t owner = owner_of(chunk->object[i]);
+        uint32_t owner = object_info_owner(chunk->object[i]);
 
         if (chunk->loan[i] == 0 && owner != body.borrower &&
             (body.n_id == 0 || owner == mover->lender)) {
@@ -242,7 +235,7 @@ static void was_lent(struct txn_coordinator *c, uint64_t loan)
     Gabion__SlotChunk *chunk = c->mover.read->chunk;
 
     for (size_t i = 0; i < chunk->n_object; i++) {
-        if (owner_of(chunk->object[i]) == c->mover.lender) {
+        if (object_info_owner(chunk->object[i]) == c->mover.lender) {
             chunk->loan[i] = loan;
         }
     }

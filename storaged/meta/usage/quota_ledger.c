@@ -6,6 +6,7 @@
 
 #include "common/array.h"
 #include "common/mix64.h"
+#include "common/sorted.h"
 
 /* The most that an allowance exceeds the need. It lasts for a second or so. */
 #define SURPLUS_BYTES_MAX (UINT64_C(1) << 30)
@@ -49,7 +50,7 @@ size_t quota_ledger_find(const struct quota_ledger *ledger, uint64_t key)
 {
     const uint64_t *found = ledger->n > 0
                                 ? bsearch(&key, ledger->keys, ledger->n,
-                                          sizeof key, quota_key_compare)
+                                          sizeof key, sorted_compare_u64)
                                 : NULL;
 
     return found != NULL ? (size_t)(found - ledger->keys) : ledger->n;

@@ -8,6 +8,7 @@
 #include "cluster/usage/usage_client.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/sorted.h"
 #include "proto/wire.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/usage/quota_ledger.h"
@@ -156,7 +157,7 @@ static void add_to(struct reading *reading,
                    const Gabion__OwnerUsage *owner)
 {
     struct usage_total *total = bsearch(&key, reading->totals, reading->n,
-                                        sizeof *total, quota_key_compare);
+                                        sizeof *total, sorted_compare_u64);
 
     if (total != NULL) {
         total->used = quota_add(
