@@ -4,7 +4,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-/* For qsort(3) and bsearch(3) on an array of uint64_t. */
+/* For qsort(3) and bsearch(3) on uint64_t or structs that begin with one. */
 static inline int sorted_compare_u64(const void *left, const void *right)
 {
     uint64_t a = *(const uint64_t *)left;

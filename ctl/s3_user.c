@@ -23,8 +23,7 @@
 #include "ctl/util/shard_session.h"
 #include "proto/services.pb-c.h"
 
-#define ROOT_INO UINT64_C(1)
-#define NOBODY   65534u
+#define NOBODY 65534u
 
 /* An upgraded cluster reaches its level shortly after its nodes start. */
 #define LEVEL_WAIT_MS 10000
@@ -105,7 +104,7 @@ static int read_master(const struct tree_call *call,
                        struct errmsg *msg)
 {
     Gabion__InspectReply *reply;
-    int rc = inspect(call, ROOT_INO, &reply, msg);
+    int rc = inspect(call, FILESYSTEM_ROOT, &reply, msg);
 
     if (rc == -EACCES) {
         errmsg_set(msg,
@@ -141,7 +140,7 @@ static int create_master(const struct tree_call *call, struct errmsg *msg)
         errmsg_set(msg, "cannot generate a secret: %s", err_text(rc));
         return rc;
     }
-    body.ino = ROOT_INO;
+    body.ino = FILESYSTEM_ROOT;
     body.annotation = (ProtobufCBinaryData){ sizeof master, master.bytes };
     op.body_case = GABION__OP__BODY_ANNOTATE;
     op.annotate = &body;

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
 #include "cluster/snapshot/backup_job.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
@@ -170,7 +171,7 @@ static int lock(struct backup_run *work)
     int rc = command_connect(work->run, true, client);
 
     if (rc == 0 &&
-        fs_whole_lock(*client, CLUSTER_ROOT_INO,
+        fs_whole_lock(*client, FILESYSTEM_ROOT,
                       FIRST_MUTEX_SLOT + (uint32_t)work->record.job.key, false,
                       &work->mutex) == -EBUSY) {
         errmsg_set(work->run->msg, "another gabion send is writing to %s",

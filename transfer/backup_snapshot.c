@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
@@ -22,8 +23,8 @@
 static int climb(const struct command_run *run, uint64_t number, uint64_t *ino)
 {
     struct snapshot_inode inode = { number, { .ino = *ino } };
-    int rc = *ino != CLUSTER_ROOT_INO ? snapshot_find_attr(run->meta, &inode)
-                                      : -ENOENT;
+    int rc = *ino != FILESYSTEM_ROOT ? snapshot_find_attr(run->meta, &inode)
+                                     : -ENOENT;
 
     *ino = rc == 0 && inode.attr.parent != *ino ? inode.attr.parent : 0;
     return rc == -ENOENT || rc == -EXDEV ? 0 : rc;

@@ -6,9 +6,9 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "client/snapshot/snapshot_find.h"
+#include "cluster/meta/ino.h"
 
-#define ROOT_INO 1u
+#include "client/snapshot/snapshot_find.h"
 
 #define CACHE_SIZE   (UINT64_C(128) << 20)
 #define WRITEBACK_MS 1000
@@ -44,8 +44,9 @@ int command_find_version(const struct command_run *run,
         return rc;
     }
     ret_version->name = at + 1;
-    rc = snapshot_find_path(run->meta, ROOT_INO, ret_version->live.path + 1,
-                            ret_version->name, &found, run->msg);
+    rc = snapshot_find_path(run->meta, FILESYSTEM_ROOT,
+                            ret_version->live.path + 1, ret_version->name,
+                            &found, run->msg);
     ret_version->root = (struct diff_root){ found.snapshot, found.attr.ino,
                                             found.attr.mode & S_IFMT };
     return rc;

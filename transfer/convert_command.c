@@ -21,7 +21,6 @@
 #include "client/bulk/bulk.h"
 #include "client/fs_whole.h"
 #include "client/snapshot/snapshot_find.h"
-#include "transfer/apply/properties.h"
 #include "transfer/apply/succession.h"
 #include "transfer/command.h"
 #include "transfer/convert/convert.h"
@@ -71,7 +70,7 @@ static int read_state(struct conversion *work)
                    CONVERT_PREFIX "%08" PRIx32 ".part", hash);
     rc = bulk_get_attr(bulk_meta(work->client), work->directory.ino,
                        &work->attr);
-    if (rc != 0 || work->attr.ino == CLUSTER_ROOT_INO) {
+    if (rc != 0 || work->attr.ino == FILESYSTEM_ROOT) {
         return rc;
     }
     rc = look_up(work, work->attr.parent, work->twin.name, &work->twin.attr);
@@ -82,7 +81,7 @@ static int read_state(struct conversion *work)
 
 static bool is_converted(const struct conversion *work)
 {
-    return work->attr.ino == CLUSTER_ROOT_INO ||
+    return work->attr.ino == FILESYSTEM_ROOT ||
            ino_realm(work->attr.ino) != ino_realm(work->attr.parent);
 }
 
@@ -358,7 +357,7 @@ int command_convert(const struct command_run *run)
     if (rc == 0) {
         /* All but the copy must work on a full cluster. */
         bulk_set_undo(work.client, true);
-        rc = fs_whole_lock(work.client, CLUSTER_ROOT_INO, MUTEX_SLOT, true,
+        rc = fs_whole_lock(work.client, FILESYSTEM_ROOT, MUTEX_SLOT, true,
                            &mutex);
         errmsg_set(run->msg, "%s",
                    rc == -ETIMEDOUT ? "another conversion is running" : "");

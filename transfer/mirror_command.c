@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
 #include "common/feature.h"
@@ -157,7 +158,7 @@ static int remove_if_unused(struct mirror_work *work, uint32_t *ret_policy)
     Gabion__Attr attr;
     int rc;
 
-    if (ino <= CLUSTER_ROOT_INO || !S_ISDIR(work->directory.type) ||
+    if (ino <= FILESYSTEM_ROOT || !S_ISDIR(work->directory.type) ||
         site_is_volume(&work->target) || has_history(work)) {
         return 0;
     }

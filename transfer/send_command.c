@@ -61,7 +61,7 @@ static int find_base(const struct command_run *run,
         found.attr.ino = base.root.ino;
         is_same_path = strcmp(base.live.path, sending->config.path) == 0;
     } else {
-        rc = snapshot_find_path(run->meta, CLUSTER_ROOT_INO,
+        rc = snapshot_find_path(run->meta, FILESYSTEM_ROOT,
                                 sending->config.path + 1,
                                 at != NULL ? at + 1 : since, &found, run->msg);
     }

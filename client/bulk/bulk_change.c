@@ -3,13 +3,12 @@
 #include <errno.h>
 
 #include "cluster/meta/ino.h"
+#include "common/op_flags.h"
 #include "proto/wire.h"
 
 #include "client/bulk/op_queue_impl.h"
 #include "client/meta/borrow.h"
 #include "client/whole/whole_impl.h"
-
-#define PUNCH_HOLE 2u /* Allocate.how */
 
 static int add(struct op_queue *queue,
                uint64_t ino,
@@ -134,7 +133,7 @@ int bulk_punch_hole(struct op_queue *queue,
     body.ino = file;
     body.offset = offset;
     body.length = length;
-    body.how = PUNCH_HOLE;
+    body.how = ALLOCATE_PUNCH;
     return add(queue, file, &body.base, 0);
 }
 

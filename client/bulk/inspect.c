@@ -3,12 +3,11 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/meta/ino.h"
 #include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/whole/whole_impl.h"
-
-#define ROOT_INO 1u
 
 /* Query the inode `first`, and those before `end` in its shard. Any result of
  * several may be left out, as all are if a slot has moved. */
@@ -70,9 +69,9 @@ static int inspect_root(struct meta_client *meta,
     Gabion__AttrReply *reply;
     int rc;
 
-    request.ino = ROOT_INO;
+    request.ino = FILESYSTEM_ROOT;
     request.snapshot = snapshot;
-    rc = meta_client_read(meta, ROOT_INO,
+    rc = meta_client_read(meta, FILESYSTEM_ROOT,
                           RPC_ARGS(rpc_meta_get_attr, &request, &reply));
     if (rc != 0) {
         return rc;
@@ -94,8 +93,9 @@ int inspect_all(struct meta_client *meta, struct inspection *inspection)
     int rc = meta_client_is_interrupted(meta) ? -EINTR : 0;
 
     for (size_t i = 0; rc == 0 && i < inspection->n; i++) {
-        if (inspection->inos[i] == ROOT_INO && inspection->snapshot != 0 &&
-            inspection->names[i] == NULL && inspection->infos[i] == NULL) {
+        if (inspection->inos[i] == FILESYSTEM_ROOT &&
+            inspection->snapshot != 0 && inspection->names[i] == NULL &&
+            inspection->infos[i] == NULL) {
             rc =
                 inspect_root(meta, inspection->snapshot, &inspection->infos[i]);
         }

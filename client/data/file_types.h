@@ -8,9 +8,9 @@
 #include <stdint.h>
 
 #include "common/object/objio.h"
+#include "common/op_flags.h"
 
 #include "client/data/extent_map.h"
-#include "client/meta/set_attr.h"
 
 #define FILE_INLINE_MAX 16384u
 

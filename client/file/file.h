@@ -322,14 +322,6 @@ MUST_CHECK int file_commit_deferred_attr(struct file *file);
  * change it. */
 void file_mtime_was_set(struct file *file);
 
-/* `how` of file_allocate(), as in metadata.proto. */
-enum allocate_how {
-    ALLOCATE_EXTEND = 1,      /* the size, if needed */
-    ALLOCATE_PUNCH = 2,       /* keeping the size */
-    ALLOCATE_ZERO = 3,        /* keeping the size */
-    ALLOCATE_ZERO_EXTEND = 4, /* the size, if needed */
-};
-
 /* fallocate(2). */
 MUST_CHECK int file_allocate(struct file *file,
                              uint64_t offset,

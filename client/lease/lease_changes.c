@@ -6,10 +6,9 @@
 
 #include "common/clock.h"
 #include "common/feature.h"
+#include "common/op_flags.h"
 
 #include "client/lease/leases_internal.h"
-
-#define FLAG_NOREPLACE 1u
 
 /* ----------------------------------------------------------------- linking */
 
@@ -219,7 +218,7 @@ static int rename_locked(struct leases *leases, Gabion__Op op)
         op.held_open =
             inode_info_of(leases->config.inodes, ends.victim.ino).is_referenced;
     } else {
-        body.flags = FLAG_NOREPLACE;
+        body.flags = RENAME_FLAG_NOREPLACE;
         body.data_version = 0;
     }
     body.ino = ends.moved.ino;

@@ -21,13 +21,11 @@
 
 #include "cluster/map/cluster_map.h"
 #include "cluster/meta/attr_copy.h"
+#include "cluster/meta/ino.h"
 #include "cluster/validate/validate.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "proto/metadata.pb-c.h"
-
-/* The inode number of the root of the whole filesystem. */
-#define FILESYSTEM_ROOT 1u
 
 struct meta_client;
 

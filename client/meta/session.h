@@ -20,10 +20,10 @@
 #include "common/coarse_set.h"
 #include "common/err.h"
 #include "common/object_id.h"
+#include "common/op_flags.h"
 #include "proto/metadata.pb-c.h"
 
 #include "client/meta/meta_client.h"
-#include "client/meta/set_attr.h"
 
 struct session;
 

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "cluster/meta/root_only.h"
 #include "cluster/usage/usage_client.h"
 #include "common/clock.h"
@@ -147,7 +148,7 @@ static int add_ancestors(struct quotas *quotas,
     for (unsigned i = 0;
          rc == 0 && ino != 0 && i < DEPTH_MAX && !contains(exempt, ino); i++) {
         add_quota(quotas, ino, set);
-        if (ino == USAGE_ROOT) {
+        if (ino == FILESYSTEM_ROOT) {
             break;
         }
         rc = get_parent(quotas, ino, &ino);

@@ -19,6 +19,9 @@
 #define INO_SLOT_SHIFT  53
 #define INO_REALM_SHIFT 41
 
+/* The root of the whole filesystem: slot 0, sequence 1. */
+#define FILESYSTEM_ROOT UINT64_C(1)
+
 /* How many sequence numbers a mount reserves at a time. It reserves the next
  * range when half of them are used. */
 #define INO_RANGE 16384u

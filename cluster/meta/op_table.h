@@ -55,7 +55,7 @@ ROW(RENAME, rename, apply_rename, TRAITS(OP_MERGES | OP_ORPHANS | OP_FREES), \
     HOME(body->parent), SLOTS(0), PERMISSION(OP_FOR_WRITERS), CONFINE(0)) \
 ROW(SET_ATTR, set_attr, apply_set_attr, TRAITS(OP_MERGES | OP_FREES | OP_EDITS), \
     LEVEL(level_of_set_attr(body)), VALIDATE(validate_set_attr(body, msg)), \
-    SPACE(0), HISTORY((body->valid & VALID_SIZE) != 0 ? KEEPS_REMOVED : KEEPS_CHANGED), \
+    SPACE(0), HISTORY((body->valid & SET_ATTR_SIZE) != 0 ? KEEPS_REMOVED : KEEPS_CHANGED), \
     LOCKS(0), INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(check_set_attr(authorizer, body))) \
 ROW(SET_XATTR, set_xattr, apply_set_xattr, TRAITS(OP_MERGES | OP_EDITS), \

@@ -11,7 +11,6 @@
 #include "proto/usage.pb-c.h"
 
 #define USAGE_DIRECTORIES_MAX 1024u /* in a request */
-#define USAGE_ROOT            1u    /* the inode of the root directory */
 
 /* Set the first fields, and zero the rest. */
 struct usage_client {

@@ -7,6 +7,7 @@
 #include <stdint.h>
 
 #include "cluster/validate/validate.h"
+#include "common/op_flags.h"
 
 #define FILE_OFFSET_MAX    ((uint64_t)INT64_MAX) /* off_t */
 #define INLINE_LENGTH_MAX  16384u
@@ -19,13 +20,6 @@
 #define XATTR_FLAG_MAX   2u /* 1 CREATE, 2 REPLACE, never both */
 #define ALLOCATE_HOW_MAX 4u
 #define LOCK_TYPE_MAX    2u /* 0 none, 1 shared, 2 exclusive */
-#define SET_ATTR_MODE    1u
-#define SET_ATTR_UID     2u
-#define SET_ATTR_GID     4u
-#define SET_ATTR_SIZE    8u
-#define SET_ATTR_MTIME   32u
-#define SET_ATTR_POLICY  64u
-#define SET_ATTR_ALL     127u
 
 /* Set `msg` from a format and its arguments, and evaluate to -EINVAL. */
 #define INVALID(msg, ...) (errmsg_set(msg, __VA_ARGS__), -EINVAL)

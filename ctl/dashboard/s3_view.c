@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
 #include "ctl/util/usage_text.h"
 
 #define TIMEOUT_MS 2000
@@ -67,7 +68,8 @@ json_t *s3_view_query_buckets(struct rpc_client *rpc,
         }
         client.leaders[i] = status->shards[i].leader->node;
     }
-    rc = usage_client_children(&client, USAGE_ROOT, ROWS_MAX, &children, &n);
+    rc = usage_client_children(&client, FILESYSTEM_ROOT, ROWS_MAX, &children,
+                               &n);
     for (size_t i = 0; rc == 0 && i < n; i++) {
         if (strcmp(children[i].name, "buckets") == 0) {
             ino = children[i].ino;

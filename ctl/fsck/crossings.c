@@ -5,10 +5,9 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/sorted.h"
-
-#define ROOT_INO 1u
 
 /* As in CrossingName and CrossingInode. */
 struct name {
@@ -422,7 +421,7 @@ static const struct name *next_up(const struct crossings *crossings,
     size_t low = 0;
     size_t high = crossings->n_names;
 
-    if (name->top == ROOT_INO || is_busy(crossings, name->ino)) {
+    if (name->top == FILESYSTEM_ROOT || is_busy(crossings, name->ino)) {
         return NULL;
     }
     while (low < high) {

@@ -13,8 +13,6 @@
 #include "ctl/util/shard_call.h"
 #include "proto/services.pb-c.h"
 
-#define ROOT_INO 1u
-
 /* The most ancestors that are followed, in case they form a cycle. */
 #define DEPTH_MAX 4096u
 
@@ -342,7 +340,7 @@ static int directory_path(struct finder *finder,
 
     *ret_path = find_known(finder, ino);
     while (*ret_path == NULL && rc == 0) {
-        if (n == DEPTH_MAX || ino == ROOT_INO) {
+        if (n == DEPTH_MAX || ino == FILESYSTEM_ROOT) {
             return -ENOENT;
         }
         way[n++] = ino;
@@ -568,7 +566,7 @@ int find_files(struct rpc_client *rpc,
 
     qsort(objects, n_objects, sizeof *objects, compare_objects);
     find_all_extents(&finder, objects, n_objects);
-    name_files(&finder, ROOT_INO, strdup(""));
+    name_files(&finder, FILESYSTEM_ROOT, strdup(""));
     if (map->feature_level >= FEATURE_LEVEL_HISTORY) {
         finder.in_history = true;
         find_all_extents(&finder, objects, n_objects);

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
@@ -20,7 +21,6 @@
 /* After this, the task reports what it waits for, and a quorum is enough. */
 #define PATIENCE_MS 20000
 
-#define ROOT_INO        UINT64_C(1)
 #define SET_UID_AND_GID 6u
 
 struct task {
@@ -286,7 +286,7 @@ static int take_root(const struct tree_call *call, struct errmsg *msg)
     uint64_t ino;
     int rc = shard_session_open(&session, msg);
 
-    body.ino = ROOT_INO;
+    body.ino = FILESYSTEM_ROOT;
     body.valid = SET_UID_AND_GID;
     body.uid = geteuid();
     body.gid = getegid();

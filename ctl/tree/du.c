@@ -217,7 +217,7 @@ static int run_du(const struct tree_call *call, struct errmsg *msg)
     const char *depth_text = tree_call_option(call, "depth");
     Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
     Gabion__UsageReply *reply = NULL;
-    struct tree_path path = { .path = "/", .ino = USAGE_ROOT };
+    struct tree_path path = { .path = "/", .ino = FILESYSTEM_ROOT };
     uint64_t depth = 0;
     int rc = 0;
 

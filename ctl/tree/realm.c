@@ -9,8 +9,6 @@
 #include "ctl/util/shard_session.h"
 #include "proto/services.pb-c.h"
 
-#define ROOT_INO UINT64_C(1)
-
 /* ------------------------------------------------------------------ finding */
 
 /* The first component of the path below `place->parent`. */
@@ -86,7 +84,7 @@ int realm_find(struct rpc_client *rpc,
                struct realm_place *ret_place,
                struct errmsg *msg)
 {
-    struct realm_place place = { .parent = ROOT_INO, .name = path + 1 };
+    struct realm_place place = { .parent = FILESYSTEM_ROOT, .name = path + 1 };
     int rc = check_names(path, msg);
 
     while (rc == 0) {

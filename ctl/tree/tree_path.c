@@ -14,7 +14,6 @@
 #include "ctl/util/shard_call.h"
 #include "proto/services.pb-c.h"
 
-#define ROOT_INO     UINT64_C(1)
 #define PAGE_ENTRIES 4096u
 #define SOURCE_MS    1000 /* to identify the cluster of a mount */
 
@@ -63,9 +62,9 @@ static int descend(const struct walk *walk,
     char *name = ret_found->path + 1;
     int rc = 0;
 
-    *ret_found = (struct tree_path){ .ino = ROOT_INO,
+    *ret_found = (struct tree_path){ .ino = FILESYSTEM_ROOT,
                                      .type = S_IFDIR,
-                                     .directory = ROOT_INO };
+                                     .directory = FILESYSTEM_ROOT };
     (void)snprintf(ret_found->path, sizeof ret_found->path, "%s", path);
     while (rc == 0 && *name != '\0') {
         size_t n = strcspn(name, "/");
@@ -233,7 +232,8 @@ int tree_path_of(struct rpc_client *rpc,
     const struct walk walk = { rpc, map, msg };
     uint8_t dots[] = "..";
     struct tree_path found;
-    int rc = descend(&walk, hint != NULL && directory != ROOT_INO ? hint : "/",
+    int rc = descend(&walk,
+                     hint != NULL && directory != FILESYSTEM_ROOT ? hint : "/",
                      &found);
 
     if (rc == 0 && found.ino == directory) {
@@ -242,7 +242,7 @@ int tree_path_of(struct rpc_client *rpc,
     }
     ret_path[0] = '\0';
     rc = rc == -ENOTDIR ? 0 : rc;
-    for (; rc == 0 && directory != ROOT_INO; directory = found.ino) {
+    for (; rc == 0 && directory != FILESYSTEM_ROOT; directory = found.ino) {
         rc =
             look_up(&walk, directory, (ProtobufCBinaryData){ 2, dots }, &found);
         if (rc == 0) {

@@ -19,8 +19,6 @@
 #include "ctl/util/map_change.h"
 #include "proto/services.pb-c.h"
 
-#define ROOT_INO UINT64_C(1)
-
 /* clang-format off */
 static const char help[] =
     "gabion volume create DIR\n"
@@ -210,7 +208,8 @@ bool volume_is_root(const struct cluster_map *map, uint64_t directory)
     const struct cluster_restrictions *realm =
         find_realm(map, ino_realm(directory));
 
-    return directory == ROOT_INO || (realm != NULL && realm->root == directory);
+    return directory == FILESYSTEM_ROOT ||
+           (realm != NULL && realm->root == directory);
 }
 
 static int run_list(const struct tree_call *call, struct errmsg *msg)

@@ -7,13 +7,12 @@
 #include <time.h>
 
 #include "cluster/map/cluster_aliases.h"
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 
 #include "client/fs_whole.h"
 #include "gateway/auth/rate_limiter.h"
 #include "gateway/protocol/date.h"
-
-#define ROOT_INO UINT64_C(1)
 
 /* Unknown keys and names cause a query for the map at most this often. */
 #define REFRESH_PERIOD_NS (NS_PER_S / 10)
@@ -241,7 +240,7 @@ static int get_master(struct users *users, struct access_key_master *ret_master)
     if (has_master) {
         return 0;
     }
-    rc = fs_whole_stat(users->client, ROOT_INO, &root);
+    rc = fs_whole_stat(users->client, FILESYSTEM_ROOT, &root);
     if (rc == 0 && root.annotation.size != sizeof *ret_master) {
         rc = -ENOKEY;
     }

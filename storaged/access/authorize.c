@@ -9,16 +9,10 @@
 #include "cluster/meta/op_table.h"
 #include "cluster/meta/root_only.h"
 #include "cluster/meta/session_number.h"
+#include "common/op_flags.h"
 #include "proto/services.pb-c.h"
 #include "proto/snapshot.pb-c.h"
 #include "storaged/access/authorize_usage.h"
-
-#define ROOT_INO 1u
-
-/* Bits of SetAttr.valid. */
-#define VALID_MODE 1u
-#define VALID_UID  2u
-#define VALID_GID  4u
 
 /* ---------------------------------------------------------------- ownership */
 
@@ -85,7 +79,7 @@ static int check_writer(const struct authorizer *authorizer, struct errmsg *why)
  * the root, so it can only be reached by its number. */
 static int check_annotation(uint64_t ino, struct errmsg *why)
 {
-    if (ino != ROOT_INO) {
+    if (ino != FILESYSTEM_ROOT) {
         return 0;
     }
     errmsg_set(why, "a restricted client may not access the annotation of the "
@@ -132,13 +126,13 @@ static uint32_t squash_mode(const struct authorizer *authorizer, uint32_t mode)
 static void squash_attr(const struct authorizer *authorizer,
                         Gabion__SetAttr *set)
 {
-    if ((set->valid & VALID_UID) != 0) {
+    if ((set->valid & SET_ATTR_UID) != 0) {
         set->uid = squash(authorizer, set->uid);
     }
-    if ((set->valid & VALID_GID) != 0) {
+    if ((set->valid & SET_ATTR_GID) != 0) {
         set->gid = squash(authorizer, set->gid);
     }
-    if ((set->valid & VALID_MODE) != 0) {
+    if ((set->valid & SET_ATTR_MODE) != 0) {
         set->mode = squash_mode(authorizer, set->mode);
     }
 }
@@ -424,8 +418,9 @@ static int check_list_snapshots(const struct authorizer *authorizer,
         Gabion__ListSnapshotsRequest *list;
     } request = { message };
 
-    request.list->confined_to =
-        is_unconfined(authorizer) ? ROOT_INO : authorizer->confines->root;
+    request.list->confined_to = is_unconfined(authorizer)
+                                    ? FILESYSTEM_ROOT
+                                    : authorizer->confines->root;
     return check_ino(authorizer, request.list->confined_to, why);
 }
 

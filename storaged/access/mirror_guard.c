@@ -10,14 +10,13 @@ PROPERTY_ASSERT(MIRROR, RENAME, REFUSE);
 PROPERTY_ASSERT(MIRROR, LINK, REFUSE);
 PROPERTY_ASSERT(MIRROR, TRASH, REFUSE);
 
-#define ROOT_INO 1u
-
 /* A receiver parks its token in an xattr of the root. */
 static bool may_change(const struct cluster_map *map,
                        bool is_mirror,
                        uint64_t ino)
 {
-    return ino == ROOT_INO || cluster_map_is_draining(map, ino_realm(ino)) ||
+    return ino == FILESYSTEM_ROOT ||
+           cluster_map_is_draining(map, ino_realm(ino)) ||
            cluster_map_is_mirrored(map, ino_realm(ino)) == is_mirror;
 }
 

@@ -67,7 +67,7 @@ int apply_revive_volume(struct op_queue *creation,
     struct tree_call call = { .rpc = bulk_rpc(client) };
     struct fs_mutex *mutex = NULL;
     uint64_t old = 0;
-    int rc = fs_whole_lock(client, CLUSTER_ROOT_INO,
+    int rc = fs_whole_lock(client, FILESYSTEM_ROOT,
                            MUTEX_SLOT + ino_realm(root), true, &mutex);
 
     fs_whole_refresh_map(client);

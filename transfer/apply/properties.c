@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/array.h"
 
 #include "client/annotation/portable.h"
@@ -99,7 +100,7 @@ int properties_read(struct inspect_reader *reader,
     int rc = 0;
 
     properties->inode = properties_of_attr(info->attr);
-    if (info->annotation.len > 0 && info->attr->ino != CLUSTER_ROOT_INO) {
+    if (info->annotation.len > 0 && info->attr->ino != FILESYSTEM_ROOT) {
         rc = portable_clone(&original, STREAM_CONTENT_VERSION,
                             &properties->inode.annotation);
         properties->size = properties->inode.annotation.len;

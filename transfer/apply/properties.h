@@ -10,8 +10,6 @@
 #include "client/bulk/inspect.h"
 #include "transfer/stream/stream.h"
 
-#define CLUSTER_ROOT_INO 1u
-
 /* Zeroed at first, and cleared also after an error. */
 struct properties {
     struct stream_inode inode;   /* owns `annotation` and `carried` */

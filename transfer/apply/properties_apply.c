@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
 #include "cluster/meta/name_order.h"
 
 #include "client/annotation/portable.h"
@@ -76,7 +77,7 @@ static int annotate(struct op_queue *queue,
     ProtobufCBinaryData cloned = { 0 };
     int rc;
 
-    if (live->attr->ino == CLUSTER_ROOT_INO ||
+    if (live->attr->ino == FILESYSTEM_ROOT ||
         (set == NULL && annotation.len + live->annotation.len == 0)) {
         return 0;
     }

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "common/memory/arena.h"
 #include "common/object/policy.h"
 #include "proto/annotation.pb-c.h"
@@ -336,7 +337,7 @@ static int merge_annotation(struct protections *merge,
 {
     Gabion__S3__Annotation *old = unpack(arena, wanted->inode.annotation);
     const Gabion__S3__Annotation *present =
-        merge->present != NULL && merge->present->attr->ino != CLUSTER_ROOT_INO
+        merge->present != NULL && merge->present->attr->ino != FILESYSTEM_ROOT
             ? unpack(arena, merge->present->annotation)
             : NULL;
 

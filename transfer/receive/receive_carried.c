@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/meta/ino.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/volume.h"
@@ -229,7 +230,7 @@ static int pin_root(struct op_queue *queue, uint64_t root)
     Gabion__Attr attr = { .parent = root };
     int rc = 0;
 
-    while (rc == 0 && attr.parent > CLUSTER_ROOT_INO) {
+    while (rc == 0 && attr.parent > FILESYSTEM_ROOT) {
         rc = op_queue_finish(queue, carry_locks_pin(queue, attr.parent));
         rc = rc != 0
                  ? rc

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
 #include "proto/wire.h"
 
 #include "transfer/receive/receive_impl.h"
@@ -49,7 +50,7 @@ int receive_has_locks(const struct receiver *receiver, bool *ret_has)
     int rc = bulk_get_attr(bulk_meta(config->client), config->root, &root);
 
     *ret_has = rc == 0 && (root.is_retained || root.loose_pin != 0 ||
-                           root.ino == CLUSTER_ROOT_INO);
+                           root.ino == FILESYSTEM_ROOT);
     return rc;
 }
 

@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cluster/meta/ino.h"
 #include "proto/wire.h"
 
 #include "transfer/receive/receive_impl.h"
@@ -23,7 +24,7 @@ static struct place own_place(const struct receiver *receiver)
 
 static struct place parking_place(const struct receiver *receiver)
 {
-    struct place place = { .ino = CLUSTER_ROOT_INO };
+    struct place place = { .ino = FILESYSTEM_ROOT };
 
     (void)snprintf(place.name, sizeof place.name,
                    STREAM_TOKEN_XATTR ".%" PRIu64, receiver->config->root);
@@ -152,7 +153,7 @@ int receive_take_snapshot(struct receiver *receiver,
                           const struct stream_header *header)
 {
     struct stream_token *token = &receiver->totals->token;
-    bool can_park = receiver->config->root != CLUSTER_ROOT_INO;
+    bool can_park = receiver->config->root != FILESYSTEM_ROOT;
     int rc = can_park ? put(receiver, parking_place(receiver), token) : 0;
 
     if (rc == 0) {

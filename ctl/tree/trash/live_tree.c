@@ -4,11 +4,11 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "ctl/util/shard_call.h"
 #include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
-#define ROOT_INO     UINT64_C(1)
 #define PAGE_ENTRIES 1024u
 
 int live_tree_list(const struct tree_call *call,
@@ -145,7 +145,7 @@ int live_tree_find(struct live_tree *tree,
     struct live_node *node = &tree->root;
     int rc = 0;
 
-    node->attr.ino = ROOT_INO;
+    node->attr.ino = FILESYSTEM_ROOT;
     node->attr.mode |= S_IFDIR;
     while (rc == 0 && path[0] != '\0' && path[1] != '\0') {
         struct live_node *parent = node;

@@ -7,12 +7,9 @@
 #include "cluster/meta/ino.h"
 #include "cluster/meta/trash_key.h"
 #include "common/memory/arena.h"
+#include "common/op_flags.h"
 #include "ctl/util/shard_session.h"
 #include "proto/wire.h"
-
-/* In SetAttr.valid. */
-#define VALID_MODE   1u
-#define VALID_POLICY 64u
 
 struct message {
     Gabion__Op op;
@@ -37,7 +34,7 @@ static Gabion__Op *encode(const struct trash_view *view,
         bool is_mode = op->kind == TRASH_OP_MODE;
 
         message->set.ino = op->ino;
-        message->set.valid = is_mode ? VALID_MODE : VALID_POLICY;
+        message->set.valid = is_mode ? SET_ATTR_MODE : SET_ATTR_POLICY;
         *(is_mode ? &message->set.mode : &message->set.policy) = op->value;
         message->op.body_case = GABION__OP__BODY_SET_ATTR;
         message->op.set_attr = &message->set;

@@ -18,9 +18,8 @@
 #include "ctl/util/shard_call.h"
 #include "proto/services.pb-c.h"
 
-#define ROOT_INO UINT64_C(1)
-#define CALL_MS  10000
-#define POLL_MS  50
+#define CALL_MS 10000
+#define POLL_MS 50
 
 /* A directory, in the tree or in the trash, and its name. */
 struct directory {
@@ -271,7 +270,7 @@ static int name_directory(struct trash_view *view, uint64_t ino)
     (void)snprintf(lost, sizeof lost, "lost+found/%" PRIu64,
                    ino_to_st_ino(ino));
     return rc != 0 ? rc
-                   : trash_view_name(view, ino, ROOT_INO,
+                   : trash_view_name(view, ino, FILESYSTEM_ROOT,
                                      (ProtobufCBinaryData){ strlen(lost),
                                                             (uint8_t *)lost });
 }
@@ -296,7 +295,7 @@ static int find_path(struct trash_view *view, struct trash_item *item)
     size_t depth = 0;
     int rc = prepend(&item->path, (const char *)name.data, name.len);
 
-    while (rc == 0 && ino != ROOT_INO) {
+    while (rc == 0 && ino != FILESYSTEM_ROOT) {
         const struct directory *directory = find_directory(view, ino);
 
         if (directory == NULL) {

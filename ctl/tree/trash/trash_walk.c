@@ -7,11 +7,10 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/ino.h"
 #include "cluster/meta/trash_key.h"
 #include "common/array.h"
 #include "ctl/tree/trash/live_tree.h"
-
-#define ROOT_INO UINT64_C(1)
 
 /* Costs, in entries of the trash that could be read instead. */
 #define LISTING_COST 32u
@@ -163,7 +162,7 @@ int trash_walk(struct trash_view *view)
     if (*rest == '\0' || trash_path_is_in(view->top.path, "/lost+found")) {
         return -E2BIG;
     }
-    rc = add_stop(&walk.next, ROOT_INO, true);
+    rc = add_stop(&walk.next, FILESYSTEM_ROOT, true);
     while (rc == 0 && walk.next.n > 0) {
         walk.name =
             (ProtobufCBinaryData){ strcspn(rest, "/"), (uint8_t *)rest };

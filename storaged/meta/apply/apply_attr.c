@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "common/op_flags.h"
 #include "storaged/meta/apply/apply_file.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_rewrite.h"
@@ -10,12 +11,12 @@
 static int check_set_attr(const Gabion__SetAttr *op,
                           const struct meta_inode *inode)
 {
-    if ((op->valid & ~VALID_ALL) != 0 ||
-        ((op->valid & VALID_POLICY) != 0 && !S_ISREG(inode->mode) &&
+    if ((op->valid & ~SET_ATTR_ALL) != 0 ||
+        ((op->valid & SET_ATTR_POLICY) != 0 && !S_ISREG(inode->mode) &&
          !meta_inode_is_directory(inode))) {
         return -EINVAL;
     }
-    if ((op->valid & VALID_SIZE) == 0) {
+    if ((op->valid & SET_ATTR_SIZE) == 0) {
         return 0;
     }
     if (op->size > FILE_SIZE_MAX) {
@@ -63,19 +64,19 @@ int apply_set_plain(struct apply *apply,
 {
     int rc = 0;
 
-    if ((op->valid & VALID_MODE) != 0) {
+    if ((op->valid & SET_ATTR_MODE) != 0) {
         rc = set_mode(apply, inode, op->mode);
     }
-    if ((op->valid & VALID_UID) != 0) {
+    if ((op->valid & SET_ATTR_UID) != 0) {
         inode->uid = op->uid;
     }
-    if ((op->valid & VALID_GID) != 0) {
+    if ((op->valid & SET_ATTR_GID) != 0) {
         inode->gid = op->gid;
     }
-    if ((op->valid & VALID_ATIME) != 0) {
+    if ((op->valid & SET_ATTR_ATIME) != 0) {
         inode->atime_ns = op->atime_ns;
     }
-    if ((op->valid & VALID_MTIME) != 0) {
+    if ((op->valid & SET_ATTR_MTIME) != 0) {
         inode->mtime_ns = op->mtime_ns;
     }
     apply_mark_set(apply, inode);
@@ -117,7 +118,7 @@ int apply_set_attr(struct apply *apply, const Gabion__SetAttr *op)
     }
     rc = apply_get_mutable(apply, op->ino, &inode);
     /* What a conversion has left in the trash can still be encrypted. */
-    if (rc == -EROFS && inode.nlink == 0 && op->valid == VALID_POLICY) {
+    if (rc == -EROFS && inode.nlink == 0 && op->valid == SET_ATTR_POLICY) {
         rc = 0;
     }
     if (rc == 0) {
@@ -126,13 +127,13 @@ int apply_set_attr(struct apply *apply, const Gabion__SetAttr *op)
     if (rc == 0) {
         rc = apply_check_late(apply, &inode);
     }
-    if (rc == 0 && (op->valid & VALID_SIZE) != 0) {
+    if (rc == 0 && (op->valid & SET_ATTR_SIZE) != 0) {
         rc = set_size(apply, &inode, op->size);
     }
     if (rc == 0) {
         rc = apply_set_plain(apply, op, &inode);
     }
-    if (rc == 0 && (op->valid & VALID_POLICY) != 0) {
+    if (rc == 0 && (op->valid & SET_ATTR_POLICY) != 0) {
         rc = set_policy(apply, &inode, op->policy);
     }
     if (rc != 0) {

@@ -2,12 +2,14 @@
 #include <errno.h>
 
 #include "common/crypto/inline_cipher.h"
+#include "common/op_flags.h"
 #include "storaged/meta/apply/apply_file.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
 
 /* The attributes that a commit may set. */
-#define VALID_WITH_BYTES (VALID_MODE | VALID_UID | VALID_GID | VALID_ATIME)
+#define VALID_WITH_BYTES \
+    (SET_ATTR_MODE | SET_ATTR_UID | SET_ATTR_GID | SET_ATTR_ATIME)
 
 /* Whether the op's session may commit the object: it was created for this
  * shard, by this session or by one that has ended. A mount that has reconnected

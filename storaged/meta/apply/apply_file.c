@@ -4,15 +4,10 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "common/op_flags.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_rewrite.h"
-
-/* Allocate.how */
-#define HOW_EXTEND      1u
-#define HOW_PUNCH       2u
-#define HOW_ZERO        3u
-#define HOW_ZERO_EXTEND 4u
 
 void apply_file_touch(const struct apply *apply, struct meta_inode *inode)
 {
@@ -68,7 +63,8 @@ bool apply_file_is_void_truncation(const struct apply *apply,
 static int check_allocate(const Gabion__Allocate *op,
                           const struct meta_inode *inode)
 {
-    if (op->how < HOW_EXTEND || op->how > HOW_ZERO_EXTEND || op->length == 0) {
+    if (op->how < ALLOCATE_EXTEND || op->how > ALLOCATE_ZERO_EXTEND ||
+        op->length == 0) {
         return -EINVAL;
     }
     if (op->offset > FILE_SIZE_MAX || op->length > FILE_SIZE_MAX - op->offset) {
@@ -89,7 +85,7 @@ int apply_allocate(struct apply *apply, const Gabion__Allocate *op)
     if (rc == 0) {
         rc = apply_check_no_appends(apply, inode.ino);
     }
-    if (rc == 0 && op->how != HOW_EXTEND) {
+    if (rc == 0 && op->how != ALLOCATE_EXTEND) {
         rc = apply_file_punch(apply, &inode, op->offset, end);
     } else if (rc == 0 && end <= inode.size) {
         rc = meta_extra_keep_version(apply->db, inode.ino, 1);
@@ -97,7 +93,7 @@ int apply_allocate(struct apply *apply, const Gabion__Allocate *op)
     if (rc != 0) {
         return rc;
     }
-    if ((op->how == HOW_EXTEND || op->how == HOW_ZERO_EXTEND) &&
+    if ((op->how == ALLOCATE_EXTEND || op->how == ALLOCATE_ZERO_EXTEND) &&
         end > inode.size) {
         inode.size = end;
     }

@@ -19,16 +19,6 @@
 #include "storaged/meta/db/meta_extent.h"
 #include "storaged/meta/db/meta_inode.h"
 
-/* SetAttr.valid */
-#define VALID_MODE   1u
-#define VALID_UID    2u
-#define VALID_GID    4u
-#define VALID_SIZE   8u
-#define VALID_ATIME  16u
-#define VALID_MTIME  32u
-#define VALID_POLICY 64u
-#define VALID_ALL    127u
-
 /* An op being applied. */
 struct apply {
     struct meta_db *db;       /* borrowed */

@@ -9,6 +9,7 @@
 #include "cluster/meta/initial_attr.h"
 #include "cluster/meta/property_table.h"
 #include "cluster/validate/validate.h"
+#include "common/op_flags.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
@@ -19,9 +20,6 @@ PROPERTY_ASSERT(RETENTION, RENAME, REFUSE);
 PROPERTY_ASSERT(RETENTION, LINK, REFUSE);
 PROPERTY_ASSERT(LEGAL_HOLD, RENAME, REFUSE);
 PROPERTY_ASSERT(LEGAL_HOLD, LINK, REFUSE);
-
-#define FLAG_NOREPLACE 1u
-#define FLAG_EXCHANGE  2u
 
 /* A depth that no valid tree reaches. */
 #define DEPTH_MAX 1000000u
@@ -559,14 +557,14 @@ static int check_rename(struct apply *apply,
     if (!from->exists) {
         return -ENOENT;
     }
-    if (flags == FLAG_NOREPLACE && to->exists) {
+    if (flags == RENAME_FLAG_NOREPLACE && to->exists) {
         return -EEXIST;
     }
-    if (flags == FLAG_EXCHANGE && !to->exists) {
+    if (flags == RENAME_FLAG_EXCHANGE && !to->exists) {
         return -ENOENT;
     }
     if (meta_inode_is_retained(&from->inode) ||
-        (flags == FLAG_EXCHANGE && meta_inode_is_retained(&to->inode))) {
+        (flags == RENAME_FLAG_EXCHANGE && meta_inode_is_retained(&to->inode))) {
         return -EPERM;
     }
     rc = apply_check_late(apply, &from->inode);
@@ -579,7 +577,7 @@ static int check_rename(struct apply *apply,
     if (rc != 0 || !to->exists || to->inode.ino == from->inode.ino) {
         return rc;
     }
-    return flags == FLAG_EXCHANGE
+    return flags == RENAME_FLAG_EXCHANGE
                ? check_ring(apply, to, from)
                : check_replace(apply, &from->inode, &to->inode);
 }
@@ -678,8 +676,8 @@ static int rename_ends(struct apply *apply,
     }
     same = to->exists && to->inode.ino == from->inode.ino;
     if (!same) {
-        rc = flags == FLAG_EXCHANGE ? exchange(apply, from, to)
-                                    : replace(apply, from, to);
+        rc = flags == RENAME_FLAG_EXCHANGE ? exchange(apply, from, to)
+                                           : replace(apply, from, to);
         if (rc == 0) {
             rc = move_inode(apply, from, to);
         }
@@ -767,7 +765,7 @@ int apply_rename(struct apply *apply, const Gabion__Rename *op)
                              .name = &op->new_name };
     int rc;
 
-    if (op->flags > FLAG_EXCHANGE) {
+    if (op->flags > RENAME_FLAG_EXCHANGE) {
         return -EINVAL;
     }
     rc = apply_get_directory(apply, op->parent, from.directory);

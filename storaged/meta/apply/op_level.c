@@ -4,6 +4,7 @@
 #include "cluster/meta/session_number.h"
 #include "cluster/validate/validate.h"
 #include "common/object/policy.h"
+#include "common/op_flags.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/apply/apply_internal.h"
 
@@ -77,7 +78,7 @@ static uint32_t level_of_set_attr(const Gabion__SetAttr *op)
 {
     return op->counts_in != 0
                ? FEATURE_LEVEL_FULL_USAGE
-               : whole_files_if((op->valid & VALID_POLICY) != 0 &&
+               : whole_files_if((op->valid & SET_ATTR_POLICY) != 0 &&
                                 policy_is_compressed(op->policy));
 }
 

@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/fd_io.h"
 #include "common/log.h"
+#include "common/op_flags.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/session/space_grants.h"
 #include "storaged/state/space.h"
@@ -18,8 +19,6 @@
 /* Estimated maximum disk space for an op, and for each of its extents. */
 #define OP_BYTES     8192u
 #define EXTENT_BYTES 128u
-
-#define VALID_SIZE 8u /* in SetAttr.valid */
 
 /* Estimated disk space for the rows that snapshots keep of one change. */
 #define HISTORY_BYTES 1024u

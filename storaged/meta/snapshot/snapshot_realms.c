@@ -14,7 +14,6 @@
 #include "proto/services.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
-#define ROOT_INO UINT64_C(1)
 #define WALKS_MS 5000
 #define REST_NS  20000000
 
@@ -93,7 +92,7 @@ static bool may_be_below(struct snapshotter *snapshotter,
         if (rc != 0) {
             return rc != -ENOENT || ino != root;
         }
-    } while (ino != directory && ino != ROOT_INO &&
+    } while (ino != directory && ino != FILESYSTEM_ROOT &&
              ino_realm(ino) == ino_realm(directory));
     return ino == directory;
 }
@@ -107,7 +106,7 @@ int snapshot_realms_find(struct snapshotter *snapshotter,
 
     snapshot->realm = NULL;
     snapshot->n_realm = 0;
-    if (snapshot->directory == ROOT_INO) {
+    if (snapshot->directory == FILESYSTEM_ROOT) {
         return 0;
     }
     snapshot->realm = calloc(MAP_CLIENTS_MAX + 1, sizeof *snapshot->realm);

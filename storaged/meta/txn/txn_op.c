@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "common/feature.h"
+#include "common/op_flags.h"
 #include "common/thread/backoff.h"
 #include "storaged/meta/txn/txn_internal.h"
 #include "storaged/meta/txn/txn_steps.h"
@@ -15,8 +16,6 @@
 #define WAIT_MS_MIN       2
 #define WAIT_MS_MAX       64
 #define BATCH_WAIT_MS_MAX 128
-
-#define FLAG_NOREPLACE 1u
 
 /* ------------------------------------------------------------------ calls */
 
@@ -67,7 +66,7 @@ static enum txn_need make_plan(const struct txn_coordinator *c,
 
     /* A client that forbids replacing has usually found the name unused. */
     if (!client_op->is_careful && op->body_case == GABION__OP__BODY_RENAME &&
-        op->rename->flags == FLAG_NOREPLACE &&
+        op->rename->flags == RENAME_FLAG_NOREPLACE &&
         c->map.shard_of(c->map.context, op->rename->new_parent) != c->shard) {
         client_op->peeks.there = (struct txn_peek_result){
             .is_known = true, .exists = true, .mode = S_IFDIR, .nlink = 2

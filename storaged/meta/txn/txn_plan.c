@@ -5,10 +5,8 @@
 #include <sys/stat.h>
 
 #include "cluster/meta/op.h"
+#include "common/op_flags.h"
 #include "storaged/meta/apply/whole_steps.h"
-
-#define FLAG_NOREPLACE 1u
-#define FLAG_EXCHANGE  2u
 
 /* Places in the results of apply_namespace.c. */
 #define PLACE_INODE      1u
@@ -261,7 +259,7 @@ static uint32_t rename_error(const struct rename *rename)
 {
     uint64_t victim = rename->to->entry;
 
-    if (rename->op->flags == FLAG_NOREPLACE && victim != 0) {
+    if (rename->op->flags == RENAME_FLAG_NOREPLACE && victim != 0) {
         return EEXIST;
     }
     if (rename->is_exchange && victim == 0) {
@@ -392,11 +390,11 @@ static enum txn_need plan_rename(const Gabion__Rename *op,
                              .map = map,
                              .from = &peeks->here,
                              .to = &peeks->there,
-                             .is_exchange = op->flags == FLAG_EXCHANGE };
+                             .is_exchange = op->flags == RENAME_FLAG_EXCHANGE };
     Gabion__TxnStep *step;
     int error;
 
-    if (op->flags > FLAG_EXCHANGE) {
+    if (op->flags > RENAME_FLAG_EXCHANGE) {
         return TXN_IS_SINGLE;
     }
     if (!peeks->there.is_known) {

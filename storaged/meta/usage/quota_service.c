@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/meta/ino.h"
 #include "cluster/usage/usage_client.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -169,7 +170,7 @@ static int read_owners(struct usage_client *client, struct reading *reading)
 {
     Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
     Gabion__UsageReply *reply = NULL;
-    uint64_t root = USAGE_ROOT;
+    uint64_t root = FILESYSTEM_ROOT;
     int rc;
 
     request.directory = &root;
@@ -263,7 +264,7 @@ static void read_largest(struct quota_service *service)
         !atomic_exchange(&service->has_changed, false)) {
         return;
     }
-    if (usage_client_children(&service->client, USAGE_ROOT, LARGEST_MAX,
+    if (usage_client_children(&service->client, FILESYSTEM_ROOT, LARGEST_MAX,
                               &largest, &n) == 0) {
         (void)pthread_mutex_lock(&service->job.lock);
         free(service->largest);

@@ -7,6 +7,7 @@
 #include <check.h>
 
 #include "common/mix64.h"
+#include "common/op_flags.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/check/meta_check_internal.h"
 #include "storaged/meta/query/meta_read_slots.h"
@@ -240,7 +241,7 @@ static void set_attr(uint64_t ino)
     Gabion__SetAttr op = GABION__SET_ATTR__INIT;
 
     op.ino = ino;
-    op.valid = world_random(2) == 0 ? VALID_UID : VALID_SIZE;
+    op.valid = world_random(2) == 0 ? SET_ATTR_UID : SET_ATTR_SIZE;
     op.uid = any_user();
     op.size = world_random(300);
     (void)run(ino, BODY(SET_ATTR), &op);

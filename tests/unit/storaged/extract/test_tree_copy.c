@@ -11,6 +11,7 @@
 #include <check.h>
 
 #include "common/feature.h"
+#include "common/op_flags.h"
 #include "storaged/extract/tree_copy.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
@@ -185,7 +186,7 @@ START_TEST(set_id_bits_are_restored_only_with_the_owner)
     struct stat status;
 
     set.ino = meta_fixture_file(&fixture, META_ROOT_INO, "program");
-    set.valid = 7; /* mode, uid and gid */
+    set.valid = SET_ATTR_MODE | SET_ATTR_UID | SET_ATTR_GID;
     set.mode = 06755;
     set.uid = geteuid();
     set.gid = getegid();

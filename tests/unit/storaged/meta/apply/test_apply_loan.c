@@ -6,6 +6,7 @@
 #include <check.h>
 
 #include "cluster/validate/validate.h"
+#include "common/op_flags.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/query/meta_read_repair.h"
 #include "storaged/meta/query/meta_read_verdict.h"
@@ -280,7 +281,7 @@ static int run_group(size_t n, uint64_t last_loan)
     struct clone clones[2];
 
     truncation.ino = file;
-    truncation.valid = VALID_SIZE;
+    truncation.valid = SET_ATTR_SIZE;
     ops[0].body_case = GABION__OP__BODY_SET_ATTR;
     ops[0].set_attr = &truncation;
     ops[0].group_size = 3;
