@@ -32,11 +32,21 @@ subdir('object')
 subdir('rpc')
 subdir('rpc/path')
 
+tsan_args = []
+if get_option('b_sanitize') == 'thread'
+  common_sources += files('../tests/tsan_hooks.c')
+  foreach name : ['call_start_batch', 'completion_queue_next', 'server_shutdown_and_notify',
+                  'slice_new_with_user_data']
+    tsan_args += '-Wl,--wrap=grpc_' + name
+  endforeach
+endif
+
 common_lib = static_library('common', common_sources,
   include_directories: [root, include_directories('/usr/include/jerasure', is_system: true)],
   dependencies: [threads, protobuf_c, grpc, openssl, microhttpd, isal, jerasure, zstd],
   cpp_args: '-std=c++17')
 common = declare_dependency(
   link_with: common_lib,
+  link_args: tsan_args,
   include_directories: root,
   dependencies: [threads, protobuf_c])

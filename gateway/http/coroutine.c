@@ -16,6 +16,7 @@ struct side {
     ucontext_t registers;
     const void *stack; /* for AddressSanitizer: the lowest address */
     size_t stack_size;
+    void *fiber; /* for ThreadSanitizer */
 };
 
 struct coroutine {
@@ -29,6 +30,15 @@ struct coroutine {
 /* The coroutine that this thread enters, because makecontext(3) cannot portably
  * pass a pointer. */
 static _Thread_local struct coroutine *entering;
+
+#ifdef __SANITIZE_THREAD__
+#include <sanitizer/tsan_interface.h>
+#else
+#define __tsan_create_fiber(flags)           NULL
+#define __tsan_destroy_fiber(fiber)          ((void)0)
+#define __tsan_get_current_fiber()           NULL
+#define __tsan_switch_to_fiber(fiber, flags) ((void)0)
+#endif
 
 #ifdef __SANITIZE_ADDRESS__
 #include <sanitizer/asan_interface.h>
@@ -49,6 +59,8 @@ static void switch_sides(struct side *from, struct side *to)
     if (!is_back) {
         is_back = true;
         __sanitizer_start_switch_fiber(&state, to->stack, to->stack_size);
+        from->fiber = __tsan_get_current_fiber();
+        __tsan_switch_to_fiber(to->fiber, 0);
         (void)setcontext(&to->registers);
         abort();
     }
@@ -92,6 +104,7 @@ int coroutine_new(struct coroutine **ret_coroutine)
         free(coroutine);
         return -ENOMEM;
     }
+    coroutine->inside.fiber = __tsan_create_fiber(0);
     if (mprotect(coroutine->stack, GUARD_SIZE, PROT_NONE) != 0) {
         coroutine_free(coroutine);
         return -ENOMEM;
@@ -106,6 +119,7 @@ void coroutine_free(struct coroutine *coroutine)
     if (coroutine != NULL) {
         assert(!coroutine_is_active(coroutine));
         __asan_unpoison_memory_region(coroutine->stack, STACK_SIZE);
+        __tsan_destroy_fiber(coroutine->inside.fiber);
         (void)munmap(coroutine->stack, STACK_SIZE);
         free(coroutine);
     }

@@ -430,6 +430,10 @@ foreach source, shared : unit_tests
     link_args += '-Wl,--wrap=' + f
   endforeach
   objects = []
+  suites = t in slow ? ['unit', 'slow'] : ['unit']
+  if source.startswith('../sim/')
+    suites += 'sim'
+  endif
   env = {'GABION_SESSION_NICE': '-5'} # see isolate.sh
   foreach f : shared
     if f.startswith('sim/')
@@ -447,7 +451,7 @@ foreach source, shared : unit_tests
     dependencies: [everything, check], link_args: link_args,
     override_options: t in optimized ? [] : ['optimization=0'],
     c_args: t == 'meta_migrate' ? [source_dir_arg] : [])
-  test(t, program, env: env, suite: t in slow ? ['unit', 'slow'] : 'unit',
+  test(t, program, env: env, suite: suites,
     priority: durations.get(t, 0), timeout: 300)
   if t in database_tests or (fs.parent(source) in database_folders and t not in not_repeated)
     test(t + '_sqlite', files('newer_sqlite.sh'), args: [meson.project_build_root() / 'newer-sqlite', program],
