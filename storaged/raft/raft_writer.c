@@ -308,7 +308,7 @@ static int64_t write_pending_turn(void *context)
 void writer_submit(struct raft_node *node)
 {
     struct log_writer *writer = &node->writer;
-    struct log_batch empty = writer->batch;
+    struct log_batch empty;
 
     if (node->is_writing || node->gathering.n_items == 0) {
         return;
@@ -316,6 +316,7 @@ void writer_submit(struct raft_node *node)
     node->is_writing = true;
     node->n_batches++;
     (void)pthread_mutex_lock(&writer->lock);
+    empty = writer->batch;
     writer->batch = node->gathering;
     writer->has_batch = true;
     (void)pthread_mutex_unlock(&writer->lock);

@@ -230,8 +230,8 @@ void map_tracker_offer(struct map_tracker *tracker, struct cluster_map *map)
 {
     struct cluster_map *old = NULL;
 
-    assert(map->id == tracker->map->id);
     (void)pthread_mutex_lock(&tracker->lock);
+    assert(map->id == tracker->map->id);
     if (map->version > tracker->map->version) {
         old = tracker->map;
         tracker->map = cluster_map_ref(map);
