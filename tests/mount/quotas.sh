@@ -34,6 +34,7 @@ expect_s3 "200 OK" PUT /bucket
 add_client ann --path /tenants/ann --squash root >/dev/null
 
 gabion quota set "$mnt/bytes" --bytes 1M
+must_log 'audit act=/gabion.Meta/SetQuota who=admin/'
 gabion quota set /files --bytes 1G >/dev/null
 shows 'r["quotas"][0]["bytes_limit"] == 1 << 30' quota set /files --files 10 || fail "the other limit has changed"
 shows 'r["quotas"][0]["files_limit"] == 1500000' quota set /gone --files 1.5M || fail "M is not a million"

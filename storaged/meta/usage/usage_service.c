@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "proto/services.pb-c.h"
+#include "storaged/access/access.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/usage/name_pass.h"
 #include "storaged/meta/usage/quota_service.h"
@@ -109,6 +110,7 @@ static int serve_change(const struct usage_service *service,
     int rc;
 
     gabion__change_usage_reply__init(&reply);
+    access_log_change(rpc);
     rc = request->op->quota != NULL && service->quotas != NULL
              ? quota_service_set(service->quotas, request->op, &reply.wait_ms)
              : run_op(service, request->op);
