@@ -14,7 +14,7 @@
  *
  * The ops that clients submit also have these cells:
  *
- * HISTORY     meta_admission.c: the old rows that snapshots keep, beyond SPACE.
+ * HISTORY     meta_admission.c: an enum kept_rows, for growth beyond SPACE.
  * LOCKS       session_limits.c: the most locks and leases that it adds.
  * INODES      op.c: the number of inodes that need PERMISSION, and the i-th.
  * REALM       validate_realm.c: whether names and data stay in their realm.
@@ -40,7 +40,8 @@ ROW(CREATE, create, apply_create, TRAITS(OP_MERGES), \
 ROW(LINK, link, apply_link, TRAITS(OP_MERGES), \
     LEVEL(body->restores.len > 0 ? FEATURE_LEVEL_TRASH : 0), \
     VALIDATE(validate_link(body, msg)), \
-    SPACE(body->restores.len > 0 ? 0 : OP_BYTES), HISTORY(0), LOCKS(0), \
+    SPACE(body->restores.len > 0 ? 0 : OP_BYTES), /* it replaces an entry of the trash */ \
+    HISTORY(body->restores.len > 0 ? KEEPS_ALWAYS : 0), LOCKS(0), \
     INODES(2, i == 0 ? body->ino : body->parent), REALM(links_in_realm(body)), \
     HOME(body->parent), SLOTS(0), PERMISSION(OP_FOR_WRITERS), CONFINE(0)) \
 ROW(UNLINK, unlink, apply_unlink, TRAITS(OP_MERGES | OP_ORPHANS | OP_FREES), \
@@ -90,6 +91,8 @@ ROW(LEND_OBJECTS, lend_objects, apply_lend_objects, TRAITS(OP_BY_LEADER | OP_BY_
     SPACE(OP_BYTES + EXTENT_BYTES * body->n_id), HISTORY(0), LOCKS(0), \
     INODES(0, 0), REALM(true), HOME(0), SLOTS(0), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(check_lend(authorizer, body, why))) \
+/* It overwrites only access times, which snapshots and mirrors ignore. It does not \
+ * wait for frozen slots, so a move may lose the last of them. */ \
 ROW(NOTE_READS, note_reads, apply_note_reads, TRAITS(0), \
     LEVEL(0), VALIDATE(validate_reads(body, msg)), \
     SPACE(0), HISTORY(0), LOCKS(0), INODES(body->n_ino, body->ino[i]), REALM(true), \
@@ -118,7 +121,7 @@ ROW(ANNOTATE, annotate, apply_annotate, TRAITS(OP_UNCACHED), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(check_annotate(authorizer, body, why))) \
 ROW(SET_RETENTION, set_retention, apply_set_retention, TRAITS(OP_UNCACHED | OP_FREES), \
     LEVEL(level_of_retention(body)), VALIDATE(validate_set_retention(op, msg)), \
-    SPACE(0), HISTORY(0), LOCKS(0), INODES(1, body->ino), REALM(true), \
+    SPACE(0), HISTORY(kept_by_retention(body)), LOCKS(0), INODES(1, body->ino), REALM(true), \
     HOME(body->ino), SLOTS(0), PERMISSION(OP_FOR_UNCONFINED), CONFINE(0)) \
 \
 /* Sessions, leases and locks */ \

@@ -36,6 +36,7 @@
 enum kept_rows {
     KEEPS_CHANGED = 1,
     KEEPS_REMOVED, /* they only move to the history, and grow slightly */
+    KEEPS_ALWAYS,  /* as KEEPS_REMOVED, but also without snapshots */
 };
 
 struct meta_admission {
@@ -98,6 +99,22 @@ static uint64_t room_for_annotate(const Gabion__Annotate *op)
 static uint64_t room_for(const Gabion__Op *op)
 {
     OP_RETURN_CELL(OP_ROWS, SPACE, OP_BYTES);
+}
+
+/* A new object lock adds a row. It must work on a full cluster, but leave the
+ * last reserve. Ending a lock is part of a removal, and a conversion that has
+ * failed for lack of space must be able to unseal its tree. */
+static enum kept_rows kept_by_retention(const Gabion__SetRetention *op)
+{
+    const Gabion__Retention *lock = op->retention;
+
+    if (lock == NULL) {
+        return op->pin == GABION__PIN_CHANGE__PIN_UNSEAL ? 0 : KEEPS_REMOVED;
+    }
+    return lock->until_ms != 0 ||
+                   lock->hold == GABION__LEGAL_HOLD__LEGAL_HOLD_ON
+               ? KEEPS_ALWAYS
+               : KEEPS_REMOVED;
 }
 
 static enum kept_rows kept_rows_of(const Gabion__Op *op)
@@ -184,9 +201,7 @@ int meta_admission_take(struct meta_admission *admission,
     for (size_t i = 0; i < request->n_op; i++) {
         *(request->op[i]->is_granted ? &granted : &bytes) +=
             room_for(request->op[i]);
-        /* A name from the trash takes the place of its entry. */
-        if (request->op[i]->body_case == GABION__OP__BODY_LINK &&
-            request->op[i]->link->restores.len > 0) {
+        if (kept_rows_of(request->op[i]) == KEEPS_ALWAYS) {
             removed += HISTORY_BYTES;
         }
     }

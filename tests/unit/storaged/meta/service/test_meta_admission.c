@@ -1,0 +1,106 @@
+/* How much of a full disk's reserve object locks may use. */
+#include <errno.h>
+#include <sys/statvfs.h>
+
+#include <check.h>
+
+#include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/snapshot/rows/history_list.h"
+#include "tests/lib/service_fixture.h"
+#include "tests/run_suite.h"
+
+#define RESERVE (UINT64_C(256) << 20)
+
+static _Atomic uint64_t free_bytes;
+
+int __real_fstatvfs64(int fd, struct statvfs *ret_fs);
+int __wrap_fstatvfs64(int fd, struct statvfs *ret_fs);
+
+int __wrap_fstatvfs64(int fd, struct statvfs *ret_fs)
+{
+    int rc = __real_fstatvfs64(fd, ret_fs);
+
+    if (rc == 0 && free_bytes != 0) {
+        ret_fs->f_bavail = free_bytes / ret_fs->f_frsize;
+    }
+    return rc;
+}
+
+static void restart(uint64_t bytes, bool takes_snapshot)
+{
+    Gabion__ChangeHistory change = GABION__CHANGE_HISTORY__INIT;
+    Gabion__ShardSnapshot listed = GABION__SHARD_SNAPSHOT__INIT;
+    struct errmsg msg = { "" };
+    struct meta_shard_id id;
+    struct meta_db *db;
+    uint64_t cluster;
+
+    change.action = GABION__HISTORY_ACTION__HISTORY_BEGIN_EPOCH;
+    /* The catalog lacks the snapshot, so only a lock keeps it. */
+    change.agreed_ms = listed.locked_until_ms = INT64_MAX;
+    change.snapshot = &listed;
+    listed.number = 1;
+    fixture_stop();
+    ck_assert_int_eq(meta_db_identify(fixture.path, &cluster, &id, &msg), 0);
+    ck_assert_int_eq(meta_db_open(fixture.path, cluster, &id, &db, &msg), 0);
+    ck_assert_int_eq(meta_db_begin(db), 0);
+    ck_assert_int_eq(meta_migrate(db, FEATURE_LEVEL_MAX), 0);
+    ck_assert(!takes_snapshot ||
+              history_list_change(&db->history, &change, NULL) == 0);
+    ck_assert_int_eq(meta_db_commit(db), 0);
+    meta_db_close(db);
+    fixture.reserve = RESERVE;
+    free_bytes = bytes;
+    fixture_start();
+}
+
+static int submit(struct mount *mount, Gabion__SetRetention *body)
+{
+    struct op_box box;
+
+    op_init(&box, mount->session, ++mount->sequence);
+    box.op.manages_retention = true;
+    box.op.body_case = GABION__OP__BODY_SET_RETENTION;
+    box.op.set_retention = body;
+    return fixture_submit_op(&box, NULL);
+}
+
+/* With a snapshot if `_i` is 1. */
+START_TEST(locks_leave_only_the_last_reserve)
+{
+    Gabion__SetRetention body = GABION__SET_RETENTION__INIT;
+    Gabion__Retention retention = GABION__RETENTION__INIT;
+    struct mount mount = mount_open();
+    struct op_box box;
+
+    body.ino = mount_create(&mount, "a");
+    body.retention = &retention;
+    retention.hold = GABION__LEGAL_HOLD__LEGAL_HOLD_ON;
+    restart(RESERVE / 4, false);
+    op_create(&box, mount.session, ++mount.sequence, "b", mount.next_ino);
+    ck_assert_int_eq(fixture_submit_op(&box, NULL), -ENOSPC);
+    ck_assert_int_eq(submit(&mount, &body), 0);
+
+    restart(RESERVE / 32, _i == 1);
+    ck_assert_int_eq(submit(&mount, &body), -ENOSPC);
+    retention.hold = GABION__LEGAL_HOLD__LEGAL_HOLD_OFF;
+    ck_assert_int_eq(submit(&mount, &body), _i == 1 ? -ENOSPC : 0);
+    body.retention = NULL;
+    body.pin = GABION__PIN_CHANGE__PIN_UNSEAL;
+    ck_assert_int_eq(submit(&mount, &body), 0);
+    free_bytes = 0;
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("meta_admission");
+    TCase *tcase = tcase_create("meta_admission");
+
+    tcase_add_checked_fixture(tcase, fixture_setup, fixture_teardown);
+    tcase_set_timeout(tcase, 60);
+    tcase_add_loop_test(tcase, locks_leave_only_the_last_reserve, 0, 2);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
