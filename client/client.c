@@ -291,6 +291,7 @@ static int open_files(struct client *client)
 
     client->file_meta.base = file_meta_rpc_calls;
     client->file_meta.base.create_conflict = client_create_conflict;
+    client->file_meta.base.unsaved = &client->unsaved;
     client->file_meta.meta = client->meta;
     client->file_meta.session = client->session;
     client->file_meta.inodes = client->inodes;
@@ -332,9 +333,11 @@ static int find_root(struct client *client, struct errmsg *msg)
     while (rc == 0 && client->snapshot_root == 0 && rest != NULL &&
            *rest != '\0') {
         const char *name = strsep(&rest, "/");
-        Gabion__Attr attr;
+        Gabion__Attr attr = { .ino = client->config.root, .mode = S_IFDIR };
 
-        rc = meta_client_lookup(client->meta, ino, name, &attr);
+        if (attr.ino == 0) {
+            rc = meta_client_lookup(client->meta, ino, name, &attr);
+        }
         if (rc == 0 && !S_ISDIR(attr.mode)) {
             rc = -ENOTDIR;
         }
@@ -423,6 +426,11 @@ static int connect_all(struct client *client, struct errmsg *msg)
 {
     int rc = find_cluster(client, msg);
 
+    if (rc == 0 && client->config.cluster != 0 &&
+        client->config.cluster != client->map->id) {
+        errmsg_set(msg, "the nodes now belong to another cluster");
+        rc = -EXDEV;
+    }
     if (rc == 0) {
         rc = open_metadata(client);
     }
@@ -491,6 +499,7 @@ int fs_connect(const struct client_config *config,
         return -ENOMEM;
     }
     client->config = *config;
+    unsaved_init(&client->unsaved, config->ledger);
     client->is_interrupted = is_interrupted;
     /* The session's heartbeat thread uses the inode table. */
     rc = inode_table_new(config->attr_ms,
@@ -653,6 +662,7 @@ int fs_disconnect(struct client *client)
     rename_guard_free(client->renames);
     name_cache_free(client->names);
     layout_cache_free(client->file_meta.ahead);
+    unsaved_close(&client->unsaved);
     free(client);
     return 0;
 }

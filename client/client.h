@@ -32,6 +32,7 @@
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
 #include "client/meta/session_marker.h"
+#include "client/meta/unsaved.h"
 #include "client/name/lost_creates.h"
 #include "client/name/name_cache.h"
 #include "client/name/removal_series.h"
@@ -49,6 +50,7 @@ struct client {
     struct session *session;
     struct session_marker *mark; /* NULL: no directory is available for it */
     struct mount_report report;  /* used by the session's heartbeats */
+    struct unsaved unsaved;
     struct block_client *blocks;
     struct objio *objio;
     struct file_meta_rpc file_meta;

@@ -299,6 +299,7 @@ int client_open_session(struct client *client, struct errmsg *msg)
         .is_at_rest = is_at_rest,
         .context = client,
         .ops_max = &client->ops_max,
+        .unsaved = &client->unsaved,
     };
 
     mount_report_init(&client->report, &client->config.description,

@@ -23,6 +23,7 @@
 
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/lock/lock_handover.h"
 
 /* A retained lock is released after this many ticks. Counting ticks instead of
  * reading the clock keeps a pause of the whole process from releasing it. */
@@ -63,6 +64,7 @@ struct fs_appends {
     pthread_mutex_t mutex;        /* guards all below */
     struct append_locks retained; /* owned */
     _Atomic size_t n_retained;    /* lets appends and closes skip the mutex */
+    _Atomic bool is_releasing;    /* the timer has taken locks off that list */
     bool is_ticking;              /* the timer will run again */
     pthread_cond_t request_ended;
     LIST_HEAD(, append_request) requests; /* borrowed */
@@ -248,11 +250,13 @@ static bool expire(struct fs_appends *appends, bool all)
     }
     has_more = !LIST_EMPTY(&appends->retained);
     appends->is_ticking = has_more;
+    appends->is_releasing = !LIST_EMPTY(&expired);
     (void)pthread_mutex_unlock(&appends->mutex);
     for (lock = LIST_FIRST(&expired); lock != NULL; lock = next) {
         next = LIST_NEXT(lock, link);
         (void)release(appends->client, lock, file_flush_keep_errors);
     }
+    appends->is_releasing = false;
     return has_more;
 }
 
@@ -282,6 +286,52 @@ void fs_append_release(const struct fs_file *handle)
 
     if (lock != NULL) {
         (void)release(handle->client, lock, file_flush_keep_errors);
+    }
+}
+
+/* ---------------------------------------------------------------- handover */
+
+int fs_append_save(const struct fs_file *handle,
+                   struct arena *arena,
+                   Gabion__SavedHandle *saved)
+{
+    struct fs_appends *appends = handle->client->appends;
+    struct append_lock *lock;
+
+    LOCK_GUARD(&appends->mutex);
+    LIST_FOREACH (lock, &appends->retained, link) {
+        if (lock->handle == handle) {
+            lock->n_ticks = 0;
+            saved->append_owner = lock->lock.owner;
+            return file_locks_save(handle->client->locks, lock->lock.ino,
+                                   &lock->holder, arena, &saved->append_lock);
+        }
+    }
+    return appends->is_releasing ? -EAGAIN : 0;
+}
+
+int fs_append_load(const struct fs_file *handle,
+                   const Gabion__SavedHandle *saved)
+{
+    struct append_lock *lock = NULL;
+    int rc = saved->append_lock != NULL ? new_lock(handle->inode, &lock) : 0;
+
+    if (lock == NULL) {
+        return rc;
+    }
+    lock->lock.owner = saved->append_owner;
+    retain(handle->client->appends, lock, handle);
+    return file_locks_load(handle->client->locks, lock->lock.ino, &lock->holder,
+                           saved->append_lock);
+}
+
+void fs_appends_resume(struct fs_appends *appends)
+{
+    struct append_lock *lock;
+
+    LOCK_GUARD(&appends->mutex);
+    LIST_FOREACH (lock, &appends->retained, link) {
+        lock->is_expiring = true;
     }
 }
 

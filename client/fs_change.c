@@ -18,8 +18,10 @@ static int begin_change(struct client *client,
 {
     const struct file_lock_holder *holder =
         handle != NULL ? &handle->locks : NULL;
-    int rc =
-        session_is_evicted(client->session) ? -EIO : file_begin_change(file);
+    int rc = session_is_evicted(client->session) ||
+                     (handle != NULL && handle->is_broken)
+                 ? -EIO
+                 : file_begin_change(file);
 
     if (rc != 0) {
         return rc;

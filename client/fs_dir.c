@@ -13,6 +13,7 @@
  * A namespace change is durable once its shard has it, so fs_fsyncdir() only
  * has to flush the changes that were made locally under leases. */
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -55,6 +56,7 @@ struct fs_dir {
     struct inode *inode;   /* held by inode_open() */
     uint64_t parent;       /* inode number of ".." */
     uint64_t error_seq;    /* for leases_sync() */
+    _Atomic bool has_loss; /* as in struct fs_file */
     bool is_cached;        /* the front end caches what it reads */
     bool is_small;         /* up to EXAMINED_MAX names */
     pthread_mutex_t lock;
@@ -64,6 +66,7 @@ struct fs_dir {
     size_t next;                /* index of the next entry in it */
     inode_stamp started;        /* with a page: when the first was requested */
     uint64_t end;             /* first cookie assigned since then; 0: unknown */
+    uint64_t inherited_end;   /* `end` from an earlier process, or 0 */
     struct page_ahead *ahead; /* counted, or NULL */
     uint64_t n_lookups;       /* in the directory, when the listing began */
 };
@@ -82,6 +85,7 @@ static void drop_page(struct fs_dir *dir)
     gabion__read_dir_reply__free_unpacked(dir->page, NULL);
     release_ahead(dir->ahead);
     dir->ahead = NULL;
+    dir->inherited_end = 0;
     dir->page = NULL;
     dir->next = 0;
 }
@@ -94,10 +98,9 @@ void fs_closedir(struct fs_dir *dir)
     free(dir);
 }
 
-int fs_opendir(struct client *client, uint64_t ino, struct fs_dir **ret_dir)
+static int new_dir(struct client *client, uint64_t ino, struct fs_dir **ret_dir)
 {
     struct fs_dir *dir = calloc(1, sizeof *dir);
-    Gabion__Attr attr;
     int rc = dir != NULL ? inode_hold(client->inodes, ino, NULL, &dir->inode)
                          : -ENOMEM;
 
@@ -107,6 +110,19 @@ int fs_opendir(struct client *client, uint64_t ino, struct fs_dir **ret_dir)
     }
     (void)pthread_mutex_init(&dir->lock, NULL);
     dir->client = client;
+    *ret_dir = dir;
+    return 0;
+}
+
+int fs_opendir(struct client *client, uint64_t ino, struct fs_dir **ret_dir)
+{
+    struct fs_dir *dir;
+    Gabion__Attr attr;
+    int rc = new_dir(client, ino, &dir);
+
+    if (rc != 0) {
+        return rc;
+    }
     dir->error_seq = leases_error_seq(client->leases);
     rc = fs_attr_get(client, dir->inode, &attr);
     if (rc != 0 || !S_ISDIR(attr.mode)) {
@@ -137,7 +153,38 @@ struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir)
 
 int fs_fsyncdir(struct fs_dir *dir)
 {
-    return leases_sync(dir->client->leases, &dir->error_seq);
+    int rc = leases_sync(dir->client->leases, &dir->error_seq);
+    bool has_loss =
+        unsaved_take_loss(&dir->client->unsaved, inode_number(dir->inode));
+
+    return atomic_exchange(&dir->has_loss, false) || has_loss ? -EIO : rc;
+}
+
+void fs_dir_save(const struct fs_dir *dir, Gabion__SavedHandle *saved)
+{
+    saved->parent = dir->parent;
+    saved->error_seq = dir->error_seq;
+    saved->has_loss = dir->has_loss;
+    saved->bypasses_cache = !dir->is_cached;
+    saved->end_cookie = dir->page != NULL ? dir->end : dir->inherited_end;
+}
+
+int fs_dir_load(struct client *client,
+                const Gabion__SavedHandle *saved,
+                void **ret_dir)
+{
+    struct fs_dir *dir;
+    int rc = new_dir(client, saved->ino, &dir);
+
+    if (rc == 0) {
+        dir->parent = saved->parent;
+        dir->error_seq = saved->error_seq;
+        dir->has_loss = saved->has_loss;
+        dir->is_cached = !saved->bypasses_cache;
+        dir->inherited_end = saved->end_cookie;
+        *ret_dir = dir;
+    }
+    return rc;
 }
 
 /* ------------------------------------------------------------------- pages */
@@ -217,7 +264,8 @@ static int load_page(struct fs_dir *dir, uint64_t after)
     }
     if (dir->page == NULL) {
         dir->started = stamp;
-        dir->end = page->next_cookie;
+        dir->end =
+            dir->inherited_end != 0 ? dir->inherited_end : page->next_cookie;
     }
     drop_page(dir);
     dir->page = page;

@@ -30,7 +30,7 @@ int fs_log_failure(const struct fs_file *handle, const char *what, int rc)
 
 int fs_check_locks(const struct fs_file *handle)
 {
-    if (session_is_evicted(handle->client->session)) {
+    if (handle->is_broken || session_is_evicted(handle->client->session)) {
         return -EIO;
     }
     return file_locks_check(handle->client->locks, inode_number(handle->inode),
@@ -39,10 +39,10 @@ int fs_check_locks(const struct fs_file *handle)
 
 /* ------------------------------------------------------------ open, create */
 
-static int new_handle(struct client *client,
-                      struct inode *inode,
-                      int flags,
-                      struct fs_file **ret_handle)
+int fs_new_handle(struct client *client,
+                  struct inode *inode,
+                  int flags,
+                  struct fs_file **ret_handle)
 {
     struct fs_file *handle = calloc(1, sizeof *handle);
     int rc;
@@ -177,7 +177,7 @@ int fs_open(const struct fs_caller *caller,
         rc = inode_get(caller->client->inodes, ino, &inode);
     }
     if (rc == 0) {
-        rc = new_handle(caller->client, inode, flags, &handle);
+        rc = fs_new_handle(caller->client, inode, flags, &handle);
     }
     if (rc == 0) {
         rc = prepare_handle(caller, handle);
@@ -222,7 +222,7 @@ int fs_create(const struct fs_caller *caller,
     if (rc != 0) {
         return rc;
     }
-    rc = new_handle(caller->client, inode, flags & ~O_TRUNC, &handle);
+    rc = fs_new_handle(caller->client, inode, flags & ~O_TRUNC, &handle);
     if (rc == 0) {
         handle->is_new = true;
         file_set_policy(handle->file, attr.policy);
@@ -289,15 +289,18 @@ int fs_flush(struct fs_file *file, uint64_t lock_owner)
     /* Also after an error: the process may be exiting. */
     rc = rc != 0 ? rc : lock_rc;
     file_locks_release_owner(locks, ino, lock_owner);
+    fs_record_locks(file);
     expect_close(file, clock_mono_ms() + CLOSING_MS);
     if (rc == 0 && fs_is_writable(file)) {
         file_compact(file->file, true);
     }
-    return rc;
+    return file->is_broken || (file->has_loss && fs_is_writable(file)) ? -EIO
+                                                                       : rc;
 }
 
 int fs_sync_file(struct fs_file *handle)
 {
+    bool has_loss = atomic_exchange(&handle->has_loss, false);
     int rc;
 
     handle->was_synced = true;
@@ -309,7 +312,9 @@ int fs_sync_file(struct fs_file *handle)
     if (rc != 0) {
         file_set_late(handle->file);
     }
-    if (file_check_losses(handle->file, &handle->file_losses)) {
+    has_loss |= unsaved_take_loss(&handle->client->unsaved,
+                                  inode_number(handle->inode));
+    if (file_check_losses(handle->file, &handle->file_losses) || has_loss) {
         return -EIO;
     }
     return rc != 0 ? rc : fs_check_locks(handle);

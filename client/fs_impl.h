@@ -14,6 +14,9 @@ struct fs_file {
     int flags;             /* of open(2) */
     uint64_t error_seq;    /* for leases_sync() */
     uint64_t file_losses;  /* for file_check_losses() */
+    _Atomic bool has_loss; /* of an earlier process, for its next fsync */
+    bool is_broken; /* a crash has lost its data or locks: all calls fail */
+    struct ledger_handle *record; /* borrowed; may be NULL */
     struct file_lock_holder locks;
     struct lock_scope scope;
     _Atomic bool was_synced; /* since its last unlock: see fs_lock.c */
@@ -290,11 +293,17 @@ void fs_note_name(struct client *client,
 
 /* --------------------------------------------------------------- fs_file.c */
 
+/* A handle for the inode, without any check. Errors: -ENOMEM */
+MUST_CHECK int fs_new_handle(struct client *client,
+                             struct inode *inode,
+                             int flags,
+                             struct fs_file **ret_handle);
+
 /* fs_fsync() without logging. */
 MUST_CHECK int fs_sync_file(struct fs_file *handle);
 
-/* Errors: -EIO the locks taken through the file have expired, or the mount has
- * been evicted */
+/* Errors: -EIO the locks taken through the file have expired, it is broken, or
+ * the mount has been evicted */
 MUST_CHECK int fs_check_locks(const struct fs_file *handle);
 
 /* Log, rate-limited, that the operation `what` has failed, unless `rc` is 0.
@@ -335,7 +344,31 @@ void fs_append_start_timeout(const struct fs_file *handle);
  * has failed or the file is being closed. */
 void fs_append_release(const struct fs_file *handle);
 
+/* Pass such a lock to another process, where its timeout starts with
+ * fs_appends_resume(). Errors: those of file_locks_save() and file_locks_load()
+ */
+MUST_CHECK int fs_append_save(const struct fs_file *handle,
+                              struct arena *arena,
+                              Gabion__SavedHandle *saved);
+MUST_CHECK int fs_append_load(const struct fs_file *handle,
+                              const Gabion__SavedHandle *saved);
+void fs_appends_resume(struct fs_appends *appends);
+
+/* ---------------------------------------------------------------- fs_dir.c */
+
+/* Pass an open directory to another process. Errors: -ENOMEM */
+void fs_dir_save(const struct fs_dir *dir, Gabion__SavedHandle *saved);
+MUST_CHECK int fs_dir_load(struct client *client,
+                           const Gabion__SavedHandle *saved,
+                           void **ret_dir);
+
 /* --------------------------------------------------------------- fs_lock.c */
+
+/* Update the ledger before a change of the handle's locks is reported. */
+void fs_record_locks(const struct fs_file *handle);
+
+/* The inode's element of client.closing_ms. */
+_Atomic int64_t *fs_closing_ms(struct client *client, uint64_t ino);
 
 /* Before a close releases the fcntl(2) locks of `*owner`, or all locks of the
  * handle if that is NULL: secure what was written under them. `passes_on`: the

@@ -13,6 +13,8 @@
 
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/lock/lock_handover.h"
+#include "client/meta/ledger.h"
 
 /* Longer than the scanner of inode_pages.h takes to refresh mappings. */
 #define REFRESH_MS 5000
@@ -58,6 +60,20 @@ static Gabion__LockFile encode(const struct fs_file *handle,
     return wire;
 }
 
+void fs_record_locks(const struct fs_file *handle)
+{
+    if (handle->record != NULL && handle->locks.has_locks) {
+        file_locks_record(handle->client->locks, inode_number(handle->inode),
+                          &handle->locks, &handle->record->has_locks);
+    }
+}
+
+_Atomic int64_t *fs_closing_ms(struct client *client, uint64_t ino)
+{
+    return &client->closing_ms[ino % (sizeof client->closing_ms /
+                                      sizeof *client->closing_ms)];
+}
+
 /* The result of a request for which file_locks_set() has returned `rc`. */
 static int admit(struct fs_file *handle, const Gabion__LockFile *lock, int rc)
 {
@@ -81,6 +97,7 @@ static void complete(const struct fs_caller *caller,
     int64_t now_ms = clock_mono_ms();
     Gabion__Attr attr;
 
+    fs_record_locks(handle);
     if (rc == 0) {
         lock_scope_set(&handle->scope, lock,
                        file_store_writer(client->files, caller->pid));
@@ -261,7 +278,7 @@ static int try_lock(struct fs_file *handle,
                     struct file_lock_grant *ret_view)
 {
     struct file_locks *locks = handle->client->locks;
-    int rc = fs_wal_check_lock(handle, lock);
+    int rc = handle->is_broken ? -EIO : fs_wal_check_lock(handle, lock);
 
     if (rc == 0) {
         rc = guard_writes(handle, lock, false);
@@ -290,9 +307,7 @@ void fs_setlk(const struct fs_caller *caller,
 {
     const Gabion__LockFile wire = encode(file, lock);
     struct file_lock_grant view = { .attr.ino = 0 };
-    _Atomic int64_t *closing_ms =
-        &file->client->closing_ms[wire.ino % (sizeof file->client->closing_ms /
-                                              sizeof *closing_ms)];
+    _Atomic int64_t *closing_ms = fs_closing_ms(file->client, wire.ino);
     int64_t until_ms = atomic_load(closing_ms);
     int rc = try_lock(file, &wire, &view);
 

@@ -33,6 +33,7 @@ subdir('quota')
 subdir('whole')
 subdir('snapshot')
 subdir('bulk')
+subdir('handover')
 
 client_lib = static_library('client', client_sources, dependencies: cluster)
 client = declare_dependency(link_with: client_lib, dependencies: cluster)

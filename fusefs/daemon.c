@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/signalfd.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -16,7 +17,6 @@
 #include "common/log.h"
 #include "fusefs/syslog_forwarder.h"
 
-/* The child's report: the exit code in the first byte, then the message. */
 #define REPORT_MAX 1024u
 
 /* --------------------------------------------------------------- the parent */
@@ -67,15 +67,24 @@ static _Noreturn void wait_for_report(int fd, pid_t child)
 
 /* Close the caller's descriptors. Otherwise its pipes would stay open, and its
  * locks held, for the life of the mount. */
-static void close_inherited(int report_fd)
+static void close_inherited(int report_fd, int device_fd)
 {
-    if (report_fd > STDERR_FILENO + 1) {
-        (void)close_range(STDERR_FILENO + 1, (unsigned)report_fd - 1, 0);
+    const int kept[] = { MIN(report_fd, device_fd), MAX(report_fd, device_fd) };
+    int first = STDERR_FILENO + 1;
+
+    for (size_t i = 0; i < 2; i++) {
+        if (kept[i] > first) {
+            (void)close_range((unsigned)first, (unsigned)kept[i] - 1, 0);
+        }
+        first = MAX(first, kept[i] + 1);
     }
-    (void)close_range((unsigned)report_fd + 1, UINT_MAX, 0);
+    (void)close_range((unsigned)first, UINT_MAX, 0);
 }
 
-int daemon_start(struct daemon *daemon, bool foreground, struct errmsg *msg)
+int daemon_start(struct daemon *daemon,
+                 bool foreground,
+                 int device_fd,
+                 struct errmsg *msg)
 {
     int fds[2];
     pid_t pid;
@@ -97,7 +106,7 @@ int daemon_start(struct daemon *daemon, bool foreground, struct errmsg *msg)
         (void)close(fds[1]);
         wait_for_report(fds[0], pid);
     }
-    close_inherited(fds[1]);
+    close_inherited(fds[1], device_fd);
     (void)setsid();
     daemon->report_fd = fds[1];
     return 0;
@@ -201,22 +210,33 @@ void daemon_detach(struct daemon *daemon, bool has_log_file)
     }
 }
 
+/* Returns whether stderr now leads to syslog(3). */
+static bool use_syslog(void)
+{
+    int fd;
+
+    if (syslog_forwarder_start(&fd) != 0) {
+        return false;
+    }
+    (void)dup2(fd, STDERR_FILENO);
+    (void)close(fd);
+    return true;
+}
+
 void daemon_ready(struct daemon *daemon, bool has_log_file)
 {
-    int fd = -1;
+    if (!daemon->foreground) {
+        leave_terminal(has_log_file || use_syslog());
+        send_report(daemon, 0, "");
+    }
+}
 
-    if (daemon->was_ready != NULL) {
-        *daemon->was_ready = true;
+void daemon_resume(struct daemon *daemon, int report_fd, bool uses_syslog)
+{
+    *daemon = (struct daemon){ .report_fd = report_fd, .is_successor = true };
+    if (uses_syslog) {
+        (void)use_syslog();
     }
-    if (daemon->foreground || daemon->is_respawned) {
-        return;
-    }
-    if (!has_log_file && syslog_forwarder_start(&fd) == 0) {
-        (void)dup2(fd, STDERR_FILENO);
-        (void)close(fd);
-    }
-    leave_terminal(has_log_file || fd >= 0);
-    send_report(daemon, 0, "");
 }
 
 void daemon_failed(struct daemon *daemon, int code, const char *text)
@@ -224,7 +244,7 @@ void daemon_failed(struct daemon *daemon, int code, const char *text)
     /* Remove it first, because the caller may retry as soon as it has the
      * report. */
     daemon_remove_pid(daemon);
-    if (daemon->is_respawned) {
+    if (daemon->is_successor && daemon->report_fd < 0) {
         log_error("cannot mount again error=\"%s\"", text);
     } else if (daemon->foreground) {
         (void)fprintf(stderr, "gabion-fusefs: %s\n", text);

@@ -2,7 +2,8 @@
  * the error to its stderr if mounting fails.
  *
  * daemon_start() forks early, before gRPC or any thread is started. The child
- * performs the mount and reports the result through a pipe. */
+ * performs the mount and reports the result through a pipe: the exit code in
+ * one byte, then a message. */
 #pragma once
 
 #include <stdbool.h>
@@ -18,18 +19,22 @@ struct daemon {
     int report_fd;     /* pipe to the parent; -1: none */
     bool foreground;   /* the process has not forked */
     char *pid_file;    /* owned: absolute; NULL: none has been written */
-    bool *was_ready;   /* shared with the parent of respawn.h; NULL: none */
-    bool is_respawned; /* this process replaces one that has crashed */
+    bool is_successor; /* see daemon_resume() */
 };
 
 /* Fork, unless `foreground`. The parent waits in this function for the child's
  * report, prints any error, and exits. Only the child returns; it has its own
  * session but still shares the parent's stderr. SIGINT, SIGTERM and SIGHUP must
- * be blocked; the waiting parent forwards them as SIGTERM.
- * Errors: described in `msg` */
+ * be blocked; the waiting parent forwards them as SIGTERM. The child keeps
+ * `device_fd`, unless it is -1. Errors: described in `msg` */
 MUST_CHECK int daemon_start(struct daemon *daemon,
                             bool foreground,
+                            int device_fd,
                             struct errmsg *msg);
+
+/* In place of daemon_start() and daemon_ready(), for a process that takes over
+ * a mount. daemon_failed() reports to `report_fd`, unless it is -1. */
+void daemon_resume(struct daemon *daemon, int report_fd, bool uses_syslog);
 
 /* Open the log file for appending and make it stderr. Call before logging
  * anything that the user does not see. Does nothing if `path` is NULL.

@@ -173,7 +173,7 @@ static int link_source(struct fuseblk *blk, const char *device)
  * the last process of its mount namespace, the kernel unmounts before it has
  * released the client's files, so the client would wait for itself. A
  * descriptor that is never closed keeps the namespace until that release. */
-static int pin_namespace(void)
+int fuseblk_pin_namespace(void)
 {
     /* cppcheck-suppress leakReturnValNotUsed ; open until the process ends */
     return open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC) >= 0 ? 0 : -errno;
@@ -196,7 +196,7 @@ int fuseblk_init(struct fuseblk *blk,
     }
     rc = set_source(blk, source, subdir);
     rc = rc != 0 ? rc : link_source(blk, device);
-    rc = rc != 0 ? rc : pin_namespace();
+    rc = rc != 0 ? rc : fuseblk_pin_namespace();
     if (rc != 0) {
         errmsg_set(msg, "cannot prepare a fuseblk mount: %s", err_text(rc));
         fuseblk_close(blk);

@@ -33,3 +33,7 @@ MUST_CHECK int fuseblk_init(struct fuseblk *blk,
 
 /* Call after the attempt to mount. */
 void fuseblk_close(struct fuseblk *blk);
+
+/* Call in any other process that has the FUSE device of such a mount open.
+ * Errors: those of open(2) */
+int fuseblk_pin_namespace(void);

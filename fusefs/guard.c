@@ -1,10 +1,11 @@
 /* The guard's stdin is the client's /proc/PID/status. Its stdout is the
  * connection's file `abort`, which cannot affect a later connection that has
- * the same number. */
+ * the same number. Its stderr is the socket to the parent, or closed. */
 #include "fusefs/guard.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
 #include <spawn.h>
@@ -22,6 +23,9 @@
 
 /* No signal announces a core dump, which waits for all threads too. */
 #define POLL_S 2
+
+/* How often the guard checks whether the parent has reaped the client. */
+#define REAPED_POLL_MS 100
 
 /* -------------------------------------------------------------- the client */
 
@@ -46,7 +50,7 @@ static int open_abort(const struct mountpoint_line *mount)
 }
 
 /* The guard gets its own session, to survive a signal to the process group. */
-static int spawn(int status_fd, int abort_fd, pid_t *ret_guard)
+static int spawn(int status_fd, int abort_fd, int parent_fd, pid_t *ret_guard)
 {
     char name[] = GUARD_NAME;
     char *argv[] = { name, NULL };
@@ -61,7 +65,10 @@ static int spawn(int status_fd, int abort_fd, pid_t *ret_guard)
             0 &&
         posix_spawn_file_actions_adddup2(&files, abort_fd, STDOUT_FILENO) ==
             0 &&
-        posix_spawn_file_actions_addclosefrom_np(&files, STDERR_FILENO) == 0 &&
+        (parent_fd < 0 || posix_spawn_file_actions_adddup2(
+                              &files, parent_fd, STDERR_FILENO) == 0) &&
+        posix_spawn_file_actions_addclosefrom_np(
+            &files, STDERR_FILENO + (parent_fd >= 0)) == 0 &&
         posix_spawn_file_actions_addchdir_np(&files, "/") == 0) {
         rc = -posix_spawn(ret_guard, "/proc/self/exe", &files, &attr, argv,
                           environ);
@@ -71,7 +78,9 @@ static int spawn(int status_fd, int abort_fd, pid_t *ret_guard)
     return rc;
 }
 
-int guard_start(const struct mountpoint_line *mount, pid_t *ret_guard)
+int guard_start(const struct mountpoint_line *mount,
+                int parent_fd,
+                pid_t *ret_guard)
 {
     int abort_fd = open_abort(mount);
     int status_fd;
@@ -81,7 +90,8 @@ int guard_start(const struct mountpoint_line *mount, pid_t *ret_guard)
         return abort_fd;
     }
     status_fd = open("/proc/self/status", O_RDONLY | O_CLOEXEC);
-    rc = status_fd >= 0 ? spawn(status_fd, abort_fd, ret_guard) : -errno;
+    rc = status_fd >= 0 ? spawn(status_fd, abort_fd, parent_fd, ret_guard)
+                        : -errno;
     if (status_fd >= 0) {
         (void)close(status_fd);
     }
@@ -101,10 +111,10 @@ void guard_stop(pid_t guard)
 /* --------------------------------------------------------------- the guard */
 
 /* The main thread loses its memory before the guard is signaled. */
-static bool is_client_dying(void)
+bool guard_is_dying(int status_fd)
 {
     static char status[1 << 20]; /* it lists up to 65536 groups */
-    ssize_t n = pread(STDIN_FILENO, status, sizeof status - 1, 0);
+    ssize_t n = pread(status_fd, status, sizeof status - 1, 0);
 
     if (n < 0) {
         return errno != ENOMEM;
@@ -117,14 +127,21 @@ static bool is_client_dying(void)
 _Noreturn void guard_run(void)
 {
     const struct timespec period = { .tv_sec = POLL_S };
+    struct pollfd parent = { .fd = STDERR_FILENO };
+    char unused;
     sigset_t all;
 
     (void)pthread_setname_np(pthread_self(), GUARD_NAME);
     (void)sigfillset(&all);
     (void)pthread_sigmask(SIG_SETMASK, &all, NULL);
     (void)prctl(PR_SET_PDEATHSIG, SIGHUP);
-    while (!is_client_dying()) {
+    while (!guard_is_dying(STDIN_FILENO)) {
         (void)sigtimedwait(&all, NULL, &period);
+    }
+    while (poll(&parent, 1, REAPED_POLL_MS) <= 0) {
+        if (pread(STDIN_FILENO, &unused, 1, 0) < 0 && errno == ESRCH) {
+            _exit(0);
+        }
     }
     _exit(write(STDOUT_FILENO, "1", 1) == 1 ? 0 : 1);
 }

@@ -6,6 +6,7 @@
  * only another process can release that thread and the users of the mount. */
 #pragma once
 
+#include <stdbool.h>
 #include <sys/types.h>
 
 #include "common/config/mountpoint_line.h"
@@ -14,14 +15,20 @@
 /* The guard is this program, executed with this name as its only argument. */
 #define GUARD_NAME "gabion-guard"
 
-/* Start the guard of this process's `mount`. Call from the main thread.
- * Errors: -ENOENT the fusectl filesystem is not accessible; those of open(2)
- * and posix_spawn(3) */
+/* Start the guard of this process's `mount`. Call from the main thread. Unless
+ * `parent_fd` is -1, the guard leaves the connection to the process of
+ * `respawn` at the other end of that socket, while that lives. Errors: -ENOENT
+ * the fusectl filesystem is not accessible; those of open(2) and posix_spawn(3)
+ */
 MUST_CHECK int guard_start(const struct mountpoint_line *mount,
+                           int parent_fd,
                            pid_t *ret_guard);
 
 /* End the guard without an abort. Does nothing if `guard` is 0. */
 void guard_stop(pid_t guard);
+
+/* Whether the process with this /proc/PID/status is exiting, or has ended. */
+bool guard_is_dying(int status_fd);
 
 /* The main function of the guard. */
 _Noreturn void guard_run(void);

@@ -15,6 +15,7 @@
 #include "fusefs/mountpoint.h"
 #include "fusefs/options.h"
 #include "fusefs/respawn.h"
+#include "fusefs/upgrade_command.h"
 
 /* All later threads inherit the mask, so only the signal thread receives these
  * signals. */
@@ -30,6 +31,9 @@ static void block_signals(void)
     (void)sigaddset(&set, SIGUSR2);
     (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
     (void)sigaction(SIGPIPE, &ignore, NULL);
+    /* An inherited SIG_IGN would discard the status of children. */
+    (void)sigaction(SIGCHLD, &(struct sigaction){ .sa_handler = SIG_DFL },
+                    NULL);
 }
 
 static int print_error(const struct errmsg *msg, int code)
@@ -39,7 +43,7 @@ static int print_error(const struct errmsg *msg, int code)
 }
 
 static int run_in_background(const struct options *options,
-                             const char *mountpoint)
+                             struct succession *succession)
 {
     struct daemon daemon;
     struct errmsg msg = { "" };
@@ -47,13 +51,14 @@ static int run_in_background(const struct options *options,
     int code;
 
     block_signals();
-    if (daemon_start(&daemon, options->foreground, &msg) != 0) {
+    if (daemon_start(&daemon, options->foreground,
+                     succession->fds[SUCCESSION_DEVICE], &msg) != 0) {
         return print_error(&msg, DAEMON_EXIT_MOUNT);
     }
     if (daemon_open_log(options->log_file, &msg) != 0 ||
         daemon_write_pid(&daemon, options->pid_file, &msg) != 0 ||
         (options->respawn &&
-         respawn_start(&daemon, mountpoint, options->log_file != NULL, &msg) !=
+         respawn_start(&daemon, succession, options->log_file != NULL, &msg) !=
              0)) {
         daemon_failed(&daemon, DAEMON_EXIT_MOUNT, msg.text);
         return DAEMON_EXIT_MOUNT;
@@ -62,7 +67,29 @@ static int run_in_background(const struct options *options,
     is_quiet = !options->foreground && options->log_file == NULL &&
                options->log_level == LOG_INFO;
     log_set_level(is_quiet ? LOG_WARN : options->log_level);
-    code = mount_run(options, mountpoint, GABION_VERSION, &daemon);
+    code = mount_run(options, succession, GABION_VERSION, &daemon);
+    daemon_remove_pid(&daemon);
+    return code;
+}
+
+/* In an upgrade, the pid file stays the old process's until the end. */
+static int run_as_successor(const struct options *options,
+                            struct succession *succession)
+{
+    int peer = succession->fds[SUCCESSION_PEER];
+    struct daemon daemon;
+    struct errmsg msg = { "" };
+    int code;
+
+    block_signals();
+    daemon_resume(&daemon, peer,
+                  !options->foreground && options->log_file == NULL);
+    if (daemon_open_log(options->log_file, &msg) != 0 ||
+        (peer < 0 && daemon_write_pid(&daemon, options->pid_file, &msg) != 0)) {
+        log_warn("%s", msg.text);
+    }
+    log_set_level(options->log_level);
+    code = mount_run(options, succession, GABION_VERSION, &daemon);
     daemon_remove_pid(&daemon);
     return code;
 }
@@ -91,12 +118,33 @@ static int remount(const struct options *options)
     return print_error(&msg, DAEMON_EXIT_MOUNT);
 }
 
-static int run(const struct options *options)
+static int find_mountpoint(const struct options *options,
+                           struct succession *succession,
+                           struct errmsg *msg)
 {
-    char *mountpoint = NULL;
-    struct errmsg msg = { "" };
-    int code = EXIT_SUCCESS;
+    Gabion__MountOrigin *origin = succession->origin;
+    int rc = mountpoint_take_descriptor(
+        options->mountpoint, &succession->fds[SUCCESSION_DEVICE], msg);
+    char *path = NULL;
 
+    origin->is_by_descriptor = succession->fds[SUCCESSION_DEVICE] >= 0;
+    if (rc == 0 && !origin->is_by_descriptor) {
+        rc = mountpoint_check(options->mountpoint, options->nonempty, &path,
+                              msg);
+    }
+    origin->mountpoint = arena_strdup(
+        &succession->arena, path != NULL ? path : options->mountpoint);
+    free(path);
+    return rc;
+}
+
+static int run(const struct options *options, struct succession *succession)
+{
+    struct errmsg msg = { "" };
+
+    if (succession->is_successor) {
+        return run_as_successor(options, succession);
+    }
     if (options->wants_help) {
         options_print_usage(stdout);
         return EXIT_SUCCESS;
@@ -108,34 +156,56 @@ static int run(const struct options *options)
     if (options->remount && !options->fake) {
         return remount(options);
     }
-    if (mountpoint_check(options->mountpoint, options->nonempty, &mountpoint,
-                         &msg) != 0) {
+    if (find_mountpoint(options, succession, &msg) != 0) {
         return print_error(&msg, DAEMON_EXIT_MOUNT);
     }
-    if (!options->fake) {
-        code = run_in_background(options, mountpoint);
+    return options->fake ? EXIT_SUCCESS
+                         : run_in_background(options, succession);
+}
+
+/* The configuration file may have changed since the first process read it. */
+static int refuse_arguments(const struct succession *succession,
+                            const struct errmsg *msg)
+{
+    struct daemon daemon;
+
+    if (succession->fds[SUCCESSION_PEER] < 0) {
+        return print_error(msg, DAEMON_EXIT_USAGE);
     }
-    free(mountpoint);
-    return code;
+    daemon_resume(&daemon, succession->fds[SUCCESSION_PEER], false);
+    daemon_failed(&daemon, DAEMON_EXIT_USAGE, msg->text);
+    return DAEMON_EXIT_USAGE;
 }
 
 int main(int argc, char **argv)
 {
-    struct options options;
+    struct options options = { .source = NULL };
+    struct succession succession;
     struct errmsg msg = { "" };
     int code;
 
     if (argc == 1 && strcmp(argv[0], GUARD_NAME) == 0) {
         guard_run();
     }
+    if (argc == 1 && strcmp(argv[0], RESPAWN_WAITER_NAME) == 0) {
+        respawn_run_waiter();
+    }
+    if (argc > 1 && strcmp(argv[1], "--upgrade") == 0) {
+        return upgrade_command_run(argv + 2);
+    }
     /* For ps(1) and top(1), also when mount(8) has called it mount.gabion. */
     (void)pthread_setname_np(pthread_self(), "gabion-fusefs");
     buf_tune_malloc();
-    if (options_parse(&options, argc, argv, &msg) == 0) {
-        code = run(&options);
+    if (succession_init(&succession, argc, argv, &msg) == 0 &&
+        options_parse_in(&options,
+                         succession.is_successor ? succession.origin->directory
+                                                 : NULL,
+                         succession.argc, succession.argv, &msg) == 0) {
+        code = run(&options, &succession);
     } else {
-        code = print_error(&msg, DAEMON_EXIT_USAGE);
+        code = refuse_arguments(&succession, &msg);
     }
     options_clear(&options);
+    arena_close(&succession.arena);
     return code;
 }

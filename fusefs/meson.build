@@ -2,12 +2,17 @@ fusefs_sources = files(
   'daemon.c',
   'fuseblk.c',
   'guard.c',
-  'syslog_forwarder.c',
   'mount.c',
+  'mount_signals.c',
   'mountpoint.c',
   'option_list.c',
   'options.c',
   'respawn.c',
+  'succession.c',
+  'syslog_forwarder.c',
+  'takeover.c',
+  'upgrade.c',
+  'upgrade_command.c',
 )
 subdir('ops')
 

@@ -1,22 +1,15 @@
-/* The threads of a mount. libfuse's workers serve requests, and the main thread
- * waits for them. A signal thread unmounts while the workers keep running, so
- * that the kernel can write back pages that were changed through mmap(2).
- * Before the filesystem is mounted, a signal ends the process immediately. */
+/* Connecting, mounting and serving. libfuse's workers serve requests, and the
+ * main thread waits for them. */
 #include "fusefs/mount.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
-#include <signal.h>
-#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/mount.h>
-#include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -26,9 +19,11 @@
 #include "common/metrics_http.h"
 #include "fusefs/fuseblk.h"
 #include "fusefs/guard.h"
-#include "fusefs/mountpoint.h"
+#include "fusefs/mount_impl.h"
 #include "fusefs/ops/inflight.h"
+#include "fusefs/ops/intake.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/respawn.h"
 
 /* A worker serves one request and may wait for the cluster. There must always
  * be one more to read INTERRUPT and other programs' requests, so the maximum is
@@ -43,26 +38,7 @@
 #define READAHEAD_KIB 1024u
 
 /* The pause between two attempts to mount, with retry=. */
-#define RETRY_PAUSE_S 1
-
-/* Interval at which the main thread is signaled to leave its loop. */
-#define WAKE_MS 50
-
-struct mount {
-    const struct options *options; /* borrowed */
-    const char *mountpoint;        /* borrowed: absolute */
-    const char *version;           /* borrowed */
-    struct daemon *daemon;         /* borrowed */
-    struct ops_context ops;
-    struct mountpoint_line own;   /* this mount in the mount table */
-    struct metrics_http *metrics; /* owned; NULL if disabled */
-    pid_t guard;                  /* 0: none */
-    pthread_t main_thread;
-    pthread_t signal_thread;
-    pthread_mutex_t lock; /* guards is_attached; held while mounting */
-    bool is_attached;     /* there is something to unmount */
-    bool is_over;         /* atomic: the loop has ended */
-};
+#define RETRY_PAUSE_MS 1000
 
 /* ------------------------------------------------------------------ libfuse */
 
@@ -160,11 +136,37 @@ static const struct fuse_custom_io device_io = {
     .writev = write_device,
 };
 
+/* Complete the origin, and leave the device with the parent. */
+static int allow_successors(struct mount *mount)
+{
+    struct succession *succession = mount->succession;
+    Gabion__MountOrigin *origin = succession->origin;
+    struct channel *channel = &mount->ops.channel;
+    int rc = succession_new_file(succession, SUCCESSION_ORIGIN);
+
+    origin->mount_id = mount->own.id;
+    origin->device_major = mount->own.device_major;
+    origin->device_minor = mount->own.device_minor;
+    origin->init =
+        (ProtobufCBinaryData){ channel->init_size, (uint8_t *)channel->init };
+    origin->max_write = channel->max_write;
+    fs_describe_origin(mount->ops.client, origin);
+    rc = rc != 0 ? rc
+                 : succession_write(succession->fds[SUCCESSION_ORIGIN],
+                                    &origin->base);
+    return rc != 0 ? rc : respawn_announce(succession, getpid());
+}
+
 /* The kernel has got the reply to INIT. */
 static void ready(void *context)
 {
     struct mount *mount = context;
+    int rc = allow_successors(mount);
 
+    if (rc != 0) {
+        log_warn("this mount cannot outlive its process error=\"%s\"",
+                 err_text(rc));
+    }
     mountpoint_set_readahead(mount->mountpoint, READAHEAD_KIB);
     /* Detach stderr before logging: mount(8) prints nothing on success. */
     daemon_ready(mount->daemon, mount->options->log_file != NULL);
@@ -253,48 +255,15 @@ static int watch_callers(struct mount *mount)
     return inflight_new(&config, &mount->ops.channel.inflight);
 }
 
-/* As mountpoint_locate(), for this process's own mount. The device reports an
- * error once the filesystem is gone, and another may then have its numbers. */
-static int locate_own(struct mount *mount)
-{
-    struct pollfd device = { .fd = fuse_session_fd(mount->ops.session) };
-    int rc = mountpoint_locate(&mount->own);
-
-    return poll(&device, 1, 0) > 0 ? -ENOENT : rc;
-}
-
-/* Run a program with the mount point as its last argument, and return whether
- * it succeeded. This process must not access its own mount: if it were killed
- * meanwhile, it could not exit before replying to itself. */
-static bool run_on_mount(char *program, char *option, const char *mountpoint)
-{
-    char end[] = "--";
-    char *path = strdup(mountpoint);
-    char *argv[] = { program, option, end, path, NULL };
-    int status = -1;
-    pid_t pid;
-
-    if (path != NULL &&
-        posix_spawnp(&pid, program, NULL, NULL, argv, environ) == 0) {
-        (void)waitpid(pid, &status, 0);
-    }
-    free(path);
-    return status == 0;
-}
-
 /* Detach a mount whose client has died. This is left to the last moment,
  * because programs can then write to the directory below it. */
 static int remove_dead(const char *mountpoint)
 {
-    char program[] = "fusermount3";
-    char lazy[] = "-uz";
-
     if (!mountpoint_is_dead(mountpoint)) {
         return 0;
     }
     log_info("replacing a dead mount mountpoint=%s", mountpoint);
-    if (umount2(mountpoint, MNT_DETACH | UMOUNT_NOFOLLOW) == 0 ||
-        run_on_mount(program, lazy, mountpoint)) {
+    if (mountpoint_detach(mountpoint)) {
         return 0;
     }
     errmsg_set(&complaint, "it has a dead mount; remove that with 'umount -l'");
@@ -343,11 +312,13 @@ static int replace_mount(struct mount *mount)
     return rc != 0 || mount->ops.session != NULL ? rc : mount_as(mount, NULL);
 }
 
-static void start_guard(struct mount *mount)
+void mount_start_guard(struct mount *mount)
 {
-    int rc = mountpoint_is_gabion(&mount->own)
-                 ? guard_start(&mount->own, &mount->guard)
-                 : -ENOENT;
+    int parent_fd =
+        mount->ledger != NULL ? mount->succession->fds[SUCCESSION_PARENT] : -1;
+    int rc = mount->own.id != 0
+                 ? guard_start(&mount->own, parent_fd, &mount->guard)
+                 : 0;
 
     if (rc != 0) {
         log_info("cannot start " GUARD_NAME
@@ -356,39 +327,82 @@ static void start_guard(struct mount *mount)
     }
 }
 
-static int attach(struct mount *mount, struct errmsg *msg)
+int mount_open_channel(struct mount *mount)
 {
-    int rc;
+    struct channel *channel = &mount->ops.channel;
+    int device = mount->succession->fds[SUCCESSION_DEVICE];
+    int rc = mount->ops.session != NULL ? 0 : new_session(mount, NULL);
 
-    fuse_set_log_func(log_fuse);
-    (void)pthread_mutex_lock(&mount->lock);
-    rc = replace_mount(mount);
-    if (rc == 0 && mountpoint_find(mount->mountpoint, &mount->own) != 0) {
+    mount->ops.upgrade = upgrade_serve;
+    channel->wants_syncfs = mount->options->syncfs != SYNCFS_NO;
+    channel->refuses_changes = mount->succession->origin->is_by_descriptor &&
+                               (mount->options->client.read_only ||
+                                fs_is_read_only(mount->ops.client));
+    channel->ready = ready;
+    channel->context = mount;
+    (void)fcntl(device, F_SETFL, 0); /* blocking */
+    rc = rc != 0 ? rc : watch_callers(mount);
+    rc = rc != 0 ? rc : intake_new(mount->ledger, &channel->intake);
+    return rc != 0
+               ? rc
+               : fuse_session_custom_io(mount->ops.session, &device_io, device);
+}
+
+static int mount_on_directory(struct mount *mount)
+{
+    int rc = replace_mount(mount);
+
+    if (rc != 0) {
+        return rc;
+    }
+    mount->succession->fds[SUCCESSION_DEVICE] =
+        fuse_session_fd(mount->ops.session);
+    if (mountpoint_find(mount->mountpoint, &mount->own) != 0 ||
+        !mountpoint_is_gabion(&mount->own)) {
+        mount->own.id = 0;
         log_warn("mount not found in /proc/self/mountinfo, it will not be "
                  "unmounted on a signal mountpoint=%s",
                  mount->mountpoint);
     }
+    return 0;
+}
+
+static int attach(struct mount *mount, struct errmsg *msg)
+{
+    int rc;
+
+    (void)pthread_mutex_lock(&mount->lock);
+    rc = mount->succession->origin->is_by_descriptor
+             ? new_session(mount, NULL)
+             : mount_on_directory(mount);
     mount->is_attached = rc == 0;
-    if (rc == 0) {
-        rc = ops_attach_cache(&mount->ops);
-    }
+    rc = rc != 0 ? rc : mount_open_channel(mount);
+    rc = rc != 0 ? rc : ops_attach_cache(&mount->ops);
     (void)pthread_mutex_unlock(&mount->lock);
     if (rc == 0) {
-        start_guard(mount);
-        rc = watch_callers(mount);
-    }
-    if (rc == 0) {
-        mount->ops.channel.wants_syncfs = mount->options->syncfs != SYNCFS_NO;
-        mount->ops.channel.ready = ready;
-        mount->ops.channel.context = mount;
-        rc = fuse_session_custom_io(mount->ops.session, &device_io,
-                                    fuse_session_fd(mount->ops.session));
-    }
-    if (rc != 0) {
+        mount_start_guard(mount);
+    } else {
         errmsg_set(msg, "cannot mount on %s: %s", mount->mountpoint,
                    complaint.text[0] != '\0' ? complaint.text : err_text(rc));
     }
     return rc;
+}
+
+/* libfuse unmounts whatever is at the path on which it has mounted. It closes
+ * the device first, because unmounting a fuseblk filesystem waits for a reply.
+ */
+static void remove_own(struct mount *mount)
+{
+    if (mount->own.device_major != 0 &&
+        (mount->ledger != NULL || mount->succession->is_successor)) {
+        log_warn("the mount is now disconnected; remove it with 'umount' "
+                 "mountpoint=%s",
+                 mount->own.path);
+    } else if (mount->succession->is_successor) {
+        (void)mountpoint_detach(mount->own.path);
+    } else if (strcmp(mount->own.path, mount->mountpoint) == 0) {
+        fuse_session_unmount(mount->ops.session);
+    }
 }
 
 static void detach(struct mount *mount)
@@ -398,129 +412,14 @@ static void detach(struct mount *mount)
         guard_stop(mount->guard);
         inflight_free(mount->ops.channel.inflight);
         mount->ops.channel.inflight = NULL;
-        /* libfuse unmounts whatever is at the original path. */
-        if (mount->is_attached && locate_own(mount) == 0 &&
-            strcmp(mount->own.path, mount->mountpoint) == 0) {
-            fuse_session_unmount(mount->ops.session);
+        intake_free(mount->ops.channel.intake);
+        mount->ops.channel.intake = NULL;
+        if (mount->is_attached && mount_locate(mount) == 0) {
+            remove_own(mount);
         }
         fuse_session_destroy(mount->ops.session);
         mount->ops.session = NULL;
     }
-}
-
-/* ------------------------------------------------------------------ signals */
-
-/* Returns whether the mount has been removed. */
-static bool unmount(struct mount *mount, bool lazy)
-{
-    char program[] = "fusermount3";
-    char now[] = "-u";
-    char later[] = "-uz";
-
-    return locate_own(mount) == 0 &&
-           run_on_mount(program, lazy ? later : now, mount->own.path);
-}
-
-/* The mount is busy. Write back mapped pages, then detach it lazily. */
-static void unmount_busy(struct mount *mount)
-{
-    char program[] = "sync";
-    char file_system[] = "-f";
-    int rc = locate_own(mount);
-
-    if (rc != 0 && rc != -EBUSY) {
-        log_warn("not unmounting: the mount is detached or hidden by another "
-                 "mountpoint=%s",
-                 mount->mountpoint);
-        return;
-    }
-    log_warn("mount is busy, detaching it mountpoint=%s", mount->mountpoint);
-    (void)run_on_mount(program, file_system, mount->own.path);
-    if (!unmount(mount, true)) {
-        log_warn(
-            "cannot detach the mount, it is now disconnected: unmount the "
-            "filesystems below it, then run 'fusermount3 -u' mountpoint=%s",
-            mount->own.path);
-    }
-}
-
-/* Wakes the main thread out of its wait. */
-static void do_nothing(int signal)
-{
-    (void)signal;
-}
-
-static void end_loop(struct mount *mount)
-{
-    const struct timespec pause = { .tv_nsec = WAKE_MS * 1000000L };
-
-    fs_cache_stop(mount->ops.client); /* needs the workers */
-    fuse_session_exit(mount->ops.session);
-    while (!__atomic_load_n(&mount->is_over, __ATOMIC_ACQUIRE)) {
-        (void)pthread_kill(mount->main_thread, SIGUSR1);
-        (void)nanosleep(&pause, NULL);
-    }
-}
-
-static void exit_signals(sigset_t *ret_set)
-{
-    (void)sigemptyset(ret_set);
-    (void)sigaddset(ret_set, SIGTERM);
-    (void)sigaddset(ret_set, SIGINT);
-    (void)sigaddset(ret_set, SIGHUP);
-    (void)sigaddset(ret_set, SIGUSR2); /* from ourselves: the loop has ended */
-}
-
-/* Returns only when there is something to unmount. */
-static void end_unless_attached(struct mount *mount)
-{
-    (void)pthread_mutex_lock(&mount->lock);
-    if (!mount->is_attached) {
-        daemon_failed(mount->daemon, DAEMON_EXIT_INTERRUPTED, "interrupted");
-        _exit(DAEMON_EXIT_INTERRUPTED);
-    }
-    (void)pthread_mutex_unlock(&mount->lock);
-}
-
-static void *wait_for_signals(void *context)
-{
-    struct mount *mount = context;
-    sigset_t set;
-    int signal = 0;
-
-    exit_signals(&set);
-    if (sigwait(&set, &signal) != 0 || signal == SIGUSR2) {
-        return NULL;
-    }
-    end_unless_attached(mount);
-    log_info("unmounting on a signal signal=%s", sigabbrev_np(signal));
-    if (!unmount(mount, false)) {
-        unmount_busy(mount);
-    }
-    end_loop(mount);
-    return NULL;
-}
-
-static int start_signal_thread(struct mount *mount)
-{
-    struct sigaction action = { .sa_handler = do_nothing };
-    sigset_t set;
-
-    exit_signals(&set);
-    (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
-    (void)sigemptyset(&action.sa_mask);
-    (void)sigaction(SIGUSR1, &action, NULL);
-    (void)sigaction(SIGUSR2, &action, NULL);
-    mount->main_thread = pthread_self();
-    return -pthread_create(&mount->signal_thread, NULL, wait_for_signals,
-                           mount);
-}
-
-static void stop_signal_thread(struct mount *mount)
-{
-    __atomic_store_n(&mount->is_over, true, __ATOMIC_RELEASE);
-    (void)pthread_kill(mount->signal_thread, SIGUSR2);
-    (void)pthread_join(mount->signal_thread, NULL);
 }
 
 /* ------------------------------------------------------------------ metrics */
@@ -585,13 +484,23 @@ static int serve(struct mount *mount)
 static int connect_once(struct mount *mount, struct errmsg *msg)
 {
     struct client_config config = options_client_config(mount->options);
+    const Gabion__MountOrigin *origin = mount->succession->origin;
+    int rc;
 
+    config.ledger = mount->ledger;
+    if (mount->succession->is_successor) {
+        config.cluster = origin->cluster;
+        config.root = origin->root;
+        config.legacy_inode_numbers = origin->legacy_inode_numbers;
+    }
     config.description =
         (struct client_description){ .load = &mount->ops.channel.load,
                                      .version = mount->version,
                                      .location = mount->mountpoint };
     msg->text[0] = '\0';
-    return fs_connect(&config, ops_is_interrupted, &mount->ops.client, msg);
+    rc = fs_connect(&config, ops_is_interrupted, &mount->ops.client, msg);
+    return rc == 0 && mount->crashed != NULL ? takeover_salvage(mount, msg)
+                                             : rc;
 }
 
 /* Whether the error may only mean that the nodes are not up or have no quorum,
@@ -602,11 +511,12 @@ static bool is_transient(int rc)
            rc == -ERR_NOT_YET_VALID;
 }
 
-/* A respawned client keeps trying until the dead mount is unmounted. */
+/* A respawned client keeps trying until the filesystem is unmounted. */
 static bool may_retry(const struct mount *mount, int64_t start_ms)
 {
-    return mount->daemon->is_respawned
-               ? mountpoint_is_dead(mount->mountpoint)
+    return mount->succession->is_successor
+               ? mount->crashed != NULL &&
+                     succession_is_connected(mount->succession)
                : clock_mono_ms() - start_ms < mount->options->retry_ms;
 }
 
@@ -615,13 +525,8 @@ static bool may_retry(const struct mount *mount, int64_t start_ms)
 static int recheck_mountpoint(const struct mount *mount, struct errmsg *msg)
 {
     char *path = NULL;
-    int rc;
+    int rc = mountpoint_check(mount->mountpoint, true, &path, msg);
 
-    if (mount->daemon->is_respawned && !mountpoint_is_dead(mount->mountpoint)) {
-        errmsg_set(msg, "%s has been unmounted or replaced", mount->mountpoint);
-        return -ECANCELED;
-    }
-    rc = mountpoint_check(mount->mountpoint, true, &path, msg);
     free(path);
     return rc;
 }
@@ -630,7 +535,6 @@ static int recheck_mountpoint(const struct mount *mount, struct errmsg *msg)
  * NFS's `bg`, systemd would fail the mount unit and kill this process. */
 static int connect_with_retry(struct mount *mount, struct errmsg *msg)
 {
-    const struct timespec pause = { .tv_sec = RETRY_PAUSE_S };
     int64_t start_ms = clock_mono_ms();
     struct errmsg logged = { "" };
     int rc = connect_once(mount, msg);
@@ -641,13 +545,35 @@ static int connect_with_retry(struct mount *mount, struct errmsg *msg)
             log_warn("cannot mount yet, retrying mountpoint=%s error=\"%s\"",
                      mount->mountpoint, msg->text);
         }
-        (void)nanosleep(&pause, NULL);
+        if (mount->crashed != NULL) {
+            takeover_refuse(mount, RETRY_PAUSE_MS);
+        } else {
+            (void)poll(NULL, 0, RETRY_PAUSE_MS);
+        }
         rc = connect_once(mount, msg);
     }
-    return rc == 0 ? recheck_mountpoint(mount, msg) : rc;
+    return rc == 0 && mount->succession->fds[SUCCESSION_DEVICE] < 0
+               ? recheck_mountpoint(mount, msg)
+               : rc;
 }
 
-/* Connect to the cluster, then mount. */
+/* An upgrade passes an empty ledger, and the parent that of a crashed client.
+ */
+static int open_ledger(struct mount *mount)
+{
+    struct succession *succession = mount->succession;
+    int rc = 0;
+
+    if (succession->fds[SUCCESSION_PEER] < 0) {
+        rc = succession->is_successor ? takeover_open_crashed(mount) : 0;
+        rc = rc != 0 ? rc : succession_new_file(succession, SUCCESSION_LEDGER);
+    }
+    return rc != 0 ? rc
+                   : ledger_open(succession->fds[SUCCESSION_LEDGER],
+                                 &mount->ledger);
+}
+
+/* Connect to the cluster, then mount or take over. */
 static int begin(struct mount *mount, struct errmsg *msg)
 {
     int rc = clock_skip_pauses();
@@ -656,30 +582,54 @@ static int begin(struct mount *mount, struct errmsg *msg)
         errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
         return rc;
     }
+    rc = mount->options->respawn ? open_ledger(mount) : 0;
+    if (rc != 0) {
+        errmsg_set(msg, "cannot map the shared memory for 'respawn': %s",
+                   err_text(rc));
+        return rc;
+    }
+    fuse_set_log_func(log_fuse);
     rc = connect_with_retry(mount, msg);
-    return rc == 0 ? attach(mount, msg) : rc;
+    if (rc != 0) {
+        return rc;
+    }
+    return mount->succession->is_successor ? takeover_run(mount, msg)
+                                           : attach(mount, msg);
+}
+
+/* After an error, threads of the client may still use the ledger. */
+static int disconnect(struct mount *mount)
+{
+    int rc = fs_disconnect(mount->ops.client);
+
+    ledger_close(rc == 0 ? mount->ledger : NULL);
+    ledger_close(mount->crashed);
+    arena_close(&mount->inherited);
+    return rc;
 }
 
 static int fail(struct mount *mount, const struct errmsg *msg)
 {
     detach(mount);
-    (void)fs_disconnect(mount->ops.client);
+    (void)disconnect(mount);
     daemon_failed(mount->daemon, DAEMON_EXIT_MOUNT, msg->text);
     return DAEMON_EXIT_MOUNT;
 }
 
 int mount_run(const struct options *options,
-              const char *mountpoint,
+              struct succession *succession,
               const char *version,
               struct daemon *daemon)
 {
     struct mount mount = { .options = options,
-                           .mountpoint = mountpoint,
+                           .mountpoint = succession->origin->mountpoint,
+                           .succession = succession,
+                           .waiter_socket = -1,
                            .version = version,
                            .daemon = daemon,
                            .lock = PTHREAD_MUTEX_INITIALIZER };
     struct errmsg msg = { "" };
-    int rc = start_signal_thread(&mount);
+    int rc = mount_signals_start(&mount);
 
     if (rc != 0) {
         errmsg_set(&msg, "cannot start a thread: %s", err_text(rc));
@@ -687,19 +637,19 @@ int mount_run(const struct options *options,
     }
     rc = begin(&mount, &msg);
     if (rc != 0) {
-        stop_signal_thread(&mount);
+        mount_signals_stop(&mount);
         return fail(&mount, &msg);
     }
     start_metrics(&mount);
     rc = serve(&mount);
-    stop_signal_thread(&mount);
+    mount_signals_stop(&mount);
     stop_metrics(&mount);
     fs_cancel_waits(mount.ops.client); /* they are requests of the session */
     detach(&mount);
     if (rc != 0) {
         log_error("FUSE request loop failed error=%s", err_text(rc));
     }
-    rc = fs_disconnect(mount.ops.client) != 0 || rc != 0;
-    log_info("unmounted mountpoint=%s", mountpoint);
+    rc = disconnect(&mount) != 0 || rc != 0;
+    log_info("unmounted mountpoint=%s", mount.mountpoint);
     return rc;
 }

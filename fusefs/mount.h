@@ -4,13 +4,14 @@
 #include "common/err.h"
 #include "fusefs/daemon.h"
 #include "fusefs/options.h"
+#include "fusefs/succession.h"
 
-/* Connect, mount, and serve requests until the filesystem is unmounted or a
- * signal (SIGTERM, SIGINT, SIGHUP) requests that; then flush everything.
- * Reports to `daemon` as soon as the mount is usable or has failed. The signals
- * must be blocked in all threads. `version` is the program's. Returns its exit
- * code. */
+/* Connect, mount or take over, and serve requests until the filesystem is
+ * unmounted or a signal (SIGTERM, SIGINT, SIGHUP) requests that; then flush
+ * everything. Reports to `daemon` as soon as the mount is usable or has failed.
+ * The signals must be blocked in all threads. `version` is the program's.
+ * Returns its exit code. */
 int mount_run(const struct options *options,
-              const char *mountpoint,
+              struct succession *succession,
               const char *version,
               struct daemon *daemon);

@@ -4,19 +4,29 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <poll.h>
 #include <signal.h>
+#include <spawn.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statfs.h>
+#include <sys/syscall.h>
+#include <sys/sysmacros.h>
 #include <sys/wait.h>
 #include <unistd.h>
+#ifndef FSOPEN_CLOEXEC /* before glibc 2.36 */
+#include <linux/mount.h>
+#endif
 
+#include "common/config.h"
 #include "common/log.h"
 
-#define FUSE_DEVICE "/dev/fuse"
+#define FUSE_DEVICE        "/dev/fuse"
+#define FUSE_DEVICE_NUMBER makedev(10, 229)
+#define DESCRIPTORS        "/dev/fd/"
 
 /* A dead mount fails a request at once. One that takes this long has a client.
  */
@@ -258,6 +268,66 @@ int mountpoint_check(const char *path,
     return 0;
 }
 
+int mountpoint_take_descriptor(const char *path,
+                               int *ret_fd,
+                               struct errmsg *msg)
+{
+    struct pollfd device = { .events = 0 };
+    struct stat stat;
+    uint64_t number;
+
+    if (strncmp(path, DESCRIPTORS, strlen(DESCRIPTORS)) != 0 ||
+        config_parse_uint(path + strlen(DESCRIPTORS), 0, INT_MAX, &number) !=
+            0) {
+        return 0;
+    }
+    device.fd = (int)number;
+    if (fstat(device.fd, &stat) == 0 && S_ISDIR(stat.st_mode)) {
+        return 0;
+    }
+    if (device.fd <= STDERR_FILENO || fstat(device.fd, &stat) != 0 ||
+        !S_ISCHR(stat.st_mode) || stat.st_rdev != FUSE_DEVICE_NUMBER) {
+        errmsg_set(msg,
+                   "mountpoint %s is not an open descriptor of " FUSE_DEVICE
+                   " above 2",
+                   path);
+        return -EBADF;
+    }
+    if (poll(&device, 1, 0) > 0) {
+        errmsg_set(msg, "mountpoint %s: the descriptor has not been mounted",
+                   path);
+        return -ENOTCONN;
+    }
+    (void)fcntl(device.fd, F_SETFD, FD_CLOEXEC);
+    *ret_fd = device.fd;
+    return 0;
+}
+
+bool mountpoint_run(char *program, char *option, const char *mountpoint)
+{
+    char end[] = "--";
+    char *path = strdup(mountpoint);
+    char *argv[] = { program, option, end, path, NULL };
+    int status = -1;
+    pid_t pid;
+
+    if (path != NULL &&
+        posix_spawnp(&pid, program, NULL, NULL, argv, environ) == 0) {
+        (void)waitpid(pid, &status, 0);
+    }
+    free(path);
+    return status == 0;
+}
+
+bool mountpoint_detach(const char *path)
+{
+    char program[] = "fusermount3";
+    char lazy[] = "-uz";
+
+    return umount2(path, MNT_DETACH | UMOUNT_NOFOLLOW) == 0 ||
+           mountpoint_run(program, lazy, path);
+}
+
 void mountpoint_set_readahead(const char *path, unsigned kib)
 {
     struct mountpoint_line mount = { 0 };
@@ -282,17 +352,20 @@ void mountpoint_set_readahead(const char *path, unsigned kib)
 
 int mountpoint_open_private(const char *type, const char *const *options)
 {
-    int context = fsopen(type, FSOPEN_CLOEXEC);
+    int context = (int)syscall(SYS_fsopen, type, FSOPEN_CLOEXEC);
     int rc = 0;
 
     if (context < 0) {
         return -errno;
     }
     for (; rc == 0 && options != NULL && *options != NULL; options += 2) {
-        rc = fsconfig(context, FSCONFIG_SET_STRING, options[0], options[1], 0);
+        rc = (int)syscall(SYS_fsconfig, context, FSCONFIG_SET_STRING,
+                          options[0], options[1], 0);
     }
-    rc = rc != 0 ? rc : fsconfig(context, FSCONFIG_CMD_CREATE, NULL, NULL, 0);
-    rc = rc != 0 ? rc : fsmount(context, FSMOUNT_CLOEXEC, 0);
+    rc = rc != 0 ? rc
+                 : (int)syscall(SYS_fsconfig, context, FSCONFIG_CMD_CREATE,
+                                NULL, NULL, 0);
+    rc = rc != 0 ? rc : (int)syscall(SYS_fsmount, context, FSMOUNT_CLOEXEC, 0);
     rc = rc >= 0 ? rc : -errno;
     (void)close(context);
     return rc;

@@ -24,6 +24,20 @@ MUST_CHECK int mountpoint_check(const char *path,
                                 char **ret_path,
                                 struct errmsg *msg);
 
+/* If `path` is /dev/fd/N, check that N is a mounted FUSE device, and set
+ * `*ret_fd` to it. Errors: described in `msg` */
+MUST_CHECK int mountpoint_take_descriptor(const char *path,
+                                          int *ret_fd,
+                                          struct errmsg *msg);
+
+/* Run a program with the mount point as its last argument, and return whether
+ * it succeeded. A client must not access its own mount: if it were killed
+ * meanwhile, it could not exit before replying to itself. */
+bool mountpoint_run(char *program, char *option, const char *mountpoint);
+
+/* Unmount lazily. Returns whether that has succeeded. */
+bool mountpoint_detach(const char *path);
+
 /* Whether the topmost mount at the absolute `path` is a Gabion filesystem whose
  * client has died. Takes a few seconds if its client does not respond. */
 bool mountpoint_is_dead(const char *path);

@@ -28,15 +28,25 @@ int option_list_append(char **list, const char *text)
 
 /* ------------------------------------------------------------------- values */
 
+static int set_path(const struct setting_input *input)
+{
+    const struct options *options = input->target;
+
+    return input->text[0] != '/' && options->directory != NULL
+               ? setting_set_below(input, options->directory)
+               : setting_set_text(input);
+}
+
 /* Store an absolute path, because the file is reopened after the daemon has
  * changed directory. */
 static int set_identity(const struct setting_input *input)
 {
+    const struct options *options = input->target;
     char *dir;
     int rc;
 
-    if (input->text[0] == '/') {
-        return setting_set_text(input);
+    if (input->text[0] == '/' || options->directory != NULL) {
+        return set_path(input);
     }
     dir = getcwd(NULL, 0);
     if (dir == NULL) {
@@ -197,21 +207,21 @@ static const struct setting conf_rows[] = {
         "serve Prometheus metrics"),
     SETTING_CHOICE("log_level", log_level, setting_log_level, "info",
         "error, warn, info or debug"),
-    SETTING_TEXT("log_file", log_file, setting_set_text, "FILE", NULL,
+    SETTING_TEXT("log_file", log_file, set_path, "FILE", NULL,
         "log to FILE instead of syslog"),
 };
 
 #define KERNEL(key, form) SETTING_OTHER(key, pass_to_kernel, form, NULL, NULL)
 
 static const struct setting mount_rows[] = {
-    SETTING_TEXT("pid_file", pid_file, setting_set_text, "FILE", NULL,
+    SETTING_TEXT("pid_file", pid_file, set_path, "FILE", NULL,
         "write the process id to FILE"),
-    SETTING_TEXT("conf", conf, setting_set_text, "FILE", NULL,
+    SETTING_TEXT("conf", conf, set_path, "FILE", NULL,
         "read default options from FILE instead of " OPTIONS_DEFAULT_CONF),
     SETTING_TEXT("snapshot", client.snapshot, set_name, "NAME", NULL,
         "mount SUBDIR as it is in this snapshot, read-only"),
     SETTING_WORD("respawn", respawn, true,
-        "mount again if the client process crashes"),
+        "keep the mount, and start a new client process if one crashes"),
     SETTING_WORD("sync", client.sync_data, true,
         "make every write and namespace change durable before it returns"),
     SETTING_WORD("dirsync", client.leases, false,

@@ -178,9 +178,19 @@ int options_parse(struct options *options,
                   char *const *argv,
                   struct errmsg *msg)
 {
+    return options_parse_in(options, NULL, argc, argv, msg);
+}
+
+int options_parse_in(struct options *options,
+                     const char *directory,
+                     int argc,
+                     char *const *argv,
+                     struct errmsg *msg)
+{
     struct arguments arguments = { .n_positional = 0 };
     int rc = set_defaults(options);
 
+    options->directory = directory;
     if (rc == 0) {
         rc = parse_arguments(options, &arguments, argc, argv, msg);
     }
@@ -221,10 +231,15 @@ void options_print_usage(FILE *file)
 {
     (void)fputs(
 "usage: gabion-fusefs SOURCE MOUNTPOINT [-o OPTION[,OPTION...]] [-f] [-d]\n"
+"       gabion-fusefs --upgrade [MOUNTPOINT...]\n"
 "\n"
 "SOURCE is HOST[:PORT][,HOST[:PORT]...]:/[SUBDIR]: nodes of the cluster\n"
 "(default port 7700, IPv6 addresses in brackets) and the directory to\n"
-"mount.\n"
+"mount. MOUNTPOINT is a directory, or /dev/fd/N for a FUSE descriptor\n"
+"that another program has mounted.\n"
+"\n"
+"With --upgrade, running mounts (default: all) switch to the program that\n"
+"is installed now, and their files stay open.\n"
 "\n"
 "  -f, --foreground  stay in the foreground and log to stderr\n"
 "  -d, --debug       like -f, with debug messages\n"

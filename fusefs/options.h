@@ -30,8 +30,9 @@ enum option_syncfs {
 struct options {
     struct client_config client; /* without the source; owns its strings */
 
-    char *source; /* owned: as given, shown by findmnt(8) */
-    char **seeds; /* owned: addresses, "host:port" */
+    const char *directory; /* borrowed: see options_parse_in() */
+    char *source;          /* owned: as given, shown by findmnt(8) */
+    char **seeds;          /* owned: addresses, "host:port" */
     size_t n_seeds;
     char *subdir;      /* owned: "" or path components joined by '/', without a
                           '/' at either end */
@@ -50,7 +51,7 @@ struct options {
     bool foreground;  /* -f */
     bool allow_other; /* other users may access the mount */
     bool nonempty;    /* mount over a directory with entries */
-    bool respawn;     /* mount again after a crash */
+    bool respawn;     /* start a new client after a crash */
     bool fake;        /* check everything, mount nothing (mount -f) */
     bool sloppy;      /* ignore unknown options (mount -s) */
     bool remount;     /* change the flags of an existing mount */
@@ -68,6 +69,14 @@ MUST_CHECK int options_parse(struct options *options,
                              int argc,
                              char *const *argv,
                              struct errmsg *msg);
+
+/* As options_parse(), with relative paths below `directory`, unless it is NULL.
+ */
+MUST_CHECK int options_parse_in(struct options *options,
+                                const char *directory,
+                                int argc,
+                                char *const *argv,
+                                struct errmsg *msg);
 void options_clear(struct options *options);
 
 /* The settings of the client library. They borrow the strings of `options`. */

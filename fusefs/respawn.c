@@ -1,136 +1,298 @@
 #include "fusefs/respawn.h"
 
 #include <errno.h>
+#include <fcntl.h>
+#include <poll.h>
 #include <pthread.h>
 #include <signal.h>
-#include <sys/mman.h>
-#include <sys/param.h>
+#include <stdio.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
-#include "fusefs/mountpoint.h"
+#include "common/thread/backoff.h"
+#include "fusefs/fuseblk.h"
+#include "fusefs/guard.h"
 
 /* The pause before a new client doubles while clients live for less than the
  * longest pause. */
 #define PAUSE_MS_MIN 100
 #define PAUSE_MS_MAX 5000
 
-struct parent {
-    struct daemon *daemon;  /* borrowed */
-    const char *mountpoint; /* borrowed */
-    sigset_t stop_signals;
-    bool is_stopping;
-    int status; /* of the last child, from waitpid(2) */
-    int64_t pause_ms;
+/* A killed client may be unable to exit until its successor replies to the
+ * kernel (fusefs/guard.h). It counts as dead after this many checks, a second
+ * apart. */
+#define DYING_CHECKS 2u
+
+/* An announcement has the descriptors up to the ledger, then the program. */
+#define N_KEPT (SUCCESSION_LEDGER + 1)
+
+union control {
+    char bytes[CMSG_SPACE((N_KEPT + 1) * sizeof(int))];
+    size_t alignment;
 };
 
-static _Noreturn void exit_like_child(const struct parent *parent)
+struct parent {
+    struct succession *succession; /* borrowed; NULL: it only waits */
+    int socket;
+    int program_fd; /* of the last client that has served; -1: none */
+    pid_t client;
+    bool has_served; /* `client` has been announced */
+    bool is_stopping;
+    int status; /* of the last client, from waitpid(2) */
+};
+
+static int open_proc(pid_t pid, const char *name, int flags)
+{
+    char path[64];
+
+    (void)snprintf(path, sizeof path, "/proc/%d/%s", (int)pid, name);
+    return open(path, flags | O_CLOEXEC);
+}
+
+/* ------------------------------------------------------------ announcements */
+
+int respawn_announce(const struct succession *succession, pid_t pid)
+{
+    union control control = { { 0 } };
+    struct msghdr message = { .msg_iov = &(struct iovec){ &pid, sizeof pid },
+                              .msg_iovlen = 1 };
+    int fds[N_KEPT + 1];
+    int rc;
+
+    if (succession->fds[SUCCESSION_PARENT] < 0) {
+        return 0;
+    }
+    memcpy(fds, succession->fds, N_KEPT * sizeof *fds);
+    fds[N_KEPT] = open_proc(pid, "exe", O_PATH);
+    if (fds[SUCCESSION_LEDGER] >= 0) {
+        struct cmsghdr *header = (void *)&control;
+
+        header->cmsg_level = SOL_SOCKET;
+        header->cmsg_type = SCM_RIGHTS;
+        header->cmsg_len =
+            CMSG_LEN((N_KEPT + (fds[N_KEPT] >= 0)) * sizeof *fds);
+        memcpy(CMSG_DATA(header), fds, sizeof fds);
+        message.msg_control = header;
+        message.msg_controllen = header->cmsg_len;
+    }
+    rc = sendmsg(succession->fds[SUCCESSION_PARENT], &message,
+                 MSG_NOSIGNAL | MSG_DONTWAIT) >= 0
+             ? 0
+             : -errno;
+    if (fds[N_KEPT] >= 0) {
+        (void)close(fds[N_KEPT]);
+    }
+    return rc == -EPIPE || rc == -ECONNRESET ? 0 : rc;
+}
+
+static void keep_fds(struct parent *parent, struct cmsghdr *header)
+{
+    int fds[N_KEPT + 1];
+
+    memset(fds, -1, sizeof fds);
+    memcpy(fds, CMSG_DATA(header), header->cmsg_len - CMSG_LEN(0));
+    for (enum succession_fd i = 0; i < N_KEPT; i++) {
+        succession_close_fd(parent->succession, i);
+        parent->succession->fds[i] = fds[i];
+    }
+    if (parent->program_fd >= 0) {
+        (void)close(parent->program_fd);
+    }
+    parent->program_fd = fds[N_KEPT];
+}
+
+static void read_announcements(struct parent *parent)
+{
+    for (;;) {
+        union control control;
+        struct msghdr message = { .msg_iov =
+                                      &(struct iovec){ &parent->client,
+                                                       sizeof parent->client },
+                                  .msg_iovlen = 1,
+                                  .msg_control = &control,
+                                  .msg_controllen = sizeof control };
+
+        if (recvmsg(parent->socket, &message,
+                    MSG_DONTWAIT | MSG_CMSG_CLOEXEC) <= 0) {
+            return;
+        }
+        parent->has_served = true;
+        if (parent->succession != NULL && message.msg_controllen > 0) {
+            keep_fds(parent, (void *)&control);
+        }
+        if (parent->is_stopping) {
+            (void)kill(parent->client, SIGTERM);
+        }
+    }
+}
+
+/* ------------------------------------------------------------------ waiting */
+
+/* Returns a signal that ends the mount, or else 0 or less. */
+static int await_signal(int64_t timeout_ms, bool also_child)
+{
+    const struct timespec timeout = { timeout_ms / 1000,
+                                      timeout_ms % 1000 * 1000000 };
+    sigset_t set;
+    int signal;
+
+    (void)sigemptyset(&set);
+    (void)sigaddset(&set, SIGINT);
+    (void)sigaddset(&set, SIGTERM);
+    (void)sigaddset(&set, SIGHUP);
+    if (also_child) {
+        (void)sigaddset(&set, SIGCHLD);
+    }
+    (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
+    signal = sigtimedwait(&set, NULL, &timeout);
+    return signal != SIGCHLD ? signal : 0;
+}
+
+/* A client announces its successor before it exits. */
+static bool reap_client(struct parent *parent)
+{
+    pid_t pid;
+
+    do {
+        pid = waitpid(-1, &parent->status, WNOHANG);
+        read_announcements(parent);
+    } while (pid > 0 && pid != parent->client);
+    return pid != 0;
+}
+
+static bool is_dying(pid_t pid)
+{
+    int fd = open_proc(pid, "status", O_RDONLY);
+    bool is = fd >= 0 && guard_is_dying(fd);
+
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    return is;
+}
+
+static void wait_for_client(struct parent *parent)
+{
+    unsigned n_dying = 0;
+
+    while (!reap_client(parent)) {
+        int signal = await_signal(1000, true);
+        bool has_failed = signal < 0 && parent->succession != NULL &&
+                          is_dying(parent->client);
+        pid_t checked = parent->client;
+
+        read_announcements(parent);
+        if (signal > 0) {
+            parent->is_stopping = true;
+            (void)kill(parent->client, signal);
+        }
+        n_dying = has_failed && checked == parent->client ? n_dying + 1 : 0;
+        if (n_dying == DYING_CHECKS) {
+            parent->status = SIGKILL;
+            return;
+        }
+    }
+}
+
+static _Noreturn void exit_like_client(const struct parent *parent)
 {
     _exit(WIFEXITED(parent->status) ? WEXITSTATUS(parent->status)
                                     : DAEMON_EXIT_MOUNT);
 }
 
-static void wait_for_child(struct parent *parent, pid_t child)
+_Noreturn void respawn_become_waiter(int socket)
 {
-    sigset_t set = parent->stop_signals;
-    sigset_t saved;
-
-    (void)sigaddset(&set, SIGCHLD);
-    (void)pthread_sigmask(SIG_BLOCK, &set, &saved);
-    while (waitpid(child, &parent->status, WNOHANG) == 0) {
-        int signal = sigwaitinfo(&set, NULL);
-
-        if (signal > 0 && signal != SIGCHLD) {
-            parent->is_stopping = true;
-            (void)kill(child, signal);
-        }
-    }
-    (void)pthread_sigmask(SIG_SETMASK, &saved, NULL);
+    (void)dup2(socket, STDIN_FILENO);
+    (void)execl("/proc/self/exe", RESPAWN_WAITER_NAME, NULL);
+    log_error("cannot wait for the new process error=\"%s\"", err_text(errno));
+    _exit(DAEMON_EXIT_MOUNT);
 }
 
-/* Exits if the mount is no longer wanted after the pause. */
-static void pause_or_exit(struct parent *parent)
+_Noreturn void respawn_run_waiter(void)
 {
-    const struct timespec pause = { .tv_sec = parent->pause_ms / 1000,
-                                    .tv_nsec =
-                                        parent->pause_ms % 1000 * 1000000 };
+    struct parent parent = { .socket = STDIN_FILENO };
 
-    if (sigtimedwait(&parent->stop_signals, NULL, &pause) > 0 ||
-        !mountpoint_is_dead(parent->mountpoint)) {
-        exit_like_child(parent);
-    }
-    parent->pause_ms = MIN(parent->pause_ms * 2, PAUSE_MS_MAX);
+    (void)pthread_setname_np(pthread_self(), RESPAWN_WAITER_NAME);
+    wait_for_client(&parent);
+    exit_like_client(&parent);
 }
 
-/* Returns only in a new child. A fork may fail for the lack of memory that has
- * killed the last one. */
-static void supervise(struct parent *parent, pid_t child)
+/* --------------------------------------------------------------- respawning */
+
+/* The program that has served is known to work, unlike one that has replaced it
+ * on disk. But its libraries may be gone, so the two take turns. */
+static int start_successor(struct parent *parent, unsigned n_failures)
 {
-    while (child != 0) {
+    char kept[32];
+
+    (void)snprintf(kept, sizeof kept, "/proc/self/fd/%d", parent->program_fd);
+    parent->has_served = false;
+    return succession_spawn(
+        parent->succession,
+        n_failures % 2 == 0 ? kept : parent->succession->origin->program,
+        &parent->client);
+}
+
+static _Noreturn void supervise(struct parent *parent)
+{
+    int64_t pause_ms = PAUSE_MS_MIN;
+    unsigned n_failures = 0;
+
+    wait_for_client(parent);
+    if (!parent->has_served) {
+        exit_like_client(parent);
+    }
+    while (!parent->is_stopping &&
+           (WIFSIGNALED(parent->status) ||
+            (n_failures == 1 &&
+             WEXITSTATUS(parent->status) != DAEMON_EXIT_INTERRUPTED)) &&
+           await_signal(pause_ms, false) <= 0 &&
+           succession_is_connected(parent->succession)) {
         int64_t started_ms = clock_mono_ms();
+        int rc = start_successor(parent, n_failures);
 
-        if (child > 0) {
-            wait_for_child(parent, child);
+        if (rc == 0) {
+            wait_for_client(parent);
+        } else if (rc != -ENOMEM && rc != -EAGAIN) {
+            parent->status = W_EXITCODE(DAEMON_EXIT_MOUNT, 0);
         }
-        if (parent->is_stopping || !WIFSIGNALED(parent->status) ||
-            !*parent->daemon->was_ready) {
-            exit_like_child(parent);
-        }
-        if (clock_mono_ms() - started_ms >= PAUSE_MS_MAX) {
-            parent->pause_ms = PAUSE_MS_MIN;
-        }
-        pause_or_exit(parent);
-        child = fork();
+        n_failures =
+            parent->has_served ? 0 : n_failures + !WIFSIGNALED(parent->status);
+        pause_ms = clock_mono_ms() - started_ms >= PAUSE_MS_MAX
+                       ? PAUSE_MS_MIN
+                       : backoff_next(pause_ms, 0, PAUSE_MS_MAX);
     }
-}
-
-/* Returns as fork(2) does. An inherited SIG_IGN would discard its status. */
-static pid_t fork_first(struct daemon *daemon)
-{
-    const struct sigaction action = { .sa_handler = SIG_DFL };
-    void *shared = mmap(NULL, sizeof *daemon->was_ready, PROT_READ | PROT_WRITE,
-                        /* cppcheck-suppress invalidFunctionArg */
-                        MAP_SHARED | MAP_ANONYMOUS, -1, 0);
-
-    if (shared == MAP_FAILED) {
-        return -1;
-    }
-    daemon->was_ready = shared;
-    (void)sigaction(SIGCHLD, &action, NULL);
-    return fork();
+    exit_like_client(parent);
 }
 
 int respawn_start(struct daemon *daemon,
-                  const char *mountpoint,
+                  struct succession *succession,
                   bool has_log_file,
                   struct errmsg *msg)
 {
-    struct parent parent = { .daemon = daemon,
-                             .mountpoint = mountpoint,
-                             .pause_ms = PAUSE_MS_MIN };
-    pid_t child = fork_first(daemon);
+    struct parent parent = { .succession = succession, .program_fd = -1 };
+    int rc =
+        succession_new_socket(succession, SUCCESSION_PARENT, &parent.socket);
 
-    if (child < 0) {
-        int rc = -errno;
-
+    if (rc == 0) {
+        (void)prctl(PR_SET_CHILD_SUBREAPER, 1);
+        parent.client = fork();
+        rc = parent.client >= 0 ? 0 : -errno;
+    }
+    if (rc != 0) {
         errmsg_set(msg, "cannot fork: %s", err_text(rc));
         return rc;
     }
-    if (child > 0) {
-        (void)sigemptyset(&parent.stop_signals);
-        (void)sigaddset(&parent.stop_signals, SIGINT);
-        (void)sigaddset(&parent.stop_signals, SIGTERM);
-        (void)sigaddset(&parent.stop_signals, SIGHUP);
+    if (parent.client > 0) {
         (void)pthread_setname_np(pthread_self(), "gabion-respawn");
+        (void)fuseblk_pin_namespace();
         daemon_detach(daemon, has_log_file);
-        supervise(&parent, child);
-        (void)pthread_setname_np(pthread_self(), "gabion-fusefs");
-        daemon_ready(daemon, has_log_file);
-        daemon->is_respawned = true;
-        log_error("the client has died, mounting again mountpoint=%s signal=%d",
-                  mountpoint, WTERMSIG(parent.status));
+        supervise(&parent);
     }
+    (void)close(parent.socket);
     return daemon_write_pid(daemon, daemon->pid_file, msg);
 }

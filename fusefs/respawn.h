@@ -1,16 +1,34 @@
-/* The option `respawn`: a small parent process that starts the client again
- * when it crashes. systemd has no Restart= for mount units. */
+/* A small parent process that lasts as long as the mount. It forwards SIGINT,
+ * SIGTERM and SIGHUP, which must be blocked, to the process that serves, and
+ * exits with that.
+ *
+ * With the option `respawn` it keeps the FUSE device open, and starts a
+ * successor when a signal kills the client. Without it, a mount in the
+ * foreground gets such a parent at its first upgrade, because its command must
+ * not end. */
 #pragma once
 
 #include "common/err.h"
 #include "fusefs/daemon.h"
+#include "fusefs/succession.h"
 
-/* Fork, before any thread is started, and return in the child. The parent
- * forwards SIGINT, SIGTERM and SIGHUP, which must be blocked, and exits with
- * the child. If a signal kills the child and leaves a dead mount on
- * `mountpoint`, the function instead returns again in a new child, with
- * `daemon->is_respawned` set. Errors: described in `msg` */
+/* argv[0] of a parent without `respawn`. Its stdin is its socket. */
+#define RESPAWN_WAITER_NAME "gabion-parent"
+
+/* Fork, before any thread is started, and return in the child.
+ * Errors: described in `msg` */
 MUST_CHECK int respawn_start(struct daemon *daemon,
-                             const char *mountpoint,
+                             struct succession *succession,
                              bool has_log_file,
                              struct errmsg *msg);
+
+/* Notify the parent, if it exists, that the process `pid` serves from now on,
+ * with the descriptors of `succession`. Errors: those of sendmsg(2) */
+MUST_CHECK int respawn_announce(const struct succession *succession, pid_t pid);
+
+/* Replace this process by a parent without `respawn`. A child has been
+ * announced on the other end of `socket`. */
+_Noreturn void respawn_become_waiter(int socket);
+
+/* The main function of that parent. */
+_Noreturn void respawn_run_waiter(void);

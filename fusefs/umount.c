@@ -15,8 +15,8 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/pidfd.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 #include <unistd.h>
@@ -73,7 +73,7 @@ static bool find_server(const char *reply, struct server *ret_server)
         return false;
     }
     if (stat("/proc/self/ns/pid", &own) == 0 && own.st_ino == namespace) {
-        ret_server->fd = pidfd_open(pid, 0);
+        ret_server->fd = (int)syscall(SYS_pidfd_open, pid, 0);
     }
     return true;
 }

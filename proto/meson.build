@@ -1,7 +1,7 @@
 protoc_c = find_program('protoc-c')
 
 generated = []
-foreach p : ['annotation', 'block', 'carried', 'changes', 'cluster', 'metadata', 'raft',
+foreach p : ['annotation', 'block', 'carried', 'changes', 'cluster', 'handover', 'metadata', 'raft',
              'snapshot', 'usage']
   generated += custom_target(p + '.pb-c',
     input: p + '.proto',

@@ -11,7 +11,7 @@ bad=0
 # gabion-transfer has the command line of gabion.
 shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc,rpc/path} proto
     cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot})
-library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock,quota} client client/{whole,snapshot,bulk})
+library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock,quota} client client/{whole,snapshot,bulk,handover})
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)
 node=(storaged/{sql,state,access,block/segment,block,block/service}

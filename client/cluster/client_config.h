@@ -20,6 +20,7 @@ enum option_dir_placement {
 };
 
 struct client_load;
+struct ledger;
 
 /* What `gabion mounts` shows of a client. All pointers are borrowed. */
 struct client_description {
@@ -57,4 +58,8 @@ struct client_config {
     /* The front end reaches inodes only through client/fs_whole.h. Changing a
      * name then leaves its directory cached. */
     bool whole_files_only;
+    /* For client/fs_handover.h. */
+    struct ledger *ledger; /* borrowed; NULL: nothing outlives a crash */
+    uint64_t cluster;      /* the id that the cluster must have; 0: any */
+    uint64_t root; /* of `subdir`, which may have been renamed; 0: look it up */
 };

@@ -133,6 +133,7 @@ struct file_origin {
 /* The metadata operations that the file layer needs. Calls block, and return 0
  * or -errno after their own retries and deadline. */
 struct file_meta {
+    struct unsaved *unsaved; /* borrowed; may be NULL */
     /* The inode's pool (common/object_id.h), which never changes. Files of
      * different pools share neither commits nor objects, because each shard
      * counts the references to its objects independently. */

@@ -8,6 +8,8 @@
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 
+#include "client/meta/unsaved.h"
+
 /* After this many -EIO failures, background writeback skips an entry. Only an
  * explicit sync retries it. */
 #define TRIES_MAX 10u
@@ -39,6 +41,7 @@ static void remove_locked(struct unsynced *list, struct unsynced_entry *entry)
 {
     TAILQ_REMOVE(&list->entries, entry, link);
     list->count--;
+    unsaved_end(list->meta->unsaved, entry->ino);
     log_object_unref(entry->object);
     free(entry);
 }
@@ -71,6 +74,7 @@ static int add_locked(struct unsynced *list,
     entry->since_ms = since_ms;
     TAILQ_INSERT_TAIL(&list->entries, entry, link);
     list->count++;
+    unsaved_begin(list->meta->unsaved, ino);
     return 0;
 }
 
@@ -173,6 +177,7 @@ static void conclude_locked(struct unsynced *list,
             remove_locked(list, e);
         } else if (is_tried && rc == -EIO && wait == LOG_WAIT_FULL) {
             list->n_lost += e->tries <= TRIES_MAX;
+            unsaved_note_loss(list->meta->unsaved, e->ino);
             e->tries =
                 ino == UNSYNCED_ALL ? TRIES_REPORTED_ALL : TRIES_REPORTED;
         } else if (is_tried && rc == -EIO && e->tries < TRIES_MAX &&

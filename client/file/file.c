@@ -5,6 +5,7 @@
 #include "common/clock.h"
 
 #include "client/file/file_impl.h"
+#include "client/meta/unsaved.h"
 
 static struct file *new_file(struct file_store *store, uint64_t ino)
 {
@@ -107,6 +108,7 @@ void file_set_dirty_locked(struct file *file)
         return;
     }
     state_move(&file_dirty_machine, &file->dirty_state, DIRTY_OPEN);
+    unsaved_begin(store->config.meta->unsaved, file->ino);
     file_set_base_locked(file);
     LOCK_GUARD(&store->lock);
     file->refs++;
@@ -158,6 +160,7 @@ void file_set_clean_locked(struct file *file)
     file->origin = NULL;
     state_move(&file_dirty_machine, &file->dirty_state, DIRTY_NO);
     file_unstick_locked(file);
+    unsaved_end(store->config.meta->unsaved, file->ino);
     file->active_since = OP_POSITION_NONE;
     LOCK_GUARD(&store->lock);
     file->since = OP_POSITION_NONE;

@@ -14,6 +14,7 @@
 #include "common/clock.h"
 
 #include "client/file/file_impl.h"
+#include "client/meta/unsaved.h"
 
 void file_discarded_locked(struct file *file, uint64_t size, const char *reason)
 {
@@ -24,6 +25,7 @@ void file_discarded_locked(struct file *file, uint64_t size, const char *reason)
               file->ino, size, reason);
     file->n_losses++;
     file->store->n_losses++;
+    unsaved_note_loss(meta->unsaved, file->ino);
     if (file->promised > 0) {
         session_promise_broken(file->store->config.session, file->since, -EIO,
                                true);

@@ -214,6 +214,13 @@ int atime_writer_new(const struct atime_writer_config *config,
     return 0;
 }
 
+void atime_writer_wake(struct atime_writer *times)
+{
+    if (times != NULL) {
+        worker_wake(&times->worker);
+    }
+}
+
 void atime_writer_free(struct atime_writer *times)
 {
     if (times == NULL) {

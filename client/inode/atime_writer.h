@@ -38,3 +38,6 @@ void atime_writer_free(struct atime_writer *times);
 /* Record a read of the inode. Returns whether its access time changed. If
  * `times` is NULL, access times are not updated. */
 bool atime_writer_record(struct atime_writer *times, struct inode *inode);
+
+/* Start to send the unsaved access times. NULL is allowed. */
+void atime_writer_wake(struct atime_writer *times);

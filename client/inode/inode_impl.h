@@ -202,7 +202,8 @@ bool inode_is_untouched_locked(const struct inode *inode,
 /* inode_lookups.c -----------------------------------------------------------
  */
 
-/* Decrement the kernel's lookup count by `n`. */
+/* Raise and lower the kernel's lookup count by `n`. */
+void inode_lookups_add_locked(struct inode *inode, uint64_t n);
 void inode_lookups_drop_locked(struct inode *inode, uint64_t n);
 
 /* Call the prune callback without the table's lock. Returns whether the kernel

@@ -66,6 +66,17 @@ static size_t take_surplus_locked(struct inode_table *table,
     return n;
 }
 
+void inode_lookups_add_locked(struct inode *inode, uint64_t n)
+{
+    struct inode_table *table = inode->table;
+
+    inode->lookups += n;
+    unlist_locked(inode);
+    TAILQ_INSERT_TAIL(&table->recent, inode, recent_link);
+    table->n_recent++;
+    state_move(&inode_kernel_machine, &inode->kernel_state, KERNEL_RECENT);
+}
+
 void inode_lookup_add(struct inode *inode)
 {
     struct inode_table *table = inode->table;
@@ -73,11 +84,7 @@ void inode_lookup_add(struct inode *inode)
     size_t n_surplus;
 
     (void)pthread_mutex_lock(&table->lock);
-    inode->lookups++;
-    unlist_locked(inode);
-    TAILQ_INSERT_TAIL(&table->recent, inode, recent_link);
-    table->n_recent++;
-    state_move(&inode_kernel_machine, &inode->kernel_state, KERNEL_RECENT);
+    inode_lookups_add_locked(inode, 1);
     n_surplus = take_surplus_locked(table, false, surplus);
     (void)pthread_mutex_unlock(&table->lock);
     if (n_surplus > 0) {

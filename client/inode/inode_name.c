@@ -41,19 +41,24 @@ void inode_name_set(struct inode *inode, uint64_t parent, const char *name)
     set_locked(inode, parent, name);
 }
 
-void inode_name_set_origin(struct inode *inode, struct file *file)
+struct file_origin inode_name_origin(struct inode *inode)
 {
-    struct file_origin origin = { .parent = 0 };
+    LOCK_GUARD(&inode->table->lock);
+    struct file_origin origin = { .uid = inode->attr.uid,
+                                  .gid = inode->attr.gid,
+                                  .policy = inode->attr.policy };
 
-    (void)pthread_mutex_lock(&inode->table->lock);
     if (inode->name.text != NULL) {
         origin.parent = inode->found_in;
-        origin.uid = inode->attr.uid;
-        origin.gid = inode->attr.gid;
-        origin.policy = inode->attr.policy;
         memcpy(origin.name, inode->name.text, strlen(inode->name.text) + 1);
     }
-    (void)pthread_mutex_unlock(&inode->table->lock);
+    return origin;
+}
+
+void inode_name_set_origin(struct inode *inode, struct file *file)
+{
+    const struct file_origin origin = inode_name_origin(inode);
+
     file_set_origin(file, &origin);
 }
 

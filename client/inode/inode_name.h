@@ -9,6 +9,9 @@ uint64_t inode_name_hash(uint64_t parent, const char *name);
 /* Record the name that the kernel is about to get for the inode. */
 void inode_name_set(struct inode *inode, uint64_t parent, const char *name);
 
+/* That name, if any, and the last known owner and policy. */
+struct file_origin inode_name_origin(struct inode *inode);
+
 /* file_set_origin() with that name, for the inode's file. */
 void inode_name_set_origin(struct inode *inode, struct file *file);
 

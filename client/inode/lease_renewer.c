@@ -219,6 +219,15 @@ void lease_renewer_set_session(struct lease_renewer *renewer,
     }
 }
 
+static void start_locked(struct watch *watch)
+{
+    if (!watch->is_running) {
+        watch->is_running =
+            worker_start(&watch->worker, "lease-renew", renew, watch, 0) == 0;
+    }
+    worker_wake(&watch->worker);
+}
+
 void lease_renewer_attach(struct lease_renewer *renewer,
                           uint32_t shard,
                           uint64_t session,
@@ -237,12 +246,40 @@ void lease_renewer_attach(struct lease_renewer *renewer,
     watch->acked = 0;
     inode_table_use_term(renewer->config.inodes, shard);
     begin_term_locked(watch, since_ms);
-    if (!watch->is_running) {
-        watch->is_running =
-            worker_start(&watch->worker, "lease-renew", renew, watch, 0) == 0;
-    }
-    worker_wake(&watch->worker);
+    start_locked(watch);
     (void)pthread_mutex_unlock(&renewer->lock);
+}
+
+void lease_renewer_save(struct lease_renewer *renewer,
+                        Gabion__SavedSession *saved)
+{
+    LOCK_GUARD(&renewer->lock);
+    for (size_t i = 0; i < saved->n_shard; i++) {
+        Gabion__SavedShard *shard = saved->shard[i];
+        const struct watch *watch = &renewer->watches[shard->index];
+
+        shard->may_be_idle = watch->state != STATE_ACTIVE;
+        shard->has_abandoned_op = clock_mono_ms() < watch->recall_all_until_ms;
+    }
+}
+
+void lease_renewer_resume(struct lease_renewer *renewer,
+                          const Gabion__SavedSession *saved)
+{
+    LOCK_GUARD(&renewer->lock);
+    for (size_t i = 0; i < saved->n_shard; i++) {
+        const Gabion__SavedShard *shard = saved->shard[i];
+        struct watch *watch = &renewer->watches[shard->index];
+
+        watch->session = shard->number == saved->number ? shard->number : 0;
+        watch->state = shard->may_be_idle ? STATE_UNKNOWN : STATE_ACTIVE;
+        watch->acked = 0;
+        watch->until_ms = 1;
+        watch->recall_all_until_ms =
+            shard->has_abandoned_op ? clock_mono_ms() + RECALL_ALL_MS : 0;
+        inode_table_use_term(renewer->config.inodes, shard->index);
+        start_locked(watch);
+    }
 }
 
 bool lease_renewer_is_idle(struct lease_renewer *renewer)

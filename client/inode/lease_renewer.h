@@ -17,6 +17,7 @@
 
 #include "client/inode/inode.h"
 #include "client/meta/meta_client.h"
+#include "client/meta/saved.h"
 #include "client/meta/session.h"
 
 /* Longer than the kernel may cache anything under a lease. */
@@ -68,3 +69,11 @@ void lease_renewer_session_lost(struct lease_renewer *renewer);
  * session gets no recalls for its own changes. So for a while, each renewal
  * invalidates everything cached from the shard. */
 void lease_renewer_op_abandoned(struct lease_renewer *renewer, uint32_t shard);
+
+/* Complete the result of session_save(), and continue from it in another
+ * process. That has no term until its first renewal, which repeats the recalls
+ * that were not acknowledged. */
+void lease_renewer_save(struct lease_renewer *renewer,
+                        Gabion__SavedSession *saved);
+void lease_renewer_resume(struct lease_renewer *renewer,
+                          const Gabion__SavedSession *saved);

@@ -429,6 +429,22 @@ bool lease_table_collect_idle(struct lease_table *table,
     return !TAILQ_EMPTY(&table->brief) || !TAILQ_EMPTY(&table->directories);
 }
 
+int lease_table_visit(struct lease_table *table,
+                      void (*visit)(void *context, const struct lease *lease),
+                      void *context)
+{
+    LOCK_GUARD(&table->lock);
+    HASH_TABLE_FOR_EACH (link, &table->entries) {
+        const struct entry *entry = HASH_ENTRY(link, struct entry, link);
+
+        if (state_is_in(entry->state, BUSY)) {
+            return -EAGAIN;
+        }
+        visit(context, &entry->lease);
+    }
+    return 0;
+}
+
 size_t lease_table_count(struct lease_table *table, uint32_t shard)
 {
     LOCK_GUARD(&table->lock);

@@ -114,3 +114,10 @@ bool lease_table_collect_idle(struct lease_table *table,
 
 /* The number of leases from the shard, in any state. */
 size_t lease_table_count(struct lease_table *table, uint32_t shard);
+
+/* Call `visit` for each lease, with the table locked.
+ * Errors: -EAGAIN one is being taken or returned */
+MUST_CHECK int lease_table_visit(struct lease_table *table,
+                                 void (*visit)(void *context,
+                                               const struct lease *lease),
+                                 void *context);

@@ -4,6 +4,7 @@ client_sources += files(
   'lease_changes.c',
   'lease_create.c',
   'lease_defer.c',
+  'lease_handover.c',
   'lease_names.c',
   'lease_policy.c',
   'lease_release.c',

@@ -57,6 +57,15 @@ struct lock_run {
 
 #define LOCK_RUNS 64u
 
+/* See lost_locks.c. */
+struct lost_lock {
+    uint64_t ino;
+    uint64_t owner;
+    bool whole;
+    const struct file_lock_holder *holder; /* borrowed */
+    bool fences_journal;
+};
+
 struct file_locks {
     struct file_locks_config config;
     struct worker retrier;
@@ -79,6 +88,12 @@ struct file_locks {
 
 /* Get a reference to the inode's file, or return NULL. */
 struct file *file_locks_find_file(const struct file_locks *locks, uint64_t ino);
+
+/* Whether the holder may have a lock. `file` is NULL unless they are leased. */
+bool lost_locks_has_live_locked(const struct file_locks *locks,
+                                const struct leased_file *file,
+                                uint64_t ino,
+                                const struct file_lock_holder *holder);
 
 /* The holder's lock has expired: fence the file. */
 void lost_locks_add_locked(struct file_locks *locks,
@@ -168,6 +183,10 @@ void lock_waits_unqueue_locked(struct file_locks *locks, uint64_t ino);
 /* leased_locks.c
  * ----------------------------------------------------------------
  */
+
+/* The file's entry, in any state, or NULL. */
+struct leased_file *leased_locks_peek_locked(struct file_locks *locks,
+                                             uint64_t ino);
 
 /* Wait until the file's lease is not being acquired or released. Then return
  * its entry if its locks are leased, otherwise NULL. */

@@ -35,7 +35,8 @@ static const struct state_machine machine = {
       [LOCKS_DRAINING] = { "draining", STATE_BIT(LOCKS_CHANGING) } }
 };
 
-static struct leased_file *find_locked(struct file_locks *locks, uint64_t ino)
+struct leased_file *leased_locks_peek_locked(struct file_locks *locks,
+                                             uint64_t ino)
 {
     return HASH_ENTRY(hash_table_find(&locks->own, hash_u64(ino)),
                       struct leased_file, link);
@@ -46,7 +47,7 @@ struct leased_file *leased_locks_find_locked(struct file_locks *locks,
 {
     struct leased_file *file;
 
-    while ((file = find_locked(locks, ino)) != NULL &&
+    while ((file = leased_locks_peek_locked(locks, ino)) != NULL &&
            (file->state == LOCKS_CHANGING ||
             (file->state == LOCKS_DRAINING && file->ranges == NULL))) {
         lock_waits_pause_locked(locks);
@@ -195,7 +196,7 @@ static struct leased_file *add_locked(struct file_locks *locks, uint64_t ino)
 {
     struct leased_file *file;
 
-    if (find_locked(locks, ino) != NULL ||
+    if (leased_locks_peek_locked(locks, ino) != NULL ||
         locks->own.n_entries >= LEASED_FILES_MAX ||
         held_first(locks, ino) != NULL) {
         return NULL;
@@ -351,7 +352,7 @@ int file_locks_recalled(struct file_locks *locks, uint64_t ino)
 {
     int rc = 0;
     LOCK_GUARD(&locks->lock);
-    struct leased_file *file = find_locked(locks, ino);
+    struct leased_file *file = leased_locks_peek_locked(locks, ino);
 
     if (file != NULL && file->state == LOCKS_LEASED) {
         int64_t until_ms = clock_mono_ms() +

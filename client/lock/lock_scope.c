@@ -51,3 +51,16 @@ bool lock_scope_is_ended_by(struct lock_scope *scope,
     return lock->type != FILE_LOCK_EXCLUSIVE &&
            lock_ranges_replaces(scope->ranges, lock);
 }
+
+void lock_scope_save(struct lock_scope *scope,
+                     struct arena *arena,
+                     Gabion__SavedHandle *saved)
+{
+    LOCK_GUARD(&scope->lock);
+    saved->scope_thread = scope->writer.thread;
+    for (const struct lock_range *range = scope->ranges; range != NULL;
+         range = range->next) {
+        *SAVED_ADD(arena, saved, scope, lock_file) = range->lock;
+        saved->scope[saved->n_scope - 1]->base.n_unknown_fields = 0;
+    }
+}

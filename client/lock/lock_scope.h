@@ -6,6 +6,7 @@
 
 #include "client/file/file.h"
 #include "client/lock/lock_ranges.h"
+#include "client/meta/saved.h"
 
 /* All members are private. */
 struct lock_scope {
@@ -28,3 +29,8 @@ void lock_scope_set(struct lock_scope *scope,
 bool lock_scope_is_ended_by(struct lock_scope *scope,
                             const Gabion__LockFile *lock,
                             struct file_writer *ret_writer);
+
+/* List the requests from which another process can rebuild the scope. */
+void lock_scope_save(struct lock_scope *scope,
+                     struct arena *arena,
+                     Gabion__SavedHandle *saved);

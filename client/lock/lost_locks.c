@@ -24,14 +24,6 @@
  * the kernel's RELEASE request has been served. */
 #define RELEASE_WAIT_MS 200
 
-struct lost_lock {
-    uint64_t ino;
-    uint64_t owner;
-    bool whole;
-    const struct file_lock_holder *holder; /* borrowed */
-    bool fences_journal;
-};
-
 struct file *file_locks_find_file(const struct file_locks *locks, uint64_t ino)
 {
     return locks->config.files != NULL ? file_find(locks->config.files, ino)
@@ -124,11 +116,11 @@ static bool has_lost_locked(const struct file_locks *locks, uint64_t ino)
     return has;
 }
 
-static bool has_live_lock_locked(struct file_locks *locks,
-                                 uint64_t ino,
-                                 const struct file_lock_holder *holder)
+bool lost_locks_has_live_locked(const struct file_locks *locks,
+                                const struct leased_file *file,
+                                uint64_t ino,
+                                const struct file_lock_holder *holder)
 {
-    const struct leased_file *file = leased_locks_find_locked(locks, ino);
     const struct lock_range *range = file != NULL ? file->ranges : NULL;
     const struct held *held = held_first(locks, ino);
 
@@ -159,7 +151,8 @@ int file_locks_check_change(struct file_locks *locks,
     LOCK_GUARD(&locks->lock);
     is_fenced = has_lost_locked(locks, ino) &&
                 (holder == NULL || is_writeback ||
-                 !has_live_lock_locked(locks, ino, holder));
+                 !lost_locks_has_live_locked(
+                     locks, leased_locks_find_locked(locks, ino), ino, holder));
     while (is_fenced && !is_writeback &&
            clock_cond_wait(&locks->changed, &locks->lock, until_ms)) {
         is_fenced = has_lost_locked(locks, ino);

@@ -1,6 +1,7 @@
 client_sources += files(
   'borrow.c',
   'inspect_queue.c',
+  'ledger.c',
   'lost_reply.c',
   'meta_call.c',
   'meta_client.c',
@@ -10,6 +11,7 @@ client_sources += files(
   'session_defer.c',
   'session_divert.c',
   'session_evict.c',
+  'session_handover.c',
   'session_heartbeat.c',
   'session_marker.c',
   'session_numbers.c',
@@ -19,4 +21,5 @@ client_sources += files(
   'session_replay.c',
   'session_slots.c',
   'shard_routes.c',
+  'unsaved.c',
 )

@@ -120,8 +120,8 @@ static bool is_idleness(const Gabion__Op *op)
 
 /* Assign sequence numbers to the ops. `*ret_attached` is false if the session
  * is not attached to the shard.
- * Errors: -ETIMEDOUT too many ops are in flight; -EIO the op is bound to
- * another session */
+ * Errors: -ETIMEDOUT too many ops are in flight, or the session is frozen; -EIO
+ * the op is bound to another session */
 static int begin_ops(struct session *session,
                      struct meta_submission *submission,
                      int64_t deadline_ms,
@@ -133,8 +133,9 @@ static int begin_ops(struct session *session,
     int rc = 0;
 
     LOCK_GUARD(&session->lock);
-    while (rc == 0 && shard->number == session->number &&
-           sequence_window_is_full(&shard->window)) {
+    while (rc == 0 &&
+           (session->is_frozen || (shard->number == session->number &&
+                                   sequence_window_is_full(&shard->window)))) {
         if (clock_mono_ms() >= deadline_ms) {
             rc = -ETIMEDOUT;
         } else {

@@ -26,6 +26,7 @@
 #include "client/meta/meta_client.h"
 
 struct session;
+struct unsaved;
 
 struct session_config {
     struct meta_client *meta; /* borrowed for the life of the session, which
@@ -101,6 +102,7 @@ struct session_config {
      * 0: unlimited. Also limits the deferred ops per shard, so that flushing
      * them takes about a second. May be NULL. */
     const uint32_t *ops_max;
+    struct unsaved *unsaved; /* borrowed, for the deferred ops; may be NULL */
 };
 
 /* Register the mount and start the worker.

@@ -157,7 +157,8 @@ struct session {
     _Atomic size_t n_shards;
     atomic_bool has_quotas;   /* see session_has_quotas() */
     atomic_bool knows_quotas; /* shard 0 has replied to a heartbeat */
-    /* For the worker: the shard of each slot, as far as it has followed. */
+    /* The shard of each slot, as far as the worker has followed. It changes
+     * them under `lock`. */
     uint16_t followed[METADATA_SLOTS];
     uint64_t followed_version; /* the slots_version of `followed` */
 
@@ -173,6 +174,7 @@ struct session {
     _Atomic bool is_evicted;
     uint64_t serial;         /* of the last object id allocated */
     _Atomic bool has_trash;  /* see session_has_trash() */
+    bool is_frozen;          /* see session_handover.h */
     bool is_renewing;        /* a thread is opening a new session */
     int renewal_rc;          /* result of the last renewal */
     _Atomic uint64_t n_lost; /* see session_n_lost() */

@@ -205,7 +205,7 @@ static int make_file(struct session_marker *mark)
 {
     mark->file = openat(mark->folder, mark->name,
                         O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    return mark->file >= 0 && flock(mark->file, LOCK_EX) == 0 &&
+    return mark->file >= 0 && flock(mark->file, LOCK_SH) == 0 &&
                    fsync(mark->folder) == 0
                ? 0
                : -errno;
@@ -251,6 +251,21 @@ void session_marker_set(struct session_marker *mark, uint64_t number)
         memcpy(mark->name, name, NAME_SIZE);
         (void)fsync(mark->folder);
     }
+}
+
+int session_marker_share(struct session_marker *mark, uint64_t number)
+{
+    if (mark == NULL) {
+        return 0;
+    }
+    (void)unlinkat(mark->folder, mark->name, 0);
+    (void)close(mark->file);
+    name_of(mark->cluster, number, mark->name);
+    mark->file = openat(mark->folder, mark->name, O_RDWR | O_CLOEXEC);
+    if (mark->file < 0) {
+        return errno == ENOENT ? 0 : -errno;
+    }
+    return flock(mark->file, LOCK_SH | LOCK_NB) == 0 ? 0 : -errno;
 }
 
 void session_marker_free(struct session_marker *mark, bool is_closed)

@@ -35,6 +35,11 @@ MUST_CHECK int session_marker_new(struct meta_client *meta,
 /* Update the marker to a new session number. NULL is allowed. */
 void session_marker_set(struct session_marker *mark, uint64_t number);
 
+/* Remove the marker, and also lock that of another process's session `number`,
+ * if it has one. NULL is allowed. Errors: those of open(2) and flock(2) */
+MUST_CHECK int session_marker_share(struct session_marker *mark,
+                                    uint64_t number);
+
 /* Free the marker at unmount. `is_closed`: the session was closed at the
  * shards. Otherwise the file stays, and the next mount closes the session. NULL
  * is allowed. */

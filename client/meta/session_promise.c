@@ -12,6 +12,7 @@
 #include "common/feature.h"
 
 #include "client/meta/session_impl.h"
+#include "client/meta/unsaved.h"
 
 /* ------------------------------------------------------------------ grants */
 
@@ -170,6 +171,9 @@ void session_op_refused_locked(struct session *session,
                                int rc)
 {
     session->n_lost++;
+    for (size_t i = 0; i < SESSION_OP_INODES_MAX; i++) {
+        unsaved_note_loss(session->config.unsaved, deferred->inos[i]);
+    }
     if (deferred->op->is_late &&
         !session_conflict_loses_data_locked(deferred)) {
         return;

@@ -8,6 +8,7 @@
 #include "common/mix64.h"
 
 #include "client/meta/session_impl.h"
+#include "client/meta/unsaved.h"
 
 /* Maximum number of deferred ops per shard. */
 #define DEFERRED_MAX 16384u
@@ -33,6 +34,8 @@ static void count_concerns_locked(struct session *session,
                                   bool comes)
 {
     for (size_t i = 0; i < SESSION_OP_INODES_MAX; i++) {
+        (comes ? unsaved_begin : unsaved_end)(session->config.unsaved,
+                                              deferred->inos[i]);
         for (unsigned j = 0; j < N_PROBES && deferred->inos[i] != 0; j++) {
             *concern_of(session, deferred->inos[i], j) +=
                 comes ? 1 : UINT32_MAX;

@@ -108,6 +108,7 @@ void session_follow_slots(struct session *session)
             return; /* until the next call */
         }
     }
+    LOCK_GUARD(&session->lock);
     memcpy(session->followed, shards, sizeof shards);
     session->followed_version = version;
 }

@@ -69,6 +69,14 @@ MUST_CHECK int snapshot_node_grant(struct client *client,
 /* Count a cache miss in a directory. Some misses fetch its next page. */
 MUST_CHECK int snapshot_node_missed(struct client *client, uint64_t id);
 
+/* Pass the ids and inode numbers to another process. Errors: -ENOMEM, -EPROTO
+ */
+void snapshot_node_save_all(struct client *client,
+                            struct arena *arena,
+                            Gabion__SavedMount *mount);
+MUST_CHECK int snapshot_node_load_all(struct client *client,
+                                      const Gabion__SavedSnapshots *saved);
+
 /* The inode number that programs see; 0 when out of memory. */
 ino_t snapshot_st_ino(struct client *client, uint64_t snapshot, uint64_t ino);
 

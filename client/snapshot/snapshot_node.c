@@ -3,6 +3,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/meta/attr_copy.h"
+
 #include "client/snapshot/snapshot_impl.h"
 
 /* The entries may use this fraction of cache_size, in addition to it. */
@@ -27,6 +29,7 @@ struct referenced {
 /* A short number for a range in a snapshot. */
 struct tag {
     struct hash_link link; /* by the number */
+    uint64_t number;
     uint64_t snapshot;
     uint64_t range;
 };
@@ -118,7 +121,9 @@ ino_t snapshot_st_ino(struct client *client, uint64_t snapshot, uint64_t ino)
                          struct tag, link);
     } while (tag != NULL && (tag->snapshot != snapshot || tag->range != range));
     if (tag == NULL && (tag = malloc(sizeof *tag)) != NULL) {
-        *tag = (struct tag){ .snapshot = snapshot, .range = range };
+        *tag = (struct tag){ .number = number,
+                             .snapshot = snapshot,
+                             .range = range };
         hash_table_insert(&all->tags, &tag->link, hash_u64(number));
     }
     return tag != NULL ? ino_reserved_st_ino(number << RANGE_BITS |
@@ -220,17 +225,38 @@ int snapshot_node_get(struct client *client,
     return found != NULL ? 0 : -ESTALE;
 }
 
+static uint64_t hash_of(const struct snapshot_node *node)
+{
+    const uint64_t key[] = { node->inode.snapshot, node->inode.attr.ino };
+
+    return hash_buffer(node->top, key, sizeof key);
+}
+
+static int add_locked(struct fs_snapshots *all,
+                      uint64_t id,
+                      uint64_t n_refs,
+                      const struct snapshot_node *node)
+{
+    struct referenced *added = malloc(sizeof *added);
+
+    if (added == NULL) {
+        return -ENOMEM;
+    }
+    *added = (struct referenced){ .id = id, .n_refs = n_refs, .node = *node };
+    hash_table_insert(&all->by_id, &added->by_id, hash_u64(id));
+    hash_table_insert(&all->by_inode, &added->by_inode, hash_of(node));
+    return 0;
+}
+
 /* Returns the id, or 0 when out of memory. An inode with its permissions and
  * without them has two ids, because the kernel shares a node among all users.
  */
 static uint64_t reference_locked(struct fs_snapshots *all,
                                  const struct snapshot_node *node)
 {
-    const uint64_t key[] = { node->inode.snapshot, node->inode.attr.ino };
-    uint64_t hash = hash_buffer(node->top, key, sizeof key);
     struct referenced *found;
 
-    HASH_TABLE_FOR_EACH_MATCH (link, &all->by_inode, hash) {
+    HASH_TABLE_FOR_EACH_MATCH (link, &all->by_inode, hash_of(node)) {
         found = HASH_ENTRY(link, struct referenced, by_inode);
         if (found->node.inode.snapshot == node->inode.snapshot &&
             found->node.inode.attr.ino == node->inode.attr.ino &&
@@ -241,15 +267,7 @@ static uint64_t reference_locked(struct fs_snapshots *all,
             return found->id;
         }
     }
-    found = malloc(sizeof *found);
-    if (found == NULL) {
-        return 0;
-    }
-    *found =
-        (struct referenced){ .id = ++all->last_id, .n_refs = 1, .node = *node };
-    hash_table_insert(&all->by_id, &found->by_id, hash_u64(found->id));
-    hash_table_insert(&all->by_inode, &found->by_inode, hash);
-    return found->id;
+    return add_locked(all, ++all->last_id, 1, node) == 0 ? all->last_id : 0;
 }
 
 static int fill_attr(struct client *client,
@@ -343,4 +361,85 @@ int snapshot_node_missed(struct client *client, uint64_t id)
     (void)pthread_mutex_unlock(&all->lock);
     gabion__read_dir_reply__free_unpacked(page, NULL);
     return 0;
+}
+
+/* ---------------------------------------------------------------- handover */
+
+void snapshot_node_save_all(struct client *client,
+                            struct arena *arena,
+                            Gabion__SavedMount *mount)
+{
+    struct fs_snapshots *all = client->snapshots;
+    Gabion__SavedSnapshots *saved = SAVED_NEW(arena, saved_snapshots);
+
+    LOCK_GUARD(&all->lock);
+    saved->last_id = all->last_id;
+    saved->root = client->snapshot_root;
+    HASH_TABLE_FOR_EACH (link, &all->by_id) {
+        const struct referenced *found =
+            HASH_ENTRY(link, struct referenced, by_id);
+        Gabion__SavedSnapshotNode *node =
+            SAVED_ADD(arena, saved, node, saved_snapshot_node);
+
+        node->id = found->id;
+        node->n_refs = found->n_refs;
+        node->snapshot = found->node.inode.snapshot;
+        node->attr = SAVED_NEW(arena, attr);
+        *node->attr = attr_copy(&found->node.inode.attr);
+        node->attr->base.descriptor = &gabion__attr__descriptor;
+        node->top = found->node.top;
+        node->found_in = found->node.found_in;
+    }
+    HASH_TABLE_FOR_EACH (link, &all->tags) {
+        const struct tag *found = HASH_ENTRY(link, struct tag, link);
+        Gabion__SavedSnapshotTag *tag =
+            SAVED_ADD(arena, saved, tag, saved_snapshot_tag);
+
+        tag->number = found->number;
+        tag->snapshot = found->snapshot;
+        tag->range = found->range;
+    }
+    mount->snapshots = saved;
+}
+
+static int load_node_locked(struct fs_snapshots *all,
+                            const Gabion__SavedSnapshotNode *saved)
+{
+    struct snapshot_node node = { .inode.snapshot = saved->snapshot,
+                                  .top = saved->top,
+                                  .found_in = saved->found_in };
+
+    if (saved->attr == NULL) {
+        return -EPROTO;
+    }
+    node.inode.attr = attr_copy(saved->attr);
+    return add_locked(all, saved->id, saved->n_refs, &node);
+}
+
+int snapshot_node_load_all(struct client *client,
+                           const Gabion__SavedSnapshots *saved)
+{
+    struct fs_snapshots *all = client->snapshots;
+    uint64_t own_root = client->snapshot_root;
+    int rc = 0;
+
+    client->snapshot_root = saved->root;
+    fs_snapshot_forget(client, own_root, 1);
+    LOCK_GUARD(&all->lock);
+    all->last_id = saved->last_id;
+    for (size_t i = 0; rc == 0 && i < saved->n_node; i++) {
+        rc = load_node_locked(all, saved->node[i]);
+    }
+    for (size_t i = 0; rc == 0 && i < saved->n_tag; i++) {
+        struct tag *tag = malloc(sizeof *tag);
+
+        if (tag == NULL) {
+            return -ENOMEM;
+        }
+        *tag = (struct tag){ .number = saved->tag[i]->number,
+                             .snapshot = saved->tag[i]->snapshot,
+                             .range = saved->tag[i]->range };
+        hash_table_insert(&all->tags, &tag->link, hash_u64(tag->number));
+    }
+    return rc;
 }

@@ -10,6 +10,7 @@
 
 struct alias {
     struct hash_link link;
+    uint64_t node;
     uint64_t ino;
     uint64_t n_opens;
 };
@@ -39,6 +40,7 @@ int alias_add(uint64_t ino, uint64_t *ret_node)
     do {
         *ret_node = (hash_u64(ino) + n_added++) | ALIAS_BIT;
     } while (find_locked(*ret_node) != NULL);
+    alias->node = *ret_node;
     hash_table_insert(&aliases, &alias->link, hash_u64(*ret_node));
     return 0;
 }
@@ -71,4 +73,32 @@ bool alias_note_open(uint64_t node)
     struct alias *alias = find_locked(node);
 
     return alias != NULL && alias->n_opens++ == 0;
+}
+
+void alias_save(struct arena *arena, Gabion__SavedMount *mount)
+{
+    LOCK_GUARD(&lock);
+    HASH_TABLE_FOR_EACH (link, &aliases) {
+        const struct alias *alias = HASH_ENTRY(link, struct alias, link);
+        Gabion__SavedAlias *saved = SAVED_ADD(arena, mount, alias, saved_alias);
+
+        saved->node = alias->node;
+        saved->ino = alias->ino;
+        saved->n_opens = alias->n_opens;
+    }
+}
+
+int alias_load(const Gabion__SavedAlias *saved)
+{
+    struct alias *alias = malloc(sizeof *alias);
+
+    if (alias == NULL) {
+        return -ENOMEM;
+    }
+    *alias = (struct alias){ .node = saved->node,
+                             .ino = saved->ino,
+                             .n_opens = saved->n_opens };
+    LOCK_GUARD(&lock);
+    hash_table_insert(&aliases, &alias->link, hash_u64(alias->node));
+    return 0;
 }

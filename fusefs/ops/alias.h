@@ -8,6 +8,8 @@
 
 #include "common/err.h"
 
+#include "client/meta/saved.h"
+
 /* Inode numbers have 63 bits. */
 #define ALIAS_BIT (UINT64_C(1) << 63)
 
@@ -27,3 +29,7 @@ uint64_t alias_remove(uint64_t node);
 
 /* Count an attempt to open the alias. Returns whether it is the first. */
 bool alias_note_open(uint64_t node);
+
+/* Pass the aliases to another process. Errors: -ENOMEM */
+void alias_save(struct arena *arena, Gabion__SavedMount *mount);
+MUST_CHECK int alias_load(const Gabion__SavedAlias *saved);

@@ -2,11 +2,13 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/fuse.h>
 #include <sched.h>
 #include <stdatomic.h>
 #include <stddef.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
@@ -14,6 +16,7 @@
 #include "common/clock.h"
 #include "common/metrics.h"
 #include "fusefs/ops/inflight.h"
+#include "fusefs/ops/intake.h"
 
 /* FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6, as a bit of `flags2`. */
 #define MAPS_DIRECT (1u << 4)
@@ -40,6 +43,10 @@ static _Thread_local struct {
     uint32_t opcode;
     int64_t begin_ns; /* clock_mono_ns() */
 } serving;
+
+_Static_assert(INFLIGHT_LOCK_WAIT_SIZE ==
+                   sizeof(struct fuse_in_header) + sizeof(struct fuse_lk_in),
+               "a SETLKW fits");
 
 /* By opcode. */
 static const char *const names[] = {
@@ -110,8 +117,7 @@ static void count_load(struct channel *channel,
     client_load_add(&channel->load, n_read, written.size);
 }
 
-/* Count the request to which this message replies, unless it is a notification.
- */
+/* Count the request to which this message replies. */
 static void end_request(struct channel *channel,
                         const struct iovec *iov,
                         int n_iov)
@@ -119,8 +125,7 @@ static void end_request(struct channel *channel,
     const struct fuse_out_header *header = iov->iov_base;
     const char *name = NULL;
 
-    if (iov->iov_len < sizeof *header || header->unique == 0 ||
-        header->unique != serving.unique) {
+    if (header->unique != serving.unique) {
         return;
     }
     serving.unique = 0;
@@ -153,12 +158,25 @@ static void parse_init(struct channel *channel,
         argument(buf, size, offsetof(struct fuse_init_in, flags2));
 
     channel->init_unique = unique;
+    channel->init_size = MIN(size, sizeof channel->init);
+    memcpy(channel->init, buf, channel->init_size);
     channel->kills_priv =
         init != NULL && (init->flags & FUSE_HANDLE_KILLPRIV_V2) != 0;
     init = argument(buf, size, sizeof *init);
     channel->maps_direct = init != NULL && (init->flags2 & MAPS_DIRECT) != 0;
     channel->has_syncfs = channel->wants_syncfs && init != NULL &&
                           (init->flags2 & CHANNEL_HAS_SYNCFS) != 0;
+}
+
+void channel_repeat_init(struct channel *channel,
+                         const void *request,
+                         size_t size)
+{
+    const struct fuse_in_header *header = request;
+
+    assert(size >= sizeof *header);
+    channel->is_inherited = true;
+    parse_init(channel, request, size, header->unique);
 }
 
 static bool wants_kill(uint32_t opcode, const void *buf, size_t size)
@@ -249,13 +267,40 @@ static void note_interrupt(const struct channel *channel,
     }
 }
 
+/* All other changes need a file that is open for writing. */
+static bool begins_change(const struct fuse_in_header *header, size_t size)
+{
+    const struct fuse_open_in *open = argument(header, size, sizeof *open);
+
+    switch (header->opcode) {
+    case FUSE_OPEN:
+        return open != NULL &&
+               (open->flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY;
+    case FUSE_SETATTR:
+    case FUSE_SYMLINK:
+    case FUSE_MKNOD:
+    case FUSE_MKDIR:
+    case FUSE_UNLINK:
+    case FUSE_RMDIR:
+    case FUSE_RENAME:
+    case FUSE_RENAME2:
+    case FUSE_LINK:
+    case FUSE_SETXATTR:
+    case FUSE_REMOVEXATTR:
+    case FUSE_CREATE:
+        return true;
+    default:
+        return false;
+    }
+}
+
 /* Enter the request in the table. Returns whether libfuse is to serve it. */
 static bool track(const struct channel *channel,
                   int fd,
                   const struct fuse_in_header *header,
                   size_t size)
 {
-    const struct inflight_request request = {
+    struct inflight_request request = {
         .unique = header->unique,
         .opcode = header->opcode,
         .tid = header->pid,
@@ -274,9 +319,19 @@ static bool track(const struct channel *channel,
         }
         return true; /* they get no reply */
     }
-    rc = inflight_add(channel->inflight, &request);
+    if (header->opcode == FUSE_SETLKW) {
+        memcpy(request.lock_wait, header, MIN(size, sizeof request.lock_wait));
+    }
+    request.record = intake_keep(channel->intake);
+    rc = channel->refuses_changes && begins_change(header, size) ? -EROFS : 0;
+    for (size_t i = 0; rc == 0 && channel->admit != NULL && i < 2; i++) {
+        rc = channel->admit(channel->admit_context, header->opcode,
+                            request.nodes[i]);
+    }
+    rc = rc != 0 ? rc : inflight_add(channel->inflight, &request);
     if (rc != 0) {
         channel_reply(fd, header->unique, rc);
+        intake_end(channel->intake, request.record);
     }
     return rc == 0;
 }
@@ -297,7 +352,7 @@ ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
     ssize_t n;
 
     do {
-        n = read(fd, buf, size);
+        n = intake_read(channel->intake, fd, buf, size);
     } while (n >= (ssize_t)sizeof *header &&
              !track(channel, fd, header, (size_t)n));
     if (n < (ssize_t)sizeof *header) {
@@ -340,30 +395,60 @@ static void add_capabilities(const struct channel *channel,
     }
 }
 
+static ssize_t reply_to_init(struct channel *channel, int fd, struct iovec *iov)
+{
+    struct fuse_init_out *init = iov[1].iov_base;
+    ssize_t n;
+
+    channel->init_unique = 0;
+    channel->max_write = init->max_write;
+    if (channel->is_inherited) {
+        return 0;
+    }
+    add_capabilities(channel, init);
+    n = writev(fd, iov, 2);
+    if (n >= 0 && channel->ready != NULL) {
+        channel->ready(channel->context);
+    }
+    return n;
+}
+
 ssize_t channel_writev(struct channel *channel,
                        int fd,
                        struct iovec *iov,
                        int n_iov)
 {
     const struct fuse_out_header *header = iov[0].iov_base;
-    bool is_init = is_init_reply(channel, iov, n_iov);
-    ssize_t n;
+    struct inflight_request request;
+    ssize_t n = 0;
+    int error;
 
-    if (iov[0].iov_len >= sizeof *header && header->unique != 0) {
-        inflight_remove(channel->inflight, header->unique);
+    if (iov[0].iov_len < sizeof *header || header->unique == 0) {
+        return writev(fd, iov, n_iov); /* a notification */
     }
-    if (is_init) {
-        add_capabilities(channel, iov[1].iov_base);
+    channel->n_replying++;
+    request = inflight_remove(channel->inflight, header->unique);
+    if (!request.is_recalled || header->error != -EINTR ||
+        intake_park(channel->intake, request.lock_wait,
+                    sizeof request.lock_wait) != 0) {
+        end_request(channel, iov, n_iov);
+        n = is_init_reply(channel, iov, n_iov) ? reply_to_init(channel, fd, iov)
+                                               : writev(fd, iov, n_iov);
     }
-    end_request(channel, iov, n_iov);
-    n = writev(fd, iov, n_iov);
-    if (is_init) {
-        channel->init_unique = 0;
-        if (n >= 0 && channel->ready != NULL) {
-            channel->ready(channel->context);
-        }
-    }
+    error = errno;
+    intake_end(channel->intake, request.record);
+    channel->n_replying--;
+    errno = error;
     return n;
+}
+
+/* The checks follow a request's way, so that none slips between them. */
+bool channel_pause(struct channel *channel)
+{
+    bool is_quiet = intake_pause(channel->intake);
+
+    return inflight_recall_waits(channel->inflight) == 1 && is_quiet &&
+           channel->n_replying == 0;
 }
 
 bool channel_must_kill_suidgid(void)

@@ -21,10 +21,16 @@
 #define CHANNEL_HAS_SYNCFS (1u << 12)
 
 struct inflight;
+struct intake;
 struct metric_table;
 
 struct channel {
     uint64_t init_unique; /* of the INIT request; 0 before it */
+    uint64_t init[32];    /* a copy of that request */
+    size_t init_size;
+    uint32_t max_write;   /* of its reply */
+    bool is_inherited;    /* an earlier process has replied to INIT */
+    bool refuses_changes; /* for `ro`, if the kernel does not know of it */
     bool kills_priv;      /* FUSE_HANDLE_KILLPRIV_V2 was negotiated */
     bool maps_direct;     /* FUSE_DIRECT_IO_ALLOW_MMAP was negotiated */
     bool wants_syncfs;    /* accept FUSE_HAS_SYNCFS; set before INIT */
@@ -36,7 +42,13 @@ struct channel {
     struct metric_table *requests; /* borrowed: counts requests by operation,
                                       from reading to reply; may be NULL */
     struct inflight
-        *inflight; /* borrowed: requests without a reply; may be NULL */
+        *inflight;         /* borrowed: requests without a reply; may be NULL */
+    struct intake *intake; /* borrowed; may be NULL */
+    _Atomic unsigned n_replying; /* threads in channel_writev() */
+    /* Called with each node of a request. An error becomes its reply. May be
+     * NULL. */
+    int (*admit)(void *context, uint32_t opcode, uint64_t node);
+    void *admit_context;     /* borrowed */
     struct client_load load; /* the requests that have been replied to */
 };
 
@@ -46,6 +58,16 @@ ssize_t channel_writev(struct channel *channel,
                        int fd,
                        struct iovec *iov,
                        int n_iov);
+
+/* Take the INIT request that an earlier process has served. The caller passes
+ * `channel->init` to libfuse, whose reply is dropped. */
+void channel_repeat_init(struct channel *channel,
+                         const void *request,
+                         size_t size);
+
+/* intake_pause(), which also parks the waits for locks. Returns whether only
+ * the calling thread's request is still in progress. */
+bool channel_pause(struct channel *channel);
 
 /* Reply to a request with 0 or a negative errno, bypassing libfuse. */
 void channel_reply(int fd, uint64_t unique, int rc);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
 /* How often the watchdog checks callers, while there are requests. */
@@ -155,19 +156,21 @@ void inflight_enter(struct inflight *table, const void *handle)
     }
 }
 
-void inflight_remove(struct inflight *table, uint64_t unique)
+struct inflight_request inflight_remove(struct inflight *table, uint64_t unique)
 {
+    struct inflight_request request = { .unique = 0 };
     struct entry **link;
     struct entry *entry;
 
     if (table == NULL) {
-        return;
+        return request;
     }
     (void)pthread_mutex_lock(&table->lock);
     link = find_locked(table, unique);
     entry = *link;
     if (entry != NULL) {
         *link = entry->older;
+        request = entry->request;
         table->n_entries--;
     }
     if (entry != NULL && entry->is_signaled) {
@@ -182,9 +185,33 @@ void inflight_remove(struct inflight *table, uint64_t unique)
         added = NULL;
     }
     free(entry);
+    return request;
 }
 
 /* ------------------------------------------------------------------ signals */
+
+static void signal_locked(struct inflight *table, struct entry *entry)
+{
+    if (!entry->is_signaled) {
+        entry->is_signaled = true;
+        (void)__atomic_add_fetch(&table->n_signaled, 1, __ATOMIC_SEQ_CST);
+    }
+}
+
+size_t inflight_recall_waits(struct inflight *table)
+{
+    if (table == NULL) {
+        return 0;
+    }
+    LOCK_GUARD(&table->lock);
+    for (struct entry *e = table->newest; e != NULL; e = e->older) {
+        if (e->request.opcode == FUSE_SETLKW && !e->is_signaled) {
+            e->request.is_recalled = true;
+            signal_locked(table, e);
+        }
+    }
+    return table->n_entries;
+}
 
 bool inflight_interrupt(struct inflight *table, uint64_t unique)
 {
@@ -195,9 +222,9 @@ bool inflight_interrupt(struct inflight *table, uint64_t unique)
     }
     (void)pthread_mutex_lock(&table->lock);
     entry = *find_locked(table, unique);
-    if (entry != NULL && !entry->is_signaled) {
-        entry->is_signaled = true;
-        (void)__atomic_add_fetch(&table->n_signaled, 1, __ATOMIC_SEQ_CST);
+    if (entry != NULL) {
+        entry->request.is_recalled = false;
+        signal_locked(table, entry);
     }
     (void)pthread_mutex_unlock(&table->lock);
     return entry != NULL;
@@ -253,7 +280,8 @@ static bool is_suspect(const struct entry *entry)
 {
     uint32_t opcode = entry->request.opcode;
 
-    return !entry->is_abandoned && !is_release(opcode) &&
+    return !entry->is_abandoned && !entry->request.is_recalled &&
+           !is_release(opcode) &&
            (entry->is_signaled || opcode == FUSE_FLUSH || opcode == FUSE_READ ||
             opcode == FUSE_WRITE);
 }

@@ -18,6 +18,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "common/err.h"
@@ -40,12 +41,17 @@ struct inflight_config {
     void *context; /* borrowed, for reply */
 };
 
+#define INFLIGHT_LOCK_WAIT_SIZE 88u
+
 /* What the table needs of a request's header and arguments. */
 struct inflight_request {
     uint64_t unique;
     uint32_t opcode;
     uint32_t tid;      /* of the caller; 0: unknown, or the kernel itself */
     uint64_t nodes[2]; /* node ids that it concerns; 0: none */
+    void *record;      /* see intake_keep() */
+    uint8_t lock_wait[INFLIGHT_LOCK_WAIT_SIZE]; /* the whole of a SETLKW */
+    bool is_recalled; /* see inflight_recall_waits() */
 };
 
 /* Start the watchdog. Errors: -ENOMEM; -EAGAIN no thread */
@@ -62,8 +68,13 @@ MUST_CHECK int inflight_add(struct inflight *table,
  * nothing if the thread has no such request, or has entered it already. */
 void inflight_enter(struct inflight *table, const void *handle);
 
-/* The worker is about to reply to the request. */
-void inflight_remove(struct inflight *table, uint64_t unique);
+/* The worker is about to reply to the request. Returns it, or zeros. */
+struct inflight_request inflight_remove(struct inflight *table,
+                                        uint64_t unique);
+
+/* End the waits for locks as a signal does. They are *recalled* unless a real
+ * one comes too. Returns the number of all requests. */
+size_t inflight_recall_waits(struct inflight *table);
 
 /* The kernel has sent INTERRUPT. Returns whether the request is known. */
 bool inflight_interrupt(struct inflight *table, uint64_t unique);

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/clock.h"
 #include "fusefs/ops/inflight.h"
 
 /* How many of a caller's supplementary groups are considered. */
@@ -23,6 +24,7 @@ static _Thread_local struct {
     struct inflight *inflight; /* borrowed; NULL: no request */
     const void *req;           /* only compared: it may have been freed */
     bool is_lock_wait;
+    int64_t deadline_ms; /* see ops_set_deadline() */
     uint64_t aliased[2]; /* the inodes of its aliases, or 0 */
 } current;
 
@@ -59,8 +61,16 @@ fuse_req_t ops_end(fuse_req_t req)
     return req;
 }
 
+void ops_set_deadline(int64_t deadline_ms)
+{
+    current.deadline_ms = deadline_ms;
+}
+
 bool ops_is_interrupted(void)
 {
+    if (current.deadline_ms != 0 && clock_mono_ms() >= current.deadline_ms) {
+        return true;
+    }
     return current.is_lock_wait
                ? inflight_is_signaled(current.inflight, current.req)
                : inflight_is_cancelled(current.inflight, current.req);
@@ -139,6 +149,26 @@ void ops_reply_error(fuse_req_t req, int rc)
         break;
     }
     (void)fuse_reply_err(ops_end(req), -rc);
+}
+
+bool ops_reply_open(fuse_req_t req,
+                    struct fs_handle handle,
+                    const struct fuse_entry_param *entry,
+                    struct fuse_file_info *fi)
+{
+    struct client *client = ops_context(req)->client;
+    int rc = handles_add(client, handle, &fi->fh);
+
+    if (rc != 0) {
+        ops_reply_error(req, rc);
+        return false;
+    }
+    rc = entry != NULL ? fuse_reply_create(ops_end(req), entry, fi)
+                       : fuse_reply_open(ops_end(req), fi);
+    if (rc != 0) {
+        (void)handles_remove(client, fi->fh);
+    }
+    return rc == 0;
 }
 
 /* ------------------------------------------------------------- conversions */

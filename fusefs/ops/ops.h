@@ -13,6 +13,7 @@
 
 #include "fusefs/ops/alias.h"
 #include "fusefs/ops/channel.h"
+#include "fusefs/ops/handles.h"
 
 #include "client/fs_cache.h"
 #include "client/fs_snapshot.h"
@@ -22,8 +23,18 @@ struct ops_context {
     struct client *client;        /* borrowed */
     struct fuse_session *session; /* borrowed: for notifications */
     struct channel channel;
-    _Atomic uint64_t n_losses_reported; /* of fs_n_losses(), by syncfs(2) */
+    _Atomic uint64_t n_losses_reported; /* of ops_n_losses(), by syncfs(2) */
+    bool has_inherited_loss; /* that no syncfs(2) of an earlier process has
+                                reported */
+    /* Serve and reply to the request of upgrade_request.h, with
+     * channel.context. */
+    void (*upgrade)(void *context, fuse_req_t req);
 };
+
+static inline uint64_t ops_n_losses(const struct ops_context *ops)
+{
+    return fs_n_losses(ops->client) + ops->has_inherited_loss;
+}
 
 /* All operations. */
 extern const struct fuse_lowlevel_ops ops_table;
@@ -36,6 +47,19 @@ MUST_CHECK int ops_attach_cache(struct ops_context *context);
 /* Whether this thread should stop waiting on behalf of its request: the caller
  * has been killed, or it waits for a lock and has received any signal. */
 bool ops_is_interrupted(void);
+
+/* Let that also be true from this time of clock_mono_ms() on; 0: never. */
+void ops_set_deadline(int64_t deadline_ms);
+
+/* fs_save() after channel_pause(), and fs_load(), each with the front end's own
+ * state. */
+MUST_CHECK int ops_save(struct ops_context *ops,
+                        struct arena *arena,
+                        Gabion__SavedMount *saved);
+MUST_CHECK int ops_load(struct ops_context *ops,
+                        const Gabion__SavedMount *saved,
+                        struct arena *arena,
+                        struct errmsg *msg);
 
 /* ------------------------------------------------- for the operations only */
 
@@ -59,8 +83,15 @@ struct ops_context *ops_context(fuse_req_t req);
 
 static inline struct fs_file *ops_handle(const struct fuse_file_info *fi)
 {
-    return (struct fs_file *)(uintptr_t)fi->fh;
+    return handles_get(fi->fh);
 }
+
+/* Give the handle to the kernel, with the `entry` of a CREATE or NULL. Returns
+ * false if the caller must close it instead. */
+bool ops_reply_open(fuse_req_t req,
+                    struct fs_handle handle,
+                    const struct fuse_entry_param *entry,
+                    struct fuse_file_info *fi);
 
 /* Convert between FUSE node ids and inode numbers. The root of the mount is
  * always node 1. A request may change an inode through an alias, so ops_end()
@@ -83,7 +114,7 @@ bool ops_is_snapshot(fuse_req_t req, fuse_ino_t node);
 /* If it is, reply with `rc` and return true. */
 bool ops_end_in_snapshot(fuse_req_t req, fuse_ino_t node, int rc);
 
-/* OPEN and OPENDIR of such a node, after ops_begin(), and their handle. */
+/* OPEN and OPENDIR of such a node, after ops_begin(). */
 void ops_snapshot_open(fuse_req_t req,
                        const struct fs_caller *caller,
                        uint64_t id,
@@ -91,11 +122,6 @@ void ops_snapshot_open(fuse_req_t req,
 void ops_snapshot_opendir(fuse_req_t req,
                           uint64_t id,
                           struct fuse_file_info *fi);
-
-static inline void *ops_snapshot_handle(const struct fuse_file_info *fi)
-{
-    return (void *)(uintptr_t)fi->fh;
-}
 
 /* Drop references to a live inode or to one of a snapshot. */
 void ops_forget_ino(struct client *client, uint64_t ino, uint64_t n);

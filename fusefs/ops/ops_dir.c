@@ -4,11 +4,6 @@
 
 #include "fusefs/ops/ops.h"
 
-static struct fs_dir *dir_of(const struct fuse_file_info *fi)
-{
-    return (struct fs_dir *)(uintptr_t)fi->fh;
-}
-
 void ops_opendir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
     struct client *client = ops_begin(req);
@@ -27,23 +22,27 @@ void ops_opendir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     }
     mode = alias_is(node) ? (struct fs_cache_mode){ .bypass = true }
                           : fs_cache_opendir(dir);
-    fi->fh = (uint64_t)(uintptr_t)dir;
     fi->cache_readdir = !mode.bypass;
     fi->keep_cache = mode.is_valid;
-    if (fuse_reply_open(ops_end(req), fi) != 0) {
+    if (!ops_reply_open(req,
+                        (struct fs_handle){ .ino = ops_ino(client, node),
+                                            .is_directory = true,
+                                            .object = dir },
+                        NULL, fi)) {
         fs_closedir(dir);
     }
 }
 
 void ops_releasedir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
-    (void)ops_begin(req);
-    if (ops_end_in_snapshot(req, node, 0)) {
-        fs_snapshot_closedir(ops_snapshot_handle(fi));
-        return;
+    void *dir = handles_remove(ops_begin(req), fi->fh);
+
+    if (!ops_end_in_snapshot(req, node, 0)) {
+        ops_reply_error(req, 0);
+        fs_closedir(dir);
+    } else if (dir != NULL) {
+        fs_snapshot_closedir(dir);
     }
-    ops_reply_error(req, 0);
-    fs_closedir(dir_of(fi));
 }
 
 void ops_fsyncdir(fuse_req_t req,
@@ -53,8 +52,8 @@ void ops_fsyncdir(fuse_req_t req,
 {
     (void)datasync;
     (void)ops_begin(req);
-    ops_reply_error(req,
-                    ops_is_snapshot(req, node) ? 0 : fs_fsyncdir(dir_of(fi)));
+    ops_reply_error(
+        req, ops_is_snapshot(req, node) ? 0 : fs_fsyncdir(handles_get(fi->fh)));
 }
 
 /* The reply to READDIR or READDIRPLUS, while it is being filled. */
@@ -112,15 +111,15 @@ static void list(fuse_req_t req,
         .size = size,
         .referenced = malloc(size), /* an entry is larger than its number */
     };
-    int rc = -ENOMEM;
+    void *dir = handles_get(fi->fh);
+    int rc = dir != NULL ? -ENOMEM : -ESTALE;
 
-    if (listing.data != NULL && listing.referenced != NULL) {
-        rc =
-            ops_is_snapshot(req, node)
-                ? fs_snapshot_readdir(ops_snapshot_handle(fi), (uint64_t)offset,
-                                      plus, add_entry, &listing)
-                : fs_readdir(dir_of(fi), (uint64_t)offset,
-                             plus && !alias_is(node), add_entry, &listing);
+    if (dir != NULL && listing.data != NULL && listing.referenced != NULL) {
+        rc = ops_is_snapshot(req, node)
+                 ? fs_snapshot_readdir(dir, (uint64_t)offset, plus, add_entry,
+                                       &listing)
+                 : fs_readdir(dir, (uint64_t)offset, plus && !alias_is(node),
+                              add_entry, &listing);
     }
     if (rc != 0) {
         ops_reply_error(req, rc);

@@ -24,7 +24,6 @@ static void fill_file_info(fuse_req_t req,
     struct fs_cache_mode mode =
         fs_cache_open(file, ops_context(req)->channel.maps_direct);
 
-    fi->fh = (uint64_t)(uintptr_t)file;
     fi->keep_cache = mode.is_valid;
     fi->direct_io = mode.bypass;
 }
@@ -56,7 +55,8 @@ void ops_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
         fs_cache_bypass(file);
         fi->direct_io = true;
     }
-    if (fuse_reply_open(ops_end(req), fi) != 0) {
+    if (!ops_reply_open(req, (struct fs_handle){ .ino = ino, .object = file },
+                        NULL, fi)) {
         fs_cache_cancel_open(file);
     }
 }
@@ -81,7 +81,10 @@ void ops_create(fuse_req_t req,
     }
     fill_file_info(req, created.file, fi);
     entry = ops_entry(caller.client, &created.entry);
-    if (fuse_reply_create(ops_end(req), &entry, fi) != 0) {
+    if (!ops_reply_open(req,
+                        (struct fs_handle){ .ino = created.entry.ino,
+                                            .object = created.file },
+                        &entry, fi)) {
         fs_forget(caller.client, created.entry.ino, 1);
         fs_cache_cancel_open(created.file);
     }
@@ -121,7 +124,7 @@ void ops_read(fuse_req_t req,
     (void)ops_begin(req);
     if (data != NULL) {
         rc = ops_is_snapshot(req, node)
-                 ? file_read_view(ops_snapshot_handle(fi), io.offset, size,
+                 ? file_read_view(handles_get(fi->fh), io.offset, size,
                                   (uint8_t *)data, &view)
                  : fs_cache_read(ops_handle(fi), &io, data, &view);
     }
@@ -243,8 +246,7 @@ void ops_lseek(fuse_req_t req,
 
     (void)ops_begin(req);
     rc = ops_is_snapshot(req, node)
-             ? file_seek(ops_snapshot_handle(fi), (uint64_t)offset, whence,
-                         &found)
+             ? file_seek(handles_get(fi->fh), (uint64_t)offset, whence, &found)
              : fs_seek(ops_handle(fi), (uint64_t)offset, whence, &found);
     if (rc != 0) {
         ops_reply_error(req, rc);
@@ -314,12 +316,13 @@ static void reply_released(void *req, int rc)
 void ops_release(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
     struct client *client = ops_begin(req);
+    void *file = handles_remove(client, fi->fh);
 
     if (ops_is_snapshot(req, node)) {
         fs_snapshot_release(client, ops_ino(client, node));
-        file_put(ops_snapshot_handle(fi));
+        file_put(file);
         ops_reply_error(req, 0);
         return;
     }
-    (void)fs_close(ops_handle(fi), reply_released, req);
+    (void)fs_close(file, reply_released, req);
 }

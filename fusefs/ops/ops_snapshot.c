@@ -49,10 +49,10 @@ void ops_snapshot_open(fuse_req_t req,
         ops_reply_error(req, rc);
         return;
     }
-    fi->fh = (uint64_t)(uintptr_t)file;
     fi->keep_cache = true;
     fi->noflush = true;
-    if (fuse_reply_open(ops_end(req), fi) != 0) {
+    if (!ops_reply_open(req, (struct fs_handle){ .ino = id, .object = file },
+                        NULL, fi)) {
         fs_snapshot_release(caller->client, id);
         file_put(file);
     }
@@ -71,10 +71,12 @@ void ops_snapshot_opendir(fuse_req_t req,
         ops_reply_error(req, rc);
         return;
     }
-    fi->fh = (uint64_t)(uintptr_t)dir;
     fi->cache_readdir = is_constant;
     fi->keep_cache = is_constant;
-    if (fuse_reply_open(ops_end(req), fi) != 0) {
+    if (!ops_reply_open(req,
+                        (struct fs_handle){
+                            .ino = id, .is_directory = true, .object = dir },
+                        NULL, fi)) {
         fs_snapshot_closedir(dir);
     }
 }

@@ -1,4 +1,4 @@
-/* Requests for extended attributes, including the flush before an unmount. */
+/* Requests for extended attributes, including those to flush and to upgrade. */
 #include <errno.h>
 #include <linux/limits.h>
 #include <string.h>
@@ -6,6 +6,7 @@
 
 #include "fusefs/ops/flush_request.h"
 #include "fusefs/ops/ops.h"
+#include "fusefs/ops/upgrade_request.h"
 
 void ops_setxattr(fuse_req_t req,
                   fuse_ino_t node,
@@ -67,6 +68,20 @@ static void flush_for_unmount(fuse_req_t req,
     reply_value(req, 0, text.text, strlen(text.text), size);
 }
 
+/* A query of the value's size has no effect. */
+static void upgrade(fuse_req_t req, uid_t uid, size_t size)
+{
+    const struct ops_context *ops = ops_context(req);
+
+    if (uid != 0 && uid != geteuid()) {
+        ops_reply_error(req, -EPERM);
+    } else if (size < sizeof(struct errmsg)) {
+        reply_value(req, 0, NULL, sizeof(struct errmsg), size);
+    } else {
+        ops->upgrade(ops->channel.context, req);
+    }
+}
+
 void ops_getxattr(fuse_req_t req,
                   fuse_ino_t node,
                   const char *name,
@@ -78,6 +93,10 @@ void ops_getxattr(fuse_req_t req,
     size_t length = 0;
     int rc;
 
+    if (node == FUSE_ROOT_ID && strcmp(name, UPGRADE_REQUEST_XATTR) == 0) {
+        upgrade(req, caller.uid, size);
+        return;
+    }
     if (strcmp(name, FLUSH_REQUEST_XATTR) == 0) {
         flush_for_unmount(req, caller.client, size);
         return;

@@ -19,7 +19,7 @@ static bool is_own_child(pid_t pid)
  */
 static bool take_loss(struct ops_context *ops, pid_t caller)
 {
-    uint64_t n_losses = fs_n_losses(ops->client);
+    uint64_t n_losses = ops_n_losses(ops);
 
     return ops->n_losses_reported < n_losses && !ops_is_interrupted() &&
            caller_system_call((uint32_t)caller).kind != SYSTEM_CALL_SYNC &&

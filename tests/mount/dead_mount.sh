@@ -1,5 +1,5 @@
 #!/bin/bash
-# The mount of a killed client is replaced by the next mount command, or automatically with `respawn`.
+# The mount of a killed client is replaced by the next mount command, or taken over with `respawn`.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 short_form_cluster 1 1
@@ -10,9 +10,9 @@ mount_with() {
         -o "log_file=cluster/mount.log,pid_file=cluster/mounts/${mnt//\//%2F}${1:+,$1}"
 }
 
-# Sets $parent.
+# mount_with_respawn [OPTIONS]: sets $parent
 mount_with_respawn() {
-    mount_with respawn,timeout=5s,retry=2 | cat # no process may keep the pipe open
+    mount_with "respawn,timeout=5s,retry=2${1:+,$1}" | cat # no process may keep the pipe open
     parent=$(ps -o ppid= -p "$(mount_pid)" | xargs)
     grep -qx gabion-respawn "/proc/$parent/comm" || fail "the client has no parent"
     loads=("$parent")
@@ -71,29 +71,36 @@ works || fail "a dead mount that is in use is not replaced"
 
 mapfile -t node_pids < <(cat "$work"/cluster/node*/pid)
 ulimit -c 0
-for signal in KILL SYS; do # the second is one that dumps core
-    crash
-    mount_with hard
+
+# crash_while_invalidating SIGNAL
+crash_while_invalidating() {
+    local signal=$1 client
     client=$(mount_pid)
     block_invalidation "${node_pids[@]}" &
     wait_until 60 sh -c "grep -qs fuse_reverse_inval_inode /proc/$client/task/*/stack" ||
         fail "no invalidation waits"
-    kill -$signal "$client"
+    kill "-$signal" "$client"
     if ! wait_until 60 has_ended "$client"; then
         umount -icf "$mnt" || true
         fail "the client does not end on SIG$signal while an invalidation waits"
     fi
-    wait $! || true
     kill -CONT "${node_pids[@]}"
+    wait $! || true
+}
+
+for signal in KILL SYS; do # the second is one that dumps core
+    crash
+    mount_with hard
+    crash_while_invalidating $signal
     mount_with
 done
 
 crash
-mount_with_respawn
-for round in 1 2; do
-    crash
-    wait_until 60 works || fail "no mount after crash $round"
-done
+mount_with_respawn hard
+crash_while_invalidating KILL
+wait_until 60 works || fail "no mount after a crash during an invalidation"
+crash
+wait_until 60 works || fail "no mount after the second crash"
 kill "$parent"
 expect_end "after SIGTERM"
 

@@ -52,7 +52,10 @@ static void serve_until_abandoned(uint64_t unique,
                                   uint32_t opcode,
                                   uint64_t node)
 {
-    serve((struct inflight_request){ unique, opcode, CALLER_KILLED, { node } });
+    serve((struct inflight_request){ .unique = unique,
+                                     .opcode = opcode,
+                                     .tid = CALLER_KILLED,
+                                     .nodes = { node } });
     ck_assert(inflight_interrupt(table, unique));
     while (replies[unique] != -EINTR) {
         (void)usleep(1000);
@@ -90,7 +93,10 @@ START_TEST(only_requests_of_dying_callers_are_abandoned)
     uint32_t opcode = verdicts[_i].opcode;
 
     start(verdicts[_i].is_overdue ? 0 : NEVER_MS);
-    serve((struct inflight_request){ 1, opcode, verdicts[_i].caller, { 5 } });
+    serve((struct inflight_request){ .unique = 1,
+                                     .opcode = opcode,
+                                     .tid = verdicts[_i].caller,
+                                     .nodes = { 5 } });
     ck_assert(!verdicts[_i].is_signaled || inflight_interrupt(table, 1));
     await_full_round();
     ck_assert_int_eq(replies[1], verdicts[_i].is_abandoned ? -EINTR : NO_REPLY);
@@ -110,12 +116,14 @@ static const struct {
     uint32_t abandoned;
     bool must_wait;
 } orders[] = {
-    { { 2, FUSE_WRITE, CALLER_RUNNING, { 5 } }, FUSE_WRITE, true },
-    { { 2, FUSE_GETATTR, CALLER_RUNNING, { 5 } }, FUSE_SETATTR, true },
-    { { 2, FUSE_RENAME, CALLER_RUNNING, { 9, 5 } }, FUSE_UNLINK, true },
-    { { 2, FUSE_RELEASE, CALLER_UNKNOWN, { 5 } }, FUSE_READ, true },
-    { { 2, FUSE_WRITE, CALLER_RUNNING, { 5 } }, FUSE_READ, false },
-    { { 2, FUSE_WRITE, CALLER_RUNNING, { 9 } }, FUSE_WRITE, false },
+    { { 2, FUSE_WRITE, CALLER_RUNNING, .nodes = { 5 } }, FUSE_WRITE, true },
+    { { 2, FUSE_GETATTR, CALLER_RUNNING, .nodes = { 5 } }, FUSE_SETATTR, true },
+    { { 2, FUSE_RENAME, CALLER_RUNNING, .nodes = { 9, 5 } },
+      FUSE_UNLINK,
+      true },
+    { { 2, FUSE_RELEASE, CALLER_UNKNOWN, .nodes = { 5 } }, FUSE_READ, true },
+    { { 2, FUSE_WRITE, CALLER_RUNNING, .nodes = { 5 } }, FUSE_READ, false },
+    { { 2, FUSE_WRITE, CALLER_RUNNING, .nodes = { 9 } }, FUSE_WRITE, false },
 };
 
 static atomic_bool has_entered;

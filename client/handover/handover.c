@@ -1,0 +1,288 @@
+/* Saves and loads a client, by calling each of its components. */
+#include <assert.h>
+
+#include "client/fs_handover.h"
+#include "client/inode/inode_handover.h"
+#include "client/inode/inode_pages.h"
+#include "client/lease/lease_handover.h"
+#include "client/lock/lock_handover.h"
+#include "client/meta/session_handover.h"
+#include "client/snapshot/snapshot_impl.h"
+
+void fs_describe_origin(const struct client *client,
+                        Gabion__MountOrigin *origin)
+{
+    origin->cluster = client->map->id;
+    origin->root = client->root;
+    origin->legacy_inode_numbers = client->config.legacy_inode_numbers;
+}
+
+/* --------------------------------------------------------- the old process */
+
+int fs_prepare_save(struct client *client)
+{
+    atime_writer_wake(client->atimes);
+    return fs_sync(client);
+}
+
+static int save_file(struct fs_file *file,
+                     struct arena *arena,
+                     Gabion__SavedHandle *saved)
+{
+    uint64_t losses = file->file_losses;
+    int rc = fs_append_save(file, arena, saved);
+
+    saved->flags = file->flags;
+    saved->error_seq = file->error_seq;
+    saved->has_loss = file->has_loss || file_check_losses(file->file, &losses);
+    saved->is_broken = file->is_broken;
+    saved->bypasses_cache = file->bypasses_cache;
+    saved->was_synced = file->was_synced;
+    lock_scope_save(&file->scope, arena, saved);
+    return rc != 0 ? rc
+                   : file_locks_save(file->client->locks, saved->ino,
+                                     &file->locks, arena, &saved->locks);
+}
+
+static int save_handle(const struct fs_handle *handle,
+                       struct arena *arena,
+                       Gabion__SavedHandle *saved)
+{
+    saved->number = handle->number;
+    saved->ino = handle->ino;
+    saved->is_directory = handle->is_directory;
+    if (fs_is_snapshot(handle->ino)) {
+        return 0;
+    }
+    if (handle->is_directory) {
+        fs_dir_save(handle->object, saved);
+        return 0;
+    }
+    return save_file(handle->object, arena, saved);
+}
+
+static bool has_pending_data(struct client *client)
+{
+    uint64_t since[SHARDS_MAX];
+    bool has = false;
+
+    file_store_dirty_since(client->files, since);
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        has = has || since[i] != UINT64_MAX;
+    }
+    return has;
+}
+
+/* The session comes first. Whatever a background thread changes afterwards
+ * cannot reach a shard. */
+int fs_save(struct client *client,
+            const struct fs_handle *handles,
+            size_t n,
+            struct arena *arena,
+            Gabion__SavedMount *saved)
+{
+    int rc = fs_sync(client);
+
+    if (rc == 0) {
+        rc = has_pending_data(client)
+                 ? -EAGAIN
+                 : session_save(client->session, arena, saved);
+    }
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        rc = save_handle(&handles[i], arena,
+                         SAVED_ADD(arena, saved, handle, saved_handle));
+    }
+    if (rc == 0) {
+        rc = file_locks_are_settled(client->locks)
+                 ? leases_save(client->leases, arena, saved)
+                 : -EAGAIN;
+    }
+    if (rc != 0) {
+        fs_thaw(client);
+        return rc;
+    }
+    lease_renewer_save(client->renewer, saved->session);
+    inode_table_save(client->inodes, arena, saved);
+    snapshot_node_save_all(client, arena, saved);
+    saved->n_lost_ino =
+        unsaved_list_losses(&client->unsaved, arena, &saved->lost_ino);
+    return 0;
+}
+
+void fs_thaw(struct client *client)
+{
+    session_thaw(client->session);
+}
+
+void fs_abandon(struct client *client)
+{
+    assert(session_n_deferred(client->session) == 0); /* H3 */
+    session_abandon(client->session);
+}
+
+/* --------------------------------------------------------- the new process */
+
+void fs_stand_by(struct client *client)
+{
+    session_stand_by(client->session);
+    lease_renewer_session_lost(client->renewer);
+    for (uint32_t i = 0; i < meta_client_n_shards(client->meta); i++) {
+        inode_recall_all(client->inodes, i);
+    }
+}
+
+static int load_file(struct client *client,
+                     const Gabion__SavedHandle *saved,
+                     void **ret_file)
+{
+    struct fs_file *file = NULL;
+    struct inode *inode;
+    int rc = inode_get(client->inodes, saved->ino, &inode);
+
+    rc = rc != 0 ? rc : fs_new_handle(client, inode, saved->flags, &file);
+    inode_put(inode);
+    if (rc != 0) {
+        return rc;
+    }
+    *ret_file = file;
+    file->error_seq = saved->error_seq;
+    file->has_loss = saved->has_loss;
+    file->is_broken = saved->is_broken;
+    file->has_cache = true;
+    file->bypasses_cache = saved->bypasses_cache;
+    file->was_synced = saved->was_synced;
+    file_set_policy(file->file, inode_name_origin(file->inode).policy);
+    inode_pages_open(file->inode, fs_is_read_write(file));
+    for (size_t i = 0; i < saved->n_scope; i++) {
+        lock_scope_set(&file->scope, saved->scope[i],
+                       file_store_writer(client->files, saved->scope_thread));
+        if (saved->scope[i]->whole) {
+            file->closing_ms = fs_closing_ms(client, saved->ino);
+        }
+    }
+    rc = file_locks_load(client->locks, saved->ino, &file->locks, saved->locks);
+    return rc != 0 ? rc : fs_append_load(file, saved);
+}
+
+/* A crash loses the ids of snapshots, so calls on their handles fail. */
+static int load_in_snapshot(struct client *client, struct fs_handle *handle)
+{
+    struct fs_snapshot_dir *dir = NULL;
+    struct file *file = NULL;
+    bool unused;
+    int rc;
+
+    if (handle->is_directory) {
+        rc = fs_snapshot_opendir(client, handle->ino, &dir, &unused);
+        handle->object = dir;
+    } else {
+        rc = fs_snapshot_open(client, handle->ino, &file);
+        rc = rc != 0 ? rc : fs_snapshot_hold(client, handle->ino);
+        handle->object = file;
+    }
+    return rc == -ESTALE ? 0 : rc;
+}
+
+static int load_handle(struct client *client,
+                       const Gabion__SavedHandle *saved,
+                       struct fs_handle *ret_handle)
+{
+    *ret_handle = (struct fs_handle){ .number = saved->number,
+                                      .ino = saved->ino,
+                                      .is_directory = saved->is_directory };
+    if (fs_is_snapshot(saved->ino)) {
+        return load_in_snapshot(client, ret_handle);
+    }
+    return (saved->is_directory ? fs_dir_load : load_file)(client, saved,
+                                                           &ret_handle->object);
+}
+
+static int load_session(struct client *client,
+                        const Gabion__SavedMount *saved,
+                        struct errmsg *msg)
+{
+    int rc;
+
+    if (saved->n_lease > 0 && client->leases == NULL) {
+        errmsg_set(
+            msg,
+            "the mount holds leases, but is now configured with leases=no");
+        return -EINVAL;
+    }
+    rc = session_load(client->session, saved->session);
+    rc = rc != 0 ? rc
+                 : session_marker_share(client->mark, saved->session->number);
+    if (rc != 0) {
+        errmsg_set(msg, "cannot continue the session: %s",
+                   rc == -EPERM ? "the identity is now that of another client"
+                   : rc == -ESTALE ? "the shards have just changed; try again"
+                                   : err_text(rc));
+    }
+    return rc;
+}
+
+int fs_load(struct client *client,
+            const Gabion__SavedMount *saved,
+            struct fs_handle *ret_handles,
+            struct errmsg *msg)
+{
+    int rc = saved->session != NULL ? load_session(client, saved, msg) : 0;
+
+    if (rc != 0) {
+        return rc;
+    }
+    leases_load_error_seq(client->leases, saved->error_seq);
+    for (size_t i = 0; i < saved->n_lost_ino; i++) {
+        unsaved_inherit_loss(&client->unsaved, saved->lost_ino[i]);
+    }
+    if (saved->snapshots != NULL) {
+        rc = snapshot_node_load_all(client, saved->snapshots);
+    }
+    for (size_t i = 0; rc == 0 && i < saved->n_inode; i++) {
+        rc = inode_load(client->inodes, saved->inode[i]);
+    }
+    for (size_t i = 0; rc == 0 && i < saved->n_handle; i++) {
+        rc = load_handle(client, saved->handle[i], &ret_handles[i]);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "cannot take over the open files: %s", err_text(rc));
+    }
+    return rc;
+}
+
+/* No shared lease covers the attributes that the kernel has of an inode that
+ * was owned, so they go before its exclusive lease can. */
+static void resume_cache(struct client *client, const Gabion__SavedMount *saved)
+{
+    for (size_t i = 0; i < saved->n_inode; i++) {
+        if (saved->inode[i]->was_owned && saved->inode[i]->attr_ms > 0) {
+            fs_cache_invalidate_attr(client, saved->inode[i]->ino);
+        }
+    }
+    for (size_t i = 0; i < saved->n_handle; i++) {
+        struct inode *inode = inode_find(client->inodes, saved->handle[i]->ino);
+
+        if (inode != NULL && !saved->handle[i]->is_directory) {
+            inode_pages_open(inode,
+                             false); /* for the scanner, which now runs */
+        }
+        inode_put(inode);
+    }
+}
+
+int fs_resume(struct client *client, const Gabion__SavedMount *saved)
+{
+    resume_cache(client, saved);
+    client->drained_version = 0; /* it has not covered the mapped pages */
+    worker_wake(&client->drainer);
+    if (saved->session == NULL) {
+        return 0;
+    }
+    for (size_t i = 0; i < saved->n_lease; i++) {
+        leases_load(client->leases, saved->lease[i],
+                    file_locks_are_leased(client->locks, saved->lease[i]->ino));
+    }
+    fs_appends_resume(client->appends);
+    lease_renewer_resume(client->renewer, saved->session);
+    return session_resume(client->session);
+}

@@ -1,0 +1,4 @@
+client_sources += files(
+  'handover.c',
+  'salvage.c',
+)

@@ -1,0 +1,161 @@
+#include "client/inode/inode_handover.h"
+
+#include <assert.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "cluster/meta/attr_copy.h"
+#include "common/clock.h"
+#include "common/clock_pause.h"
+
+#include "client/inode/inode_impl.h"
+#include "client/inode/inode_name.h"
+
+static Gabion__SavedContent *save_content_locked(const struct inode *inode,
+                                                 struct arena *arena,
+                                                 int64_t now_ms)
+{
+    Gabion__SavedContent *saved = SAVED_NEW(arena, saved_content);
+    const struct inode_pages *pages = &inode->pages;
+
+    saved->attr = SAVED_NEW(arena, attr);
+    *saved->attr = inode->attr;
+    saved->attr->base.descriptor = &gabion__attr__descriptor; /* if unknown */
+    saved->has_pages = pages->is_cached || pages->is_invalidating;
+    saved->has_stale_pages = pages->is_marked || pages->is_invalidating;
+    saved->pages_version = S_ISDIR(inode->attr.mode) ? 0 : pages->version;
+    saved->append_end = pages->append_end;
+    saved->generation = inode->generation;
+    saved->was_written = inode->was_written;
+    saved->is_moving = inode->name.is_moving;
+    saved->names_ms = MAX(inode->names_until_ms - now_ms, 0);
+    return saved;
+}
+
+static void save_locked(const struct inode *inode,
+                        struct arena *arena,
+                        int64_t now_ms,
+                        Gabion__SavedInode *saved)
+{
+    saved->ino = inode->ino;
+    saved->lookups = MAX(inode->lookups, inode->n_open > 0);
+    saved->mode = inode->attr.mode;
+    saved->allocated = inode->attr.allocated;
+    saved->kernel_size = inode->pages.kernel_size;
+    saved->found_in = inode->found_in;
+    if (inode->name.text != NULL) {
+        saved->name = arena_strdup(arena, inode->name.text);
+    }
+    if (inode->name.used_until_ms != 0) {
+        saved->name_used_ms = (inode->name.used_until_ms - now_ms) | 1;
+    }
+    if (inode->attr_exported_ms != 0) {
+        saved->attr_ms =
+            MAX(inode->attr_expires_ms - now_ms - clock_skipped_ms(), 0);
+    }
+    saved->was_owned = inode->owned != 0;
+    saved->is_unlinked_here = inode_is_unlinked_here_locked(inode);
+    saved->is_released = inode->link_state == LINK_RELEASED;
+    if (inode->n_open > 0 || inode->pages.is_cached ||
+        S_ISDIR(inode->attr.mode)) {
+        saved->content = save_content_locked(inode, arena, now_ms);
+    }
+}
+
+void inode_table_save(struct inode_table *table,
+                      struct arena *arena,
+                      Gabion__SavedMount *saved)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    LOCK_GUARD(&table->lock);
+    HASH_TABLE_FOR_EACH (link, &table->inodes) {
+        const struct inode *inode = HASH_ENTRY(link, struct inode, link);
+
+        save_locked(inode, arena, now_ms,
+                    SAVED_ADD(arena, saved, inode, saved_inode));
+    }
+}
+
+static void load_content_locked(struct inode *inode,
+                                const Gabion__SavedContent *saved,
+                                int64_t now_ms)
+{
+    struct inode_pages *pages = &inode->pages;
+
+    if (saved->attr != NULL) {
+        inode->attr = attr_copy(saved->attr);
+        inode->attr.is_shared = false;
+    }
+    pages->was_opened = saved->has_pages && !S_ISDIR(inode->attr.mode);
+    pages->is_cached = saved->has_pages;
+    pages->cached_end = saved->has_pages ? UINT64_MAX : 0;
+    pages->is_marked = saved->has_stale_pages;
+    pages->version = saved->pages_version;
+    pages->append_end = saved->append_end;
+    inode->generation = saved->generation;
+    inode->was_written = saved->was_written;
+    inode->name.is_moving = saved->is_moving;
+    inode->names_until_ms = saved->names_ms > 0 ? now_ms + saved->names_ms : 0;
+}
+
+static void load_locked(struct inode *inode, const Gabion__SavedInode *saved)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    inode_outdate_attr_locked(inode);
+    inode->attr.mode = saved->mode;
+    inode->attr.allocated = saved->allocated;
+    inode->pages.kernel_size = saved->kernel_size;
+    if (saved->lookups > inode->lookups) {
+        inode_lookups_add_locked(inode, saved->lookups - inode->lookups);
+    }
+    if (saved->name_used_ms != 0) {
+        inode->name.used_until_ms = now_ms + saved->name_used_ms;
+        inode->named_until_ms = inode->name.used_until_ms;
+    }
+    if (saved->attr_ms > 0) {
+        inode->attr_exported_ms = now_ms - KERNEL_LATE_MS;
+        inode->attr_expires_ms = now_ms + clock_skipped_ms() + saved->attr_ms;
+    }
+    /* This process's first session has released the orphans that it saw. */
+    inode->link_state = saved->is_released        ? LINK_RELEASED
+                        : saved->is_unlinked_here ? LINK_UNLINKED_HERE
+                                                  : LINK_NAMED;
+    if (saved->content != NULL) {
+        load_content_locked(inode, saved->content, now_ms);
+    }
+}
+
+int inode_load(struct inode_table *table, const Gabion__SavedInode *saved)
+{
+    struct inode *inode;
+    int rc = inode_get(table, saved->ino, &inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (saved->name[0] != '\0') {
+        inode_name_set(inode, saved->found_in, saved->name);
+    }
+    (void)pthread_mutex_lock(&table->lock);
+    load_locked(inode, saved);
+    assert(!inode_is_fresh_locked(inode)); /* H4 */
+    inode->refs--;
+    inode_release_and_unlock(inode, NULL);
+    return 0;
+}
+
+void inode_adopt(struct inode_table *table, uint64_t ino)
+{
+    struct inode *inode;
+
+    if (inode_get(table, ino, &inode) == 0) {
+        (void)pthread_mutex_lock(&table->lock);
+        if (inode->lookups == 0) {
+            inode_lookups_add_locked(inode, 1);
+        }
+        inode->refs--;
+        inode_release_and_unlock(inode, NULL);
+    }
+}

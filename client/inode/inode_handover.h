@@ -1,0 +1,18 @@
+/* Passing to another process what the table knows of the kernel's caches. No
+ * attributes are fresh afterwards, and no inode is owned. */
+#pragma once
+
+#include "client/inode/inode.h"
+#include "client/meta/saved.h"
+
+void inode_table_save(struct inode_table *table,
+                      struct arena *arena,
+                      Gabion__SavedMount *saved);
+
+/* Errors: -ENOMEM */
+MUST_CHECK int inode_load(struct inode_table *table,
+                          const Gabion__SavedInode *saved);
+
+/* The kernel has the inode. If a crash has lost its lookup count, that becomes
+ * 1. The kernel's FORGET has at least that count. */
+void inode_adopt(struct inode_table *table, uint64_t ino);

@@ -1,0 +1,55 @@
+#include "client/lease/lease_handover.h"
+
+#include "client/lease/leases_internal.h"
+
+struct saving {
+    struct arena *arena;       /* borrowed */
+    Gabion__SavedMount *mount; /* borrowed */
+};
+
+static void save(void *context, const struct lease *lease)
+{
+    struct saving *saving = context;
+    Gabion__SavedLease *saved =
+        SAVED_ADD(saving->arena, saving->mount, lease, saved_lease);
+
+    saved->ino = lease->ino;
+    saved->had_locks = lease->had_locks;
+    saved->is_of_locks_only = lease->kind == LEASE_NOTHING;
+}
+
+int leases_save(struct leases *leases,
+                struct arena *arena,
+                Gabion__SavedMount *saved)
+{
+    struct saving saving = { arena, saved };
+
+    saved->error_seq = leases_error_seq(leases);
+    return leases != NULL ? lease_table_visit(leases->table, save, &saving) : 0;
+}
+
+/* Out of memory, the lease stays until the shard recalls it. */
+void leases_load(struct leases *leases,
+                 const Gabion__SavedLease *saved,
+                 bool has_locks)
+{
+    struct lease *lease = lease_table_begin_take(
+        leases->table, saved->ino,
+        meta_client_shard(leases->config.meta, saved->ino), 0);
+
+    if (lease != NULL) {
+        lease->kind =
+            has_locks && saved->is_of_locks_only ? LEASE_NOTHING : LEASE_UNUSED;
+        lease->has_locks = has_locks;
+        lease->had_locks = saved->had_locks;
+        lease_settle(leases, lease);
+    }
+}
+
+void leases_load_error_seq(struct leases *leases, uint64_t error_seq)
+{
+    if (leases != NULL) {
+        LOCK_GUARD(&leases->lock);
+        leases->error_seq = error_seq;
+    }
+}

@@ -1,0 +1,46 @@
+/* The inodes whose next fsync(2) must fail if this process ends now: they have
+ * changes that are not durable, or have lost some since their last fsync. The
+ * ledger lists them at all times. Without a ledger only losses are tracked.
+ *
+ * An omission would hide a loss, so the process aborts if it has no memory for
+ * an entry. Thread-safe; the lock is taken after all others. */
+#pragma once
+
+#include <pthread.h>
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "common/hash_table.h"
+
+struct arena;
+struct ledger;
+
+/* All members are private. */
+struct unsaved {
+    struct ledger *ledger; /* borrowed; may be NULL */
+    pthread_mutex_t lock;
+    struct hash_table entries; /* owned, by inode */
+    _Atomic size_t n_lost;
+};
+
+void unsaved_init(struct unsaved *set, struct ledger *ledger);
+void unsaved_close(struct unsaved *set);
+
+/* Bracket the time in which a change is not durable. `set` may be NULL. */
+void unsaved_begin(struct unsaved *set, uint64_t ino);
+void unsaved_end(struct unsaved *set, uint64_t ino);
+
+/* A change is lost, and the caller arranges for this process to report that.
+ * `set` may be NULL. */
+void unsaved_note_loss(struct unsaved *set, uint64_t ino);
+
+/* An earlier process has lost a change. */
+void unsaved_inherit_loss(struct unsaved *set, uint64_t ino);
+
+/* For fsync(2): forget the inode's loss. Returns whether it was inherited. */
+bool unsaved_take_loss(struct unsaved *set, uint64_t ino);
+
+/* List the inodes with losses. Returns their number. */
+size_t unsaved_list_losses(struct unsaved *set,
+                           struct arena *arena,
+                           uint64_t **ret_inos);

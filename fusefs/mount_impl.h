@@ -1,0 +1,70 @@
+/* What the files that implement fusefs/mount.h share. */
+#pragma once
+
+#include <pthread.h>
+
+#include "common/metrics_http.h"
+#include "fusefs/mount.h"
+#include "fusefs/mountpoint.h"
+#include "fusefs/ops/ops.h"
+
+struct mount {
+    const struct options *options; /* borrowed */
+    const char *mountpoint;        /* borrowed: absolute */
+    const char *version;           /* borrowed */
+    struct daemon *daemon;         /* borrowed */
+    struct ops_context ops;
+    struct mountpoint_line own;   /* this mount in the mount table */
+    struct metrics_http *metrics; /* owned; NULL if disabled */
+    pid_t guard;                  /* 0: none */
+    pthread_t main_thread;
+    pthread_t signal_thread;
+    pthread_mutex_t lock;     /* guards is_attached; held while mounting */
+    bool is_attached;         /* there is something to unmount */
+    bool is_over;             /* atomic: the loop has ended */
+    _Atomic bool is_stopping; /* a signal has come */
+    _Atomic bool is_upgrading;
+
+    struct succession *succession; /* borrowed */
+    int waiter_socket;             /* for respawn_become_waiter(); -1: none */
+    struct ledger *ledger;         /* owned; NULL without `respawn` */
+    /* While this process takes over. */
+    struct arena inherited;
+    struct ledger *crashed; /* owned: of the last process, if it has crashed */
+    Gabion__SavedMount *salvaged; /* in `inherited` */
+};
+
+/* ------------------------------------------------------------------ mount.c */
+
+/* Prepare to serve the device. Errors: -ENOMEM, -EAGAIN, -EINVAL */
+MUST_CHECK int mount_open_channel(struct mount *mount);
+void mount_start_guard(struct mount *mount);
+
+/* ---------------------------------------------------------- mount_signals.c */
+
+/* Call both from the main thread. Errors: -EAGAIN no thread */
+MUST_CHECK int mount_signals_start(struct mount *mount);
+void mount_signals_stop(struct mount *mount);
+
+/* As mountpoint_locate(), for this process's own mount. */
+MUST_CHECK int mount_locate(struct mount *mount);
+
+/* ---------------------------------------------------------------- upgrade.c */
+
+/* ops_context.upgrade, for a struct mount. Returns only after a failure. */
+void upgrade_serve(void *context, fuse_req_t req);
+
+/* --------------------------------------------------------------- takeover.c */
+
+/* Set `crashed`, and fail the requests in it. Errors: those of ledger_open() */
+MUST_CHECK int takeover_open_crashed(struct mount *mount);
+
+/* Fail new requests with ENOTCONN for a while, between attempts to connect. */
+void takeover_refuse(struct mount *mount, int64_t duration_ms);
+
+/* Set `salvaged`, or disconnect again. Errors: described in `msg` */
+MUST_CHECK int takeover_salvage(struct mount *mount, struct errmsg *msg);
+
+/* Take over the mount, once connected. Exits after an error that
+ * fs_disconnect() may not follow. Errors: described in `msg` */
+MUST_CHECK int takeover_run(struct mount *mount, struct errmsg *msg);
