@@ -295,14 +295,16 @@ START_TEST(a_replacing_file_is_committed_before_its_rename_is_deferred)
         put(0, i);
         put(1, i);
     }
+    sync_mover();
+    put(1, 7); /* no other shard has the turn, so it is owned */
     ck_assert_int_eq(mount_sim_write(mover, path(0, 7), true, false, data, 0),
                      0);
     sync_mover();
     ck_assert_int_eq(
         mount_sim_write(mover, path(0, 7), false, false, data, sizeof data), 0);
-    ck_assert_int_eq(mount_sim_rename(mover, path(0, 7), path(1, 1)), 0);
+    ck_assert_int_eq(mount_sim_rename(mover, path(0, 7), path(1, 7)), 0);
     ck_assert_uint_eq(seen.n_unwritten, 0);
-    check(other, path(1, 1), 7, 1);
+    check(other, path(1, 7), 7, 1);
     ck_assert_uint_eq(seen.n_crossing, 1);
     end();
 }
