@@ -62,5 +62,8 @@
 /* Shards remember which ops of an expired session they have applied. */
 #define FEATURE_LEVEL_RECEIPTS FEATURE_LEVEL_REVOCATION
 
+/* What is no longer in use leaves the cluster map. */
+#define FEATURE_LEVEL_CENSUS FEATURE_LEVEL_REVOCATION
+
 /* The highest level that this program supports. */
 #define FEATURE_LEVEL_MAX FEATURE_LEVEL_REVOCATION

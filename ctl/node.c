@@ -264,7 +264,7 @@ static int check_room(struct rpc_client *rpc,
     struct cluster_space space = { 0 };
     int rc = query_space(rpc, map, &space, msg);
 
-    if (rc == 0 && space.n > map->n_assigned &&
+    if (rc == 0 && space.n > map->policy.k + map->policy.m &&
         !cluster_space_fits_without(&space, &map->policy, node)) {
         errmsg_set(msg,
                    "the other nodes have too little space for the data of node "

@@ -115,16 +115,12 @@ int policies_admit(struct policies *policies,
     struct cluster_map *map = map_watch_newest(policies->config.watch);
     int rc = 0;
 
-    if ((n_blocks > map->n_assigned && n_blocks > policies->n_admitted) ||
-        policy_is_encrypted(policy) ||
+    if (n_blocks > map->n_assigned || policy_is_encrypted(policy) ||
         (policy_is_compressed(policy) &&
          map->feature_level < FEATURE_LEVEL_WHOLE_FILES)) {
         rc = request_admission(policies, map, policy, msg);
     }
     cluster_map_unref(map);
-    if (rc == 0 && n_blocks > policies->n_admitted) {
-        policies->n_admitted = n_blocks;
-    }
     return rc;
 }
 

@@ -28,9 +28,9 @@ struct policies_config {
 /* All members are private. */
 struct policies {
     struct policies_config config;
-    _Atomic uint32_t n_admitted; /* blocks; the map may not show them yet */
-    pthread_mutex_t lock;        /* guards all below */
-    pid_t refused;               /* whose policy was refused last; 0: none */
+
+    pthread_mutex_t lock; /* guards all below */
+    pid_t refused;        /* whose policy was refused last; 0: none */
     struct errmsg reason;
 };
 

@@ -232,6 +232,8 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
     map->version = message->version;
     map->feature_level = message->feature_level;
     map->n_replicas = message->replicas;
+    map->n_replicas_min = message->min_replicas;
+    map->n_assigned_before = message->former_homes;
     map->last_node = message->last_node;
     cluster_settings_decode(message, map);
     for (size_t i = 0; i < message->n_evicted; i++) {
@@ -576,6 +578,8 @@ Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
     message->replicas = map->n_replicas;
     message->last_node = map->last_node;
     message->homes = map->n_assigned;
+    message->former_homes = map->n_assigned_before;
+    message->min_replicas = map->n_replicas_min;
     cluster_settings_encode(map, message);
     message->policy = new_message(&gabion__policy__descriptor);
     if (message->policy == NULL || encode_nodes(map, message) != 0 ||

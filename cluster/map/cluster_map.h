@@ -120,6 +120,7 @@ struct cluster_map {
     /* The first n_assigned nodes of a partition's list are its assigned nodes.
      * This is the block count of the widest policy in use. */
     uint32_t n_assigned;
+    uint32_t n_assigned_before; /* ClusterMap.former_homes */
     struct cluster_node *nodes; /* owned, ascending ids */
     size_t n_nodes;
     struct cluster_client_entry *clients; /* owned, ascending ids */
@@ -142,6 +143,7 @@ struct cluster_map {
     /* Target number of replicas per shard, if there are enough nodes; 0: keep
      * the current number. */
     uint32_t n_replicas;
+    uint32_t n_replicas_min; /* ClusterMap.min_replicas */
 
     /* The table in cluster_settings.c describes these. 0: never, unlimited. */
     uint32_t dead_after_s;

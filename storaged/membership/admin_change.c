@@ -21,7 +21,22 @@ static uint32_t replicas_for(uint32_t m)
     return MIN(2 * m + 1, REPLICAS_MAX);
 }
 
-/* Data of the old policy stays, so the number of assigned nodes never falls. */
+/* The replicas follow the default policy, unless cluster.conf has chosen
+ * another number. They become fewer only when a drain needs that, and not below
+ * three. */
+static void adjust_replicas(Gabion__ClusterMap *map, uint32_t m)
+{
+    uint32_t before = replicas_for(map->policy->m);
+
+    if (map->min_replicas != 0 || map->replicas <= before) {
+        map->min_replicas = replicas_for(MAX(m, 1));
+    }
+    if (map->replicas >= before) {
+        map->replicas = MAX(map->replicas, replicas_for(m));
+    }
+}
+
+/* Data of the old policy stays, so the number of assigned nodes does too. */
 static int set_policy(Gabion__ClusterMap *map,
                       uint32_t policy,
                       struct errmsg *msg)
@@ -45,9 +60,7 @@ static int set_policy(Gabion__ClusterMap *map,
             wanted.k + wanted.m, map_place_count_usable(map));
         return -ENOSPC;
     }
-    if (map->replicas >= replicas_for(current->m)) {
-        map->replicas = MAX(map->replicas, replicas_for(wanted.m));
-    }
+    adjust_replicas(map, wanted.m);
     current->k = wanted.k;
     current->m = wanted.m;
     current->min_write = wanted.min_write;

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/map/failure_domain.h"
 #include "common/feature.h"
@@ -177,17 +178,33 @@ int map_place_add_policy(Gabion__ClusterMap *map,
     return rc;
 }
 
+/* Mounts of earlier releases remember that a policy was admitted, and backups
+ * may have it, so it gets its nodes back when the cluster grows again. */
+static bool widen(Gabion__ClusterMap *map)
+{
+    uint32_t n_usable = (uint32_t)map_place_count_usable(map);
+    uint32_t n = MIN(map->former_homes, n_usable);
+
+    if (n <= cluster_map_count_assigned(map)) {
+        return false;
+    }
+    map->homes = n;
+    return true;
+}
+
 int map_rearrange(Gabion__ClusterMap *map)
 {
     uint64_t version = map->version + 1;
-    int placed = map_place_is_stale(map) ? map_place(map) : -EALREADY;
+    bool is_wider = widen(map);
+    int placed =
+        is_wider || map_place_is_stale(map) ? map_place(map) : -EALREADY;
     int spread;
 
     if (placed != 0 && placed != -EALREADY) {
         return placed;
     }
     spread = map_spread(map);
-    if (spread != 0 && (spread != -EALREADY || placed != 0)) {
+    if (spread != 0 && (spread != -EALREADY || (placed != 0 && !is_wider))) {
         return spread;
     }
     map->version = version;

@@ -333,6 +333,49 @@ int map_spread(Gabion__ClusterMap *map)
     return rc;
 }
 
+/* The place of the replica that the shard needs least. */
+static size_t choose_surplus(struct spread *spread, const Gabion__Shard *shard)
+{
+    size_t worst = shard->n_replica - 1;
+
+    select_shard(spread, shard);
+    for (size_t i = 0; i < shard->n_replica; i++) {
+        const struct holder *holder = find(spread, shard->replica[i]);
+
+        if (!holder->is_usable) {
+            return i;
+        }
+        if (i > 0 &&
+            is_better(find(spread, shard->replica[worst]), holder, false)) {
+            worst = i;
+        }
+    }
+    return worst;
+}
+
+int map_spread_trim(Gabion__ClusterMap *map)
+{
+    struct spread spread = { 0 };
+    int rc = begin(&spread, map);
+    size_t n = spread.n_usable;
+
+    n -= n > 0 && n % 2 == 0;
+    for (size_t i = 0; i < map->n_shard && rc == 0; i++) {
+        Gabion__Shard *shard = map->shard[i];
+
+        while (map->min_replicas != 0 && n >= map->min_replicas &&
+               shard->n_replica_id > n) {
+            size_t place = choose_surplus(&spread, shard);
+
+            find(&spread, shard->replica[place])->n_replicas--;
+            shard->replica[place] = shard->replica[--shard->n_replica];
+            shard->replica_id[place] = shard->replica_id[--shard->n_replica_id];
+        }
+    }
+    free(spread.holders);
+    return rc;
+}
+
 /* An empty shard at the end of the map, with room for `n` replicas. */
 static Gabion__Shard *new_shard(Gabion__ClusterMap *map, size_t n)
 {

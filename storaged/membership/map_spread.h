@@ -19,6 +19,10 @@
  *         the map */
 MUST_CHECK int map_spread(Gabion__ClusterMap *map);
 
+/* Drop the replicas for which there are no eligible nodes, if that leaves
+ * map->min_replicas. Leaves the map's version alone. Errors: -ENOMEM */
+MUST_CHECK int map_spread_trim(Gabion__ClusterMap *map);
+
 /* Append a shard without slots, with as many replicas as shard 0 has if there
  * are enough eligible nodes. Leaves the map's version alone. Errors: -ENOSPC no
  * node is eligible; -ENOMEM, -EIO. The caller must discard the map after any of

@@ -2,10 +2,12 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "common/feature.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
+#include "storaged/membership/map_spread.h"
 
 /* Check that the remaining nodes can take over the blocks and replicas. */
 static int check_remaining(const Gabion__ClusterMap *map, struct errmsg *msg)
@@ -44,6 +46,9 @@ static int drain(Gabion__ClusterMap *map, uint32_t node, struct errmsg *msg)
 {
     int rc = map_edit_drain(map, node, true);
 
+    if (rc == 0) {
+        rc = map_spread_trim(map);
+    }
     if (rc == 0) {
         rc = check_remaining(map, msg);
     }
@@ -151,6 +156,37 @@ static int rezone(Gabion__ClusterMap *map,
     }
     rc = spread(map, msg);
     return rc == -EALREADY ? map_rearrange(map) : rc;
+}
+
+uint32_t node_change_narrow(Gabion__ClusterMap *map,
+                            const Gabion__ChangeNodeRequest *request)
+{
+    bool removes = request->change == GABION__NODE_CHANGE__NODE_REMOVE;
+    uint32_t n_assigned = cluster_map_count_assigned(map);
+    uint32_t widest = MAX(n_assigned, map->former_homes);
+    bool has_node = false;
+    uint32_t n_left = 0;
+
+    if (map->feature_level < FEATURE_LEVEL_CENSUS ||
+        (!removes && request->change != GABION__NODE_CHANGE__NODE_DRAIN)) {
+        return 0;
+    }
+    for (size_t i = 0; i < map->n_node; i++) {
+        const Gabion__Node *node = map->node[i];
+
+        if (node->id == request->node) {
+            has_node = node->incarnation != 0;
+        } else if (node->incarnation != 0) {
+            n_left += removes || (!node->dead && !node->draining);
+        }
+    }
+    if (!has_node || n_left >= widest ||
+        n_left < map->policy->k + map->policy->m) {
+        return 0;
+    }
+    map->former_homes = widest;
+    map->homes = MIN(n_assigned, n_left);
+    return n_left;
 }
 
 int node_change_apply(Gabion__ClusterMap *map,

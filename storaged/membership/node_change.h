@@ -16,3 +16,10 @@
 MUST_CHECK int node_change_apply(Gabion__ClusterMap *map,
                                  const Gabion__ChangeNodeRequest *request,
                                  struct errmsg *msg);
+
+/* Call this before node_change_apply(). If the request leaves too few nodes for
+ * a policy that was once admitted, assign fewer nodes to each partition, and
+ * return the number of nodes left. The caller must then verify that no wider
+ * policy is in use. Otherwise return 0. */
+uint32_t node_change_narrow(Gabion__ClusterMap *map,
+                            const Gabion__ChangeNodeRequest *request);

@@ -1,5 +1,6 @@
 storaged_sources += files(
   'admission.c',
+  'census.c',
   'legacy_mounts.c',
   'planner.c',
   'planner_admin.c',

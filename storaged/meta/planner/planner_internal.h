@@ -9,6 +9,7 @@
 
 #include "cluster/calls/leader_search.h"
 #include "common/log.h"
+#include "storaged/meta/planner/census.h"
 #include "storaged/meta/planner/planner.h"
 
 /* The progress of planner_recovery.c since the node has started. */
@@ -35,6 +36,7 @@ struct planner {
     uint64_t moved_version; /* of the map in which it last finished a move */
     struct log_limit slot_warnings;
     struct planner_recovery recovery;
+    struct census policies; /* for the latest drain or removal of a node */
 };
 
 /* Read the current map; the caller owns a reference. Errors: those of

@@ -2,8 +2,10 @@
 #include <inttypes.h>
 
 #include "cluster/calls/cluster_client.h"
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/object/policy.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/membership/map_edit.h"
@@ -293,14 +295,59 @@ static int check_empty(struct planner *planner,
     return 0;
 }
 
+static void describe_wider(const struct census *census, struct errmsg *msg)
+{
+    uint32_t k = policy_k(census->policy);
+    uint32_t m = policy_m(census->policy);
+    struct errmsg user = { "stored data or a snapshot" };
+    char text[POLICY_TEXT_SIZE];
+
+    if (census->ino != 0) {
+        errmsg_set(&user, "inode %" PRIu64, ino_to_st_ino(census->ino));
+    }
+    policy_print(k, m, text);
+    errmsg_set(msg,
+               "%s has the policy %s, which needs %" PRIu32
+               " nodes, and %" PRIu32 " would be left: add a node, or convert "
+               "the files with 'gabion policy -R'",
+               user.text, text, k + m, census->width_max);
+}
+
+/* Errors: -ENOSPC a policy in use needs more nodes; -EAGAIN that is not known
+ * yet */
+static int check_policies(struct planner *planner,
+                          uint32_t n_nodes,
+                          struct errmsg *msg)
+{
+    struct census *census = &planner->policies;
+    struct cluster_map *map;
+    int rc = planner_read_map(planner, &map);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (census->width_max != n_nodes) {
+        *census = (struct census){ .width_max = n_nodes };
+    }
+    rc = census_continue(census, planner->job.host->rpc, map, msg);
+    cluster_map_unref(map);
+    if (rc == 0 && census->policy != 0) {
+        describe_wider(census, msg);
+        return -ENOSPC;
+    }
+    return rc == 0 ? 0 : -EAGAIN;
+}
+
 /* planner_edit; the context is the request. */
 static int edit_change_node(struct planner *planner,
                             Gabion__ClusterMap *map,
                             const void *context,
                             struct errmsg *msg)
 {
-    (void)planner;
-    return node_change_apply(map, context, msg);
+    uint32_t n_left = node_change_narrow(map, context);
+    int rc = node_change_apply(map, context, msg);
+
+    return rc == 0 && n_left != 0 ? check_policies(planner, n_left, msg) : rc;
 }
 
 static int change_node(struct planner *planner,

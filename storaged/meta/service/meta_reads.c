@@ -14,6 +14,7 @@
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_census.h"
 #include "storaged/meta/query/meta_read_find.h"
 #include "storaged/meta/query/meta_read_names.h"
 #include "storaged/meta/query/meta_read_slots.h"

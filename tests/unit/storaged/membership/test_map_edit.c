@@ -11,6 +11,7 @@
 #include "cluster/meta/ino.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
+#include "storaged/membership/admin_change.h"
 #include "storaged/membership/client_change.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
@@ -702,6 +703,61 @@ START_TEST(blocks_leave_a_dead_node_although_the_widest_policy_lacks_one)
 }
 END_TEST
 
+static void set_default(uint32_t k, uint32_t m)
+{
+    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
+    Gabion__SetSetting setting = GABION__SET_SETTING__INIT;
+    struct errmsg msg = { "" };
+
+    setting.setting = GABION__SETTING__SETTING_POLICY;
+    setting.value = policy_pack(k, m);
+    request.body_case = GABION__ADMINISTER_REQUEST__BODY_SETTING;
+    request.setting = &setting;
+    ck_assert_int_eq(admin_change_apply(map, &request, 0, &msg), 0);
+}
+
+static uint32_t narrow_for(uint32_t node)
+{
+    Gabion__ChangeNodeRequest request;
+
+    gabion__change_node_request__init(&request);
+    request.node = node;
+    request.change = GABION__NODE_CHANGE__NODE_DRAIN;
+    return node_change_narrow(map, &request);
+}
+
+START_TEST(a_former_default_policy_lets_the_cluster_shrink_and_grow)
+{
+    make_map("000000", "");
+    map->feature_level = FEATURE_LEVEL_CENSUS;
+    set_default(4, 2);
+    ck_assert_uint_eq(narrow_for(6), 0);
+    set_default(2, 1);
+    for (uint32_t node = 6; node > 3; node--) {
+        ck_assert_uint_eq(narrow_for(node), node - 1);
+        ck_assert_int_eq(change(GABION__NODE_CHANGE__NODE_DRAIN, node, 0), 0);
+        ck_assert_uint_eq(count(node) + count_lists(node, false), 0);
+        ck_assert_uint_eq(map->shard[0]->n_replica, node == 6 ? 5 : 3);
+    }
+    ck_assert_uint_eq(narrow_for(3), 0);
+    ck_assert_int_eq(change(GABION__NODE_CHANGE__NODE_REMOVE, 6, 0), 0);
+    for (uint32_t node = 4; node <= 5; node++) {
+        ck_assert_int_eq(change(GABION__NODE_CHANGE__NODE_UNDRAIN, node, 0), 0);
+        ck_assert_uint_eq(map->homes, node);
+    }
+    ck_assert_uint_eq(map->shard[0]->n_replica, 5);
+}
+END_TEST
+
+START_TEST(replicas_that_were_chosen_outlast_the_default_policy)
+{
+    make_map("0000000", "replicas=7");
+    map->feature_level = FEATURE_LEVEL_CENSUS;
+    set_default(2, 1);
+    expect_refusal(-ENOSPC, GABION__NODE_CHANGE__NODE_DRAIN, 3, 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("map_edit");
@@ -738,6 +794,9 @@ int main(void)
     tcase_add_test(tcase, nodes_that_the_widest_policy_needs_are_not_drained);
     tcase_add_test(
         tcase, blocks_leave_a_dead_node_although_the_widest_policy_lacks_one);
+    tcase_add_test(tcase,
+                   a_former_default_policy_lets_the_cluster_shrink_and_grow);
+    tcase_add_test(tcase, replicas_that_were_chosen_outlast_the_default_policy);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

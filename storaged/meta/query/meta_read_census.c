@@ -1,0 +1,191 @@
+#include "storaged/meta/query/meta_read_census.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cluster/map/realm_set.h"
+#include "cluster/meta/ino.h"
+#include "cluster/meta/session_number.h"
+#include "common/feature.h"
+#include "common/object/policy.h"
+#include "storaged/meta/query/meta_read_internal.h"
+
+struct search {
+    struct meta_sql *sql; /* borrowed */
+    uint32_t width_max;
+    struct realm_set *realms;   /* borrowed from the reply */
+    Gabion__CensusReply *reply; /* borrowed; `from` is the position */
+};
+
+struct table {
+    const char *query; /* the rows from the key ?1 on, in order */
+    /* Examines a row, and returns the next key that matters. */
+    uint64_t (*visit)(const struct search *search, sqlite3_stmt *row);
+    bool seeks; /* the query starts again at that key */
+};
+
+static uint64_t column(sqlite3_stmt *row, int index)
+{
+    return (uint64_t)sqlite3_column_int64(row, index);
+}
+
+static void note_policy(const struct search *search,
+                        uint32_t policy,
+                        uint64_t ino)
+{
+    if (policy_k(policy) + policy_m(policy) > search->width_max) {
+        search->reply->policy = policy;
+        search->reply->ino = ino;
+    }
+}
+
+static uint64_t visit_policy(const struct search *search, sqlite3_stmt *row)
+{
+    note_policy(search, (uint32_t)column(row, 1), column(row, 2));
+    return column(row, 0) + 1;
+}
+
+static uint64_t visit_coding(const struct search *search, sqlite3_stmt *row)
+{
+    note_policy(search,
+                policy_pack((uint32_t)column(row, 0), (uint32_t)column(row, 1)),
+                0);
+    return column(row, 0) + 1;
+}
+
+/* Note the realm at bit `shift` of the key, and skip to the next wanted one.
+ * The cost therefore does not depend on the number of files. */
+static uint64_t pass_realm(struct realm_set *realms,
+                           uint64_t key,
+                           unsigned shift)
+{
+    uint64_t prefix = key >> shift;
+
+    realm_set_remove(realms, (uint32_t)(prefix % OBJECT_REALMS_MAX));
+    for (unsigned i = 1; i < OBJECT_REALMS_MAX; i++) {
+        if (realm_set_has(realms,
+                          (uint32_t)((prefix + i) % OBJECT_REALMS_MAX))) {
+            return (prefix + i) << shift;
+        }
+    }
+    return UINT64_MAX;
+}
+
+static uint64_t visit_inode(const struct search *search, sqlite3_stmt *row)
+{
+    return pass_realm(search->realms, column(row, 0), INO_REALM_SHIFT);
+}
+
+static uint64_t visit_object(const struct search *search, sqlite3_stmt *row)
+{
+    return pass_realm(search->realms, column(row, 0), OBJECT_REALM_SHIFT);
+}
+
+static uint64_t visit_session(const struct search *search, sqlite3_stmt *row)
+{
+    realm_set_remove(search->realms, session_number_client(column(row, 0)));
+    return column(row, 0) + 1;
+}
+
+/* Live rows come before old ones, so that a row is not missed as it becomes
+ * old. */
+static const struct table policy_tables[] = {
+    { "SELECT ino, policy, ino FROM inode WHERE ino >= ?1 ORDER BY ino",
+      visit_policy, false },
+    { "SELECT id, policy, 0 FROM old_inode WHERE id >= ?1 ORDER BY id",
+      visit_policy, false },
+    { "SELECT k, m FROM object WHERE k = (SELECT min(k) FROM object"
+      " WHERE k >= ?1) ORDER BY m DESC",
+      visit_coding, true },
+};
+
+static const struct table realm_tables[] = {
+    { "SELECT id FROM session WHERE id >= ?1 ORDER BY id", visit_session,
+      false },
+    { "SELECT ino FROM inode WHERE ino >= ?1 ORDER BY ino", visit_inode, true },
+    { "SELECT ino FROM old_inode WHERE ino >= ?1 ORDER BY ino", visit_inode,
+      true },
+    { "SELECT session FROM object WHERE session >= ?1 ORDER BY session",
+      visit_object, true },
+};
+
+/* Errors: -ENOENT the table has ended; those of SQLite */
+static int read_rows(const struct search *search, const struct table *table)
+{
+    uint64_t *from = &search->reply->from;
+    sqlite3_stmt *rows = NULL;
+    int rc = 0;
+
+    for (unsigned i = 0; i < META_CENSUS_ROWS && rc == 0; i++) {
+        if (i == 0 || table->seeks) {
+            (void)sqlite3_reset(rows);
+            rc = *from > INT64_MAX
+                     ? -ENOENT
+                     : meta_sql_query(search->sql, table->query,
+                                      (int64_t[]){ (int64_t)*from }, 1, &rows);
+        }
+        if (rc == 0) {
+            rc = meta_sql_row(rows);
+        }
+        if (rc == 0) {
+            *from = table->visit(search, rows);
+        }
+    }
+    (void)sqlite3_reset(rows);
+    return rc;
+}
+
+static int step(struct meta_reader *reader,
+                const Gabion__CensusRequest *request,
+                Gabion__CensusReply *reply)
+{
+    struct search search = { &reader->sql, request->width_max, NULL, reply };
+    const struct table *tables = policy_tables;
+    size_t n_tables = sizeof policy_tables / sizeof *tables;
+    int rc;
+
+    if (request->width_max == 0) {
+        if (request->realms.len != sizeof *search.realms) {
+            return -EINVAL;
+        }
+        search.realms = malloc(sizeof *search.realms);
+        if (search.realms == NULL) {
+            return -ENOMEM;
+        }
+        memcpy(search.realms, request->realms.data, sizeof *search.realms);
+        reply->realms =
+            (ProtobufCBinaryData){ sizeof *search.realms, search.realms->bits };
+        tables = realm_tables;
+        n_tables = sizeof realm_tables / sizeof *tables;
+    }
+    if (request->table >= n_tables) {
+        return -EINVAL;
+    }
+    reply->table = request->table;
+    reply->from = request->from;
+    rc = read_rows(&search, &tables[reply->table]);
+    if (rc == -ENOENT) {
+        reply->from = 0;
+        reply->end = ++reply->table == n_tables;
+        return 0;
+    }
+    return rc;
+}
+
+int meta_read_census(struct meta_reader *reader,
+                     const Gabion__CensusRequest *request,
+                     Gabion__CensusReply **ret_reply)
+{
+    Gabion__CensusReply *reply = malloc(sizeof *reply);
+    int rc;
+
+    if (reply == NULL) {
+        return -ENOMEM;
+    }
+    gabion__census_reply__init(reply);
+    rc = meta_db_feature_level(reader->db) >= FEATURE_LEVEL_CENSUS
+             ? step(reader, request, reply)
+             : -EAGAIN;
+    return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+}

@@ -1,0 +1,15 @@
+/* Searches a shard for the policies and realms that it still uses: in its
+ * files, its trash, its snapshots, and the objects that it keeps for backups.
+ */
+#pragma once
+
+#include "storaged/meta/query/meta_read.h"
+
+/* A step reads at most this many rows of one table. */
+#define META_CENSUS_ROWS 8192u
+
+/* Take one step. The caller frees the reply, whose error may be EINVAL or
+ * EAGAIN. Errors: -ENOMEM; those of SQLite */
+MUST_CHECK int meta_read_census(struct meta_reader *reader,
+                                const Gabion__CensusRequest *request,
+                                Gabion__CensusReply **ret_reply);
