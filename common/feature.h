@@ -65,5 +65,8 @@
 /* What is no longer in use leaves the cluster map. */
 #define FEATURE_LEVEL_CENSUS FEATURE_LEVEL_REVOCATION
 
+/* Data may have an extended key version. */
+#define FEATURE_LEVEL_KEY_VERSIONS FEATURE_LEVEL_REVOCATION
+
 /* The highest level that this program supports. */
 #define FEATURE_LEVEL_MAX FEATURE_LEVEL_REVOCATION

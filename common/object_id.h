@@ -37,7 +37,7 @@ struct object_id {
 /* Upper bound of session numbers, exclusive. */
 #define OBJECT_SESSION_MAX ((UINT64_C(1) << OBJECT_REALM_SHIFT) - 1)
 
-/* An encrypted object has the number of the cluster key above the realm. A
+/* An encrypted object has key_version_in_id() above the realm. A
  * field with all bits set, as in OBJECT_SESSION_SHARD, means no key. */
 #define OBJECT_KEY_SHIFT 60u
 #define OBJECT_KEYS_MAX  6u
@@ -52,7 +52,7 @@ static inline uint32_t object_id_shard(const struct object_id *id)
     return (uint32_t)(id->serial >> OBJECT_SHARD_SHIFT);
 }
 
-/* The number of the object's key; 0 if it is not encrypted. */
+/* 0 if the object is not encrypted. For its key, see object_key_version(). */
 static inline uint32_t object_id_key(const struct object_id *id)
 {
     uint64_t key = id->session >> OBJECT_KEY_SHIFT;

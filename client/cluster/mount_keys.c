@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "cluster/calls/key_client.h"
+#include "cluster/map/cluster_keys.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
@@ -107,7 +108,7 @@ int mount_keys_new(const struct mount_keys_config *config,
     keys->config = *config;
     keys->map = cluster_map_ref(config->map);
     (void)pthread_mutex_init(&keys->lock, NULL);
-    key_ring_set_newest(keys->ring, cluster_map_newest_key(config->map));
+    cluster_keys_select(config->map, keys->ring);
     *ret_keys = keys;
     return 0;
 }
@@ -131,7 +132,7 @@ void mount_keys_set_map(struct mount_keys *keys, struct cluster_map *map)
     keys->map = cluster_map_ref(map);
     (void)pthread_mutex_unlock(&keys->lock);
     cluster_map_unref(old);
-    key_ring_set_newest(keys->ring, cluster_map_newest_key(map));
+    cluster_keys_select(map, keys->ring);
 }
 
 struct key_ring *mount_keys_ring(struct mount_keys *keys)

@@ -100,8 +100,12 @@ static int request_admission(struct policies *policies,
     if (rc != 0) {
         errmsg_set(msg, "%s", detail[0] != '\0' ? detail : err_text(rc));
     } else if (policy_is_encrypted(policy)) {
+        const Gabion__AdmitPolicyReply *admitted =
+            (const Gabion__AdmitPolicyReply *)reply;
+
         key_ring_set_newest(policies->config.keys,
-                            ((const Gabion__AdmitPolicyReply *)reply)->key);
+                            admitted->key != 0 ? admitted->key
+                                               : admitted->extended_key);
     }
     protobuf_c_message_free_unpacked(reply, NULL);
     return rc;

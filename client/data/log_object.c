@@ -67,7 +67,7 @@ int log_object_new(const struct log_env *env,
     }
     info->k = env->policy.k;
     info->m = env->policy.m;
-    info->unit = objio_policy_object_unit(&env->policy);
+    info->unit = object_writer_unit(object->writer);
     object->source.refs = 1;
     object->source.log = object;
     object->source.destroy = destroy;

@@ -84,16 +84,15 @@ int short_object_store(const struct short_object *object,
     int rc;
 
     assert(has_stripe_buffer(object) && env != NULL);
-    *ret_info =
-        (struct object_info){ .size = object->size,
-                              .k = env->policy.k,
-                              .m = env->policy.m,
-                              .unit = objio_policy_object_unit(&env->policy) };
+    *ret_info = (struct object_info){ .size = object->size,
+                                      .k = env->policy.k,
+                                      .m = env->policy.m };
     meta->new_object_id(meta, meta->pool(meta, ino), &ret_info->id);
     rc = object_writer_new(env->objio, &env->policy, &ret_info->id, &writer);
     if (rc != 0) {
         return rc;
     }
+    ret_info->unit = object_writer_unit(writer);
     rc = object_writer_put(writer, 0, object->buf, object->size);
     if (rc == 0) {
         rc = object_writer_sync(writer);

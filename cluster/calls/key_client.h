@@ -12,7 +12,7 @@
 /* Identifies the key to fetch. */
 struct key_query {
     uint32_t realm;
-    uint32_t number;     /* of the cluster key that it derives from */
+    uint32_t number;     /* the key version */
     int64_t deadline_ms; /* clock_mono_ms() */
 };
 

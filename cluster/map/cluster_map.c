@@ -7,6 +7,7 @@
 
 #include "cluster/map/cluster_admins.h"
 #include "cluster/map/cluster_aliases.h"
+#include "cluster/map/cluster_keys.h"
 #include "cluster/map/cluster_settings.h"
 #include "cluster/map/cluster_slots.h"
 #include "cluster/map/failure_domain.h"
@@ -245,11 +246,6 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
     map->policy.unit = message->policy->unit;
     map->policy.min_write = message->policy->min_write;
     map->n_assigned = cluster_map_count_assigned(message);
-    for (size_t i = 0; i < message->n_key; i++) {
-        map->keys[map->n_keys++] =
-            (struct cluster_key){ message->key[i]->number,
-                                  message->key[i]->check };
-    }
     rc = decode_shards(message, map);
     if (rc == 0) {
         rc = decode_nodes(message, map);
@@ -260,6 +256,7 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
     if (rc == 0) {
         rc = cluster_admins_decode(message, map);
         rc = rc != 0 ? rc : cluster_aliases_decode(message, map);
+        rc = rc != 0 ? rc : cluster_keys_decode(message, map);
     }
     if (rc == 0) {
         rc = decode_placement(message, map);
@@ -502,23 +499,6 @@ static int encode_shards(const struct cluster_map *map,
     return map->has_slot_table ? cluster_slots_encode(map, message) : 0;
 }
 
-static int encode_keys(const struct cluster_map *map,
-                       Gabion__ClusterMap *message)
-{
-    message->key = calloc(map->n_keys + 1, sizeof(void *));
-    for (size_t i = 0; message->key != NULL && i < map->n_keys; i++) {
-        Gabion__DataKey *key = new_message(&gabion__data_key__descriptor);
-
-        if (key == NULL) {
-            return -ENOMEM;
-        }
-        key->number = map->keys[i].number;
-        key->check = map->keys[i].check;
-        message->key[message->n_key++] = key;
-    }
-    return message->key != NULL ? 0 : -ENOMEM;
-}
-
 static int encode_evicted(const struct cluster_map *map,
                           Gabion__ClusterMap *message)
 {
@@ -584,7 +564,8 @@ Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
     message->policy = new_message(&gabion__policy__descriptor);
     if (message->policy == NULL || encode_nodes(map, message) != 0 ||
         encode_clients(map, message) != 0 || encode_shards(map, message) != 0 ||
-        encode_keys(map, message) != 0 || encode_evicted(map, message) != 0 ||
+        cluster_keys_encode(map, message) != 0 ||
+        encode_evicted(map, message) != 0 ||
         encode_mirrored(map, message) != 0 ||
         cluster_admins_encode(map, message) != 0 ||
         cluster_aliases_encode(map, message) != 0 ||
@@ -623,6 +604,7 @@ void cluster_map_unref(struct cluster_map *map)
     free(map->clients);
     free(map->admins);
     free(map->aliases);
+    free(map->keys);
     free(map->shards);
     placement_unref(map->placement);
     free(map);

@@ -154,8 +154,8 @@ struct cluster_map {
 
     uint64_t evicted[CLUSTER_EVICTED_MAX]; /* sessions, oldest first */
     size_t n_evicted;
-    uint32_t last_node; /* highest id of a removed node; 0: none */
-    struct cluster_key keys[OBJECT_KEYS_MAX]; /* new data uses the last one */
+    uint32_t last_node;       /* highest id of a removed node; 0: none */
+    struct cluster_key *keys; /* owned; new data uses the last one */
     size_t n_keys;
     uint16_t slot_shard[METADATA_SLOTS];  /* the shard that serves each slot */
     uint16_t slot_target[METADATA_SLOTS]; /* the shard that is to serve it */

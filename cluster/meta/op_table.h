@@ -70,7 +70,7 @@ ROW(REMOVE_XATTR, remove_xattr, apply_remove_xattr, TRAITS(OP_EDITS), \
     HOME(body->ino), SLOTS(0), PERMISSION(OP_FOR_WRITERS), CONFINE(0)) \
 ROW(COMMIT_WRITES, commit_writes, apply_commit_writes, \
     TRAITS(OP_BY_LEADER /* see inline_copy.h */ | OP_MERGES | OP_FREES), \
-    LEVEL(whole_files_if(has_cuts(body) || has_compressed(body))), \
+    LEVEL(level_of_commit(body)), \
     VALIDATE(validate_commit(body, msg)), SPACE(room_for_commit(body)), \
     HISTORY(room_for_commit(body) == 0 ? KEEPS_REMOVED : KEEPS_CHANGED), LOCKS(0), \
     INODES(body->n_file, body->file[i]->ino), REALM(are_own_objects(body)), \
@@ -81,7 +81,7 @@ ROW(ALLOCATE, allocate, apply_allocate, TRAITS(OP_FREES | OP_EDITS), \
     SPACE(0), HISTORY(KEEPS_REMOVED), LOCKS(0), INODES(1, body->ino), REALM(true), \
     HOME(body->ino), SLOTS(0), PERMISSION(OP_FOR_WRITERS), CONFINE(0)) \
 ROW(CLONE, clone, apply_clone, TRAITS(OP_FREES | OP_EDITS), \
-    LEVEL(whole_files_if(body->source_version != 0 || body->borrowed != NULL)), \
+    LEVEL(level_of_clone(body)), \
     VALIDATE(validate_clone(body, msg)), \
     SPACE(room_for_clone(body)), HISTORY(0), LOCKS(0), \
     INODES(2, i == 0 ? body->source : body->ino), REALM(clones_in_realm(body)), \

@@ -165,12 +165,11 @@ int validate_coding(uint32_t k, uint32_t m, uint32_t unit, struct errmsg *msg)
 
 int validate_object_info(const Gabion__ObjectInfo *object, struct errmsg *msg)
 {
-    struct object_id id;
-    int rc = validate_object_id(&object->id, &id, msg);
+    struct object_info info = { .unit = object->unit };
+    int rc = validate_object_id(&object->id, &info.id, msg);
 
     if (rc == 0) {
-        rc = validate_coding(object->k, object->m,
-                             object->unit & ~OBJECT_COMPRESSED, msg);
+        rc = validate_coding(object->k, object->m, object_unit(&info), msg);
     }
     if (rc != 0) {
         return rc;

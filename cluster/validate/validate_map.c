@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cluster/map/cluster_admins.h"
+#include "cluster/map/cluster_keys.h"
 #include "cluster/map/cluster_map.h"
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate_internal.h"
@@ -433,23 +434,6 @@ static int validate_clients(const Gabion__ClusterMap *map, struct errmsg *msg)
     return rc;
 }
 
-static int validate_keys(const Gabion__ClusterMap *map, struct errmsg *msg)
-{
-    uint32_t seen = 0;
-
-    for (size_t i = 0; i < map->n_key; i++) {
-        uint32_t number = map->key[i]->number;
-
-        if (number < 1 || number > OBJECT_KEYS_MAX ||
-            (seen & 1u << number) != 0 || map->key[i]->check == 0) {
-            return INVALID(msg, "invalid or duplicate encryption key %" PRIu32,
-                           number);
-        }
-        seen |= 1u << number;
-    }
-    return 0;
-}
-
 int validate_cluster_map(const Gabion__ClusterMap *map, struct errmsg *msg)
 {
     struct id_set ids;
@@ -475,7 +459,7 @@ int validate_cluster_map(const Gabion__ClusterMap *map, struct errmsg *msg)
         rc = validate_policy(map, msg);
     }
     if (rc == 0) {
-        rc = validate_keys(map, msg);
+        rc = cluster_keys_validate(map, msg);
     }
     if (rc == 0) {
         rc = validate_shards(map, &ids, msg);

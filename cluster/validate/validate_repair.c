@@ -11,9 +11,10 @@ int validate_stored_object(const Gabion__StoredObject *object,
 {
     int rc = validate_object_id(&object->id, &ret_object->id, msg);
 
+    ret_object->unit = object->unit;
     if (rc == 0) {
-        rc = validate_coding(object->k, object->m,
-                             object->unit & ~OBJECT_COMPRESSED, msg);
+        rc =
+            validate_coding(object->k, object->m, object_unit(ret_object), msg);
     }
     if (rc == 0) {
         rc = REQUIRE(object->size > 0 && object->size <= OBJECT_SIZE_MAX, msg,
@@ -22,7 +23,6 @@ int validate_stored_object(const Gabion__StoredObject *object,
     ret_object->size = object->size;
     ret_object->k = object->k;
     ret_object->m = object->m;
-    ret_object->unit = object->unit;
     ret_object->missing = 0;
     ret_object->may_be_deleted = false;
     return rc;

@@ -16,12 +16,16 @@
 /* The key stream and position at which encrypted bytes begin. A fragment that
  * begins n bytes later is at position + n. */
 struct inline_position {
-    uint64_t stream;   /* number of the cluster's key, then 60 random bits; 0:
-                          the bytes are not encrypted */
+    /* The key version and 60 random bits; or 7, an extended version and 38
+     * random bits. 0: the bytes are not encrypted. */
+    uint64_t stream;
     uint64_t position; /* random, below INLINE_POSITION_MAX when new */
 };
 
 #define INLINE_POSITION_MAX (UINT64_C(1) << 62)
+
+/* 0 if the stream is 0 or invalid. */
+uint32_t inline_key_version(uint64_t stream);
 
 /* Validate a stream and position from an untrusted source. */
 bool inline_position_is_valid(const struct inline_position *place);

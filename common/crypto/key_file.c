@@ -31,16 +31,16 @@ static int parse_line(char *line, struct key_file *file)
     char *number = strtok_r(line, " \t\r\n", &end);
     const char *digits = strtok_r(NULL, " \t\r\n", &end);
     struct cipher_key *key;
-    unsigned i;
+    unsigned long i;
 
     if (number == NULL || number[0] == '#') {
         return 0;
     }
-    i = (unsigned)(number[0] - '0');
-    if (number[1] != '\0' || i < 1 || i > OBJECT_KEYS_MAX || digits == NULL ||
+    i = strtoul(number, NULL, 10);
+    if (number[strspn(number, "0123456789")] != '\0' || i < 1 ||
+        i > KEY_NUMBER_MAX || digits == NULL ||
         strlen(digits) != (size_t)2 * CIPHER_KEY_SIZE ||
-        strtok_r(NULL, " \t\r\n", &end) != NULL ||
-        (file->present & 1u << i) != 0) {
+        strtok_r(NULL, " \t\r\n", &end) != NULL || file->is_present[i]) {
         return -EINVAL;
     }
     key = &file->keys[i];
@@ -53,8 +53,8 @@ static int parse_line(char *line, struct key_file *file)
         }
         key->bytes[j] = (uint8_t)(high << 4 | low);
     }
-    file->present |= 1u << i;
-    file->newest = i;
+    file->is_present[i] = true;
+    file->newest = (uint32_t)i;
     return 0;
 }
 
@@ -76,7 +76,7 @@ static int parse(FILE *stream,
         errmsg_set(msg,
                    "%s:%u: invalid key: expected a unique number in 1..%u and "
                    "%u hexadecimal digits",
-                   path, n_lines, OBJECT_KEYS_MAX, 2 * CIPHER_KEY_SIZE);
+                   path, n_lines, KEY_NUMBER_MAX, 2 * CIPHER_KEY_SIZE);
     } else if (ferror(stream)) {
         errmsg_set(msg, "%s: cannot be read", path);
         rc = -EIO;
@@ -89,6 +89,7 @@ int key_file_read(const char *path,
                   struct errmsg *msg)
 {
     FILE *stream = fopen(path, "re");
+    char buffer[BUFSIZ]; /* of the stream, so that it can be wiped */
     struct stat stat;
     int rc = 0;
 
@@ -99,7 +100,7 @@ int key_file_read(const char *path,
                    err_text(rc));
         return rc;
     }
-    (void)setvbuf(stream, NULL, _IONBF, 0); /* leaves no copy in a buffer */
+    (void)setvbuf(stream, buffer, _IOFBF, sizeof buffer);
     if (fstat(fileno(stream), &stat) == 0 && (stat.st_mode & S_IRWXO) != 0) {
         errmsg_set(msg,
                    "%s: the file holds a secret but is accessible to all "
@@ -111,6 +112,7 @@ int key_file_read(const char *path,
         rc = parse(stream, path, ret_file, msg);
     }
     (void)fclose(stream);
+    OPENSSL_cleanse(buffer, sizeof buffer);
     if (rc != 0) {
         key_file_clear(ret_file);
     }
@@ -162,9 +164,9 @@ static bool has_all(const struct key_file *file, const struct key_file *wanted)
 {
     bool has = true;
 
-    for (unsigned i = 1; i <= OBJECT_KEYS_MAX; i++) {
-        has = has && ((wanted->present & 1u << i) == 0 ||
-                      ((file->present & 1u << i) != 0 &&
+    for (unsigned i = 1; i <= KEY_NUMBER_MAX; i++) {
+        has = has && (!wanted->is_present[i] ||
+                      (file->is_present[i] &&
                        CRYPTO_memcmp(&file->keys[i], &wanted->keys[i],
                                      CIPHER_KEY_SIZE) == 0));
     }

@@ -11,12 +11,13 @@
 #include <stdint.h>
 
 #include "common/crypto/cipher.h"
+#include "common/crypto/key_version.h"
 #include "common/err.h"
 
 struct key_file {
-    struct cipher_key keys[OBJECT_KEYS_MAX + 1]; /* by number */
-    uint32_t present; /* bit i: key number i is present */
-    uint32_t newest;  /* number of the last one; 0: the file has none */
+    struct cipher_key keys[KEY_NUMBER_MAX + 1]; /* by number */
+    bool is_present[KEY_NUMBER_MAX + 1];
+    uint32_t newest; /* number of the last one; 0: the file has none */
 };
 
 /* Read the file. The caller wipes the keys with key_file_clear().

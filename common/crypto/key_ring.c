@@ -7,7 +7,7 @@
 struct entry {
     struct entry *next; /* owned */
     uint32_t realm;
-    uint32_t number;
+    uint32_t version;
     struct cipher_key key;
 };
 
@@ -65,20 +65,23 @@ static uint32_t get_newest(struct key_ring *ring)
     return newest;
 }
 
-int key_ring_assign(struct key_ring *ring, struct object_id *id)
+int key_ring_assign(struct key_ring *ring,
+                    struct object_id *id,
+                    uint32_t *ret_version)
 {
     uint32_t newest = ring != NULL ? get_newest(ring) : 0;
 
     if (newest == 0) {
         return -ENOKEY;
     }
-    object_id_set_key(id, newest);
+    *ret_version = newest;
+    object_id_set_key(id, key_version_in_id(*ret_version));
     return 0;
 }
 
 static bool look_up(struct key_ring *ring,
                     uint32_t realm,
-                    uint32_t number,
+                    uint32_t version,
                     struct cipher_key *ret_key)
 {
     const struct entry *entry;
@@ -86,7 +89,7 @@ static bool look_up(struct key_ring *ring,
     (void)pthread_mutex_lock(&ring->lock);
     entry = ring->entries;
     while (entry != NULL &&
-           (entry->realm != realm || entry->number != number)) {
+           (entry->realm != realm || entry->version != version)) {
         entry = entry->next;
     }
     if (entry != NULL) {
@@ -99,7 +102,7 @@ static bool look_up(struct key_ring *ring,
 /* Two threads may add the same key, which is harmless. */
 static int add(struct key_ring *ring,
                uint32_t realm,
-               uint32_t number,
+               uint32_t version,
                const struct cipher_key *key)
 {
     struct entry *entry = malloc(sizeof *entry);
@@ -107,7 +110,7 @@ static int add(struct key_ring *ring,
     if (entry == NULL) {
         return -ENOMEM;
     }
-    *entry = (struct entry){ .realm = realm, .number = number, .key = *key };
+    *entry = (struct entry){ .realm = realm, .version = version, .key = *key };
     (void)pthread_mutex_lock(&ring->lock);
     entry->next = ring->entries;
     ring->entries = entry;
@@ -117,7 +120,7 @@ static int add(struct key_ring *ring,
 
 static int get_realm_key(struct key_ring *ring,
                          uint32_t realm,
-                         uint32_t number,
+                         uint32_t version,
                          struct cipher_key *ret_key)
 {
     int rc;
@@ -125,20 +128,20 @@ static int get_realm_key(struct key_ring *ring,
     if (ring == NULL) {
         return -ENOKEY;
     }
-    if (look_up(ring, realm, number, ret_key)) {
+    if (look_up(ring, realm, version, ret_key)) {
         return 0;
     }
-    rc = ring->source.find(ring->source.context, realm, number, ret_key);
-    return rc == 0 ? add(ring, realm, number, ret_key) : rc;
+    rc = ring->source.find(ring->source.context, realm, version, ret_key);
+    return rc == 0 ? add(ring, realm, version, ret_key) : rc;
 }
 
 int key_ring_get(struct key_ring *ring,
                  const struct object_id *id,
+                 uint32_t version,
                  struct cipher_key *ret_key)
 {
     struct cipher_key realm;
-    int rc =
-        get_realm_key(ring, object_id_realm(id), object_id_key(id), &realm);
+    int rc = get_realm_key(ring, object_id_realm(id), version, &realm);
 
     if (rc == 0) {
         rc = cipher_object_key(&realm, id, ret_key);

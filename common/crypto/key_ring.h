@@ -6,19 +6,20 @@
 #include <stdint.h>
 
 #include "common/crypto/cipher.h"
+#include "common/crypto/key_version.h"
 #include "common/err.h"
 
 struct key_ring;
 
 /* Callbacks that supply keys. Each of them may block. */
 struct key_source {
-    /* Fetch the key of `realm` that is derived from the cluster key `number`.
+    /* Fetch the key of `realm` that has this version.
      *
      * Errors: -ENOKEY the key is unavailable; -ETIMEDOUT, -EHOSTUNREACH no node
      * replies (the callback logs these three); -ENOMEM */
     int (*find)(void *context,
                 uint32_t realm,
-                uint32_t number,
+                uint32_t version,
                 struct cipher_key *ret_key);
 
     /* Called when data must be encrypted and no key for new data is known.
@@ -37,13 +38,16 @@ void key_ring_free(struct key_ring *ring); /* NULL is allowed */
  * cluster that has a key always keeps one. */
 void key_ring_set_newest(struct key_ring *ring, uint32_t number);
 
-/* Mark a new, still empty object as encrypted by putting the number of the
- * newest key into its id. `ring` may be NULL. Errors: -ENOKEY there is no
- * key */
-MUST_CHECK int key_ring_assign(struct key_ring *ring, struct object_id *id);
+/* Mark a new, still empty object as encrypted, in its id, and return the newest
+ * key version of its realm. `ring` may be NULL. Errors: -ENOKEY there is no key
+ */
+MUST_CHECK int key_ring_assign(struct key_ring *ring,
+                               struct object_id *id,
+                               uint32_t *ret_version);
 
-/* Get the key of an object whose id contains a key number. `ring` may be NULL.
+/* Get the key of an encrypted object. `ring` may be NULL.
  * Errors: those of key_source.find */
 MUST_CHECK int key_ring_get(struct key_ring *ring,
                             const struct object_id *id,
+                            uint32_t version,
                             struct cipher_key *ret_key);

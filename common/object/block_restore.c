@@ -28,7 +28,7 @@ static int read_padded(struct objio *objio,
                        uint8_t *target)
 {
     struct object_info object = *place->object;
-    uint64_t begin = (uint64_t)place->stripe * object.k * object.unit;
+    uint64_t begin = (uint64_t)place->stripe * object.k * object_unit(&object);
     uint32_t n = start >= place->length           ? 0
                  : length > place->length - start ? place->length - start
                                                   : length;
@@ -96,8 +96,8 @@ int block_restore(struct objio *objio,
             return rc;
         }
     }
-    place.length =
-        stripe_length(object.size, object.k, object.unit, block->stripe);
+    place.length = stripe_length(object.size, object.k, object_unit(&object),
+                                 block->stripe);
     place.block_size = stripe_block_size(place.length, object.k);
     *ret_length = place.block_size;
     if (block->index < object.k) {

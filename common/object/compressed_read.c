@@ -44,7 +44,7 @@ static struct object_info view_of(const struct stripe *stripe)
 {
     struct object_info view = *stripe->object;
 
-    view.unit = object_unit(stripe->object);
+    view.unit &= ~OBJECT_COMPRESSED;
     view.size = stripe->offset + (is_compressed(stripe)
                                       ? view.k * stripe->table.block_size
                                       : stripe->table.length);

@@ -45,7 +45,7 @@ static void begin_stripe(struct object_read *read, int64_t now_ms)
     const struct object_info *object = read->context.object;
     uint32_t slot = (uint32_t)__builtin_ctz(~read->active);
     struct stripe_read *stripe = &read->stripes[slot];
-    uint32_t capacity = object->k * object->unit;
+    uint32_t capacity = object->k * object_unit(object);
     uint32_t start = (uint32_t)(read->next % capacity);
     uint64_t length = read->end - read->next;
 
@@ -169,11 +169,11 @@ static bool plan_small_get(const struct object_info *object,
                            struct block_op *op,
                            uint32_t *ret_skip)
 {
-    uint32_t capacity = object->k * object->unit;
+    uint32_t capacity = object->k * object_unit(object);
     uint32_t stripe = (uint32_t)(offset / capacity);
     uint32_t start = (uint32_t)(offset % capacity);
     uint32_t block_size = stripe_block_size(
-        stripe_length(object->size, object->k, object->unit, stripe),
+        stripe_length(object->size, object->k, object_unit(object), stripe),
         object->k);
     struct block_range wanted = { start % block_size, (uint32_t)length };
     struct block_range range;
@@ -306,7 +306,8 @@ int object_read_uncompressed(struct objio *objio,
     if (object_id_key(&object->id) == 0 || object->as_stored) {
         return read_stored(objio, object, offset, length, flat, ret_block_size);
     }
-    rc = key_ring_get(objio->config.keys, &object->id, &key);
+    rc = key_ring_get(objio->config.keys, &object->id,
+                      object_key_version(object), &key);
     if (rc != 0) {
         return rc;
     }
@@ -341,10 +342,10 @@ static bool is_plain_block(const struct object_info *object,
                            uint64_t offset,
                            size_t length)
 {
-    uint64_t capacity = (uint64_t)object->k * object->unit;
+    uint64_t capacity = (uint64_t)object->k * object_unit(object);
 
     return object_is_valid(object) && !object_is_compressed(object) &&
-           object_id_key(&object->id) == 0 && length == object->unit &&
+           object_id_key(&object->id) == 0 && length == object_unit(object) &&
            offset % length == 0 && offset / capacity < object->size / capacity;
 }
 

@@ -12,7 +12,7 @@ int object_writer_store_again(struct object_writer *writer)
                                       .size = writer->size,
                                       .k = policy->k,
                                       .m = policy->m,
-                                      .unit = objio_policy_object_unit(policy),
+                                      .unit = object_writer_unit(writer),
                                       .may_be_deleted = !writer->is_rebuild };
     uint64_t capacity = (uint64_t)policy->k * policy->unit;
     int rc = 0;
@@ -46,6 +46,7 @@ static int new_writer(const struct object_writer *old,
     if (rc == 0) {
         (*ret_writer)->policy = old->policy;
         (*ret_writer)->key = old->key;
+        (*ret_writer)->key_version = old->key_version;
         (*ret_writer)->size = old->size;
         (*ret_writer)->is_rebuild = true;
     }

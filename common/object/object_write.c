@@ -70,12 +70,15 @@ static bool is_policy_valid(const struct objio_policy *policy)
 static int choose_key(struct objio *objio,
                       const struct objio_policy *policy,
                       struct object_id *id,
-                      struct cipher_key *ret_key)
+                      struct object_writer *writer)
 {
-    int rc = policy->is_encrypted ? key_ring_assign(objio->config.keys, id) : 0;
+    struct key_ring *keys = objio->config.keys;
+    int rc = policy->is_encrypted
+                 ? key_ring_assign(keys, id, &writer->key_version)
+                 : 0;
 
     return rc == 0 && policy->is_encrypted
-               ? key_ring_get(objio->config.keys, id, ret_key)
+               ? key_ring_get(keys, id, writer->key_version, &writer->key)
                : rc;
 }
 
@@ -100,7 +103,7 @@ int object_writer_new(struct objio *objio,
         return -ENOMEM;
     }
     do {
-        rc = choose_key(objio, policy, id, &writer->key);
+        rc = choose_key(objio, policy, id, writer);
     } while (objio_must_retry(objio, rc));
     if (rc != 0) {
         free(writer);
@@ -145,6 +148,16 @@ void object_writer_join_stream(struct object_writer *writer, uint64_t stream)
 void object_writer_cancel(struct object_writer *writer)
 {
     writer->is_cancelled = true;
+}
+
+uint32_t object_writer_unit(const struct object_writer *writer)
+{
+    uint32_t version =
+        key_version_is_extended(writer->key_version) ? writer->key_version : 0;
+
+    return objio_policy_object_unit(&writer->policy) |
+           key_version_number(version) << 1 |
+           version >> KEY_NUMBER_BITS << OBJECT_GENERATION_SHIFT;
 }
 
 uint32_t object_writer_missing(const struct object_writer *writer)

@@ -31,6 +31,7 @@ struct object_writer {
     struct objio *objio;        /* borrowed */
     struct objio_policy policy; /* validated */
     struct object_id id;
+    uint32_t key_version;     /* 0: not encrypted */
     const struct ec *codec;   /* borrowed */
     struct objio_place place; /* at creation; holds a reference */
     const uint32_t *nodes;    /* borrowed: ids in placement order */

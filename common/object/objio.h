@@ -38,12 +38,17 @@ struct objio_policy {
  * mistake compressed bytes for data. */
 #define OBJECT_COMPRESSED 1u
 
+/* The bits of `unit` that hold an extended key version (key_version.h): its
+ * number below the size of a block, and its generation above. */
+#define OBJECT_KEY_BITS         0xffe00ffeu
+#define OBJECT_GENERATION_SHIFT 21u
+
 /* What a reader needs to know about an object. */
 struct object_info {
     struct object_id id;
     uint64_t size;    /* 1..OBJECT_SIZE_MAX */
     uint32_t k, m;    /* as written */
-    uint32_t unit;    /* as written, with OBJECT_COMPRESSED: object_unit() */
+    uint32_t unit;    /* with the bits above: see object_unit() */
     uint32_t missing; /* bit i: block i of some stripe could not be stored */
     uint64_t layout;  /* of a new object: object_writer_layout(); else 0 */
     /* The object may have been deleted. A read fails with -EIO once more than m
@@ -61,10 +66,25 @@ static inline bool object_is_compressed(const struct object_info *object)
 /* Bytes of a full block before compression. */
 static inline uint32_t object_unit(const struct object_info *object)
 {
-    return object->unit & ~OBJECT_COMPRESSED;
+    bool may_extend = object_id_key(&object->id) == OBJECT_KEYS_MAX;
+
+    return object->unit &
+           ~(OBJECT_COMPRESSED | (may_extend ? OBJECT_KEY_BITS : 0));
 }
 
-/* The `unit` of the objects that are written with `policy`. */
+/* 0: the object is not encrypted. */
+static inline uint32_t object_key_version(const struct object_info *object)
+{
+    uint32_t generation = object->unit >> OBJECT_GENERATION_SHIFT;
+
+    return (object->unit & OBJECT_KEY_BITS) != 0
+               ? generation << KEY_NUMBER_BITS |
+                     key_version_number(object->unit >> 1)
+               : object_id_key(&object->id);
+}
+
+/* The `unit` of the objects that are written with `policy`, without
+ * OBJECT_KEY_BITS. */
 static inline uint32_t objio_policy_object_unit(
     const struct objio_policy *policy)
 {
@@ -190,6 +210,9 @@ MUST_CHECK int object_writer_try_sync(struct object_writer *writer);
 
 /* Make all puts that still lack blocks fail with -ECANCELED within a second. */
 void object_writer_cancel(struct object_writer *writer);
+
+/* The `unit` of the object's struct object_info. */
+uint32_t object_writer_unit(const struct object_writer *writer);
 
 /* Bit i set: block i of at least one stripe is not stored. */
 uint32_t object_writer_missing(const struct object_writer *writer);

@@ -534,9 +534,10 @@ static void plan(struct stripe_read *read)
     const struct object_info *object = read->context->object;
     uint32_t first, last;
 
-    read->block_size = stripe_block_size(
-        stripe_length(object->size, object->k, object->unit, read->stripe),
-        object->k);
+    read->block_size =
+        stripe_block_size(stripe_length(object->size, object->k,
+                                        object_unit(object), read->stripe),
+                          object->k);
     first = read->start / read->block_size;
     last = (read->start + read->length - 1) / read->block_size;
     read->wanted = bit_mask(last + 1) & ~bit_mask(first);

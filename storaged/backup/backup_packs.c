@@ -31,13 +31,13 @@
 #define SPAN_MAX (1u << 20)
 
 struct backup_packs {
-    struct rpc_client *rpc;        /* borrowed */
-    const struct cluster_map *map; /* borrowed */
-    struct block_client *blocks;   /* owned */
-    struct key_ring *keys;         /* owned */
-    struct objio *objio;           /* owned */
-    uint32_t missing_keys;         /* bit n: the nodes have refused key n */
-    unsigned n_timeouts;           /* since the last successful read */
+    struct rpc_client *rpc;              /* borrowed */
+    const struct cluster_map *map;       /* borrowed */
+    struct block_client *blocks;         /* owned */
+    struct key_ring *keys;               /* owned */
+    struct objio *objio;                 /* owned */
+    bool is_refused[KEY_NUMBER_MAX + 1]; /* by the number of a key */
+    unsigned n_timeouts;                 /* since the last successful read */
 
     /* Of backup_packs_copy(); borrowed. */
     struct meta_db *db;
@@ -50,20 +50,20 @@ struct backup_packs {
 /* key_source.find */
 static int find_key(void *context,
                     uint32_t realm,
-                    uint32_t number,
+                    uint32_t version,
                     struct cipher_key *ret_key)
 {
     struct backup_packs *packs = context;
-    const struct key_query query = { realm, number,
+    const struct key_query query = { realm, version,
                                      clock_mono_ms() + TIMEOUT_MS };
     struct errmsg msg = { "" };
     int rc =
-        (packs->missing_keys >> number & 1) != 0
+        packs->is_refused[key_version_number(version)]
             ? -ENOKEY
             : key_client_get(packs->rpc, packs->map, &query, ret_key, &msg);
 
     if (rc == -ENOKEY) {
-        packs->missing_keys |= 1u << number;
+        packs->is_refused[key_version_number(version)] = true;
     }
     return rc;
 }
@@ -120,7 +120,7 @@ static int store_piece(struct backup_packs *packs,
     int rc = 0;
 
     if (object_id_key(&piece->object.id) != 0) {
-        key_ring_set_newest(packs->keys, object_id_key(&piece->object.id));
+        key_ring_set_newest(packs->keys, object_key_version(&piece->object));
         rc = inline_encrypt(packs->keys, ino_realm(piece->ino), bytes,
                             piece->length, encrypted, &place);
         extent.object.serial = place.stream;

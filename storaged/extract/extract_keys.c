@@ -13,7 +13,7 @@ static int find(void *context,
 {
     const struct extract_keys *keys = context;
 
-    return (keys->file.present & 1u << number) != 0
+    return number <= KEY_NUMBER_MAX && keys->file.is_present[number]
                ? cipher_realm_key(&keys->file.keys[number], keys->cluster,
                                   realm, ret_key)
                : -ENOKEY;
@@ -27,7 +27,7 @@ static int check_key(const struct key_file *file,
     uint64_t check;
     int rc;
 
-    if ((file->present & 1u << expected->number) == 0) {
+    if (!file->is_present[expected->number]) {
         return 0; /* files that need it are reported later */
     }
     rc = cipher_key_check_value(&file->keys[expected->number], &check);

@@ -6,7 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/map/cluster_keys.h"
 #include "common/crypto/key_file.h"
+#include "common/feature.h"
 #include "common/log.h"
 
 #define LOG_PERIOD_MS 60000
@@ -50,7 +52,7 @@ static int check_key(const struct data_keys *keys,
     uint64_t check;
     int rc;
 
-    if ((file->present & 1u << number) == 0) {
+    if (number > KEY_NUMBER_MAX || !file->is_present[number]) {
         errmsg_set(msg, "node %" PRIu32 ": key %" PRIu32 " is not in %s",
                    keys->node, number, keys->path);
         return -ENOKEY;
@@ -133,33 +135,21 @@ int data_keys_confirm(const struct data_keys *keys,
 static void log_missing(const struct data_keys *keys,
                         const struct cluster_map *map)
 {
+    struct errmsg msg = { "" };
+    struct key_file file;
+    int rc = map->n_keys > 0 ? read_file(keys, &file, &msg) : 0;
+
     for (size_t i = 0; i < map->n_keys; i++) {
         const struct cluster_key *key = &map->keys[i];
-        struct errmsg msg = { "" };
 
-        if (data_keys_confirm(keys, key->number, key->check, &msg) != 0) {
+        if (rc != 0 ||
+            check_key(keys, &file, key->number, key->check, &msg) != 0) {
             log_error("a data encryption key is missing key=%" PRIu32
                       " error=\"%s\"",
                       key->number, msg.text);
         }
     }
-}
-
-static int add(Gabion__ClusterMap *map, uint32_t number, uint64_t check)
-{
-    Gabion__DataKey **all =
-        realloc(map->key, (map->n_key + 1) * sizeof(Gabion__DataKey *));
-    Gabion__DataKey *key = all != NULL ? malloc(sizeof *key) : NULL;
-
-    map->key = all != NULL ? all : map->key;
-    if (key == NULL) {
-        return -ENOMEM;
-    }
-    gabion__data_key__init(key);
-    key->number = number;
-    key->check = check;
-    map->key[map->n_key++] = key;
-    return 0;
+    key_file_clear(&file);
 }
 
 /* Check that the file's newest key can replace the one in use. Errors:
@@ -176,15 +166,14 @@ static int check_newer(const struct data_keys *keys,
     if (rc != 0 || used->number == file->newest) {
         return rc != 0 ? rc : -EALREADY;
     }
-    for (size_t i = 0; i < map->n_key; i++) {
-        if (map->key[i]->number == file->newest) {
-            errmsg_set(msg,
-                       "node %" PRIu32 ": the last key in %s is %" PRIu32
-                       ", but the cluster uses %" PRIu32
-                       ", which must be the last one",
-                       keys->node, keys->path, file->newest, used->number);
-            return -ENOKEY;
-        }
+    if (cluster_keys_find(map, file->newest) != NULL ||
+        (map->n_extended_key > 0 && !key_version_is_extended(file->newest))) {
+        errmsg_set(msg,
+                   "node %" PRIu32 ": the last key in %s is %" PRIu32
+                   ", but the cluster uses %" PRIu32
+                   ", which must be the last one",
+                   keys->node, keys->path, file->newest, used->number);
+        return -ENOKEY;
     }
     return 0;
 }
@@ -195,15 +184,22 @@ static int admit(const struct data_keys *keys,
                  Gabion__ClusterMap *map,
                  struct errmsg *msg)
 {
-    uint64_t check;
-    int rc = map->n_key > 0
-                 ? check_newer(keys, file, map, map->key[map->n_key - 1], msg)
-                 : 0;
+    const Gabion__DataKey *used = cluster_keys_newest(map);
+    struct cluster_key key = { .number = file->newest };
+    int rc = used != NULL ? check_newer(keys, file, map, used, msg) : 0;
 
-    if (rc == 0) {
-        rc = cipher_key_check_value(&file->keys[file->newest], &check);
+    if (rc == 0 && key_version_is_extended(key.number) &&
+        map->feature_level < FEATURE_LEVEL_KEY_VERSIONS) {
+        errmsg_set(msg,
+                   "key %" PRIu32
+                   " needs feature level %u: upgrade and start all nodes",
+                   key.number, FEATURE_LEVEL_KEY_VERSIONS);
+        return -ENOKEY;
     }
-    return rc == 0 ? add(map, file->newest, check) : rc;
+    if (rc == 0) {
+        rc = cipher_key_check_value(&file->keys[key.number], &key.check);
+    }
+    return rc == 0 ? cluster_keys_append(map, &key) : rc;
 }
 
 int data_keys_activate(struct data_keys *keys,
@@ -273,7 +269,7 @@ int data_keys_new(uint32_t node,
         data_keys_free(keys);
         return rc;
     }
-    key_ring_set_newest(keys->ring, cluster_map_newest_key(map));
+    cluster_keys_select(map, keys->ring);
     log_missing(keys, map);
     *ret_keys = keys;
     return 0;
@@ -303,7 +299,7 @@ void data_keys_set_map(struct data_keys *keys, struct cluster_map *map)
         log_missing(keys, map);
     }
     cluster_map_unref(old);
-    key_ring_set_newest(keys->ring, cluster_map_newest_key(map));
+    cluster_keys_select(map, keys->ring);
 }
 
 struct key_ring *data_keys_ring(struct data_keys *keys)

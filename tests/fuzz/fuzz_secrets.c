@@ -121,8 +121,8 @@ static bool check_keys(const char *text, bool is_spoilt)
         return (is_spoilt && strstr(msg.text, path) != NULL) ||
                fuzz_fail("refused with '%s': %s", msg.text, text);
     }
-    for (unsigned i = 0; i <= OBJECT_KEYS_MAX; i++) {
-        if ((file.present & 1u << i) != 0 && !has_key(text, &file.keys[i])) {
+    for (unsigned i = 0; i <= KEY_NUMBER_MAX; i++) {
+        if (file.is_present[i] && !has_key(text, &file.keys[i])) {
             return fuzz_fail("key %u is not in: %s", i, text);
         }
     }

@@ -75,7 +75,9 @@ static bool is_object(const Gabion__ObjectInfo *object)
 {
     return wire_is_object_id(&object->id) &&
            in(object->size, 1, 64 * 1024 * KIB) &&
-           is_coding(object->k, object->m, object->unit & ~1u) &&
+           is_coding(object->k, object->m,
+                     object->unit &
+                         (object->id.data[0] >> 4 == 6 ? 0x1ff000u : ~1u)) &&
            object->missing < (uint64_t)1 << (object->k + object->m) &&
            (object->missing == 0 || object->layout == 0);
 }
@@ -93,9 +95,11 @@ static bool are_objects(Gabion__ObjectInfo *const *objects, size_t n)
 /* Where inline bytes begin in what they are encrypted with. */
 static bool is_place(const Gabion__Extent *extent)
 {
-    return extent->stream == 0 ? extent->object_offset == 0
-                               : in(extent->stream >> 60, 1, 6) &&
-                                     extent->object_offset >> 62 <= 1;
+    return extent->stream == 0
+               ? extent->object_offset == 0
+               : (in(extent->stream >> 60, 1, 6) ||
+                  in(extent->stream >> 38, 0x1c00007, 0x1ffffff)) &&
+                     extent->object_offset >> 62 <= 1;
 }
 
 static bool is_extent(const Gabion__Extent *extent,

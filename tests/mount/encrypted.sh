@@ -108,7 +108,7 @@ found = set()
 for path in inventory.newest_shards(cluster):
     for session, serial, k, m in inventory.rows(path, "SELECT session, serial, k, m FROM extent "
                                                 f"LEFT JOIN object USING (session, serial) WHERE ino IN ({inos})"):
-        secret = ",encrypted" if 1 <= (session or serial) >> 60 <= 6 else ""
+        secret = ",encrypted" if 1 <= (session or serial) >> 60 <= (6 if session else 7) else ""
         found.add(f"{k}+{m}{secret}" if session else f"inline{secret}")
 sys.exit(found != set(coding.split()))
 PY
@@ -132,21 +132,43 @@ expect_nowhere secret "by another key"
 remount
 verify_files secret "$mnt/secret/new" "by another key"
 
+echo "more keys than an object id can name"
+later_keys=(3 4 5 6 7 8 2047)
+for number in "${later_keys[@]}"; do
+    new_key "$number" >>"$keys"
+    mkdir "$mnt/secret/$number"
+    policy "$mnt/secret/$number" "default$([ "$number" != 8 ] || echo ,zstd),encrypted"
+    known secret 100 >"$mnt/secret/$number/small"
+    known secret 1200000 >"$mnt/secret/$number/large"
+    sync "$mnt/secret/$number"/*
+done
+verify_later_keys() {
+    for number in "${later_keys[@]}"; do
+        known secret 100 | cmp - "$1/secret/$number/small"
+        known secret 1200000 | cmp - "$1/secret/$number/large"
+    done
+}
+policy "$mnt/secret/3" ec:2+2,encrypted -R
+wait_until 100 is_stored 2+2,encrypted "$mnt/secret/3/large" || fail "nodes do not write with the last key"
+
 echo "a node made anew, two killed"
 wipe_node 2
 wait_whole "wiped"
 cluster kill 4
 cluster kill 5
 verify "two nodes killed"
+verify_later_keys "$mnt"
 cluster start 4
 cluster start 5
 
 echo "without the key"
 cp "$keys" "$work/kept"
-sed -i 1d "$keys"
+sed -i "1d;7d" "$keys"
 remount
 expect_error "Required key not available" cat "$mnt/secret/below/f300000"
 grep -q "key 1 is not in $keys" "$work/cluster/mount.log" || fail "the mount does not say which key is missing"
+expect_error "Required key not available" cat "$mnt/secret/7/small"
+expect_error "Required key not available" cat "$mnt/secret/7/large"
 known plain 300000 | cmp - "$mnt/plain/f300000"
 { new_key 1 && tail -n 1 "$work/kept"; } >"$keys"
 is_told() { # not more often than every ten seconds
@@ -171,3 +193,4 @@ rm -r "$work/out"
 extract --keys "$keys" || fail "$(tail "$work/extract")"
 verify_files secret "$work/out/secret/below" "from the disks"
 verify_files secret "$work/out/secret/new" "from the disks"
+verify_later_keys "$work/out"

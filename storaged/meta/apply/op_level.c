@@ -3,6 +3,7 @@
 
 #include "cluster/meta/session_number.h"
 #include "cluster/validate/validate.h"
+#include "common/crypto/inline_cipher.h"
 #include "common/object/policy.h"
 #include "common/op_flags.h"
 #include "storaged/meta/apply/apply.h"
@@ -74,6 +75,39 @@ static uint32_t whole_files_if(bool is_needed)
     return is_needed ? FEATURE_LEVEL_WHOLE_FILES : FEATURE_LEVEL_BASE;
 }
 
+/* `op` may be NULL. */
+static bool has_extended_key(const Gabion__CommitWrites *op)
+{
+    bool has = false;
+
+    for (size_t i = 0; op != NULL && i < op->n_object && !has; i++) {
+        has = is_encrypted(op->object[i]) &&
+              (op->object[i]->unit & OBJECT_KEY_BITS) != 0;
+    }
+    for (size_t i = 0; op != NULL && i < op->n_file; i++) {
+        for (size_t j = 0; j < op->file[i]->n_extent && !has; j++) {
+            has = key_version_is_extended(
+                inline_key_version(op->file[i]->extent[j]->stream));
+        }
+    }
+    return has;
+}
+
+static uint32_t level_of_commit(const Gabion__CommitWrites *op)
+{
+    return has_extended_key(op)
+               ? FEATURE_LEVEL_KEY_VERSIONS
+               : whole_files_if(has_cuts(op) || has_compressed(op));
+}
+
+static uint32_t level_of_clone(const Gabion__Clone *op)
+{
+    return op->borrowed != NULL && has_extended_key(op->borrowed->content)
+               ? FEATURE_LEVEL_KEY_VERSIONS
+               : whole_files_if(op->source_version != 0 ||
+                                op->borrowed != NULL);
+}
+
 static uint32_t level_of_set_attr(const Gabion__SetAttr *op)
 {
     return op->counts_in != 0
@@ -101,6 +135,9 @@ static uint32_t level_of_publish(const Gabion__Publish *op)
 {
     const Gabion__FileProperties *set = op->properties;
 
+    if (has_extended_key(op->content)) {
+        return FEATURE_LEVEL_KEY_VERSIONS;
+    }
     if (publishes_retention(op)) {
         return FEATURE_LEVEL_RETENTION;
     }

@@ -178,8 +178,9 @@ static int note_partial(struct heal_object *object,
                         const Gabion__PartialBlock *block)
 {
     const struct meta_stored_object *stored = &object->stored;
-    uint32_t n_stripes = stripe_count(stored->size, stored->k,
-                                      stored->unit & ~OBJECT_COMPRESSED);
+    uint32_t n_stripes =
+        stripe_count(stored->size, stored->k,
+                     stored->unit & ~(OBJECT_COMPRESSED | OBJECT_KEY_BITS));
     struct heal_partial *partial = object->partial;
 
     if (block->index >= stored->k + stored->m ||

@@ -184,7 +184,7 @@ int object_copier_run(struct object_copier *copier,
             .size = copy->plan->bytes,
             .k = policy->k,
             .m = policy->m,
-            .unit = objio_policy_object_unit(policy),
+            .unit = object_writer_unit(writer),
             .missing = object_writer_missing(writer),
             .layout = object_writer_layout(writer),
         };

@@ -26,7 +26,8 @@ static bool has_code(const struct object_info *object,
                      const struct objio_policy *policy)
 {
     return object->k == policy->k && object->m == policy->m &&
-           object->unit == objio_policy_object_unit(policy) &&
+           (object->unit & ~OBJECT_KEY_BITS) ==
+               objio_policy_object_unit(policy) &&
            is_encrypted(object) == policy->is_encrypted;
 }
 

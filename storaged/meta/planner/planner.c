@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "cluster/calls/key_client.h"
+#include "cluster/map/cluster_keys.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
@@ -162,7 +163,7 @@ static int edit_admit(struct planner *planner,
     keyed =
         data_keys_activate(planner->job.host->keys, map, admission->key, msg);
     if (keyed == 0) {
-        keyed = check_spread(planner, map, map->key[map->n_key - 1], msg);
+        keyed = check_spread(planner, map, cluster_keys_newest(map), msg);
     }
     if (keyed != 0 && (keyed != -EALREADY || placed != 0)) {
         return keyed;
@@ -188,6 +189,10 @@ static void serve_admit_policy(struct planner *planner, struct rpc_request *rpc)
     }
     log_info("storage policy enabled k=%" PRIu32 " m=%" PRIu32 " key=%" PRIu32,
              policy_k(request->policy), policy_m(request->policy), reply.key);
+    if (key_version_is_extended(reply.key)) {
+        reply.extended_key = reply.key;
+        reply.key = 0;
+    }
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 

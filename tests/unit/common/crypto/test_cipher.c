@@ -158,7 +158,9 @@ START_TEST(the_last_key_is_for_new_data)
     ck_assert_int_eq(
         read_text("# ours\n\n3 " DIGITS "\n1\t" DIGITS "\n", &file), 0);
     ck_assert_uint_eq(file.newest, 1);
-    ck_assert_uint_eq(file.present, 1u << 3 | 1u << 1);
+    for (unsigned i = 0; i <= KEY_NUMBER_MAX; i++) {
+        ck_assert_int_eq(file.is_present[i], i == 1 || i == 3);
+    }
     ck_assert_uint_eq(file.keys[3].bytes[1], 0x11);
     ck_assert_uint_eq(file.keys[3].bytes[31], 0xff);
     ck_assert_int_eq(read_text("", &file), 0);
@@ -170,8 +172,8 @@ static const char *const bad_files[] = {
     "1",
     "1 \n",
     "0 " DIGITS,
-    "7 " DIGITS,
-    "11 " DIGITS,
+    "2048 " DIGITS,
+    "4294967297 " DIGITS,
     "x " DIGITS,
     "1 " DIGITS "0",
     "1 " DIGITS " 2",
@@ -186,7 +188,7 @@ START_TEST(what_is_no_key_is_refused)
     struct key_file file;
 
     ck_assert_int_eq(read_text(bad_files[_i], &file), -EINVAL);
-    ck_assert_uint_eq(file.present, 0);
+    ck_assert_ptr_null(memchr(file.is_present, true, sizeof file.is_present));
 }
 END_TEST
 
@@ -277,20 +279,23 @@ START_TEST(a_key_is_asked_for_once)
     struct cipher_key a;
     struct cipher_key b;
 
-    ck_assert_int_eq(key_ring_assign(ring, &first), -ENOKEY);
-    ck_assert_int_eq(key_ring_assign(NULL, &first), -ENOKEY);
+    ck_assert_int_eq(key_ring_assign(ring, &first, &(uint32_t){ 0 }), -ENOKEY);
+    ck_assert_int_eq(key_ring_assign(NULL, &first, &(uint32_t){ 0 }), -ENOKEY);
     key_ring_set_newest(ring, 2);
     key_ring_set_newest(ring, 0);
-    ck_assert_int_eq(key_ring_assign(ring, &first), 0);
-    ck_assert_int_eq(key_ring_assign(ring, &second), 0);
+    ck_assert_int_eq(key_ring_assign(ring, &first, &(uint32_t){ 0 }), 0);
+    ck_assert_int_eq(key_ring_assign(ring, &second, &(uint32_t){ 0 }), 0);
     ck_assert_uint_eq(object_id_key(&second), 2);
-    ck_assert_int_eq(key_ring_get(ring, &first, &a), 0);
-    ck_assert_int_eq(key_ring_get(ring, &second, &b), 0);
+    ck_assert_int_eq(key_ring_get(ring, &first, object_id_key(&first), &a), 0);
+    ck_assert_int_eq(key_ring_get(ring, &second, object_id_key(&second), &b),
+                     0);
     ck_assert_mem_ne(&a, &b, sizeof a);
     ck_assert_uint_eq(n_found, 1);
     object_id_set_key(&first, 6);
-    ck_assert_int_eq(key_ring_get(ring, &first, &a), -ENOKEY);
-    ck_assert_int_eq(key_ring_get(ring, &first, &a), -ENOKEY);
+    ck_assert_int_eq(key_ring_get(ring, &first, object_id_key(&first), &a),
+                     -ENOKEY);
+    ck_assert_int_eq(key_ring_get(ring, &first, object_id_key(&first), &a),
+                     -ENOKEY);
     ck_assert_uint_eq(n_found, 3);
     key_ring_free(ring);
 }

@@ -7,6 +7,7 @@
 #include <check.h>
 
 #include "common/crypto/key_file.h"
+#include "common/feature.h"
 #include "storaged/state/data_keys.h"
 #include "tests/lib/host_dirs.h"
 #include "tests/run_suite.h"
@@ -79,11 +80,13 @@ START_TEST(a_key_is_used_once_the_cluster_knows_it)
     struct object_id id = { 1, 1 };
 
     ck_assert_int_eq(find(1, "does not have key 1"), -EAGAIN);
-    ck_assert_int_eq(key_ring_assign(data_keys_ring(keys), &id), -ENOKEY);
+    ck_assert_int_eq(
+        key_ring_assign(data_keys_ring(keys), &id, &(uint32_t){ 0 }), -ENOKEY);
     ck_assert_int_eq(admit(1), 0);
     ck_assert_int_eq(admit(1), -EALREADY);
     ck_assert_int_eq(find(1, ""), 0);
-    ck_assert_int_eq(key_ring_assign(data_keys_ring(keys), &id), 0);
+    ck_assert_int_eq(
+        key_ring_assign(data_keys_ring(keys), &id, &(uint32_t){ 0 }), 0);
     ck_assert_uint_eq(object_id_key(&id), 1);
 }
 END_TEST
@@ -138,6 +141,27 @@ START_TEST(a_node_may_have_no_keys)
 }
 END_TEST
 
+START_TEST(keys_beyond_the_sixth_are_hidden_from_earlier_releases)
+{
+    Gabion__ClusterMap *message;
+
+    write_keys("1 " ONE "\n");
+    ck_assert_int_eq(admit(1), 0);
+    write_keys("1 " ONE "\n2047 " TWO "\n");
+    map->feature_level = FEATURE_LEVEL_KEY_VERSIONS - 1;
+    ck_assert_int_eq(admit(2047), -ENOKEY);
+    map->feature_level++;
+    ck_assert_int_eq(admit(2047), 0);
+    ck_assert_int_eq(find(2047, ""), 0);
+    ck_assert_int_eq(data_keys_confirm(keys, UINT32_MAX, 1, NULL), -ENOKEY);
+    write_keys("2047 " TWO "\n2 " ONE "\n");
+    ck_assert_int_eq(admit(2), -ENOKEY);
+    message = cluster_map_encode(map);
+    ck_assert_uint_eq(message->n_key, 1);
+    gabion__cluster_map__free_unpacked(message, NULL);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("data_keys");
@@ -149,6 +173,8 @@ int main(void)
     tcase_add_test(tcase, who_lacks_the_newest_key_admits_none);
     tcase_add_test(tcase, another_key_is_not_taken_for_it);
     tcase_add_test(tcase, a_node_may_have_no_keys);
+    tcase_add_test(tcase,
+                   keys_beyond_the_sixth_are_hidden_from_earlier_releases);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
