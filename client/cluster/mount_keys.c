@@ -52,12 +52,12 @@ static void note_refusal(struct mount_keys *keys, const struct key_query *query)
 /* key_source.find */
 static int find(void *context,
                 uint32_t realm,
-                uint32_t number,
+                uint32_t version,
                 struct cipher_key *ret_key)
 {
     struct mount_keys *keys = context;
     const struct key_query query = { .realm = realm,
-                                     .number = number,
+                                     .number = version,
                                      .deadline_ms = clock_mono_ms() + FIND_MS };
     struct cluster_map *map = begin(keys, &query);
     struct errmsg msg = { "" };
@@ -75,7 +75,7 @@ static int find(void *context,
     if (rc != 0 && log_limit_allow(&keys->failures, LOG_PERIOD_MS, &n_more)) {
         log_error("cannot get an encryption key, files that need it are "
                   "inaccessible key=%" PRIu32 " error=\"%s\"",
-                  number, msg.text);
+                  key_version_number(version), msg.text);
     }
     return rc;
 }

@@ -79,6 +79,7 @@ static int ask_all(struct rpc_client *rpc,
     request.cluster = map->id;
     request.realm = query->realm;
     request.number = query->number;
+    request.knows_generations = true;
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node =
             &map->nodes[(first + i) % map->n_nodes];

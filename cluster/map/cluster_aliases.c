@@ -57,6 +57,9 @@ int cluster_aliases_change(Gabion__ClusterMap *message,
     for (size_t i = 0; i < message->n_client; i++) {
         is_wanted &= message->client[i]->id != alias->id;
     }
+    for (size_t i = 0; i < message->n_forgotten; i++) {
+        is_wanted &= message->forgotten[i] != alias->id;
+    }
     if (!is_wanted) {
         return 0;
     }

@@ -4,6 +4,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cluster/map/cluster_reuse.h"
+
 static size_t count(const Gabion__ClusterMap *message)
 {
     return message->n_key + message->n_extended_key;
@@ -56,6 +58,10 @@ int cluster_keys_append(Gabion__ClusterMap *message,
 
 void cluster_keys_select(const struct cluster_map *map, struct key_ring *ring)
 {
+    for (uint32_t realm = 1; realm <= MAP_CLIENTS_MAX; realm++) {
+        key_ring_set_generation(ring, realm,
+                                cluster_reuse_generation(map, realm));
+    }
     key_ring_set_newest(ring, cluster_map_newest_key(map));
 }
 

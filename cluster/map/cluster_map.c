@@ -8,6 +8,7 @@
 #include "cluster/map/cluster_admins.h"
 #include "cluster/map/cluster_aliases.h"
 #include "cluster/map/cluster_keys.h"
+#include "cluster/map/cluster_reuse.h"
 #include "cluster/map/cluster_settings.h"
 #include "cluster/map/cluster_slots.h"
 #include "cluster/map/failure_domain.h"
@@ -91,11 +92,11 @@ static int decode_confines(const Gabion__Confines *from,
         (struct cluster_restrictions){ .number = from->number,
                                        .path = strdup(from->path),
                                        .root = from->root,
-                                       .above = from->above,
+                                       .above = cluster_reuse_above(from),
                                        .is_read_only = from->read_only,
                                        .squash = from->squash };
     map->has_confined = true;
-    map->realm_parent[from->number] = (uint16_t)from->above;
+    map->realm_parent[from->number] = (uint16_t)ret_confines->above;
     return ret_confines->path != NULL ? 0 : -ENOMEM;
 }
 
@@ -241,6 +242,7 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
         map->evicted[map->n_evicted++] = message->evicted[i];
     }
     decode_mirrored(message, map);
+    cluster_reuse_decode(message, map);
     map->policy.k = message->policy->k;
     map->policy.m = message->policy->m;
     map->policy.unit = message->policy->unit;
@@ -358,7 +360,7 @@ static Gabion__Confines *encode_confines(
     message->number = confines->number;
     message->path = path;
     message->root = confines->root;
-    message->above = confines->above;
+    cluster_reuse_set_above(message, confines->above);
     message->read_only = confines->is_read_only;
     message->squash = confines->squash;
     return message;
@@ -567,6 +569,7 @@ Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
         cluster_keys_encode(map, message) != 0 ||
         encode_evicted(map, message) != 0 ||
         encode_mirrored(map, message) != 0 ||
+        cluster_reuse_encode(map, message) != 0 ||
         cluster_admins_encode(map, message) != 0 ||
         cluster_aliases_encode(map, message) != 0 ||
         encode_placement(map, message) != 0) {
@@ -641,13 +644,11 @@ const struct cluster_client_entry *cluster_map_client(
                    compare_clients);
 }
 
-/* A realm is made after the one around it, so the numbers fall on the way up.
- */
 bool cluster_map_is_within(const struct cluster_map *map,
                            uint32_t realm,
                            uint32_t top)
 {
-    while (realm > top && realm <= MAP_CLIENTS_MAX) {
+    while (realm != top && realm != 0 && realm <= MAP_CLIENTS_MAX) {
         realm = map->realm_parent[realm];
     }
     return realm == top;

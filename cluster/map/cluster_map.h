@@ -125,6 +125,9 @@ struct cluster_map {
     size_t n_nodes;
     struct cluster_client_entry *clients; /* owned, ascending ids */
     size_t n_clients;
+    uint64_t forgotten[MAP_CLIENTS_MAX]; /* ClusterMap.forgotten */
+    size_t n_forgotten;
+    uint32_t n_reuses[MAP_CLIENTS_MAX + 1]; /* by realm */
     struct cluster_alias
         *aliases; /* owned; see cluster/map/cluster_aliases.h */
     size_t n_aliases;
@@ -219,8 +222,8 @@ uint64_t cluster_shard_replica_on(const struct cluster_shard *shard,
 /* How many replicas of metadata shards the map gives to the node. */
 size_t cluster_map_count_replicas(const struct cluster_map *map, uint32_t node);
 
-/* The client with this id, or NULL: it may have been added a moment ago.
- * Borrowed from the map. */
+/* The client with this id, or NULL: it may have been added a moment ago, or
+ * removed long ago. Borrowed from the map. */
 const struct cluster_client_entry *cluster_map_client(
     const struct cluster_map *map,
     uint64_t id);

@@ -7,8 +7,9 @@
  * created below it, excluding nested realms. Realm 0 is the rest of the tree.
  * As with separate filesystems, no directory entry crosses a realm boundary,
  * except the entry of a realm's root. An inode number therefore permanently
- * identifies the realm that owns the inode. Object ids contain the realm too
- * (common/object_id.h). */
+ * identifies the realm that owns the inode. A realm's number is reused only
+ * once it has no inodes. Object ids contain the realm too (common/object_id.h).
+ */
 #pragma once
 
 #include <stdint.h>

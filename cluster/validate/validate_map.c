@@ -5,6 +5,7 @@
 #include "cluster/map/cluster_admins.h"
 #include "cluster/map/cluster_keys.h"
 #include "cluster/map/cluster_map.h"
+#include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate_internal.h"
 #include "common/object/placement.h"
@@ -431,7 +432,7 @@ static int validate_clients(const Gabion__ClusterMap *map, struct errmsg *msg)
                          msg, "duplicate client '%s'", client->name);
         }
     }
-    return rc;
+    return rc != 0 ? rc : cluster_reuse_validate(map, msg);
 }
 
 int validate_cluster_map(const Gabion__ClusterMap *map, struct errmsg *msg)

@@ -44,9 +44,11 @@ static int derive(const struct cipher_key *key,
 int cipher_realm_key(const struct cipher_key *key,
                      uint64_t cluster,
                      uint32_t realm,
+                     uint32_t generation,
                      struct cipher_key *ret_key)
 {
-    return derive(key, PURPOSE_REALM, cluster, realm, ret_key);
+    return derive(key, PURPOSE_REALM, cluster,
+                  (uint64_t)generation << 32 | realm, ret_key);
 }
 
 int cipher_object_key(const struct cipher_key *realm,

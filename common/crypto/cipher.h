@@ -22,11 +22,12 @@ struct cipher_key {
 
 /* Derive the key of `realm` from the cluster key `key`. Realm 0 covers the
  * files outside all realms. The cluster id is an input because two clusters may
- * accidentally share a key, and have object ids in common.
- * Errors: -ENOMEM */
+ * accidentally share a key, and have object ids in common. `generation`
+ * separates the realms that have had the same number. Errors: -ENOMEM */
 MUST_CHECK int cipher_realm_key(const struct cipher_key *key,
                                 uint64_t cluster,
                                 uint32_t realm,
+                                uint32_t generation,
                                 struct cipher_key *ret_key);
 
 /* Derive an object's key from the key of its realm. Errors: -ENOMEM */

@@ -1,7 +1,9 @@
 #include "common/crypto/key_ring.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 
 struct entry {
@@ -13,6 +15,7 @@ struct entry {
 
 struct key_ring {
     struct key_source source;
+    _Atomic uint16_t generations[OBJECT_REALMS_MAX];
     uint32_t newest;       /* atomic */
     pthread_mutex_t lock;  /* guards entries */
     struct entry *entries; /* owned: most programs need one or two */
@@ -54,6 +57,34 @@ void key_ring_set_newest(struct key_ring *ring, uint32_t number)
     }
 }
 
+static void drop_realm(struct key_ring *ring, uint32_t realm)
+{
+    (void)pthread_mutex_lock(&ring->lock);
+    for (struct entry **link = &ring->entries; *link != NULL;) {
+        struct entry *entry = *link;
+
+        if (entry->realm == realm) {
+            *link = entry->next;
+            cipher_key_wipe(&entry->key);
+            free(entry);
+        } else {
+            link = &entry->next;
+        }
+    }
+    (void)pthread_mutex_unlock(&ring->lock);
+}
+
+void key_ring_set_generation(struct key_ring *ring,
+                             uint32_t realm,
+                             uint32_t generation)
+{
+    assert(realm < OBJECT_REALMS_MAX && generation <= KEY_GENERATION_MAX);
+    if (atomic_exchange(&ring->generations[realm], (uint16_t)generation) !=
+        generation) {
+        drop_realm(ring, realm);
+    }
+}
+
 static uint32_t get_newest(struct key_ring *ring)
 {
     uint32_t newest = __atomic_load_n(&ring->newest, __ATOMIC_RELAXED);
@@ -74,7 +105,9 @@ int key_ring_assign(struct key_ring *ring,
     if (newest == 0) {
         return -ENOKEY;
     }
-    *ret_version = newest;
+    *ret_version = (uint32_t)ring->generations[object_id_realm(id)]
+                       << KEY_NUMBER_BITS |
+                   newest;
     object_id_set_key(id, key_version_in_id(*ret_version));
     return 0;
 }

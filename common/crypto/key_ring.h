@@ -38,6 +38,12 @@ void key_ring_free(struct key_ring *ring); /* NULL is allowed */
  * cluster that has a key always keeps one. */
 void key_ring_set_newest(struct key_ring *ring, uint32_t number);
 
+/* Set the generation for new data of a realm. While it is 0, as at first, the
+ * function above also accepts a whole key version. */
+void key_ring_set_generation(struct key_ring *ring,
+                             uint32_t realm,
+                             uint32_t generation);
+
 /* Mark a new, still empty object as encrypted, in its id, and return the newest
  * key version of its realm. `ring` may be NULL. Errors: -ENOKEY there is no key
  */

@@ -9,13 +9,19 @@
 
 #include "common/object_id.h"
 
-#define KEY_NUMBER_BITS  11u
-#define KEY_VERSION_BITS 22u
-#define KEY_NUMBER_MAX   2047u
+#define KEY_NUMBER_BITS    11u
+#define KEY_VERSION_BITS   22u
+#define KEY_NUMBER_MAX     2047u
+#define KEY_GENERATION_MAX 2047u
 
 static inline uint32_t key_version_number(uint32_t version)
 {
     return version & KEY_NUMBER_MAX;
+}
+
+static inline uint32_t key_version_generation(uint32_t version)
+{
+    return version >> KEY_NUMBER_BITS;
 }
 
 static inline bool key_version_is_extended(uint32_t version)

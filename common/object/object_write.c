@@ -157,7 +157,7 @@ uint32_t object_writer_unit(const struct object_writer *writer)
 
     return objio_policy_object_unit(&writer->policy) |
            key_version_number(version) << 1 |
-           version >> KEY_NUMBER_BITS << OBJECT_GENERATION_SHIFT;
+           key_version_generation(version) << OBJECT_GENERATION_SHIFT;
 }
 
 uint32_t object_writer_missing(const struct object_writer *writer)

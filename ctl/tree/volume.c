@@ -5,11 +5,11 @@
 #include "ctl/tree/volume.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <string.h>
 
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "common/terminal/path_print.h"
@@ -67,11 +67,6 @@ static int change_client(const struct tree_call *call,
     return rc;
 }
 
-static void name_client(uint64_t id, char ret_name[ROLE_NAME_SIZE])
-{
-    (void)snprintf(ret_name, ROLE_NAME_SIZE, "volume-%08" PRIx32, (uint32_t)id);
-}
-
 void volume_remove_leftovers(const struct tree_call *call, const char *top)
 {
     for (size_t i = 0; i < call->map->n_clients; i++) {
@@ -80,7 +75,7 @@ void volume_remove_leftovers(const struct tree_call *call, const char *top)
         Gabion__Confines confines;
         char name[ROLE_NAME_SIZE];
 
-        name_client(client->id, name);
+        cluster_reuse_name_volume(client->id, name);
         if (!client->is_removed && strcmp(client->name, name) == 0 &&
             path_is_within(client->confines.path, top)) {
             gabion__confines__init(&confines);
@@ -129,7 +124,7 @@ int volume_create_at(const struct tree_call *call,
     request.id = snapshot_new_id() | CLUSTER_CONFINED_BITS;
     request.name = name;
     request.confines = &confines;
-    name_client(request.id, name);
+    cluster_reuse_name_volume(request.id, name);
     rc = change_client(call, &request, msg);
     if (rc != 0) {
         return rc;

@@ -8,12 +8,13 @@
 
 struct account {
     uint64_t client; /* id; 0: unused */
+    int64_t used_ns;
     struct token_bucket requests;
     struct token_bucket bytes[N_USERS_DIRECTIONS];
 };
 
-/* A hash table with linear probing. Accounts are never removed, and it cannot
- * fill up, because a cluster has a limited number of client ids in its life. */
+/* A hash table with linear probing. Once it is full, a new client takes over
+ * the account that has been idle longest. */
 struct rate_limiter {
     pthread_mutex_t lock; /* guards the accounts */
     struct account accounts[MAP_CLIENTS_MAX];
@@ -42,17 +43,27 @@ void rate_limiter_free(struct rate_limiter *limiter)
 
 /* Client ids are random, so they need no hashing. */
 static struct account *find_account_locked(struct rate_limiter *limiter,
-                                           uint64_t client)
+                                           uint64_t client,
+                                           int64_t now_ns)
 {
     struct account *account = NULL;
 
     for (size_t i = 0; i < MAP_CLIENTS_MAX; i++) {
-        account = &limiter->accounts[(client + i) % MAP_CLIENTS_MAX];
-        if (account->client == client || account->client == 0) {
+        struct account *next =
+            &limiter->accounts[(client + i) % MAP_CLIENTS_MAX];
+
+        if (next->client == client || next->client == 0) {
+            account = next;
             break;
         }
+        if (account == NULL || next->used_ns < account->used_ns) {
+            account = next;
+        }
     }
-    account->client = client;
+    if (account->client != client) {
+        *account = (struct account){ .client = client };
+    }
+    account->used_ns = now_ns;
     return account;
 }
 
@@ -72,7 +83,7 @@ bool rate_limiter_admit(struct rate_limiter *limiter,
         return true;
     }
     (void)pthread_mutex_lock(&limiter->lock);
-    account = find_account_locked(limiter, client->id);
+    account = find_account_locked(limiter, client->id, now_ns);
     is_admitted =
         token_bucket_wait_ns(&account->requests, &request, now_ns) == 0 &&
         token_bucket_wait_ns(&account->bytes[direction], &byte, now_ns) <=
@@ -99,7 +110,8 @@ int64_t rate_limiter_charge(struct rate_limiter *limiter,
         return 0;
     }
     (void)pthread_mutex_lock(&limiter->lock);
-    bucket = &find_account_locked(limiter, client->id)->bytes[direction];
+    bucket =
+        &find_account_locked(limiter, client->id, now_ns)->bytes[direction];
     token_bucket_take(bucket, &limits, &cost, now_ns);
     wait_ns = token_bucket_wait_ns(bucket, &cost, now_ns);
     (void)pthread_mutex_unlock(&limiter->lock);

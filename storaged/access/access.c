@@ -6,6 +6,7 @@
 
 #include "cluster/map/cluster_admins.h"
 #include "cluster/map/cluster_map.h"
+#include "cluster/map/cluster_reuse.h"
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/rpc/rpc_caller.h"
@@ -48,7 +49,7 @@ static const char *find_client_denial(const struct cluster_map *map,
     const struct cluster_client_entry *client =
         cluster_map_client(map, role->id);
 
-    if (client != NULL && client->is_removed) {
+    if (cluster_reuse_is_removed(map, role->id)) {
         return "it has been removed";
     }
     if ((client == NULL || client->confines.number == 0) &&

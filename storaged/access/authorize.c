@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/op_table.h"
 #include "cluster/meta/root_only.h"
@@ -532,8 +533,11 @@ static int check_get_key(const struct authorizer *authorizer,
                          struct errmsg *why)
 {
     uint32_t realm = request->realm;
+    bool is_current = key_version_generation(request->number) ==
+                      cluster_reuse_generation(authorizer->map, realm);
 
-    if (has_realm(authorizer, realm)) {
+    if (is_unconfined(authorizer) ||
+        (has_realm(authorizer, realm) && is_current)) {
         return 0;
     }
     errmsg_set(why,

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "cluster/map/cluster_admins.h"
+#include "cluster/map/cluster_reuse.h"
 #include "common/array.h"
 
 /* Twice the number of clients that a cluster can have. */
@@ -19,38 +20,35 @@ struct callers {
     size_t n;
 };
 
-/* Find or add the entry for the role's name. NULL: there is no room. */
-static struct callers_entry *get_entry_locked(struct callers *callers,
-                                              const struct role *role)
+/* Make room at the end: remove the entry with this name or, from a full table,
+ * the one that was noted longest ago. */
+static void remove_locked(struct callers *callers, const char *name)
 {
-    struct callers_entry entry = { .role = *role };
+    size_t i = 0;
 
-    (void)snprintf(entry.name, sizeof entry.name, "%s/%s",
-                   role->kind == ROLE_ADMIN ? "admin" : "client", role->name);
-    for (size_t i = 0; i < callers->n; i++) {
-        if (strcmp(callers->entries[i].name, entry.name) == 0) {
-            return &callers->entries[i];
-        }
+    while (i < callers->n && strcmp(callers->entries[i].name, name) != 0) {
+        i++;
     }
-    if (callers->n == ENTRIES_MAX ||
-        ARRAY_GROW(&callers->entries, callers->n) != 0) {
-        return NULL;
+    i = i == ENTRIES_MAX ? 0 : i;
+    if (i < callers->n) {
+        callers->n--;
+        memmove(&callers->entries[i], &callers->entries[i + 1],
+                (callers->n - i) * sizeof *callers->entries);
     }
-    callers->entries[callers->n] = entry;
-    return &callers->entries[callers->n++];
 }
 
 void callers_note(struct callers *callers,
                   const struct role *role,
                   const struct certificate *certificate)
 {
-    struct callers_entry *entry;
+    struct callers_entry entry = { .role = *role, .certificate = *certificate };
 
+    (void)snprintf(entry.name, sizeof entry.name, "%s/%s",
+                   role->kind == ROLE_ADMIN ? "admin" : "client", role->name);
     (void)pthread_mutex_lock(&callers->lock);
-    entry = get_entry_locked(callers, role);
-    if (entry != NULL) {
-        entry->role = *role;
-        entry->certificate = *certificate;
+    remove_locked(callers, entry.name);
+    if (ARRAY_GROW(&callers->entries, callers->n) == 0) {
+        callers->entries[callers->n++] = entry;
     }
     (void)pthread_mutex_unlock(&callers->lock);
 }
@@ -59,14 +57,12 @@ static bool is_removed(const struct cluster_map *map,
                        const struct callers_entry *entry)
 {
     const struct role *role = &entry->role;
-    const struct cluster_client_entry *client =
-        role->kind == ROLE_CLIENT ? cluster_map_client(map, role->id) : NULL;
 
     if (role->kind == ROLE_ADMIN) {
         return cluster_admins_is_revoked(map, role->name,
                                          entry->certificate.serial);
     }
-    return client != NULL && client->is_removed;
+    return cluster_reuse_is_removed(map, role->id);
 }
 
 struct callers_entry *callers_list(struct callers *callers,

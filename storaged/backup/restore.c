@@ -14,6 +14,7 @@
 #include "storaged/block/index_place.h"
 #include "storaged/extract/file_copy.h"
 #include "storaged/join/formation_file.h"
+#include "storaged/membership/client_numbers.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/db/meta_restore.h"
 #include "storaged/meta/query/meta_read.h"
@@ -342,6 +343,7 @@ static int make_map(struct work *work, struct meta_db *db)
         Gabion__ClusterMap *old = work->map;
 
         take_slots(saved, old);
+        rc = client_numbers_restore(saved, old);
         work->map = saved;
         saved = old;
     }

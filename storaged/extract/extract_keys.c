@@ -8,14 +8,16 @@
 /* key_source.find */
 static int find(void *context,
                 uint32_t realm,
-                uint32_t number,
+                uint32_t version,
                 struct cipher_key *ret_key)
 {
     const struct extract_keys *keys = context;
+    uint32_t number = key_version_number(version);
 
-    return number <= KEY_NUMBER_MAX && keys->file.is_present[number]
+    return keys->file.is_present[number]
                ? cipher_realm_key(&keys->file.keys[number], keys->cluster,
-                                  realm, ret_key)
+                                  realm, key_version_generation(version),
+                                  ret_key)
                : -ENOKEY;
 }
 

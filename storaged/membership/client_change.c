@@ -5,10 +5,12 @@
 #include <string.h>
 
 #include "cluster/map/cluster_aliases.h"
+#include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate.h"
 #include "common/feature.h"
 #include "common/tls/role.h"
+#include "storaged/membership/client_numbers.h"
 
 /* The client that has the name, or NULL. */
 static Gabion__Client *find_client(const Gabion__ClusterMap *map,
@@ -23,21 +25,6 @@ static Gabion__Client *find_client(const Gabion__ClusterMap *map,
     return NULL;
 }
 
-/* Return a number that no client has had. Removed clients stay in the map. */
-static uint32_t next_number(const Gabion__ClusterMap *map)
-{
-    uint32_t highest = 0;
-
-    for (size_t i = 0; i < map->n_client; i++) {
-        const Gabion__Confines *confines = map->client[i]->confines;
-
-        if (confines != NULL && confines->number > highest) {
-            highest = confines->number;
-        }
-    }
-    return highest + 1;
-}
-
 /* NULL when out of memory. */
 static Gabion__Confines *copy_confines(const Gabion__Confines *confines,
                                        uint32_t number)
@@ -50,7 +37,7 @@ static Gabion__Confines *copy_confines(const Gabion__Confines *confines,
     gabion__confines__init(copy);
     copy->number = number;
     copy->root = confines->root;
-    copy->above = confines->above;
+    cluster_reuse_set_above(copy, confines->above);
     copy->read_only = confines->read_only;
     copy->squash = confines->squash;
     copy->path = strdup(confines->path);
@@ -76,7 +63,8 @@ static Gabion__Client *new_client(const Gabion__ClusterMap *map,
     client->name = strdup(request->name);
     is_whole = client->name != NULL;
     if (is_whole && request->confines != NULL) {
-        client->confines = copy_confines(request->confines, next_number(map));
+        client->confines =
+            copy_confines(request->confines, client_numbers_choose(map));
         is_whole = client->confines != NULL;
     }
     if (!is_whole) {
@@ -162,10 +150,10 @@ static int add_client(Gabion__ClusterMap *map,
     }
     if (confines != NULL &&
         ((confines->root != 0 && !is_realm(map, confines->root)) ||
-         confines->above >= next_number(map))) {
+         (confines->above != 0 && !client_numbers_has(map, confines->above)))) {
         return -EINVAL;
     }
-    if (map->n_client >= MAP_CLIENTS_MAX) {
+    if (map->n_client >= MAP_CLIENTS_MAX || client_numbers_choose(map) == 0) {
         return -ENOSPC;
     }
     clients = reallocarray(map->client, map->n_client + 1, sizeof(void *));
@@ -377,7 +365,7 @@ static int set_mirrored(Gabion__ClusterMap *map,
     int rc;
 
     if (map->feature_level < FEATURE_LEVEL_HISTORY ||
-        request->realm >= next_number(map) ||
+        !client_numbers_has(map, request->realm) ||
         (request->is_draining &&
          (!request->is_mirrored ||
           map->feature_level < FEATURE_LEVEL_DRAINING))) {
@@ -429,10 +417,11 @@ int client_change_apply(Gabion__ClusterMap *map,
     } else if (rc == -ENOENT) {
         errmsg_set(msg, "there is no client %s", request->name);
     } else if (rc == -ENOSPC) {
-        errmsg_set(msg,
-                   "the limit of %u clients and volumes, including removed "
-                   "ones, is reached",
-                   MAP_CLIENTS_MAX);
+        errmsg_set(
+            msg,
+            "the limit of %u clients and volumes is reached; a removed volume "
+            "counts while a snapshot, the trash or a backup has its files",
+            MAP_CLIENTS_MAX);
     } else if (rc == -ERANGE) {
         errmsg_set(msg, "the rate limit is out of range");
     } else if (rc == -EOPNOTSUPP) {

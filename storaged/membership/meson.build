@@ -2,6 +2,7 @@ storaged_sources += files(
   'admin_change.c',
   'announce.c',
   'client_change.c',
+  'client_numbers.c',
   'group_step.c',
   'identity_change.c',
   'link_view.c',

@@ -87,10 +87,11 @@ static uint64_t expected_check(struct data_keys *keys, uint32_t number)
 
 int data_keys_find(struct data_keys *keys,
                    uint32_t realm,
-                   uint32_t number,
+                   uint32_t version,
                    struct cipher_key *ret_key,
                    struct errmsg *msg)
 {
+    uint32_t number = key_version_number(version);
     uint64_t expected = expected_check(keys, number);
     struct key_file file;
     int rc;
@@ -108,8 +109,8 @@ int data_keys_find(struct data_keys *keys,
     }
     rc = check_key(keys, &file, number, expected, msg);
     if (rc == 0) {
-        rc =
-            cipher_realm_key(&file.keys[number], keys->cluster, realm, ret_key);
+        rc = cipher_realm_key(&file.keys[number], keys->cluster, realm,
+                              key_version_generation(version), ret_key);
     }
     key_file_clear(&file);
     return rc;
@@ -230,13 +231,13 @@ int data_keys_activate(struct data_keys *keys,
 /* key_source.find */
 static int find(void *context,
                 uint32_t realm,
-                uint32_t number,
+                uint32_t version,
                 struct cipher_key *ret_key)
 {
     static struct log_limit limit;
     struct errmsg msg = { "" };
     uint64_t n_more;
-    int rc = data_keys_find(context, realm, number, ret_key, &msg);
+    int rc = data_keys_find(context, realm, version, ret_key, &msg);
 
     if (rc != 0 && log_limit_allow(&limit, LOG_PERIOD_MS, &n_more)) {
         log_error("cannot access encrypted data error=\"%s\"", msg.text);

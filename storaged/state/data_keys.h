@@ -30,12 +30,12 @@ void data_keys_set_map(struct data_keys *keys, struct cluster_map *map);
  * borrowed. */
 struct key_ring *data_keys_ring(struct data_keys *keys);
 
-/* Derive the key of `realm` from the cluster key `number`.
+/* Derive the key of `realm` that has this key version.
  * Errors: -ENOKEY this node does not have the key; -EAGAIN this node's map does
  *         not list it yet; -ENOMEM */
 MUST_CHECK int data_keys_find(struct data_keys *keys,
                               uint32_t realm,
-                              uint32_t number,
+                              uint32_t version,
                               struct cipher_key *ret_key,
                               struct errmsg *msg);
 

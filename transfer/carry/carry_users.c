@@ -24,8 +24,12 @@ void carry_users_read(const struct cluster_map *map,
                       struct arena *arena,
                       Gabion__Carried *carried)
 {
-    carried->user = ARENA_NEW(arena, Gabion__UserAlias *,
-                              map->n_clients + map->n_aliases + 1);
+    carried->user =
+        ARENA_NEW(arena, Gabion__UserAlias *,
+                  map->n_clients + map->n_forgotten + map->n_aliases + 1);
+    for (size_t i = 0; i < map->n_forgotten; i++) {
+        add(arena, carried, map->forgotten[i], "");
+    }
     for (size_t i = 0; i < map->n_clients; i++) {
         const struct cluster_client_entry *client = &map->clients[i];
 

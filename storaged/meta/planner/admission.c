@@ -38,6 +38,12 @@ void admission_change_client(struct planner *planner, struct rpc_request *rpc)
     struct errmsg msg = { "" };
     int rc = planner_change(planner, edit_change_client, &edit, &msg);
 
+    if (rc == -ENOSPC) {
+        msg.text[0] = '\0';
+        rc = planner_clients_free(planner, &msg);
+        rc = rc != 0 ? rc
+                     : planner_change(planner, edit_change_client, &edit, &msg);
+    }
     if (rc != 0) {
         planner_reply(rpc, rc, &msg);
         return;

@@ -4,6 +4,7 @@ storaged_sources += files(
   'legacy_mounts.c',
   'planner.c',
   'planner_admin.c',
+  'planner_clients.c',
   'planner_feature.c',
   'planner_nodes.c',
   'planner_recovery.c',

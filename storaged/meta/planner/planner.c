@@ -314,6 +314,7 @@ static int64_t maintain(struct planner *planner)
     update_placement(planner, map);
     run_step(planner, planner_weights_measure);
     run_step(planner, planner_feature_raise);
+    run_step(planner, planner_clients_maintain);
     delay_ms = planner_slots_advance(planner, map);
     cluster_map_unref(map);
     return MIN(delay_ms, POLL_MS);
@@ -339,12 +340,18 @@ static void run_request(struct planner *planner, struct rpc_request *rpc)
 static int64_t plan(void *context)
 {
     struct planner *planner = context;
+    int64_t until_ms = clock_mono_ms() + POLL_MS;
     struct shard_job_request request;
 
     planner_recovery_run(planner);
     while (!worker_is_stopping(&planner->job.worker) &&
            shard_job_take(&planner->job, 1, &request) > 0) {
         run_request(planner, request.rpc);
+        /* A stream of requests must not starve maintain(). */
+        if (clock_mono_ms() >= until_ms) {
+            worker_wake(&planner->job.worker);
+            break;
+        }
     }
     return worker_is_stopping(&planner->job.worker) ? -1 : maintain(planner);
 }

@@ -24,6 +24,16 @@ struct planner_recovery {
     uint8_t has_node[(UINT16_MAX + 1) / 8]; /* bits: its map has been passed */
 };
 
+/* The progress of planner_clients.c. */
+struct planner_clients {
+    struct census census;
+    unsigned n_passes_left; /* 0: no census is in progress */
+    uint64_t n_reuses;      /* cluster_reuse_count() when it began */
+    size_t n_kept;          /* removed entries that the last one left */
+    int64_t due_ms;   /* of the next one, unless more entries are removed */
+    int64_t retry_ms; /* nothing is done before, after a failure */
+};
+
 struct planner {
     struct shard_job job;
 
@@ -36,6 +46,7 @@ struct planner {
     uint64_t moved_version; /* of the map in which it last finished a move */
     struct log_limit slot_warnings;
     struct planner_recovery recovery;
+    struct planner_clients clients;
     struct census policies; /* for the latest drain or removal of a node */
 };
 
@@ -89,6 +100,15 @@ void planner_weights_measure(struct planner *planner,
  * periodically, so failures are not reported. */
 void planner_admin_end_maintenance(struct planner *planner,
                                    const struct cluster_map *map);
+
+/* Free the entries of removed clients and volumes that nothing refers to.
+ * Errors, described in `msg`: -EAGAIN call it again; those of planner_change()
+ */
+int planner_clients_free(struct planner *planner, struct errmsg *msg);
+
+/* Call planner_clients_free() if that is due. */
+void planner_clients_maintain(struct planner *planner,
+                              const struct cluster_map *map);
 
 /* Begin or finish a move of slots, if one is due. Returns the delay until the
  * next call; INT64_MAX if no slot is to move. */

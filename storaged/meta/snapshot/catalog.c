@@ -344,8 +344,12 @@ static void reply_confined(const struct listing *listing,
         const Gabion__Snapshot *snapshot = page->snapshot[i];
         bool is_inside = cluster_map_is_within(
             map, ino_realm(snapshot->directory), ino_realm(root));
+        /* It may list an earlier realm with the same number. */
+        bool is_around = cluster_map_is_within(map, ino_realm(root),
+                                               ino_realm(snapshot->directory));
 
-        if (is_inside || snapshot_covers(snapshot, ino_realm(root))) {
+        if (is_inside ||
+            (is_around && snapshot_covers(snapshot, ino_realm(root)))) {
             gabion__snapshot__init(&copies[i]);
             copies[i].number = snapshot->number;
             copies[i].id = snapshot->id;

@@ -4,12 +4,12 @@
  * root. A realm whose walk fails is covered, which at worst costs space. */
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <time.h>
 
 #include "cluster/calls/leader_call.h"
 #include "cluster/meta/ino.h"
-#include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "proto/services.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
@@ -101,6 +101,7 @@ int snapshot_realms_find(struct snapshotter *snapshotter,
                          Gabion__Snapshot *snapshot)
 {
     uint64_t roots[OBJECT_REALMS_MAX] = { 0 };
+    uint16_t parents[MAP_CLIENTS_MAX + 1]; /* a walk may load another map */
     int64_t deadline_ms = clock_mono_ms() + WALKS_MS;
     uint32_t own = ino_realm(snapshot->directory);
 
@@ -123,17 +124,19 @@ int snapshot_realms_find(struct snapshotter *snapshotter,
             roots[confines->number] = UNRECORDED;
         }
     }
+    memcpy(parents, snapshotter->map->realm_parent, sizeof parents);
     snapshot->realm[snapshot->n_realm++] = own;
-    /* A realm has a higher number than the one around it. */
-    for (uint32_t realm = own + 1; realm <= MAP_CLIENTS_MAX; realm++) {
-        uint32_t around = snapshotter->map->realm_parent[realm];
+    for (size_t i = 0; i < snapshot->n_realm; i++) {
+        uint32_t around = snapshot->realm[i];
 
-        if (roots[realm] != 0 && snapshot_covers(snapshot, around) &&
-            (around != own || roots[realm] == UNRECORDED ||
-             roots[own] == snapshot->directory ||
-             may_be_below(snapshotter, roots[realm], snapshot->directory,
-                          deadline_ms))) {
-            snapshot->realm[snapshot->n_realm++] = realm;
+        for (uint32_t realm = 1; realm <= MAP_CLIENTS_MAX; realm++) {
+            if (roots[realm] != 0 && parents[realm] == around &&
+                (around != own || roots[realm] == UNRECORDED ||
+                 roots[own] == snapshot->directory ||
+                 may_be_below(snapshotter, roots[realm], snapshot->directory,
+                              deadline_ms))) {
+                snapshot->realm[snapshot->n_realm++] = realm;
+            }
         }
     }
     return 0;

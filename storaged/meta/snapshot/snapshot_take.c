@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/map/cluster_reuse.h"
 #include "cluster/snapshot/cluster_pause.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/snapshot/snapshot_series.h"
@@ -94,9 +95,10 @@ static int begin_epochs(struct cluster_pause *pause, struct errmsg *msg)
     return shard_calls_check(pause->calls, 0, msg);
 }
 
+/* All that the cluster has ever had, so that a removal hides no addition. */
 static size_t count_shards_and_realms(const struct cluster_map *map)
 {
-    size_t n = map->n_shards;
+    size_t n = map->n_shards + cluster_reuse_count(map);
 
     for (size_t i = 0; i < map->n_clients; i++) {
         n += map->clients[i].confines.number != 0;

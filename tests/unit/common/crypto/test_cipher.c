@@ -55,7 +55,7 @@ START_TEST(keys_are_derived_as_ever)
         key.bytes[i] = (uint8_t)i;
     }
     ck_assert_int_eq(cipher_key_check_value(&key, &check), 0);
-    ck_assert_int_eq(cipher_realm_key(&key, 0x0123456789abcdef, 5, &key), 0);
+    ck_assert_int_eq(cipher_realm_key(&key, 0x0123456789abcdef, 5, 0, &key), 0);
     print_hex(key.bytes, CIPHER_KEY_SIZE, text);
     ck_assert_str_eq(text, REALM_KEY);
     ck_assert_int_eq(cipher_object_key(&key, &id, &key), 0);

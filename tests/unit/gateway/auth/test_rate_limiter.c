@@ -61,6 +61,20 @@ START_TEST(bytes_are_delayed_and_a_backlog_refuses_requests)
 }
 END_TEST
 
+START_TEST(a_full_table_gives_up_idle_accounts_only)
+{
+    const struct cluster_client_entry busy = { .id = 1, .limits.ops = 10 };
+    struct cluster_client_entry other = busy;
+    int64_t now_ns = NOW_NS;
+
+    ck_assert_uint_eq(burst(&busy, now_ns), 11);
+    for (other.id = 2; other.id < MAP_CLIENTS_MAX + 9; other.id++) {
+        ck_assert_uint_eq(burst(&other, ++now_ns), 11);
+        ck_assert_uint_eq(burst(&busy, ++now_ns), 0);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("rate_limiter");
@@ -69,6 +83,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, each_user_has_its_own_requests);
     tcase_add_test(tcase, bytes_are_delayed_and_a_backlog_refuses_requests);
+    tcase_add_test(tcase, a_full_table_gives_up_idle_accounts_only);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

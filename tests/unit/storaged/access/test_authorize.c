@@ -229,6 +229,13 @@ START_TEST(blocks_of_others_are_neither_read_nor_written)
         key.object = object_of(realm, own_session());
         secret.realm = realm;
         ck_assert_int_eq(check(&secret.base, "confined to /a") == 0, is_own);
+        /* The keys of the realm's former and future tenants are not its own. */
+        map.n_reuses[realm] = 1;
+        for (uint32_t generation = 0; generation <= 2; generation++) {
+            secret.number = generation << KEY_NUMBER_BITS | 1;
+            ck_assert_int_eq(check(&secret.base, "confined to /a") == 0,
+                             is_own && generation == 1);
+        }
         ck_assert_int_eq(check(&get.base, "is not in /a") == 0, is_own);
         ck_assert_int_eq(check(&put.base, "is not in /a") == 0, is_own);
         /* What others have written there is its own to read. */

@@ -707,13 +707,12 @@ static void set_default(uint32_t k, uint32_t m)
 {
     Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
     Gabion__SetSetting setting = GABION__SET_SETTING__INIT;
-    struct errmsg msg = { "" };
 
     setting.setting = GABION__SETTING__SETTING_POLICY;
     setting.value = policy_pack(k, m);
     request.body_case = GABION__ADMINISTER_REQUEST__BODY_SETTING;
     request.setting = &setting;
-    ck_assert_int_eq(admin_change_apply(map, &request, 0, &msg), 0);
+    ck_assert_int_eq(admin_change_apply(map, &request, 0, NULL), 0);
 }
 
 static uint32_t narrow_for(uint32_t node)
@@ -726,7 +725,7 @@ static uint32_t narrow_for(uint32_t node)
     return node_change_narrow(map, &request);
 }
 
-START_TEST(a_former_default_policy_lets_the_cluster_shrink_and_grow)
+START_TEST(a_former_default_policy_blocks_no_drain)
 {
     make_map("000000", "");
     map->feature_level = FEATURE_LEVEL_CENSUS;
@@ -794,8 +793,7 @@ int main(void)
     tcase_add_test(tcase, nodes_that_the_widest_policy_needs_are_not_drained);
     tcase_add_test(
         tcase, blocks_leave_a_dead_node_although_the_widest_policy_lacks_one);
-    tcase_add_test(tcase,
-                   a_former_default_policy_lets_the_cluster_shrink_and_grow);
+    tcase_add_test(tcase, a_former_default_policy_blocks_no_drain);
     tcase_add_test(tcase, replicas_that_were_chosen_outlast_the_default_policy);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

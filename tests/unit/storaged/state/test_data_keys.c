@@ -162,6 +162,27 @@ START_TEST(keys_beyond_the_sixth_are_hidden_from_earlier_releases)
 }
 END_TEST
 
+START_TEST(a_reused_realm_has_another_key)
+{
+    struct key_ring *ring = data_keys_ring(keys);
+    struct cipher_key found[2];
+
+    ck_assert_int_eq(admit(1), 0);
+    for (uint32_t i = 0; i < 2; i++) {
+        struct object_id id = { 1, 1 };
+        uint32_t version;
+
+        map->n_reuses[5] = i;
+        data_keys_set_map(keys, map);
+        object_id_set_realm(&id, 5);
+        ck_assert_int_eq(key_ring_assign(ring, &id, &version), 0);
+        ck_assert_uint_eq(key_version_generation(version), i);
+        ck_assert_int_eq(data_keys_find(keys, 5, version, &found[i], NULL), 0);
+    }
+    ck_assert_mem_ne(&found[0], &found[1], sizeof found[0]);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("data_keys");
@@ -175,6 +196,7 @@ int main(void)
     tcase_add_test(tcase, a_node_may_have_no_keys);
     tcase_add_test(tcase,
                    keys_beyond_the_sixth_are_hidden_from_earlier_releases);
+    tcase_add_test(tcase, a_reused_realm_has_another_key);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -1,0 +1,25 @@
+/* Allocates the numbers of confined clients and volumes, and frees the entries
+ * of removed ones. Pure. After an error the caller must discard the map. */
+#pragma once
+
+#include "cluster/map/cluster_map.h"
+#include "cluster/map/realm_set.h"
+
+/* Whether an entry has this number. */
+bool client_numbers_has(const Gabion__ClusterMap *map, uint32_t number);
+
+/* The free number that has been used least often; 0: there is none. */
+uint32_t client_numbers_choose(const Gabion__ClusterMap *map);
+
+/* Drop the entries of removed clients that have no number, or one that is
+ * `unused` in all shards and that no remaining entry refers to. Increments the
+ * map's version. Errors: -EALREADY there are none; -ENOMEM */
+MUST_CHECK int client_numbers_free(Gabion__ClusterMap *map,
+                                   const struct realm_set *unused);
+
+/* Prepare `map` for the metadata of a backup, whose map is `old`. The volumes
+ * that have been dropped since then move from `old` to `map`, as removed
+ * clients. Later clients that would have access to them, or leave no room, are
+ * dropped. Errors: -ENOMEM */
+MUST_CHECK int client_numbers_restore(Gabion__ClusterMap *map,
+                                      Gabion__ClusterMap *old);

@@ -1,0 +1,115 @@
+/* Frees the entries of removed clients and volumes.
+ *
+ * A census reads the shards at different times, so it has two passes. If the
+ * first finds no root of a realm, live or in a snapshot, nothing can be created
+ * in that realm any more. The second finds what was created during the first.
+ */
+#include <errno.h>
+
+#include "cluster/map/cluster_reuse.h"
+#include "common/clock.h"
+#include "common/feature.h"
+#include "storaged/membership/client_numbers.h"
+#include "storaged/meta/planner/planner_internal.h"
+
+#define BATCH     64u /* removed entries that are worth a census */
+#define PERIOD_MS 600000
+#define RETRY_MS  30000
+
+static void begin(struct planner_clients *clients,
+                  const struct cluster_map *map)
+{
+    clients->census = (struct census){ 0 };
+    clients->n_passes_left = 2;
+    clients->n_reuses = cluster_reuse_count(map);
+    for (size_t i = 0; i < map->n_clients; i++) {
+        const struct cluster_client_entry *client = &map->clients[i];
+
+        if (client->is_removed && client->confines.number != 0) {
+            realm_set_add(&clients->census.unused, client->confines.number);
+        }
+    }
+}
+
+/* planner_edit; the context is the map with which the census has ended. */
+static int edit_free(struct planner *planner,
+                     Gabion__ClusterMap *map,
+                     const void *context,
+                     struct errmsg *msg)
+{
+    const struct cluster_map *searched = context;
+    struct planner_clients *clients = &planner->clients;
+    size_t n_before = map->n_client;
+    int rc;
+
+    (void)msg;
+    if (map->version != searched->version) {
+        return -EAGAIN;
+    }
+    rc = client_numbers_free(map, &clients->census.unused);
+    clients->due_ms = clock_mono_ms() + PERIOD_MS;
+    clients->n_kept = 0;
+    for (size_t i = 0; i < map->n_client; i++) {
+        clients->n_kept += map->client[i]->removed != 0;
+    }
+    if (rc == 0) {
+        log_info("freeing removed clients and volumes count=%zu",
+                 n_before - map->n_client);
+    }
+    return rc;
+}
+
+static int advance(struct planner *planner,
+                   const struct cluster_map *map,
+                   struct errmsg *msg)
+{
+    struct planner_clients *clients = &planner->clients;
+
+    /* Another leader may have freed the numbers, and given them out again. */
+    if (clients->n_passes_left == 0 ||
+        clients->n_reuses != cluster_reuse_count(map)) {
+        begin(clients, map);
+    }
+    for (; clients->n_passes_left > 0; clients->n_passes_left--) {
+        int rc =
+            census_continue(&clients->census, planner->job.host->rpc, map, msg);
+
+        if (rc != 0) {
+            clients->retry_ms =
+                rc == -EINPROGRESS ? 0 : clock_mono_ms() + RETRY_MS;
+            return -EAGAIN;
+        }
+    }
+    return planner_change(planner, edit_free, map, msg);
+}
+
+int planner_clients_free(struct planner *planner, struct errmsg *msg)
+{
+    struct cluster_map *map = NULL;
+    int rc = planner_read_map(planner, &map);
+
+    if (rc == 0 && map->feature_level >= FEATURE_LEVEL_CENSUS) {
+        rc = advance(planner, map, msg);
+    }
+    cluster_map_unref(map);
+    return rc;
+}
+
+void planner_clients_maintain(struct planner *planner,
+                              const struct cluster_map *map)
+{
+    const struct planner_clients *clients = &planner->clients;
+    int64_t now_ms = clock_mono_ms();
+    size_t n_due = BATCH + (now_ms < clients->due_ms ? clients->n_kept : 0);
+    struct errmsg msg = { "" };
+    size_t n_removed = 0;
+
+    for (size_t i = 0; i < map->n_clients; i++) {
+        n_removed += map->clients[i].is_removed;
+    }
+    if (map->feature_level >= FEATURE_LEVEL_CENSUS &&
+        now_ms >= clients->retry_ms &&
+        (clients->n_passes_left > 0 || n_removed >= n_due)) {
+        (void)planner_clients_free(planner, &msg); /* tried again */
+    }
+}
