@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/calls/leader_search.h"
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
@@ -242,20 +243,25 @@ static size_t find_replica(const struct route *route, uint32_t id)
     return i;
 }
 
-/* The replica to try after the one with that index: the next that has not
- * failed recently, or else simply the next. */
+/* The replica to try after the presumed leader. `hint` is the leader that it
+ * has named, or 0. */
 static size_t next_replica(const struct route *route,
-                           size_t index,
+                           uint32_t hint,
                            int64_t now_ms)
 {
-    for (size_t i = 1; i < route->n_replicas; i++) {
-        size_t at = (index + i) % route->n_replicas;
+    struct cluster_shard shard = { 0 };
+    struct leader_search search = { .node = route->replicas[route->leader]->id,
+                                    .turn = (uint32_t)route->leader + 1 };
 
-        if (!has_just_failed(route->replicas[at], now_ms)) {
-            return at;
-        }
+    for (size_t i = 0; i < route->n_replicas; i++) {
+        shard.replicas[shard.n_replicas++] = route->replicas[i]->id;
+        search.failed |= (uint32_t)has_just_failed(route->replicas[i], now_ms)
+                         << i;
     }
-    return (index + 1) % route->n_replicas;
+    (void)leader_search_advance(
+        &search, &shard,
+        find_replica(route, hint) < route->n_replicas ? hint : 0);
+    return find_replica(route, search.node);
 }
 
 static void set_leader(struct route *route, size_t leader, enum reason reason)
@@ -270,7 +276,7 @@ static void set_leader(struct route *route, size_t leader, enum reason reason)
 /* Move on from a node that has failed recently, if another is available. */
 static void skip_failed(struct route *route, int64_t now_ms)
 {
-    size_t next = next_replica(route, route->leader, now_ms);
+    size_t next = next_replica(route, 0, now_ms);
 
     if (has_just_failed(route->replicas[route->leader], now_ms) &&
         !has_just_failed(route->replicas[next], now_ms)) {
@@ -339,22 +345,15 @@ bool shard_routes_not_leader(struct shard_routes *routes,
 
     struct route *route = &routes->table.routes[target->shard];
     int64_t now_ms = clock_mono_ms();
-    size_t named = find_replica(route, leader);
-    size_t refused = find_replica(route, target->node);
+    size_t next = next_replica(route, leader, now_ms);
+    bool is_hinted = route->replicas[next]->id == leader &&
+                     leader != target->node &&
+                     !has_just_failed(route->replicas[next], now_ms);
 
-    if (route->leader_generation != target->leader_generation &&
-        route->leader != refused) {
-        return route->reason != REASON_GUESS; /* already updated */
-    }
-    if (named < route->n_replicas && named != refused &&
-        !has_just_failed(route->replicas[named], now_ms)) {
-        set_leader(route, named, REASON_HINT);
-        return true;
-    }
-    if (refused < route->n_replicas) {
-        set_leader(route, next_replica(route, refused, now_ms), REASON_GUESS);
-    }
-    return false;
+    if (route->replicas[route->leader]->id == target->node) {
+        set_leader(route, next, is_hinted ? REASON_HINT : REASON_GUESS);
+    } /* otherwise another call has already moved on */
+    return route->reason != REASON_GUESS;
 }
 
 void shard_routes_failed(struct shard_routes *routes,
@@ -370,8 +369,7 @@ void shard_routes_failed(struct shard_routes *routes,
         node->failed_ms = now_ms;
     }
     if (route->replicas[route->leader]->id == target->node) {
-        set_leader(route, next_replica(route, route->leader, now_ms),
-                   REASON_GUESS);
+        set_leader(route, next_replica(route, 0, now_ms), REASON_GUESS);
     }
 }
 

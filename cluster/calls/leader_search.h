@@ -12,7 +12,9 @@
 /* Zero it, and set `node` if a leader is presumed. */
 struct leader_search {
     uint32_t node; /* the latest candidate, or 0 */
-    uint32_t turn; /* private */
+    uint32_t turn; /* index of the replica that is next without a hint */
+    /* Bit i: replica i has just failed. It is tried only if all others have. */
+    uint32_t failed;
 };
 
 /* The node to call. `shard` may be of a newer map each time. */
