@@ -475,8 +475,12 @@ int server_disks_assign(struct server_disks *disks,
     assert(disk->node == 0 && server_disks_find(disks, node) == NULL);
     disk->node = node;
     for (size_t i = 0; i < disks->n && rc == 0; i++) {
-        if (disks->list[i].address != NULL || &disks->list[i] == disk) {
-            rc = node_files_add_node(disks->list[i].config, node, address, msg);
+        const struct server_disk *other = &disks->list[i];
+
+        /* New nodes compare their files with each other. */
+        if (other == disk || other->address != NULL ||
+            (other->node != 0 && other->dir.use != SERVER_IGNORE)) {
+            rc = node_files_add_node(other->config, node, address, msg);
         }
     }
     return rc == 0 ? make_dir(data_path(disks, disk), msg) : rc;

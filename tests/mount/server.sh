@@ -119,6 +119,7 @@ gabion rebalance >/dev/null
 await_status 'code == 0 and s["hosts"] == 2 and len(s["nodes"]) == 5'
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
 has_object
+cmp a/config/cluster.conf d/config/cluster.conf
 cmp old/config/data.key a/config/data.key
 kill "${loads[1]}"
 wait "${loads[1]}"
