@@ -271,7 +271,9 @@ int fs_copy_range(const struct fs_caller *caller,
     if (rc == 0) {
         rc = file_clone(source->file, source_offset, target->file,
                         target_offset, *length, length);
-        rc = sync_if_mirrored(target, rc);
+        rc = rc == 0 && target->client->config.sync_data
+                 ? fs_sync_file(target)
+                 : sync_if_mirrored(target, rc);
     }
     if (rc == 0 && *length > 0) {
         inode_pages_extended(target->inode, target_offset + *length);

@@ -231,7 +231,7 @@ static int set_metadata(const struct fs_caller *caller,
     op.now_ns = clock_real_ns();
     body.ino = inode_number(inode);
     fill_body(set, op.now_ns, &body);
-    if (buffer_change(inode, &body, op.now_ns)) {
+    if (!client->config.sync_data && buffer_change(inode, &body, op.now_ns)) {
         return fs_attr_get(client, inode, ret_attr);
     }
     rc = defer_change(client, inode, op, ret_attr);
