@@ -9,6 +9,7 @@
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/op_flags.h"
 #include "common/thread/backoff.h"
 #include "ctl/node.h"
 #include "ctl/s3_user.h"
@@ -20,8 +21,6 @@
 #define STATUS_MS 3000
 /* After this, the task reports what it waits for, and a quorum is enough. */
 #define PATIENCE_MS 20000
-
-#define SET_UID_AND_GID 6u
 
 struct task {
     struct server_disks *disks; /* borrowed */
@@ -287,7 +286,7 @@ static int take_root(const struct tree_call *call, struct errmsg *msg)
     int rc = shard_session_open(&session, msg);
 
     body.ino = FILESYSTEM_ROOT;
-    body.valid = SET_UID_AND_GID;
+    body.valid = SET_ATTR_UID | SET_ATTR_GID;
     body.uid = geteuid();
     body.gid = getegid();
     op.body_case = GABION__OP__BODY_SET_ATTR;
