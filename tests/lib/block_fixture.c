@@ -20,10 +20,9 @@ char fixture_dir[64];
 struct block_store_options fixture_options;
 
 /* Counts down; true when it reaches its end. */
-static bool hits(int *countdown)
+static bool hits(_Atomic int *countdown)
 {
-    return __atomic_load_n(countdown, __ATOMIC_RELAXED) > 0 &&
-           __atomic_sub_fetch(countdown, 1, __ATOMIC_RELAXED) == 0;
+    return *countdown > 0 && --*countdown == 0;
 }
 
 static void note_call(struct fault_disk *fault, char call)
@@ -116,10 +115,9 @@ static int fault_sync(struct disk *disk, int fd)
     const struct timespec time = { 0, fault->sync_ms * 1000000L };
     struct stat status;
 
-    (void)__atomic_add_fetch(&fault->n_syncs, 1, __ATOMIC_RELAXED);
+    fault->n_syncs++;
     if (fstat(fd, &status) == 0 && S_ISDIR(status.st_mode)) {
-        (void)__atomic_add_fetch(&fault->n_directory_syncs, 1,
-                                 __ATOMIC_RELAXED);
+        fault->n_directory_syncs++;
     }
     if (fault->sync_ms > 0) {
         (void)nanosleep(&time, NULL);

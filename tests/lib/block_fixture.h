@@ -12,21 +12,23 @@
 /* Fails on demand; zero-initialise, then fault_disk_init(). All counts are
  * atomic. */
 struct fault_disk {
-    struct disk disk;   /* the seam; first */
-    int fail_write_in;  /* the n-th write from now fails; 0: none */
-    int write_error;    /* with this negative errno */
-    int write_first;    /* after writing this many bytes of it, then failing */
-    int fail_sync_in;   /* the n-th sync from now fails; 0: none */
-    int sync_error;     /* with this negative errno; 0: -EIO */
-    int fail_read;      /* reads fail with this negative errno; 0: none */
-    int nowait_error;   /* so do those with RWF_NOWAIT; 0: none */
-    uint32_t bad_place; /* reads of the byte at this offset of any file fail
-                           with -EIO; 0: none */
-    int skip_write_in;  /* the n-th write from now never comes back; 0: none */
-    int sync_ms;        /* how long a sync takes */
-    int n_syncs;        /* so far */
-    int n_directory_syncs; /* those of a directory */
-    pthread_mutex_t lock;  /* guards what follows */
+    struct disk disk;          /* the seam; first */
+    _Atomic int fail_write_in; /* the n-th write from now fails; 0: none */
+    _Atomic int write_error;   /* with this negative errno */
+    _Atomic int
+        write_first; /* after writing this many bytes of it, then failing */
+    _Atomic int fail_sync_in; /* the n-th sync from now fails; 0: none */
+    _Atomic int sync_error;   /* with this negative errno; 0: -EIO */
+    _Atomic int fail_read;    /* reads fail with this negative errno; 0: none */
+    _Atomic int nowait_error; /* so do those with RWF_NOWAIT; 0: none */
+    _Atomic uint32_t bad_place; /* reads of the byte at this offset of any file
+                           fail with -EIO; 0: none */
+    _Atomic int
+        skip_write_in;   /* the n-th write from now never comes back; 0: none */
+    _Atomic int sync_ms; /* how long a sync takes */
+    _Atomic int n_syncs; /* so far */
+    _Atomic int n_directory_syncs; /* those of a directory */
+    pthread_mutex_t lock;          /* guards what follows */
     pthread_cond_t changed;
     bool holds_syncs;  /* syncs wait for fault_disk_release() */
     unsigned n_held;   /* syncs that wait */

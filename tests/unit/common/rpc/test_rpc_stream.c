@@ -80,8 +80,12 @@ static void note_frame(const uint8_t *data, size_t size)
         return;
     }
     memcpy(&mark, data, sizeof mark);
-    for (size_t i = sizeof mark; i < size; i++) {
-        hub.is_corrupt = hub.is_corrupt || data[i] != (uint8_t)mark.number;
+    /* Every byte after the mark is its number. */
+    if (size > sizeof mark &&
+        (data[sizeof mark] != (uint8_t)mark.number ||
+         memcmp(data + sizeof mark, data + sizeof mark + 1,
+                size - sizeof mark - 1) != 0)) {
+        hub.is_corrupt = true;
     }
     hub.bytes += size;
     if (mark.connection != 0) {
@@ -175,6 +179,7 @@ static void fail_with(int opened_error, int frame_error)
 static void await(const uint64_t *counter, uint64_t value)
 {
     struct timespec end;
+    uint64_t reached;
     int rc = 0;
 
     (void)clock_gettime(CLOCK_MONOTONIC, &end);
@@ -184,8 +189,9 @@ static void await(const uint64_t *counter, uint64_t value)
         rc = pthread_cond_clockwait(&hub.changed, &hub.lock, CLOCK_MONOTONIC,
                                     &end);
     }
-    ck_assert_uint_ge(*counter, value);
+    reached = *counter;
     (void)pthread_mutex_unlock(&hub.lock);
+    ck_assert_uint_ge(reached, value);
 }
 
 /* ---------------------------------------------------------------- the client

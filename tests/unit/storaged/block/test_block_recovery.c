@@ -400,7 +400,7 @@ static void leave_hole(struct block_store *store, int fd)
         }
         disk->skip_write_in = 1;
         (void)pthread_create(&thread, NULL, put_one, &late);
-        while (__atomic_load_n(&disk->skip_write_in, __ATOMIC_ACQUIRE) > 0) {
+        while (disk->skip_write_in > 0) {
             (void)sched_yield();
         }
     }
