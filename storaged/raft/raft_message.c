@@ -358,7 +358,7 @@ static int decode_append_entries(const Gabion__RaftAppendEntries *in,
         .leader_commit = in->leader_commit,
         .n_entries = (unsigned)n,
     };
-    return raft_message_entries(in->entry + skip, n,
+    return raft_message_entries(n > 0 ? in->entry + skip : NULL, n,
                                 &out->append_entries.entries);
 }
 
