@@ -2,8 +2,8 @@
  * without it. common/meson.build links this into every program of such a build.
  *
  * What a thread does before it passes a tag to gRPC happens before the event of
- * that tag. The same holds for a slice and its destructor. No other order is
- * declared, so races between calls stay visible. */
+ * that tag. The same holds for a slice and its destructor. A send happens
+ * before all later events, which is also how ThreadSanitizer treats sockets. */
 #include <pthread.h>
 #include <sanitizer/tsan_interface.h>
 #include <stdlib.h>
@@ -21,6 +21,8 @@ HOOK(completion_queue_next);
 HOOK(server_shutdown_and_notify);
 HOOK(slice_new_with_user_data);
 
+static char network;
+
 grpc_call_error hook_call_start_batch(grpc_call *call,
                                       const grpc_op *ops,
                                       size_t n_ops,
@@ -28,6 +30,12 @@ grpc_call_error hook_call_start_batch(grpc_call *call,
                                       void *reserved)
 {
     __tsan_release(tag);
+    for (size_t i = 0; i < n_ops; i++) {
+        if (ops[i].op == GRPC_OP_SEND_MESSAGE ||
+            ops[i].op == GRPC_OP_SEND_STATUS_FROM_SERVER) {
+            __tsan_release(&network);
+        }
+    }
     return real_call_start_batch(call, ops, n_ops, tag, reserved);
 }
 
@@ -47,6 +55,7 @@ grpc_event hook_completion_queue_next(grpc_completion_queue *cq,
 
     if (event.type == GRPC_OP_COMPLETE) {
         __tsan_acquire(event.tag);
+        __tsan_acquire(&network);
     }
     return event;
 }

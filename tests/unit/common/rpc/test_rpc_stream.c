@@ -308,6 +308,7 @@ static void setup(void)
 
 static void teardown(void)
 {
+    hold(false); /* after a failed test */
     stop_client();
     if (hub.server != NULL) {
         stop_server();
