@@ -2,11 +2,13 @@
 
 #include <glob.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "common/clock.h"
 
@@ -27,13 +29,21 @@ static const struct sample *round_sample; /* borrowed; NULL: none is tried */
 static uint64_t round_seed;
 static uint64_t state;
 
+/* What is left of the input with which libFuzzer steers a round. */
+static const uint8_t *steering; /* borrowed */
+static size_t steering_size;
+
 /* ----------------------------------------------------------------- numbers */
 
-/* splitmix64 */
+/* splitmix64. A byte of `steering` changes one number, and no later one. */
 uint64_t fuzz_draw(void)
 {
     uint64_t z = (state += 0x9e3779b97f4a7c15);
 
+    if (steering_size > 0) {
+        steering_size--;
+        z += *steering++;
+    }
     z = (z ^ (z >> 30)) * 0xbf58476d1ce4e5b9;
     z = (z ^ (z >> 27)) * 0x94d049bb133111eb;
     return z ^ (z >> 31);
@@ -211,31 +221,43 @@ static bool load_corpus(const struct fuzz_corpus *corpus)
     return is_ok;
 }
 
-static bool try_sample(const struct sample *sample, size_t n_mutations)
+/* Check `data` in place of the sample's own bytes. */
+static bool try_bytes(const struct sample *sample,
+                      const uint8_t *data,
+                      size_t size,
+                      bool is_sound)
 {
-    static uint8_t data[FUZZ_INPUT_SIZE_MAX];
-    struct fuzz_input input = {
+    const struct fuzz_input input = {
         .name = sample->name,
-        .size = sample->size,
-        .is_sound = n_mutations == 0 && strstr(sample->name, ".bad") == NULL,
+        .data = malloc(size > 0 ? size : 1),
+        .size = size,
+        .text = strndup((const char *)data, size),
+        .is_sound = is_sound,
     };
     bool is_ok;
 
-    round_sample = sample;
-    memcpy(data, sample->data, sample->size);
-    for (size_t i = 0; i < n_mutations; i++) {
-        input.size = fuzz_mutate(data, input.size, sizeof data, 0);
-    }
-    input.data = malloc(input.size > 0 ? input.size : 1);
-    input.text = strndup((const char *)data, input.size);
     if (input.data == NULL || input.text == NULL) {
         abort();
     }
-    memcpy(input.data, data, input.size);
+    round_sample = sample;
+    memcpy(input.data, data, size);
     is_ok = sample->corpus->check(&input);
     free(input.data);
     free(input.text);
     return is_ok;
+}
+
+static bool try_sample(const struct sample *sample, size_t n_mutations)
+{
+    static uint8_t data[FUZZ_INPUT_SIZE_MAX];
+    size_t size = sample->size;
+
+    memcpy(data, sample->data, size);
+    for (size_t i = 0; i < n_mutations; i++) {
+        size = fuzz_mutate(data, size, sizeof data, 0);
+    }
+    return try_bytes(sample, data, size,
+                     n_mutations == 0 && strstr(sample->name, ".bad") == NULL);
 }
 
 static bool replay(const struct fuzz_corpus *corpora)
@@ -249,6 +271,80 @@ static bool replay(const struct fuzz_corpus *corpora)
         is_ok = try_sample(&samples[i], 0);
     }
     return is_ok;
+}
+
+/* --------------------------------------------------------------- libFuzzer */
+
+/* NULL unless the target is linked with libFuzzer. */
+int run_libfuzzer(int *argc,
+                  char ***argv,
+                  int (*run)(const uint8_t *data,
+                             size_t size)) __asm__("LLVMFuzzerRunDriver")
+    __attribute__((weak));
+
+static bool (*guided_round)(void);
+
+/* If the first byte is the index of a sample, the others replace that sample.
+ * Otherwise they steer a round, which also gets past checksums and signatures.
+ */
+static int run_input(const uint8_t *data, size_t size)
+{
+    bool is_round;
+
+    if (size == 0 || size - 1 > FUZZ_INPUT_SIZE_MAX) {
+        return 0;
+    }
+    is_round = data[0] >= n_samples;
+    state = (uint64_t)data[0] << CHAR_BIT;
+    steering = data + 1;
+    steering_size = is_round ? size - 1 : 0;
+    if (is_round ? !guided_round()
+                 : !try_bytes(&samples[data[0]], data + 1, size - 1, false)) {
+        abort();
+    }
+    return 0;
+}
+
+static bool write_input(const char *dir,
+                        uint8_t first,
+                        const uint8_t *data,
+                        size_t size)
+{
+    char path[PATH_MAX];
+    FILE *file;
+    bool is_ok;
+
+    (void)snprintf(path, sizeof path, "%s/seed-%u", dir, first);
+    file = fopen(path, "we");
+    if (file == NULL) {
+        return fuzz_fail("cannot create %s", path);
+    }
+    is_ok = fputc(first, file) != EOF && fwrite(data, 1, size, file) == size;
+    return (fclose(file) == 0 && is_ok) || fuzz_fail("cannot write %s", path);
+}
+
+/* Give libFuzzer one round and all samples to start from. */
+static bool write_inputs(const char *dir)
+{
+    static const uint8_t zeros[256];
+    bool is_ok = write_input(dir, UINT8_MAX, zeros, sizeof zeros);
+
+    for (size_t i = 0; is_ok && i < n_samples; i++) {
+        is_ok = write_input(dir, (uint8_t)i, samples[i].data, samples[i].size);
+    }
+    return is_ok;
+}
+
+static int run_guided(int argc, char **argv, bool (*run_round)(void))
+{
+    struct stat first;
+
+    if (argc > 1 && stat(argv[1], &first) == 0 && S_ISDIR(first.st_mode) &&
+        !write_inputs(argv[1])) {
+        return EXIT_FAILURE;
+    }
+    guided_round = run_round;
+    return run_libfuzzer(&argc, &argv, run_input);
 }
 
 /* ------------------------------------------------------------------ rounds */
@@ -308,6 +404,10 @@ int fuzz_main(int argc,
     uint64_t n_rounds = 0;
     bool is_ok;
 
+    if (run_libfuzzer != NULL) {
+        return replay(corpora) ? run_guided(argc, argv, run_round)
+                               : EXIT_FAILURE;
+    }
     for (size_t i = 0; i < sizeof crashes / sizeof *crashes; i++) {
         (void)signal(crashes[i], on_crash);
     }

@@ -9,7 +9,11 @@
  * replayed as they are before the first round, and every fourth round mutates
  * one of them. They are what the target does not make by itself, and bytes of
  * today that must stay readable. The names of those that are not sound end in
- * ".bad": that is the place for an input that has shown a defect. */
+ * ".bad": that is the place for an input that has shown a defect.
+ *
+ * A target that is linked with libFuzzer (scripts/fuzz) takes the arguments of
+ * libFuzzer instead: first a folder of inputs to extend, or inputs to repeat.
+ */
 #pragma once
 
 #include <stdbool.h>

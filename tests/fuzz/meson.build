@@ -1,3 +1,12 @@
+# In the build of scripts/fuzz, libFuzzer chooses the inputs.
+libfuzzer = []
+if '-fsanitize=fuzzer-no-link' in get_option('c_args')
+  runtime = run_command(cc.cmd_array(),
+    '-print-file-name=libclang_rt.fuzzer_no_main-@0@.a'.format(host_machine.cpu_family()), check: true)
+  libfuzzer = declare_dependency(
+    link_args: ['-Wl,--undefined=LLVMFuzzerRunDriver', runtime.stdout().strip(), '-lstdc++'])
+endif
+
 fuzz_shared = static_library('fuzz_shared', 'fuzz.c', include_directories: root,
   c_args: '-DFUZZ_CORPUS="@0@"'.format(meson.current_source_dir() / 'corpus'),
   dependencies: everything)
@@ -41,7 +50,7 @@ foreach t, more : fuzz_targets
   endif
   # Arguments: seed, seconds.
   test('fuzz_' + t, executable('fuzz_' + t, ['fuzz_' + t + '.c', more],
-                               link_with: fuzz_shared, dependencies: everything,
+                               link_with: fuzz_shared, dependencies: [everything, libfuzzer],
                                link_args: link_args),
     args: ['1', fuzz_seconds], suite: 'fuzz', timeout: 180)
 endforeach
