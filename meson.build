@@ -28,22 +28,24 @@ protobuf_c = dependency('libprotobuf-c')
 # library names its own.
 grpc = [cc.find_library('grpc'), cc.find_library('gpr')]
 fuse3 = dependency('fuse3', version: '>= 3.14', include_type: 'system')
-sqlite3 = dependency('sqlite3', version: '>= 3.40')
 openssl = dependency('openssl', version: '>= 3.0')
-systemd = dependency('libsystemd')
 jansson = dependency('jansson', version: '>= 2.11')
 expat = dependency('expat', version: '>= 2.4')
 curl = dependency('libcurl', version: '>= 7.84')
 microhttpd = dependency('libmicrohttpd', version: '>= 0.9.71')
-# Only the pure core of cowsql/raft is used, which 0.15 and its kin do not have.
 raft_why = '''libraft 0.15 (Debian 12) may lose acknowledged metadata: its leaders
 commit entries of earlier terms by counting replicas. Gabion needs cowsql/raft
 0.22.0 or 0.22.1: later versions change who frees entries. scripts/setup
 installs it.'''
-raft = dependency('raft', version: ['>= 0.22', '<= 0.22.1'], required: false,
-  not_found_message: raft_why)
-if not raft.found() or not cc.has_function('raft_step', dependencies: raft)
-  error('no raft_step() in libraft 0.22. ' + raft_why)
+if get_option('servers')
+  sqlite3 = dependency('sqlite3', version: '>= 3.40')
+  systemd = dependency('libsystemd')
+  # Only the pure core of cowsql/raft is used, which 0.15 and its kin do not have.
+  raft = dependency('raft', version: ['>= 0.22', '<= 0.22.1'], required: false,
+    not_found_message: raft_why)
+  if not raft.found() or not cc.has_function('raft_step', dependencies: raft)
+    error('no raft_step() in libraft 0.22. ' + raft_why)
+  endif
 endif
 isal = dependency('libisal', required: false)
 if not isal.found()
@@ -52,19 +54,30 @@ endif
 zstd = dependency('libzstd', version: '>= 1.4')
 # Neither ships a pkg-config file.
 jerasure = [cc.find_library('Jerasure'), cc.find_library('gf_complete')]
+# jerasure.h includes galois.h without its folder.
+jerasure_args = []
+foreach prefix : ['/usr/local', '/usr']
+  dir = meson.get_external_property('sys_root', '') + prefix + '/include/jerasure'
+  if import('fs').is_dir(dir)
+    jerasure_args += '-isystem' + dir
+    break
+  endif
+endforeach
 
 version_arg = '-DGABION_VERSION="@0@"'.format(meson.project_version())
 subdir('common')
 subdir('proto')
 subdir('cluster')
-subdir('storaged')
 subdir('client')
 subdir('fusefs')
-subdir('gateway')
+if get_option('servers')
+  subdir('storaged')
+  subdir('gateway')
+endif
 subdir('cli')
 subdir('ctl')
 subdir('transfer')
 subdir('packaging')
-if get_option('tests')
+if get_option('tests') and get_option('servers')
   subdir('tests')
 endif

@@ -42,7 +42,7 @@ if get_option('b_sanitize') == 'thread'
 endif
 
 common_lib = static_library('common', common_sources,
-  include_directories: [root, include_directories('/usr/include/jerasure', is_system: true)],
+  include_directories: root, c_args: jerasure_args,
   dependencies: [threads, protobuf_c, grpc, openssl, microhttpd, isal, jerasure, zstd],
   cpp_args: '-std=c++17')
 common = declare_dependency(

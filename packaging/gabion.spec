@@ -84,6 +84,9 @@ getent passwd gabion-s3 >/dev/null ||
 %postun s3
 %systemd_postun_with_restart gabion-s3.service
 
+%post client
+[ "$1" -eq 1 ] || gabion-fusefs --upgrade || :
+
 %preun common
 %systemd_preun gabion-mirror.service
 

@@ -4,18 +4,28 @@ systemd_dir = get_option('systemd_unit_dir')
 if systemd_dir == ''
   systemd_dir = get_option('prefix') / 'lib/systemd/system'
 endif
+units = ['gabion-mirror.service', 'gabion-backup@.service', 'gabion-verify@.service']
+pages = ['gabion.1', 'mount.gabion.8', 'gabion-client.conf.5', 'gabion-cluster.conf.5']
+quoted_programs = [ctl_program, fusefs_program]
+setting_tables = [fusefs]
+if get_option('servers')
+  units += ['gabion-storaged@.service', 'gabion-s3.service']
+  pages += ['gabion-storaged.8', 'gabion-s3.8', 'gabion-storaged.conf.5']
+  quoted_programs += [storaged_program, gateway_program]
+  setting_tables += declare_dependency(dependencies: storaged, compile_args: '-DHAS_SERVERS')
+  install_data('systemd/gabion.sysusers', 'systemd/gabion-s3.sysusers',
+    rename: ['gabion.conf', 'gabion-s3.conf'],
+    install_dir: get_option('prefix') / 'lib/sysusers.d')
+  install_data('systemd/gabion.tmpfiles', rename: 'gabion.conf',
+    install_dir: get_option('prefix') / 'lib/tmpfiles.d')
+endif
+
 paths = configuration_data({'bindir': get_option('prefix') / get_option('bindir')})
-foreach unit : ['gabion-storaged@.service', 'gabion-s3.service', 'gabion-mirror.service',
-                'gabion-backup@.service', 'gabion-verify@.service']
+foreach unit : units
   configure_file(input: 'systemd' / unit, output: unit,
     configuration: paths, install: true, install_dir: systemd_dir)
 endforeach
 install_data('systemd/gabion-backup@.timer', 'systemd/gabion-verify@.timer', install_dir: systemd_dir)
-install_data('systemd/gabion.sysusers', 'systemd/gabion-s3.sysusers',
-  rename: ['gabion.conf', 'gabion-s3.conf'],
-  install_dir: get_option('prefix') / 'lib/sysusers.d')
-install_data('systemd/gabion.tmpfiles', rename: 'gabion.conf',
-  install_dir: get_option('prefix') / 'lib/tmpfiles.d')
 install_data('examples/cluster.conf', 'examples/storaged-1.conf', 'examples/client.conf',
   'examples/s3.conf', 'systemd/mnt-gabion.mount', 'systemd/mnt-gabion.automount',
   'systemd/gabion-dashboard.service',
@@ -30,24 +40,24 @@ install_subdir(meson.project_source_root() / 'docs', install_dir: get_option('da
 
 # Pages that repeat what the programs say of themselves.
 if meson.can_run_host_binaries()
-  list_settings = executable('list-settings', 'man/list_settings.c', dependencies: [fusefs, storaged])
-  foreach page : ['gabion.1', 'gabion-storaged.8', 'gabion-s3.8', 'mount.gabion.8',
-                  'gabion-client.conf.5', 'gabion-cluster.conf.5', 'gabion-storaged.conf.5']
+  quoted_programs += executable('list-settings', 'man/list_settings.c', dependencies: setting_tables)
+  program_paths = []
+  foreach program : quoted_programs
+    program_paths += program.name() + '=' + program.full_path()
+  endforeach
+  foreach page : pages
     custom_target(page, input: 'man' / page + '.in', output: page,
-      command: [python, files('man/make-page'), '@INPUT@', '@OUTPUT@', meson.project_version(),
-                'gabion=' + ctl_program.full_path(), 'gabion-storaged=' + storaged_program.full_path(),
-                'gabion-fusefs=' + fusefs_program.full_path(),
-                'gabion-s3=' + gateway_program.full_path(), 'list-settings=' + list_settings.full_path()],
+      command: [python, files('man/make-page'), '@INPUT@', '@OUTPUT@', meson.project_version(), program_paths],
       env: {'ASAN_OPTIONS': 'detect_leaks=0'},
-      depends: [ctl_program, storaged_program, fusefs_program, gateway_program, list_settings], install: true,
+      depends: quoted_programs, install: true,
       install_dir: get_option('mandir') / 'man' + page.split('.')[-1])
   endforeach
+  foreach name : ['gabion-fusefs', 'mount.fuse.gabion', 'umount.fuse.gabion', 'umount.fuseblk.gabion']
+    install_symlink(name + '.8', pointing_to: 'mount.gabion.8', install_dir: get_option('mandir') / 'man8')
+  endforeach
+  install_symlink('gabion-transfer.1', pointing_to: 'gabion.1', install_dir: get_option('mandir') / 'man1')
 endif
 install_man('man/gabion.7')
-foreach name : ['gabion-fusefs', 'mount.fuse.gabion', 'umount.fuse.gabion', 'umount.fuseblk.gabion']
-  install_symlink(name + '.8', pointing_to: 'mount.gabion.8', install_dir: get_option('mandir') / 'man8')
-endforeach
-install_symlink('gabion-transfer.1', pointing_to: 'gabion.1', install_dir: get_option('mandir') / 'man1')
 
 install_data('completion/gabion.bash', rename: 'gabion',
   install_dir: get_option('datadir') / 'bash-completion/completions')

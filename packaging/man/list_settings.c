@@ -4,7 +4,9 @@
 
 #include "cluster/map/cluster_settings.h"
 #include "fusefs/option_list.h"
+#ifdef HAS_SERVERS
 #include "storaged/daemon_options.h"
+#endif
 
 static const struct {
     const char *name;
@@ -12,7 +14,9 @@ static const struct {
     const struct setting_table *table;
 } lists[] = {
     { "client.conf", "[client]\n\n", &option_list_conf },
+#ifdef HAS_SERVERS
     { "storaged.conf", "[node]\n\n", &daemon_settings },
+#endif
     { "cluster.conf", "[cluster]\n\n", &cluster_fixed_settings },
     { "cluster.conf", "", &cluster_settings },
     { "cluster.conf-node", "[node ID]\n\n", &cluster_node_settings },

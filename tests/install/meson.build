@@ -4,6 +4,10 @@ test('drill', files('drill.sh'), args: [meson.project_build_root()], suite: 'pac
 foreach release : ['bookworm', 'trixie']
   test('readme_' + release, files('readme.sh'), args: ['--debian', release], suite: 'packages', timeout: 1800)
 endforeach
+foreach name : ['bookworm', 'trixie', 'glibc', 'image', 'installer', 'arm64', 'client']
+  test('archive_' + name, files('archive.sh'), args: [meson.project_build_root(), name],
+    suite: 'packages', timeout: 1800)
+endforeach
 test('readme', files('readme.sh'), args: [meson.project_build_root()], suite: 'install', timeout: 180)
 test('installed', files('installed.sh'), args: [meson.project_build_root()], suite: 'install', timeout: 120)
 test('setup', files('setup.sh'), suite: 'install', timeout: 120)

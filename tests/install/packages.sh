@@ -1,10 +1,12 @@
 #!/bin/bash
 # The packages on a bare Debian 12 that boots: the commands of docs/install.md install them
-# and lead to a cluster of six nodes and a mount, and both survive a shutdown. Then a
-# cluster that runs from the packages of 0.2 is upgraded.
+# and lead to a cluster of six nodes and a mount, and both survive a shutdown. Then
+# clusters that run from the packages of earlier releases are upgraded.
 #
-#   packages.sh [DIR]    DIR has packages that scripts/package has already built
+#   packages.sh [DIR]    DIR has packages that scripts/package has already built, and
+#                        DIR/RELEASE may have those of an earlier release
 #
+# EARLIER_PACKAGES limits the releases to upgrade from.
 # Needs the network, for Debian's packages.
 set -eu -o pipefail
 top=$(cd "$(dirname "$0")/../.." && pwd)
@@ -13,9 +15,9 @@ root=$work/root
 # shellcheck source=tests/install/machine.sh
 . "$top/tests/install/machine.sh"
 
-# commands PREFIX: the code block of docs/install.md, from the first line that starts with PREFIX.
+# commands PREFIX: the code block of the manual, from the first line that starts with PREFIX.
 commands() {
-    awk -v first="    $1" 'index($0, first) == 1 { on = 1 } on && !/^    / { exit } on' "$top/docs/install.md" | sed 's/  *#.*//'
+    awk -v first="    $1" 'index($0, first) == 1 { on = 1 } on && !/^    / { exit } on' "$top"/docs/{install,packages}.md | sed 's/  *#.*//'
 }
 
 # on_own_address ID: a filter for the commands that start a node. The six nodes share one machine
@@ -36,11 +38,19 @@ else
 fi
 lintian --fail-on error,warning "$work"/packages/*.changes >"$work/said" 2>&1 || fail "lintian complains"
 
-echo "building 0.2"
-git clone --quiet --no-checkout "$top" "$work/source-0.2"
-git -C "$work/source-0.2" checkout --quiet f6ad5198
-DEB_BUILD_OPTIONS=noopt "$work/source-0.2/scripts/package" "$work/0.2" >"$work/said" 2>&1 ||
-    fail "the packages of 0.2 do not build"
+declare -A earlier=([0.2]=f6ad5198 [0.3.0]=0b74f580)
+hooks=()
+for release in ${EARLIER_PACKAGES:-${!earlier[@]}}; do
+    echo "building $release"
+    git clone --quiet --no-checkout "$top" "$work/source-$release"
+    git -C "$work/source-$release" checkout --quiet "${earlier[$release]}"
+    [ -d "$work/packages/$release" ] ||
+        DEB_BUILD_OPTIONS=noopt "$work/source-$release/scripts/package" "$work/packages/$release" >"$work/said" 2>&1 ||
+        fail "the packages of $release do not build"
+    hooks+=("mkdir \"\$1/srv/$release\""
+        "copy-in $(echo "$work/packages/$release"/gabion-{common,client,server}_*.deb) /srv/$release"
+        "chroot \"\$1\" sh -c 'apt-get install -qq --download-only --install-recommends /srv/$release/*.deb'")
+done
 
 echo "a bare Debian"
 # The packages' dependencies are downloaded now, because the container has no network.
@@ -50,10 +60,7 @@ mmdebstrap --quiet --variant=minbase --include=systemd-sysv,iproute2 --skip=clea
     --customize-hook="copy-in $(echo "$work"/packages/gabion-{common,client,server,s3}_*.deb) /srv" \
     --customize-hook="copy-in $work/backports /srv" --customize-hook='chroot "$1" sh -eu /srv/backports' \
     --customize-hook='chroot "$1" sh -c "apt-get install -qq --download-only --install-recommends /srv/gabion-*.deb"' \
-    --customize-hook='mkdir "$1/srv/0.2"' \
-    --customize-hook="copy-in $(echo "$work"/0.2/gabion-{common,client,server}_*.deb) /srv/0.2" \
-    --customize-hook='chroot "$1" sh -c "apt-get install -qq --download-only --install-recommends /srv/0.2/*.deb"' \
-    bookworm "$root" >"$work/said" 2>&1 || {
+    "${hooks[@]/#/--customize-hook=}" bookworm "$root" >"$work/said" 2>&1 || {
     grep -qE "Could not (resolve|connect)|Temporary failure" "$work/said" || fail "cannot make a Debian"
     echo "SKIP: Debian's packages cannot be reached"
     exit 77
@@ -147,25 +154,30 @@ purge gabion-server
 [ -z "$(ls -A "$root/var/lib/gabion/1")" ] && [ ! -e "$root/var/lib/gabion/2" ] || fail "data is left"
 power_off 120
 
-echo "an upgrade from 0.2"
-mv "$root" "$work/purged"
-mv "$work/bare" "$root"
-boot
-inside sh -euc 'apt-get install -qq /srv/0.2/*.deb
-    gabion cluster create /etc/gabion host1
-    systemctl enable --now gabion-storaged@1
-    mkdir -p /mnt/gabion
-    timeout 60 sh -c "until mount -t gabion host1:/ /mnt/gabion -o identity=/etc/gabion/admin.pem; do sleep 0.5; done"
-    cp -r /srv/0.2 /mnt/gabion/before
-    sync /mnt/gabion/before/*' >"$work/said" 2>&1 || fail "a cluster of 0.2"
-inside sh -euc 'apt-get install -qq /srv/gabion-common_*.deb /srv/gabion-server_*.deb /srv/gabion-client_*.deb
-    cp -r /srv/0.2 /mnt/gabion/after
-    umount /mnt/gabion' >"$work/said" 2>&1 || fail "upgrading under a mount of 0.2"
-# A snapshot shows that the node runs the new program and has raised its feature level.
-inside sh -euc 'timeout 60 sh -c "until gabion snapshot create / upgraded; do sleep 0.5; done"
-    mount -t gabion host1:/ /mnt/gabion -o identity=/etc/gabion/admin.pem
-    diff -r /srv/0.2 /mnt/gabion/before
-    diff -r /srv/0.2 /mnt/gabion/after
-    gabion fsck
-    umount /mnt/gabion' >"$work/said" 2>&1 || fail "the upgraded cluster"
-power_off 120
+newest_level=$(sed -n 's/^newest_level=//p' "$top/tests/mount/previous.bash")
+for release in ${EARLIER_PACKAGES:-${!earlier[@]}}; do
+    echo "an upgrade from $release"
+    rm -rf --one-file-system "$root"
+    cp -a "$work/bare" "$root"
+    mv "$root/srv/$release" "$root/srv/earlier"
+    boot
+    inside sh -euc 'apt-get install -qq /srv/earlier/*.deb
+        gabion cluster create /etc/gabion host1
+        systemctl enable --now gabion-storaged@1
+        mkdir -p /mnt/gabion
+        timeout 60 sh -c "until mount -t gabion host1:/ /mnt/gabion -o identity=/etc/gabion/admin.pem; do sleep 0.5; done"
+        cp -r /srv/earlier /mnt/gabion/before
+        sync /mnt/gabion/before/*' >"$work/said" 2>&1 || fail "a cluster of $release"
+    inside sh -euc 'apt-get install --reinstall -qq /srv/gabion-common_*.deb /srv/gabion-server_*.deb /srv/gabion-client_*.deb
+        cp -r /srv/earlier /mnt/gabion/after
+        umount /mnt/gabion' >"$work/said" 2>&1 || fail "upgrading under a mount of $release"
+    wait_inside journalctl --unit=gabion-storaged@1 --grep="feature level raised level=$newest_level" ||
+        fail "the node of $release has not reached feature level $newest_level"
+    inside sh -euc 'timeout 60 sh -c "until gabion snapshot create / upgraded; do sleep 0.5; done"
+        mount -t gabion host1:/ /mnt/gabion -o identity=/etc/gabion/admin.pem
+        diff -r /srv/earlier /mnt/gabion/before
+        diff -r /srv/earlier /mnt/gabion/after
+        gabion fsck
+        umount /mnt/gabion' >"$work/said" 2>&1 || fail "the upgraded cluster"
+    power_off 120
+done

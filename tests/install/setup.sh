@@ -43,6 +43,7 @@ diff - <(grep '^  ' "$work/said") <<'LIST' || fail "the list is wrong"
   program ninja (Debian: ninja-build)
 LIST
 mv "$work/ninja" "$work/bin"
+! setup client && ! grep -q raft "$work/said" || fail "the client needs libfuse, and no libraft"
 
 echo "with an apt whose libraries are too old"
 imitate apt-get "echo \"\$*\" >>$work/apt"

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/crypto/digest.h"
@@ -254,9 +255,32 @@ static int on_progress(void *context,
     return client->is_interrupted != NULL && client->is_interrupted();
 }
 
+/* The file of trusted authorities; NULL: libcurl's default. That default is a
+ * path of the distribution that built libcurl, which need not be this one. */
+static const char *find_ca_file(const struct s3_client *client)
+{
+    static const char *const bundles[] = {
+        "/etc/pki/tls/certs/ca-bundle.crt", /* Red Hat */
+        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
+        "/etc/ssl/ca-bundle.pem", /* SUSE */
+    };
+    const char *chosen = client->access.values[S3_SETTING_CA_FILE];
+    const char *built_in = curl_version_info(CURLVERSION_NOW)->cainfo;
+
+    if (chosen != NULL || built_in == NULL || access(built_in, F_OK) == 0) {
+        return chosen;
+    }
+    for (size_t i = 0; i < sizeof bundles / sizeof *bundles; i++) {
+        if (access(bundles[i], F_OK) == 0) {
+            return bundles[i];
+        }
+    }
+    return NULL;
+}
+
 static CURLcode perform(struct exchange *exchange, const char *url)
 {
-    const char *ca_file = exchange->client->access.values[S3_SETTING_CA_FILE];
+    const char *ca_file = find_ca_file(exchange->client);
     const struct s3_call *call = exchange->call;
     CURL *curl = exchange->client->curl;
 

@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/random.h>
 
 #include "cluster/meta/ino.h"
 #include "common/array.h"
@@ -93,8 +94,10 @@ void lease_flush_start(struct lease_service *service,
                              .service = service,
                              .deadline_ms = clock_mono_ms() + timeout_ms,
                              .done = done,
-                             .context = context,
-                             .next_probe = arc4random() };
+                             .context = context };
+    if (getrandom(&flush->next_probe, sizeof flush->next_probe, 0) < 0) {
+        flush->next_probe = (uint32_t)flush->deadline_ms;
+    }
     rc =
         SHARD_QUERY(service->shard, meta_read_lease_holders, add_holder, flush);
     flush->rc = rc != 0 ? rc : flush->rc;
