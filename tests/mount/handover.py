@@ -16,7 +16,7 @@ import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Callable, Iterator
+from typing import Callable, ContextManager, Iterator
 
 Steps = Iterator[None]
 EVENT, MOUNT, OTHER, PID_FILE = sys.argv[1:]
@@ -214,19 +214,26 @@ def unsaved_writes(here: str, there: str) -> Steps:
     os.mknod(f"{here}/new")
     os.pwrite(fd, b"fresh", 0)
     yield
-    is_lost = Path(there, "open").read_bytes() != b"fresh"
-    assert is_lost == (EVENT == "crash")
-    assert os.read(reader, 9) == (b"saved" if is_lost else b"fresh")
+    lost = {"open": Path(there, "open").read_bytes() != b"fresh",
+            "11": os.stat(f"{there}/11").st_size == 5,
+            ".": not os.path.exists(f"{there}/new")}
+    print("lost:", lost)
+    assert os.read(reader, 9) == (b"saved" if lost["open"] else b"fresh")
+
+    def expect(name: str) -> ContextManager[None]:
+        """A writeback may just have been in progress at the crash."""
+        if EVENT == "crash":
+            return fails() if lost[name] else contextlib.suppress(OSError)
+        assert not lost[name]
+        return contextlib.nullcontext()
     calls: list[Callable[[int], object]] = [
         os.fsync, os.fsync, lambda fd: os.write(fd, b"x"), os.close]
     for call in calls:
-        with fails() if is_lost else contextlib.nullcontext():
+        with expect("open"):
             call(fd)
-    kept = {"11": os.stat(f"{there}/11").st_size > 5, ".": os.path.exists(f"{there}/new")}
-    for name, is_kept in kept.items():
-        assert is_kept or EVENT == "crash"
+    for name in "11", ".":
         fd = os.open(f"{here}/{name}", os.O_RDONLY)
-        with contextlib.nullcontext() if is_kept else fails():
+        with expect(name):
             os.fsync(fd)
         os.fsync(fd)
 
