@@ -209,6 +209,7 @@ static int load_session(struct client *client,
             "the mount holds leases, but is now configured with leases=no");
         return -EINVAL;
     }
+    client->report.message.id = saved->session->writer; /* its first session */
     rc = session_load(client->session, saved->session);
     rc = rc != 0 ? rc
                  : session_marker_share(client->mark, saved->session->number);
