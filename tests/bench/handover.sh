@@ -38,6 +38,7 @@ for i in $(seq $((${2:-100000} / 1000))); do
     mkdir "$mnt/$i"
     touch "$mnt/$i"/{1..999}
 done
+echo "with all nodes"
 rounds
 echo "with the first node stopped"
 signal_nodes STOP 1

@@ -28,6 +28,13 @@ expect_end() {
     loads=()
 }
 
+# is_listed_as ID: by the process that serves now
+is_listed_as() {
+    gabion mounts --json | python3 -c 'import json, sys
+mounts = json.load(sys.stdin)["mounts"]
+sys.exit(sys.argv[1:] not in [[str(m["id"]), str(m.get("pid"))] for m in mounts])' "$1" "$(cat "$pid_file")"
+}
+
 # check EVENT NAME
 check() {
     mkdir "$mnt/$2"
@@ -120,7 +127,10 @@ echo "upgrades and crashes"
 ./program "$source" mnt -o "$options,respawn,writeback_time=60s"
 note_parent
 mount --bind "$mnt/top" bound
+wait_until 60 eval 'gabion mounts | contains " $mnt "' || fail "the mount is not listed"
+id=$(gabion mounts | grep " $mnt " | cut -d' ' -f1)
 check upgrade upgraded
+wait_until 60 is_listed_as "$id" || fail "the mount has lost its id: $(gabion mounts)"
 check crash crashed
 touch bound/open
 [ -e other/top/open ] || fail "a bind mount has not survived"
