@@ -322,7 +322,11 @@ START_TEST(a_wider_policy_gets_its_places_or_a_reason)
     map = node_world_get_map(&world);
     ck_assert_uint_eq(map->n_assigned, 4);
     cluster_map_unref(map);
-    ck_assert_int_eq(change_node(1, GABION__NODE_CHANGE__NODE_DRAIN), ENOSPC);
+    /* No file has the policy, so it does not prevent a drain. */
+    ck_assert_int_eq(change_node(1, GABION__NODE_CHANGE__NODE_DRAIN), 0);
+    ck_assert_int_eq(admit_policy(policy_pack(3, 1), &detail), ENOSPC);
+    ck_assert_str_eq(detail.text,
+                     "ec:3+1 needs 4 nodes, but only 3 are usable");
 }
 END_TEST
 
