@@ -204,9 +204,15 @@ static _Noreturn void exit_like_client(const struct parent *parent)
                                     : DAEMON_EXIT_MOUNT);
 }
 
-_Noreturn void respawn_become_waiter(int socket)
+/* The child's program comes first, because the libraries of this one may have
+ * been removed. */
+_Noreturn void respawn_become_waiter(int socket, pid_t child)
 {
+    char program[32];
+
+    (void)snprintf(program, sizeof program, "/proc/%d/exe", (int)child);
     (void)dup2(socket, STDIN_FILENO);
+    (void)execl(program, RESPAWN_WAITER_NAME, NULL);
     (void)execl("/proc/self/exe", RESPAWN_WAITER_NAME, NULL);
     log_error("cannot wait for the new process error=\"%s\"", err_text(errno));
     _exit(DAEMON_EXIT_MOUNT);

@@ -222,7 +222,7 @@ static _Noreturn void hand_over(struct upgrade *upgrade, fuse_req_t req)
         (void)kill(upgrade->pid, SIGTERM);
     }
     if (mount->waiter_socket >= 0) {
-        respawn_become_waiter(mount->waiter_socket);
+        respawn_become_waiter(mount->waiter_socket, upgrade->pid);
     }
     _exit(0);
 }

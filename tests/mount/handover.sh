@@ -146,12 +146,15 @@ kill "$parent"
 expect_end "$parent"
 
 echo "in the foreground, with programs that fail"
+cp --remove-destination "$real" program
 ./program "${source}top" mnt -f -o "$options" &
 command=$!
 wait_until 60 test -e "$mnt/open" || fail "no mount"
 exec 3>>"$mnt/open"
 mv other/top other/moved
+ln -sf "$real" program
 upgrade
+wait_until 60 test /proc/$command/exe -ef "$real" || fail "the command still needs the old release"
 echo nonsense >client.conf
 fails_to_upgrade client.conf
 printf '[client]\ntimeout = 5s\n' >client.conf
