@@ -128,7 +128,8 @@ static Gabion__SavedLocks *lost_locks(struct arena *arena)
     return locks;
 }
 
-/* An inode without a name has ended with the session that held it. */
+/* An inode without a name has ended with the session that held it. One that
+ * the shard cannot read counts as such, so that it does not end the mount. */
 static int salvage_handle(struct client *client,
                           const struct ledger_handle *record,
                           struct arena *arena,
@@ -145,7 +146,7 @@ static int salvage_handle(struct client *client,
         return 0;
     }
     rc = meta_client_get_attr(client->meta, record->ino, &attr);
-    if (rc != 0 && rc != -ENOENT && rc != -ESTALE) {
+    if (rc != 0 && rc != -ENOENT && rc != -ESTALE && rc != -EIO) {
         return rc;
     }
     salvage_inode(record, &attr, arena,
