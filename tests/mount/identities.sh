@@ -30,6 +30,13 @@ cp "$work/file" "$mnt/file"
 sync "$mnt/file"
 cmp "$work/file" "$pc/file"
 
+# A client may not read quotas and trash rules, but can send the files.
+gabion snapshot create / sent >/dev/null
+gabion send /@sent --identity "$work/pc.pem" 2>"$work/said" >"$work/stream" || fail "send: $(cat "$work/said")"
+grep -q "are not sent" "$work/said" || fail "no warning: $(cat "$work/said")"
+gabion receive /received <"$work/stream" >/dev/null
+cmp "$work/file" "$mnt/received/file"
+
 # A client that is removed is out within seconds; the name can be given again.
 gabion client remove laptop
 wait_until 60 is_shut "$mnt" || fail "a client that was removed still reads"

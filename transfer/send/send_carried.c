@@ -1,6 +1,7 @@
 /* Adds the properties that snapshots lack. Their values are the present ones,
  * but the nodes depend only on the snapshots, so that a transfer can resume. */
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "common/array.h"
@@ -195,7 +196,16 @@ static int pack_root(const struct send_config *config,
 
     carried.is_of_root = true;
     carry_users_read(map, &arena, &carried);
-    rc = rc != 0 ? rc : pack(&carried, bytes);
+    if (rc == 0) {
+        rc = pack(&carried, bytes);
+    } else if (rc == -EACCES || rc == -EPERM) {
+        /* Without the record, the receiver keeps its rules and users. */
+        (void)fputs("gabion: warning: quotas, trash rules and the names of S3 "
+                    "users are not sent: they need an administrator's or a "
+                    "read-only identity\n",
+                    stderr);
+        rc = 0;
+    }
     cluster_map_unref(map);
     arena_close(&arena);
     return rc;
