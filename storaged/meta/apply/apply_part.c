@@ -136,7 +136,7 @@ static int write_entry(struct work *work,
     return meta_dentry_insert(db, dentry);
 }
 
-static bool is_same_name(const Gabion__TxnStep *a, const Gabion__TxnStep *b)
+bool part_is_same_name(const Gabion__TxnStep *a, const Gabion__TxnStep *b)
 {
     return a->kind == TXN_STEP_NAME && b->kind == TXN_STEP_NAME &&
            a->ino == b->ino && a->name.len == b->name.len &&
@@ -153,7 +153,7 @@ static int get_entry(const struct work *work,
 
     *ret_dentry = (struct meta_dentry){ .ino = 0 };
     for (size_t i = work->n_earlier; i-- > 0;) {
-        if (is_same_name(work->steps[i], step)) {
+        if (part_is_same_name(work->steps[i], step)) {
             ret_dentry->ino = work->steps[i]->new_ino;
             ret_dentry->type = work->steps[i]->new_type;
             return 0;
@@ -161,6 +161,28 @@ static int get_entry(const struct work *work,
     }
     rc = meta_dentry_get(work->apply->db, step->ino, &step->name, ret_dentry);
     return rc == -ENOENT ? 0 : rc;
+}
+
+/* The other names of a directory can change while a part is prepared. Its times
+ * must not go back when the part is executed after such an op. */
+static void count_entry(const struct apply *apply,
+                        const Gabion__TxnStep *step,
+                        uint32_t old_type,
+                        struct meta_inode *directory)
+{
+    int64_t ctime_ns = directory->ctime_ns;
+
+    if (step->old_ino != 0) {
+        apply_count_entry(apply, directory, S_ISDIR(old_type), -1);
+    }
+    if (step->new_ino != 0) {
+        apply_count_entry(apply, directory, S_ISDIR(step->new_type), 1);
+    }
+    if (step->prepared_ctime_ns != 0 && step->prepared_ctime_ns != ctime_ns &&
+        ctime_ns > directory->ctime_ns) {
+        directory->mtime_ns = ctime_ns;
+        directory->ctime_ns = ctime_ns;
+    }
 }
 
 static int do_name(struct work *work, const Gabion__TxnStep *step)
@@ -199,15 +221,8 @@ static int do_name(struct work *work, const Gabion__TxnStep *step)
     old_type = dentry.type;
     if (work->is_execution) {
         rc = write_entry(work, step, &directory->inode, &dentry);
-    } else {
-        rc = 0;
     }
-    if (step->old_ino != 0) {
-        apply_count_entry(apply, &directory->inode, S_ISDIR(old_type), -1);
-    }
-    if (step->new_ino != 0) {
-        apply_count_entry(apply, &directory->inode, S_ISDIR(step->new_type), 1);
-    }
+    count_entry(apply, step, old_type, &directory->inode);
     directory->is_changed = true;
     return rc;
 }
@@ -459,7 +474,7 @@ static int do_step(struct work *work, const Gabion__TxnStep *step)
 
 /* ------------------------------------------------------------------ parts */
 
-static struct meta_part_id id_of(const Gabion__TxnPrepare *prepare)
+struct meta_part_id part_id(const Gabion__TxnPrepare *prepare)
 {
     return (struct meta_part_id){ .coordinator = prepare->coordinator,
                                   .part = prepare->part,
@@ -568,7 +583,7 @@ static int go_through(struct apply *apply,
 {
     struct work work = {
         .apply = apply,
-        .id = id_of(prepare),
+        .id = part_id(prepare),
         .is_execution = is_execution,
         .inodes = calloc(prepare->n_step + 1, sizeof(struct work_inode)),
         .steps = prepare->step,
@@ -687,106 +702,4 @@ int part_add_attrs(struct apply *apply,
         }
     }
     return rc;
-}
-
-static int keep_intent(struct meta_db *db, const Gabion__TxnPrepare *prepare)
-{
-    sqlite3_stmt *insert = meta_db_statement(db, META_INTENT_INSERT);
-    size_t size = gabion__txn_prepare__get_packed_size(prepare);
-    uint8_t *packed = malloc(size);
-    int rc;
-
-    if (packed == NULL) {
-        return -ENOMEM;
-    }
-    (void)gabion__txn_prepare__pack(prepare, packed);
-    meta_sql_bind(insert,
-                  (int64_t[]){ prepare->coordinator, (int64_t)prepare->number,
-                               prepare->part },
-                  3);
-    meta_sql_bind_bytes(insert, 4, packed, size);
-    rc = meta_sql_run(insert);
-    free(packed);
-    return rc;
-}
-
-/* Whether two steps are about the same name or the same inode. Renaming a name
- * to itself has it twice, and changes nothing. */
-static bool is_doubled(const Gabion__TxnStep *a, const Gabion__TxnStep *b)
-{
-    if (a->kind != TXN_STEP_NAME && b->kind != TXN_STEP_NAME) {
-        return a->ino == b->ino;
-    }
-    return is_same_name(a, b) &&
-           (a->old_ino != a->new_ino || b->old_ino != b->new_ino);
-}
-
-/* A plan that has something twice, here or in another part, could be checked
- * but not carried out. */
-static int check_keys(const struct meta_db *db,
-                      const Gabion__TxnPrepare *prepare)
-{
-    for (size_t i = 0; i < prepare->n_step; i++) {
-        const Gabion__TxnStep *step = prepare->step[i];
-
-        if (step->kind == TXN_STEP_NAME
-                ? meta_lock_on_name(db, step->ino, &step->name, NULL)
-                : meta_lock_on_inode(db, step->ino, NULL)) {
-            return -EINVAL;
-        }
-        for (size_t j = i; j-- > 0 && prepare->step[j]->op == step->op;) {
-            if (is_doubled(step, prepare->step[j])) {
-                return -EINVAL;
-            }
-        }
-    }
-    return prepare->n_step > 0 ? 0 : -EINVAL;
-}
-
-int part_prepare(struct apply *apply, const Gabion__TxnPrepare *prepare)
-{
-    struct meta_part_id id = id_of(prepare);
-    int rc = check_keys(apply->db, prepare);
-
-    if (rc == 0) {
-        rc = keep_intent(apply->db, prepare);
-    }
-
-    for (size_t i = 0; rc == 0 && i < prepare->n_step; i++) {
-        const Gabion__TxnStep *step = prepare->step[i];
-        bool is_name = step->kind == TXN_STEP_NAME;
-
-        rc = meta_lock_take(apply->db, step->ino, is_name ? &step->name : NULL,
-                            &id);
-    }
-    return rc;
-}
-
-int part_get(struct meta_db *db,
-             const struct meta_part_id *id,
-             Gabion__TxnPrepare **ret_prepare)
-{
-    sqlite3_stmt *row = meta_db_statement(db, META_INTENT_GET);
-    int rc;
-
-    meta_sql_bind(
-        row, (int64_t[]){ id->coordinator, (int64_t)id->number, id->part }, 3);
-    rc = meta_sql_row(row);
-    if (rc != 0) {
-        return rc;
-    }
-    *ret_prepare =
-        gabion__txn_prepare__unpack(NULL, (size_t)sqlite3_column_bytes(row, 0),
-                                    sqlite3_column_blob(row, 0));
-    (void)sqlite3_reset(row);
-    return *ret_prepare != NULL ? 0 : -EBADMSG;
-}
-
-int part_drop(struct meta_db *db, const struct meta_part_id *id)
-{
-    int rc = meta_db_run(
-        db, META_INTENT_DELETE,
-        (int64_t[]){ id->coordinator, (int64_t)id->number, id->part }, 3);
-
-    return rc != 0 ? rc : meta_lock_release(db, id);
 }

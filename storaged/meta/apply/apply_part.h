@@ -71,3 +71,8 @@ MUST_CHECK int part_execute(struct apply *apply,
 
 /* Delete an intent and its locks. */
 MUST_CHECK int part_drop(struct meta_db *db, const struct meta_part_id *id);
+
+struct meta_part_id part_id(const Gabion__TxnPrepare *prepare);
+
+/* Whether both steps change one name of one directory. */
+bool part_is_same_name(const Gabion__TxnStep *a, const Gabion__TxnStep *b);

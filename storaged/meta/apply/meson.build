@@ -4,6 +4,7 @@ storaged_sources += files(
   'apply_commit.c',
   'apply_file.c',
   'apply_file_lock.c',
+  'apply_intent.c',
   'apply_late.c',
   'apply_lease.c',
   'apply_loan.c',

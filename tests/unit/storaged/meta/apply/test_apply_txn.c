@@ -224,6 +224,29 @@ START_TEST(what_a_part_is_about_to_change_is_kept_from_ops_and_readers)
 }
 END_TEST
 
+START_TEST(a_late_finish_does_not_set_a_directory_back)
+{
+    int64_t wanted_ns;
+
+    meta_fixture_migrate(&f, FEATURE_LEVEL_MAX);
+    ck_assert_int_eq(create(META_ROOT_INO, "first"), 0);
+    ck_assert_int_eq(
+        prepare_one(1, name_step(META_ROOT_INO, "x", 0, REMOTE(1))), 0);
+    f.now_ns += 1000000;
+    ck_assert_int_eq(create(META_ROOT_INO, "later"), 0);
+    wanted_ns = f.now_ns;
+    finish(1, true, 0);
+    ck_assert_int_eq(meta_fixture_attr(&f, META_ROOT_INO).mtime_ns, wanted_ns);
+
+    /* A client whose clock is behind still changes the time. */
+    f.now_ns -= 500000;
+    ck_assert_int_eq(
+        prepare_one(2, name_step(META_ROOT_INO, "y", 0, REMOTE(2))), 0);
+    finish(2, true, 0);
+    ck_assert_int_lt(meta_fixture_attr(&f, META_ROOT_INO).mtime_ns, wanted_ns);
+}
+END_TEST
+
 START_TEST(an_aborted_part_leaves_nothing)
 {
     char *before;
@@ -705,6 +728,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_add_test(tcase,
                    what_a_part_is_about_to_change_is_kept_from_ops_and_readers);
+    tcase_add_test(tcase, a_late_finish_does_not_set_a_directory_back);
     tcase_add_test(tcase, an_aborted_part_leaves_nothing);
     tcase_add_test(tcase, a_refusal_is_not_kept);
     tcase_add_test(tcase, a_late_part_is_refused);
