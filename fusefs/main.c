@@ -197,10 +197,7 @@ int main(int argc, char **argv)
     (void)pthread_setname_np(pthread_self(), "gabion-fusefs");
     buf_tune_malloc();
     if (succession_init(&succession, argc, argv, &msg) == 0 &&
-        options_parse_in(&options,
-                         succession.is_successor ? succession.origin->directory
-                                                 : NULL,
-                         succession.argc, succession.argv, &msg) == 0) {
+        succession_parse_options(&succession, &options, &msg) == 0) {
         code = run(&options, &succession);
     } else {
         code = refuse_arguments(&succession, &msg);

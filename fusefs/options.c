@@ -18,10 +18,16 @@
 
 /* ------------------------------------------------------------- client.conf */
 
-static int read_conf(struct options *options, struct errmsg *msg)
+const char *options_conf_path(const struct options *options)
 {
-    const char *path =
-        options->conf != NULL ? options->conf : OPTIONS_DEFAULT_CONF;
+    return options->conf != NULL ? options->conf : OPTIONS_DEFAULT_CONF;
+}
+
+static int read_conf(struct options *options,
+                     const char *copy,
+                     struct errmsg *msg)
+{
+    const char *path = copy != NULL ? copy : options_conf_path(options);
     const struct config_format format = { .tables = { &option_list_conf } };
     int rc = config_read(path, &format, options, msg);
 
@@ -37,8 +43,9 @@ static int read_conf(struct options *options, struct errmsg *msg)
 struct arguments {
     const char *positional[2]; /* borrowed from argv */
     size_t n_positional;
-    char *list;           /* owned: all -o, joined by commas */
-    bool is_mount_helper; /* called by mount(8) */
+    char *list;            /* owned: all -o, joined by commas */
+    bool is_mount_helper;  /* called by mount(8) */
+    const char *conf_copy; /* borrowed: see options_parse_in() */
 };
 
 static int add_positional(struct arguments *arguments,
@@ -168,7 +175,7 @@ static int interpret(struct options *options,
         rc = option_list_apply(options, list, "conf", msg);
     }
     if (rc == 0) {
-        rc = read_conf(options, msg);
+        rc = read_conf(options, arguments->conf_copy, msg);
     }
     return rc != 0 ? rc : option_list_apply(options, list, NULL, msg);
 }
@@ -178,16 +185,17 @@ int options_parse(struct options *options,
                   char *const *argv,
                   struct errmsg *msg)
 {
-    return options_parse_in(options, NULL, argc, argv, msg);
+    return options_parse_in(options, NULL, NULL, argc, argv, msg);
 }
 
 int options_parse_in(struct options *options,
                      const char *directory,
+                     const char *conf_copy,
                      int argc,
                      char *const *argv,
                      struct errmsg *msg)
 {
-    struct arguments arguments = { .n_positional = 0 };
+    struct arguments arguments = { .conf_copy = conf_copy };
     int rc = set_defaults(options);
 
     options->directory = directory;

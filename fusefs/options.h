@@ -70,14 +70,18 @@ MUST_CHECK int options_parse(struct options *options,
                              char *const *argv,
                              struct errmsg *msg);
 
-/* As options_parse(), with relative paths below `directory`, unless it is NULL.
- */
+/* As options_parse(), with relative paths below `directory`, and with the file
+ * `conf_copy` in place of the configuration file. Both may be NULL. */
 MUST_CHECK int options_parse_in(struct options *options,
                                 const char *directory,
+                                const char *conf_copy,
                                 int argc,
                                 char *const *argv,
                                 struct errmsg *msg);
 void options_clear(struct options *options);
+
+/* The configuration file. The default one need not exist. */
+const char *options_conf_path(const struct options *options);
 
 /* The settings of the client library. They borrow the strings of `options`. */
 struct client_config options_client_config(const struct options *options);

@@ -6,6 +6,7 @@
 #include <poll.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/auxv.h>
 #include <sys/mman.h>
@@ -14,6 +15,7 @@
 #include <unistd.h>
 
 #include "common/fd_io.h"
+#include "fusefs/options.h"
 
 /* Earlier releases refuse this option, and so never mount a second time. */
 #define OPTION "--take-over="
@@ -84,6 +86,62 @@ int succession_init(struct succession *succession,
         return -EPROTO;
     }
     return 0;
+}
+
+static void keep_conf(struct succession *succession, const char *path)
+{
+    ProtobufCBinaryData *conf = &succession->origin->conf;
+    struct stat status;
+    FILE *file = stat(path, &status) == 0 && status.st_size > 0
+                     ? fopen(path, "re")
+                     : NULL;
+
+    if (file != NULL) {
+        conf->data =
+            ARENA_NEW(&succession->arena, uint8_t, (size_t)status.st_size);
+        conf->len = fread(conf->data, 1, (size_t)status.st_size, file);
+        (void)fclose(file);
+    }
+}
+
+static int parse_with_kept_conf(struct succession *succession,
+                                struct options *options,
+                                struct errmsg *msg)
+{
+    const Gabion__MountOrigin *origin = succession->origin;
+    int fd = memfd_create("client.conf", MFD_CLOEXEC);
+    int rc;
+
+    if (fd < 0) {
+        return -errno;
+    }
+    rc = fd_pwrite_all(fd, origin->conf.data, origin->conf.len, 0);
+    if (rc == 0) {
+        options_clear(options);
+        rc = options_parse_in(
+            options, origin->directory,
+            arena_printf(&succession->arena, "/proc/self/fd/%d", fd),
+            succession->argc, succession->argv, msg);
+    }
+    (void)close(fd);
+    return rc;
+}
+
+int succession_parse_options(struct succession *succession,
+                             struct options *options,
+                             struct errmsg *msg)
+{
+    bool is_first = !succession->is_successor;
+    int rc = options_parse_in(options,
+                              is_first ? NULL : succession->origin->directory,
+                              NULL, succession->argc, succession->argv, msg);
+
+    if (rc == 0 && is_first && options->respawn) {
+        keep_conf(succession, options_conf_path(options));
+    } else if (rc != 0 && !is_first && succession->fds[SUCCESSION_PEER] < 0) {
+        rc = parse_with_kept_conf(succession, options, msg);
+    }
+    return rc;
 }
 
 void succession_close_fd(struct succession *succession,

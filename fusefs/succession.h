@@ -66,3 +66,11 @@ MUST_CHECK int succession_spawn(const struct succession *succession,
 
 /* Whether the filesystem still exists in the kernel. */
 bool succession_is_connected(const struct succession *succession);
+
+struct options;
+
+/* As options_parse(). If the configuration file has become invalid, an upgrade
+ * fails, but a successor after a crash uses its first contents. */
+MUST_CHECK int succession_parse_options(struct succession *succession,
+                                        struct options *options,
+                                        struct errmsg *msg);

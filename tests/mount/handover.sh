@@ -138,8 +138,10 @@ umount -i bound
 expect_error "not the mount point" "$real" --upgrade "$mnt/top"
 expect_error "not permitted" setpriv --reuid=nobody getfattr -n system.gabion.upgrade "$mnt"
 ln -sf /bin/false program
+echo nonsense >client.conf
 kill -9 "$(cat "$pid_file")"
-wait_until 60 touch "$mnt/again" || fail "a crash needs the program that is installed"
+wait_until 60 touch "$mnt/again" || fail "a crash needs the program or the client.conf that is installed"
+: >client.conf
 ln -sf "$real" program
 upgrade
 kill "$parent"
