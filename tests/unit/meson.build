@@ -356,7 +356,7 @@ wrapped = {
     'shard_routes_slots_version'],
   'meta_transaction': ['clock_mono_ms'],
   'raft_log_redo': ['fd_pread_all'],
-  'recall_channel': ['rpc_reply', 'rpc_request_message'],
+  'recall_channel': ['rpc_reply', 'rpc_request_message', 'rpc_request_method'],
   'redo_log': ['fd_pwrite_all', 'statx'],
   'replica_divergence': ['rpc_call_start'],
   'rpc_link': ['getaddrinfo'],

@@ -3,6 +3,7 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "proto/services.pb-c.h"
 #include "storaged/meta/service/recall_channel.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "tests/run_suite.h"
@@ -22,6 +23,7 @@ static struct rpc_request calls[N_SHARDS];
 
 __typeof__(rpc_reply) __wrap_rpc_reply;
 __typeof__(rpc_request_message) __wrap_rpc_request_message;
+__typeof__(rpc_request_method) __wrap_rpc_request_method;
 
 void __wrap_rpc_reply(struct rpc_request *rpc,
                       const ProtobufCMessage *reply,
@@ -37,6 +39,13 @@ const ProtobufCMessage *__wrap_rpc_request_message(
     const struct rpc_request *rpc)
 {
     return &rpc->request.base;
+}
+
+const struct rpc_method *__wrap_rpc_request_method(
+    const struct rpc_request *rpc)
+{
+    (void)rpc;
+    return &rpc_meta_renew_shares;
 }
 
 static void setup(void)
