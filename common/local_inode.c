@@ -35,7 +35,10 @@ int local_inode_open_directory(int dir, const char *name)
 {
     int fd = openat(dir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 
-    return fd >= 0 ? fd : -errno;
+    if (fd < 0) {
+        return -errno;
+    }
+    return fd;
 }
 
 void local_inode_note_failure(struct local_inode *inode,
