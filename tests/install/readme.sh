@@ -1,5 +1,5 @@
 #!/bin/bash
-# The commands of the README's quick start work as written, in a copy of the tree.
+# The commands of the README work as written, in a copy of the tree.
 #
 #   readme.sh BUILD-FOLDER        with programs that are already built
 #   readme.sh --debian RELEASE    on a minimal Debian, which installs and builds everything and then
@@ -18,12 +18,12 @@ fail() {
     exit 1
 }
 
-# write_commands DIR: those of the README, except scripts/test, to DIR/commands. The README's diff could
+# write_commands DIR: those for a clone, except scripts/test, to DIR/commands. The README's diff could
 # be served from caches, so a new mount repeats it while the two nodes are dead.
 write_commands() {
-    sed -n '/^## Quick start/,/^## /s/^    //p' "$top/README.md" | grep -v '^scripts/test' >"$1/commands"
+    sed -n '/^## Building and testing/,/^## /s/^    //p' "$top/README.md" | grep -v '^scripts/test' >"$1/commands"
     [ "$(sed '/^diff /q' "$1/commands" | grep -cE '^(diff |scripts/dev-cluster kill )')" -eq 3 ] ||
-        fail "the quick start of the README compares no files with two nodes dead"
+        fail "the README compares no files with two nodes dead"
     sed -i -f - "$1/commands" <<'SED'
 /^cp -a common /i\
 cp -a docs build/ctl/gabion /mnt/gabion/
@@ -41,7 +41,30 @@ isolated() {
         bash -euc 'ip link set lo up; "$@"' bash "$@"
 }
 
+# quick_start BUILD-FOLDER: with an archive of links to its programs. archive.sh tests the real one.
+quick_start() {
+    local name
+    name=gabion-$(sed -n "s/^  version: '\(.*\)',/\1/p" "$top/meson.build")-linux-x86_64
+    mkdir -p "$work/home" "$work/$name/bin"
+    ln -s "$(realpath "$1")"/{ctl/gabion,storaged/gabion-storaged,fusefs/gabion-fusefs,gateway/gabion-s3} \
+        "$work/$name/bin/"
+    tar -C "$work" -czf "$work/$name.tar.gz" "$name"
+    sed -n '/^## Quick start/,/^## /s/^    //p' "$top/README.md" >"$work/quick"
+    sed -i -e "s, /tmp/, $work/," -f - "$work/quick" <<'SED'
+/^scripts\/setup /d
+s/ && /; /
+/^gabion server /a\
+until grep -q '^Gabion is ready' ~/said; do kill -0 $!; sleep 0.5; done
+$a\
+wait $!
+SED
+    isolated env HOME="$work/home" bash -eux "$work/quick" >"$work/home/said" ||
+        fail "a command of the quick start failed"
+    grep -q '^Gabion is ready' "$work/home/said" || fail "the quick start runs no server"
+}
+
 with_build() {
+    quick_start "$1"
     mkdir "$work/gabion"
     git -C "$top" ls-files -z | tar -C "$top" -c --null -T - | tar -C "$work/gabion" -x
     write_commands "$work/gabion"
