@@ -11,6 +11,7 @@
  * A busy group trims its log at snapshots. A quiet one is reported to its state
  * machine, which can then trim all that every member has. */
 #include <errno.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "storaged/raft/raft_node_internal.h"
@@ -119,7 +120,7 @@ void replica_count_commit(struct node_replica *replica,
 }
 
 /* The index up to which trimming the log harms no member and is worthwhile, or
- * 0. A group pauses only while every member has all entries. */
+ * 0. */
 static uint64_t trim_index(const struct node_replica *replica)
 {
     struct raft_group_status status;
@@ -129,15 +130,32 @@ static uint64_t trim_index(const struct node_replica *replica)
         status.last + 1 - status.first < TRIM_ENTRIES_MIN) {
         return 0;
     }
-    return status.members.n == 1 || raft_idle_has_paused(&replica->idle)
-               ? status.commit
+    if (status.members.n == 1) {
+        return status.commit;
+    }
+    return replica->paused_at >= status.first
+               ? MIN(replica->paused_at, status.commit)
                : 0;
+}
+
+/* A group pauses only while every member has all entries. A later entry must
+ * not prevent the trim: the leader admits ops by its own free space, so all
+ * members have to return the same space. */
+static void note_pause(struct node_replica *replica)
+{
+    struct raft_group_status status;
+
+    if (raft_idle_has_paused(&replica->idle)) {
+        raft_group_get_status(replica->raft, &status);
+        replica->paused_at = status.commit;
+    }
 }
 
 void replica_report_quiet(struct node_replica *replica)
 {
     const struct raft_node *node = replica->node;
 
+    note_pause(replica);
     if (node->now_ms < replica->period_begin_ms + node->config.quiet_ms) {
         return;
     }

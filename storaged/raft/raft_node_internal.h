@@ -125,6 +125,7 @@ struct node_replica {
     uint64_t persisted;       /* last serial reported to the group as durable */
     uint64_t period_begin_ms; /* of the period that may turn out quiet */
     uint64_t period_bytes;    /* committed since then */
+    uint64_t paused_at;       /* the commit index during the last pause */
     /* negative errno if a callback has failed */
     int broken;
     bool is_touched; /* was stepped in this turn */

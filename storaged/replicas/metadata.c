@@ -13,6 +13,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rpc/path/path_watch.h"
+#include "storaged/meta/service/meta_admission.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/replicas/metadata_internal.h"
 
@@ -336,7 +337,7 @@ static int raft_open(struct metadata *metadata, struct errmsg *msg)
                                        .trailing = metadata->config.trailing,
                                        .memory = metadata->config.raft_memory,
                                        .wal_limit =
-                                           metadata->config.reserve / 8,
+                                           meta_admission_spared(metadata->config.reserve),
                                        .feature_level =
                                            &metadata->feature_level,
                                        .send = send_messages,

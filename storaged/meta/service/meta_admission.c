@@ -277,6 +277,16 @@ uint64_t meta_admission_grant(struct meta_admission *admission,
                               clock_mono_ms());
 }
 
+static uint64_t last_reserve(uint64_t reserve)
+{
+    return MIN(reserve / LAST_RESERVE_DIVISOR, LAST_RESERVE_MAX);
+}
+
+uint64_t meta_admission_spared(uint64_t reserve)
+{
+    return last_reserve(reserve) / UNDO_RESERVE_DIVISOR;
+}
+
 int meta_admission_new(const struct meta_admission_config *config,
                        struct meta_admission **ret_admission)
 {
@@ -295,10 +305,10 @@ int meta_admission_new(const struct meta_admission_config *config,
     rc = space_init(&admission->space, dir, config->reserve);
     removal_rc = space_init(
         &admission->removal_space, dir,
-        MIN(config->reserve / LAST_RESERVE_DIVISOR, LAST_RESERVE_MAX));
+        last_reserve(config->reserve));
     undo_rc =
         space_init(&admission->undo_space, dir,
-                   admission->removal_space.reserve / UNDO_RESERVE_DIVISOR);
+                   meta_admission_spared(config->reserve));
     rc = rc != 0 ? rc : undo_rc;
     if (rc == 0) {
         rc = removal_rc != 0

@@ -52,3 +52,7 @@ MUST_CHECK int meta_admission_take_bytes(struct meta_admission *admission,
 uint64_t meta_admission_grant(struct meta_admission *admission,
                               uint64_t session,
                               bool is_wanted);
+
+/* The part of `reserve` that even an undo leaves free. A checkpoint of the Raft
+ * log can come at any time, so it must fit into this. */
+uint64_t meta_admission_spared(uint64_t reserve);

@@ -163,6 +163,25 @@ START_TEST(a_quiet_group_trims_its_log_once_every_member_has_it)
 }
 END_TEST
 
+static bool may_trim(struct fake_world *in, uint32_t number, uint64_t index)
+{
+    return in->node[number].machine[1].trim_index >= index;
+}
+
+START_TEST(a_later_entry_does_not_prevent_the_trim)
+{
+    commit_all();
+    fake_wait(&world, may_trim, 1, N_ENTRIES, "paused");
+    fake_stop(&world, 3);
+    fake_commit(&world, 1, 1000);
+    fake_wait(&world, has_applied, 1, 1000, "applied");
+    machine_of(1)->trim_index = 0;
+    fake_wait(&world, may_trim, 1, N_ENTRIES, "offered again");
+    fake_stop(&world, 1);
+    ck_assert_uint_lt(machine_of(1)->trim_index, machine_of(1)->applied);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("raft_memory");
@@ -172,6 +191,7 @@ int main(void)
     tcase_set_timeout(tcase, 100);
     tcase_add_test(tcase,
                    a_follower_catches_up_on_entries_that_have_left_memory);
+    tcase_add_test(tcase, a_later_entry_does_not_prevent_the_trim);
     tcase_add_test(tcase, a_starting_node_leaves_applied_entries_on_the_disk);
     tcase_add_test(tcase, a_follower_that_applies_slowly_is_sent_no_more);
     tcase_add_test(tcase, a_quiet_group_trims_its_log_once_every_member_has_it);
