@@ -145,16 +145,18 @@ static bool is_resized(const struct getattr_result *result)
 /* A change of size does not wait for an invalidation. The kernel drops its
  * pages when it sees the new size, whereas after an invalidation it would
  * ignore the attributes and keep the old size. */
-void fs_cache_getattr(struct client *client,
-                      uint64_t ino,
-                      fs_attr_cb *done,
-                      void *context)
+void fs_cache_getattr(struct fs_file *file, fs_attr_cb *done, void *context)
 {
+    struct client *client = file->client;
     struct getattr_result result = { .client = client,
                                      .done = done,
                                      .context = context };
-    int rc = inode_get(client->inodes, ino, &result.inode);
+    int rc = fs_check_handle(file);
 
+    if (rc == 0) { /* the file may be closed as soon as `done` is called */
+        rc =
+            inode_get(client->inodes, inode_number(file->inode), &result.inode);
+    }
     if (rc != 0) {
         done(context, rc, NULL);
         return;

@@ -90,10 +90,7 @@ struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir);
 /* fs_getattr() before a read from the cache: `done` is called once stale pages
  * are gone. `attr` is NULL after an error. */
 typedef void fs_attr_cb(void *context, int rc, const struct fs_attr *attr);
-void fs_cache_getattr(struct client *client,
-                      uint64_t ino,
-                      fs_attr_cb *done,
-                      void *context);
+void fs_cache_getattr(struct fs_file *file, fs_attr_cb *done, void *context);
 
 /* fs_getattr() for any other purpose, which may be to rewind a directory:
  * `done` is called once a stale listing is gone. */

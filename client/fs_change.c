@@ -13,16 +13,17 @@
 static int begin_change(struct client *client,
                         uint64_t ino,
                         struct file *file,
-                        const struct fs_file *handle,
+                        struct fs_file *handle,
                         bool is_writeback)
 {
     const struct file_lock_holder *holder =
         handle != NULL ? &handle->locks : NULL;
-    int rc = session_is_evicted(client->session) ||
-                     (handle != NULL && handle->is_broken)
-                 ? -EIO
-                 : file_begin_change(file);
+    int rc = handle != NULL ? fs_check_handle(handle) : 0;
 
+    if (rc == 0) {
+        rc = session_is_evicted(client->session) ? -EIO
+                                                 : file_begin_change(file);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -36,7 +37,7 @@ static int begin_change(struct client *client,
     return rc;
 }
 
-int fs_change_begin_open(const struct fs_file *handle, bool is_writeback)
+int fs_change_begin_open(struct fs_file *handle, bool is_writeback)
 {
     return begin_change(handle->client, inode_number(handle->inode),
                         handle->file, handle, is_writeback);
@@ -44,7 +45,7 @@ int fs_change_begin_open(const struct fs_file *handle, bool is_writeback)
 
 int fs_change_begin(struct client *client,
                     uint64_t ino,
-                    const struct fs_file *handle,
+                    struct fs_file *handle,
                     struct file **ret_file)
 {
     struct file *file = file_find(client->files, ino);

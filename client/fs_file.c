@@ -28,13 +28,49 @@ int fs_log_failure(const struct fs_file *handle, const char *what, int rc)
     return rc;
 }
 
-int fs_check_locks(const struct fs_file *handle)
+void fs_break_handle(struct fs_file *handle)
 {
-    if (handle->is_broken || session_is_evicted(handle->client->session)) {
+    if (!atomic_exchange(&handle->is_broken, true)) {
+        inode_pages_count_broken(handle->inode, 1);
+    }
+}
+
+/* No write may precede the policy, which may require encryption. */
+static int check_inherited(struct fs_file *handle)
+{
+    Gabion__Attr attr;
+    int rc = fs_attr_get(handle->client, handle->inode, &attr);
+
+    if (rc == -ENOENT || (rc == 0 && attr.nlink == 0 &&
+                          !inode_info(handle->inode).may_open_orphan)) {
+        fs_break_handle(handle);
         return -EIO;
     }
-    return file_locks_check(handle->client->locks, inode_number(handle->inode),
-                            &handle->locks);
+    if (rc == 0) {
+        file_set_policy(handle->file, attr.policy);
+        handle->is_unchecked = false;
+    }
+    return rc;
+}
+
+int fs_check_handle(struct fs_file *handle)
+{
+    if (handle->is_broken) {
+        return -EIO;
+    }
+    return handle->is_unchecked ? check_inherited(handle) : 0;
+}
+
+int fs_check_locks(struct fs_file *handle)
+{
+    int rc = session_is_evicted(handle->client->session)
+                 ? -EIO
+                 : fs_check_handle(handle);
+
+    return rc != 0
+               ? rc
+               : file_locks_check(handle->client->locks,
+                                  inode_number(handle->inode), &handle->locks);
 }
 
 /* ------------------------------------------------------------ open, create */
@@ -67,6 +103,9 @@ int fs_new_handle(struct client *client,
 
 static void free_handle(struct fs_file *handle)
 {
+    if (handle->is_broken) {
+        inode_pages_count_broken(handle->inode, -1);
+    }
     lock_scope_close(&handle->scope);
     inode_close(handle->inode);
     free(handle);

@@ -61,11 +61,11 @@ void fs_abandon(struct client *client);
 void fs_stand_by(struct client *client);
 
 /* Describe what is left of a client that has crashed with this ledger. Changes
- * nothing, and so may be repeated. */
-MUST_CHECK int fs_salvage(struct client *client,
-                          struct ledger *ledger,
-                          struct arena *arena,
-                          Gabion__SavedMount *saved);
+ * nothing. Waits for unreachable shards until the thread is interrupted. */
+void fs_salvage(struct client *client,
+                struct ledger *ledger,
+                struct arena *arena,
+                Gabion__SavedMount *saved);
 
 /* Take over the references, and open the handles, without an RPC. `ret_handles`
  * has room for all of them. Errors: described in `msg` */

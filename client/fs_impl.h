@@ -8,15 +8,15 @@
 #include "client/lock/lock_scope.h"
 
 struct fs_file {
-    struct client *client; /* borrowed */
-    struct inode *inode;   /* held by inode_open() */
-    struct file *file;     /* borrowed from inode */
-    int flags;             /* of open(2) */
-    uint64_t error_seq;    /* for leases_sync() */
-    uint64_t file_losses;  /* for file_check_losses() */
-    _Atomic bool has_loss; /* of an earlier process, for its next fsync */
-    bool is_broken; /* a crash has lost its data or locks: all calls fail */
-    struct ledger_handle *record; /* borrowed; may be NULL */
+    struct client *client;     /* borrowed */
+    struct inode *inode;       /* held by inode_open() */
+    struct file *file;         /* borrowed from inode */
+    int flags;                 /* of open(2) */
+    uint64_t error_seq;        /* for leases_sync() */
+    uint64_t file_losses;      /* for file_check_losses() */
+    _Atomic bool has_loss;     /* of an earlier process, for its next fsync */
+    _Atomic bool is_broken;    /* see fs_break_handle() */
+    _Atomic bool is_unchecked; /* inherited, and its file may be gone */
     struct file_lock_holder locks;
     struct lock_scope scope;
     _Atomic bool was_synced; /* since its last unlock: see fs_lock.c */
@@ -146,14 +146,13 @@ void fs_fill_entry(const struct client *client,
  * Errors: -EIO the file is fenced because a lock on it has expired */
 MUST_CHECK int fs_change_begin(struct client *client,
                                uint64_t ino,
-                               const struct fs_file *handle,
+                               struct fs_file *handle,
                                struct file **ret_file);
 void fs_change_end(struct file *file);
 
 /* As fs_change_begin(), for a change through an open file. It ends with
  * file_end_change(). For `is_writeback`, see struct fs_io. */
-MUST_CHECK int fs_change_begin_open(const struct fs_file *handle,
-                                    bool is_writeback);
+MUST_CHECK int fs_change_begin_open(struct fs_file *handle, bool is_writeback);
 
 /* Commit the attributes that file_defer_attr() has buffered for the inode. Call
  * before an op that changes the inode or gives it a name. */
@@ -302,9 +301,16 @@ MUST_CHECK int fs_new_handle(struct client *client,
 /* fs_fsync() without logging. */
 MUST_CHECK int fs_sync_file(struct fs_file *handle);
 
-/* Errors: -EIO the locks taken through the file have expired, it is broken, or
- * the mount has been evicted */
-MUST_CHECK int fs_check_locks(const struct fs_file *handle);
+/* A crash has lost the handle's data, locks or file: all calls fail. */
+void fs_break_handle(struct fs_file *handle);
+
+/* Call before each use of a handle.
+ * Errors: -EIO it is broken; those of fs_attr_get() */
+MUST_CHECK int fs_check_handle(struct fs_file *handle);
+
+/* Errors: -EIO the locks taken through the file have expired, or the mount has
+ * been evicted; those of fs_check_handle() */
+MUST_CHECK int fs_check_locks(struct fs_file *handle);
 
 /* Log, rate-limited, that the operation `what` has failed, unless `rc` is 0.
  * Returns `rc`. */
@@ -365,7 +371,7 @@ MUST_CHECK int fs_dir_load(struct client *client,
 /* --------------------------------------------------------------- fs_lock.c */
 
 /* Update the ledger before a change of the handle's locks is reported. */
-void fs_record_locks(const struct fs_file *handle);
+void fs_record_locks(struct fs_file *handle);
 
 /* The inode's element of client.closing_ms. */
 _Atomic int64_t *fs_closing_ms(struct client *client, uint64_t ino);
@@ -400,7 +406,7 @@ MUST_CHECK int fs_wal_admit(struct fs_file *handle,
 
 /* Call before any lock is set. Errors: those of fs_check_locks(), if it begins
  * a transaction on a database that another mount may have taken over */
-MUST_CHECK int fs_wal_check_lock(const struct fs_file *handle,
+MUST_CHECK int fs_wal_check_lock(struct fs_file *handle,
                                  const Gabion__LockFile *lock);
 
 /* ------------------------------------------------------------- fs_policy.c */

@@ -229,10 +229,11 @@ int fs_seek(struct fs_file *file,
             uint64_t *ret_offset)
 {
     Gabion__Attr unused;
-    int rc = offset <= INT64_MAX
-                 ? fs_revalidate(file->client, file->inode, true, &unused)
-                 : -ENXIO;
+    int rc = offset <= INT64_MAX ? fs_check_locks(file) : -ENXIO;
 
+    if (rc == 0) {
+        rc = fs_revalidate(file->client, file->inode, true, &unused);
+    }
     return rc != 0 ? fs_stale_if_missing(rc)
                    : file_seek(file->file, offset, whence, ret_offset);
 }

@@ -14,7 +14,6 @@
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
 #include "client/lock/lock_handover.h"
-#include "client/meta/ledger.h"
 
 /* Longer than the scanner of inode_pages.h takes to refresh mappings. */
 #define REFRESH_MS 5000
@@ -60,11 +59,11 @@ static Gabion__LockFile encode(const struct fs_file *handle,
     return wire;
 }
 
-void fs_record_locks(const struct fs_file *handle)
+void fs_record_locks(struct fs_file *handle)
 {
-    if (handle->record != NULL && handle->locks.has_locks) {
+    if (handle->locks.record != NULL) {
         file_locks_record(handle->client->locks, inode_number(handle->inode),
-                          &handle->locks, &handle->record->has_locks);
+                          &handle->locks);
     }
 }
 
@@ -278,8 +277,11 @@ static int try_lock(struct fs_file *handle,
                     struct file_lock_grant *ret_view)
 {
     struct file_locks *locks = handle->client->locks;
-    int rc = handle->is_broken ? -EIO : fs_wal_check_lock(handle, lock);
+    int rc = fs_check_handle(handle);
 
+    if (rc == 0) {
+        rc = fs_wal_check_lock(handle, lock);
+    }
     if (rc == 0) {
         rc = guard_writes(handle, lock, false);
     }
@@ -343,8 +345,11 @@ int fs_getlk(struct fs_file *file,
                                  [FILE_LOCK_EXCLUSIVE] = F_WRLCK };
     const Gabion__LockFile wire = encode(file, lock);
     Gabion__LockFile found;
-    int rc = file_locks_find(file->client->locks, &wire, &found, NULL);
+    int rc = fs_check_handle(file);
 
+    if (rc == 0) {
+        rc = file_locks_find(file->client->locks, &wire, &found, NULL);
+    }
     if (rc == 0 && fs_wal_is_presence(file, &wire)) {
         rc = fs_wal_check_holder(file, &found);
     }

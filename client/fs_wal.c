@@ -74,8 +74,7 @@ int fs_wal_admit(struct fs_file *handle, const Gabion__LockFile *lock)
     return rc;
 }
 
-int fs_wal_check_lock(const struct fs_file *handle,
-                      const Gabion__LockFile *lock)
+int fs_wal_check_lock(struct fs_file *handle, const Gabion__LockFile *lock)
 {
     return lock->type != FILE_LOCK_NONE &&
                    lock->first >= WAL_TRANSACTION_BYTE &&

@@ -485,7 +485,6 @@ static int connect_once(struct mount *mount, struct errmsg *msg)
 {
     struct client_config config = options_client_config(mount->options);
     const Gabion__MountOrigin *origin = mount->succession->origin;
-    int rc;
 
     config.ledger = mount->ledger;
     if (mount->succession->is_successor) {
@@ -498,9 +497,7 @@ static int connect_once(struct mount *mount, struct errmsg *msg)
                                      .version = mount->version,
                                      .location = mount->mountpoint };
     msg->text[0] = '\0';
-    rc = fs_connect(&config, ops_is_interrupted, &mount->ops.client, msg);
-    return rc == 0 && mount->crashed != NULL ? takeover_salvage(mount, msg)
-                                             : rc;
+    return fs_connect(&config, ops_is_interrupted, &mount->ops.client, msg);
 }
 
 /* Whether the error may only mean that the nodes are not up or have no quorum,

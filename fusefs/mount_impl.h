@@ -31,7 +31,6 @@ struct mount {
     /* While this process takes over. */
     struct arena inherited;
     struct ledger *crashed; /* owned: of the last process, if it has crashed */
-    Gabion__SavedMount *salvaged; /* in `inherited` */
 };
 
 /* ------------------------------------------------------------------ mount.c */
@@ -61,9 +60,6 @@ MUST_CHECK int takeover_open_crashed(struct mount *mount);
 
 /* Fail new requests with ENOTCONN for a while, between attempts to connect. */
 void takeover_refuse(struct mount *mount, int64_t duration_ms);
-
-/* Set `salvaged`, or disconnect again. Errors: described in `msg` */
-MUST_CHECK int takeover_salvage(struct mount *mount, struct errmsg *msg);
 
 /* Take over the mount, once connected. Exits after an error that
  * fs_disconnect() may not follow. Errors: described in `msg` */

@@ -13,7 +13,11 @@
 #include "common/log.h"
 #include "fusefs/fuseblk.h"
 #include "fusefs/mount_impl.h"
+#include "fusefs/ops/upgrade_request.h"
 #include "fusefs/respawn.h"
+
+/* How long the whole mount waits for the shards of open files after a crash. */
+#define SALVAGE_MS 3000
 
 /* A record of LEDGER_REQUESTS. */
 struct request_start {
@@ -70,11 +74,7 @@ static void resume(struct mount *mount, const Gabion__SavedMount *saved)
 
 static void report(const struct mount *mount)
 {
-    struct errmsg text;
-
-    errmsg_set(&text, "%c%s", 0, mount->version);
-    (void)send(mount->daemon->report_fd, text.text, 1 + strlen(mount->version),
-               MSG_NOSIGNAL);
+    (void)send(mount->daemon->report_fd, "", 1, MSG_NOSIGNAL);
 }
 
 /* If the old process has died, it may have announced this one to the parent,
@@ -96,10 +96,46 @@ static _Noreturn void give_up(struct mount *mount, const struct errmsg *msg)
     _exit(DAEMON_EXIT_MOUNT);
 }
 
+/* The parent drops the old ledger before the command has its reply. Returns the
+ * record, or NULL. */
+static void *record_command(const struct mount *mount, uint64_t unique)
+{
+    struct request_start *start =
+        mount->ledger != NULL ? ledger_take(mount->ledger, LEDGER_REQUESTS)
+                              : NULL;
+
+    if (start != NULL) {
+        start->header.unique = unique;
+    }
+    return start;
+}
+
+static void reply_to_command(const struct mount *mount,
+                             const Gabion__SavedMount *saved)
+{
+    struct {
+        struct fuse_out_header header;
+        struct errmsg value;
+    } reply = { .header.unique = saved->upgrade->unique };
+
+    errmsg_set(&reply.value,
+               UPGRADE_REPLY_SUCCESS
+               " from %s to %s with %zu inodes, paused for %lld ms",
+               saved->upgrade->version, mount->version, saved->n_inode,
+               (long long)(clock_boot_ms() - saved->upgrade->paused_ms));
+    reply.header.len =
+        (uint32_t)(sizeof reply.header + strlen(reply.value.text));
+    if (write(mount->succession->fds[SUCCESSION_DEVICE], &reply,
+              reply.header.len) < 0) {
+        log_debug("the request for the upgrade has ended already");
+    }
+}
+
 static void take_from_peer(struct mount *mount, struct errmsg *msg)
 {
     struct succession *succession = mount->succession;
     const Gabion__SavedMount *saved;
+    void *command;
 
     fs_stand_by(mount->ops.client);
     await_next_step(mount);
@@ -107,10 +143,11 @@ static void take_from_peer(struct mount *mount, struct errmsg *msg)
         succession_read(succession->fds[SUCCESSION_STATE],
                         &gabion__saved_mount__descriptor, &mount->inherited);
     errmsg_set(msg, "the new program cannot read the state of the old one");
-    if (saved == NULL || saved->session == NULL ||
+    if (saved == NULL || saved->session == NULL || saved->upgrade == NULL ||
         ops_load(&mount->ops, saved, &mount->inherited, msg) != 0) {
         give_up(mount, msg);
     }
+    command = record_command(mount, saved->upgrade->unique);
     (void)pthread_mutex_lock(&mount->lock); /* a signal must now unmount */
     await_next_step(mount);
     resume(mount, saved);
@@ -121,6 +158,8 @@ static void take_from_peer(struct mount *mount, struct errmsg *msg)
     log_info(
         "took over the mount mountpoint=%s version=%s inodes=%zu handles=%zu",
         mount->mountpoint, mount->version, saved->n_inode, saved->n_handle);
+    reply_to_command(mount, saved);
+    ledger_give(mount->ledger, LEDGER_REQUESTS, command);
     arena_close(&mount->inherited);
     succession_close_fd(succession, SUCCESSION_STATE);
     report(mount);
@@ -201,27 +240,14 @@ void takeover_refuse(struct mount *mount, int64_t duration_ms)
     ledger_give(mount->crashed, LEDGER_REQUESTS, start);
 }
 
-int takeover_salvage(struct mount *mount, struct errmsg *msg)
-{
-    int rc;
-
-    arena_close(&mount->inherited);
-    mount->salvaged = SAVED_NEW(&mount->inherited, saved_mount);
-    rc = fs_salvage(mount->ops.client, mount->crashed, &mount->inherited,
-                    mount->salvaged);
-    if (rc != 0) {
-        errmsg_set(msg, "cannot find the open files: %s", err_text(rc));
-        (void)fs_disconnect(mount->ops.client);
-        mount->ops.client = NULL;
-    }
-    return rc;
-}
-
 static void take_from_crashed(struct mount *mount, struct errmsg *msg)
 {
-    Gabion__SavedMount *saved = mount->salvaged;
+    Gabion__SavedMount *saved = SAVED_NEW(&mount->inherited, saved_mount);
     size_t n_broken = 0;
 
+    ops_set_deadline(clock_mono_ms() + SALVAGE_MS);
+    fs_salvage(mount->ops.client, mount->crashed, &mount->inherited, saved);
+    ops_set_deadline(0);
     saved->has_unknown_inodes = true;
     saved->has_unreported_loss = saved->n_lost_ino > 0;
     errmsg_set(msg, "cannot notify the parent process");
@@ -241,7 +267,6 @@ static void take_from_crashed(struct mount *mount, struct errmsg *msg)
     arena_close(&mount->inherited);
     ledger_close(mount->crashed);
     mount->crashed = NULL;
-    mount->salvaged = NULL;
 }
 
 int takeover_run(struct mount *mount, struct errmsg *msg)

@@ -6,8 +6,8 @@
  *     flushes, pauses, saves         ◄───
  *                                    ───►   loads
  *     announces it to the parent     ◄───
- *                                    ───►   serves
- *     replies and exits              ◄───
+ *                                    ───►   replies and serves
+ *     exits                          ◄───
  */
 #include <errno.h>
 #include <poll.h>
@@ -24,7 +24,6 @@
 #include "fusefs/guard.h"
 #include "fusefs/mount_impl.h"
 #include "fusefs/ops/intake.h"
-#include "fusefs/ops/upgrade_request.h"
 #include "fusefs/respawn.h"
 
 /* A request in progress may need one that the pause holds back. So a pause that
@@ -45,9 +44,9 @@ struct upgrade {
     struct succession next; /* owns its ledger, peer and state */
     int socket;             /* to the new process; -1: none */
     pid_t pid;              /* of that process; 0: none */
-    int64_t paused_ms;      /* when the last pause began */
+    int64_t paused_ms;      /* when the last pause began; clock_boot_ms() */
     size_t n_inodes;
-    struct errmsg why; /* of a failure; or the text of the last report */
+    struct errmsg why; /* of a failure */
 };
 
 static bool is_cancelled(const struct upgrade *upgrade)
@@ -133,6 +132,10 @@ static int save(struct upgrade *upgrade)
     ops_set_deadline(0);
     if (rc == 0) {
         upgrade->n_inodes = saved.n_inode;
+        saved.upgrade = SAVED_NEW(&arena, saved_upgrade);
+        saved.upgrade->unique = channel_unique();
+        saved.upgrade->version = arena_strdup(&arena, upgrade->mount->version);
+        saved.upgrade->paused_ms = upgrade->paused_ms;
         rc = succession_write(upgrade->next.fds[SUCCESSION_STATE], &saved.base);
     }
     arena_close(&arena);
@@ -144,8 +147,8 @@ static int try_pause(struct upgrade *upgrade, int64_t quiet_ms)
 {
     struct channel *channel = &upgrade->mount->ops.channel;
 
-    upgrade->paused_ms = clock_mono_ms();
-    while (clock_mono_ms() - upgrade->paused_ms < quiet_ms) {
+    upgrade->paused_ms = clock_boot_ms();
+    while (clock_boot_ms() - upgrade->paused_ms < quiet_ms) {
         int rc = channel_pause(channel) ? save(upgrade) : -EAGAIN;
 
         if (rc != -EAGAIN) {
@@ -207,17 +210,11 @@ static _Noreturn void hand_over(struct upgrade *upgrade, fuse_req_t req)
     fs_abandon(mount->ops.client);
     guard_stop(mount->guard);
     metrics_http_stop(mount->metrics);
-    if (run_next_step(upgrade) == 0) {
-        errmsg_set(&text,
-                   UPGRADE_REPLY_SUCCESS
-                   " from %s to %s with %zu inodes, paused for %lld ms",
-                   mount->version, upgrade->why.text, upgrade->n_inodes,
-                   (long long)(clock_mono_ms() - upgrade->paused_ms));
-    } else {
+    if (run_next_step(upgrade) != 0) {
         errmsg_set(&text, "handed over, but not confirmed: %s",
                    upgrade->why.text);
+        (void)fuse_reply_buf(ops_end(req), text.text, strlen(text.text));
     }
-    (void)fuse_reply_buf(ops_end(req), text.text, strlen(text.text));
     if (mount->is_stopping) {
         (void)kill(upgrade->pid, SIGTERM);
     }

@@ -147,7 +147,10 @@ static int load_file(struct client *client,
     *ret_file = file;
     file->error_seq = saved->error_seq;
     file->has_loss = saved->has_loss;
-    file->is_broken = saved->is_broken;
+    file->is_unchecked = inode_info(file->inode).n_links == 0;
+    if (saved->is_broken) {
+        fs_break_handle(file);
+    }
     file->has_cache = true;
     file->bypasses_cache = saved->bypasses_cache;
     file->was_synced = saved->was_synced;

@@ -7,6 +7,7 @@
 #include "client/fs_impl.h"
 #include "client/inode/inode_handover.h"
 #include "client/inode/snapshot_id.h"
+#include "client/lock/lock_handover.h"
 
 static struct fs_file *live_file(const struct fs_handle *handle)
 {
@@ -25,7 +26,7 @@ static void record_file(struct fs_file *file, struct ledger_handle *record)
     record->bypasses_cache = file->bypasses_cache;
     record->is_broken =
         file->is_broken || (file->has_loss && fs_is_writable(file));
-    file->record = record;
+    file->locks.record = &record->has_locks;
     fs_record_locks(file);
 }
 
@@ -42,6 +43,11 @@ int fs_handle_record(struct client *client, struct fs_handle *handle)
     }
     if (file != NULL) {
         record_file(file, handle->record);
+    } else if (!fs_is_snapshot(handle->ino)) {
+        Gabion__SavedHandle dir = GABION__SAVED_HANDLE__INIT;
+
+        fs_dir_save(handle->object, &dir);
+        handle->record->found_in = dir.parent;
     }
     handle->record->ino = handle->ino;
     handle->record->is_directory = handle->is_directory;
@@ -54,7 +60,7 @@ void fs_handle_erase(struct client *client, struct fs_handle *handle)
     struct fs_file *file = live_file(handle);
 
     if (file != NULL) {
-        file->record = NULL;
+        file_locks_end_record(client->locks, &file->locks);
     }
     ledger_give(client->config.ledger, LEDGER_HANDLES, handle->record);
     handle->record = NULL;
@@ -104,7 +110,7 @@ static void salvage_inode(const struct ledger_handle *record,
     inode->found_in = record->found_in;
     inode->name =
         arena_copy(arena, record->name, strnlen(record->name, NAME_MAX));
-    inode->kernel_size = attr->size;
+    inode->kernel_size = attr->nlink > 0 ? attr->size : UINT64_MAX;
     inode->was_owned = true;
     inode->attr_ms = SHARED_LEASE_TERM_MS;
     inode->content = SAVED_NEW(arena, saved_content);
@@ -128,58 +134,73 @@ static Gabion__SavedLocks *lost_locks(struct arena *arena)
     return locks;
 }
 
-/* An inode without a name has ended with the session that held it. One that
- * the shard cannot read counts as such, so that it does not end the mount. */
-static int salvage_handle(struct client *client,
-                          const struct ledger_handle *record,
-                          struct arena *arena,
-                          Gabion__SavedMount *saved)
+/* Returns false if the inode has no name, and so has ended with the session
+ * that held it. After a failure of its shard, that is left to
+ * fs_check_handle(). */
+static bool may_exist(struct client *client,
+                      const struct ledger_handle *record,
+                      bool is_down[SHARDS_MAX],
+                      Gabion__Attr *ret_attr)
+{
+    uint32_t shard = meta_client_shard(client->meta, record->ino);
+    int rc = is_down[shard]
+                 ? -EHOSTUNREACH
+                 : meta_client_get_attr(client->meta, record->ino, ret_attr);
+
+    if (rc == 0) {
+        return ret_attr->nlink > 0;
+    }
+    gabion__attr__init(ret_attr);
+    ret_attr->ino = record->ino;
+    ret_attr->mode = record->is_directory ? S_IFDIR : S_IFREG;
+    is_down[shard] = rc != -ENOENT;
+    return is_down[shard];
+}
+
+static void salvage_handle(struct client *client,
+                           const struct ledger_handle *record,
+                           bool is_down[SHARDS_MAX],
+                           struct arena *arena,
+                           Gabion__SavedMount *saved)
 {
     Gabion__SavedHandle *handle = SAVED_ADD(arena, saved, handle, saved_handle);
-    Gabion__Attr attr = GABION__ATTR__INIT;
-    int rc;
+    Gabion__Attr attr;
+    bool is_gone;
 
     handle->number = record->number;
     handle->ino = record->ino;
     handle->is_directory = record->is_directory;
     if (fs_is_snapshot(record->ino)) {
-        return 0;
+        return;
     }
-    rc = meta_client_get_attr(client->meta, record->ino, &attr);
-    if (rc != 0 && rc != -ENOENT && rc != -ESTALE && rc != -EIO) {
-        return rc;
-    }
+    is_gone = !may_exist(client, record, is_down, &attr);
     salvage_inode(record, &attr, arena,
                   SAVED_ADD(arena, saved, inode, saved_inode));
     handle->flags = record->flags;
     handle->bypasses_cache = record->bypasses_cache;
-    handle->parent = record->ino != client->root && attr.parent != 0
-                         ? attr.parent
-                         : record->ino;
+    handle->parent = record->found_in;
     handle->has_loss = bsearch(&record->ino, saved->lost_ino, saved->n_lost_ino,
                                sizeof record->ino, compare_ino) != NULL;
     handle->locks = record->has_locks ? lost_locks(arena) : NULL;
     handle->is_broken =
-        record->is_broken || record->has_locks || attr.nlink == 0 ||
+        record->is_broken || record->has_locks || is_gone ||
         (handle->has_loss && (record->flags & O_ACCMODE) != O_RDONLY);
-    return 0;
 }
 
-int fs_salvage(struct client *client,
-               struct ledger *ledger,
-               struct arena *arena,
-               Gabion__SavedMount *saved)
+void fs_salvage(struct client *client,
+                struct ledger *ledger,
+                struct arena *arena,
+                Gabion__SavedMount *saved)
 {
     size_t n;
     const struct ledger_handle *records =
         ledger_records(ledger, LEDGER_HANDLES, &n);
-    int rc = 0;
+    bool is_down[SHARDS_MAX] = { false };
 
     list_losses(ledger, arena, saved);
-    for (size_t i = 0; rc == 0 && i < n; i++) {
+    for (size_t i = 0; i < n; i++) {
         if (records[i].number != 0) {
-            rc = salvage_handle(client, &records[i], arena, saved);
+            salvage_handle(client, &records[i], is_down, arena, saved);
         }
     }
-    return rc;
 }

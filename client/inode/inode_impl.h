@@ -33,11 +33,12 @@ struct inode_pages {
     uint64_t version;               /* if is_cached: of the data, or `owned` */
     uint64_t marked_from;           /* an offset, if is_marked */
     uint64_t cached_end;            /* no page is cached from this offset on */
-    uint64_t kernel_size;           /* file size that the kernel has */
+    uint64_t kernel_size;     /* that the kernel has; UINT64_MAX: unknown */
     uint64_t resized_version; /* of the attributes that changed that size */
     uint64_t append_end;      /* see inode_pages_appended() */
     int64_t retry_ms;         /* no revalidation before; clock_mono_ms() */
     uint32_t n_read_write;    /* handles opened with O_RDWR */
+    int32_t n_broken;         /* see inode_pages_count_broken() */
     uint32_t n_reading;       /* see inode_pages_begin_read() */
     uint32_t n_getattrs;      /* see inode_pages_begin_getattr() */
     uint32_t n_scans_stale;   /* scans that have found stale pages */

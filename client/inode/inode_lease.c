@@ -183,7 +183,8 @@ int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr)
         *attr = inode->attr;
         ms = lease_ms_locked(inode, SHARED_LEASE_TERM_MS);
     }
-    if (inode->n_open > 0 && !inode_pages_are_valid_locked(inode)) {
+    if (inode->pages.n_broken > 0 ||
+        (inode->n_open > 0 && !inode_pages_are_valid_locked(inode))) {
         ms = 0; /* the next read must send a GETATTR: see ops_getattr() */
     }
     if (inode->name.is_moving) {

@@ -129,6 +129,12 @@ void inode_pages_close(struct inode *inode, bool is_read_write)
     inode->pages.n_read_write -= is_read_write;
 }
 
+void inode_pages_count_broken(struct inode *inode, int change)
+{
+    LOCK_GUARD(&inode->table->lock);
+    inode->pages.n_broken += change;
+}
+
 bool inode_pages_open_listing(struct inode *inode, bool *ret_is_valid)
 {
     LOCK_GUARD(&inode->table->lock);
@@ -258,6 +264,9 @@ size_t inode_pages_list_doubtful(const struct inode *except,
 void inode_pages_export_size(struct inode *inode, const Gabion__Attr *attr)
 {
     LOCK_GUARD(&inode->table->lock);
+    if (inode->pages.kernel_size == UINT64_MAX) {
+        inode->pages.kernel_size = attr->size;
+    }
     if (attr->size < inode->pages.kernel_size) {
         inode->pages.append_end = attr->size;
     }
@@ -271,6 +280,9 @@ void inode_pages_export_size(struct inode *inode, const Gabion__Attr *attr)
 bool inode_pages_are_resized(struct inode *inode, const Gabion__Attr *attr)
 {
     LOCK_GUARD(&inode->table->lock);
+    if (inode->pages.kernel_size == UINT64_MAX) {
+        return false;
+    }
     return attr->size != inode->pages.kernel_size ||
            (attr->data_version == inode->pages.resized_version &&
             !inode->pages.is_invalidating);

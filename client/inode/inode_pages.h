@@ -51,6 +51,10 @@ void inode_pages_join(struct inode_table *table);
 void inode_pages_open(struct inode *inode, bool is_read_write);
 void inode_pages_close(struct inode *inode, bool is_read_write);
 
+/* Change the number of handles whose reads must fail. While there are any, the
+ * kernel caches no attributes, so that a GETATTR precedes each read. */
+void inode_pages_count_broken(struct inode *inode, int change);
+
 /* The kernel opens the directory. Returns whether it may cache the listing.
  * Unless `*ret_is_valid` is set, it must drop the one that it has. */
 bool inode_pages_open_listing(struct inode *inode, bool *ret_is_valid);

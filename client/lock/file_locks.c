@@ -197,7 +197,9 @@ static int take(struct file_locks *locks,
     if (wait != NULL) {
         wait->is_queued = rc != 0;
     }
-    held->is_held = held->is_held || !is_refusal(rc);
+    if (!is_refusal(rc)) {
+        held_grant(held, lock);
+    }
     if (rc == 0 &&
         !session_is_current(locks->config.session, ret_view->session)) {
         rc = -EIO; /* the lock ended with its session */
@@ -219,6 +221,8 @@ static int give(struct file_locks *locks, const Gabion__LockFile *lock)
     if (rc == 0 && lock->first == 0 && lock->last == INT64_MAX) {
         held_mark_locked(locks, lock, false, 0);
         held_prune_locked(locks, lock->ino);
+    } else if (rc == 0) {
+        held_narrow_locked(locks, lock);
     }
     lock_waits_wake_locked(locks, lock->ino);
     return rc;
@@ -405,6 +409,7 @@ void file_locks_free(struct file_locks *locks)
         free(HASH_ENTRY(link, struct held, link));
     }
     hash_table_close(&locks->held);
+    hash_table_close(&locks->recorded);
     (void)pthread_cond_destroy(&locks->changed);
     (void)pthread_mutex_destroy(&locks->lock);
     free(locks);

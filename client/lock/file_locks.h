@@ -15,6 +15,7 @@
 #include <sys/queue.h>
 
 #include "common/err.h"
+#include "common/hash_table.h"
 
 #include "client/file/file.h"
 #include "client/inode/inode.h"
@@ -53,6 +54,9 @@ struct file_lock_holder {
     /* While it is set, the loss of the holder's locks does not fence
      * the file. The owner clears it, then tests is_lost. */
     _Atomic bool is_idle;
+    uint8_t *record;       /* borrowed, or NULL: see file_locks_record() */
+    struct hash_link link; /* private: in use while `*record` is set */
+    bool is_live;          /* private */
 };
 
 /* The state of a file when a lock on it was granted. */

@@ -22,6 +22,7 @@ struct held {
     uint64_t owner;
     bool whole;
     struct file_lock_holder *holder; /* borrowed; NULL: closed */
+    uint64_t first, end;             /* they are within these bytes */
     unsigned n_trying;               /* lock ops in flight */
     bool is_held;                    /* the shard may have such locks */
     bool is_releasing;               /* being released */
@@ -69,11 +70,12 @@ struct lost_lock {
 struct file_locks {
     struct file_locks_config config;
     struct worker retrier;
-    pthread_mutex_t lock;   /* guards all below */
-    pthread_cond_t changed; /* signaled on a release or a lease change */
-    struct hash_table held; /* owned: struct held, by inode */
-    struct hash_table own;  /* owned: struct leased_file, by inode */
-    size_t n_unreleased;    /* entries of `held` with no holder */
+    pthread_mutex_t lock;       /* guards all below */
+    pthread_cond_t changed;     /* signaled on a release or a lease change */
+    struct hash_table held;     /* owned: struct held, by inode */
+    struct hash_table own;      /* owned: struct leased_file, by inode */
+    struct hash_table recorded; /* borrowed: holders with locks, by inode */
+    size_t n_unreleased;        /* entries of `held` with no holder */
     TAILQ_HEAD(, file_lock_wait) waits; /* in order of arrival */
     Gabion__LockFile *abandoned; /* owned by the worker: places to give up */
     size_t n_abandoned;
@@ -88,12 +90,6 @@ struct file_locks {
 
 /* Get a reference to the inode's file, or return NULL. */
 struct file *file_locks_find_file(const struct file_locks *locks, uint64_t ino);
-
-/* Whether the holder may have a lock. `file` is NULL unless they are leased. */
-bool lost_locks_has_live_locked(const struct file_locks *locks,
-                                const struct leased_file *file,
-                                uint64_t ino,
-                                const struct file_lock_holder *holder);
 
 /* The holder's lock has expired: fence the file. */
 void lost_locks_add_locked(struct file_locks *locks,
@@ -138,6 +134,12 @@ void held_prune_locked(struct file_locks *locks, uint64_t ino);
 struct held *held_get_locked(struct file_locks *locks,
                              const Gabion__LockFile *lock,
                              struct file_lock_holder *holder);
+
+/* The shard may have granted the lock. */
+void held_grant(struct held *held, const Gabion__LockFile *lock);
+
+/* The shard has applied this unlock. */
+void held_narrow_locked(struct file_locks *locks, const Gabion__LockFile *lock);
 
 /* Set `is_releasing` in all the owner's entries of this kind. If `rc`, the
  * result of the release, is 0, also mark them as not held. */

@@ -1,6 +1,7 @@
 /* The file locks that shards have granted to processes on this mount. */
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
@@ -50,6 +51,31 @@ struct held *held_get_locked(struct file_locks *locks,
         holder->has_locks = true;
     }
     return held;
+}
+
+void held_grant(struct held *held, const Gabion__LockFile *lock)
+{
+    bool has_bytes = held->is_held && held->first < held->end;
+
+    held->first = MIN(lock->first, has_bytes ? held->first : UINT64_MAX);
+    held->end = MAX(lock->last + 1, has_bytes ? held->end : 0);
+    held->is_held = true;
+}
+
+void held_narrow_locked(struct file_locks *locks, const Gabion__LockFile *lock)
+{
+    struct held *held = held_first(locks, lock->ino);
+
+    for (; held != NULL; held = held_next(held)) {
+        if (!held_matches(held, lock->owner, lock->whole)) {
+            continue;
+        }
+        if (lock->first <= held->first) {
+            held->first = MAX(held->first, lock->last + 1);
+        } else if (lock->last + 1 >= held->end) {
+            held->end = MIN(held->end, lock->first);
+        }
+    }
 }
 
 void held_drop_locked(struct file_locks *locks, struct held *held)

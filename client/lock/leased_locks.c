@@ -275,7 +275,7 @@ static int record_held_locked(struct file_locks *locks,
     struct held *held = held_get_locked(locks, lock, holder);
 
     if (held != NULL) {
-        held->is_held = true;
+        held_grant(held, lock);
         held_admit_locked(locks, lock); /* granted under the lease */
     }
     return held != NULL ? 0 : -ENOMEM;

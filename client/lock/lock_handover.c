@@ -29,6 +29,8 @@ static void save_owners_locked(const struct file_locks *locks,
             owner = SAVED_ADD(arena, saved, held, saved_lock_owner);
             owner->owner = held->owner;
             owner->whole = held->whole;
+            owner->first = held->first;
+            owner->end = held->end;
             owner->is_for_append = held->is_for_append;
             owner->is_admitted = held->is_admitted;
         }
@@ -106,6 +108,8 @@ static int load_held_locked(struct file_locks *locks,
         return -ENOMEM;
     }
     held->is_held = true;
+    held->first = saved->first;
+    held->end = saved->end;
     held->is_for_append = saved->is_for_append;
     held->is_admitted = saved->is_admitted;
     return 0;
@@ -149,14 +153,61 @@ bool file_locks_are_leased(struct file_locks *locks, uint64_t ino)
     return leased_locks_peek_locked(locks, ino) != NULL;
 }
 
+static void mark_live_locked(struct file_locks *locks,
+                             uint64_t ino,
+                             bool is_live)
+{
+    const struct leased_file *file = leased_locks_peek_locked(locks, ino);
+
+    for (const struct lock_range *range = file != NULL ? file->ranges : NULL;
+         range != NULL; range = range->next) {
+        range->holder->is_live = is_live;
+    }
+    for (const struct held *held = held_first(locks, ino); held != NULL;
+         held = held_next(held)) {
+        if (held->is_held && held->first < held->end && held->holder != NULL) {
+            held->holder->is_live = is_live;
+        }
+    }
+}
+
+static void record_locked(struct file_locks *locks,
+                          uint64_t ino,
+                          struct file_lock_holder *holder)
+{
+    bool has_locks = holder->is_live || holder->is_lost;
+
+    if (has_locks && !*holder->record) {
+        hash_table_insert(&locks->recorded, &holder->link, hash_u64(ino));
+    } else if (!has_locks && *holder->record) {
+        hash_table_remove(&locks->recorded, &holder->link);
+    }
+    *holder->record = has_locks;
+}
+
 void file_locks_record(struct file_locks *locks,
                        uint64_t ino,
-                       const struct file_lock_holder *holder,
-                       uint8_t *ret_has_locks)
+                       struct file_lock_holder *holder)
 {
     LOCK_GUARD(&locks->lock);
-    *ret_has_locks =
-        holder->is_lost ||
-        lost_locks_has_live_locked(locks, leased_locks_peek_locked(locks, ino),
-                                   ino, holder);
+    mark_live_locked(locks, ino, true);
+    record_locked(locks, ino, holder);
+    HASH_TABLE_FOR_EACH_MATCH (link, &locks->recorded, hash_u64(ino)) {
+        record_locked(locks, ino,
+                      HASH_ENTRY(link, struct file_lock_holder, link));
+    }
+    mark_live_locked(locks, ino, false);
+}
+
+void file_locks_end_record(struct file_locks *locks,
+                           struct file_lock_holder *holder)
+{
+    if (holder->record == NULL) {
+        return;
+    }
+    LOCK_GUARD(&locks->lock);
+    if (*holder->record) {
+        hash_table_remove(&locks->recorded, &holder->link);
+    }
+    holder->record = NULL;
 }

@@ -23,9 +23,13 @@ MUST_CHECK int file_locks_load(struct file_locks *locks,
 
 bool file_locks_are_leased(struct file_locks *locks, uint64_t ino);
 
-/* Store whether the holder may have a lock or has lost one. Concurrent calls
- * leave the latest result. */
+/* Store in `*holder->record`, which starts as 0, whether the holder may have a
+ * lock or has lost one. Also update the file's other holders, because a process
+ * can release its fcntl(2) locks through any of them. */
 void file_locks_record(struct file_locks *locks,
                        uint64_t ino,
-                       const struct file_lock_holder *holder,
-                       uint8_t *ret_has_locks);
+                       struct file_lock_holder *holder);
+
+/* Call before the holder or its record is freed. */
+void file_locks_end_record(struct file_locks *locks,
+                           struct file_lock_holder *holder);

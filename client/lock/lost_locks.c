@@ -116,10 +116,11 @@ static bool has_lost_locked(const struct file_locks *locks, uint64_t ino)
     return has;
 }
 
-bool lost_locks_has_live_locked(const struct file_locks *locks,
-                                const struct leased_file *file,
-                                uint64_t ino,
-                                const struct file_lock_holder *holder)
+/* Whether the holder may have a lock. `file` is NULL unless they are leased. */
+static bool has_live_locked(const struct file_locks *locks,
+                            const struct leased_file *file,
+                            uint64_t ino,
+                            const struct file_lock_holder *holder)
 {
     const struct lock_range *range = file != NULL ? file->ranges : NULL;
     const struct held *held = held_first(locks, ino);
@@ -151,8 +152,8 @@ int file_locks_check_change(struct file_locks *locks,
     LOCK_GUARD(&locks->lock);
     is_fenced = has_lost_locked(locks, ino) &&
                 (holder == NULL || is_writeback ||
-                 !lost_locks_has_live_locked(
-                     locks, leased_locks_find_locked(locks, ino), ino, holder));
+                 !has_live_locked(locks, leased_locks_find_locked(locks, ino),
+                                  ino, holder));
     while (is_fenced && !is_writeback &&
            clock_cond_wait(&locks->changed, &locks->lock, until_ms)) {
         is_fenced = has_lost_locked(locks, ino);

@@ -21,7 +21,7 @@ enum ledger_table {
 struct ledger_handle {
     _Atomic uint64_t number; /* written last */
     uint64_t ino;
-    uint64_t found_in; /* the directory of `name` */
+    uint64_t found_in; /* the directory of `name`, or ".." */
     int32_t flags;     /* of open(2) */
     uint8_t is_directory;
     uint8_t bypasses_cache;

@@ -451,6 +451,11 @@ bool channel_pause(struct channel *channel)
            channel->n_replying == 0;
 }
 
+uint64_t channel_unique(void)
+{
+    return serving.unique;
+}
+
 bool channel_must_kill_suidgid(void)
 {
     return must_kill_suidgid;

@@ -78,6 +78,9 @@ void channel_reply(int fd, uint64_t unique, int rc);
  * of write(2) */
 int channel_prune(int fd, const uint64_t *nodes, size_t n);
 
+/* The kernel's number of the request that the calling thread read last. */
+uint64_t channel_unique(void);
+
 /* Whether the request that the calling thread read last (a write, truncation or
  * open) requires the filesystem to clear set-user-ID, set-group-ID (if the
  * group may execute) and security.capability. */

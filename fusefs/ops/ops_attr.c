@@ -47,7 +47,7 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
         fs_cache_note_use(client, (uint32_t)fuse_req_ctx(req)->pid, ino);
         fs_cache_stat(client, ino, reply, req);
     } else {
-        fs_cache_getattr(client, ino, reply, req);
+        fs_cache_getattr(ops_handle(fi), reply, req);
     }
     ops_leave();
 }

@@ -11,6 +11,7 @@ import fcntl
 import mmap
 import os
 import signal
+import struct
 import sys
 import threading
 import time
@@ -64,6 +65,27 @@ def start_wait(fd: int) -> Callable[[float], None]:
     eventually(lambda: any(f" {fd:#x} {fcntl.LOCK_EX:#x} " in call.read_text()
                            for call in Path("/proc/self/task").glob("*/syscall")))
     return result
+
+
+def expect_broken(fd: int, path: str) -> None:
+    """Closes `fd`. Another descriptor fills the kernel's caches before each call."""
+    sound = os.open(path, os.O_RDONLY)
+    copy = create(path + ".copy")
+    calls: list[Callable[[], object]] = [
+        lambda: os.pread(fd, 1, 0), lambda: os.pread(fd, 1, MIB), lambda: os.write(fd, b"x"),
+        lambda: os.lseek(fd, 0, os.SEEK_DATA), lambda: os.lseek(fd, 0, os.SEEK_HOLE),
+        lambda: os.lseek(fd, 0, os.SEEK_END), lambda: os.ftruncate(fd, 0),
+        lambda: os.posix_fallocate(fd, 0, 9), lambda: os.copy_file_range(fd, copy, 1, 0, 0),
+        lambda: os.copy_file_range(copy, fd, 1, 0, 0),
+        lambda: fcntl.fcntl(fd, fcntl.F_GETLK, struct.pack("hhqqq", fcntl.F_WRLCK, 0, 0, 0, 0)),
+        lambda: fcntl.flock(fd, fcntl.LOCK_UN), lambda: fcntl.lockf(fd, fcntl.LOCK_UN),
+        lambda: os.fsync(fd), lambda: os.close(fd)]
+    for call in calls:
+        assert os.pread(sound, 9, 0) == b"saved"
+        with fails():
+            call()
+    os.close(sound)
+    os.close(copy)
 
 
 def saved_file(here: str, there: str) -> Steps:
@@ -155,19 +177,37 @@ def locks(here: str, there: str) -> Steps:
     for lock, name, fd in held:
         if EVENT == "crash":
             with fails():
-                os.write(fd, b"x")
-            with fails():
                 os.truncate(here + name, 0)
-            with fails():
-                lock(fd, fcntl.LOCK_UN)
-            with fails():
-                os.close(fd)
+            expect_broken(fd, here + name)
         else:
             assert is_locked(there + name, lock), name
             os.write(fd, b"x")
             os.close(fd)
         eventually(lambda: not is_locked(there + name, lock))
         os.truncate(here + name, 0)
+
+
+def released_locks(here: str, there: str) -> Steps:
+    """Any descriptor of the file can release a lock of fcntl(2), or a part of it."""
+    files = []
+    for is_leased in True, False:
+        for unlock in None, (0, 0), (4, 2), (3, 2), (3, 3):
+            name = f"{is_leased}{unlock}"
+            fd = create(here + name)
+            for operation in [fcntl.LOCK_UN, fcntl.LOCK_EX] * 12:
+                fcntl.lockf(fd, operation, 4, 2)
+            assert is_leased or is_locked(there + name, fcntl.lockf)
+            second = os.open(here + name, os.O_RDWR)
+            if unlock:
+                fcntl.lockf(second, fcntl.LOCK_UN, *unlock)
+            else:
+                os.close(second)
+            files.append((fd, unlock is not None and unlock[0] == 3))
+    yield
+    for fd, has_lock in files:
+        with fails() if has_lock and EVENT == "crash" else contextlib.nullcontext():
+            os.write(fd, b"x")
+            os.close(fd)
 
 
 def lock_wait(here: str, there: str) -> Steps:
@@ -254,7 +294,7 @@ def crash() -> None:
 
 def main() -> None:
     checks = [saved_file, listing, dirty_mapping, mapping_follows, unlinked_file, snapshot, locks,
-              lock_wait]
+              released_locks, lock_wait]
     checks += [long_appends, unsaved_writes] if EVENT == "upgrade" else [unsaved_writes]
     running = [check(f"{MOUNT}/{check.__name__}", f"{OTHER}/{check.__name__}") for check in checks]
     for steps in running:

@@ -137,6 +137,15 @@ touch bound/open
 umount -i bound
 expect_error "not the mount point" "$real" --upgrade "$mnt/top"
 expect_error "not permitted" setpriv --reuid=nobody getfattr -n system.gabion.upgrade "$mnt"
+for fate in lost delivered; do
+    rm program
+    printf '#!/bin/sh\nexec python3 "%s" %s "%s" "$@"\n' "$here/handover_kill.py" $fate "$real" >program
+    chmod +x program
+    upgrade >said 2>&1 &
+    wait_until 60 has_ended $! || fail "no reply after the death of the old process, whose message was $fate"
+    grep -q "$([ $fate = lost ] && echo Input/output || echo upgraded from)" said || fail "$fate: $(cat said)"
+    touch "$mnt/$fate"
+done
 ln -sf /bin/false program
 echo nonsense >client.conf
 kill -9 "$(cat "$pid_file")"

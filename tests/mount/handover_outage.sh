@@ -1,0 +1,51 @@
+#!/bin/bash
+# A mount with TLS and encryption crashes and is upgraded while the shard of its open files is down.
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
+N_NODES=2 N_SHARDS=2
+MOUNT_OPTIONS=respawn,hard,legacy_inode_numbers
+
+be_admin
+up_and_mount --tls --set replicas=1
+loads=("$(ps -o ppid= -p "$(mount_pid)" | xargs)") # or it would start the next client
+for i in {1..100}; do
+    dir=$mnt/$i
+    mkdir "$dir"
+    [ $(($(stat -c %i "$dir") >> 62)) = 0 ] || break
+done
+"$build/ctl/gabion" policy "$dir" default,encrypted
+echo saved | tee "$mnt/near" "$dir"/{read,unlinked} >/dev/null
+
+# A process of its own has the descriptors, because each close of a copy needs the mount.
+hold_files() {
+    exec 3<"$dir/read" 4>"$dir/written" 5<>"$dir/unlinked" 6<"$dir"
+    rm "$dir/unlinked"
+    sync "$mnt/near" "$dir"/* "$dir"
+    echo >"$work/turn"
+    read -r <"$work/turn"
+    echo "a known secret" >&4
+    sync "$dir/written"
+    [ "$(cat <&3)" = saved ] && [ "$(ls /dev/fd/6/ | xargs)" = "read written" ] || fail "a descriptor is lost"
+    # The new session may have claimed this file before the old one has expired.
+    cat <&5 >"$work/said" 2>&1 || true
+    grep -qE '^saved$|Input/output|Stale' "$work/said" || fail "the unlinked file reads as '$(cat "$work/said")'"
+}
+mkfifo "$work/turn"
+hold_files &
+holder=$!
+loads+=("$holder")
+read -r <"$work/turn"
+
+node=$(leader_of 1)
+cluster kill "$node"
+kill -9 "$(mount_pid)"
+wait_until 60 grep -q "serving again" "$work/cluster/mount.log" || fail "one shard blocks the whole mount"
+[ "$(cat "$mnt/near")" = saved ] || fail "a file of the other shard is lost"
+"$build/fusefs/gabion-fusefs" --upgrade "$mnt"
+cluster start "$node"
+echo >"$work/turn"
+wait "$holder"
+[ "$(cat "$dir/written")" = "a known secret" ] || fail "a write is lost"
+! grep -rlaF "a known secret" "$work"/cluster/node*/data || fail "a write was not encrypted"
+cluster umount "$mnt"
+loads=()
