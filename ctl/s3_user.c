@@ -521,10 +521,28 @@ int s3_user_ensure(const struct tree_call *call,
 
     copy.request = request;
     copy.operands = &request->client.name;
-    if (find_user(&copy, &client, NULL) != 0) {
-        return run_add(&copy, msg);
+    return find_user(&copy, &client, NULL) != 0 ? run_add(&copy, msg) : 0;
+}
+
+int s3_user_check_pair(const struct tree_call *call,
+                       struct access_key_pair pair,
+                       struct errmsg *msg)
+{
+    struct access_key_master master;
+    int rc = read_master(call, &master, msg);
+
+    if (rc != 0 || pair.id == NULL) {
+        return rc;
     }
-    return request->pair.id != NULL ? s3_user_rotate(&copy, msg) : 0;
+    for (size_t i = 0; i < call->map->n_clients; i++) {
+        const struct cluster_client_entry *client = &call->map->clients[i];
+
+        if (is_user(client) && has_pair(client, &master, pair)) {
+            return 0;
+        }
+    }
+    errmsg_set(msg, "no S3 user has this key pair");
+    return -EKEYREJECTED;
 }
 
 /* --------------------------------------------------------- the command line */

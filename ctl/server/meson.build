@@ -2,6 +2,7 @@ ctl_sources += files(
   'children.c',
   'server.c',
   'server_command.c',
+  'server_copies.c',
   'server_disks.c',
   'server_tasks.c',
 )

@@ -7,6 +7,7 @@
 #include <sys/resource.h>
 #include <sys/stat.h>
 
+#include "ctl/server/server_copies.h"
 #include "ctl/server/server_disks.h"
 #include "ctl/server/server_tasks.h"
 #include "ctl/util/program.h"
@@ -95,7 +96,7 @@ static void add_service_words(struct command *command,
     add_word(command, "--cluster=", list_seeds(disks, HOST_DISKS_MAX));
     add_word(command, "--identity=",
              arena_printf(&command->arena, "%s/admin.pem",
-                          server_disks_config(disks)));
+                          server_copies_dir(disks)));
     add_word(command, "--tls-certificate=", web->tls_certificate);
     add_word(command, "--tls-key=", web->tls_key);
 }
@@ -158,7 +159,7 @@ static int add_nodes(struct server *server, struct errmsg *msg)
             };
             children_add(&server->children, &server->nodes[i]);
             server->n_nodes++;
-            rc = server_disks_check_port(disk->address, msg);
+            rc = server_disks_check_port(disks, disk->address, msg);
         }
     }
     return rc;
@@ -173,6 +174,24 @@ static bool have_nodes_failed(const struct server *server)
         }
     }
     return true;
+}
+
+/* Wait until any node listens or has ended. Errors: -EINTR */
+static int await_first_node(struct server *server)
+{
+    int rc = 0;
+
+    while (rc == 0) {
+        for (size_t i = 0; i < server->n_nodes; i++) {
+            const struct child *node = server->children.list[i];
+
+            if (node->is_ready || node->n_ends > 0) {
+                return 0;
+            }
+        }
+        rc = children_poll(&server->children);
+    }
+    return rc;
 }
 
 /* Add a child, and wait until it is ready or, if it is a task, has succeeded.
@@ -235,7 +254,7 @@ static void print_ready(struct server_disks *disks)
 {
     const struct server_options *options = disks->options;
     const char *scheme = options->dashboard.tls_key != NULL ? "https" : "http";
-    const char *config = server_disks_config(disks);
+    const char *config = server_copies_dir(disks);
 
     (void)printf(
         "\nGabion is ready.\n\n"
@@ -254,12 +273,36 @@ static void print_ready(struct server_disks *disks)
     (void)fflush(stdout);
 }
 
+/* `address` may be NULL. Errors: -EADDRINUSE */
+static int check_service_port(const char *option,
+                              const char *address,
+                              struct errmsg *msg)
+{
+    struct errmsg why = { "" };
+
+    if (address != NULL && rpc_address_diagnose(address, &why) == -EADDRINUSE) {
+        errmsg_set(msg, "%s: choose another with %s ADDRESS:PORT", why.text,
+                   option);
+        return -EADDRINUSE;
+    }
+    return 0;
+}
+
 /* The dashboard starts early, to show why a cluster does not become ready. */
 static int serve(struct server *server, struct errmsg *msg)
 {
     const struct server_options *options = server->disks.options;
-    int rc = start_nodes(server, msg);
+    int rc = check_service_port("--s3", options->s3, msg);
 
+    if (rc == 0) {
+        rc = check_service_port("--dashboard", options->dashboard.listen, msg);
+    }
+    if (rc == 0) {
+        rc = start_nodes(server, msg);
+    }
+    if (rc == 0) {
+        rc = await_first_node(server);
+    }
     server->dashboard = (struct child){ .name = "dashboard",
                                         .main = run_dashboard,
                                         .ready_text = "dashboard at " };

@@ -16,8 +16,8 @@
 #include "common/crypto/key_file.h"
 #include "common/fd_io.h"
 #include "common/tls/authority.h"
-#include "common/tls/identity.h"
 #include "ctl/create.h"
+#include "ctl/server/server_copies.h"
 
 #define DEFAULT_ADDRESS "127.0.0.1:7700"
 #define NODE_PREFIX     "node-"
@@ -35,6 +35,18 @@ static char *join(struct server_disks *disks, const char *dir, const char *name)
 static bool is_missing(const char *path)
 {
     return access(path, F_OK) != 0 && errno == ENOENT;
+}
+
+/* Whether a file is yet to be created. Removes the empty one that a crash
+ * during its creation leaves. */
+static bool needs_creation(const char *path)
+{
+    struct stat status;
+
+    if (stat(path, &status) == 0 && status.st_size == 0) {
+        (void)unlink(path);
+    }
+    return is_missing(path);
 }
 
 static int describe(int rc, const char *path, struct errmsg *msg)
@@ -71,44 +83,13 @@ static int resolve(struct server_disks *disks,
     return host_disks_check_plain(*path, msg);
 }
 
-/* The copy of one of the cluster's files that was written last, or NULL. */
-static const char *find_newest(struct server_disks *disks, const char *name)
+static int copy_files(struct server_disks *disks,
+                      const char *config,
+                      struct errmsg *msg)
 {
-    const char *newest = NULL;
-    time_t time = 0;
-
-    for (size_t i = 0; i < disks->n; i++) {
-        const char *path = join(disks, disks->list[i].config, name);
-        struct stat status;
-
-        if (stat(path, &status) == 0 &&
-            (newest == NULL || status.st_mtime > time)) {
-            newest = path;
-            time = status.st_mtime;
-        }
-    }
-    return newest;
-}
-
-static int copy_missing(struct server_disks *disks,
-                        const char *config,
-                        struct errmsg *msg)
-{
-    static const char *const names[] = { CONF, NODE_FILES_KEYS, "authority.pem",
-                                         "admin.pem" };
     int rc = make_dir(config, msg);
 
-    for (size_t i = 0; i < sizeof names / sizeof *names && rc == 0; i++) {
-        const char *path = join(disks, config, names[i]);
-
-        if (is_missing(path)) {
-            const char *source = find_newest(disks, names[i]);
-
-            rc = source != NULL ? node_files_copy(source, path, msg)
-                                : describe(-ENOENT, path, msg);
-        }
-    }
-    return rc;
+    return rc == 0 ? server_copies_restore(disks, config, msg) : rc;
 }
 
 /* Issue the identity `path` unless it exists. */
@@ -118,7 +99,7 @@ static int issue(struct server_disks *disks,
                  const char *path,
                  struct errmsg *msg)
 {
-    return is_missing(path)
+    return needs_creation(path)
                ? create_identity(join(disks, config, "authority.pem"), &role,
                                  path, msg)
                : 0;
@@ -230,6 +211,26 @@ static void leave_out(const struct errmsg *why)
     (void)fprintf(stderr, "warning: a disk is left out: %s\n", why->text);
 }
 
+/* Check the directories that would be filled if they were empty. */
+static int check_mounts(const struct server_options *options,
+                        bool is_new,
+                        struct errmsg *msg)
+{
+    int rc = options->config != NULL
+                 ? host_disks_check_mounted(options->config, msg)
+                 : 0;
+
+    if (rc == 0 && options->metadata != NULL) {
+        rc = host_disks_check_mounted(options->metadata, msg);
+    }
+    for (size_t i = 0; i < options->n_dirs && rc == 0; i++) {
+        if (is_new || options->dirs[i].use != SERVER_IGNORE) {
+            rc = host_disks_check_mounted(options->dirs[i].path, msg);
+        }
+    }
+    return rc;
+}
+
 /* A new cluster needs all its disks, and an existing one runs without some. */
 static int scan_all(struct server_disks *disks, bool is_new, struct errmsg *msg)
 {
@@ -325,18 +326,23 @@ static int read_address(struct server_disks *disks,
     return rc;
 }
 
+static bool is_local(struct server_disks *disks, const char *address)
+{
+    char host[RPC_TARGET_SIZE_MAX];
+
+    rpc_address_host(address, host);
+    return rpc_address_is_loopback(address) ||
+           rpc_address_diagnose(arena_printf(&disks->arena, "%s:0", host),
+                                &(struct errmsg){ "" }) == -EIO;
+}
+
 /* Nodes that do not reach each other at a new address cannot take it back. */
 static int check_local(struct server_disks *disks,
                        const char *address,
                        struct errmsg *msg)
 {
-    int rc;
-
     rpc_address_host(address, disks->host);
-    rc = rpc_address_diagnose(arena_printf(&disks->arena, "%s:0", disks->host),
-                              &(struct errmsg){ "" });
-    if ((rc != -EIO && !rpc_address_is_loopback(address)) ||
-        strcmp(disks->host, "0.0.0.0") == 0 ||
+    if (!is_local(disks, address) || strcmp(disks->host, "0.0.0.0") == 0 ||
         strcmp(disks->host, "[::]") == 0) {
         errmsg_set(msg,
                    "--address: %s is not a name or an address of this machine",
@@ -372,6 +378,13 @@ static int choose_host(struct server_disks *disks, struct errmsg *msg)
         return -ENOENT;
     }
     rpc_address_host(current, disks->host);
+    if (!is_local(disks, current)) {
+        (void)fprintf(stderr,
+                      "warning: the nodes contact each other at %s, which is "
+                      "not a name or an address of this machine now: restore "
+                      "it until the server is ready with another --address\n",
+                      disks->host);
+    }
     if (wanted == NULL ||
         rpc_address_host_key(wanted) == rpc_address_host_key(current)) {
         return 0;
@@ -443,9 +456,16 @@ static int prepare(struct server_disks *disks,
                    struct errmsg *msg)
 {
     char *address = NULL;
-    int rc = copy_missing(disks, disk->config, msg);
+    const char *data = data_path(disks, disk);
+    /* The kernel makes a filesystem read-only after an error. */
+    int rc =
+        describe(faccessat(AT_FDCWD, data, W_OK, AT_EACCESS) == 0 ? 0 : -errno,
+                 data, msg);
 
     assert(disk->node != 0 && disk->address == NULL);
+    if (rc == 0) {
+        rc = copy_files(disks, disk->config, msg);
+    }
     if (rc == 0) {
         rc = read_address(disks, disk, &(uint64_t){ 0 }, &address, msg);
     }
@@ -470,7 +490,7 @@ int server_disks_assign(struct server_disks *disks,
                         const char *address,
                         struct errmsg *msg)
 {
-    int rc = copy_missing(disks, disk->config, msg);
+    int rc = copy_files(disks, disk->config, msg);
 
     assert(disk->node == 0 && server_disks_find(disks, node) == NULL);
     disk->node = node;
@@ -530,9 +550,9 @@ static int create_secrets(struct server_disks *disks,
     const struct role admin = { .kind = ROLE_ADMIN, .name = "root" };
     const char *keys = join(disks, config, NODE_FILES_KEYS);
     const char *authority = join(disks, config, "authority.pem");
-    int rc = is_missing(keys) ? key_file_create(keys, msg) : 0;
+    int rc = needs_creation(keys) ? key_file_create(keys, msg) : 0;
 
-    if (rc == 0 && is_missing(authority)) {
+    if (rc == 0 && needs_creation(authority)) {
         rc = authority_create(authority, msg);
     }
     return rc == 0 ? issue(disks, config, admin,
@@ -557,15 +577,20 @@ static int begin_cluster(struct server_disks *disks,
     const char *path = join(disks, config, CONF);
     int rc;
 
-    if (!is_missing(path)) {
+    if (!needs_creation(path)) {
         return cluster_map_load(path, ret_conf, msg);
     }
     rc = check_local(disks, host.address, msg);
     for (uint32_t i = 0; i < host.n_disks && rc == 0; i++) {
         rc = server_disks_check_port(
+            disks,
             arena_printf(&disks->arena, "%s:%u", disks->host,
                          rpc_address_port(host.address) + i),
             msg);
+    }
+    if (rc == -EADDRINUSE) {
+        errmsg_set(msg, "%s: choose the nodes' ports with --address %s:PORT",
+                   arena_strdup(&disks->arena, msg->text), disks->host);
     }
     if (rc == 0) {
         rc = make_dir(config, msg);
@@ -649,7 +674,10 @@ static int create(struct server_disks *disks, struct errmsg *msg)
                       marker, msg);
     }
     if (rc == 0) {
-        (void)printf("Created a cluster. Back up its keys in %s.\n\n", config);
+        (void)printf("Created a NEW, EMPTY cluster. Back up its keys in %s.\n"
+                     "If you expected existing files, stop the server and "
+                     "mount their disks.\n\n",
+                     config);
         rc = create_print_forecast(&setup, conf, (uint32_t)disks->n);
     }
     cluster_map_unref(conf);
@@ -660,15 +688,20 @@ static int create(struct server_disks *disks, struct errmsg *msg)
 int server_disks_open(struct server_disks *disks, struct errmsg *msg)
 {
     bool is_new = is_new_cluster(disks);
-    int rc = scan_all(disks, is_new, msg);
+    int rc = check_mounts(disks->options, is_new, msg);
 
+    if (rc == 0) {
+        rc = scan_all(disks, is_new, msg);
+    }
     if (rc == 0 && is_new) {
         rc = create(disks, msg);
     }
-    if (rc == 0 && find_newest(disks, MARKER) != NULL) {
-        errmsg_set(msg, "the creation of the cluster was interrupted: list the "
-                        "disks as before");
-        rc = -EINVAL;
+    for (size_t i = 0; i < disks->n && rc == 0; i++) {
+        if (access(join(disks, disks->list[i].config, MARKER), F_OK) == 0) {
+            errmsg_set(msg, "the creation of the cluster was interrupted: list "
+                            "the disks as before");
+            rc = -EINVAL;
+        }
     }
     if (rc == 0) {
         rc = choose_host(disks, msg);
@@ -684,23 +717,22 @@ void server_disks_close(struct server_disks *disks)
     arena_close(&disks->arena);
 }
 
-int server_disks_check_port(const char *address, struct errmsg *msg)
+static bool has_port_of(const char *service, const char *address)
 {
-    return rpc_address_diagnose(address, msg) == -EADDRINUSE ? -EADDRINUSE : 0;
+    return service != NULL &&
+           rpc_address_port(service) == rpc_address_port(address);
 }
 
-const char *server_disks_config(struct server_disks *disks)
+int server_disks_check_port(const struct server_disks *disks,
+                            const char *address,
+                            struct errmsg *msg)
 {
-    for (size_t i = 0; i < disks->n; i++) {
-        const struct server_disk *disk = &disks->list[i];
-        struct identity *identity = NULL;
+    bool is_s3 = has_port_of(disks->options->s3, address);
 
-        if (disk->address != NULL &&
-            identity_load(join(disks, disk->config, "admin.pem"), &identity,
-                          &(struct errmsg){ "" }) == 0) {
-            identity_unref(identity);
-            return disk->config;
-        }
+    if (is_s3 || has_port_of(disks->options->dashboard.listen, address)) {
+        errmsg_set(msg, "a node and %s cannot both have port %u",
+                   is_s3 ? "--s3" : "--dashboard", rpc_address_port(address));
+        return -EADDRINUSE;
     }
-    return disks->list[disks->n - 1].config;
+    return rpc_address_diagnose(address, msg) == -EADDRINUSE ? -EADDRINUSE : 0;
 }

@@ -3,13 +3,12 @@
  *
  *   DIR/node-ID/   the data directory of a node
  *   DIR/config/    that node's files (cli/node_files.h), and a copy of the
- *                  cluster's. With --dir, all disks share that directory
- * instead.
+ *                  cluster's. With --dir, all disks share one directory.
  *
  * 1. An empty directory may be a mount point without its disk. It gets a node
  *    only while the cluster is created, or on request.
  * 2. node-ID is made last, so a directory without it still counts as empty.
- * 3. Keys are copied to where they are missing, and never overwritten.
+ * 3. An intact copy of a key is never overwritten (server_copies.h).
  * 4. The file config/creating exists from before cluster.conf until all disks
  *    have their nodes. No node runs meanwhile, and the next start resumes.
  *
@@ -46,7 +45,8 @@ struct server_disks {
  * their nodes up to date. Prints a warning for each disk that is left out.
  *
  * Errors: -EBUSY another server has a disk; -EEXIST the disks contradict each
- * other; -ENOENT none can be used; -EINVAL; those of the filesystem */
+ * other; -ENOENT none can be used; -ENODEV a required one is not mounted;
+ * -EADDRINUSE; -EINVAL; those of the filesystem */
 MUST_CHECK int server_disks_open(struct server_disks *disks,
                                  struct errmsg *msg);
 
@@ -65,9 +65,8 @@ MUST_CHECK int server_disks_assign(struct server_disks *disks,
 const struct server_disk *server_disks_find(const struct server_disks *disks,
                                             uint32_t node);
 
-/* The directory of the cluster's files, on a disk that works now if any does.
- */
-const char *server_disks_config(struct server_disks *disks);
-
-/* Check that no program listens at a node's address. Errors: -EADDRINUSE */
-MUST_CHECK int server_disks_check_port(const char *address, struct errmsg *msg);
+/* Check that the port of a node's address is free, and is not the gateway's or
+ * the dashboard's. Errors: -EADDRINUSE */
+MUST_CHECK int server_disks_check_port(const struct server_disks *disks,
+                                       const char *address,
+                                       struct errmsg *msg);

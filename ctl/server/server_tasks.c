@@ -6,13 +6,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/node_files.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
+#include "common/fd_io.h"
 #include "common/log.h"
 #include "common/op_flags.h"
 #include "common/thread/backoff.h"
 #include "ctl/node.h"
 #include "ctl/s3_user.h"
+#include "ctl/server/server_copies.h"
 #include "ctl/server/server_disks.h"
 #include "ctl/util/newest_map.h"
 #include "ctl/util/shard_session.h"
@@ -115,7 +118,7 @@ static int run(struct server_disks *disks,
         }
     }
     task.call.identity =
-        arena_printf(&disks->arena, "%s/admin.pem", server_disks_config(disks));
+        arena_printf(&disks->arena, "%s/admin.pem", server_copies_dir(disks));
     await_cluster(&task);
     rc = step(&task, &msg);
     cluster_map_unref(task.call.map);
@@ -206,9 +209,11 @@ static int add_disk(struct task *task,
             memcpy(new.zone.name, node->zone_name, sizeof new.zone.name);
         }
     }
-    new.address =
-        arena_printf(&disks->arena, "%s:%" PRIu32, disks->host, ++*port);
-    rc = server_disks_check_port(new.address, msg);
+    do {
+        new.address =
+            arena_printf(&disks->arena, "%s:%" PRIu32, disks->host, ++*port);
+        rc = server_disks_check_port(disks, new.address, msg);
+    } while (rc != 0 && *port < UINT16_MAX);
     if (rc == 0) {
         rc = node_add_one(task->call.rpc, map, &new, &id, msg);
     }
@@ -298,10 +303,12 @@ static int take_root(const struct tree_call *call, struct errmsg *msg)
     return rc;
 }
 
-static int finish(struct task *task, struct errmsg *msg)
+/* Add SERVER_S3_USER. That takes several steps, so the file `marker` exists
+ * meanwhile, and makes the next start resume. */
+static int add_s3_user(struct task *task,
+                       const char *marker,
+                       struct errmsg *msg)
 {
-    const struct server_options *options = task->disks->options;
-    const struct cluster_map *map = task->call.map;
     char everywhere[] = "";
     struct client_request user = {
         .client = { .name = SERVER_S3_USER,
@@ -309,8 +316,54 @@ static int finish(struct task *task, struct errmsg *msg)
                     .has_owner = true,
                     .uid = geteuid(),
                     .gid = getegid() },
-        .pair = options->pair,
+        .pair = task->disks->options->pair,
     };
+    int rc = node_files_put(marker, "", msg);
+
+    /* A secret key must not end up in a log. */
+    if (user.pair.id == NULL && isatty(STDOUT_FILENO)) {
+        task->call.file = stdout;
+    }
+    if (rc == 0) {
+        rc = s3_user_ensure(&task->call, &user, msg);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = unlink(marker) == 0 ? fd_sync_parent(marker) : -errno;
+    if (rc != 0) {
+        errmsg_set(msg, "cannot remove %s: %s", marker, err_text(rc));
+    }
+    return rc;
+}
+
+/* Only the first S3 user is added here, so that a start never undoes a removal
+ * or a rotation. */
+static int set_up_s3(struct task *task, struct errmsg *msg)
+{
+    struct server_disks *disks = task->disks;
+    const char *marker = arena_printf(&disks->arena, "%s/adding-s3-user",
+                                      server_copies_dir(disks));
+    int rc = s3_user_check_pair(&task->call, disks->options->pair, msg);
+
+    if (rc == -ENOKEY || access(marker, F_OK) == 0) {
+        return add_s3_user(task, marker, msg);
+    }
+    if (rc == -EKEYREJECTED) {
+        (void)fputs(
+            "warning: GABION_S3_ACCESS_KEY and GABION_S3_SECRET_KEY are "
+            "ignored after the first start, and no user has this pair: unset "
+            "them, or run 'gabion s3 user rotate " SERVER_S3_USER
+            " --import'\n",
+            stderr);
+        return 0;
+    }
+    return rc;
+}
+
+static int finish(struct task *task, struct errmsg *msg)
+{
+    const struct cluster_map *map = task->call.map;
     int rc = 0;
 
     for (size_t i = 0; i < map->n_nodes; i++) {
@@ -323,13 +376,8 @@ static int finish(struct task *task, struct errmsg *msg)
     if (geteuid() != 0 && map->n_clients == 0 && task->n_inodes <= 1) {
         rc = take_root(&task->call, msg);
     }
-    /* A secret key must not end up in a log. */
-    if (options->pair.id == NULL && isatty(STDOUT_FILENO)) {
-        task->call.file = stdout;
-    }
-    return rc == 0 && options->s3 != NULL
-               ? s3_user_ensure(&task->call, &user, msg)
-               : rc;
+    return rc == 0 && task->disks->options->s3 != NULL ? set_up_s3(task, msg)
+                                                       : rc;
 }
 
 int server_tasks_finish(const struct child *child)

@@ -11,5 +11,6 @@
 int server_tasks_change_disks(const struct child *child);
 
 /* Report the nodes that lack their disks, give a new filesystem to the user who
- * runs the server, and set up SERVER_S3_USER. */
+ * runs the server, and add SERVER_S3_USER if the cluster has never had an S3
+ * user. */
 int server_tasks_finish(const struct child *child);
