@@ -1,6 +1,7 @@
 /* Runs the schedules, by the rules of cluster/snapshot/snapshot_rules.h. */
 #include <errno.h>
 #include <inttypes.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "cluster/snapshot/snapshot_client.h"
@@ -12,6 +13,7 @@
 #define WAIT_MS_MAX   10000 /* the clock may step, and locks end */
 #define RETRY_MS_MIN  2000
 #define RETRY_MS_MAX  60000
+#define DIRECTORY_MS  2000
 #define DELETIONS_MAX 32u /* before requests get their turn */
 
 static int64_t now_ms(void)
@@ -65,6 +67,24 @@ static bool is_taken(const struct catalog *catalog,
                snapshot_schedule_next(schedule, now_ms());
 }
 
+static bool was_removed(const Gabion__SnapshotSchedule *schedule)
+{
+    return schedule->mirror == NULL &&
+           strcmp(schedule->failure, SNAPSHOT_DIRECTORY_REMOVED) == 0;
+}
+
+/* The directory may have returned from the trash since the last attempt. */
+static bool is_still_removed(struct snapshotter *snapshotter,
+                             const Gabion__SnapshotSchedule *schedule)
+{
+    uint64_t parent;
+
+    return was_removed(schedule) && snapshotter_load_map(snapshotter) == 0 &&
+           snapshot_read_parent(snapshotter, schedule->directory, 0,
+                                clock_mono_ms() + DIRECTORY_MS,
+                                &parent) == -ENOENT;
+}
+
 /* Take the snapshot, and record the outcome. */
 static int take(struct snapshotter *snapshotter,
                 Gabion__SnapshotSchedule schedule)
@@ -78,6 +98,11 @@ static int take(struct snapshotter *snapshotter,
     wanted.directory = schedule.directory;
     wanted.path = schedule.path;
     wanted.is_scheduled = true;
+    if (is_still_removed(snapshotter, &schedule)) {
+        /* An attempt would pause all shards in vain. */
+        schedule.tried_ms = now_ms();
+        return catalog_put_schedule(&snapshotter->catalog, &schedule);
+    }
     if (!is_taken(&snapshotter->catalog, &schedule)) {
         rc = snapshot_take(snapshotter, &wanted, schedule.lock_s, false, &msg);
     }
@@ -134,6 +159,25 @@ static int expire(struct snapshotter *snapshotter,
     }
     snapshot_series_close(&series);
     return rc;
+}
+
+int schedule_make_room(struct snapshotter *snapshotter)
+{
+    const Gabion__ListSnapshotsReply *list = snapshotter->catalog.list;
+    const Gabion__SnapshotSchedule *first = NULL;
+
+    for (size_t i = 0; i < list->n_schedule; i++) {
+        if (was_removed(list->schedule[i]) &&
+            (first == NULL || list->schedule[i]->due_ms < first->due_ms)) {
+            first = list->schedule[i];
+        }
+    }
+    if (first == NULL || !is_still_removed(snapshotter, first)) {
+        return -EDQUOT;
+    }
+    log_info("ending the schedule of a removed directory directory=%" PRIu64,
+             first->directory);
+    return catalog_remove(&snapshotter->catalog, true, first->directory);
 }
 
 int schedule_run(struct snapshotter *snapshotter, int64_t *ret_wait_ms)

@@ -227,9 +227,15 @@ static int set_schedule(struct snapshotter *snapshotter,
         return refuse_mirror(msg);
     }
     if (old == NULL && catalog->list->n_schedule >= SNAPSHOT_SCHEDULES_MAX) {
-        errmsg_set(msg, "the limit of %u schedules is reached",
-                   SNAPSHOT_SCHEDULES_MAX);
-        return -EDQUOT;
+        int rc = schedule_make_room(snapshotter);
+
+        if (rc == -EDQUOT) {
+            errmsg_set(msg, "the limit of %u schedules is reached",
+                       SNAPSHOT_SCHEDULES_MAX);
+        }
+        if (rc != 0) {
+            return rc;
+        }
     }
     snapshot_series_spare(catalog->list, old, &schedule,
                           snapshotter_now_ms(snapshotter));

@@ -142,7 +142,7 @@ static int check_directory(const struct taking *taking, struct errmsg *msg)
     if (rc != 0) {
         errmsg_set(
             msg, "%s",
-            rc == -ENOENT ? "the directory has been removed"
+            rc == -ENOENT ? SNAPSHOT_DIRECTORY_REMOVED
             : rc == -EHOSTUNREACH
                 ? "the directory's shard has no leader: see gabion status"
                 : err_text(rc));

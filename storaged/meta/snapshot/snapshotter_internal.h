@@ -17,6 +17,9 @@
 #include "storaged/meta/snapshot/catalog.h"
 #include "storaged/meta/snapshot/snapshotter.h"
 
+/* A value of SnapshotSchedule.failure. */
+#define SNAPSHOT_DIRECTORY_REMOVED "the directory has been removed"
+
 struct snapshotter {
     struct shard_job job;
     atomic_bool may_differ; /* the shards' lists, from the catalog */
@@ -110,6 +113,10 @@ struct shard_round shard_lists_round(void);
 /* shard_lists.c: have the shards drop the snapshots that the catalog lacks, and
  * adopt its locks. Errors: -EAGAIN some had to, or did not reply */
 MUST_CHECK int shard_lists_repair(struct snapshotter *snapshotter);
+
+/* schedule_run.c: end the schedule whose directory was removed first. Errors:
+ * also -EDQUOT there is none */
+MUST_CHECK int schedule_make_room(struct snapshotter *snapshotter);
 
 /* schedule_run.c: take one snapshot that is due, and delete some that are no
  * longer kept. `*ret_wait_ms` is the time until there is more to do. */

@@ -3,6 +3,7 @@ storaged_sources += files(
   'quota_ledger.c',
   'quota_metrics.c',
   'quota_service.c',
+  'quota_sweep.c',
   'rows/parents.c',
   'rows/usage_change.c',
   'rows/usage_shares.c',

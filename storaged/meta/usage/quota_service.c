@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
@@ -13,6 +14,7 @@
 #include "proto/wire.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/usage/quota_ledger.h"
+#include "storaged/meta/usage/quota_sweep.h"
 #include "storaged/meta/usage/usage_read.h"
 
 #define PAUSE_MS   50   /* between measurements */
@@ -39,6 +41,7 @@ struct quota_service {
     atomic_bool has_changed;    /* since the largest directories were listed */
     struct usage_client client; /* the worker's, like the next field */
     int64_t largest_due_ms;
+    uint64_t swept; /* a key; used only by quota_service_set() */
 
     /* Guarded by the job's lock. */
     uint64_t term;    /* in which the ledger was loaded */
@@ -458,6 +461,34 @@ int quota_service_list(struct quota_service *service, struct rpc_request *rpc)
     return 0;
 }
 
+static void sweep_if_new(struct quota_service *service,
+                         const Gabion__Quota *quota)
+{
+    const struct quota_ledger *ledger = &service->ledger;
+    uint64_t *keys = NULL;
+    size_t n;
+
+    if (enter(service) != 0) {
+        return;
+    }
+    n = ledger->n;
+    if (n >= QUOTA_SWEEP_MIN &&
+        quota_ledger_find(ledger, quota_key(quota->kind, quota->id)) == n) {
+        keys = calloc(n, sizeof *keys);
+    }
+    if (keys != NULL) {
+        memcpy(keys, ledger->keys, n * sizeof *keys);
+    }
+    leave(service);
+    if (keys != NULL) {
+        quota_sweep(&service->job, keys, n, &service->swept);
+        free(keys);
+        (void)pthread_mutex_lock(&service->job.lock);
+        service->is_outdated = true;
+        leave(service);
+    }
+}
+
 /* Errors: -EUSERS; those of enter() */
 static int check_room(struct quota_service *service, const Gabion__Quota *quota)
 {
@@ -478,8 +509,10 @@ int quota_service_set(struct quota_service *service,
                       Gabion__ChangeUsage *op,
                       uint32_t *ret_wait_ms)
 {
-    int rc = check_room(service, op->quota);
+    int rc;
 
+    sweep_if_new(service, op->quota);
+    rc = check_room(service, op->quota);
     if (rc == 0) {
         rc =
             shard_run_op(service->job.shard, GABION__OP__BODY_CHANGE_USAGE, op);
