@@ -8,7 +8,8 @@
 #include "common/err.h"
 #include "common/tls/certificate.h"
 
-#define CLUSTER_ADMINS_MAX 1024u
+/* Enough for a revocation every day for 20 years. */
+#define CLUSTER_ADMINS_MAX 8192u
 
 struct cluster_admin {
     char name[ROLE_NAME_SIZE];

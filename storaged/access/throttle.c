@@ -13,7 +13,7 @@
 
 #define MS_NS 1000000
 
-/* The rate limit state of one client. The cluster map bounds their number. */
+/* The rate limit state of one client. */
 struct account {
     struct hash_link link; /* by client id */
     struct token_bucket buckets[N_CALL_KINDS];
@@ -36,6 +36,36 @@ struct throttle {
     bool is_stopped;
 };
 
+/* An account whose buckets are full equals a new one. */
+static bool is_idle(const struct account *account, int64_t now_ns)
+{
+    bool is_full = true;
+
+    for (size_t i = 0; i < N_CALL_KINDS; i++) {
+        is_full = is_full && account->buckets[i].ops_full_ns <= now_ns &&
+                  account->buckets[i].bytes_full_ns <= now_ns;
+    }
+    return is_full && account->n_held == 0;
+}
+
+/* Free the idle accounts, once most must be those of removed clients. */
+static void prune_locked(struct throttle *throttle)
+{
+    int64_t now_ns = clock_mono_ns();
+
+    if (throttle->accounts.n_entries < 2 * (size_t)MAP_CLIENTS_MAX) {
+        return;
+    }
+    HASH_TABLE_FOR_EACH (link, &throttle->accounts) {
+        struct account *account = HASH_ENTRY(link, struct account, link);
+
+        if (is_idle(account, now_ns)) {
+            hash_table_remove(&throttle->accounts, link);
+            free(account);
+        }
+    }
+}
+
 /* Find or create the client's account. Returns NULL when out of memory. */
 static struct account *find_account_locked(struct throttle *throttle,
                                            uint64_t client)
@@ -45,6 +75,7 @@ static struct account *find_account_locked(struct throttle *throttle,
         hash_table_find(&throttle->accounts, hash), struct account, link);
 
     if (account == NULL) {
+        prune_locked(throttle);
         account = calloc(1, sizeof *account);
         if (account != NULL) {
             hash_table_insert(&throttle->accounts, &account->link, hash);

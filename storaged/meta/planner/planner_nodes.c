@@ -150,11 +150,16 @@ static int edit_add_node(struct planner *planner,
     } else if (rc == -EEXIST) {
         errmsg_set(msg, "a node with address %s already exists",
                    request->address);
+    } else if (rc == -ENOSPC && map->n_node >= PLACEMENT_NODES_MAX) {
+        errmsg_set(msg,
+                   "cannot add %s: a cluster has at most %u nodes; remove dead "
+                   "or drained nodes first",
+                   request->address, PLACEMENT_NODES_MAX);
     } else if (rc == -ENOSPC) {
         errmsg_set(msg,
-                   "cannot add %s: a cluster has at most %u nodes, with ids up "
-                   "to %u; remove dead or drained nodes first",
-                   request->address, PLACEMENT_NODES_MAX, UINT16_MAX);
+                   "cannot add %s: the node ids up to %u are used up; a "
+                   "replacement can still take over the id of an existing node",
+                   request->address, UINT16_MAX);
     }
     return rc;
 }

@@ -413,11 +413,16 @@ START_TEST(a_full_list_of_identities_drops_no_revocation)
     map->feature_level = FEATURE_LEVEL_REVOCATION;
     ck_assert_int_eq(change_identity(RECORD, "root", "01"), 0);
     for (unsigned i = 0; i < CLUSTER_ADMINS_MAX; i++) {
-        char serial[16];
+        struct cluster_admin admin = { .name = "ann", .is_revoked = true };
+        const Gabion__AdminIdentity entry = cluster_admins_message(&admin);
 
-        (void)snprintf(serial, sizeof serial, "%04X", i);
-        ck_assert_int_eq(change_identity(REVOKE, "ann", serial), 0);
+        (void)snprintf(entry.serial, CERTIFICATE_SERIAL_SIZE, "%04X", i);
+        ck_assert_int_eq(i + 8 < CLUSTER_ADMINS_MAX
+                             ? cluster_admins_insert(map, &entry)
+                             : change_identity(REVOKE, "ann", entry.serial),
+                         0);
     }
+    ck_assert_uint_gt(map->n_admin, 7305); /* the days of 20 years */
     ck_assert(is_revoked("ann", "0000") && !is_revoked("root", "01"));
     if (_i == 0) {
         ck_assert_int_eq(change_identity(REVOKE, "bob", ""), -ENOSPC);
