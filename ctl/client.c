@@ -6,6 +6,7 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
 #include "common/log.h"
 #include "ctl/create.h"
@@ -87,13 +88,16 @@ bool client_is_confined(const struct client_new *client)
            client->squash != GABION__SQUASH__SQUASH_NONE;
 }
 
-static void choose_id(const struct client_new *client, struct role *role)
+static void choose_id(const struct cluster_map *map,
+                      const struct client_new *client,
+                      struct role *role)
 {
     do {
         (void)getrandom(&role->id, sizeof role->id, 0);
         role->id &= ~CLUSTER_CONFINED_BITS;
     } while (role->id == 0);
-    role->id |= client_is_confined(client) ? CLUSTER_CONFINED_BITS : 0;
+    role->id |= client_is_confined(client) ? CLUSTER_CONFINED_BITS
+                                           : cluster_reuse_id_prefix(map);
 }
 
 static bool is_world_writable(const struct client_new *client)
@@ -163,7 +167,7 @@ int client_add(struct rpc_client *rpc,
     int rc = 0;
 
     (void)snprintf(role.name, sizeof role.name, "%s", client->name);
-    choose_id(client, &role);
+    choose_id(map, client, &role);
     if (client->path[0] != '\0') {
         rc = realm_find(rpc, map, client->path, &place, msg);
     }
@@ -196,7 +200,7 @@ int client_add_without_identity(struct rpc_client *rpc,
     struct realm_place place = { 0 };
 
     (void)snprintf(role.name, sizeof role.name, "%s", client->name);
-    choose_id(client, &role);
+    choose_id(map, client, &role);
     if (client->path[0] != '\0') {
         int rc = realm_find(rpc, map, client->path, &place, msg);
 

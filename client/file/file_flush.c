@@ -98,7 +98,7 @@ static void repeat(struct flush_item *item,
 
     for (unsigned i = 0; i < ATTEMPTS_MAX;) {
         *item = (struct flush_item){ .file = file,
-                                     .must_sync = i > 0,
+                                     .must_sync = i > 0 || item->was_refused,
                                      .was_refused = item->was_refused };
         run(file->store, item, 1, how, wait);
         if (item->rc == -EBUSY) {

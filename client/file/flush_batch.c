@@ -391,6 +391,24 @@ static bool recover_stale(const struct flush *flush, struct flush_item *item)
     return item->was_refused;
 }
 
+/* A shard also refuses, with -EINVAL, a key that an outdated map has selected.
+ * Returns whether the item has encrypted data, which the next attempt then
+ * encrypts again. */
+static bool renew_keys(const struct flush *flush, struct flush_item *item)
+{
+    bool is_encrypted = policy_is_encrypted(item->file->policy);
+
+    for (size_t i = 0; i < flush->n_objects; i++) {
+        struct log_object *log = flush->objects[i].log;
+
+        if (flush->objects[i].item == item &&
+            object_id_key(&log->source.info.id) != 0) {
+            log->needs_copy = item->was_refused = is_encrypted = true;
+        }
+    }
+    return is_encrypted;
+}
+
 static void fail_commit(struct flush *flush, struct flush_item *item, int rc)
 {
     bool is_restart =
@@ -399,7 +417,8 @@ static void fail_commit(struct flush *flush, struct flush_item *item, int rc)
             : session_number(flush->store->config.session) != flush->session;
 
     if (rc == -ERR_SLOT_MOVED ||
-        (rc == -EINVAL && has_object_of_lost_session(flush))) {
+        (rc == -EINVAL &&
+         (has_object_of_lost_session(flush) || renew_keys(flush, item)))) {
         rc = -EBUSY;
     }
     if (rc == -EUCLEAN && !is_restart && flush->n_items == 1 &&

@@ -5,6 +5,19 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
+
+#define ID_PREFIX_SHIFT       48
+#define GENERATIONS_AHEAD_MAX 64u
+
+/* Unlisted clients with ids up to this one count as removed. */
+static uint64_t id_floor(const struct cluster_map *map)
+{
+    return map->n_forgotten == MAP_CLIENTS_MAX &&
+                   !cluster_reuse_is_confined(map->forgotten[0])
+               ? map->forgotten[0]
+               : 0;
+}
 
 bool cluster_reuse_is_removed(const struct cluster_map *map, uint64_t id)
 {
@@ -18,14 +31,46 @@ bool cluster_reuse_is_removed(const struct cluster_map *map, uint64_t id)
             return true;
         }
     }
-    return map->n_forgotten == MAP_CLIENTS_MAX;
+    return id_floor(map) != 0 && id <= id_floor(map);
+}
+
+uint64_t cluster_reuse_id_prefix(const struct cluster_map *map)
+{
+    uint64_t prefix = (id_floor(map) >> ID_PREFIX_SHIFT) + 1;
+    uint64_t last = (CLUSTER_CONFINED_BITS >> ID_PREFIX_SHIFT) - 1;
+
+    return id_floor(map) != 0 ? MIN(prefix, last) << ID_PREFIX_SHIFT : 0;
+}
+
+static uint32_t get_reuses(const struct cluster_map *map, uint32_t realm)
+{
+    return realm <= MAP_CLIENTS_MAX ? map->n_reuses[realm] : 0;
+}
+
+uint32_t cluster_reuse_generation_of(uint32_t reuses)
+{
+    uint32_t restored = reuses >> REUSE_COUNT_BITS;
+    uint32_t n = restored != 0 ? restored - 1 : reuses;
+
+    return n == 0 ? 0 : (n - 1) % KEY_GENERATION_MAX + 1;
 }
 
 uint32_t cluster_reuse_generation(const struct cluster_map *map, uint32_t realm)
 {
-    uint32_t n = realm <= MAP_CLIENTS_MAX ? map->n_reuses[realm] : 0;
+    return cluster_reuse_generation_of(get_reuses(map, realm));
+}
 
-    return n == 0 ? 0 : (n - 1) % KEY_GENERATION_MAX + 1;
+bool cluster_reuse_is_outdated(const struct cluster_map *map,
+                               uint32_t realm,
+                               uint32_t generation)
+{
+    uint32_t n = get_reuses(map, realm) & REUSE_COUNT_MAX;
+    bool is_outdated = generation != cluster_reuse_generation(map, realm);
+
+    for (uint32_t i = 0; is_outdated && i < GENERATIONS_AHEAD_MAX; i++) {
+        is_outdated = generation != (n + i) % KEY_GENERATION_MAX + 1;
+    }
+    return is_outdated;
 }
 
 uint64_t cluster_reuse_count(const struct cluster_map *map)
@@ -33,7 +78,7 @@ uint64_t cluster_reuse_count(const struct cluster_map *map)
     uint64_t n = 0;
 
     for (uint32_t realm = 1; realm <= MAP_CLIENTS_MAX; realm++) {
-        n += map->n_reuses[realm];
+        n += map->n_reuses[realm] & REUSE_COUNT_MAX;
     }
     return n;
 }

@@ -5,9 +5,32 @@
 
 #include "cluster/map/cluster_map.h"
 
-/* Whether the client with this id must be refused because it has been removed.
- */
+/* An element of ClusterMap.reuses has its count in these bits. Above them is 0,
+ * or 1 + the generation of a volume that a restore has brought back. */
+#define REUSE_COUNT_BITS 20u
+#define REUSE_COUNT_MAX  ((1u << REUSE_COUNT_BITS) - 1)
+
+static inline bool cluster_reuse_is_confined(uint64_t id)
+{
+    return (id & CLUSTER_CONFINED_BITS) == CLUSTER_CONFINED_BITS;
+}
+
+/* Whether the client with this id has been removed. May be false for an
+ * unlisted confined client, which is refused anyway. */
 bool cluster_reuse_is_removed(const struct cluster_map *map, uint64_t id);
+
+/* The top 16 bits for the id of a new unconfined client. With them, no earlier
+ * map takes it for a removed one. */
+uint64_t cluster_reuse_id_prefix(const struct cluster_map *map);
+
+/* The generation that an element of ClusterMap.reuses stands for. */
+uint32_t cluster_reuse_generation_of(uint32_t reuses);
+
+/* Whether new data of the realm must not have this generation. The next few are
+ * allowed, because the writer may have a newer map. */
+bool cluster_reuse_is_outdated(const struct cluster_map *map,
+                               uint32_t realm,
+                               uint32_t generation);
 
 /* The generation in the key versions of the realm's new data; 0: its number has
  * not been reused. */

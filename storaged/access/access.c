@@ -53,8 +53,9 @@ static const char *find_client_denial(const struct cluster_map *map,
         return "it has been removed";
     }
     if ((client == NULL || client->confines.number == 0) &&
-        (role->id & CLUSTER_CONFINED_BITS) == CLUSTER_CONFINED_BITS) {
-        return "this node's cluster map does not list the client yet";
+        cluster_reuse_is_confined(role->id)) {
+        return "this node's cluster map does not list the client yet, or no "
+               "longer";
     }
     return callers == RPC_FOR_ADMINS || callers == RPC_FOR_ADMINS_LOGGED ||
                    (callers == RPC_FOR_MIRRORS && !access_can_mirror(client))

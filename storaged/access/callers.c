@@ -62,7 +62,9 @@ static bool is_removed(const struct cluster_map *map,
         return cluster_admins_is_revoked(map, role->name,
                                          entry->certificate.serial);
     }
-    return cluster_reuse_is_removed(map, role->id);
+    return cluster_reuse_is_removed(map, role->id) ||
+           (cluster_reuse_is_confined(role->id) &&
+            cluster_map_client(map, role->id) == NULL);
 }
 
 struct callers_entry *callers_list(struct callers *callers,

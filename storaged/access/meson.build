@@ -7,6 +7,7 @@ storaged_sources += files(
   'authorize.c',
   'connection_limit.c',
   'identity_renewer.c',
+  'key_guard.c',
   'mirror_guard.c',
   'throttle.c',
 )

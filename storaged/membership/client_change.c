@@ -49,8 +49,8 @@ static Gabion__Confines *copy_confines(const Gabion__Confines *confines,
 }
 
 /* NULL when out of memory. */
-static Gabion__Client *new_client(const Gabion__ClusterMap *map,
-                                  const Gabion__ChangeClientRequest *request)
+static Gabion__Client *new_client(const Gabion__ChangeClientRequest *request,
+                                  uint32_t number)
 {
     Gabion__Client *client = malloc(sizeof *client);
     bool is_whole;
@@ -63,8 +63,7 @@ static Gabion__Client *new_client(const Gabion__ClusterMap *map,
     client->name = strdup(request->name);
     is_whole = client->name != NULL;
     if (is_whole && request->confines != NULL) {
-        client->confines =
-            copy_confines(request->confines, client_numbers_choose(map));
+        client->confines = copy_confines(request->confines, number);
         is_whole = client->confines != NULL;
     }
     if (!is_whole) {
@@ -133,12 +132,14 @@ static int replace_root(Gabion__ClusterMap *map, uint64_t old, uint64_t root)
 }
 
 static int add_client(Gabion__ClusterMap *map,
-                      const Gabion__ChangeClientRequest *request)
+                      const Gabion__ChangeClientRequest *request,
+                      const struct realm_set *resting)
 {
     const Gabion__Confines *confines = request->confines;
     Gabion__Client *found = find_client(map, request->name);
     bool is_marked =
         (request->id & CLUSTER_CONFINED_BITS) == CLUSTER_CONFINED_BITS;
+    uint32_t number = client_numbers_choose(map, resting);
     Gabion__Client **clients;
 
     if (!role_is_name(request->name) || is_marked != (confines != NULL)) {
@@ -153,7 +154,7 @@ static int add_client(Gabion__ClusterMap *map,
          (confines->above != 0 && !client_numbers_has(map, confines->above)))) {
         return -EINVAL;
     }
-    if (map->n_client >= MAP_CLIENTS_MAX || client_numbers_choose(map) == 0) {
+    if (map->n_client >= MAP_CLIENTS_MAX || number == 0) {
         return -ENOSPC;
     }
     clients = reallocarray(map->client, map->n_client + 1, sizeof(void *));
@@ -161,7 +162,7 @@ static int add_client(Gabion__ClusterMap *map,
         return -ENOMEM;
     }
     map->client = clients;
-    clients[map->n_client] = new_client(map, request);
+    clients[map->n_client] = new_client(request, number);
     if (clients[map->n_client] == NULL) {
         return -ENOMEM;
     }
@@ -383,7 +384,8 @@ static int set_mirrored(Gabion__ClusterMap *map,
 }
 
 static int change(Gabion__ClusterMap *map,
-                  const Gabion__ChangeClientRequest *request)
+                  const Gabion__ChangeClientRequest *request,
+                  const struct realm_set *resting)
 {
     if (request->realm != 0) {
         return set_mirrored(map, request);
@@ -400,17 +402,18 @@ static int change(Gabion__ClusterMap *map,
     if (request->name[0] == '\0' && request->confines != NULL) {
         return replace_root(map, request->id, request->confines->root);
     }
-    return request->id != 0 ? add_client(map, request)
+    return request->id != 0 ? add_client(map, request, resting)
                             : remove_client(map, request->name);
 }
 
 int client_change_apply(Gabion__ClusterMap *map,
                         const Gabion__ChangeClientRequest *request,
+                        const struct realm_set *resting,
                         uint32_t *ret_number,
                         struct errmsg *msg)
 {
     const Gabion__Client *client;
-    int rc = change(map, request);
+    int rc = change(map, request, resting);
 
     if (rc == -EEXIST) {
         errmsg_set(msg, "client %s already exists", request->name);
@@ -420,7 +423,8 @@ int client_change_apply(Gabion__ClusterMap *map,
         errmsg_set(
             msg,
             "the limit of %u clients and volumes is reached; a removed volume "
-            "counts while a snapshot, the trash or a backup has its files",
+            "counts while a snapshot, the trash, a backup or a node that is "
+            "down may have its data",
             MAP_CLIENTS_MAX);
     } else if (rc == -ERANGE) {
         errmsg_set(msg, "the rate limit is out of range");

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
@@ -20,6 +21,11 @@ static uint32_t realm_of(const Gabion__Client *client)
 static uint32_t get_reuses(const Gabion__ClusterMap *map, uint32_t number)
 {
     return number < map->n_reuses ? map->reuses[number] : 0;
+}
+
+static uint32_t count_uses(const Gabion__ClusterMap *map, uint32_t number)
+{
+    return get_reuses(map, number) & REUSE_COUNT_MAX;
 }
 
 static int set_reuses(Gabion__ClusterMap *map, uint32_t number, uint32_t n)
@@ -57,17 +63,23 @@ bool client_numbers_has(const Gabion__ClusterMap *map, uint32_t number)
     return false;
 }
 
-uint32_t client_numbers_choose(const Gabion__ClusterMap *map)
+uint32_t client_numbers_choose(const Gabion__ClusterMap *map,
+                               const struct realm_set *resting)
 {
     struct realm_set taken = { { 0 } };
+    uint32_t best_rank = UINT32_MAX;
     uint32_t best = 0;
 
     for (size_t i = 0; i < map->n_client; i++) {
         add_references(map->client[i], &taken);
     }
     for (uint32_t number = 1; number <= MAP_CLIENTS_MAX; number++) {
-        if (!realm_set_has(&taken, number) &&
-            (best == 0 || get_reuses(map, number) < get_reuses(map, best))) {
+        bool rests = resting != NULL && realm_set_has(resting, number);
+        uint32_t rank =
+            count_uses(map, number) + (rests ? REUSE_COUNT_MAX + 1 : 0);
+
+        if (!realm_set_has(&taken, number) && rank < best_rank) {
+            best_rank = rank;
             best = number;
         }
     }
@@ -93,6 +105,11 @@ static int record_id(Gabion__ClusterMap *map, const Gabion__Client *client)
     }
     map->forgotten = ids;
     if (map->n_forgotten == MAP_CLIENTS_MAX) {
+        /* The first place keeps the highest unconfined id that has had it. */
+        if (!cluster_reuse_is_confined(ids[0]) &&
+            (cluster_reuse_is_confined(ids[1]) || ids[1] < ids[0])) {
+            ids[1] = ids[0];
+        }
         memmove(ids, ids + 1, --map->n_forgotten * sizeof *ids);
     }
     ids[map->n_forgotten++] = client->id;
@@ -118,7 +135,8 @@ static int drop(Gabion__ClusterMap *map, size_t index)
     if (rc == 0 && number != 0) {
         unlist(map->mirrored, &map->n_mirrored, number);
         unlist(map->draining, &map->n_draining, number);
-        rc = set_reuses(map, number, get_reuses(map, number) + 1);
+        rc = set_reuses(map, number,
+                        count_uses(map, number) % REUSE_COUNT_MAX + 1);
     }
     map->client[index] = map->client[--map->n_client];
     gabion__client__free_unpacked(client, NULL);
@@ -186,6 +204,11 @@ static int make_room(Gabion__ClusterMap *map,
         if (realm_set_has(returning, number_of(client)) ||
             realm_set_has(returning, realm_of(client))) {
             rc = drop(map, i);
+        } else if (client->confines != NULL &&
+                   realm_set_has(returning,
+                                 cluster_reuse_above(client->confines))) {
+            cluster_reuse_set_above(client->confines,
+                                    0); /* it was in a later volume */
         }
     }
     for (size_t i = map->n_client; i-- > 0 && rc == 0;) {
@@ -198,12 +221,15 @@ static int make_room(Gabion__ClusterMap *map,
 }
 
 /* The volume also gets back the generation that its files are encrypted with.
- */
+ * The count stays, so that the next volume gets an unused generation. */
 static int move_back(Gabion__ClusterMap *map,
                      Gabion__ClusterMap *old,
                      size_t index)
 {
     Gabion__Client *client = old->client[index];
+    uint32_t number = number_of(client);
+    uint32_t generation = cluster_reuse_generation_of(get_reuses(old, number));
+    uint32_t n_uses = MAX(count_uses(map, number), count_uses(old, number));
     Gabion__Client **all =
         reallocarray(map->client, map->n_client + 1, sizeof(void *));
 
@@ -216,8 +242,8 @@ static int move_back(Gabion__ClusterMap *map,
     client->removed = true;
     gabion__s3_user__free_unpacked(client->s3, NULL);
     client->s3 = NULL;
-    return set_reuses(map, number_of(client),
-                      get_reuses(old, number_of(client)));
+    return set_reuses(map, number,
+                      (generation + 1) << REUSE_COUNT_BITS | n_uses);
 }
 
 int client_numbers_restore(Gabion__ClusterMap *map, Gabion__ClusterMap *old)

@@ -8,8 +8,10 @@
 /* Whether an entry has this number. */
 bool client_numbers_has(const Gabion__ClusterMap *map, uint32_t number);
 
-/* The free number that has been used least often; 0: there is none. */
-uint32_t client_numbers_choose(const Gabion__ClusterMap *map);
+/* The free number that has been used least often; 0: there is none. One of
+ * `resting`, which may be NULL, is the last choice. */
+uint32_t client_numbers_choose(const Gabion__ClusterMap *map,
+                               const struct realm_set *resting);
 
 /* Drop the entries of removed clients that have no number, or one that is
  * `unused` in all shards and that no remaining entry refers to. Increments the

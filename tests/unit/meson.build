@@ -142,6 +142,7 @@ unit_tests = {
   'storaged/test_notify.c': [],
   'storaged/access/test_access.c': ['lib/identity_files.c'],
   'storaged/access/test_call_cost.c': [],
+  'storaged/access/test_throttle.c': [],
   'storaged/access/test_op_guards.c': [],
   'storaged/access/test_authorize.c': ['lib/valid_op.c'],
   'storaged/access/test_connection_limit.c': [],
@@ -227,6 +228,7 @@ unit_tests = {
   'storaged/meta/jobs/test_partial_blocks.c': ['lib/node_world.c'],
   'storaged/meta/jobs/test_sparse_objects.c': ['lib/meta_fixture.c'],
   'storaged/meta/planner/test_feature_level.c': ['lib/node_world.c'],
+  'storaged/meta/planner/test_lifetime.c': ['lib/node_world.c'],
   'storaged/meta/query/test_meta_census.c': ['lib/meta_fixture.c'],
   'storaged/meta/query/test_meta_check.c': ['lib/meta_fixture.c'],
   'storaged/meta/query/test_meta_find.c': ['lib/service_fixture.c'],
@@ -362,6 +364,8 @@ wrapped = {
   'rpc_link': ['getaddrinfo'],
   'shard_sim': ['apply_entry', 'clock_mono_ms', 'meta_db_checkpoint', 'meta_db_sync',
                 'raft_group_snapshot', 'txn_plan', 'txn_run'],
+  'throttle': ['clock_mono_ns', 'hash_table_insert', 'rpc_request_message', 'rpc_request_method',
+               'rpc_request_payload_size', 'rpc_reject'],
   'tree_copy': ['fchownat'],
   'wal_reset': ['sqlite3_wal_checkpoint_v2'],
   'whole_data': ['objio_read', 'objio_read_slices'],
@@ -412,7 +416,7 @@ durations = {
 }
 
 # These take half of the time under the sanitizers, so `scripts/test --sanitize --quick` omits them.
-slow = ['apply_slots', 'block_scale', 'data_repair', 'failure_domain', 'fs_idle', 'lease', 'membership',
+slow = ['apply_slots', 'block_scale', 'data_repair', 'failure_domain', 'fs_idle', 'lease', 'lifetime', 'membership',
         'meta_healer', 'meta_rewriter', 'metadata_faults', 'mount_fencing', 'mount_progress', 'mount_promises',
         'mount_replay', 'mount_tools', 'mount_turns', 'objio', 'packer', 'placement_change', 'raft_sim',
         'replica_divergence', 'rpc_link', 'shard_repair', 'shard_sim']

@@ -21,9 +21,9 @@ static int edit_change_client(struct planner *planner,
                               struct errmsg *msg)
 {
     const struct client_edit *edit = context;
+    const struct realm_set resting = planner_clients_resting(planner);
 
-    (void)planner;
-    return client_change_apply(map, edit->request, edit->number, msg);
+    return client_change_apply(map, edit->request, &resting, edit->number, msg);
 }
 
 void admission_change_client(struct planner *planner, struct rpc_request *rpc)

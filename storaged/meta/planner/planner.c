@@ -198,10 +198,9 @@ static void serve_admit_policy(struct planner *planner, struct rpc_request *rpc)
 
 /* ------------------------------------------------------- automatic changes */
 
-/* When the node was last seen, which for a new one is now. */
-static int64_t last_seen(const struct planner *planner,
-                         uint32_t node,
-                         int64_t now_ms)
+int64_t planner_last_seen(const struct planner *planner,
+                          uint32_t node,
+                          int64_t now_ms)
 {
     for (size_t i = 0; i < planner->n_seen; i++) {
         if (planner->seen[i].node == node) {
@@ -226,7 +225,7 @@ static int record_seen(struct planner *planner, const struct cluster_map *map)
         seen[i].node = node;
         seen[i].up_ms = planner_nodes_is_up(planner, node)
                             ? now_ms
-                            : last_seen(planner, node, now_ms);
+                            : planner_last_seen(planner, node, now_ms);
     }
     free(planner->seen);
     planner->seen = seen;
@@ -247,7 +246,7 @@ static void declare_unresponsive_dead(struct planner *planner,
 
         if (node->incarnation != 0 && !node->is_dead &&
             node->maintenance_until_ms == 0 &&
-            now_ms - last_seen(planner, node->id, now_ms) > limit_ms) {
+            now_ms - planner_last_seen(planner, node->id, now_ms) > limit_ms) {
             struct errmsg msg = { "" };
             int rc = planner_nodes_mark_dead(planner, node->id, &msg);
 

@@ -3,24 +3,116 @@
  * A census reads the shards at different times, so it has two passes. If the
  * first finds no root of a realm, live or in a snapshot, nothing can be created
  * in that realm any more. The second finds what was created during the first.
- */
+ * A third pass searches the nodes, because the next client with a number could
+ * read all blocks that have it. */
 #include <errno.h>
+#include <inttypes.h>
 
 #include "cluster/map/cluster_reuse.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "storaged/membership/client_numbers.h"
+#include "storaged/meta/planner/block_census.h"
 #include "storaged/meta/planner/planner_internal.h"
 
-#define BATCH     64u /* removed entries that are worth a census */
-#define PERIOD_MS 600000
-#define RETRY_MS  30000
+#define BATCH      64u /* removed entries that are worth a census */
+#define PERIOD_MS  600000
+#define RETRY_MS   30000
+#define PORTION_MS 300
+#define REST_MS    30000 /* several heartbeats, which announce a new map */
+
+static void note_numbers(struct planner_clients *clients,
+                         const struct cluster_map *map)
+{
+    struct realm_set used = { { 0 } };
+    int64_t now_ms = clock_mono_ms();
+
+    for (size_t i = 0; i < map->n_clients; i++) {
+        realm_set_add(&used, map->clients[i].confines.number);
+    }
+    for (uint32_t number = 1; number <= MAP_CLIENTS_MAX; number++) {
+        if (realm_set_has(&used, number)) {
+            clients->used_ms[number] = now_ms;
+        } else {
+            clients->free_ms[number] = now_ms;
+        }
+    }
+}
+
+struct realm_set planner_clients_resting(const struct planner *planner)
+{
+    struct realm_set resting = { { 0 } };
+    int64_t now_ms = clock_mono_ms();
+
+    for (uint32_t number = 1; number <= MAP_CLIENTS_MAX; number++) {
+        int64_t used_ms = planner->clients.used_ms[number];
+
+        if (used_ms != 0 && now_ms - used_ms < REST_MS) {
+            realm_set_add(&resting, number);
+        }
+    }
+    return resting;
+}
+
+/* A node that is down may return with blocks of any number, except those that
+ * have been free since. These keep circulating, however long it is down. */
+static void keep_for_down_node(struct planner *planner, uint32_t node)
+{
+    struct planner_clients *clients = &planner->clients;
+    int64_t up_ms = planner_last_seen(planner, node, clock_mono_ms());
+
+    for (uint32_t number = 1; number <= MAP_CLIENTS_MAX; number++) {
+        if (clients->free_ms[number] <= up_ms) {
+            realm_set_remove(&clients->census.unused, number);
+        }
+    }
+}
+
+/* Errors, described in `msg`: those of block_census_step() */
+static int search_nodes(struct planner *planner,
+                        const struct cluster_map *map,
+                        struct errmsg *msg)
+{
+    struct planner_clients *clients = &planner->clients;
+    int64_t until_ms = clock_mono_ms() + PORTION_MS;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        const struct cluster_node *node = &map->nodes[i];
+        int rc = -EINPROGRESS;
+
+        if (node->id < clients->node || node->incarnation == 0) {
+            continue;
+        }
+        if (node->id > clients->node) {
+            clients->node = node->id;
+            clients->position = 0;
+        }
+        if (!planner_nodes_is_up(planner, node->id)) {
+            keep_for_down_node(planner, node->id);
+            continue;
+        }
+        while (rc == -EINPROGRESS && clock_mono_ms() < until_ms) {
+            rc = block_census_step(planner->job.host->rpc, map->id, node,
+                                   &clients->census.unused, &clients->position);
+        }
+        if (rc != 0) {
+            errmsg_set(
+                msg,
+                "the search of node %" PRIu32
+                " for data of removed volumes is not finished (%s): try again",
+                node->id, err_text(rc));
+            return rc;
+        }
+    }
+    return 0;
+}
 
 static void begin(struct planner_clients *clients,
                   const struct cluster_map *map)
 {
     clients->census = (struct census){ 0 };
-    clients->n_passes_left = 2;
+    clients->n_passes_left = 3;
+    clients->node = 0;
     clients->n_reuses = cluster_reuse_count(map);
     for (size_t i = 0; i < map->n_clients; i++) {
         const struct cluster_client_entry *client = &map->clients[i];
@@ -46,6 +138,7 @@ static int edit_free(struct planner *planner,
     if (map->version != searched->version) {
         return -EAGAIN;
     }
+    note_numbers(clients, searched);
     rc = client_numbers_free(map, &clients->census.unused);
     clients->due_ms = clock_mono_ms() + PERIOD_MS;
     clients->n_kept = 0;
@@ -71,8 +164,10 @@ static int advance(struct planner *planner,
         begin(clients, map);
     }
     for (; clients->n_passes_left > 0; clients->n_passes_left--) {
-        int rc =
-            census_continue(&clients->census, planner->job.host->rpc, map, msg);
+        int rc = clients->n_passes_left > 1
+                     ? census_continue(&clients->census, planner->job.host->rpc,
+                                       map, msg)
+                     : search_nodes(planner, map, msg);
 
         if (rc != 0) {
             clients->retry_ms =
@@ -104,6 +199,7 @@ void planner_clients_maintain(struct planner *planner,
     struct errmsg msg = { "" };
     size_t n_removed = 0;
 
+    note_numbers(&planner->clients, map);
     for (size_t i = 0; i < map->n_clients; i++) {
         n_removed += map->clients[i].is_removed;
     }

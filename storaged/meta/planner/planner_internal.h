@@ -32,6 +32,13 @@ struct planner_clients {
     size_t n_kept;          /* removed entries that the last one left */
     int64_t due_ms;   /* of the next one, unless more entries are removed */
     int64_t retry_ms; /* nothing is done before, after a failure */
+
+    uint32_t node;     /* the lowest id whose blocks remain to be searched */
+    uint64_t position; /* of block_census_step() on that node */
+
+    /* When each number was last seen free, and in use; 0: never. */
+    int64_t free_ms[MAP_CLIENTS_MAX + 1];
+    int64_t used_ms[MAP_CLIENTS_MAX + 1];
 };
 
 struct planner {
@@ -49,6 +56,11 @@ struct planner {
     struct planner_clients clients;
     struct census policies; /* for the latest drain or removal of a node */
 };
+
+/* When the node was last seen, which for a new node or leader is `now_ms`. */
+int64_t planner_last_seen(const struct planner *planner,
+                          uint32_t node,
+                          int64_t now_ms);
 
 /* Read the current map; the caller owns a reference. Errors: those of
  * shard_reader_take() and meta_read_map() */
@@ -105,6 +117,9 @@ void planner_admin_end_maintenance(struct planner *planner,
  * Errors, described in `msg`: -EAGAIN call it again; those of planner_change()
  */
 int planner_clients_free(struct planner *planner, struct errmsg *msg);
+
+/* The numbers whose new generation some mounts may not know yet. */
+struct realm_set planner_clients_resting(const struct planner *planner);
 
 /* Call planner_clients_free() if that is due. */
 void planner_clients_maintain(struct planner *planner,

@@ -9,6 +9,7 @@
 #include "common/container.h"
 #include "common/log.h"
 #include "common/rpc/rpc_caller.h"
+#include "storaged/access/key_guard.h"
 #include "storaged/access/mirror_guard.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_migrate.h"
@@ -362,9 +363,10 @@ static void complete(struct meta_submit *submit,
     }
 }
 
-/* Follows complete(). Errors: -EROFS */
-static int guard_mirrors(const struct cluster_view *view,
-                         const Gabion__SubmitRequest *request)
+/* Follows complete(). Errors: -EROFS; those of key_guard_check() */
+static int guard_volumes(const struct cluster_view *view,
+                         const Gabion__SubmitRequest *request,
+                         struct errmsg *msg)
 {
     struct cluster_map *map = view != NULL ? view->map(view->context) : NULL;
     int rc = 0;
@@ -372,6 +374,7 @@ static int guard_mirrors(const struct cluster_view *view,
     if (map != NULL) {
         mirror_guard_deny_leases(map, request);
         rc = mirror_guard_check(map, request);
+        rc = rc != 0 ? rc : key_guard_check(map, request, msg);
         cluster_map_unref(map);
     }
     return rc;
@@ -383,14 +386,17 @@ static void begin(struct meta_submit *submit,
                   uint64_t session)
 {
     struct submission *submission = calloc(1, sizeof *submission);
+    struct errmsg msg = { "" };
+    int rc;
 
     if (submission == NULL) {
         meta_reply_error(rpc, ENOMEM, NULL);
         return;
     }
     complete(submit, request);
-    if (guard_mirrors(submit->config.view, request) != 0) {
-        meta_reply_error(rpc, EROFS, NULL);
+    rc = guard_volumes(submit->config.view, request, &msg);
+    if (rc != 0) {
+        meta_reply_error(rpc, -rc, msg.text[0] != '\0' ? msg.text : NULL);
         free(submission);
         return;
     }

@@ -5,6 +5,7 @@
 #include "tests/lib/whole_clients.h"
 #include "tests/run_suite.h"
 
+#include "client/cluster/mount_keys.h"
 #include "client/whole/whole_impl.h"
 
 static const size_t sizes[] = { INLINE_SIZE, SHORT_SIZE, STAGED_SIZE };
@@ -74,9 +75,9 @@ static void expire_session(void)
     }
 }
 
-int __wrap_meta_client_submit(struct meta_client *client,
-                              struct meta_submission *submission,
-                              Gabion__SubmitReply **ret_reply)
+static int submit_as_planned(struct meta_client *client,
+                             struct meta_submission *submission,
+                             Gabion__SubmitReply **ret_reply)
 {
     int rc;
 
@@ -97,6 +98,21 @@ int __wrap_meta_client_submit(struct meta_client *client,
     }
     rc = __real_meta_client_submit(client, submission, ret_reply);
     submission->attempts++;
+    return rc;
+}
+
+static _Atomic unsigned n_invalid; /* messages that were refused with EINVAL */
+
+/* The mount learns the right generation after the second refusal. */
+int __wrap_meta_client_submit(struct meta_client *client,
+                              struct meta_submission *submission,
+                              Gabion__SubmitReply **ret_reply)
+{
+    int rc = submit_as_planned(client, submission, ret_reply);
+
+    if (rc == -EINVAL && ++n_invalid >= 2) {
+        key_ring_set_generation(mount_keys_ring(mounted.client->keys), 0, 0);
+    }
     return rc;
 }
 
@@ -290,6 +306,21 @@ START_TEST(transfers_continue_when_a_node_stops)
 }
 END_TEST
 
+START_TEST(a_mount_with_an_outdated_key_encrypts_its_data_again)
+{
+    uint64_t ino;
+
+    set_policy(dir, "default,encrypted");
+    ino = put(at("f"), 1, 0).ino;
+    n_invalid = 0;
+    key_ring_set_generation(mount_keys_ring(mounted.client->keys), 0,
+                            KEY_GENERATION_MAX);
+    mount_write(ino, 1, 0, sizes[_i]);
+    expect_file(at("f"), 1, sizes[_i]);
+    ck_assert_uint_ge(n_invalid, 2);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("whole_faults");
@@ -312,6 +343,9 @@ int main(void)
                         0, N_FAULTS);
     tcase_add_loop_test(calls, other_changes_succeed_despite_the_fault, 0,
                         N_FAULTS);
+    tcase_add_loop_test(calls,
+                        a_mount_with_an_outdated_key_encrypts_its_data_again, 0,
+                        N_SIZES);
     tcase_add_loop_test(calls, transfers_continue_when_a_node_stops, 1,
                         1 + (int)test_sized(1, 3));
     return run_suite(suite);

@@ -8,6 +8,7 @@
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
 #include "common/feature.h"
+#include "common/mix64.h"
 #include "storaged/membership/client_change.h"
 #include "storaged/membership/client_numbers.h"
 #include "tests/lib/host_dirs.h"
@@ -58,7 +59,8 @@ static uint32_t change(uint64_t id, bool removes, Gabion__Confines *confines)
     request.id =
         removes ? 0 : id | (confines != NULL ? CLUSTER_CONFINED_BITS : 0);
     request.confines = confines;
-    ck_assert_int_eq(client_change_apply(message, &request, &number, NULL), 0);
+    ck_assert_int_eq(
+        client_change_apply(message, &request, NULL, &number, NULL), 0);
     return number;
 }
 
@@ -132,7 +134,8 @@ START_TEST(a_freed_realm_is_not_mirrored)
     gabion__change_client_request__init(&request);
     request.realm = add(0, 0);
     request.is_mirrored = request.is_draining = true;
-    ck_assert_int_eq(client_change_apply(message, &request, &number, NULL), 0);
+    ck_assert_int_eq(
+        client_change_apply(message, &request, NULL, &number, NULL), 0);
     forget(1);
     ck_assert_uint_eq(message->n_mirrored + message->n_draining, 0);
 }
@@ -148,9 +151,40 @@ START_TEST(a_removed_client_stays_refused)
     ck_assert(!cluster_reuse_is_removed(map, 3));
     use_numbers(1, MAP_CLIENTS_MAX);
     commit();
-    ck_assert_uint_ne(map->forgotten[0], 1);
+    ck_assert_uint_eq(map->n_forgotten, MAP_CLIENTS_MAX);
     ck_assert(cluster_reuse_is_removed(map, 1));
     ck_assert(!cluster_reuse_is_removed(map, 2));
+}
+END_TEST
+
+START_TEST(an_older_map_takes_no_new_client_for_a_removed_one)
+{
+    static uint64_t ids[3 * MAP_CLIENTS_MAX];
+    const size_t n = sizeof ids / sizeof *ids;
+
+    for (size_t i = 0; i < n; i++) {
+        ids[i] = cluster_reuse_id_prefix(map) | mix64(i + 1) >> 16;
+        ck_assert(!cluster_reuse_is_removed(map, ids[i]));
+        ck_assert(
+            !cluster_reuse_is_removed(map, ids[i] | CLUSTER_CONFINED_BITS));
+        (void)change(ids[i], false, NULL);
+        forget(ids[i]);
+        if (i % 256 == 255) {
+            commit();
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        ck_assert(cluster_reuse_is_removed(map, ids[i]));
+    }
+}
+END_TEST
+
+START_TEST(a_resting_number_is_the_last_choice)
+{
+    use_numbers(1, 2);
+    ck_assert_uint_eq(client_numbers_choose(message, &unused), 3);
+    realm_set_remove(&unused, 2);
+    ck_assert_uint_eq(client_numbers_choose(message, &unused), 2);
 }
 END_TEST
 
@@ -165,7 +199,7 @@ START_TEST(a_restored_volume_has_neither_its_old_nor_a_later_client)
     use_numbers(2, MAP_CLIENTS_MAX);
     ck_assert_uint_eq(add(0, 0), 1);
     (void)add(0, 1);
-    (void)add(0, 0);
+    ck_assert_uint_eq(add(1, 0), 3);
     ck_assert_int_eq(client_numbers_restore(message, backup), 0);
     gabion__cluster_map__free_unpacked(backup, NULL);
     commit();
@@ -174,6 +208,13 @@ START_TEST(a_restored_volume_has_neither_its_old_nor_a_later_client)
     ck_assert(map->clients[0].is_removed);
     ck_assert_uint_eq(map->clients[1].id, CLUSTER_CONFINED_BITS | last_id);
     ck_assert_uint_eq(cluster_reuse_generation(map, 1), 0);
+    ck_assert(!cluster_map_is_within(map, 3, 1));
+    ck_assert(!cluster_reuse_is_outdated(map, 1, 0));
+    ck_assert(cluster_reuse_is_outdated(map, 1, 1));
+    /* The later client knows the keys of generation 1. */
+    ck_assert_int_eq(client_numbers_free(message, &unused), 0);
+    commit();
+    ck_assert_uint_gt(cluster_reuse_generation(map, 1), 1);
 }
 END_TEST
 
@@ -190,6 +231,8 @@ int main(void)
     tcase_add_test(tcase, a_removed_client_stays_refused);
     tcase_add_test(tcase,
                    a_restored_volume_has_neither_its_old_nor_a_later_client);
+    tcase_add_test(tcase, an_older_map_takes_no_new_client_for_a_removed_one);
+    tcase_add_test(tcase, a_resting_number_is_the_last_choice);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

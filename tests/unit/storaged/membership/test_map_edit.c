@@ -155,7 +155,7 @@ static int confine_client(const char *name,
     request.name = copy;
     request.id = id;
     request.confines = confines;
-    rc = client_change_apply(map, &request, &client_number, &msg);
+    rc = client_change_apply(map, &request, NULL, &client_number, &msg);
     ck_assert_uint_eq(map->version, version + (rc == 0));
     return rc;
 }
@@ -204,7 +204,7 @@ static int limit_client(uint64_t id, uint64_t ops, uint64_t bytes)
     limits.ops = (uint32_t)ops;
     limits.sets_bytes = bytes != UINT64_MAX;
     limits.bytes = bytes;
-    rc = client_change_apply(map, &request, &client_number, &msg);
+    rc = client_change_apply(map, &request, NULL, &client_number, &msg);
     ck_assert_uint_eq(map->version, version + (rc == 0));
     ck_assert_int_eq(rc == 0 || rc == -EALREADY, msg.text[0] == '\0');
     return rc;
@@ -249,7 +249,7 @@ static int set_access_key(uint64_t id, char *previous, char *key)
     request.name = name;
     request.id = id;
     request.s3 = &change;
-    return client_change_apply(map, &request, &client_number, NULL);
+    return client_change_apply(map, &request, NULL, &client_number, NULL);
 }
 
 START_TEST(an_access_key_changes_by_compare_and_swap)
