@@ -608,9 +608,7 @@ static int flush_at_end(struct client *client)
     return rc;
 }
 
-/* In the reverse order of connect_all(). A file store with unsaved data must
- * not be freed, and is left until the process exits. */
-int fs_disconnect(struct client *client)
+static int finish(struct client *client, bool awaits_writeback)
 {
     int rc;
     int close_rc;
@@ -624,6 +622,9 @@ int fs_disconnect(struct client *client)
     if (client->meta != NULL) {
         meta_client_stop_retrying(client->meta);
     }
+    if (awaits_writeback) {
+        file_store_stop(client->files);
+    }
     inode_pages_join(client->inodes);
     layout_cache_stop(client->file_meta.ahead);
     thread_pool_free(client->listings);
@@ -633,17 +634,26 @@ int fs_disconnect(struct client *client)
     if (client->renewer != NULL) {
         lease_renewer_set_session(client->renewer, NULL);
     }
-    close_rc = session_close(client->session);
+    close_rc = session_end(client->session);
     if (close_rc != 0) {
         log_warn("cannot close the session; it will time out error=%s",
                  err_text(close_rc));
     }
+    session_marker_free(client->mark, close_rc == 0);
+    return rc;
+}
+
+/* In the reverse order of connect_all(). The session has ended, so the ops that
+ * waited for dropped data are not sent (W2). */
+static void free_client(struct client *client)
+{
+    if (client == NULL) {
+        return;
+    }
+    file_store_abandon(client->files);
+    session_free(client->session);
     quotas_free(client->quotas);
     lease_renewer_free(client->renewer);
-    session_marker_free(client->mark, close_rc == 0);
-    if (rc != 0) {
-        return rc;
-    }
     map_watch_free(client->watch);
     leases_free(client->leases);
     fs_appends_free(client->appends);
@@ -664,5 +674,22 @@ int fs_disconnect(struct client *client)
     layout_cache_free(client->file_meta.ahead);
     unsaved_close(&client->unsaved);
     free(client);
-    return 0;
+}
+
+int fs_disconnect(struct client *client)
+{
+    int rc = finish(client, true);
+
+    free_client(client);
+    return rc;
+}
+
+int fs_disconnect_at_exit(struct client *client)
+{
+    int rc = finish(client, false);
+
+    if (rc == 0) {
+        free_client(client);
+    }
+    return rc;
 }

@@ -100,6 +100,10 @@ MUST_CHECK int fs_connect(const struct client_config *config,
  */
 int fs_disconnect(struct client *client);
 
+/* As fs_disconnect(), but after an error the client and its threads remain.
+ * Ending them could take another timeout. */
+int fs_disconnect_at_exit(struct client *client);
+
 /* Fail all waiting lock requests with -EINTR. No other call may be in progress,
  * and no lock request or append may follow. fs_disconnect() does this, too. */
 void fs_cancel_waits(struct client *client);

@@ -597,7 +597,7 @@ static int begin(struct mount *mount, struct errmsg *msg)
 /* After an error, threads of the client may still use the ledger. */
 static int disconnect(struct mount *mount)
 {
-    int rc = fs_disconnect(mount->ops.client);
+    int rc = fs_disconnect_at_exit(mount->ops.client);
 
     ledger_close(rc == 0 ? mount->ledger : NULL);
     ledger_close(mount->crashed);

@@ -49,7 +49,14 @@ struct file_store;
 MUST_CHECK int file_store_new(const struct file_store_config *config,
                               struct file_store **ret_store);
 
-/* All data must have been flushed, and all file references dropped. */
+/* End the background writeback. NULL is allowed, also below. */
+void file_store_stop(struct file_store *store);
+
+/* Drop all unsaved data, and wait until no thread uses the session. Only
+ * file_put() and file_store_free() may follow. */
+void file_store_abandon(struct file_store *store);
+
+/* No data may be pending, and all file references must be dropped. */
 void file_store_free(struct file_store *store);
 
 /* Flush all files of the mount and make them durable (syncfs(2), unmount).

@@ -556,6 +556,29 @@ void file_store_discard(struct file_store *store, uint64_t ino)
     file_put(file);
 }
 
+void file_store_stop(struct file_store *store)
+{
+    if (store != NULL) {
+        worker_stop(&store->writeback);
+    }
+}
+
+void file_store_abandon(struct file_store *store)
+{
+    if (store == NULL) {
+        return;
+    }
+    file_store_stop(store);
+    while (!TAILQ_EMPTY(&store->dirty)) {
+        struct file *file = file_find(store, TAILQ_FIRST(&store->dirty)->ino);
+
+        drop_pending(file);
+        file_put(file);
+    }
+    io_window_free(store->env.window);
+    store->env.window = NULL;
+}
+
 int file_store_sync(struct file_store *store, uint64_t *ret_lost)
 {
     int rc = flush_list(store, file_list_collect(store, all_dirty), FLUSH_SYNC,

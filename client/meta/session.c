@@ -632,8 +632,11 @@ uint64_t session_number(struct session *session)
 
 /* --------------------------------------------------------------------- life */
 
-static void free_session(struct session *session)
+void session_free(struct session *session)
 {
+    if (session == NULL) {
+        return;
+    }
     for (size_t i = 0; i < session->n_shards; i++) {
         struct session_shard *shard = &session->shards[i];
         struct deferred *first;
@@ -702,7 +705,7 @@ int session_open(const struct session_config *config,
     rc = submit_open(session, NUMBERING_SHARD, 0, 0, &number);
     if (rc != 0) {
         describe_refusal(rc, msg);
-        free_session(session);
+        session_free(session);
         return rc;
     }
     session->writer = number;
@@ -712,7 +715,7 @@ int session_open(const struct session_config *config,
                       session, 0);
     if (rc != 0) {
         errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
-        free_session(session);
+        session_free(session);
         return rc;
     }
     meta_client_set_attach(session->config.meta, attach_to_read, session);
@@ -743,16 +746,12 @@ int session_close_at_shards(struct session *session)
     return first_rc;
 }
 
-int session_close(struct session *session)
+int session_end(struct session *session)
 {
-    int rc;
-
     if (session == NULL) {
         return 0;
     }
     meta_client_set_attach(session->config.meta, NULL, NULL);
     worker_stop(&session->heartbeat);
-    rc = session->is_evicted ? 0 : session_close_at_shards(session);
-    free_session(session);
-    return rc;
+    return session->is_evicted ? 0 : session_close_at_shards(session);
 }

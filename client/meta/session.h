@@ -112,10 +112,12 @@ MUST_CHECK int session_open(const struct session_config *config,
                             struct session **ret_session,
                             struct errmsg *msg);
 
-/* Close the session at the shards, stop the worker and free the session. No
- * meta_client call may be in progress. Returns the first error from closing;
- * the shards then expire the session. NULL is allowed. */
-int session_close(struct session *session);
+/* Stop the worker, and close the session at the shards. Returns the first error
+ * from closing; the shards then expire the session. NULL is allowed. */
+int session_end(struct session *session);
+
+/* After session_end(). No call may be in progress. NULL is allowed. */
+void session_free(struct session *session);
 
 /* The current session number. */
 uint64_t session_number(struct session *session);

@@ -217,7 +217,8 @@ void tear_down(void)
 {
     leases_stop(leases);
     meta_client_stop_retrying(meta);
-    (void)session_close(session);
+    (void)session_end(session);
+    session_free(session);
     leases_free(leases);
     name_cache_free(name_cache);
     inode_table_free(inodes);

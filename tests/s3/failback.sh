@@ -106,7 +106,8 @@ fallocate -l $(($(df --output=avail -B1 "$disk" | tail -1) - (40 << 20))) "$disk
 rm "$mnt/buckets/file"
 head -c 24M /dev/urandom >"$mnt/buckets/large"
 gabion snapshot create /buckets three
-! gabion2 mirror run --once || fail "the site is not full"
+! said=$(gabion2 mirror run --once 2>&1) || fail "the site is not full"
+[[ ${said##*$'\n'} == "gabion: mirror /buckets: "*"space"* ]] || fail "the mirror said: $said"
 wait_until 30 lacks "space: " || fail "the check misses the space"
 gabion2 mirror promote /buckets
 diff -r "$mnt/buckets/.snapshots/replaced" "$mnt2/buckets"

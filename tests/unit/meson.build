@@ -9,6 +9,7 @@ unit_tests = {
   'client/annotation/test_portable.c': [],
   'client/test_fs.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_attr.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
+  'client/test_fs_end.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_idle.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_io.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_lock.c': ['lib/fs_fixture.c', 'lib/node_world.c'],

@@ -137,7 +137,8 @@ static void set_up(void)
 static void tear_down(void)
 {
     meta_client_stop_retrying(meta);
-    (void)session_close(session);
+    (void)session_end(session);
+    session_free(session);
     meta_client_free(meta);
     rpc_client_free(rpc);
     cluster_map_unref(map);
@@ -665,7 +666,8 @@ END_TEST
 START_TEST(the_session_takes_leave_of_the_shards_that_know_it)
 {
     ck_assert_int_eq(read_from(2), 0);
-    ck_assert_int_eq(session_close(session), 0);
+    ck_assert_int_eq(session_end(session), 0);
+    session_free(session);
     session = NULL;
     ck_assert_uint_eq(fake.shards[0].n_closed, 1);
     ck_assert_uint_eq(fake.shards[1].n_closed, 0);

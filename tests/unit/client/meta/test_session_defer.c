@@ -115,7 +115,8 @@ static void connect_to_fake(size_t n_nodes)
 static void tear_down(void)
 {
     meta_client_stop_retrying(meta);
-    (void)session_close(session);
+    (void)session_end(session);
+    session_free(session);
     meta_client_free(meta);
     rpc_client_free(rpc);
     cluster_map_unref(map);
