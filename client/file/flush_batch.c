@@ -493,7 +493,7 @@ static void commit(struct flush *flush)
 static const char *describe_loss(const struct flush_item *item)
 {
     if (item->rc == -EUCLEAN) {
-        return "another client has written to the file since";
+        return "another client has changed or removed the file since";
     }
     if (item->rc == -ECANCELED) {
         return "they would overwrite data after an earlier change was lost";

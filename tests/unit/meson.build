@@ -389,7 +389,7 @@ wrapped += { 'mount_appends': wrapped['mount_sim'] }
 wrapped += { 'mount_replay': wrapped['mount_order'] }
 wrapped += { 'mount_promises': wrapped['mount_sim'] }
 wrapped += { 'mount_tools': wrapped['mount_sim'] + [
-  'apply_check_late', 'file_promise_locked', 'log_outage_check_stall', 'session_op_refused_locked'] }
+  'apply_check_late_removal', 'file_promise_locked', 'log_outage_check_stall', 'session_op_refused_locked'] }
 
 subdir('gateway')
 

@@ -175,6 +175,9 @@ MUST_CHECK int apply_write_content(struct apply *apply,
 void apply_mark_write(const struct apply *apply, struct meta_inode *inode);
 void apply_mark_set(const struct apply *apply, struct meta_inode *inode);
 
+/* Likewise, after apply_drop_link(). */
+void apply_mark_removal(const struct apply *apply, struct meta_inode *inode, bool is_late);
+
 /* Whether Op.is_late is set and in effect. */
 bool apply_is_late(const struct apply *apply);
 
@@ -182,7 +185,12 @@ bool apply_is_late(const struct apply *apply);
 MUST_CHECK int apply_check_late(const struct apply *apply,
                                 const struct meta_inode *inode);
 
-/* Check the condition of FileWrite.is_late. Errors: -EUCLEAN, -ESTALE */
+/* The same for an inode that loses a name. Errors: also those of
+ * apply_check_no_foreign_writer(), with -EUCLEAN for -EBUSY */
+MUST_CHECK int apply_check_late_removal(struct apply *apply,
+                                        const struct meta_inode *inode);
+
+/* Check the condition of FileWrite.is_late, and that no other client has removed the file late. Errors: -EUCLEAN, -ESTALE */
 MUST_CHECK int apply_check_late_write(struct apply *apply,
                                       const Gabion__FileWrite *file,
                                       const struct meta_inode *inode);

@@ -6,9 +6,13 @@
  * the shard has moved the data, or because of the mount's own changes, of which
  * the mount may not know how many were applied. So an inode has a *change mark*
  * for its data and one for its attributes. A mark gives, for any writer, the
- * version of the last change by a different writer. */
+ * version of the last change by a different writer.
+ *
+ * Another client may have opened a file after the call that removed it had
+ * returned. The late removal must not silently take that client's writes. */
 #include <assert.h>
 #include <errno.h>
+#include <sys/stat.h>
 
 #include "common/late_write.h"
 #include "storaged/meta/apply/apply_internal.h"
@@ -46,9 +50,34 @@ void apply_mark_write(const struct apply *apply, struct meta_inode *inode)
     set_mark(apply, &inode->last_write, inode->data_version);
 }
 
+static bool is_removed_late(const struct meta_inode *inode)
+{
+    return inode->nlink == 0 && (inode->flags & META_INODE_REMOVED_LATE) != 0;
+}
+
 void apply_mark_set(const struct apply *apply, struct meta_inode *inode)
 {
-    set_mark(apply, &inode->last_set, inode->last_set.version + 1);
+    if (is_removed_late(inode)) {
+        inode->last_set.version++;
+    } else {
+        set_mark(apply, &inode->last_set, inode->last_set.version + 1);
+    }
+}
+
+static bool guards_writers(const struct apply *apply,
+                           const struct meta_inode *inode)
+{
+    return meta_db_feature_level(apply->db) >= FEATURE_LEVEL_REVOCATION &&
+           S_ISREG(inode->mode);
+}
+
+void apply_mark_removal(const struct apply *apply, struct meta_inode *inode, bool is_late)
+{
+    inode->flags &= ~META_INODE_REMOVED_LATE;
+    if (is_late && inode->nlink == 0 && guards_writers(apply, inode)) {
+        apply_mark_set(apply, inode);
+        inode->flags |= META_INODE_REMOVED_LATE;
+    }
 }
 
 /* Whether another writer than the op's has made a change after `seen`. */
@@ -80,6 +109,17 @@ int apply_check_late(const struct apply *apply, const struct meta_inode *inode)
         }
     }
     return -EUCLEAN;
+}
+
+int apply_check_late_removal(struct apply *apply,
+                             const struct meta_inode *inode)
+{
+    int rc = apply_check_late(apply, inode);
+
+    if (rc == 0 && apply_is_late(apply) && guards_writers(apply, inode)) {
+        rc = apply_check_no_foreign_writer(apply, inode->ino);
+    }
+    return rc == -EBUSY ? -EUCLEAN : rc;
 }
 
 /* The rule for mounts of earlier releases, and for files without a mark. A new
@@ -122,6 +162,11 @@ int apply_check_late_write(struct apply *apply,
 
     if (rc == 0 && file->is_late && has_marks(apply)) {
         rc = apply_check_no_foreign_writer(apply, inode->ino);
+    }
+    if (rc == 0 && is_removed_late(inode) && !file->is_copy &&
+        writer_of(apply->op) != 0 &&
+        writer_of(apply->op) != inode->last_set.writer) {
+        rc = -EBUSY;
     }
     if (rc == -EBUSY) {
         return apply->op->writer != 0 ? -EUCLEAN : -ESTALE;

@@ -377,6 +377,7 @@ static int drop_link(struct apply *apply,
     int rc;
 
     apply_drop_link(apply, inode);
+    apply_mark_removal(apply, inode, apply_is_late(apply));
     rc = parents_drop(apply->db, inode, dentry->parent, &dentry->name);
     if (rc == 0) {
         rc = trash_record(apply->db, inode, dentry->parent, &dentry->name,
@@ -429,7 +430,7 @@ int apply_unlink(struct apply *apply, const Gabion__Unlink *op)
         rc = check_unlink(apply, &victim, op->directory);
     }
     if (rc == 0) {
-        rc = apply_check_late(apply, &victim);
+        rc = apply_check_late_removal(apply, &victim);
     }
     if (rc != 0) {
         return rc;
@@ -569,7 +570,7 @@ static int check_rename(struct apply *apply,
     }
     rc = apply_check_late(apply, &from->inode);
     if (rc == 0 && to->exists) {
-        rc = apply_check_late(apply, &to->inode);
+        rc = apply_check_late_removal(apply, &to->inode);
     }
     if (rc == 0) {
         rc = check_ring(apply, from, to);

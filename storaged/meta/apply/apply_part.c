@@ -308,10 +308,14 @@ static int do_drop(struct work *work, const Gabion__TxnStep *step)
                  : meta_retention_check_drop(work->apply->db, &inode->inode,
                                              step->parent);
     }
+    if (rc == 0) {
+        rc = apply_check_late_removal(work->apply, &inode->inode);
+    }
     if (rc != 0) {
         return rc;
     }
     apply_drop_link(work->apply, &inode->inode);
+    apply_mark_removal(work->apply, &inode->inode, step->n_seen > 0);
     inode->is_changed = true;
     inode->is_dropped = true;
     if (!work->is_execution) {

@@ -46,6 +46,9 @@ struct meta_change_mark {
 #define META_INODE_RETIRED 0x200u
 #define META_INODE_SEALS   (META_INODE_SEALED | META_INODE_RETIRED)
 
+/* The writer of `last_set` has removed the last name with a late op. */
+#define META_INODE_REMOVED_LATE 0x400u
+
 /* Further flags: see storaged/meta/usage/rows/parents.h. */
 #define META_INODE_COUNTED                                                   \
     0x10u                        /* `parent` is exact, and usage includes it \

@@ -337,6 +337,36 @@ START_TEST(late_attributes_yield_to_newer_ones)
 }
 END_TEST
 
+/* The other mount opens the file after the writer has removed or replaced it.
+ * With an append in progress it keeps the file; otherwise it gets an error. */
+START_TEST(a_late_removal_takes_no_synced_write_along)
+{
+    const bool appends = _i >= 2;
+    const struct fs_io io = { .size = 1, .is_append = appends };
+    struct fs_file *file;
+    struct stat stat;
+
+    begin();
+    OK(pair_put(writer, "new", 'n', SMALL));
+    OK(_i % 2 == 0 ? mount_sim_remove(writer, "old", false)
+                   : mount_sim_rename(writer, "new", "old"));
+    expire_session();
+    OK(fs_open(CALLER(other), ino_of(other, "/d/old"), O_RDWR, &file));
+    if (appends) {
+        OK(fs_write_io(CALLER(other), file, &(struct fs_io){ .is_append = true, .may_continue = true }, ""));
+    }
+    ck_assert_int_eq(resume(), appends ? -EIO : 0);
+    OK(fs_write_io(CALLER(other), file, &io, "x"));
+    ck_assert_int_eq(fs_fsync(file), appends ? 0 : -EIO);
+    OK(fs_close(file, NULL, NULL));
+    if (appends) {
+        OK(mount_sim_stat(other, "/d/old", &stat));
+        ck_assert_int_eq(stat.st_size, LARGE + 1);
+    }
+    pair_end();
+}
+END_TEST
+
 /* The file is closed with an error, or is still open when its lease ends. */
 START_TEST(data_that_was_stuck_yields_to_a_later_write)
 {
@@ -648,6 +678,7 @@ int main(void)
     tcase_add_test(tcase,
                    late_data_yields_to_a_write_that_has_restored_the_mtime);
     tcase_add_test(tcase, late_data_does_not_yield_to_new_attributes);
+    tcase_add_loop_test(tcase, a_late_removal_takes_no_synced_write_along, 0, 4);
     tcase_add_loop_test(tcase, late_attributes_yield_to_newer_ones, 0, 2);
     tcase_add_loop_test(tcase, data_that_was_stuck_yields_to_a_later_write, 0,
                         4);
