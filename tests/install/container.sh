@@ -43,5 +43,6 @@ ip link set lo up
 mkdir -p mnt/outside
 pivot_root . mnt/outside
 umount -l /mnt/outside
+mount --make-rshared / # as on a real machine, where an unmount reaches the namespaces of services
 exec env -i container=gabion-test PATH=/usr/sbin:/usr/bin:/sbin:/bin /lib/systemd/systemd
 ' bash "$root"

@@ -55,7 +55,7 @@ done
 echo "a bare Debian"
 # The packages' dependencies are downloaded now, because the container has no network.
 commands "echo 'deb " >"$work/backports"
-mmdebstrap --quiet --variant=minbase --include=systemd-sysv,iproute2 --skip=cleanup/apt \
+mmdebstrap --quiet --variant=minbase --include=systemd-sysv,iproute2,procps --skip=cleanup/apt \
     --aptopt='Acquire::Check-Valid-Until "false"' --aptopt='APT::Get::Assume-Yes "true"' \
     --customize-hook="copy-in $(echo "$work"/packages/gabion-{common,client,server,s3}_*.deb) /srv" \
     --customize-hook="copy-in $work/backports /srv" --customize-hook='chroot "$1" sh -eu /srv/backports' \
@@ -78,6 +78,7 @@ for id in 2 3 4 5 6; do
         on_own_address "$id" >"$root/srv/node"
     inside sh -euc 'cd /srv; . ./node' >"$work/said" 2>&1 || fail "node $id"
 done
+wait_inside gabion status --cluster host1 --identity /etc/gabion/admin.pem || fail "the cluster does not form"
 {
     commands "export GABION_IDENTITY"
     commands "apt install ./gabion-common_*.deb ./gabion-client"
@@ -86,11 +87,6 @@ inside sh -euc 'cd /srv; . ./client' >"$work/said" 2>&1 || fail "mounting"
 [[ $(inside findmnt -no FSTYPE /mnt/gabion) == fuse*.gabion ]] || fail "nothing is mounted"
 inside journalctl -t gabion-fusefs -o cat | grep '^mounted source=host1' >/dev/null ||
     fail "the mount does not log"
-end=$((SECONDS + 60)) # the shards choose their leaders
-until inside gabion status --cluster host1 --identity /etc/gabion/admin.pem >"$work/said"; do
-    [ $SECONDS -lt $end ] || fail "the cluster is not healthy"
-    sleep 0.5
-done
 # On a node, root would use the identity in /etc/gabion.
 ! inside env GABION_CONFIG_DIR=/srv gabion status --cluster host1 >"$work/said" 2>&1 ||
     fail "whoever has no identity is let in"
@@ -135,10 +131,30 @@ inside timeout 120 systemctl start mnt-gabion.mount || fail "no mount after the 
 [ -z "$(inside systemctl --failed --no-legend)" ] || fail "after the boot: $(inside systemctl --failed)"
 inside diff -r --no-dereference /usr/share/doc /mnt/gabion/doc >"$work/said" || fail "what was copied before the shutdown is not there"
 
-echo "upgrade and removal"
-inside umount /mnt/gabion
-inside sh -c 'apt-get install --reinstall -qq /srv/gabion-server_*.deb' >"$work/said" 2>&1 || fail "installing anew"
+echo "an upgrade while the mount is in use"
+inside sh -euc 'cd /mnt/gabion
+    exec 7>open
+    flock 7
+    echo before >&7
+    old=$(pgrep -x gabion-fusefs)
+    apt-get install --reinstall -qq /srv/gabion-client_*.deb /srv/gabion-server_*.deb
+    timeout 60 tail -s 0.1 --pid=$old -f /dev/null
+    new=$(pgrep -x gabion-fusefs)
+    test /proc/$new/exe -ef /usr/bin/gabion-fusefs
+    grep mnt-gabion.mount /proc/$new/cgroup
+    flock -n -E 0 open false
+    echo after >&7
+    sync open' >"$work/said" 2>&1 || fail "upgrading the client and the nodes"
 inside systemctl is-active --quiet gabion-storaged@{1..6} || fail "nodes do not run after an upgrade"
+inside kill -9 "$(inside pgrep -x gabion-fusefs)"
+wait_inside journalctl --unit=mnt-gabion.mount --grep='serving again after a crash' || fail "an upgraded client is not restarted"
+inside sh -euc 'echo last >>/mnt/gabion/open; systemctl stop mnt-gabion.mount' >"$work/said" 2>&1 || fail "stopping the mount"
+wait_inside sh -c '! pgrep "gabion-(fusefs|respawn|guard)"' || fail "a process of the mount is left"
+inside systemctl start mnt-gabion.mount
+[ "$(inside xargs -a /mnt/gabion/open)" = "before after last" ] || fail "the upgraded mount has lost data"
+
+echo "removal"
+inside umount /mnt/gabion
 [ -d "$root/var/lib/gabion/sessions" ] || fail "the mount has left no mark"
 purge gabion-s3
 ! inside systemctl is-active --quiet gabion-s3 || fail "the gateway runs without its package"
@@ -171,6 +187,7 @@ for release in ${EARLIER_PACKAGES:-${!earlier[@]}}; do
     inside sh -euc 'apt-get install --reinstall -qq /srv/gabion-common_*.deb /srv/gabion-server_*.deb /srv/gabion-client_*.deb
         cp -r /srv/earlier /mnt/gabion/after
         umount /mnt/gabion' >"$work/said" 2>&1 || fail "upgrading under a mount of $release"
+    grep -q '/mnt/gabion: .* mount it again' "$work/said" || fail "the upgrade does not ask for a remount"
     wait_inside journalctl --unit=gabion-storaged@1 --grep="feature level raised level=$newest_level" ||
         fail "the node of $release has not reached feature level $newest_level"
     inside sh -euc 'timeout 60 sh -c "until gabion snapshot create / upgraded; do sleep 0.5; done"
