@@ -123,7 +123,8 @@ under_qemu() {
     check_notices
     cp "$here/archive_guest.sh" "$root/init"
     (cd "$root" && find . | cpio --quiet -o -H newc) >"$work/initrd"
-    qemu-system-aarch64 -machine virt -cpu cortex-a72 -smp 2 -m 4G -nic none -nographic -no-reboot \
+    # With -icount the guest's clock counts instructions, so a slow host causes no timeouts.
+    qemu-system-aarch64 -machine virt -cpu cortex-a72 -icount shift=0,sleep=off -m 4G -nic none -nographic -no-reboot \
         -kernel "$work"/debian/boot/vmlinuz-* -initrd "$work/initrd" -append 'quiet panic=-1' </dev/null |
         tee "$work/said"
     grep -q '^passed on aarch64' "$work/said" || fail "the guest has failed"
