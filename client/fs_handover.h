@@ -39,13 +39,14 @@ void fs_handle_erase(struct client *client, struct fs_handle *handle);
 void fs_describe_origin(const struct client *client,
                         Gabion__MountOrigin *origin);
 
-/* fs_sync(), and start to write the access times. Calls may be in progress. */
+/* fs_sync(), and start to write the access times. Calls may be in progress.
+ * Additional error: -EAGAIN too few nodes respond */
 MUST_CHECK int fs_prepare_save(struct client *client);
 
 /* Make all changes durable, send no further ones until fs_thaw(), and describe
  * the client with its `n` handles. No call may be in progress.
  * Errors, after which the client is thawed: -EAGAIN background work is in
- * progress; those of fs_sync() */
+ * progress; those of fs_prepare_save() */
 MUST_CHECK int fs_save(struct client *client,
                        const struct fs_handle *handles,
                        size_t n,

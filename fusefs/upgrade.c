@@ -172,8 +172,12 @@ static int pause_and_save(struct upgrade *upgrade)
         ops_set_deadline(deadline_ms);
         rc = fs_prepare_save(mount->ops.client);
         ops_set_deadline(0);
-        rc = rc != 0 ? rc : try_pause(upgrade, quiet_ms);
-        quiet_ms = backoff_next(quiet_ms, 0, QUIET_MS_MAX);
+        if (rc == 0) {
+            rc = try_pause(upgrade, quiet_ms);
+            quiet_ms = backoff_next(quiet_ms, 0, QUIET_MS_MAX);
+        } else {
+            (void)poll(NULL, 0, POLL_MS);
+        }
     } while (rc == -EAGAIN && clock_mono_ms() < deadline_ms &&
              !is_cancelled(upgrade));
     if (rc == -EAGAIN || rc == -EINTR) {

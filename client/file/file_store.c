@@ -590,6 +590,19 @@ int file_store_sync(struct file_store *store, uint64_t *ret_lost)
     return rc;
 }
 
+int file_store_try_sync(struct file_store *store)
+{
+    int rc = flush_list(store, file_list_collect(store, all_dirty), FLUSH_SYNC,
+                        LOG_WAIT_BRIEF);
+
+    if (rc == FLUSH_STALLED ||
+        (rc == 0 && unsynced_write_back(&store->unsynced, INT64_MAX) != 0)) {
+        return -EAGAIN;
+    }
+    /* What is left has lost blocks, and must be rebuilt or reported. */
+    return rc != 0 ? rc : unsynced_sync(&store->unsynced, UNSYNCED_ALL);
+}
+
 uint64_t file_store_n_losses(struct file_store *store)
 {
     return store->n_losses + unsynced_n_lost(&store->unsynced);

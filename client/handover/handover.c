@@ -21,8 +21,11 @@ void fs_describe_origin(const struct client *client,
 
 int fs_prepare_save(struct client *client)
 {
+    int rc;
+
     atime_writer_wake(client->atimes);
-    return fs_sync(client);
+    rc = file_store_try_sync(client->files);
+    return rc != 0 ? rc : leases_sync(client->leases, NULL);
 }
 
 static int save_file(struct fs_file *file,
@@ -81,8 +84,9 @@ int fs_save(struct client *client,
             struct arena *arena,
             Gabion__SavedMount *saved)
 {
-    int rc = fs_sync(client);
+    int rc = file_store_try_sync(client->files); /* it limits the pause */
 
+    rc = rc != 0 ? rc : fs_sync(client);
     if (rc == 0) {
         rc = has_pending_data(client)
                  ? -EAGAIN

@@ -3,7 +3,7 @@
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 N_NODES=2 N_SHARDS=2
-MOUNT_OPTIONS=respawn,hard,legacy_inode_numbers
+MOUNT_OPTIONS=respawn,hard,leases=no,legacy_inode_numbers
 
 be_admin
 up_and_mount --tls --set replicas=1
@@ -25,7 +25,7 @@ hold_files() {
     read -r <"$work/turn"
     echo "a known secret" >&4
     sync "$dir/written"
-    [ "$(cat <&3)" = saved ] && [ "$(ls /dev/fd/6/ | xargs)" = "read written" ] || fail "a descriptor is lost"
+    [ "$(cat <&3)" = saved ] && [ "$(cd /dev/fd/6 && echo *)" = "read written" ] || fail "a descriptor is lost"
     # The new session may have claimed this file before the old one has expired.
     cat <&5 >"$work/said" 2>&1 || true
     grep -qE '^saved$|Input/output|Stale' "$work/said" || fail "the unlinked file reads as '$(cat "$work/said")'"

@@ -62,9 +62,22 @@ cp "$work/data" "$mnt/frozen" || { kill -CONT "$pid"; fail "write with a frozen 
 cmp "$work/data" "$mnt/frozen" || { kill -CONT "$pid"; fail "read with a frozen node"; }
 kill -CONT "$pid"
 
-echo "a mount that waits for ever can be killed"
+echo "a mount that waits for ever gives up an upgrade in time"
 cluster umount "$mnt"
 cluster mount "$mnt" "$MOUNT_OPTIONS,hard" >/dev/null
+cluster kill 4
+cluster kill 5
+cp "$work/data" "$mnt/waiting" &
+loads=($!)
+wait_until 60 test -s "$mnt/waiting" || fail "nothing is written"
+"$build/fusefs/gabion-fusefs" --upgrade "$mnt" 2>"$work/said" &
+wait_until 60 has_ended $! || fail "the upgrade waits for the nodes"
+grep "still in service" "$work/said" || fail "the upgrade: $(cat "$work/said")"
+start_nodes 4 5
+end_loads
+cmp "$work/data" "$mnt/waiting"
+
+echo "and can be killed"
 mapfile -t nodes < <(cat "$work"/cluster/node*/pid)
 python3 "$here/hold.py" "$mnt/held" &
 loads=($!)
