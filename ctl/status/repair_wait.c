@@ -18,6 +18,10 @@
 #define STATS_TIMEOUT_MS 3000
 #define POLL_NS          500000000
 
+/* How long to wait for metadata replicas, once the blocks are in place. One
+ * whose disk is full or failing may never catch up. */
+#define REPLICAS_MS 30000
+
 /* A repair pass that was requested from a leader. */
 struct pass_request {
     uint64_t term; /* the leader's term; 0: not requested yet */
@@ -31,6 +35,7 @@ struct waiter {
     struct progress progress;
     struct pass_request requests[SHARDS_MAX];
     uint64_t n_peak; /* most objects to repair since the repair last waited */
+    int64_t finished_ms; /* when the blocks were first in place; 0: not yet */
 };
 
 /* ------------------------------------------------------------------- passes */
@@ -106,7 +111,7 @@ static const struct node_status *find_joining(
     return NULL;
 }
 
-/* Whether nothing is left to be done. */
+/* Whether all blocks are in place. */
 static bool is_finished(const struct waiter *waiter,
                         const struct cluster_status *status,
                         bool now)
@@ -124,6 +129,30 @@ static bool is_finished(const struct waiter *waiter,
     }
     return find_joining(waiter, status) == NULL && find_down(status) == NULL &&
            status->repair.n_absent == 0 && status->repair.n_unverified == 0;
+}
+
+/* Whether a node that is up has yet to rebuild a replica. People replace the
+ * next disk when this command returns. */
+static bool awaits_replica(struct waiter *waiter,
+                           const struct cluster_status *status)
+{
+    bool is_missing = false;
+
+    if (waiter->finished_ms == 0) {
+        waiter->finished_ms = clock_mono_ms();
+    }
+    for (size_t i = 0; i < status->n_shards; i++) {
+        const struct shard_status *shard = &status->shards[i];
+
+        for (size_t j = 0; j < shard->n_replicas; j++) {
+            const struct cluster_node *node =
+                cluster_map_node(status->map, shard->replicas[j].node);
+
+            is_missing |= !shard->replicas[j].up && node != NULL &&
+                          status->nodes[node - status->map->nodes].up;
+        }
+    }
+    return is_missing && clock_mono_ms() - waiter->finished_ms < REPLICAS_MS;
 }
 
 static void show(struct waiter *waiter, const struct cluster_status *status)
@@ -159,6 +188,8 @@ static void show(struct waiter *waiter, const struct cluster_status *status)
         errmsg_set(&words,
                    "waiting for node %" PRIu32 " to get its share of the data",
                    joining->id);
+    } else if (waiter->finished_ms != 0) {
+ errmsg_set(&words, "waiting for metadata replicas");
     } else {
         errmsg_set(&words, "checking block locations");
     }
@@ -199,7 +230,7 @@ static int poll_once(struct waiter *waiter,
     for (size_t i = 0; i < status.n_shards && options->now; i++) {
         request_pass(waiter, &status.shards[i]);
     }
-    if (is_finished(waiter, &status, options->now)) {
+    if (is_finished(waiter, &status, options->now) && !awaits_replica(waiter, &status)) {
         progress_clear(&waiter->progress);
         print(&status, options->json, file);
         *ret_result =
