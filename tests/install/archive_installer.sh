@@ -62,6 +62,8 @@ succeeds 'gabion cluster create /etc/gabion host1
     cp -r /srv/new/bin /mnt/gabion/'
 
 echo "upgrades that fail"
+refuses 'flock /run/gabion-install.lock /srv/new/install' 'another installer'
+refuses 'unshare --mount sh -c "mount --bind -o noexec /srv/new /srv/new; sh /srv/new/install"' noexec
 refuses 'cp -a /srv/new /srv/cut; truncate -s 1000 /srv/cut/bin/gabion-s3; /srv/cut/install' damaged
 succeeds '! cat /dev/zero >/usr/local/filler; truncate -s -20M /usr/local/filler'
 refuses /srv/new/install 'No space left'
