@@ -73,6 +73,11 @@ echo "a new disk"
 find "$root/srv/2" -mindepth 1 -delete
 start_server --replace /srv/2
 run gabion repair || fail "repair"
+end=$((SECONDS + 120)) # repair does not wait for the replicas of the metadata
+until status=$(run gabion status); do
+    [ $SECONDS -lt $end ] || fail "the cluster is not healthy: $status"
+    sleep 0.5
+done
 run gabion fsck || fail "fsck"
 check_tree
 stop_server
