@@ -361,6 +361,19 @@ static int set_up_s3(struct task *task, struct errmsg *msg)
     return rc;
 }
 
+/* This can be repeated after a failure at any point. */
+static int set_up_access(struct task *task, struct errmsg *msg)
+{
+    int rc = 0;
+
+    if (geteuid() != 0 && task->call.map->n_clients == 0 &&
+        task->n_inodes <= 1) {
+        rc = take_root(&task->call, msg);
+    }
+    return rc == 0 && task->disks->options->s3 != NULL ? set_up_s3(task, msg)
+                                                       : rc;
+}
+
 static int finish(struct task *task, struct errmsg *msg)
 {
     const struct cluster_map *map = task->call.map;
@@ -373,11 +386,12 @@ static int finish(struct task *task, struct errmsg *msg)
                           map->nodes[i].id);
         }
     }
-    if (geteuid() != 0 && map->n_clients == 0 && task->n_inodes <= 1) {
-        rc = take_root(&task->call, msg);
+    /* On a busy machine, a new cluster can lose its first leaders. */
+    while ((rc = set_up_access(task, msg)) == -EHOSTUNREACH) {
+        (void)fprintf(stderr, "waiting for the cluster: %s\n", msg->text);
+        await_cluster(task);
     }
-    return rc == 0 && task->disks->options->s3 != NULL ? set_up_s3(task, msg)
-                                                       : rc;
+    return rc;
 }
 
 int server_tasks_finish(const struct child *child)
