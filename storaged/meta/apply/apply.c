@@ -110,6 +110,10 @@ int apply_get_mutable(struct apply *apply,
     if (rc == 0 && is_barred_by_seal(apply->op, ret_inode)) {
         return -EROFS;
     }
+    if (rc == 0 && apply->op->body_case == GABION__OP__BODY_CLONE &&
+        apply_is_removed_by_other(apply, ret_inode)) {
+        return -ENOENT;
+    }
     return rc == 0 && meta_inode_is_retained_file(ret_inode) ? -EPERM : rc;
 }
 

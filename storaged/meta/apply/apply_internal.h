@@ -178,6 +178,9 @@ void apply_mark_set(const struct apply *apply, struct meta_inode *inode);
 /* Likewise, after apply_drop_link(). */
 void apply_mark_removal(const struct apply *apply, struct meta_inode *inode, bool is_late);
 
+/* Whether another writer has removed the file late, so that it takes no data. */
+bool apply_is_removed_by_other(const struct apply *apply, const struct meta_inode *inode);
+
 /* Whether Op.is_late is set and in effect. */
 bool apply_is_late(const struct apply *apply);
 

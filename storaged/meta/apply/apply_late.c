@@ -55,6 +55,12 @@ static bool is_removed_late(const struct meta_inode *inode)
     return inode->nlink == 0 && (inode->flags & META_INODE_REMOVED_LATE) != 0;
 }
 
+bool apply_is_removed_by_other(const struct apply *apply, const struct meta_inode *inode)
+{
+    return is_removed_late(inode) && writer_of(apply->op) != 0 &&
+           writer_of(apply->op) != inode->last_set.writer;
+}
+
 void apply_mark_set(const struct apply *apply, struct meta_inode *inode)
 {
     if (is_removed_late(inode)) {
@@ -163,9 +169,7 @@ int apply_check_late_write(struct apply *apply,
     if (rc == 0 && file->is_late && has_marks(apply)) {
         rc = apply_check_no_foreign_writer(apply, inode->ino);
     }
-    if (rc == 0 && is_removed_late(inode) && !file->is_copy &&
-        writer_of(apply->op) != 0 &&
-        writer_of(apply->op) != inode->last_set.writer) {
+    if (rc == 0 && apply_is_removed_by_other(apply, inode)) {
         rc = -EBUSY;
     }
     if (rc == -EBUSY) {
