@@ -75,14 +75,14 @@ static bool was_removed(const Gabion__SnapshotSchedule *schedule)
 
 /* The directory may have returned from the trash since the last attempt. */
 static bool is_still_removed(struct snapshotter *snapshotter,
-                             const Gabion__SnapshotSchedule *schedule)
+                             const Gabion__SnapshotSchedule *schedule, bool counts_trash)
 {
-    uint64_t parent;
+    uint64_t parent = UINT64_MAX;
 
     return was_removed(schedule) && snapshotter_load_map(snapshotter) == 0 &&
            snapshot_read_parent(snapshotter, schedule->directory, 0,
                                 clock_mono_ms() + DIRECTORY_MS,
-                                &parent) == -ENOENT;
+                                &parent) == -ENOENT && (counts_trash || parent != 0);
 }
 
 /* Take the snapshot, and record the outcome. */
@@ -98,7 +98,7 @@ static int take(struct snapshotter *snapshotter,
     wanted.directory = schedule.directory;
     wanted.path = schedule.path;
     wanted.is_scheduled = true;
-    if (is_still_removed(snapshotter, &schedule)) {
+    if (is_still_removed(snapshotter, &schedule, true)) {
         /* An attempt would pause all shards in vain. */
         schedule.tried_ms = now_ms();
         return catalog_put_schedule(&snapshotter->catalog, &schedule);
@@ -172,7 +172,7 @@ int schedule_make_room(struct snapshotter *snapshotter)
             first = list->schedule[i];
         }
     }
-    if (first == NULL || !is_still_removed(snapshotter, first)) {
+    if (first == NULL || !is_still_removed(snapshotter, first, false)) {
         return -EDQUOT;
     }
     log_info("ending the schedule of a removed directory directory=%" PRIu64,

@@ -47,8 +47,9 @@ static int read_parent_once(struct snapshotter *snapshotter,
     attr = ((const Gabion__AttrReply *)reply)->attr;
     if (attr == NULL || !S_ISDIR(attr->mode) || attr->nlink == 0) {
         rc = -ENOENT;
-    } else {
-        *ret_parent = attr->parent;
+    }
+    if (attr != NULL) {
+        *ret_parent = rc == 0 ? attr->parent : 0;
     }
     protobuf_c_message_free_unpacked(reply, NULL);
     return rc;
@@ -87,10 +88,11 @@ static bool may_be_below(struct snapshotter *snapshotter,
     uint64_t ino = root;
 
     do {
+        bool is_root = ino == root;
         int rc = snapshot_read_parent(snapshotter, ino, 0, deadline_ms, &ino);
 
         if (rc != 0) {
-            return rc != -ENOENT || ino != root;
+            return rc != -ENOENT || !is_root;
         }
     } while (ino != directory && ino != FILESYSTEM_ROOT &&
              ino_realm(ino) == ino_realm(directory));
