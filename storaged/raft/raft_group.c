@@ -15,6 +15,10 @@
 #define INSTALL_MS    1000u
 #define MESSAGE_BYTES (1u << 20)
 
+/* After so many terms without a leader, each doubles the election timeout. */
+#define PROMPT_TERMS 3u
+#define ELECTION_FACTOR_MAX 8u
+
 int group_enter(struct raft_group *group, uint64_t now_ms)
 {
     assert(!group->is_busy);
@@ -28,8 +32,34 @@ int group_enter(struct raft_group *group, uint64_t now_ms)
     return 0;
 }
 
+/* G22. Pre-votes raise no term, so an outage does not lengthen the timeout. */
+static void adapt_election_timeout(struct raft_group *group)
+{
+    struct raft *raft = &group->raft;
+    unsigned base_ms = group->config.election_ms;
+    unsigned ms = raft->election_timeout;
+
+    if (raft->state == RAFT_LEADER ||
+        (raft->state == RAFT_FOLLOWER &&
+         raft->follower_state.current_leader.id != 0)) {
+        group->n_leaderless_terms = 0;
+        ms = base_ms;
+    } else if (raft->current_term != group->counted_term &&
+               ++group->n_leaderless_terms > PROMPT_TERMS &&
+               ms < base_ms * ELECTION_FACTOR_MAX) {
+        ms *= 2;
+    }
+    group->counted_term = raft->current_term;
+    if (ms != raft->election_timeout) {
+        raft_set_election_timeout(raft, ms);
+    }
+}
+
 int group_leave(struct raft_group *group, int rc)
 {
+    if (group->failed == 0 && GUARD(G22)) {
+        adapt_election_timeout(group);
+    }
     group->is_busy = false;
     return group->failed != 0 ? group->failed : rc;
 }

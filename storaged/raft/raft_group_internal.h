@@ -72,7 +72,10 @@
  *     may also choose a dead voter. (raft_transfer.c, raft_step.c)
  * G21 Only a successor's first election may depose a working leader. libraft
  *     allows that in all later ones, so a successor that has lost, and has been
- *     demoted since, would depose every leader. (raft_group.c) */
+ *     demoted since, would depose every leader. (raft_group.c)
+ * G22 Failed elections lengthen the election timeout. An election takes two
+ *     syncs in a row, so on crawling disks libraft's fixed timeout would end
+ *     every one too early. (raft_group.c) */
 #pragma once
 
 #include <raft.h>
@@ -126,6 +129,9 @@ struct raft_group {
     struct held *held;    /* owned, held_capacity; in order */
     size_t n_held;
     size_t held_capacity;
+
+    uint64_t counted_term;
+    unsigned n_leaderless_terms; /* in a row, up to that one */
 
     bool installing;
     struct raft_snapshot_ref install; /* what is being installed */

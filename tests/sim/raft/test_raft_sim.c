@@ -148,10 +148,10 @@ static const struct {
       SIM_HARSH, 177 },
     { "entries below the compacted log", RAFT_PLANT_OLD_APPEND, 0,
       SIM_LATE | SIM_RESTLESS, 186 },
-    /* Few seeds show it, and this one needs the timing of libraft's transfers.
-     */
+    /* Few seeds show it, and this one needs the timing of libraft's transfers
+     * and elections. */
     { "a failed successor that deposes leaders",
-      RAFT_PLANT_USURPER | RAFT_PLANT_ASK_ONCE, 0, 0, 1181 },
+      RAFT_PLANT_USURPER | RAFT_PLANT_ASK_ONCE | RAFT_PLANT_IMPATIENT, 0, 0, 1181 },
     { "a lone voter that stays in its term", RAFT_PLANT_SAME_TERM, 0, 0, 14 },
     { "no vote without knowing to be a voter", RAFT_PLANT_STRICT_VOTER, 0,
       SIM_RESTLESS, 98 },

@@ -48,6 +48,27 @@ START_TEST(lone_voter_leads_and_applies_what_is_durable)
 }
 END_TEST
 
+/* G22 */
+START_TEST(failed_elections_get_more_time_until_there_is_a_leader)
+{
+    raft_plants = _i == 1 ? RAFT_PLANT_IMPATIENT : 0;
+    bootstrap(3);
+    for (int i = 0; i < 10; i++) { /* unanswered pre-votes do not count */
+        wait_for_timeout();
+    }
+    ck_assert_uint_le(raft_group_timeout_ms(group), now + 1000);
+    for (uint64_t term = 2; term < 12; term++) {
+        ask_for_vote(12, term, 1, false);
+        persist();
+    }
+    ck_assert_int_eq(raft_group_timeout_ms(group) >= now + 4000, _i == 0);
+    ck_assert_uint_le(raft_group_timeout_ms(group), now + 8000);
+    append(12, (struct append){ .term = 11, .prev = 1, .prev_term = 1 }, "n");
+    ck_assert_uint_le(raft_group_timeout_ms(group), now + 1000);
+    raft_plants = 0;
+}
+END_TEST
+
 START_TEST(leader_knows_how_far_members_are)
 {
     uint64_t index = 0;
@@ -600,6 +621,7 @@ END_TEST
 static void add_tests(TCase *tcase)
 {
     tcase_add_test(tcase, lone_voter_leads_and_applies_what_is_durable);
+    tcase_add_loop_test(tcase, failed_elections_get_more_time_until_there_is_a_leader, 0, 2);
     tcase_add_test(tcase, leader_knows_how_far_members_are);
     tcase_add_test(tcase, entry_is_committed_by_a_majority_only);
     tcase_add_test(tcase, many_bytes_go_in_several_messages);
