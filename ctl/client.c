@@ -93,7 +93,7 @@ static void choose_id(const struct cluster_map *map,
                       struct role *role)
 {
     do {
-        (void)getrandom(&role->id, sizeof role->id, 0);
+        (void)TEMP_FAILURE_RETRY(getrandom(&role->id, sizeof role->id, 0));
         role->id &= ~CLUSTER_CONFINED_BITS;
     } while (role->id == 0);
     role->id |= client_is_confined(client) ? CLUSTER_CONFINED_BITS

@@ -98,7 +98,7 @@ int create_conf(const char *path,
         return rc;
     }
     while (id == 0) {
-        (void)getrandom(&id, sizeof id, 0);
+        (void)TEMP_FAILURE_RETRY(getrandom(&id, sizeof id, 0));
     }
     file = fopen(path, "wxe");
     if (file != NULL) {

@@ -1,6 +1,7 @@
 /* Allocation of inode numbers and object ids. */
 #include <errno.h>
 #include <sys/random.h>
+#include <unistd.h>
 
 #include "cluster/meta/ino.h"
 
@@ -142,7 +143,7 @@ static uint64_t first_serial(uint64_t number)
 
     if (number >= SESSION_AFTER_RESTORE) {
         /* Does not fail for so few bytes once the kernel has entropy. */
-        (void)getrandom(&random, sizeof random, 0);
+        (void)TEMP_FAILURE_RETRY(getrandom(&random, sizeof random, 0));
     }
     /* The upper half of the range is left for counting. */
     return random >> (OBJECT_SHARD_BITS + 1);

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
+#include <unistd.h>
 
 #include "cluster/calls/cluster_client.h"
 #include "cluster/calls/join_address.h"
@@ -85,7 +86,7 @@ static int record_in_cluster(struct registrar *registrar,
     request.node = token->node;
     request.made_ms = (uint64_t)token->made_ms;
     while (request.join == 0) {
-        (void)getrandom(&request.join, sizeof request.join, 0);
+        (void)TEMP_FAILURE_RETRY(getrandom(&request.join, sizeof request.join, 0));
     }
     rc = leader_call_run(&call, &reply);
     cluster_map_unref(map);
