@@ -64,7 +64,8 @@ void file_store_free(struct file_store *store);
  * That data stays pending, and the call may be retried. */
 MUST_CHECK int file_store_sync(struct file_store *store, uint64_t *ret_lost);
 
-/* As file_store_sync(), but fails with -EAGAIN if a wait for the nodes stalls. */
+/* As file_store_sync(), but fails with -EAGAIN if a wait for the nodes stalls.
+ */
 MUST_CHECK int file_store_try_sync(struct file_store *store);
 
 /* A count that grows whenever written data of any file is lost. */

@@ -189,7 +189,7 @@ static void show(struct waiter *waiter, const struct cluster_status *status)
                    "waiting for node %" PRIu32 " to get its share of the data",
                    joining->id);
     } else if (waiter->finished_ms != 0) {
- errmsg_set(&words, "waiting for metadata replicas");
+        errmsg_set(&words, "waiting for metadata replicas");
     } else {
         errmsg_set(&words, "checking block locations");
     }
@@ -230,7 +230,8 @@ static int poll_once(struct waiter *waiter,
     for (size_t i = 0; i < status.n_shards && options->now; i++) {
         request_pass(waiter, &status.shards[i]);
     }
-    if (is_finished(waiter, &status, options->now) && !awaits_replica(waiter, &status)) {
+    if (is_finished(waiter, &status, options->now) &&
+        !awaits_replica(waiter, &status)) {
         progress_clear(&waiter->progress);
         print(&status, options->json, file);
         *ret_result =

@@ -86,7 +86,8 @@ static int record_in_cluster(struct registrar *registrar,
     request.node = token->node;
     request.made_ms = (uint64_t)token->made_ms;
     while (request.join == 0) {
-        (void)TEMP_FAILURE_RETRY(getrandom(&request.join, sizeof request.join, 0));
+        (void)TEMP_FAILURE_RETRY(
+            getrandom(&request.join, sizeof request.join, 0));
     }
     rc = leader_call_run(&call, &reply);
     cluster_map_unref(map);

@@ -16,7 +16,7 @@
 #define MESSAGE_BYTES (1u << 20)
 
 /* After so many terms without a leader, each doubles the election timeout. */
-#define PROMPT_TERMS 3u
+#define PROMPT_TERMS        3u
 #define ELECTION_FACTOR_MAX 8u
 
 int group_enter(struct raft_group *group, uint64_t now_ms)

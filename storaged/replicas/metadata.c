@@ -332,16 +332,16 @@ int metadata_start(struct metadata *metadata, struct rpc_server *server)
 
 static int raft_open(struct metadata *metadata, struct errmsg *msg)
 {
-    struct raft_node_config config = { .cluster = metadata->config.map->id,
-                                       .node = metadata->config.node,
-                                       .trailing = metadata->config.trailing,
-                                       .memory = metadata->config.raft_memory,
-                                       .wal_limit =
-                                           meta_admission_spared(metadata->config.reserve),
-                                       .feature_level =
-                                           &metadata->feature_level,
-                                       .send = send_messages,
-                                       .context = metadata };
+    struct raft_node_config config = {
+        .cluster = metadata->config.map->id,
+        .node = metadata->config.node,
+        .trailing = metadata->config.trailing,
+        .memory = metadata->config.raft_memory,
+        .wal_limit = meta_admission_spared(metadata->config.reserve),
+        .feature_level = &metadata->feature_level,
+        .send = send_messages,
+        .context = metadata
+    };
     struct raft_node *raft = NULL;
     char *path = metadata_log_path(metadata->config.dir);
     int rc = -ENOMEM;

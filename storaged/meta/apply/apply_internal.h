@@ -176,10 +176,14 @@ void apply_mark_write(const struct apply *apply, struct meta_inode *inode);
 void apply_mark_set(const struct apply *apply, struct meta_inode *inode);
 
 /* Likewise, after apply_drop_link(). */
-void apply_mark_removal(const struct apply *apply, struct meta_inode *inode, bool is_late);
+void apply_mark_removal(const struct apply *apply,
+                        struct meta_inode *inode,
+                        bool is_late);
 
-/* Whether another writer has removed the file late, so that it takes no data. */
-bool apply_is_removed_by_other(const struct apply *apply, const struct meta_inode *inode);
+/* Whether another writer has removed the file late, so that it takes no data.
+ */
+bool apply_is_removed_by_other(const struct apply *apply,
+                               const struct meta_inode *inode);
 
 /* Whether Op.is_late is set and in effect. */
 bool apply_is_late(const struct apply *apply);
@@ -193,7 +197,8 @@ MUST_CHECK int apply_check_late(const struct apply *apply,
 MUST_CHECK int apply_check_late_removal(struct apply *apply,
                                         const struct meta_inode *inode);
 
-/* Check the condition of FileWrite.is_late, and that no other client has removed the file late. Errors: -EUCLEAN, -ESTALE */
+/* Check the condition of FileWrite.is_late, and that no other client has
+ * removed the file late. Errors: -EUCLEAN, -ESTALE */
 MUST_CHECK int apply_check_late_write(struct apply *apply,
                                       const Gabion__FileWrite *file,
                                       const struct meta_inode *inode);

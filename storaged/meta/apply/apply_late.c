@@ -55,7 +55,8 @@ static bool is_removed_late(const struct meta_inode *inode)
     return inode->nlink == 0 && (inode->flags & META_INODE_REMOVED_LATE) != 0;
 }
 
-bool apply_is_removed_by_other(const struct apply *apply, const struct meta_inode *inode)
+bool apply_is_removed_by_other(const struct apply *apply,
+                               const struct meta_inode *inode)
 {
     return is_removed_late(inode) && writer_of(apply->op) != 0 &&
            writer_of(apply->op) != inode->last_set.writer;
@@ -77,7 +78,9 @@ static bool guards_writers(const struct apply *apply,
            S_ISREG(inode->mode);
 }
 
-void apply_mark_removal(const struct apply *apply, struct meta_inode *inode, bool is_late)
+void apply_mark_removal(const struct apply *apply,
+                        struct meta_inode *inode,
+                        bool is_late)
 {
     inode->flags &= ~META_INODE_REMOVED_LATE;
     if (is_late && inode->nlink == 0 && guards_writers(apply, inode)) {

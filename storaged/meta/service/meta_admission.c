@@ -303,12 +303,10 @@ int meta_admission_new(const struct meta_admission_config *config,
     admission->config = *config;
     admission->config.path = NULL;
     rc = space_init(&admission->space, dir, config->reserve);
-    removal_rc = space_init(
-        &admission->removal_space, dir,
-        last_reserve(config->reserve));
-    undo_rc =
-        space_init(&admission->undo_space, dir,
-                   meta_admission_spared(config->reserve));
+    removal_rc = space_init(&admission->removal_space, dir,
+                            last_reserve(config->reserve));
+    undo_rc = space_init(&admission->undo_space, dir,
+                         meta_admission_spared(config->reserve));
     rc = rc != 0 ? rc : undo_rc;
     if (rc == 0) {
         rc = removal_rc != 0

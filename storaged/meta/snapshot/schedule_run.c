@@ -75,14 +75,16 @@ static bool was_removed(const Gabion__SnapshotSchedule *schedule)
 
 /* The directory may have returned from the trash since the last attempt. */
 static bool is_still_removed(struct snapshotter *snapshotter,
-                             const Gabion__SnapshotSchedule *schedule, bool counts_trash)
+                             const Gabion__SnapshotSchedule *schedule,
+                             bool counts_trash)
 {
     uint64_t parent = UINT64_MAX;
 
     return was_removed(schedule) && snapshotter_load_map(snapshotter) == 0 &&
            snapshot_read_parent(snapshotter, schedule->directory, 0,
                                 clock_mono_ms() + DIRECTORY_MS,
-                                &parent) == -ENOENT && (counts_trash || parent != 0);
+                                &parent) == -ENOENT &&
+           (counts_trash || parent != 0);
 }
 
 /* Take the snapshot, and record the outcome. */

@@ -88,7 +88,8 @@ MUST_CHECK int snapshot_realms_find(struct snapshotter *snapshotter,
                                     Gabion__Snapshot *snapshot);
 
 /* snapshot_realms.c: read the parent of a directory in the snapshot `number`,
- * or now if that is 0. Errors: -ENOENT there is no such directory, and `*ret_parent` is set to 0 if its inode remains, as in the trash; others */
+ * or now if that is 0. Errors: -ENOENT there is no such directory, and
+ * `*ret_parent` is set to 0 if its inode remains, as in the trash; others */
 MUST_CHECK int snapshot_read_parent(struct snapshotter *snapshotter,
                                     uint64_t directory,
                                     uint64_t number,

@@ -353,7 +353,9 @@ START_TEST(a_late_removal_takes_no_synced_write_along)
     expire_session();
     OK(fs_open(CALLER(other), ino_of(other, "/d/old"), O_RDWR, &file));
     if (appends) {
-        OK(fs_write_io(CALLER(other), file, &(struct fs_io){ .is_append = true, .may_continue = true }, ""));
+        OK(fs_write_io(
+            CALLER(other), file,
+            &(struct fs_io){ .is_append = true, .may_continue = true }, ""));
     }
     ck_assert_int_eq(resume(), appends ? -EIO : 0);
     OK(fs_write_io(CALLER(other), file, &io, "x"));
@@ -678,7 +680,8 @@ int main(void)
     tcase_add_test(tcase,
                    late_data_yields_to_a_write_that_has_restored_the_mtime);
     tcase_add_test(tcase, late_data_does_not_yield_to_new_attributes);
-    tcase_add_loop_test(tcase, a_late_removal_takes_no_synced_write_along, 0, 4);
+    tcase_add_loop_test(tcase, a_late_removal_takes_no_synced_write_along, 0,
+                        4);
     tcase_add_loop_test(tcase, late_attributes_yield_to_newer_ones, 0, 2);
     tcase_add_loop_test(tcase, data_that_was_stuck_yields_to_a_later_write, 0,
                         4);

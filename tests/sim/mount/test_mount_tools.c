@@ -79,7 +79,8 @@ __typeof__(file_promise_locked) __real_file_promise_locked,
     __wrap_file_promise_locked;
 __typeof__(session_op_refused_locked) __real_session_op_refused_locked,
     __wrap_session_op_refused_locked;
-__typeof__(apply_check_late_removal) __real_apply_check_late_removal, __wrap_apply_check_late_removal;
+__typeof__(apply_check_late_removal) __real_apply_check_late_removal,
+    __wrap_apply_check_late_removal;
 __typeof__(log_outage_check_stall) __real_log_outage_check_stall,
     __wrap_log_outage_check_stall;
 
@@ -98,9 +99,10 @@ void __wrap_session_op_refused_locked(struct session *session,
 }
 
 int __wrap_apply_check_late_removal(struct apply *apply,
-                            const struct meta_inode *inode)
+                                    const struct meta_inode *inode)
 {
-    return plant == PLANT_W3 ? 0 : __real_apply_check_late_removal(apply, inode);
+    return plant == PLANT_W3 ? 0
+                             : __real_apply_check_late_removal(apply, inode);
 }
 
 bool __wrap_log_outage_check_stall(struct log_outage *outage,

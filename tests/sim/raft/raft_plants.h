@@ -18,7 +18,7 @@
 #define RAFT_PLANT_EARLY_SEND   1u    /* do not wait for term and vote */
 #define RAFT_PLANT_ASK_ONCE     512u  /* transfer as libraft does */
 #define RAFT_PLANT_USURPER      1024u /* a failed successor keeps its right */
-#define RAFT_PLANT_IMPATIENT 2048u /* the election timeout is fixed */
+#define RAFT_PLANT_IMPATIENT    2048u /* the election timeout is fixed */
 
 #define RAFT_PLANT_FOR_G1  RAFT_PLANT_OLD_APPEND
 #define RAFT_PLANT_FOR_G4  RAFT_PLANT_NO_SETTLING

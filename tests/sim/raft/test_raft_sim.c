@@ -151,7 +151,8 @@ static const struct {
     /* Few seeds show it, and this one needs the timing of libraft's transfers
      * and elections. */
     { "a failed successor that deposes leaders",
-      RAFT_PLANT_USURPER | RAFT_PLANT_ASK_ONCE | RAFT_PLANT_IMPATIENT, 0, 0, 1181 },
+      RAFT_PLANT_USURPER | RAFT_PLANT_ASK_ONCE | RAFT_PLANT_IMPATIENT, 0, 0,
+      1181 },
     { "a lone voter that stays in its term", RAFT_PLANT_SAME_TERM, 0, 0, 14 },
     { "no vote without knowing to be a voter", RAFT_PLANT_STRICT_VOTER, 0,
       SIM_RESTLESS, 98 },

@@ -49,7 +49,8 @@ START_TEST(a_failed_disconnect_ends_the_writeback)
     ck_assert(has_thread("data-writeback\n"));
 
     for (uint32_t node = 1; node <= 3; node++) {
- node_world_stop(&world, node);}
+        node_world_stop(&world, node);
+    }
     ck_assert_int_ne(fs_close(file, NULL, NULL), 0);
     ck_assert_int_ne(fs_disconnect(a.client), 0);
     node_world_close(&world);

@@ -621,7 +621,8 @@ END_TEST
 static void add_tests(TCase *tcase)
 {
     tcase_add_test(tcase, lone_voter_leads_and_applies_what_is_durable);
-    tcase_add_loop_test(tcase, failed_elections_get_more_time_until_there_is_a_leader, 0, 2);
+    tcase_add_loop_test(
+        tcase, failed_elections_get_more_time_until_there_is_a_leader, 0, 2);
     tcase_add_test(tcase, leader_knows_how_far_members_are);
     tcase_add_test(tcase, entry_is_committed_by_a_majority_only);
     tcase_add_test(tcase, many_bytes_go_in_several_messages);

@@ -108,13 +108,15 @@ START_TEST(only_the_remover_can_write_after_a_late_removal)
     struct meta_commit c;
 
     ck_assert_int_eq(unlink_late(0), 0);
-    ck_assert_int_eq(meta_fixture_set_xattr(&f, seen.ino, "user.b", "", 0, 0), 0);
+    ck_assert_int_eq(meta_fixture_set_xattr(&f, seen.ino, "user.b", "", 0, 0),
+                     0);
     meta_commit_init(&c, &f, 0);
     meta_commit_add(&c, seen.ino, &(struct commit_piece){ .length = 3 }, 1, 3);
     c.files[0].is_copy = _i == 1;
     c.files[0].known_version = seen.data_version;
     ck_assert_int_eq(meta_commit_run(&c), ESTALE);
-    ck_assert_int_eq(meta_fixture_clone(&f, seen.ino, 0, seen.ino, 200, 3), ENOENT);
+    ck_assert_int_eq(meta_fixture_clone(&f, seen.ino, 0, seen.ino, 200, 3),
+                     ENOENT);
     ck_assert_int_eq(commit(false, false), 0);
     ck_assert_int_eq(commit(false, true), 0);
 }
@@ -226,7 +228,8 @@ int main(void)
         tcase, an_own_write_does_not_hide_that_of_another_client, 0, 3);
     tcase_add_loop_test(tcase, a_compaction_by_another_mount_is_no_conflict, 0,
                         2);
-    tcase_add_loop_test(tcase, only_the_remover_can_write_after_a_late_removal, 0, 2);
+    tcase_add_loop_test(tcase, only_the_remover_can_write_after_a_late_removal,
+                        0, 2);
     tcase_add_test(tcase, a_new_xattr_stops_a_removal_but_no_write);
     tcase_add_test(tcase,
                    an_op_needs_the_success_of_the_one_that_it_depends_on);
