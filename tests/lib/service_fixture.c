@@ -40,7 +40,8 @@ static void delete_objects(struct rpc_request *rpc, void *context)
     (void)pthread_mutex_lock(&fake->lock);
     for (size_t i = 0; i < request->n_object; i++) {
         if (request->cluster != FIXTURE_CLUSTER ||
-            request->object[i].len != 16 || fake->n_deleted == 64) {
+            request->object[i].len != 16 ||
+            fake->n_deleted == sizeof fake->deleted / sizeof *fake->deleted) {
             reply.error = EINVAL;
         } else {
             object_id_decode(request->object[i].data,
@@ -48,6 +49,7 @@ static void delete_objects(struct rpc_request *rpc, void *context)
         }
     }
     (void)pthread_mutex_unlock(&fake->lock);
+    (void)usleep(1000 * fake->delay_ms);
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
 }
 

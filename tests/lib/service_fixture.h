@@ -26,8 +26,9 @@ struct fake_node {
     size_t n_methods;
     char address[32];
     pthread_mutex_t lock;
-    struct object_id deleted[64]; /* under lock */
+    struct object_id deleted[1024]; /* under lock */
     size_t n_deleted;
+    _Atomic unsigned delay_ms; /* of replies to deletions */
 };
 
 struct service_fixture {

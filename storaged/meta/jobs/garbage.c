@@ -481,6 +481,8 @@ static void collect_loans_and_trash(struct garbage *garbage)
                          retention_expiry_now_ms(garbage->job.host->time));
 }
 
+/* A pass ends at a short portion. Otherwise it could follow a mount's new
+ * garbage for ever, and never return to lower ids or to the other duties. */
 static int pass(struct garbage *garbage)
 {
     const struct meta_garbage *after = NULL;
@@ -509,7 +511,7 @@ static int pass(struct garbage *garbage)
             break;
         }
         last = garbage->objects[garbage->n_objects - 1];
-        after = &last;
+        after = garbage->n_objects == GARBAGE_BATCH ? &last : NULL;
         if (clock_mono_ms() < atomic_load(&garbage->held_until_ms)) {
             garbage->has_unconfirmed = true;
             break;
@@ -526,7 +528,8 @@ static int pass(struct garbage *garbage)
             send_deletions(garbage);
         }
         rc = settle_portion(garbage);
-    } while (rc == 0 && !worker_is_stopping(&garbage->job.worker));
+    } while (rc == 0 && after != NULL &&
+             !worker_is_stopping(&garbage->job.worker));
     waiting_swap(garbage);
     return rc;
 }

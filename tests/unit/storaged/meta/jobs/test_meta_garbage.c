@@ -1,5 +1,6 @@
 /* The metadata service: objects without live bytes. */
 #include <errno.h>
+#include <unistd.h>
 
 #include <check.h>
 
@@ -107,6 +108,37 @@ START_TEST(a_node_that_is_down_holds_up_only_its_own_garbage)
 }
 END_TEST
 
+/* Overwrite the file with ever higher ids, until `awaited` is deleted. */
+static void churn(struct mount *mount,
+                  uint64_t ino,
+                  struct object_id *id,
+                  const struct object_id *awaited)
+{
+    while (!is_told(awaited, 0)) {
+        ck_assert_uint_lt(id->serial, 400);
+        mount_write(mount, ino, id);
+        id->serial++;
+        (void)usleep(50000);
+    }
+}
+
+START_TEST(new_garbage_does_not_hold_up_lower_ids)
+{
+    struct mount mount = mount_open();
+    const struct object_id old = { mount.session, 1 };
+    const struct object_id first = { mount.session, 2 };
+    struct object_id id = first;
+    uint64_t ino = mount_create(&mount, "old");
+
+    for (unsigned i = 0; i < FIXTURE_NODES; i++) {
+        fixture.fakes[i].delay_ms = 500;
+    }
+    mount_write(&mount, ino, &old);
+    churn(&mount, mount_create(&mount, "busy"), &id, &first);
+    churn(&mount, ino, &id, &old);
+}
+END_TEST
+
 /* Commit the object to a new file. 0 or -errno. */
 static int commit_again(struct mount *mount,
                         const char *name,
@@ -163,6 +195,7 @@ int main(void)
     tcase_add_test(tcase, garbage_is_deleted_once_from_every_node_of_its_list);
     tcase_add_test(tcase, a_node_that_is_down_holds_up_only_its_own_garbage);
     tcase_add_test(tcase, what_is_deleted_is_refused_in_the_end);
+    tcase_add_test(tcase, new_garbage_does_not_hold_up_lower_ids);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
