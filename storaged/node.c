@@ -298,6 +298,7 @@ static int make_formation(struct node *node,
         .started_ns = superblock_started_ns(node->superblock),
         .map = config->map,
         .rpc = node->rpc,
+        .superblock = node->superblock,
         .done = on_bootstrapped,
         .context = node,
     };

@@ -18,6 +18,7 @@
 #include "common/thread/worker.h"
 #include "proto/services.pb-c.h"
 #include "storaged/join/formation_file.h"
+#include "storaged/state/superblock.h"
 
 /* The timeout of one round of calls. The pause between rounds doubles while
  * nothing changes. */
@@ -57,9 +58,10 @@ struct peer {
 struct formation {
     char *dir; /* owned */
     struct initial_member self;
-    struct cluster_map *map; /* counted */
-    uint32_t conf;           /* checksum of the map */
-    struct rpc_client *rpc;  /* borrowed */
+    struct cluster_map *map;       /* counted */
+    uint32_t conf;                 /* checksum of the map */
+    struct rpc_client *rpc;        /* borrowed */
+    struct superblock *superblock; /* borrowed */
     formation_done *done;
     void *context;        /* borrowed, for done */
     struct worker worker; /* the thread */
@@ -112,6 +114,11 @@ static bool save_choice(struct formation *formation, Gabion__Formation *choice)
     struct formation_list list = { NULL, 0 };
     int rc = choice != NULL ? find_state(choice, &state, &list) : -ENOMEM;
 
+    /* The others use the level as soon as all have published their choice. */
+    if (rc == 0 && !choice->agreed && choice->map != NULL) {
+        rc = superblock_require_level(formation->superblock,
+                                      choice->map->feature_level);
+    }
     if (rc == 0) {
         rc = formation_file_save(formation->dir, choice);
     }
@@ -638,6 +645,7 @@ int formation_new(const struct formation_config *config,
     formation->dir = strdup(config->dir);
     formation->map = cluster_map_ref(config->map);
     formation->rpc = config->rpc;
+    formation->superblock = config->superblock;
     formation->done = config->done;
     formation->context = config->context;
     formation->backoff_ms = BACKOFF_MIN_MS;

@@ -57,6 +57,8 @@ typedef void formation_done(void *context,
                             enum formation_state state,
                             const struct formation_list *list);
 
+struct superblock;
+
 struct formation_config {
     const char *dir;      /* borrowed by formation_new(): the data directory */
     uint32_t node;        /* this node's id */
@@ -64,6 +66,7 @@ struct formation_config {
     int64_t started_ns;   /* when the data directory was first used */
     struct cluster_map *map; /* counted reference: built from cluster.conf */
     struct rpc_client *rpc;  /* borrowed */
+    struct superblock *superblock; /* borrowed */
     formation_done *done;
     void *context; /* borrowed, for done */
 };

@@ -73,6 +73,7 @@ static int open_formation(size_t i,
                              &host->superblock, msg);
 
     ck_assert_msg(rc == 0, "%s", msg->text);
+    config.superblock = host->superblock;
     config.incarnation = superblock_incarnation(host->superblock);
     config.started_ns = superblock_started_ns(host->superblock);
     rc = formation_new(&config, ret_formation, msg);
