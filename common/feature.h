@@ -11,6 +11,7 @@
 #define FEATURE_LEVEL_WHOLE_FILES 2u /* annotations, Publish; S3 users */
 #define FEATURE_LEVEL_GRANTS      3u /* space grants, conditional replays */
 #define FEATURE_LEVEL_REVOCATION  4u /* identities can be revoked */
+#define FEATURE_LEVEL_COHERENCE   5u /* writes are buffered under leases only */
 
 /* Settings that change at run time, node maintenance, eviction of mounts. */
 #define FEATURE_LEVEL_ADMINISTRATION FEATURE_LEVEL_WHOLE_FILES
@@ -69,4 +70,4 @@
 #define FEATURE_LEVEL_KEY_VERSIONS FEATURE_LEVEL_REVOCATION
 
 /* The highest level that this program supports. */
-#define FEATURE_LEVEL_MAX FEATURE_LEVEL_REVOCATION
+#define FEATURE_LEVEL_MAX FEATURE_LEVEL_COHERENCE

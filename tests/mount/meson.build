@@ -52,7 +52,7 @@ test('fault_checker', find_program('python3'),
   workdir: meson.project_source_root() / 'tests', suite: 'unit')
 
 # From the earlier releases, which are built first.
-foreach release : ['0.3.0', '0.2', '0.1']
+foreach release : ['0.4.0', '0.3.0', '0.2', '0.1']
   test('from_' + release, files('upgrade.sh'), args: [meson.project_build_root(), release],
     suite: 'upgrade', priority: 100, timeout: 3600)
 endforeach

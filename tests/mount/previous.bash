@@ -9,9 +9,10 @@ case $1 in
 0.1) previous=92a8e1c ;;
 0.2) previous=f6ad5198 ;;
 0.3.0) previous=0b74f580 ;;
+0.4.0) previous=c4e92d1b ;;
 *) previous=$1 ;;
 esac
-newest_level=4
+newest_level=5
 
 build_previous() {
     local source=$build/previous/$previous
@@ -56,8 +57,10 @@ old_level() {
         echo 0
     elif [[ $("$old/ctl/gabion" --version) == *0.1.0* ]]; then # as 0.2 reports
         echo 2
-    else
+    elif [[ $("$old/ctl/gabion" --version) == *0.3.0* ]]; then
         echo 3
+    else
+        echo 4
     fi
 }
 

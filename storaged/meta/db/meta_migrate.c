@@ -95,6 +95,8 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         "CREATE TABLE trash_undo(number INTEGER PRIMARY KEY,"
         " command INTEGER UNIQUE, first_ns, last_ns, beside);"
         "UPDATE meta SET value = 13 WHERE key = 'format';",
+    [FEATURE_LEVEL_COHERENCE] =
+        "UPDATE meta SET value = 14 WHERE key = 'format';",
 };
 
 /* A migration must succeed on a full disk, so it indexes little more than 1 MB.
