@@ -8,7 +8,11 @@
  * gap ahead costs only the time to pass over it. The drive keeps what it has
  * just passed, and reads ahead while it is idle. A flush costs nothing if
  * nothing was written. The head runs on a clock of its own, so a late wake-up
- * of this process delays a reply but not the requests behind it. */
+ * of this process delays a reply but not the requests behind it.
+ *
+ * A bad sector fails every read that includes it, until it is written. The
+ * write cache is volatile: when the power fails, each sector that was written
+ * since the last flush is kept or lost at random. */
 #define FUSE_USE_VERSION 35
 #include <errno.h>
 #include <poll.h>
@@ -25,6 +29,7 @@
 #define CACHE_BYTES (2 << 20) /* behind the head, and ahead of it */
 #define WAIT_MS_MAX 100
 #define QUEUE_MAX   256
+#define SECTOR      4096
 
 enum {
     DISK = 2,
@@ -44,13 +49,27 @@ struct request {
     double arrival_ms;
 };
 
+struct sector {
+    bool is_bad;
+    bool is_volatile; /* has a struct undo */
+};
+
+/* What a sector held at the last flush. */
+struct undo {
+    struct undo *next; /* owned */
+    size_t index;
+    char bytes[SECTOR];
+};
+
 static double seek_ms = 8, flush_ms = 10, rate = 200, slow = 1;
 static double hung_until_ms, free_at_ms, busy_ms;
 static size_t counts[3], bytes[3], n_seeks, n_queued;
 static struct request queue[QUEUE_MAX], current;
 static off_t disk_size, head, cached_from;
-static bool is_dirty;
+static bool is_dirty, is_off;
 static char *platter;
+static struct sector *sectors;
+static struct undo *undos;
 
 static double now_ms(void)
 {
@@ -128,6 +147,68 @@ static void charge(void)
     bytes[current.kind] += current.size;
 }
 
+static void store(const char *data, size_t size, size_t offset)
+{
+    for (size_t i = offset / SECTOR; i * SECTOR < offset + size; i++) {
+        if (!sectors[i].is_volatile) {
+            struct undo *undo = malloc(sizeof *undo);
+
+            if (undo == NULL) {
+                abort();
+            }
+            undo->next = undos;
+            undo->index = i;
+            memcpy(undo->bytes, platter + i * SECTOR, SECTOR);
+            undos = undo;
+        }
+        sectors[i] = (struct sector){ .is_volatile = true };
+    }
+    memcpy(platter + offset, data, size);
+}
+
+/* Empty the write cache. Each sector is kept with this probability. */
+static void drain(double percent)
+{
+    static unsigned short seed[3];
+
+    while (undos != NULL) {
+        struct undo *undo = undos;
+
+        if (erand48(seed) * 100 >= percent) {
+            memcpy(platter + undo->index * SECTOR, undo->bytes, SECTOR);
+        }
+        sectors[undo->index].is_volatile = false;
+        undos = undo->next;
+        free(undo);
+    }
+}
+
+static bool is_readable(size_t offset, size_t size)
+{
+    for (size_t i = offset / SECTOR; i * SECTOR < offset + size; i++) {
+        if (sectors[i].is_bad) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static void reply(void)
+{
+    if (is_off || (current.kind == READ &&
+                   !is_readable((size_t)current.offset, current.size))) {
+        fuse_reply_err(current.fuse, EIO);
+    } else if (current.kind == READ) {
+        fuse_reply_buf(current.fuse, platter + current.offset, current.size);
+    } else if (current.kind == WRITE) {
+        fuse_reply_write(current.fuse, current.size);
+    } else {
+        drain(100);
+        fuse_reply_err(current.fuse, 0);
+    }
+    current.fuse = NULL;
+}
+
 /* Send the replies that are due. Returns the time until the next one. */
 static double run_head(void)
 {
@@ -142,22 +223,14 @@ static double run_head(void)
             charge();
             continue;
         }
-        if (current.kind == READ) {
-            fuse_reply_buf(current.fuse, platter + current.offset,
-                           current.size);
-        } else if (current.kind == WRITE) {
-            fuse_reply_write(current.fuse, current.size);
-        } else {
-            fuse_reply_err(current.fuse, 0);
-        }
-        current.fuse = NULL;
+        reply();
     }
     return 999;
 }
 
 static bool enqueue(fuse_req_t req, enum kind kind, off_t offset, size_t size)
 {
-    if (n_queued == QUEUE_MAX || offset + (off_t)size > disk_size) {
+    if (is_off || n_queued == QUEUE_MAX || offset + (off_t)size > disk_size) {
         fuse_reply_err(req, EIO);
         return false;
     }
@@ -178,10 +251,24 @@ static bool parse_setting(const char *text, const char *key, double *ret_value)
 
 static bool apply_setting(const char *text)
 {
-    double seconds;
+    double value;
 
-    if (parse_setting(text, "hang=", &seconds)) {
-        hung_until_ms = now_ms() + seconds * 1e3;
+    if (parse_setting(text, "hang=", &value)) {
+        hung_until_ms = now_ms() + value * 1e3;
+        return true;
+    }
+    if (parse_setting(text, "bad=", &value) && value >= 0 &&
+        value < (double)disk_size) {
+        sectors[(size_t)value / SECTOR].is_bad = true;
+        return true;
+    }
+    if (parse_setting(text, "cut=", &value)) {
+        drain(value);
+        is_off = true;
+        return true;
+    }
+    if (parse_setting(text, "power=", &value)) {
+        is_off = value < 1;
         return true;
     }
     return parse_setting(text, "slow=", &slow) ||
@@ -266,7 +353,7 @@ static void on_write(fuse_req_t req,
     (void)file;
     if (ino == DISK) {
         if (enqueue(req, WRITE, offset, size)) {
-            memcpy(platter + offset, data, size);
+            store(data, size, (size_t)offset);
         }
     } else if (apply_setting(memcpy(text, data, MIN(size, sizeof text - 1)))) {
         fuse_reply_write(req, size);
@@ -303,7 +390,8 @@ int main(int argc, char **argv)
     disk_size = argc == 3 ? strtoll(argv[2], NULL, 10) : 0;
     platter = mmap(NULL, (size_t)disk_size, PROT_READ | PROT_WRITE,
                    MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
-    if (platter == MAP_FAILED || session == NULL ||
+    sectors = calloc((size_t)disk_size / SECTOR + 1, sizeof *sectors);
+    if (platter == MAP_FAILED || sectors == NULL || session == NULL ||
         fuse_session_mount(session, argv[1]) != 0 ||
         fuse_set_signal_handlers(session) != 0 || fuse_daemonize(0) != 0) {
         (void)fprintf(stderr, "usage: hdd MOUNT-POINT BYTES\n");

@@ -8,6 +8,9 @@
 #       rate=200                 MB/s
 #       slow=1                   all times are multiplied by this; 0 for quick preparation
 #       hang=SECONDS             no replies and no errors for that long; 0 ends it
+#       bad=OFFSET               the 4 KiB sector with this byte is unreadable until it is written
+#       cut=PERCENT              a power cut, which this share of the unflushed sectors survives
+#       power=1                  ends the power cut, during which all requests fail
 #       readahead=128            the kernel's, in KiB, for files that are opened later
 #   hdd.sh stats DIR             counts of requests, seeks and bytes; busy_ms is as for slow=1
 #   hdd.sh remount DIR           empty the kernel's caches of this disk; no file may be open

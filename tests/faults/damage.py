@@ -1,4 +1,6 @@
 """The kinds of file in a data directory, and ways to damage a file."""
+import errno
+import mmap
 import os
 import re
 from pathlib import Path
@@ -16,6 +18,29 @@ def files_by_kind(data: Path) -> dict[str, list[Path]]:
             kind = re.sub(r"[0-9a-f]{16}|[0-9]+", "N", str(path.relative_to(data)))
             kinds.setdefault(kind, []).append(path)
     return kinds
+
+
+def read_sectors(path: Path) -> tuple[bytes, list[int]]:
+    """Return a file's content, with zeros for unreadable sectors, and the offsets of those."""
+    try:
+        return path.read_bytes(), []
+    except OSError as error:
+        if error.errno != errno.EIO:
+            raise
+    content, unreadable = bytearray(), []
+    # The page cache fails in larger units than sectors.
+    with open(os.open(path, os.O_RDONLY | os.O_DIRECT), "rb") as file, mmap.mmap(-1, PAGE) as page:
+        size = os.fstat(file.fileno()).st_size
+        for offset in range(0, size, PAGE):
+            try:
+                n_read = os.preadv(file.fileno(), [page], offset)
+                content += page[:n_read]
+            except OSError as error:
+                if error.errno != errno.EIO:
+                    raise
+                content += bytes(PAGE)
+                unreadable.append(offset)
+    return bytes(content[:size]), unreadable
 
 
 def flip_bit(path: Path, random: Random) -> str | None:
@@ -71,7 +96,7 @@ def roll_back(path: Path, copies: list[bytes], random: Random) -> str | None:
 
 def _used_offset(path: Path, random: Random) -> int | None:
     """Pick a non-zero byte. Zeros are mostly free space, where damage proves nothing."""
-    content = path.read_bytes()
+    content, _ = read_sectors(path)
     pages = [start for start in range(0, len(content), PAGE)
              if content[start:start + PAGE].strip(b"\0")]
     if not pages:

@@ -1,10 +1,12 @@
-"""An emulated disk whose filesystem can lose unsynced writes, fail, fill up, crawl and hang."""
+"""An emulated disk that can lose sectors and unsynced writes, fail, fill up, crawl and hang."""
 import errno
 import fcntl
+import itertools
 import os
 import struct
 from pathlib import Path
 
+from .damage import PAGE
 from .process import run
 
 SIZE = 512 << 20
@@ -15,6 +17,27 @@ MKFS_OPTIONS = {"ext4": ("-F", "-b", "4096", "-N", "2048", "-m", "0", "-E", "nod
 # Both filesystems have these values.
 IOC_SHUTDOWN = 0x8004587D
 GOING_FLAGS_NOLOGFLUSH = 2
+
+IOC_FIEMAP = 0xC020660B
+FIEMAP_HEADER = struct.Struct("QQIIII")
+FIEMAP_EXTENT = struct.Struct("QQQ16xI12x")
+FIEMAP_FLAG_SYNC = 1
+FIEMAP_EXTENT_NOT_STORED = 0x802  # of unknown place, or allocated but unwritten
+EXTENTS_MAX = 4096
+
+
+def stored_sectors(path: Path) -> dict[int, int]:
+    """Write a file back, and map the offset of each of its sectors to that on the device."""
+    with path.open("rb") as file:
+        size = os.fstat(file.fileno()).st_size
+        reply = bytearray(FIEMAP_HEADER.pack(0, max(size, 1), FIEMAP_FLAG_SYNC, 0, EXTENTS_MAX, 0)
+                          + bytes(EXTENTS_MAX * FIEMAP_EXTENT.size))
+        fcntl.ioctl(file, IOC_FIEMAP, reply)
+    extents = itertools.islice(FIEMAP_EXTENT.iter_unpack(reply[FIEMAP_HEADER.size:]),
+                               FIEMAP_HEADER.unpack_from(reply)[3])
+    return {logical + at: physical + at for logical, physical, length, flags in extents
+            if not flags & FIEMAP_EXTENT_NOT_STORED
+            for at in range(0, min(length, size - logical), PAGE)}
 
 
 class Disk:
@@ -30,6 +53,7 @@ class Disk:
         self._emulator = (build / "tests/bench/hdd", self._device, str(size))
         self._filesystem = filesystem
         self._fillers: set[str] = set()
+        self._kept_percents = itertools.cycle((50, 0, 95))
         self._is_mounted = False
         self._is_stalled = False
         self.is_cut = False
@@ -49,6 +73,7 @@ class Disk:
     async def remount(self) -> None:
         """Recover the filesystem from what has reached the device."""
         await self._unmount()
+        self._set("power=1")
         await run("mount", "-t", self._filesystem, "-o", "loop", self._image, self.path)
         self._is_mounted, self.is_cut = True, False
         await self._remove_freed()
@@ -88,8 +113,22 @@ class Disk:
             await run("umount", self.path)
             self._is_mounted = False
 
+    def spoil(self, path: Path, offset: int) -> bool:
+        """Make the sector under this byte of a file unreadable until it is written, if it has one.
+
+        The file leaves the page cache. Pause its writer, so that the sector stays part of it.
+        """
+        self.resume()
+        sector = stored_sectors(path).get(offset - offset % PAGE)
+        if sector is None:
+            return False
+        self._set(f"bad={sector}")
+        with path.open("rb") as file:
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        return True
+
     def cut(self) -> None:
-        """Drop what is not synced, and fail all further I/O."""
+        """Drop the page cache and part of the device's write cache, and fail all further I/O."""
         if self.is_cut:
             return
         self.resume()
@@ -98,6 +137,7 @@ class Disk:
             # The ioctl shuts down whichever filesystem the descriptor is on.
             if os.fstat(fd).st_dev == self.path.parent.stat().st_dev:
                 raise RuntimeError(f"{self.path} is not mounted")
+            self._set(f"cut={next(self._kept_percents)}")
             fcntl.ioctl(fd, IOC_SHUTDOWN, struct.pack("I", GOING_FLAGS_NOLOGFLUSH))
         finally:
             os.close(fd)
