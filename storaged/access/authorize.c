@@ -495,6 +495,13 @@ static int check_get_block(const struct authorizer *authorizer,
     return rc;
 }
 
+static int check_verify_block(const struct authorizer *authorizer,
+                              const Gabion__VerifyBlockRequest *request,
+                              struct errmsg *why)
+{
+    return check_read_key(authorizer, request->key, why);
+}
+
 static int check_put_block(const struct authorizer *authorizer,
                            const Gabion__PutBlockRequest *request,
                            struct errmsg *why)

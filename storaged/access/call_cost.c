@@ -9,6 +9,9 @@
 #include "proto/snapshot.pb-c.h"
 #include "proto/usage.pb-c.h"
 
+/* A request to verify a block has no length, so it costs a typical one. */
+#define VERIFY_BYTES (256u << 10)
+
 /* Count the bytes of inline data, which is stored in the shard. */
 static uint64_t count_inline(const Gabion__CommitWrites *writes)
 {
@@ -53,6 +56,12 @@ static struct call_cost cost_of_get(const Gabion__GetBlockRequest *request)
         bytes += request->more[i]->length;
     }
     return (struct call_cost){ CALL_READ, 1 + request->n_more, bytes };
+}
+
+static struct call_cost cost_of_verify(const void *request)
+{
+    (void)request;
+    return (struct call_cost){ CALL_READ, 1, VERIFY_BYTES };
 }
 
 static struct call_cost cost_of_layout(const Gabion__GetLayoutRequest *request)

@@ -123,19 +123,34 @@ int block_store_check(struct block_store *store, const struct block_info *block)
     return rc;
 }
 
+/* The row cache is bypassed, because it does not record damage. */
+static int find_row(struct block_store *store,
+                    const struct block_key *key,
+                    struct index_row *ret_row)
+{
+    int rc = pending_find(&store->pending, key, ret_row);
+
+    return rc == -ENOENT ? block_index_lookup(store->index, key, ret_row) : rc;
+}
+
 static int mark(struct block_store *store,
-                uint64_t place,
+                const struct block_info *block,
                 enum block_damage damage)
 {
     struct index_tx tx;
+    struct index_row row;
+    bool is_new;
     int rc;
 
     (void)pthread_mutex_lock(&store->index_lock);
+    is_new = find_row(store, &block->key, &row) == 0 &&
+             row.place == block->place && row.damage == DAMAGE_NONE;
     rc = index_tx_begin(store, &tx);
     if (rc == 0) {
-        rc = block_index_mark_damaged(store->index, place, damage);
+        rc = block_index_mark_damaged(store->index, block->place, damage);
         rc = index_tx_end(&tx, block_store_index_result(store, rc));
     }
+    store->n_marked += rc == 0 && is_new;
     (void)pthread_mutex_unlock(&store->index_lock);
     return rc;
 }
@@ -143,27 +158,32 @@ static int mark(struct block_store *store,
 int block_store_mark_damaged(struct block_store *store,
                              const struct block_info *block)
 {
-    return mark(store, block->place, DAMAGE_FOUND);
+    return mark(store, block, DAMAGE_FOUND);
 }
 
 int block_store_mark_unreferenced(struct block_store *store,
                                   const struct block_info *block)
 {
-    return mark(store, block->place, DAMAGE_UNREFERENCED);
+    return mark(store, block, DAMAGE_UNREFERENCED);
+}
+
+uint64_t block_store_n_marked(const struct block_store *store)
+{
+    return store->n_marked;
 }
 
 int block_store_verify(struct block_store *store, const struct block_key *key)
 {
     struct block_info block;
     struct index_row row;
-    int rc = pending_find(&store->pending, key, &row);
+    int rc = find_row(store, key, &row);
     int mark_rc;
 
-    if (rc == -ENOENT) {
-        rc = block_index_lookup(store->index, key, &row);
-    }
     if (rc != 0) {
         return rc;
+    }
+    if (row.damage != DAMAGE_NONE) {
+        return -EBADMSG;
     }
     block = (struct block_info){ row.key, row.place, row.length, row.damage };
     rc = block_store_check(store, &block);

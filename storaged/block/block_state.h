@@ -78,6 +78,7 @@ struct block_store {
     bool has_lost_blocks;       /* recovery found blocks missing */
     uint64_t filesystem;        /* see space_identity() */
     struct block_counts counts; /* each member is atomic */
+    _Atomic uint64_t n_marked;  /* see block_store_n_marked() */
     struct metric_calls syncs;  /* of the segments */
     int failure;                /* atomic: the negative errno that has stopped
                                    all writing, or 0 */

@@ -240,9 +240,12 @@ MUST_CHECK int block_store_mark_damaged(struct block_store *store,
 MUST_CHECK int block_store_mark_unreferenced(struct block_store *store,
                                              const struct block_info *block);
 
+/* Return how many blocks have been marked since the store was opened. */
+uint64_t block_store_n_marked(const struct block_store *store);
+
 /* Look up a block, verify it as block_store_check() does, and mark it if it is
- * damaged. Errors: those of block_store_check() and block_store_mark_damaged()
- */
+ * damaged. A marked block is not read again.
+ * Errors: those of block_store_check() and block_store_mark_damaged() */
 MUST_CHECK int block_store_verify(struct block_store *store,
                                   const struct block_key *key);
 
@@ -259,6 +262,7 @@ enum block_variable {
     BLOCK_VAR_SCRUBBER = 1,
     BLOCK_VAR_INVENTORY = 100,
     BLOCK_VAR_DB_SCRUBBER = 200,
+    BLOCK_VAR_DISK_ERRORS = 300,
     BLOCK_VAR_STAMP = 900,
 };
 

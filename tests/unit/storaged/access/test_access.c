@@ -309,7 +309,7 @@ static const struct {
     { "/gabion.Meta/ChangeSnapshot", false, true },
     { "/gabion.Meta/ChangeHistory", false, false },
     { "/gabion.Raft/FetchDatabase", false, true },
-    { "/gabion.Block/VerifyBlock", false, true },
+    { "/gabion.Block/VerifyBlock", true, true },
     { "/gabion.Meta/ListMounts", false, true },
     { "/gabion.Cluster/Administer", false, true },
     { "/gabion.Cluster/AddNode", false, true },
