@@ -124,19 +124,11 @@ static void search_newer_map(const struct announce *announce,
 
 bool announce_run(struct announce *announce, const struct cluster_map *map)
 {
-    const struct cluster_node *node = cluster_map_node(map, announce->node);
     int rc;
 
     if (is_registered(announce, map)) {
         announce->last_error = 0;
         return false;
-    }
-    if (node != NULL && node->incarnation != announce->incarnation &&
-        node->incarnation != 0 && !announce->joins) {
-        log_once(announce, ESTALE,
-                 "another data directory has replaced this one: empty it and "
-                 "restart the node with an unused id");
-        return true;
     }
     rc = call_leader(announce, map);
     if (rc == -EHOSTUNREACH && announce->offer_map != NULL) {

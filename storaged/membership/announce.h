@@ -1,5 +1,6 @@
 /* A node announces itself to the cluster when the cluster map does not yet list
- * its data directory. */
+ * its data directory. That includes a directory that another has replaced in
+ * the meantime: it keeps its blocks, and its replicas get new ids. */
 #pragma once
 
 #include <stdbool.h>
@@ -10,13 +11,10 @@
 #include "common/rpc/rpc_client.h"
 
 struct announce {
-    uint32_t node;        /* this node's id */
-    uint64_t incarnation; /* of its data directory */
-    const char *address;  /* borrowed: where other nodes reach it */
-    /* the cluster was bootstrapped without this directory, which may replace
-     * another one */
-    bool joins;
-    struct rpc_client *rpc;              /* borrowed */
+    uint32_t node;          /* this node's id */
+    uint64_t incarnation;   /* of its data directory */
+    const char *address;    /* borrowed: where other nodes reach it */
+    struct rpc_client *rpc; /* borrowed */
     bool (*should_abort)(void *context); /* as in struct leader_call */
     void *context;                       /* borrowed, for should_abort */
     /* Receives a newer map, borrowed, that another node has. May be NULL. */
