@@ -18,10 +18,10 @@ fail() {
     exit 1
 }
 
-# write_commands DIR: those for a clone, except scripts/test, to DIR/commands. The README's diff could
+# write_commands DIR: those of the quick start, except scripts/test, to DIR/commands. The README's diff could
 # be served from caches, so a new mount repeats it while the two nodes are dead.
 write_commands() {
-    sed -n '/^## Building and testing/,/^## /s/^    //p' "$top/README.md" | grep -v '^scripts/test' >"$1/commands"
+    sed -n '/^## Quick start/,/^## /s/^    //p' "$top/README.md" | grep -v '^scripts/test' >"$1/commands"
     [ "$(sed '/^diff /q' "$1/commands" | grep -cE '^(diff |scripts/dev-cluster kill )')" -eq 3 ] ||
         fail "the README compares no files with two nodes dead"
     sed -i -f - "$1/commands" <<'SED'
@@ -41,30 +41,25 @@ isolated() {
         bash -euc 'ip link set lo up; "$@"' bash "$@"
 }
 
-# quick_start BUILD-FOLDER: with an archive of links to its programs. archive.sh tests the real one.
-quick_start() {
-    local name
-    name=gabion-$(sed -n "s/^  version: '\(.*\)',/\1/p" "$top/meson.build")-linux-x86_64
-    mkdir -p "$work/home" "$work/$name/bin"
-    ln -s "$(realpath "$1")"/{ctl/gabion,storaged/gabion-storaged,fusefs/gabion-fusefs,gateway/gabion-s3} \
-        "$work/$name/bin/"
-    tar -C "$work" -czf "$work/$name.tar.gz" "$name"
-    sed -n '/^## Quick start/,/^## /s/^    //p' "$top/README.md" >"$work/quick"
-    sed -i -e "s, /tmp/, $work/," -f - "$work/quick" <<'SED'
-/^scripts\/setup /d
+# The commands for `gabion server`, in the copy of the tree.
+run_server() {
+    mkdir "$work/home"
+    sed -n '/^## Running a server/,/^## /s/^    //p' "$top/README.md" >"$work/server"
+    sed -i -f - "$work/server" <<'SED'
 s/ && /; /
 /^gabion server /a\
 until grep -q '^Gabion is ready' ~/said; do kill -0 $!; sleep 0.5; done
 $a\
 wait $!
 SED
-    isolated env HOME="$work/home" bash -eux "$work/quick" >"$work/home/said" ||
-        fail "a command of the quick start failed"
-    grep -q '^Gabion is ready' "$work/home/said" || fail "the quick start runs no server"
+    isolated env -C "$work/gabion" HOME="$work/home" bash -eux "$work/server" >"$work/home/said" ||
+        fail "a command for the server failed"
+    grep -q '^Gabion is ready' "$work/home/said" || fail "the README runs no server"
 }
 
 with_build() {
-    quick_start "$1"
+    [ "$(grep -m 2 -o '^    [^ ]*' "$top/README.md" | xargs)" = "scripts/quickstart scripts/test" ] ||
+        fail "the README does not begin with the commands that mount and test"
     mkdir "$work/gabion"
     git -C "$top" ls-files -z | tar -C "$top" -c --null -T - | tar -C "$work/gabion" -x
     write_commands "$work/gabion"
@@ -75,6 +70,7 @@ with_build() {
     isolated env -C "$work/gabion" bash -eux commands >"$work/said" ||
         fail "a command of the README failed"
     grep -qx 'The dashboard is at http://127.0.0.1:7600/' "$work/said" || fail "no address of the dashboard"
+    run_server
 }
 
 on_debian() {
