@@ -1,22 +1,26 @@
 /* The guard's stdin is the client's /proc/PID/status. Its stdout is the
  * connection's file `abort`, which cannot affect a later connection that has
- * the same number. Its stderr is the socket to the parent, or closed. */
+ * the same number, or else the FUSE device. Its stderr is the socket to the
+ * parent, or closed. */
 #include "fusefs/guard.h"
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fuse.h>
 #include <poll.h>
-#include <pthread.h>
 #include <signal.h>
-#include <spawn.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "fusefs/companion.h"
 #include "fusefs/mountpoint.h"
+#include "fusefs/ops/channel.h"
 
 /* A connection is named after the kernel's internal form of a device number. */
 #define KERNEL_MINOR_BITS 20
@@ -27,20 +31,50 @@
 /* How often the guard checks whether the parent has reaped the client. */
 #define REAPED_POLL_MS 100
 
+/* The kernel numbers its requests in steps of two. The guard tries so many
+ * numbers between two checks of the client, and gives up after some minutes. */
+#define UNIQUE_STEP       2u
+#define SWEEP_BATCH       1024u
+#define SWEEP_BATCHES_MAX (1u << 20)
+
+/* More than the largest WRITE request: 256 pages of up to 64 KiB. */
+#define REQUEST_SIZE_MAX (32u << 20)
+
 /* -------------------------------------------------------------- the client */
+
+/* The number of the device's connection, or 0 if the kernel is too old to show
+ * it. */
+static unsigned connection_of(int device)
+{
+    static const char key[] = "fuse_connection:";
+    unsigned number = 0;
+    char line[64];
+    FILE *file;
+
+    (void)snprintf(line, sizeof line, "/proc/self/fdinfo/%d", device);
+    file = fopen(line, "re");
+    if (file == NULL) {
+        return 0;
+    }
+    while (fgets(line, sizeof line, file) != NULL) {
+        if (strncmp(line, key, strlen(key)) == 0) {
+            number = (unsigned)strtoul(line + strlen(key), NULL, 10);
+        }
+    }
+    (void)fclose(file);
+    return number;
+}
 
 /* Returns a descriptor, or a negative errno. Containers seldom have fusectl
  * mounted, but only root can mount it. */
-static int open_abort(const struct mountpoint_line *mount)
+static int open_abort(unsigned connection)
 {
     int dir = mountpoint_open_private("fusectl", NULL);
     char path[64];
     int fd;
 
     (void)snprintf(path, sizeof path, "%s%u/abort",
-                   dir >= 0 ? "" : "/sys/fs/fuse/connections/",
-                   mount->device_major << KERNEL_MINOR_BITS |
-                       mount->device_minor);
+                   dir >= 0 ? "" : "/sys/fs/fuse/connections/", connection);
     fd = openat(dir >= 0 ? dir : AT_FDCWD, path, O_WRONLY | O_CLOEXEC);
     fd = fd >= 0 ? fd : -errno;
     if (dir >= 0) {
@@ -49,52 +83,39 @@ static int open_abort(const struct mountpoint_line *mount)
     return fd;
 }
 
-/* The guard gets its own session, to survive a signal to the process group. */
-static int spawn(int status_fd, int abort_fd, int parent_fd, pid_t *ret_guard)
+static int spawn(int target_fd, int parent_fd, pid_t *ret_guard)
 {
     char name[] = GUARD_NAME;
-    char *argv[] = { name, NULL };
-    posix_spawn_file_actions_t files;
-    posix_spawnattr_t attr;
-    int rc = -ENOMEM;
+    const int fds[] = { open("/proc/self/status", O_RDONLY | O_CLOEXEC),
+                        target_fd, parent_fd };
+    int rc;
 
-    (void)posix_spawn_file_actions_init(&files);
-    (void)posix_spawnattr_init(&attr);
-    if (posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETSID) == 0 &&
-        posix_spawn_file_actions_adddup2(&files, status_fd, STDIN_FILENO) ==
-            0 &&
-        posix_spawn_file_actions_adddup2(&files, abort_fd, STDOUT_FILENO) ==
-            0 &&
-        (parent_fd < 0 || posix_spawn_file_actions_adddup2(
-                              &files, parent_fd, STDERR_FILENO) == 0) &&
-        posix_spawn_file_actions_addclosefrom_np(
-            &files, STDERR_FILENO + (parent_fd >= 0)) == 0 &&
-        posix_spawn_file_actions_addchdir_np(&files, "/") == 0) {
-        rc = -posix_spawn(ret_guard, "/proc/self/exe", &files, &attr, argv,
-                          environ);
+    if (fds[0] < 0) {
+        return -errno;
     }
-    (void)posix_spawnattr_destroy(&attr);
-    (void)posix_spawn_file_actions_destroy(&files);
+    rc = companion_spawn(name, fds, parent_fd >= 0 ? 3 : 2, ret_guard);
+    (void)close(fds[0]);
     return rc;
 }
 
+/* A guard never gets the device of a fuseblk mount. If it were killed as the
+ * last process of its namespace, it would wait for its own reply. */
 int guard_start(const struct mountpoint_line *mount,
+                int device,
                 int parent_fd,
                 pid_t *ret_guard)
 {
-    int abort_fd = open_abort(mount);
-    int status_fd;
+    int abort_fd =
+        open_abort(mount->id != 0 ? mount->device_major << KERNEL_MINOR_BITS |
+                                        mount->device_minor
+                                  : connection_of(device));
     int rc;
 
     if (abort_fd < 0) {
-        return abort_fd;
+        return mount->device_major == 0 ? spawn(device, parent_fd, ret_guard)
+                                        : abort_fd;
     }
-    status_fd = open("/proc/self/status", O_RDONLY | O_CLOEXEC);
-    rc = status_fd >= 0 ? spawn(status_fd, abort_fd, parent_fd, ret_guard)
-                        : -errno;
-    if (status_fd >= 0) {
-        (void)close(status_fd);
-    }
+    rc = spawn(abort_fd, parent_fd, ret_guard);
     (void)close(abort_fd);
     return rc;
 }
@@ -110,30 +131,78 @@ void guard_stop(pid_t guard)
 
 /* --------------------------------------------------------------- the guard */
 
-/* The main thread loses its memory before the guard is signaled. */
-bool guard_is_dying(int status_fd)
+/* Returns a static buffer, or NULL with errno set. */
+static const char *read_status(int status_fd)
 {
     static char status[1 << 20]; /* it lists up to 65536 groups */
     ssize_t n = pread(status_fd, status, sizeof status - 1, 0);
 
     if (n < 0) {
-        return errno != ENOMEM;
+        return NULL;
     }
     status[n] = '\0';
+    return status;
+}
+
+/* The main thread loses its memory before the guard is signaled. */
+bool guard_is_dying(int status_fd)
+{
+    const char *status = read_status(status_fd);
+
+    if (status == NULL) {
+        return errno != ENOMEM;
+    }
     return strstr(status, "\nVmSize:") == NULL ||
            strstr(status, "\nCoreDumping:\t1") != NULL;
+}
+
+/* Whether any thread but the main one is left. */
+static bool has_workers(int status_fd)
+{
+    const char *status = read_status(status_fd);
+
+    return status != NULL && strstr(status, "\nThreads:\t1\n") == NULL;
+}
+
+/* Fail all requests until the client's threads have ended. The kernel does not
+ * list those that the client has read, but it ignores a reply to an unknown
+ * number. So the guard tries the numbers upwards from the start and, as soon as
+ * it has seen a new request, downwards from that. */
+static void fail_requests(int device, int status_fd)
+{
+    struct fuse_in_header *request = malloc(REQUEST_SIZE_MAX);
+    uint64_t low = UNIQUE_STEP;
+    uint64_t high = 0;
+
+    (void)fcntl(device, F_SETFL, O_NONBLOCK);
+    for (unsigned i = 0; i < SWEEP_BATCHES_MAX && has_workers(status_fd); i++) {
+        if (request != NULL && read(device, request, REQUEST_SIZE_MAX) > 0 &&
+            request->opcode != FUSE_INTERRUPT) {
+            channel_reply(device, request->unique, -ENOTCONN);
+            high = high != 0 ? high : request->unique;
+        }
+        for (unsigned j = 0; j < SWEEP_BATCH; j++) {
+            channel_reply(device, low, -ENOTCONN);
+            low += UNIQUE_STEP;
+            if (high > low) {
+                high -= UNIQUE_STEP;
+                channel_reply(device, high, -ENOTCONN);
+            }
+        }
+    }
+    free(request);
 }
 
 _Noreturn void guard_run(void)
 {
     const struct timespec period = { .tv_sec = POLL_S };
     struct pollfd parent = { .fd = STDERR_FILENO };
+    struct stat target;
     char unused;
     sigset_t all;
 
-    (void)pthread_setname_np(pthread_self(), GUARD_NAME);
+    companion_begin(GUARD_NAME);
     (void)sigfillset(&all);
-    (void)pthread_sigmask(SIG_SETMASK, &all, NULL);
     (void)prctl(PR_SET_PDEATHSIG, SIGHUP);
     while (!guard_is_dying(STDIN_FILENO)) {
         (void)sigtimedwait(&all, NULL, &period);
@@ -142,6 +211,10 @@ _Noreturn void guard_run(void)
         if (pread(STDIN_FILENO, &unused, 1, 0) < 0 && errno == ESRCH) {
             _exit(0);
         }
+    }
+    if (fstat(STDOUT_FILENO, &target) == 0 && S_ISCHR(target.st_mode)) {
+        fail_requests(STDOUT_FILENO, STDIN_FILENO);
+        _exit(0);
     }
     _exit(write(STDOUT_FILENO, "1", 1) == 1 ? 0 : 1);
 }

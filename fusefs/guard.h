@@ -3,7 +3,10 @@
  * The kernel does that itself when the device is closed. But a thread that
  * invalidates pages waits uninterruptibly for their READ and WRITE requests,
  * and keeps the device open meanwhile. Once a signal has ended the workers,
- * only another process can release that thread and the users of the mount. */
+ * only another process can release that thread and the users of the mount.
+ *
+ * An abort needs the fusectl filesystem. Without access to that, as in a
+ * container, the guard fails the requests until the client has ended. */
 #pragma once
 
 #include <stdbool.h>
@@ -15,12 +18,14 @@
 /* The guard is this program, executed with this name as its only argument. */
 #define GUARD_NAME "gabion-guard"
 
-/* Start the guard of this process's `mount`. Call from the main thread. Unless
- * `parent_fd` is -1, the guard leaves the connection to the process of
- * `respawn` at the other end of that socket, while that lives. Errors: -ENOENT
- * the fusectl filesystem is not accessible; those of open(2) and posix_spawn(3)
- */
+/* Start the guard of `device`, which serves `mount`. The mount's id is 0 if it
+ * is unknown. Call from the main thread. Unless `parent_fd` is -1, the guard
+ * leaves the connection to the process of `respawn` at the other end of that
+ * socket, while that lives.
+ *
+ * Errors: those of open(2) and posix_spawn(3) */
 MUST_CHECK int guard_start(const struct mountpoint_line *mount,
+                           int device,
                            int parent_fd,
                            pid_t *ret_guard);
 

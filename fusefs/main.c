@@ -9,6 +9,7 @@
 
 #include "common/buf.h"
 #include "common/log.h"
+#include "fusefs/auto_unmount.h"
 #include "fusefs/daemon.h"
 #include "fusefs/guard.h"
 #include "fusefs/mount.h"
@@ -57,6 +58,7 @@ static int run_in_background(const struct options *options,
     }
     if (daemon_open_log(options->log_file, &msg) != 0 ||
         daemon_write_pid(&daemon, options->pid_file, &msg) != 0 ||
+        (options->auto_unmount && auto_unmount_start(&msg) != 0) ||
         (options->respawn &&
          respawn_start(&daemon, succession, options->log_file != NULL, &msg) !=
              0)) {
@@ -186,6 +188,9 @@ int main(int argc, char **argv)
 
     if (argc == 1 && strcmp(argv[0], GUARD_NAME) == 0) {
         guard_run();
+    }
+    if (argc == 1 && strcmp(argv[0], AUTO_UNMOUNT_NAME) == 0) {
+        auto_unmount_run();
     }
     if (argc == 1 && strcmp(argv[0], RESPAWN_WAITER_NAME) == 0) {
         respawn_run_waiter();

@@ -1,4 +1,6 @@
 fusefs_sources = files(
+  'auto_unmount.c',
+  'companion.c',
   'daemon.c',
   'fuseblk.c',
   'guard.c',

@@ -17,6 +17,7 @@
 #include "common/log.h"
 #include "common/metrics.h"
 #include "common/metrics_http.h"
+#include "fusefs/auto_unmount.h"
 #include "fusefs/fuseblk.h"
 #include "fusefs/guard.h"
 #include "fusefs/mount_impl.h"
@@ -34,6 +35,11 @@
 /* See struct inflight_config. The second is longer than a leader election. */
 #define KILLED_CALLER_MS  1000
 #define UNKNOWN_CALLER_MS 10000
+
+/* INIT is read with a buffer of this size. If another client has replied to it,
+ * the kernel requires room for a whole WRITE, so the read fails with EINVAL and
+ * takes no request. */
+#define INIT_BUFFER_SIZE 16384u
 
 #define READAHEAD_KIB 1024u
 
@@ -120,8 +126,16 @@ static int new_session(struct mount *mount, const struct fuseblk *blk)
 static ssize_t read_device(int fd, void *buf, size_t size, void *userdata)
 {
     struct ops_context *ops = userdata;
+    struct mount *mount = ops->channel.context;
+    bool is_first = ops->channel.init_size == 0;
+    ssize_t n = channel_read(&ops->channel, fd, buf,
+                             is_first ? INIT_BUFFER_SIZE : size);
 
-    return channel_read(&ops->channel, fd, buf, size);
+    if (is_first && n < 0 && errno == EINVAL) {
+        mount->has_missed_init = true;
+        errno = ENODEV; /* libfuse ends its loop without a message */
+    }
+    return n;
 }
 
 static ssize_t write_device(int fd, struct iovec *iov, int n, void *userdata)
@@ -263,7 +277,7 @@ static int remove_dead(const char *mountpoint)
         return 0;
     }
     log_info("replacing a dead mount mountpoint=%s", mountpoint);
-    if (mountpoint_detach(mountpoint)) {
+    if (mountpoint_detach(mountpoint) || !mountpoint_is_dead(mountpoint)) {
         return 0;
     }
     errmsg_set(&complaint, "it has a dead mount; remove that with 'umount -l'");
@@ -316,14 +330,11 @@ void mount_start_guard(struct mount *mount)
 {
     int parent_fd =
         mount->ledger != NULL ? mount->succession->fds[SUCCESSION_PARENT] : -1;
-    int rc = mount->own.id != 0
-                 ? guard_start(&mount->own, parent_fd, &mount->guard)
-                 : 0;
+    int rc = guard_start(&mount->own, mount->succession->fds[SUCCESSION_DEVICE],
+                         parent_fd, &mount->guard);
 
     if (rc != 0) {
-        log_info("cannot start " GUARD_NAME
-                 ", which needs /sys/fs/fuse/connections error=\"%s\"",
-                 err_text(rc));
+        log_warn("cannot start " GUARD_NAME " error=\"%s\"", err_text(rc));
     }
 }
 
@@ -364,6 +375,7 @@ static int mount_on_directory(struct mount *mount)
                  "unmounted on a signal mountpoint=%s",
                  mount->mountpoint);
     }
+    auto_unmount_watch(&mount->own);
     return 0;
 }
 
@@ -641,6 +653,10 @@ int mount_run(const struct options *options,
     rc = serve(&mount);
     mount_signals_stop(&mount);
     stop_metrics(&mount);
+    if (mount.has_missed_init) {
+        mountpoint_explain_used(mount.mountpoint, &msg);
+        return fail(&mount, &msg);
+    }
     fs_cancel_waits(mount.ops.client); /* they are requests of the session */
     detach(&mount);
     if (rc != 0) {

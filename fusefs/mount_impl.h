@@ -24,6 +24,7 @@ struct mount {
     bool is_over;             /* atomic: the loop has ended */
     _Atomic bool is_stopping; /* a signal has come */
     _Atomic bool is_upgrading;
+    _Atomic bool has_missed_init; /* the device has had another client */
 
     struct succession *succession; /* borrowed */
     int waiter_socket;             /* for respawn_become_waiter(); -1: none */

@@ -32,6 +32,9 @@
  */
 #define PROBE_S 2u
 
+/* The kernel queues INIT during mount(2), which may not have returned yet. */
+#define INIT_WAIT_MS 1000
+
 /* ---------------------------------------------------------------- mountinfo */
 
 int mountpoint_find(const char *path, struct mountpoint_line *ret_line)
@@ -268,11 +271,20 @@ int mountpoint_check(const char *path,
     return 0;
 }
 
+void mountpoint_explain_used(const char *path, struct errmsg *msg)
+{
+    errmsg_set(
+        msg,
+        "mountpoint %s: another client has already served this descriptor; "
+        "mount a new one, and use -o respawn to survive crashes",
+        path);
+}
+
 int mountpoint_take_descriptor(const char *path,
                                int *ret_fd,
                                struct errmsg *msg)
 {
-    struct pollfd device = { .events = 0 };
+    struct pollfd device = { .events = POLLIN };
     struct stat stat;
     uint64_t number;
 
@@ -293,9 +305,16 @@ int mountpoint_take_descriptor(const char *path,
                    path);
         return -EBADF;
     }
-    if (poll(&device, 1, 0) > 0) {
-        errmsg_set(msg, "mountpoint %s: the descriptor has not been mounted",
-                   path);
+    if (poll(&device, 1, INIT_WAIT_MS) == 0) {
+        mountpoint_explain_used(path, msg);
+        return -EBUSY;
+    }
+    if ((device.revents & POLLERR) != 0) {
+        errmsg_set(
+            msg,
+            "mountpoint %s: the descriptor has not been mounted, or its mount "
+            "was disconnected when an earlier client died; mount a new one",
+            path);
         return -ENOTCONN;
     }
     (void)fcntl(device.fd, F_SETFD, FD_CLOEXEC);

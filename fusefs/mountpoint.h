@@ -25,10 +25,14 @@ MUST_CHECK int mountpoint_check(const char *path,
                                 struct errmsg *msg);
 
 /* If `path` is /dev/fd/N, check that N is a mounted FUSE device, and set
- * `*ret_fd` to it. Errors: described in `msg` */
+ * `*ret_fd` to it. It must have a request, as a new mount has INIT.
+ * Errors: described in `msg` */
 MUST_CHECK int mountpoint_take_descriptor(const char *path,
                                           int *ret_fd,
                                           struct errmsg *msg);
+
+/* Describe the error that the descriptor `path` has had a client before. */
+void mountpoint_explain_used(const char *path, struct errmsg *msg);
 
 /* Run a program with the mount point as its last argument, and return whether
  * it succeeded. A client must not access its own mount: if it were killed

@@ -222,6 +222,8 @@ static const struct setting mount_rows[] = {
         "mount SUBDIR as it is in this snapshot, read-only"),
     SETTING_WORD("respawn", respawn, true,
         "keep the mount, and start a new client process if one crashes"),
+    SETTING_WORD("auto_unmount", auto_unmount, true,
+        "remove the mount if its client dies and no other takes over"),
     SETTING_WORD("sync", client.sync_data, true,
         "make every write and namespace change durable before it returns"),
     SETTING_WORD("dirsync", client.leases, false,
@@ -248,7 +250,6 @@ static const struct setting mount_rows[] = {
     KERNEL("suid", NULL), KERNEL("nosuid", NULL),
     KERNEL("dev", NULL), KERNEL("nodev", NULL),
     KERNEL("exec", NULL), KERNEL("noexec", NULL),
-    KERNEL("auto_unmount", NULL),
     KERNEL("context", "LABEL"), KERNEL("fscontext", "LABEL"),
     KERNEL("defcontext", "LABEL"), KERNEL("rootcontext", "LABEL"),
 };

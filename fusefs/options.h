@@ -51,10 +51,11 @@ struct options {
     bool foreground;  /* -f */
     bool allow_other; /* other users may access the mount */
     bool nonempty;    /* mount over a directory with entries */
-    bool respawn;     /* start a new client after a crash */
-    bool fake;        /* check everything, mount nothing (mount -f) */
-    bool sloppy;      /* ignore unknown options (mount -s) */
-    bool remount;     /* change the flags of an existing mount */
+    bool auto_unmount;
+    bool respawn; /* start a new client after a crash */
+    bool fake;    /* check everything, mount nothing (mount -f) */
+    bool sloppy;  /* ignore unknown options (mount -s) */
+    bool remount; /* change the flags of an existing mount */
     bool wants_help;
     bool wants_version;
 };

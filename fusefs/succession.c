@@ -203,7 +203,7 @@ void *succession_read(int fd,
     return message;
 }
 
-/* The successor also inherits libfuse's socket for `auto_unmount`. */
+/* The successor also inherits the pipe of fusefs/auto_unmount.h. */
 int succession_spawn(const struct succession *succession,
                      const char *program,
                      pid_t *ret_pid)

@@ -122,3 +122,34 @@ crash
 umount -il "$mnt"
 signal_nodes CONT "${nodes[@]}"
 expect_end "after the dead mount was unmounted"
+
+# serve_descriptor UID: mount descriptor 7, and start a client. Only root can abort the connection.
+serve_descriptor() {
+    exec 7<>/dev/fuse
+    mount -i -t fuse.gabion -o fd=7,rootmode=40000,user_id=0,group_id=0 gabion "$mnt"
+    setpriv --reuid="$1" "${by_descriptor[@]}" -f 2>>"$work/cluster/mount.log" &
+    echo $! >"$work/cluster/mounts/${mnt//\//%2F}"
+    works || fail "user $1 does not serve the descriptor"
+}
+
+cp "$build/fusefs/gabion-fusefs" "$work/program"
+by_descriptor=(env XDG_STATE_HOME="$work/cluster/state" "$work/program" "127.0.0.1:$((port + 1)):/" /dev/fd/7 -o hard)
+for user in 0 65534; do
+    serve_descriptor $user
+    exec 7>&-
+    crash_while_invalidating KILL
+    wait_until 60 eval '{ stat -f "$mnt" 2>&1 || true; } | contains "not connected"' || fail "the mount is not dead"
+    umount -il "$mnt"
+done
+
+# A second client refuses a descriptor, whether or not a request is waiting.
+serve_descriptor 65534
+expect_error "already served" timeout 60 "${by_descriptor[@]}"
+guard=$(pgrep -P "$(mount_pid)")
+crash
+wait_until 60 has_ended "$guard" || fail "the guard does not end"
+stat -f "$mnt" 7>&- 2>/dev/null &
+expect_error "already served" timeout 60 "${by_descriptor[@]}"
+exec 7>&-
+! wait $! || fail "a call has succeeded without a client"
+umount -il "$mnt"

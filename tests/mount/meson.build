@@ -8,7 +8,7 @@ skew_clock = shared_library('skew_clock', 'skew_clock.c', dependencies: cc.find_
 # A test that needs over ten seconds of CPU time belongs in `extended`, unless it covers a main promise.
 mount_tests = {
   'mount': {
-    'atomic_append': 5, 'basic': 15, 'bounds': 10, 'clones': 35, 'coherence': 45, 'confined': 25, 'crash': 15,
+    'atomic_append': 5, 'auto_unmount': 5, 'basic': 15, 'bounds': 10, 'clones': 35, 'coherence': 45, 'confined': 25, 'crash': 15,
     'dashboard_http': 10, 'dead_disk': 20, 'dead_mount': 15, 'deaths': 25, 'disk': 35, 'evict': 25,
     'failed_append': 5, 'fencing': 25, 'fsck': 15, 'full': 20, 'full_status': 15, 'handles': 5, 'hostname': 5,
     'identities': 10, 'idle': 15, 'inode_numbers': 5, 'late_servers': 15, 'leases': 25, 'locks': 50,

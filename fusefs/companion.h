@@ -1,0 +1,18 @@
+/* Starts the small processes that clean up after a client that has died. */
+#pragma once
+
+#include <sys/types.h>
+
+#include "common/err.h"
+
+/* Execute this program with `name` as its only argument. The `n_fds`
+ * descriptors, which must be above 2, become its stdin, stdout and stderr, and
+ * it has no others. It gets its own session, to survive a signal to the process
+ * group. `ret_pid` may be NULL. Errors: those of posix_spawn(3) */
+MUST_CHECK int companion_spawn(char *name,
+                               const int *fds,
+                               int n_fds,
+                               pid_t *ret_pid);
+
+/* In that process: take the name, and block all signals. */
+void companion_begin(const char *name);
