@@ -12,6 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "common/checksum.h"
 #include "common/log.h"
 #include "fusefs/mountpoint.h"
 #include "fusefs/ops/channel.h"
@@ -19,8 +20,15 @@
 /* Linux 6.18 has protocol 7.45. */
 #define FUSEBLK_SYNCS_MINOR 45u
 
-/* Another process may take a free loop device first. */
-#define LOOP_ATTEMPTS_MAX 64u
+/* Another process may take a free loop device first, and the kernel frees that
+ * of an unmounted filesystem with a delay. */
+#define LOOP_ATTEMPTS_MAX 200u
+static const struct timespec loop_pause = { .tv_nsec = 10 * 1000000L };
+
+/* Other programs get the lowest free numbers. The highest of these is valid
+ * even with loop.max_part=31. NFS handles depend on both values. */
+#define STABLE_FIRST 1024u
+#define STABLE_COUNT 31744u
 
 #define LOOP_PATH_SIZE 32
 
@@ -74,12 +82,33 @@ int fuseblk_is_needed(bool *ret_is_needed, struct errmsg *msg)
 /* ---------------------------------------------------------------- the device
  */
 
+unsigned fuseblk_stable_number(uint64_t cluster, const char *mountpoint)
+{
+    return STABLE_FIRST + checksum_extend_crc32c((uint32_t)cluster, mountpoint,
+                                                 strlen(mountpoint)) %
+                              STABLE_COUNT;
+}
+
+/* Returns the number of a loop device that exists, or -1 with errno set. */
+static int find_loop(int control, unsigned wanted)
+{
+    if (wanted == 0) {
+        return ioctl(control, LOOP_CTL_GET_FREE);
+    }
+    return ioctl(control, LOOP_CTL_ADD, wanted) >= 0 || errno == EEXIST
+               ? (int)wanted
+               : -1;
+}
+
 /* Returns a descriptor, or a negative errno. */
-static int take_free_loop(int control, int file, char ret_path[LOOP_PATH_SIZE])
+static int take_loop(int control,
+                     unsigned wanted,
+                     int file,
+                     char ret_path[LOOP_PATH_SIZE])
 {
     const struct loop_config config = { .fd = (uint32_t)file,
                                         .info.lo_flags = LO_FLAGS_AUTOCLEAR };
-    int number = ioctl(control, LOOP_CTL_GET_FREE);
+    int number = find_loop(control, wanted);
     int fd;
 
     if (number < 0) {
@@ -100,17 +129,18 @@ static int take_free_loop(int control, int file, char ret_path[LOOP_PATH_SIZE])
 }
 
 /* Returns a descriptor of a new, empty loop device, or a negative errno. */
-static int open_loop(char ret_path[LOOP_PATH_SIZE])
+static int open_loop(unsigned wanted, char ret_path[LOOP_PATH_SIZE])
 {
-    const struct timespec pause = { .tv_nsec = 10 * 1000000L };
     int control = open("/dev/loop-control", O_RDWR | O_CLOEXEC);
     int file = control >= 0 ? memfd_create("gabion", MFD_CLOEXEC) : -1;
-    int fd = file >= 0 ? take_free_loop(control, file, ret_path) : -errno;
+    int fd = file >= 0 ? take_loop(control, wanted, file, ret_path) : -errno;
 
     for (unsigned i = 1;
-         i < LOOP_ATTEMPTS_MAX && (fd == -EBUSY || fd == -ENXIO); i++) {
-        (void)nanosleep(&pause, NULL);
-        fd = take_free_loop(control, file, ret_path);
+         i < LOOP_ATTEMPTS_MAX && (fd == -EBUSY || fd == -ENXIO ||
+                                   (fd == -ENOENT && wanted != 0 && file >= 0));
+         i++) {
+        (void)nanosleep(&loop_pause, NULL);
+        fd = take_loop(control, wanted, file, ret_path);
     }
     if (file >= 0) {
         (void)close(file);
@@ -119,6 +149,22 @@ static int open_loop(char ret_path[LOOP_PATH_SIZE])
         (void)close(control);
     }
     return fd;
+}
+
+void fuseblk_remove(unsigned number)
+{
+    int control = open("/dev/loop-control", O_RDWR | O_CLOEXEC);
+
+    if (control < 0) {
+        return;
+    }
+    for (unsigned i = 0;
+         i < LOOP_ATTEMPTS_MAX && ioctl(control, LOOP_CTL_REMOVE, number) < 0 &&
+         errno == EBUSY;
+         i++) {
+        (void)nanosleep(&loop_pause, NULL);
+    }
+    (void)close(control);
 }
 
 /* ---------------------------------------------------------------- the source
@@ -180,6 +226,7 @@ int fuseblk_pin_namespace(void)
 }
 
 int fuseblk_init(struct fuseblk *blk,
+                 unsigned number,
                  const char *source,
                  const char *subdir,
                  struct errmsg *msg)
@@ -188,7 +235,14 @@ int fuseblk_init(struct fuseblk *blk,
     int rc;
 
     blk->old_cwd_fd = -1;
-    blk->device_fd = open_loop(device);
+    blk->device_fd = open_loop(number, device);
+    if (blk->device_fd == -EBUSY && number != 0) {
+        errmsg_set(msg,
+                   "its device %s is in use; stop the programs that still use "
+                   "an earlier mount, such as the NFS server",
+                   device);
+        return -EBUSY;
+    }
     if (blk->device_fd < 0) {
         errmsg_set(msg, "cannot create a loop device: %s",
                    err_text(blk->device_fd));

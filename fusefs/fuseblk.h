@@ -1,5 +1,6 @@
 /* What a mount of type fuseblk needs. Linux 6.18 and later pass sync(2) and
- * syncfs(2) to such a mount even if they lack FUSE_HAS_SYNCFS.
+ * syncfs(2) to such a mount even if they lack FUSE_HAS_SYNCFS. It is also the
+ * only FUSE mount whose device number can be chosen.
  *
  * Its block device is an empty loop device, which the kernel frees together
  * with the filesystem, also after a crash of the client. The kernel shows the
@@ -10,6 +11,7 @@
 
 #include <limits.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "common/err.h"
 
@@ -23,10 +25,21 @@ struct fuseblk {
  * Errors, described in `msg`: no mount of this process would receive it */
 MUST_CHECK int fuseblk_is_needed(bool *ret_is_needed, struct errmsg *msg);
 
-/* Create the device for `source` and `subdir` of struct options. The process
- * has another working directory until fuseblk_close().
+/* The number of the loop device for the option `stable_device`. It is the same
+ * on every machine and in every release. */
+unsigned fuseblk_stable_number(uint64_t cluster, const char *mountpoint);
+
+/* Remove that device unless it stays in use, so that the kernel does not give
+ * it to another program as a free one. */
+void fuseblk_remove(unsigned number);
+
+/* Create the loop device `number`, or any if that is 0, for `source` and
+ * `subdir` of struct options. The process has another working directory until
+ * fuseblk_close().
+ *
  * Errors: described in `msg` */
 MUST_CHECK int fuseblk_init(struct fuseblk *blk,
+                            unsigned number,
                             const char *source,
                             const char *subdir,
                             struct errmsg *msg);

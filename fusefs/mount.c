@@ -302,7 +302,7 @@ static bool prepare_fuseblk(const struct mount *mount, struct fuseblk *blk)
         options->syncfs == SYNCFS_YES ? fuseblk_is_needed(&is_needed, &why) : 0;
 
     if (rc == 0 && is_needed) {
-        rc = fuseblk_init(blk, options->source, options->subdir, &why);
+        rc = fuseblk_init(blk, 0, options->source, options->subdir, &why);
     }
     if (rc != 0) {
         warn_no_sync(mount, &why);
@@ -324,6 +324,32 @@ static int replace_mount(struct mount *mount)
         fuseblk_close(&blk);
     }
     return rc != 0 || mount->ops.session != NULL ? rc : mount_as(mount, NULL);
+}
+
+static unsigned stable_number(const struct mount *mount)
+{
+    return fuseblk_stable_number(mount->succession->origin->cluster,
+                                 mount->mountpoint);
+}
+
+/* There is no fallback, because another device would invalidate the handles of
+ * all NFS clients. A dead mount must go first, since it has the device. */
+static int replace_on_stable_device(struct mount *mount)
+{
+    const struct options *options = mount->options;
+    struct fuseblk blk;
+    int rc = remove_dead(mount->mountpoint);
+
+    fs_describe_origin(mount->ops.client, mount->succession->origin);
+    if (rc == 0) {
+        rc = fuseblk_init(&blk, stable_number(mount), options->source,
+                          options->subdir, &complaint);
+    }
+    if (rc == 0) {
+        rc = mount_as(mount, &blk);
+        fuseblk_close(&blk);
+    }
+    return rc;
 }
 
 void mount_start_guard(struct mount *mount)
@@ -361,7 +387,8 @@ int mount_open_channel(struct mount *mount)
 
 static int mount_on_directory(struct mount *mount)
 {
-    int rc = replace_mount(mount);
+    int rc = mount->options->stable_device ? replace_on_stable_device(mount)
+                                           : replace_mount(mount);
 
     if (rc != 0) {
         return rc;
@@ -663,6 +690,9 @@ int mount_run(const struct options *options,
         log_error("FUSE request loop failed error=%s", err_text(rc));
     }
     rc = disconnect(&mount) != 0 || rc != 0;
+    if (options->stable_device) {
+        fuseblk_remove(stable_number(&mount));
+    }
     log_info("unmounted mountpoint=%s", mount.mountpoint);
     return rc;
 }

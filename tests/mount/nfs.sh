@@ -38,3 +38,13 @@ kill -9 "${loads[0]}"
 wait "${loads[0]}" 2>/dev/null || true
 loads=()
 cluster umount "$mnt"
+
+# The server's handles contain the device number, which must not depend on what was mounted first.
+cluster mount "$mnt" "$options" >/dev/null
+device=$(stat -c %d "$mnt")
+cluster umount "$mnt"
+cluster mount "$work/first" "$options" >/dev/null
+cluster mount "$mnt" "$options" >/dev/null
+[ "$(stat -c %d "$mnt")" = "$device" ] || fail "the mount has another device number"
+cluster umount "$work/first"
+cluster umount "$mnt"
