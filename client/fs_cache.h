@@ -87,6 +87,10 @@ void fs_cache_cancel_open(struct fs_file *file);
 /* Call after fs_opendir(). */
 struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir);
 
+/* Call instead, for a listing that is not cached, and that has the hidden
+ * directory of snapshots in place of ".". */
+void fs_cache_show_snapdir(struct fs_dir *dir);
+
 /* fs_getattr() before a read from the cache: `done` is called once stale pages
  * are gone. `attr` is NULL after an error. */
 typedef void fs_attr_cb(void *context, int rc, const struct fs_attr *attr);

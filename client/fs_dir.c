@@ -23,6 +23,7 @@
 
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/snapshot/snapshot_impl.h"
 
 #define OFFSET_DOT    1u
 #define OFFSET_DOTDOT 2u
@@ -58,6 +59,7 @@ struct fs_dir {
     uint64_t error_seq;    /* for leases_sync() */
     _Atomic bool has_loss; /* as in struct fs_file */
     bool is_cached;        /* the front end caches what it reads */
+    bool shows_snapdir;    /* see fs_cache_show_snapdir() */
     bool is_small;         /* up to EXAMINED_MAX names */
     pthread_mutex_t lock;
     /* Guarded by lock. */
@@ -149,6 +151,11 @@ struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir)
     }
     return (struct fs_cache_mode){ .bypass = !dir->is_cached,
                                    .is_valid = is_valid };
+}
+
+void fs_cache_show_snapdir(struct fs_dir *dir)
+{
+    dir->shows_snapdir = dir->client->config.snapdir != NULL;
 }
 
 int fs_fsyncdir(struct fs_dir *dir)
@@ -422,12 +429,15 @@ static int list_locked(struct listing *listing, uint64_t offset)
     while (offset++ < OFFSET_DOTDOT) {
         uint64_t ino =
             offset == OFFSET_DOT ? inode_number(dir->inode) : dir->parent;
-        const struct fs_dirent dots = { .name =
-                                            offset == OFFSET_DOT ? "." : "..",
-                                        .st_ino = fs_st_ino(dir->client, ino),
-                                        .mode = S_IFDIR,
-                                        .offset = offset };
+        struct fs_dirent dots = { .name = offset == OFFSET_DOT ? "." : "..",
+                                  .st_ino = fs_st_ino(dir->client, ino),
+                                  .mode = S_IFDIR,
+                                  .offset = offset };
 
+        if (offset == OFFSET_DOT && dir->shows_snapdir) {
+            dots.name = dir->client->config.snapdir;
+            dots.st_ino = snapshot_st_ino(dir->client, 0, ino);
+        }
         if (!add_dirent(listing, &dots)) {
             return 0;
         }

@@ -3,7 +3,8 @@
  * The inodes of snapshots, and the directories that list snapshots, have *ids*
  * for which fs_is_snapshot() holds. A front end passes them to these functions
  * instead of those of client/fs.h, whose conventions apply, and refuses all
- * changes. An id is valid while it is referenced.
+ * changes. An id is valid until its snapshot is deleted, but one that is not
+ * referenced costs an RPC at each use.
  *
  * Errors: also -ESTALE the snapshot has been deleted */
 #pragma once
@@ -15,6 +16,10 @@
 #include "client/inode/snapshot_id.h"
 
 struct fs_snapshot_dir; /* an open directory */
+
+/* Make ids valid in later processes on this machine that pass the same
+ * `number`. A failure is logged. */
+void fs_snapshot_keep_ids(struct client *client, unsigned number);
 
 /* Whether a missing name in a live directory leads to its snapshots. */
 bool fs_is_snapdir(const struct client *client, const char *name);

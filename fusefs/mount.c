@@ -340,7 +340,6 @@ static int replace_on_stable_device(struct mount *mount)
     struct fuseblk blk;
     int rc = remove_dead(mount->mountpoint);
 
-    fs_describe_origin(mount->ops.client, mount->succession->origin);
     if (rc == 0) {
         rc = fuseblk_init(&blk, stable_number(mount), options->source,
                           options->subdir, &complaint);
@@ -628,6 +627,10 @@ static int begin(struct mount *mount, struct errmsg *msg)
     rc = connect_with_retry(mount, msg);
     if (rc != 0) {
         return rc;
+    }
+    if (mount->options->stable_device) {
+        fs_describe_origin(mount->ops.client, mount->succession->origin);
+        fs_snapshot_keep_ids(mount->ops.client, stable_number(mount));
     }
     return mount->succession->is_successor ? takeover_run(mount, msg)
                                            : attach(mount, msg);

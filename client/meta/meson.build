@@ -22,4 +22,5 @@ client_sources += files(
   'session_slots.c',
   'shard_routes.c',
   'unsaved.c',
+  'state_dir.c',
 )

@@ -15,6 +15,7 @@
 #include "common/thread/backoff.h"
 
 #include "client/meta/session_impl.h"
+#include "client/meta/state_dir.h"
 
 /* Timeout for closing all dead sessions, and the polling interval while another
  * mount does so. */
@@ -43,35 +44,6 @@ static void name_of(uint64_t cluster, uint64_t number, char ret_name[NAME_SIZE])
 
 /* ------------------------------------------------------------- the folder */
 
-/* Owned by the caller; NULL: out of memory, or no directory is available. */
-static char *folder_path(void)
-{
-    bool is_root = geteuid() == 0;
-    const char *base =
-        getenv(is_root ? "XDG_STATE_HOME" : "XDG_RUNTIME_DIR"); /* NOLINT */
-    char *path = NULL;
-
-    if (base == NULL && is_root) {
-        base = "/var/lib";
-    }
-    return base != NULL && *base == '/' &&
-                   asprintf(&path, "%s/gabion/sessions", base) >= 0
-               ? path
-               : NULL;
-}
-
-/* Make the folder and all above it. */
-static int make_folder(char *path)
-{
-    for (char *end = strchr(path + 1, '/'); end != NULL;
-         end = strchr(end + 1, '/')) {
-        *end = '\0';
-        (void)mkdir(path, 0755);
-        *end = '/';
-    }
-    return mkdir(path, 0700) == 0 || errno == EEXIST ? 0 : -errno;
-}
-
 /* Exclude other mounts that are closing sessions. The timeout protects against
  * one that hangs.
  * Errors: -ETIMEDOUT */
@@ -94,15 +66,12 @@ static int lock_folder(int folder)
 /* Open and lock it. */
 static int enter_folder(struct session_marker *mark)
 {
-    char *path = folder_path();
-    int rc = path != NULL ? make_folder(path) : -ENOENT;
+    int rc = state_dir_open("sessions", &mark->list);
 
     if (rc == 0) {
-        mark->list = opendir(path);
-        mark->folder = mark->list != NULL ? dirfd(mark->list) : -1;
-        rc = mark->list != NULL ? lock_folder(mark->folder) : -errno;
+        mark->folder = dirfd(mark->list);
+        rc = lock_folder(mark->folder);
     }
-    free(path);
     return rc;
 }
 

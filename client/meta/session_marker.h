@@ -7,10 +7,7 @@
  * lock as a sign that another process keeps the -shm file up to date, and would
  * miss committed transactions.
  *
- * Root's markers are stored in $XDG_STATE_HOME/gabion/sessions, or in
- * /var/lib/gabion/sessions if that variable is unset, and survive a reboot.
- * Other users' markers are in $XDG_RUNTIME_DIR/gabion/sessions, because a home
- * directory may be shared with machines that do not see the locks. */
+ * The markers are in the directory `sessions` of client/meta/state_dir.h. */
 #pragma once
 
 #include <stdbool.h>

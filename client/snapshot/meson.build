@@ -5,6 +5,7 @@ client_sources += files(
   'snapshot_file.c',
   'snapshot_find.c',
   'snapshot_hold.c',
+  'snapshot_ids.c',
   'snapshot_node.c',
   'snapshot_narrow.c',
 )

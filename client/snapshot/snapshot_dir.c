@@ -39,7 +39,7 @@ bool fs_is_snapdir(const struct client *client, const char *name)
 
 /* The directory exists if it would list a snapshot, and has the time of the
  * newest one. */
-static int find_snapdir(struct client *client, struct snapshot_node *node)
+int snapshot_dir_find_snapdir(struct client *client, struct snapshot_node *node)
 {
     Gabion__ListSnapshotsReply near;
     struct snapshot_catalog *catalog;
@@ -156,7 +156,7 @@ static int find_entrance(const struct fs_caller *caller,
         cache_ms =
             NAME_CACHE_MS + NAME_CACHE_CHECKS * (clock_mono_ms() - began_ms);
     } else {
-        rc = find_snapdir(caller->client, node);
+        rc = snapshot_dir_find_snapdir(caller->client, node);
     }
     if (rc == 0) {
         LOCK_GUARD(&all->lock);
@@ -172,6 +172,54 @@ static int find_entrance(const struct fs_caller *caller,
     return rc;
 }
 
+/* Go from a directory in a snapshot to its parent in the mount. */
+static int find_parent(struct client *client, struct snapshot_node *node)
+{
+    struct snapshot_key key = { .snapshot = node->inode.snapshot,
+                                .ino = node->inode.attr.parent,
+                                .top = node->top };
+    int rc = -ESTALE;
+
+    for (int must_fetch = 0; rc == -ESTALE && must_fetch <= 1; must_fetch++) {
+        const Gabion__Snapshot *snapshot;
+        struct snapshot_catalog *catalog;
+
+        rc = snapshot_catalog_get(client, must_fetch, &catalog);
+        if (rc != 0) {
+            return rc;
+        }
+        snapshot = snapshot_find_number(catalog->list, node->inode.snapshot);
+        if (snapshot != NULL && node->top != 0 &&
+            snapshot_find_ino(snapshot, node->top) == node->inode.attr.ino) {
+            key = (struct snapshot_key){ .ino = node->top, .top = node->top };
+        } else if (snapshot == NULL ||
+                   node->inode.attr.ino == FILESYSTEM_ROOT) {
+            rc = -ESTALE;
+        }
+        snapshot_catalog_unref(catalog);
+    }
+    return rc != 0 ? rc : snapshot_node_fetch(client, &key, node);
+}
+
+/* For a file handle, the kernel looks up "." in an id that it has forgotten,
+ * and climbs from a directory by ".." to one that it knows. */
+static int look_up_dots(struct client *client,
+                        uint64_t id,
+                        const char *name,
+                        struct fs_entry *ret_entry)
+{
+    struct snapshot_node node;
+    int rc = snapshot_node_get(client, id, &node);
+
+    if (rc == 0 && strcmp(name, "..") == 0) {
+        if (node.inode.snapshot == 0) {
+            return fs_lookup(client, node.top, ".", ret_entry);
+        }
+        rc = find_parent(client, &node);
+    }
+    return rc != 0 ? rc : snapshot_node_grant(client, &node, ret_entry);
+}
+
 int fs_snapshot_lookup(const struct fs_caller *caller,
                        uint64_t parent,
                        const char *name,
@@ -182,16 +230,15 @@ int fs_snapshot_lookup(const struct fs_caller *caller,
     int64_t cache_ms = SNAPSHOT_CACHE_MS;
     int rc;
 
-    if (fs_is_snapshot(parent) &&
-        (snapshot_node_get(client, parent, &node) != 0 ||
-         strcmp(name, "..") == 0)) {
-        rc = -ESTALE; /* of a file handle that the kernel has forgotten */
-    } else if (fs_check_name(name) != 0) {
-        rc = fs_is_dots(name) ? 0 : fs_check_name(name);
-    } else if (node.inode.snapshot == 0) {
+    if (fs_is_snapshot(parent) && fs_is_dots(name)) {
+        return look_up_dots(client, parent, name, ret_entry);
+    }
+    rc = fs_is_snapshot(parent) ? snapshot_node_get(client, parent, &node) : 0;
+    rc = rc != 0 ? rc : fs_check_name(name);
+    if (rc == 0 && node.inode.snapshot == 0) {
         rc = find_entrance(caller, parent, name, &node);
         cache_ms = 0;
-    } else {
+    } else if (rc == 0) {
         rc = find_child(client, parent, wire_text(name), &node);
     }
     if (rc == 0 && snapshot_access_is_restricted(client, &node.inode.attr)) {

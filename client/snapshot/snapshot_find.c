@@ -59,6 +59,27 @@ int snapshot_find_all(struct meta_client *meta,
     return 0;
 }
 
+static int compare_number(const void *key, const void *member)
+{
+    uint64_t a = *(const uint64_t *)key;
+    uint64_t b = (*(const Gabion__Snapshot *const *)member)->number;
+
+    return (a > b) - (a < b);
+}
+
+const Gabion__Snapshot *snapshot_find_number(
+    const Gabion__ListSnapshotsReply *list,
+    uint64_t number)
+{
+    Gabion__Snapshot *const *found =
+        list->n_snapshot > 0
+            ? bsearch(&number, list->snapshot, list->n_snapshot,
+                      sizeof(Gabion__Snapshot *), compare_number)
+            : NULL;
+
+    return found != NULL ? *found : NULL;
+}
+
 /* Send a request about `attr->ino`, and replace `*attr` by that of the reply.
  */
 static int read_attr(struct meta_client *meta,

@@ -18,6 +18,11 @@ struct snapshot_inode {
 MUST_CHECK int snapshot_find_all(struct meta_client *meta,
                                  Gabion__ListSnapshotsReply **ret_list);
 
+/* The snapshot with this number in such a list, or NULL. */
+const Gabion__Snapshot *snapshot_find_number(
+    const Gabion__ListSnapshotsReply *list,
+    uint64_t number);
+
 /* Fill in the attributes of `inode->attr.ino`. Errors: -ENOENT; -EXDEV the
  * snapshot does not cover its realm */
 MUST_CHECK int snapshot_find_attr(struct meta_client *meta,

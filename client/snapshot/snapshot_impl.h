@@ -6,6 +6,7 @@
 #include "client/fs_impl.h"
 #include "client/fs_snapshot.h"
 #include "client/snapshot/snapshot_cache.h"
+#include "client/snapshot/snapshot_ids.h"
 
 /* How long a front end may cache what never changes. */
 #define SNAPSHOT_CACHE_MS 3600000
@@ -40,12 +41,12 @@ struct snapshot_catalog {
 
 struct fs_snapshots {
     struct snapshot_cache cache;
+    struct snapshot_ids ids; /* its lock comes after `lock` */
     struct worker holder;
     pthread_mutex_t lock;    /* guards what follows */
     struct hash_table by_id; /* owns the nodes */
     struct hash_table by_inode;
-    struct hash_table tags; /* owned: see snapshot_st_ino() */
-    uint64_t last_id;
+    struct hash_table tags;           /* owned: see snapshot_st_ino() */
     struct snapshot_catalog *catalog; /* counted; NULL: not fetched yet */
     struct snapshot_recent recent[SNAPSHOT_RECENT_SIZE]; /* by a hash */
     struct snapshot_hold *holds; /* owned: see snapshot_hold.c */
@@ -56,7 +57,13 @@ struct fs_snapshots {
 
 /* --------------------------------------------------------- snapshot_node.c */
 
-/* Errors: -ESTALE the id is not referenced */
+/* Query the shards for the node of a key. Errors: -ESTALE it does not exist */
+MUST_CHECK int snapshot_node_fetch(struct client *client,
+                                   const struct snapshot_key *key,
+                                   struct snapshot_node *ret_node);
+
+/* Does so only if the id is not referenced. Errors: -ESTALE the id is invalid
+ */
 MUST_CHECK int snapshot_node_get(struct client *client,
                                  uint64_t id,
                                  struct snapshot_node *ret_node);
@@ -85,6 +92,13 @@ MUST_CHECK int snapshot_catalog_get(struct client *client,
                                     bool must_fetch,
                                     struct snapshot_catalog **ret_catalog);
 void snapshot_catalog_unref(struct snapshot_catalog *catalog); /* or NULL */
+
+/* ---------------------------------------------------------- snapshot_dir.c */
+
+/* Fill in the directory that lists the snapshots of `node->top`. Errors:
+ * -ENOENT there are none */
+MUST_CHECK int snapshot_dir_find_snapdir(struct client *client,
+                                         struct snapshot_node *node);
 
 /* --------------------------------------------------------- snapshot_file.c */
 

@@ -1,10 +1,13 @@
 /* What a client remembers of snapshots: the inodes that the front end has
  * referenced, the numbers that programs see for them, and the catalog. */
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "cluster/meta/attr_copy.h"
+#include "common/clock.h"
 
+#include "client/meta/state_dir.h"
 #include "client/snapshot/snapshot_impl.h"
 
 /* The entries may use this fraction of cache_size, in addition to it. */
@@ -44,10 +47,7 @@ static int make_tables(struct client *client)
     snapshot_cache_init(&all->cache, client->meta,
                         client->config.cache_size / CACHE_PART);
     (void)pthread_mutex_init(&all->lock, NULL);
-    /* A file handle of an earlier mount must not match an id of this one. */
-    all->last_id = ino_in_realm(hash_u64(session_number(client->session)) >>
-                                    (64 - SNAPSHOT_INO_BITS),
-                                INO_REALM_RESERVED);
+    snapshot_ids_init(&all->ids);
     client->snapshots = all;
     client->file_meta.get_snapshot_layout = snapshot_file_layout;
     client->file_meta.context = client;
@@ -78,6 +78,24 @@ int fs_snapshots_init(struct client *client,
     return rc;
 }
 
+void fs_snapshot_keep_ids(struct client *client, unsigned number)
+{
+    char name[64];
+    DIR *dir;
+    int rc;
+
+    (void)snprintf(name, sizeof name, "handles/%016llx-%u",
+                   (unsigned long long)client->map->id, number);
+    rc = state_dir_open(name, &dir);
+    if (rc == 0) {
+        snapshot_ids_keep(&client->snapshots->ids, dir);
+    } else {
+        log_warn("file handles in snapshots will not outlast this process "
+                 "directory=%s error=\"%s\"",
+                 name, err_text(rc));
+    }
+}
+
 void fs_snapshots_free(struct fs_snapshots *all)
 {
     if (all == NULL) {
@@ -89,6 +107,7 @@ void fs_snapshots_free(struct fs_snapshots *all)
     HASH_TABLE_FOR_EACH (link, &all->tags) {
         free(HASH_ENTRY(link, struct tag, link));
     }
+    snapshot_ids_close(&all->ids);
     free(all->holds);
     hash_table_close(&all->by_id);
     hash_table_close(&all->by_inode);
@@ -131,14 +150,6 @@ ino_t snapshot_st_ino(struct client *client, uint64_t snapshot, uint64_t ino)
                        : 0;
 }
 
-static int compare_number(const void *key, const void *member)
-{
-    uint64_t a = *(const uint64_t *)key;
-    uint64_t b = (*(const Gabion__Snapshot *const *)member)->number;
-
-    return (a > b) - (a < b);
-}
-
 /* Free the tags of deleted snapshots. */
 static void prune_tags_locked(struct fs_snapshots *all,
                               const Gabion__ListSnapshotsReply *list)
@@ -147,8 +158,7 @@ static void prune_tags_locked(struct fs_snapshots *all,
         struct tag *tag = HASH_ENTRY(link, struct tag, link);
 
         if (tag->snapshot != 0 && list->n_snapshot > 0 &&
-            bsearch(&tag->snapshot, list->snapshot, list->n_snapshot,
-                    sizeof(Gabion__Snapshot *), compare_number) == NULL) {
+            snapshot_find_number(list, tag->snapshot) == NULL) {
             hash_table_remove(&all->tags, link);
             free(tag);
         }
@@ -195,6 +205,7 @@ int snapshot_catalog_get(struct client *client,
     if (all->catalog != NULL &&
         all->catalog->list->version < catalog->list->version) {
         prune_tags_locked(all, catalog->list);
+        snapshot_ids_prune(&all->ids, catalog->list);
     }
     snapshot_catalog_unref(all->catalog);
     all->catalog = catalog;
@@ -212,24 +223,67 @@ static struct referenced *find_locked(const struct fs_snapshots *all,
                       struct referenced, by_id);
 }
 
-int snapshot_node_get(struct client *client,
-                      uint64_t id,
-                      struct snapshot_node *ret_node)
+static bool copy_referenced(struct fs_snapshots *all,
+                            uint64_t id,
+                            struct snapshot_node *ret_node)
 {
-    LOCK_GUARD(&client->snapshots->lock);
-    const struct referenced *found = find_locked(client->snapshots, id);
+    LOCK_GUARD(&all->lock);
+    const struct referenced *found = find_locked(all, id);
 
     if (found != NULL) {
         *ret_node = found->node;
     }
-    return found != NULL ? 0 : -ESTALE;
+    return found != NULL;
+}
+
+int snapshot_node_fetch(struct client *client,
+                        const struct snapshot_key *key,
+                        struct snapshot_node *ret_node)
+{
+    int rc;
+
+    *ret_node =
+        (struct snapshot_node){ .inode = { key->snapshot, { .ino = key->ino } },
+                                .top = key->top };
+    rc = key->snapshot != 0
+             ? snapshot_cache_attr(&client->snapshots->cache, &ret_node->inode)
+             : snapshot_dir_find_snapdir(client, ret_node);
+    ret_node->inode.attr.mode &= key->is_masked ? S_IFMT : UINT32_MAX;
+    return rc == -ENOENT || rc == -EINVAL ? -ESTALE : rc;
+}
+
+int snapshot_node_get(struct client *client,
+                      uint64_t id,
+                      struct snapshot_node *ret_node)
+{
+    struct snapshot_key key;
+    int rc;
+
+    if (copy_referenced(client->snapshots, id, ret_node)) {
+        return 0;
+    }
+    rc = snapshot_ids_decode(&client->snapshots->ids, id, &key);
+    return rc != 0 ? rc : snapshot_node_fetch(client, &key, ret_node);
+}
+
+/* Only a directory needs an id for each path. An inode with its permissions and
+ * without them has two ids, because the kernel shares a node among all users.
+ */
+static struct snapshot_key key_of(const struct snapshot_node *node)
+{
+    const Gabion__Attr *attr = &node->inode.attr;
+
+    return (struct snapshot_key){ .snapshot = node->inode.snapshot,
+                                  .ino = attr->ino,
+                                  .top = S_ISDIR(attr->mode) ? node->top : 0,
+                                  .is_masked = (attr->mode & ALLPERMS) == 0 };
 }
 
 static uint64_t hash_of(const struct snapshot_node *node)
 {
     const uint64_t key[] = { node->inode.snapshot, node->inode.attr.ino };
 
-    return hash_buffer(node->top, key, sizeof key);
+    return hash_buffer(key_of(node).top, key, sizeof key);
 }
 
 static int add_locked(struct fs_snapshots *all,
@@ -248,26 +302,42 @@ static int add_locked(struct fs_snapshots *all,
     return 0;
 }
 
-/* Returns the id, or 0 when out of memory. An inode with its permissions and
- * without them has two ids, because the kernel shares a node among all users.
- */
+/* Returns 0 when out of memory. An id may be in use although its group is
+ * unknown, if an earlier process has assigned it. */
+static uint64_t new_id_locked(struct fs_snapshots *all,
+                              const struct snapshot_node *node)
+{
+    const struct snapshot_key key = key_of(node);
+    unsigned variant = 0;
+    uint64_t id = 0;
+    int rc;
+
+    do {
+        rc = snapshot_ids_encode(&all->ids, &key, variant++, &id);
+    } while (rc == -EEXIST || (rc == 0 && find_locked(all, id) != NULL));
+    return rc == 0 ? id : 0;
+}
+
+/* Returns the id, or 0 when out of memory. */
 static uint64_t reference_locked(struct fs_snapshots *all,
                                  const struct snapshot_node *node)
 {
     struct referenced *found;
+    uint64_t id;
 
     HASH_TABLE_FOR_EACH_MATCH (link, &all->by_inode, hash_of(node)) {
         found = HASH_ENTRY(link, struct referenced, by_inode);
         if (found->node.inode.snapshot == node->inode.snapshot &&
             found->node.inode.attr.ino == node->inode.attr.ino &&
             found->node.inode.attr.mode == node->inode.attr.mode &&
-            found->node.top == node->top) {
+            key_of(&found->node).top == key_of(node).top) {
             found->node = *node;
             found->n_refs++;
             return found->id;
         }
     }
-    return add_locked(all, ++all->last_id, 1, node) == 0 ? all->last_id : 0;
+    id = new_id_locked(all, node);
+    return id != 0 && add_locked(all, id, 1, node) == 0 ? id : 0;
 }
 
 static int fill_attr(struct client *client,
@@ -373,7 +443,10 @@ void snapshot_node_save_all(struct client *client,
     Gabion__SavedSnapshots *saved = SAVED_NEW(arena, saved_snapshots);
 
     LOCK_GUARD(&all->lock);
-    saved->last_id = all->last_id;
+    /* Release 0.4.0 counts its ids from here. */
+    saved->last_id = ino_in_realm(hash_u64((uint64_t)clock_mono_ns()) >>
+                                      (64 - SNAPSHOT_INO_BITS),
+                                  INO_REALM_RESERVED);
     saved->root = client->snapshot_root;
     HASH_TABLE_FOR_EACH (link, &all->by_id) {
         const struct referenced *found =
@@ -413,6 +486,7 @@ static int load_node_locked(struct fs_snapshots *all,
         return -EPROTO;
     }
     node.inode.attr = attr_copy(saved->attr);
+    (void)new_id_locked(all, &node); /* makes its group known again */
     return add_locked(all, saved->id, saved->n_refs, &node);
 }
 
@@ -426,7 +500,6 @@ int snapshot_node_load_all(struct client *client,
     client->snapshot_root = saved->root;
     fs_snapshot_forget(client, own_root, 1);
     LOCK_GUARD(&all->lock);
-    all->last_id = saved->last_id;
     for (size_t i = 0; rc == 0 && i < saved->n_node; i++) {
         rc = load_node_locked(all, saved->node[i]);
     }

@@ -1,13 +1,22 @@
 /* Requests for open directories. */
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 
 #include "fusefs/ops/ops.h"
 
+/* To open the file handle of a directory, the kernel searches the listing of
+ * each ancestor for the inode number of the next. It opens them without any
+ * flag, whereas a program's open has O_LARGEFILE or O_DIRECTORY. */
+static bool is_search_for_name(const struct fuse_file_info *fi)
+{
+    return fi->flags == O_RDONLY;
+}
+
 void ops_opendir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
     struct client *client = ops_begin(req);
-    struct fs_cache_mode mode;
+    struct fs_cache_mode mode = { .bypass = true };
     struct fs_dir *dir;
     int rc;
 
@@ -20,8 +29,11 @@ void ops_opendir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
         ops_reply_error(req, rc);
         return;
     }
-    mode = alias_is(node) ? (struct fs_cache_mode){ .bypass = true }
-                          : fs_cache_opendir(dir);
+    if (is_search_for_name(fi)) {
+        fs_cache_show_snapdir(dir);
+    } else if (!alias_is(node)) {
+        mode = fs_cache_opendir(dir);
+    }
     fi->cache_readdir = !mode.bypass;
     fi->keep_cache = mode.is_valid;
     if (!ops_reply_open(req,

@@ -44,3 +44,33 @@ opens "$sub" "${of[outside]}" ESTALE "a directory beside the mounted one"
 opens "$sub" "${of[top]}" ESTALE "another mount's handle of the mounted directory"
 opens "$sub" "$(handles of "$sub")" "$sub" "the mounted directory"
 fusermount3 -u "$sub"
+
+# snapshot_handles_work WHEN
+snapshot_handles_work() {
+    local name
+    opens "$mnt" "${of[old]}" bytes "$1: a file in a snapshot"
+    for name in "${old_directories[@]}"; do
+        opens "$mnt" "${of[$name]}" "$mnt/$name" "$1: $name"
+    done
+    ! find "$mnt" -maxdepth 2 | contains snapshots || fail "$1: a listing shows the snapshots"
+}
+
+gabion snapshot create / first >/dev/null
+rm -r "$mnt/top/moved"
+old_directories=(.snapshots/first/top/moved/b/c top/.snapshots/first/moved/b/c outside/.snapshots{,/first})
+for MOUNT_OPTIONS in "" stable_device; do
+    remount
+    for name in "${old_directories[@]}"; do
+        of[$name]=$(handles of "$mnt/$name")
+    done
+    of[old]=$(handles of "$mnt/.snapshots/first/top/moved/file")
+    LIBMOUNT_FORCE_MOUNT2=always mount -i -o remount "$mnt" # the kernel drops its unused inodes
+    snapshot_handles_work "once forgotten"
+done
+remount
+snapshot_handles_work "on a new mount"
+gabion snapshot delete /@first >/dev/null
+remount
+opens "$mnt" "${of[old]}" ESTALE "a file in a deleted snapshot"
+opens "$mnt" "${of[${old_directories[0]}]}" ESTALE "a directory in a deleted snapshot"
+cluster umount "$mnt"
