@@ -16,6 +16,7 @@
 #include "client/cluster/restrictions.h"
 #include "client/fs_impl.h"
 #include "client/fs_whole.h"
+#include "client/inode/inode_handover.h"
 #include "client/inode/inode_pages.h"
 #include "client/quota/quotas.h"
 
@@ -199,6 +200,29 @@ static void note_draining(struct client *client, const struct cluster_map *map)
     worker_wake(&client->drainer);
 }
 
+Gabion__SavedNodes *client_list_nodes(const struct cluster_map *map,
+                                      struct arena *arena)
+{
+    Gabion__SavedNodes *saved = SAVED_NEW(arena, saved_nodes);
+
+    saved->address = ARENA_NEW(arena, char *, map->n_nodes);
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        saved->address[saved->n_address++] =
+            arena_strdup(arena, map->nodes[i].address);
+    }
+    return saved;
+}
+
+/* A successor must not depend on the nodes that the mount command has named. */
+static void record_nodes(struct client *client, const struct cluster_map *map)
+{
+    struct arena arena = { 0 };
+
+    ledger_put(client->config.ledger, LEDGER_KEY(LEDGER_NODES, 0, 0),
+               &client_list_nodes(map, &arena)->base);
+    arena_close(&arena);
+}
+
 /* The caches learn of a move before any request goes to the new shard. The
  * shards validate the map for the rest. The placement comes last, because its
  * nodes must be known by then. */
@@ -219,6 +243,7 @@ static int follow_map(void *context, struct cluster_map *newer)
     }
     if (rc == 0) {
         apply_limits(client, newer);
+        record_nodes(client, newer);
         __atomic_store_n(&client->default_policy,
                          policy_pack(newer->policy.k, newer->policy.m),
                          __ATOMIC_RELAXED);
@@ -240,6 +265,7 @@ static int watch_map(struct client *client)
     int rc;
 
     apply_limits(client, client->map);
+    record_nodes(client, client->map);
     note_draining(client, client->map);
     rc = map_watch_new(client->rpc, client->map, client->config.identity,
                        follow_map, client, &client->watch);
@@ -257,7 +283,8 @@ static int watch_map(struct client *client)
 static void mark_session(struct client *client)
 {
     int rc = session_marker_new(client->meta, client->map->id,
-                                session_number(client->session), &client->mark);
+                                session_number(client->session),
+                                client->config.session, &client->mark);
 
     if (rc != 0) {
         log_info("cannot record the session: if this mount is killed, its "
@@ -292,6 +319,7 @@ static int open_files(struct client *client)
     client->file_meta.base = file_meta_rpc_calls;
     client->file_meta.base.create_conflict = client_create_conflict;
     client->file_meta.base.unsaved = &client->unsaved;
+    client->file_meta.base.ledger = client->config.ledger;
     client->file_meta.meta = client->meta;
     client->file_meta.session = client->session;
     client->file_meta.inodes = client->inodes;
@@ -358,6 +386,7 @@ static int open_locks(struct client *client)
     const struct file_locks_config config = { .meta = client->meta,
                                               .session = client->session,
                                               .leases = client->leases,
+                                              .ledger = client->config.ledger,
                                               .files = client->files,
                                               .inodes = client->inodes };
 
@@ -377,6 +406,7 @@ static int open_leases(struct client *client)
     const struct leases_config config = { .meta = client->meta,
                                           .session = client->session,
                                           .inodes = client->inodes,
+                                          .ledger = client->config.ledger,
                                           .files = client->files,
                                           .names = client->names,
                                           .root = client->root,
@@ -506,6 +536,7 @@ int fs_connect(const struct client_config *config,
                          (size_t)config->cache_size / CACHE_PER_IDLE_FILE,
                          &client->inodes);
     if (rc == 0) {
+        inode_table_set_ledger(client->inodes, config->ledger);
         rc = rename_guard_new(client->inodes, &client->renames);
     }
     if (rc == 0) {

@@ -30,6 +30,7 @@
 #include "client/lock/file_locks.h"
 #include "client/meta/inspect_queue.h"
 #include "client/meta/meta_client.h"
+#include "client/meta/saved.h"
 #include "client/meta/session.h"
 #include "client/meta/session_marker.h"
 #include "client/meta/unsaved.h"
@@ -112,3 +113,7 @@ MUST_CHECK int client_create_conflict(struct file_meta *meta,
 
 /* session_config.flush_deferred; the context is the client. */
 int client_flush_deferred(void *context, uint64_t ino);
+
+/* A copy of the addresses of the map's nodes. */
+Gabion__SavedNodes *client_list_nodes(const struct cluster_map *map,
+                                      struct arena *arena);

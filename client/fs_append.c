@@ -97,8 +97,9 @@ static int acquire(const struct fs_caller *caller, struct append_lock *lock)
 }
 
 /* A lock that is not held yet; release() frees it. Errors: -ENOMEM */
-static int new_lock(struct inode *inode, struct append_lock **ret_lock)
+static int new_lock(const struct fs_file *handle, struct append_lock **ret_lock)
 {
+    struct inode *inode = handle->inode;
     struct append_lock *lock = calloc(1, sizeof *lock);
     int rc = lock != NULL ? inode_open(inode, &lock->file) : -ENOMEM;
 
@@ -108,6 +109,7 @@ static int new_lock(struct inode *inode, struct append_lock **ret_lock)
     }
     lock->inode = inode;
     lock->holder.is_idle = true;
+    lock->holder.handle = handle->locks.handle;
     gabion__lock_file__init(&lock->lock);
     lock->lock.ino = inode_number(inode);
     lock->lock.owner = (uintptr_t)lock; /* unique while the lock exists */
@@ -145,7 +147,7 @@ static int release(struct client *client,
  * relies on it. The caller releases `*lock`, unless it is NULL, also after an
  * error. */
 static int ensure_lock(const struct fs_caller *caller,
-                       struct inode *inode,
+                       const struct fs_file *handle,
                        struct append_lock **lock)
 {
     struct client *client = caller->client;
@@ -154,7 +156,7 @@ static int ensure_lock(const struct fs_caller *caller,
         int rc = 0;
 
         if (*lock == NULL) {
-            rc = new_lock(inode, lock);
+            rc = new_lock(handle, lock);
             rc = rc != 0 ? rc : acquire(caller, *lock);
         }
         if (rc != 0) {
@@ -314,7 +316,7 @@ int fs_append_load(const struct fs_file *handle,
                    const Gabion__SavedHandle *saved)
 {
     struct append_lock *lock = NULL;
-    int rc = saved->append_lock != NULL ? new_lock(handle->inode, &lock) : 0;
+    int rc = saved->append_lock != NULL ? new_lock(handle, &lock) : 0;
 
     if (lock == NULL) {
         return rc;
@@ -427,7 +429,7 @@ static int append(const struct fs_caller *caller,
         fs_end_owned(handle->inode, handle->file);
         return rc;
     }
-    rc = ensure_lock(caller, handle->inode, &lock);
+    rc = ensure_lock(caller, handle, &lock);
     if (lock == NULL) {
         return rc;
     }

@@ -243,10 +243,10 @@ static bool begin_local_cut(struct client *client,
     return true;
 }
 
-int fs_truncate_data(struct client *client,
-                     struct inode *inode,
-                     struct file *file,
-                     uint64_t size)
+static int truncate_data(struct client *client,
+                         struct inode *inode,
+                         struct file *file,
+                         uint64_t size)
 {
     int rc = -ERR_NEEDS_SHARD;
 
@@ -262,10 +262,21 @@ int fs_truncate_data(struct client *client,
     return rc != 0 ? rc : file_truncate(file, size, clock_real_ns());
 }
 
-int fs_allocate_data(const struct fs_file *handle,
-                     uint64_t offset,
-                     uint64_t length,
-                     unsigned how)
+int fs_truncate_data(struct client *client,
+                     struct inode *inode,
+                     struct file *file,
+                     uint64_t size)
+{
+    int rc = call_step_begin(client->session, STEP_TRUNCATE);
+
+    return call_step_end(rc != 0 ? rc
+                                 : truncate_data(client, inode, file, size));
+}
+
+static int allocate_data(const struct fs_file *handle,
+                         uint64_t offset,
+                         uint64_t length,
+                         unsigned how)
 {
     int rc = -ERR_NEEDS_SHARD;
 
@@ -279,6 +290,17 @@ int fs_allocate_data(const struct fs_file *handle,
     rc = leases_flush_to_destroy(handle->client->leases,
                                  inode_number(handle->inode));
     return rc != 0 ? rc : file_allocate(handle->file, offset, length, how);
+}
+
+int fs_allocate_data(const struct fs_file *handle,
+                     uint64_t offset,
+                     uint64_t length,
+                     unsigned how)
+{
+    int rc = call_step_begin(handle->client->session, STEP_ALLOCATE);
+
+    return call_step_end(rc != 0 ? rc
+                                 : allocate_data(handle, offset, length, how));
 }
 
 /* -------------------------------------------------------------- privileges */

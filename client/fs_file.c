@@ -101,6 +101,38 @@ int fs_new_handle(struct client *client,
     return 0;
 }
 
+void fs_describe_handle(struct fs_file *handle,
+                        struct arena *arena,
+                        Gabion__SavedHandle *saved)
+{
+    saved->flags = handle->flags;
+    saved->is_broken = handle->is_broken;
+    saved->bypasses_cache = handle->bypasses_cache;
+    lock_scope_save(&handle->scope, arena, saved);
+}
+
+/* With the name, a lost lock also fences SQLite's log and journal. */
+void fs_record_handle(struct fs_file *handle, uint64_t opened_by)
+{
+    if (handle->client->config.ledger == NULL) {
+        return;
+    }
+    struct file_origin origin = inode_name_origin(handle->inode);
+    Gabion__SavedHandle saved;
+    struct arena arena = { 0 };
+
+    gabion__saved_handle__init(&saved);
+    fs_describe_handle(handle, &arena, &saved);
+    saved.number = handle->locks.handle;
+    saved.ino = inode_number(handle->inode);
+    saved.parent = origin.parent;
+    saved.name = origin.name;
+    saved.opened_by = opened_by;
+    ledger_put(handle->client->config.ledger,
+               LEDGER_KEY(LEDGER_HANDLES, saved.number, 0), &saved.base);
+    arena_close(&arena);
+}
+
 static void free_handle(struct fs_file *handle)
 {
     if (handle->is_broken) {
@@ -328,7 +360,6 @@ int fs_flush(struct fs_file *file, uint64_t lock_owner)
     /* Also after an error: the process may be exiting. */
     rc = rc != 0 ? rc : lock_rc;
     file_locks_release_owner(locks, ino, lock_owner);
-    fs_record_locks(file);
     expect_close(file, clock_mono_ms() + CLOSING_MS);
     if (rc == 0 && fs_is_writable(file)) {
         file_compact(file->file, true);

@@ -3,8 +3,8 @@
  *
  *     old process           new process            new process, after a crash
  *                           fs_connect()           fs_connect()
- *                           fs_stand_by()          fs_salvage()
- *     fs_prepare_save()
+ *                           fs_find_leaders()      fs_recover()
+ *     fs_prepare_save()     fs_stand_by()          fs_stand_by()
  *     fs_save()       ───►  fs_load()              fs_load()
  *     fs_abandon()    ───►  fs_cache_attach()      fs_cache_attach()
  *                           fs_resume()            fs_resume()
@@ -15,6 +15,7 @@
 #pragma once
 
 #include "client/fs.h"
+#include "client/meta/call_step.h"
 #include "client/meta/ledger.h"
 #include "client/meta/saved.h"
 
@@ -24,16 +25,24 @@ struct fs_handle {
     uint64_t ino;
     bool is_directory;
     /* Borrowed: a struct fs_file or fs_dir, or their counterparts in
-     * client/fs_snapshot.h. NULL: a snapshot's directory, after a crash. */
+     * client/fs_snapshot.h. NULL: a snapshot's directory whose id is lost. */
     void *object;
-    struct ledger_handle *record; /* private */
 };
 
 /* Enter the handle in client_config.ledger, if there is one, and remove it
- * before it is closed. Errors: -ENFILE */
-MUST_CHECK int fs_handle_record(struct client *client,
-                                struct fs_handle *handle);
-void fs_handle_erase(struct client *client, struct fs_handle *handle);
+ * before it is closed. */
+void fs_handle_record(struct client *client, const struct fs_handle *handle);
+void fs_handle_erase(struct client *client, const struct fs_handle *handle);
+
+/* Enter the client's own session there. For the first process of a mount. */
+void fs_record_session(struct client *client);
+
+/* While any process has a copy of this descriptor, no other mount of the
+ * machine closes the session as that of a dead one. -1: there is none. */
+int fs_session_fd(const struct client *client);
+
+/* The addresses that a successor tries beside the configured ones. */
+Gabion__SavedNodes *fs_list_nodes(struct client *client, struct arena *arena);
 
 /* Set what the successors need for their client_config. */
 void fs_describe_origin(const struct client *client,
@@ -58,18 +67,31 @@ void fs_thaw(struct client *client);
  * call. */
 void fs_abandon(struct client *client);
 
-/* Connect to all shards, and close the client's own session. */
+/* Connect to all shards, so that the pause of an upgrade need not. */
+void fs_find_leaders(struct client *client);
+
+/* Close the client's own session, to make way for the saved one. */
 void fs_stand_by(struct client *client);
 
-/* Describe what is left of a client that has crashed with this ledger. Changes
- * nothing. Waits for unreachable shards until the thread is interrupted. */
-void fs_salvage(struct client *client,
-                struct ledger *ledger,
-                struct arena *arena,
-                Gabion__SavedMount *saved);
+/* The next three prepare the result of ledger_read() for fs_load(). */
 
-/* Take over the references, and open the handles, without an RPC. `ret_handles`
- * has room for all of them. Errors: described in `msg` */
+/* Drop the steps of calls that have ended, and the handles of opens that have
+ * not, also from the ledger. */
+void fs_recover_calls(struct ledger *ledger,
+                      Gabion__SavedMount *saved,
+                      bool (*is_repeated)(const Gabion__SavedMount *saved,
+                                          uint64_t call));
+
+/* If records may be missing: give up the session, with its locks and unsaved
+ * changes. The client keeps its own session, and the front end must refuse all
+ * changes. */
+void fs_drop_changes(struct arena *arena, Gabion__SavedMount *saved);
+
+/* Complete the description. Call this last. */
+void fs_recover(struct arena *arena, Gabion__SavedMount *saved);
+
+/* Take over the references, handles and unsaved changes. This needs no shard.
+ * `ret_handles` has room for all of them. Errors: described in `msg` */
 MUST_CHECK int fs_load(struct client *client,
                        const Gabion__SavedMount *saved,
                        struct fs_handle *ret_handles,
@@ -82,3 +104,10 @@ MUST_CHECK int fs_resume(struct client *client,
 /* The front end has a reference to the inode, of which a crash may have left no
  * record. */
 void fs_adopt(struct client *client, uint64_t ino);
+
+/* Send the changes that a crash has left to their shards, until the thread is
+ * interrupted. The rest stays pending. */
+void fs_send_recovered(struct client *client);
+
+/* Whether the inode has lost changes that no fsync(2) has reported. */
+bool fs_has_loss(struct client *client, uint64_t ino);

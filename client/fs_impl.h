@@ -6,6 +6,7 @@
 
 #include "client/client.h"
 #include "client/lock/lock_scope.h"
+#include "client/meta/call_step.h"
 
 struct fs_file {
     struct client *client;     /* borrowed */
@@ -370,8 +371,14 @@ MUST_CHECK int fs_dir_load(struct client *client,
 
 /* --------------------------------------------------------------- fs_lock.c */
 
-/* Update the ledger before a change of the handle's locks is reported. */
-void fs_record_locks(struct fs_file *handle);
+/* Describe the handle, without its locks and errors. */
+void fs_describe_handle(struct fs_file *handle,
+                        struct arena *arena,
+                        Gabion__SavedHandle *saved);
+
+/* Update the handle's record in the ledger, if it has one. `opened_by` is the
+ * call that opens it, or 0 later. */
+void fs_record_handle(struct fs_file *handle, uint64_t opened_by);
 
 /* The inode's element of client.closing_ms. */
 _Atomic int64_t *fs_closing_ms(struct client *client, uint64_t ino);

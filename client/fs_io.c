@@ -79,6 +79,10 @@ static int write_data(const struct fs_caller *caller,
         leases_announce_write(handle->client->leases,
                               inode_number(handle->inode));
     }
+    if (rc == 0 && !io->is_writeback) { /* file_write() skips what was done */
+        rc = call_step_begin(handle->client->session, STEP_WRITE);
+        rc = rc == STEP_WAS_DONE ? 0 : rc;
+    }
     if (rc == 0) {
         rc = io->is_append
                  ? fs_append_data(caller, handle, io, data)

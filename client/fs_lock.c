@@ -13,7 +13,6 @@
 
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
-#include "client/lock/lock_handover.h"
 
 /* Longer than the scanner of inode_pages.h takes to refresh mappings. */
 #define REFRESH_MS 5000
@@ -59,14 +58,6 @@ static Gabion__LockFile encode(const struct fs_file *handle,
     return wire;
 }
 
-void fs_record_locks(struct fs_file *handle)
-{
-    if (handle->locks.record != NULL) {
-        file_locks_record(handle->client->locks, inode_number(handle->inode),
-                          &handle->locks);
-    }
-}
-
 _Atomic int64_t *fs_closing_ms(struct client *client, uint64_t ino)
 {
     return &client->closing_ms[ino % (sizeof client->closing_ms /
@@ -96,10 +87,10 @@ static void complete(const struct fs_caller *caller,
     int64_t now_ms = clock_mono_ms();
     Gabion__Attr attr;
 
-    fs_record_locks(handle);
     if (rc == 0) {
         lock_scope_set(&handle->scope, lock,
                        file_store_writer(client->files, caller->pid));
+        fs_record_handle(handle, 0);
     }
     if (rc != 0 || (view->attr.ino == 0 && lock->type == FILE_LOCK_NONE)) {
         done(caller->context, rc);

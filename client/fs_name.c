@@ -111,11 +111,11 @@ static unsigned choose_slot(struct client *client,
                                : ino_slot(body->parent);
 }
 
-int fs_create_inode(const struct fs_caller *caller,
-                    Gabion__Create *body,
-                    const char *name,
-                    struct inode **ret_inode,
-                    Gabion__Attr *ret_attr)
+static int create_inode(const struct fs_caller *caller,
+                        Gabion__Create *body,
+                        const char *name,
+                        struct inode **ret_inode,
+                        Gabion__Attr *ret_attr)
 {
     struct client *client = caller->client;
     Gabion__Op op = session_op(&body->base);
@@ -158,6 +158,44 @@ int fs_create_inode(const struct fs_caller *caller,
         inode_put(*ret_inode);
         *ret_inode = NULL;
     }
+    return rc;
+}
+
+/* Get the inode that the call has named before a crash. */
+static int find_named(struct client *client,
+                      uint64_t ino,
+                      struct inode **ret_inode,
+                      Gabion__Attr *ret_attr)
+{
+    int rc = inode_get(client->inodes, ino, ret_inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_attr_fetch(client, *ret_inode, ret_attr);
+    if (rc != 0) {
+        inode_put(*ret_inode);
+    }
+    return rc;
+}
+
+int fs_create_inode(const struct fs_caller *caller,
+                    Gabion__Create *body,
+                    const char *name,
+                    struct inode **ret_inode,
+                    Gabion__Attr *ret_attr)
+{
+    int rc = call_step_begin(caller->client->session, STEP_CREATE);
+
+    if (rc == 0) {
+        rc = create_inode(caller, body, name, ret_inode, ret_attr);
+    } else if (rc == STEP_WAS_DONE) {
+        rc = find_named(caller->client, call_step_value(), ret_inode, ret_attr);
+        if (rc == 0) {
+            inode_name_set(*ret_inode, body->parent, name);
+        }
+    }
+    call_step_set(STEP_NONE);
     return rc;
 }
 
@@ -234,11 +272,11 @@ int fs_readlink(struct client *client,
     return rc;
 }
 
-int fs_link(struct client *client,
-            uint64_t ino,
-            uint64_t parent,
-            const char *name,
-            struct fs_entry *ret_entry)
+static int add_link(struct client *client,
+                    uint64_t ino,
+                    uint64_t parent,
+                    const char *name,
+                    struct fs_entry *ret_entry)
 {
     Gabion__Link body = GABION__LINK__INIT;
     Gabion__Op op = session_op(&body.base);
@@ -285,6 +323,29 @@ int fs_link(struct client *client,
     }
     inode_put(inode);
     return rc;
+}
+
+int fs_link(struct client *client,
+            uint64_t ino,
+            uint64_t parent,
+            const char *name,
+            struct fs_entry *ret_entry)
+{
+    int rc = call_step_begin(client->session, STEP_LINK);
+    struct inode *inode;
+    Gabion__Attr attr;
+
+    if (rc == 0) {
+        rc = add_link(client, ino, parent, name, ret_entry);
+    } else if (rc == STEP_WAS_DONE) {
+        rc = find_named(client, ino, &inode, &attr);
+        if (rc == 0) {
+            fs_fill_entry(client, inode, &attr, 0, ret_entry);
+            inode_lookup_add(inode);
+            inode_put(inode);
+        }
+    }
+    return call_step_end(rc);
 }
 
 /* ---------------------------------------------------------------- removing */
@@ -399,8 +460,10 @@ int fs_remove(struct client *client,
               bool is_directory)
 {
     uint64_t ino = name_cache_hint(client->names, parent, name);
-    int rc = remove_name(client, pid, parent, name, is_directory);
+    int rc = call_step_begin(client->session, STEP_UNLINK);
 
+    rc = call_step_end(
+        rc != 0 ? rc : remove_name(client, pid, parent, name, is_directory));
     quotas_note_nameless(client->quotas, ino);
     return rc;
 }

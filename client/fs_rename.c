@@ -15,6 +15,7 @@
 #include "cluster/meta/ino.h"
 #include "cluster/meta/property_table.h"
 #include "common/clock.h"
+#include "common/mix64.h"
 #include "proto/wire.h"
 
 #include "client/fs_impl.h"
@@ -389,6 +390,16 @@ static int move_name(struct client *client,
     return rc;
 }
 
+static int move_once(struct client *client,
+                     struct rename *rename,
+                     unsigned flags,
+                     enum call_step step)
+{
+    int rc = call_step_begin(client->session, step);
+
+    return call_step_end(rc != 0 ? rc : move_name(client, rename, flags));
+}
+
 /* overlayfs requests RENAME_WHITEOUT when it moves a name that its lower layers
  * have too. The old name must then refer to a *whiteout*, a device 0:0 that
  * hides theirs. Shards have no such op, so the whiteout is created under a
@@ -411,8 +422,10 @@ static int rename_with_whiteout(const struct fs_caller *caller,
     struct inode *inode;
     int rc;
 
+    /* A repeated call must choose the same name. */
     (void)snprintf(name, sizeof name, ".whiteout-%016" PRIx64,
-                   (uint64_t)clock_real_ns());
+                   call_id() != 0 ? mix64(client->report.message.id) + call_id()
+                                  : (uint64_t)clock_real_ns());
     whiteout.parent = rename->parent;
     whiteout.mode = S_IFCHR;
     rc = fs_create_inode(caller, &whiteout, name, &inode, &attr);
@@ -420,14 +433,14 @@ static int rename_with_whiteout(const struct fs_caller *caller,
         return rc;
     }
     inode_put(inode);
-    rc = move_name(client, rename, flags);
+    rc = move_once(client, rename, flags, STEP_RENAME);
     if (rc != 0) {
         int cleanup_rc = fs_unlink(client, rename->parent, name);
 
         (void)cleanup_rc; /* the first error is the one to report */
         return rc;
     }
-    return move_name(client, &cover, 0);
+    return move_once(client, &cover, 0, STEP_COVER);
 }
 
 int fs_rename(const struct fs_caller *caller,
@@ -445,6 +458,7 @@ int fs_rename(const struct fs_caller *caller,
     unsigned others = flags & ~(unsigned)RENAME_WHITEOUT;
 
     removal_series_end(&caller->client->removals, caller->pid);
-    return flags != others ? rename_with_whiteout(caller, &rename, others)
-                           : move_name(caller->client, &rename, flags);
+    return flags != others
+               ? rename_with_whiteout(caller, &rename, others)
+               : move_once(caller->client, &rename, flags, STEP_RENAME);
 }

@@ -189,7 +189,8 @@ static int defer_change(struct client *client,
     }
     if (rc == 0 && body.valid != 0) {
         op.set_attr = &body;
-        rc = leases_apply(client->leases, op, ret_attr);
+        call_step_set(STEP_SET_ATTR);
+        rc = call_step_end(leases_apply(client->leases, op, ret_attr));
     }
     inode_end_owned(inode);
     return rc == 0 && body.valid == 0 ? fs_attr_get(client, inode, ret_attr)
@@ -209,7 +210,8 @@ static int submit_change(struct client *client,
     if (file != NULL) {
         file_mtime_was_set(file);
     }
-    rc = fs_submit_change(client, inode, op, ret_attr);
+    call_step_set(STEP_SET_ATTR);
+    rc = call_step_end(fs_submit_change(client, inode, op, ret_attr));
     file_put(file);
     return rc;
 }
@@ -223,8 +225,13 @@ static int set_metadata(const struct fs_caller *caller,
     Gabion__SetAttr body = GABION__SET_ATTR__INIT;
     Gabion__Op op = session_op(&body.base);
     struct client *client = caller->client;
-    int rc = drop_privileges_for_chown(caller, inode, set->valid);
+    int rc = call_step_begin(client->session, STEP_SET_ATTR);
 
+    call_step_set(STEP_NONE); /* other SetAttr ops may come first */
+    if (rc == STEP_WAS_DONE) {
+        return fs_attr_get(client, inode, ret_attr);
+    }
+    rc = rc != 0 ? rc : drop_privileges_for_chown(caller, inode, set->valid);
     if (rc != 0) {
         return rc;
     }

@@ -236,6 +236,7 @@ static int change(const struct fs_caller *caller,
                   const char *name,
                   Gabion__Op *op)
 {
+    bool is_set = op->body_case == GABION__OP__BODY_SET_XATTR;
     Gabion__Attr attr;
     struct quota_charge charge = { 0 };
     struct inode *inode;
@@ -244,7 +245,9 @@ static int change(const struct fs_caller *caller,
     if (rc != 0) {
         return rc;
     }
-    if (op->body_case == GABION__OP__BODY_SET_XATTR) {
+    rc = call_step_begin(caller->client->session,
+                         is_set ? STEP_SET_XATTR : STEP_REMOVE_XATTR);
+    if (rc == 0 && is_set) {
         rc = fs_charge_xattr(caller->client, inode, op->set_xattr, &charge);
     }
     if (rc == 0) { /* only the shard updates Attr.xattr_usage */
@@ -254,9 +257,9 @@ static int change(const struct fs_caller *caller,
     if (rc == -ERR_NEEDS_SHARD) {
         rc = fs_submit_change(caller->client, inode, op, &attr);
     }
+    rc = call_step_end(rc);
     quota_charge_end(&charge);
-    if (rc == 0 && op->body_case == GABION__OP__BODY_SET_XATTR &&
-        is_access_acl(name)) {
+    if (rc == 0 && is_set && is_access_acl(name)) {
         rc = drop_sgid_for_acl(caller, inode);
     }
     inode_put(inode);

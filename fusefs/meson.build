@@ -1,6 +1,7 @@
 fusefs_sources = files(
   'auto_unmount.c',
   'companion.c',
+  'crash.c',
   'daemon.c',
   'fuseblk.c',
   'guard.c',

@@ -21,6 +21,7 @@
 #include "fusefs/fuseblk.h"
 #include "fusefs/guard.h"
 #include "fusefs/mount_impl.h"
+#include "fusefs/ops/alias.h"
 #include "fusefs/ops/inflight.h"
 #include "fusefs/ops/intake.h"
 #include "fusefs/ops/ops.h"
@@ -168,7 +169,9 @@ static int allow_successors(struct mount *mount)
     rc = rc != 0 ? rc
                  : succession_write(succession->fds[SUCCESSION_ORIGIN],
                                     &origin->base);
-    return rc != 0 ? rc : respawn_announce(succession, getpid());
+    return rc != 0 ? rc
+                   : respawn_announce(succession, getpid(),
+                                      fs_session_fd(mount->ops.client));
 }
 
 /* The kernel has got the reply to INIT. */
@@ -370,6 +373,8 @@ int mount_open_channel(struct mount *mount)
     int rc = mount->ops.session != NULL ? 0 : new_session(mount, NULL);
 
     mount->ops.upgrade = upgrade_serve;
+    mount->ops.ledger = mount->ledger;
+    alias_set_ledger(mount->ledger);
     channel->wants_syncfs = mount->options->syncfs != SYNCFS_NO;
     channel->refuses_changes = mount->succession->origin->is_by_descriptor &&
                                (mount->options->client.read_only ||
@@ -409,6 +414,7 @@ static int attach(struct mount *mount, struct errmsg *msg)
 {
     int rc;
 
+    fs_record_session(mount->ops.client);
     (void)pthread_mutex_lock(&mount->lock);
     rc = mount->succession->origin->is_by_descriptor
              ? new_session(mount, NULL)
@@ -522,13 +528,10 @@ static int serve(struct mount *mount)
 static int connect_once(struct mount *mount, struct errmsg *msg)
 {
     struct client_config config = options_client_config(mount->options);
-    const Gabion__MountOrigin *origin = mount->succession->origin;
 
     config.ledger = mount->ledger;
     if (mount->succession->is_successor) {
-        config.cluster = origin->cluster;
-        config.root = origin->root;
-        config.legacy_inode_numbers = origin->legacy_inode_numbers;
+        takeover_configure(mount, &config);
     }
     config.description =
         (struct client_description){ .load = &mount->ops.channel.load,
@@ -550,7 +553,7 @@ static bool is_transient(int rc)
 static bool may_retry(const struct mount *mount, int64_t start_ms)
 {
     return mount->succession->is_successor
-               ? mount->crashed != NULL &&
+               ? mount_follows_crash(mount) &&
                      succession_is_connected(mount->succession)
                : clock_mono_ms() - start_ms < mount->options->retry_ms;
 }
@@ -580,8 +583,8 @@ static int connect_with_retry(struct mount *mount, struct errmsg *msg)
             log_warn("cannot mount yet, retrying mountpoint=%s error=\"%s\"",
                      mount->mountpoint, msg->text);
         }
-        if (mount->crashed != NULL) {
-            takeover_refuse(mount, RETRY_PAUSE_MS);
+        if (mount_follows_crash(mount)) {
+            crash_refuse_requests(mount, RETRY_PAUSE_MS);
         } else {
             (void)poll(NULL, 0, RETRY_PAUSE_MS);
         }
@@ -590,22 +593,6 @@ static int connect_with_retry(struct mount *mount, struct errmsg *msg)
     return rc == 0 && mount->succession->fds[SUCCESSION_DEVICE] < 0
                ? recheck_mountpoint(mount, msg)
                : rc;
-}
-
-/* An upgrade passes an empty ledger, and the parent that of a crashed client.
- */
-static int open_ledger(struct mount *mount)
-{
-    struct succession *succession = mount->succession;
-    int rc = 0;
-
-    if (succession->fds[SUCCESSION_PEER] < 0) {
-        rc = succession->is_successor ? takeover_open_crashed(mount) : 0;
-        rc = rc != 0 ? rc : succession_new_file(succession, SUCCESSION_LEDGER);
-    }
-    return rc != 0 ? rc
-                   : ledger_open(succession->fds[SUCCESSION_LEDGER],
-                                 &mount->ledger);
 }
 
 /* Connect to the cluster, then mount or take over. */
@@ -617,7 +604,7 @@ static int begin(struct mount *mount, struct errmsg *msg)
         errmsg_set(msg, "cannot start a thread: %s", err_text(rc));
         return rc;
     }
-    rc = mount->options->respawn ? open_ledger(mount) : 0;
+    rc = takeover_prepare(mount);
     if (rc != 0) {
         errmsg_set(msg, "cannot map the shared memory for 'respawn': %s",
                    err_text(rc));
@@ -641,8 +628,8 @@ static int disconnect(struct mount *mount)
 {
     int rc = fs_disconnect_at_exit(mount->ops.client);
 
+    crash_count_faults(NULL);
     ledger_close(rc == 0 ? mount->ledger : NULL);
-    ledger_close(mount->crashed);
     arena_close(&mount->inherited);
     return rc;
 }

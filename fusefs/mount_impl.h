@@ -31,8 +31,15 @@ struct mount {
     struct ledger *ledger;         /* owned; NULL without `respawn` */
     /* While this process takes over. */
     struct arena inherited;
-    struct ledger *crashed; /* owned: of the last process, if it has crashed */
+    Gabion__SavedMount *saved; /* in `inherited`; may be NULL */
+    bool has_refused;          /* see crash_refuse_requests() */
 };
+
+static inline bool mount_follows_crash(const struct mount *mount)
+{
+    return mount->succession->is_successor &&
+           mount->succession->fds[SUCCESSION_PEER] < 0;
+}
 
 /* ------------------------------------------------------------------ mount.c */
 
@@ -56,12 +63,31 @@ void upgrade_serve(void *context, fuse_req_t req);
 
 /* --------------------------------------------------------------- takeover.c */
 
-/* Set `crashed`, and fail the requests in it. Errors: those of ledger_open() */
-MUST_CHECK int takeover_open_crashed(struct mount *mount);
+/* Set `saved` to what a successor knows before it connects, and `ledger`.
+ * Errors: those of ledger_create() and memfd_create(2) */
+MUST_CHECK int takeover_prepare(struct mount *mount);
 
-/* Fail new requests with ENOTCONN for a while, between attempts to connect. */
-void takeover_refuse(struct mount *mount, int64_t duration_ms);
+/* Adapt a successor's configuration to the mount that it continues. */
+void takeover_configure(struct mount *mount, struct client_config *config);
 
 /* Take over the mount, once connected. Exits after an error that
  * fs_disconnect() may not follow. Errors: described in `msg` */
 MUST_CHECK int takeover_run(struct mount *mount, struct errmsg *msg);
+
+/* ------------------------------------------------------------------ crash.c */
+
+/* Count this process's own faults in the ledger; NULL: no longer. */
+void crash_count_faults(struct ledger *ledger);
+
+/* Set `saved`. Also set `ledger`, or else replace its file by an empty one, if
+ * the changes in it must be given up. Errors: as takeover_prepare() */
+MUST_CHECK int crash_open_ledger(struct mount *mount);
+
+/* Fail all requests with ENOTCONN for a while, between attempts to connect. */
+void crash_refuse_requests(struct mount *mount, int64_t duration_ms);
+
+/* Complete `saved` for ops_load(). */
+void crash_prepare_load(struct mount *mount);
+
+/* The records have been loaded and sent without a fault. */
+void crash_note_recovered(struct mount *mount);

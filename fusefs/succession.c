@@ -176,7 +176,7 @@ int succession_new_socket(struct succession *succession,
 int succession_write(int fd, const ProtobufCMessage *message)
 {
     uint8_t *bytes = malloc(protobuf_c_message_get_packed_size(message));
-    int rc = bytes != NULL
+    int rc = bytes != NULL && ftruncate(fd, 0) == 0
                  ? fd_pwrite_all(fd, bytes,
                                  protobuf_c_message_pack(message, bytes), 0)
                  : -ENOMEM;

@@ -50,7 +50,7 @@ MUST_CHECK int succession_new_socket(struct succession *succession,
                                      enum succession_fd which,
                                      int *ret_other);
 
-/* Write a message to an empty memfd. Errors: -ENOMEM; those of write(2) */
+/* Make a message the contents of a memfd. Errors: -ENOMEM; those of write(2) */
 MUST_CHECK int succession_write(int fd, const ProtobufCMessage *message);
 
 /* Read that message. Returns NULL if it is invalid. */

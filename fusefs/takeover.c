@@ -2,31 +2,84 @@
  */
 #include <errno.h>
 #include <linux/fuse.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/socket.h>
-#include <sys/uio.h>
 #include <unistd.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 #include "fusefs/fuseblk.h"
 #include "fusefs/mount_impl.h"
+#include "fusefs/ops/intake.h"
 #include "fusefs/ops/upgrade_request.h"
 #include "fusefs/respawn.h"
 
-/* How long the whole mount waits for the shards of open files after a crash. */
-#define SALVAGE_MS 3000
+/* How long the whole mount waits for the recovered changes to be committed. */
+#define SEND_MS 3000
 
-/* A record of LEDGER_REQUESTS. */
-struct request_start {
-    struct fuse_in_header header;
-    uint64_t handle; /* of a RELEASE */
-};
+/* An upgrade passes an empty ledger, and the parent that of a crashed client.
+ */
+int takeover_prepare(struct mount *mount)
+{
+    struct succession *succession = mount->succession;
+    int rc = 0;
 
-_Static_assert(sizeof(struct request_start) == LEDGER_REQUEST_SIZE,
-               "the ledger has the handle of a RELEASE");
+    if (mount_follows_crash(mount)) {
+        rc = crash_open_ledger(mount);
+    } else if (succession->is_successor) {
+        mount->saved = succession_read(succession->fds[SUCCESSION_STATE],
+                                       &gabion__saved_mount__descriptor,
+                                       &mount->inherited);
+    } else if (mount->options->respawn) {
+        rc = succession_new_file(succession, SUCCESSION_LEDGER);
+    }
+    if (rc == 0 && mount->ledger == NULL &&
+        succession->fds[SUCCESSION_LEDGER] >= 0) {
+        rc = ledger_create(succession->fds[SUCCESSION_LEDGER], &mount->ledger);
+    }
+    crash_count_faults(mount->ledger);
+    return rc;
+}
+
+/* The configured addresses come last, because another cluster may have them by
+ * now. */
+static void add_seeds(const Gabion__SavedNodes *nodes,
+                      struct arena *arena,
+                      struct client_config *config)
+{
+    char **seeds = ARENA_NEW(arena, char *, nodes->n_address + config->n_seeds);
+
+    for (size_t i = 0; i < nodes->n_address; i++) {
+        seeds[i] = arena_strdup(arena, nodes->address[i]);
+    }
+    memcpy(seeds + nodes->n_address, config->seeds,
+           config->n_seeds * sizeof *seeds);
+    config->seeds = seeds;
+    config->n_seeds += nodes->n_address;
+}
+
+void takeover_configure(struct mount *mount, struct client_config *config)
+{
+    const Gabion__MountOrigin *origin = mount->succession->origin;
+    const Gabion__SavedMount *saved = mount->saved;
+
+    config->cluster = origin->cluster;
+    config->root = origin->root;
+    config->legacy_inode_numbers = origin->legacy_inode_numbers;
+    if (saved == NULL) {
+        return;
+    }
+    if (saved->nodes != NULL) {
+        add_seeds(saved->nodes, &mount->succession->arena, config);
+    }
+    config->session = saved->session != NULL ? saved->session->number : 0;
+    config->read_only = config->read_only || saved->damage != NULL;
+    if (saved->n_lease + saved->n_op > 0) { /* client.conf may have changed */
+        config->leases = true;
+        config->sync_data = false;
+    }
+}
 
 /* The kernel sends INIT only once, but libfuse needs it in each process. */
 static int open_session(struct mount *mount, struct errmsg *msg)
@@ -96,18 +149,13 @@ static _Noreturn void give_up(struct mount *mount, const struct errmsg *msg)
     _exit(DAEMON_EXIT_MOUNT);
 }
 
-/* The parent drops the old ledger before the command has its reply. Returns the
- * record, or NULL. */
-static void *record_command(const struct mount *mount, uint64_t unique)
+/* The parent drops the old ledger before the command has its reply. */
+static void record_command(const struct mount *mount, uint64_t unique)
 {
-    struct request_start *start =
-        mount->ledger != NULL ? ledger_take(mount->ledger, LEDGER_REQUESTS)
-                              : NULL;
+    const struct fuse_in_header header = { .len = sizeof header,
+                                           .unique = unique };
 
-    if (start != NULL) {
-        start->header.unique = unique;
-    }
-    return start;
+    intake_record(mount->ledger, &header);
 }
 
 static void reply_to_command(const struct mount *mount,
@@ -135,8 +183,8 @@ static void take_from_peer(struct mount *mount, struct errmsg *msg)
 {
     struct succession *succession = mount->succession;
     const Gabion__SavedMount *saved;
-    void *command;
 
+    fs_find_leaders(mount->ops.client);
     fs_stand_by(mount->ops.client);
     await_next_step(mount);
     saved =
@@ -147,7 +195,7 @@ static void take_from_peer(struct mount *mount, struct errmsg *msg)
         ops_load(&mount->ops, saved, &mount->inherited, msg) != 0) {
         give_up(mount, msg);
     }
-    command = record_command(mount, saved->upgrade->unique);
+    record_command(mount, saved->upgrade->unique);
     (void)pthread_mutex_lock(&mount->lock); /* a signal must now unmount */
     await_next_step(mount);
     resume(mount, saved);
@@ -159,8 +207,7 @@ static void take_from_peer(struct mount *mount, struct errmsg *msg)
         "took over the mount mountpoint=%s version=%s inodes=%zu handles=%zu",
         mount->mountpoint, mount->version, saved->n_inode, saved->n_handle);
     reply_to_command(mount, saved);
-    ledger_give(mount->ledger, LEDGER_REQUESTS, command);
-    arena_close(&mount->inherited);
+    intake_erase(mount->ledger, saved->upgrade->unique);
     succession_close_fd(succession, SUCCESSION_STATE);
     report(mount);
     succession_close_fd(succession, SUCCESSION_PEER);
@@ -169,113 +216,66 @@ static void take_from_peer(struct mount *mount, struct errmsg *msg)
 
 /* -------------------------------------------------------------------- crash */
 
-static void erase_handle(struct ledger *ledger, uint64_t number)
+/* The mount would end with an exit, so this process crashes too. Only an error
+ * that may not pass counts as its fault. */
+static _Noreturn void leave_to_next(int rc, const struct errmsg *msg)
 {
-    size_t n;
-    struct ledger_handle *handles = ledger_records(ledger, LEDGER_HANDLES, &n);
-
-    for (size_t i = 0; i < n; i++) {
-        if (handles[i].number == number) {
-            handles[i].number = 0;
-        }
+    log_error("cannot continue the mount error=\"%s\"", msg->text);
+    if (rc == -ESTALE || rc == -ENOMEM || rc == -ETIMEDOUT ||
+        rc == -EHOSTUNREACH) {
+        (void)raise(SIGKILL);
     }
-}
-
-/* The kernel ignores the reply if the request needs none, or has one. */
-static void fail_request(const struct mount *mount,
-                         const struct request_start *request,
-                         int rc)
-{
-    if (request->header.opcode == FUSE_RELEASE ||
-        request->header.opcode == FUSE_RELEASEDIR) {
-        erase_handle(mount->crashed, request->handle);
-    }
-    if (request->header.unique != 0) {
-        channel_reply(mount->succession->fds[SUCCESSION_DEVICE],
-                      request->header.unique, rc);
-    }
-}
-
-int takeover_open_crashed(struct mount *mount)
-{
-    int rc =
-        ledger_open(mount->succession->fds[SUCCESSION_LEDGER], &mount->crashed);
-    const struct request_start *requests;
-    size_t n;
-
-    log_error("the client has died, taking over its mount mountpoint=%s",
-              mount->mountpoint);
-    if (rc != 0) {
-        return rc;
-    }
-    succession_close_fd(mount->succession, SUCCESSION_LEDGER);
-    requests = ledger_records(mount->crashed, LEDGER_REQUESTS, &n);
-    for (size_t i = 0; i < n; i++) {
-        fail_request(mount, &requests[i], -EIO);
-    }
-    return 0;
-}
-
-/* The device does not block meanwhile, because a killed caller withdraws its
- * request. */
-void takeover_refuse(struct mount *mount, int64_t duration_ms)
-{
-    struct pollfd device = { mount->succession->fds[SUCCESSION_DEVICE], POLLIN,
-                             0 };
-    size_t size = mount->succession->origin->max_write + FUSE_MIN_READ_BUFFER;
-    struct request_start *start = ledger_take(mount->crashed, LEDGER_REQUESTS);
-    const struct iovec parts[] = { { start, sizeof *start },
-                                   { malloc(size), size } };
-    int64_t end_ms = clock_mono_ms() + duration_ms;
-
-    (void)fcntl(device.fd, F_SETFL, O_NONBLOCK);
-    while (start != NULL && parts[1].iov_base != NULL && duration_ms > 0 &&
-           poll(&device, 1, (int)duration_ms) > 0 && device.revents == POLLIN) {
-        if (readv(device.fd, parts, 2) > 0) {
-            fail_request(mount, start, -ENOTCONN);
-        }
-        duration_ms = end_ms - clock_mono_ms();
-    }
-    free(parts[1].iov_base);
-    ledger_give(mount->crashed, LEDGER_REQUESTS, start);
+    abort();
 }
 
 static void take_from_crashed(struct mount *mount, struct errmsg *msg)
 {
-    Gabion__SavedMount *saved = SAVED_NEW(&mount->inherited, saved_mount);
-    size_t n_broken = 0;
+    struct client *client = mount->ops.client;
+    const Gabion__SavedMount *saved = mount->saved;
+    int rc;
 
-    ops_set_deadline(clock_mono_ms() + SALVAGE_MS);
-    fs_salvage(mount->ops.client, mount->crashed, &mount->inherited, saved);
-    ops_set_deadline(0);
-    saved->has_unknown_inodes = true;
-    saved->has_unreported_loss = saved->n_lost_ino > 0;
+    crash_prepare_load(mount);
+    if (saved->session != NULL) {
+        fs_stand_by(client);
+    }
     errmsg_set(msg, "cannot notify the parent process");
-    if (ops_load(&mount->ops, saved, &mount->inherited, msg) != 0 ||
-        respawn_announce(mount->succession, getpid()) != 0) {
-        give_up(mount, msg);
+    rc = ops_load(&mount->ops, saved, &mount->inherited, msg);
+    if (rc == 0) {
+        rc = respawn_announce(mount->succession, getpid(),
+                              fs_session_fd(client));
+    }
+    if (rc != 0) {
+        leave_to_next(rc, msg);
     }
     (void)pthread_mutex_lock(&mount->lock);
     resume(mount, saved);
     (void)pthread_mutex_unlock(&mount->lock);
-    for (size_t i = 0; i < saved->n_handle; i++) {
-        n_broken += saved->handle[i]->is_broken;
-    }
-    log_warn("serving again after a crash mountpoint=%s unsaved_inodes=%zu "
-             "handles=%zu broken_handles=%zu",
-             mount->mountpoint, saved->n_lost_ino, saved->n_handle, n_broken);
-    arena_close(&mount->inherited);
-    ledger_close(mount->crashed);
-    mount->crashed = NULL;
+    ops_set_deadline(clock_mono_ms() + SEND_MS);
+    fs_send_recovered(client);
+    ops_set_deadline(0);
+    crash_note_recovered(mount);
+    log_warn("serving again after a crash mountpoint=%s unsaved_files=%zu "
+             "deferred_ops=%zu handles=%zu repeated_calls=%zu",
+             mount->mountpoint, saved->n_file, saved->n_op, saved->n_handle,
+             saved->n_request);
 }
 
 int takeover_run(struct mount *mount, struct errmsg *msg)
 {
     int rc = open_session(mount, msg);
 
-    if (rc == 0) {
-        (mount->crashed != NULL ? take_from_crashed : take_from_peer)(mount,
-                                                                      msg);
+    if (rc != 0) {
+        return rc;
     }
-    return rc;
+    (mount_follows_crash(mount) ? take_from_crashed : take_from_peer)(mount,
+                                                                      msg);
+    if (ops_has_damage(&mount->ops)) {
+        log_error("the mount is read-only, because a crash of its client has "
+                  "lost changes; unmount it and mount it again mountpoint=%s "
+                  "reason=\"%s\"",
+                  mount->mountpoint, mount->ops.damage.text);
+    }
+    mount->saved = NULL;
+    arena_close(&mount->inherited);
+    return 0;
 }

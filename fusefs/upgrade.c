@@ -88,6 +88,23 @@ static int run_next_step(struct upgrade *upgrade)
                         STEP_MS + (int64_t)upgrade->n_inodes / INODES_PER_MS);
 }
 
+/* Write what the new process needs in order to connect. */
+static int begin_state(struct upgrade *upgrade)
+{
+    const struct ops_context *ops = &upgrade->mount->ops;
+    Gabion__SavedMount saved = GABION__SAVED_MOUNT__INIT;
+    struct arena arena = { 0 };
+    int rc = succession_new_file(&upgrade->next, SUCCESSION_STATE);
+
+    saved.nodes = fs_list_nodes(ops->client, &arena);
+    saved.damage = ops_save_damage(ops, &arena);
+    if (rc == 0) {
+        rc = succession_write(upgrade->next.fds[SUCCESSION_STATE], &saved.base);
+    }
+    arena_close(&arena);
+    return rc;
+}
+
 static int start_program(struct upgrade *upgrade)
 {
     struct mount *mount = upgrade->mount;
@@ -105,7 +122,7 @@ static int start_program(struct upgrade *upgrade)
     if (rc == 0 && mount->ledger != NULL) {
         rc = succession_new_file(next, SUCCESSION_LEDGER);
     }
-    rc = rc != 0 ? rc : succession_new_file(next, SUCCESSION_STATE);
+    rc = rc != 0 ? rc : begin_state(upgrade);
     rc = rc != 0
              ? rc
              : succession_new_socket(next, SUCCESSION_PEER, &upgrade->socket);
@@ -197,8 +214,10 @@ static int commit(struct upgrade *upgrade)
     int rc;
 
     (void)pthread_mutex_lock(&mount->lock);
-    rc = is_cancelled(upgrade) ? -EINTR
-                               : respawn_announce(&upgrade->next, upgrade->pid);
+    rc = is_cancelled(upgrade)
+             ? -EINTR
+             : respawn_announce(&upgrade->next, upgrade->pid,
+                                fs_session_fd(mount->ops.client));
     if (rc != 0) {
         (void)pthread_mutex_unlock(&mount->lock);
         errmsg_set(&upgrade->why, "cannot hand over: %s", err_text(rc));

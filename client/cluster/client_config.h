@@ -60,6 +60,7 @@ struct client_config {
     bool whole_files_only;
     /* For client/fs_handover.h. */
     struct ledger *ledger; /* borrowed; NULL: nothing outlives a crash */
+    uint64_t session;      /* of a crashed process, which must not be closed */
     uint64_t cluster;      /* the id that the cluster must have; 0: any */
     uint64_t root; /* of `subdir`, which may have been renamed; 0: look it up */
 };

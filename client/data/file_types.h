@@ -110,6 +110,7 @@ struct file_commit {
     /* Borrowed, or NULL. Receives a counted ticket if the commit fails but may
      * have been applied (lost_reply.h). */
     struct commit_ticket **ret_ticket;
+    uint64_t id; /* for commit_ticket_record(); 0: none */
 };
 
 /* The source and destination of a clone. Both must be in the same realm. */
@@ -134,6 +135,7 @@ struct file_origin {
  * or -errno after their own retries and deadline. */
 struct file_meta {
     struct unsaved *unsaved; /* borrowed; may be NULL */
+    struct ledger *ledger;   /* borrowed; may be NULL */
     /* The inode's pool (common/object_id.h), which never changes. Files of
      * different pools share neither commits nor objects, because each shard
      * counts the references to its objects independently. */

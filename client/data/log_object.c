@@ -11,6 +11,7 @@
 
 #include "client/data/file_types.h"
 #include "client/data/log_impl.h"
+#include "client/data/log_record.h"
 
 /* How often a brief wait checks whether it has stalled. */
 #define STALL_POLL_MS 50
@@ -36,6 +37,7 @@ static void destroy(struct source *source)
 {
     struct log_object *object = source->log;
 
+    log_object_erase_record(object);
     free_stripes(object);
     object_writer_free(object->writer);
     log_object_unref(object->copy);
@@ -45,37 +47,49 @@ static void destroy(struct source *source)
     free(object);
 }
 
+struct log_object *log_object_wrap(const struct log_env *env,
+                                   const struct object_info *info,
+                                   struct object_writer *writer)
+{
+    struct log_object *object = calloc(1, sizeof *object);
+
+    if (object == NULL) {
+        object_writer_free(writer);
+        return NULL;
+    }
+    object->source.info = *info;
+    object->source.refs = 1;
+    object->source.log = object;
+    object->source.destroy = destroy;
+    object->env = env;
+    object->writer = writer;
+    (void)pthread_mutex_init(&object->lock, NULL);
+    (void)pthread_mutex_init(&object->sync_lock, NULL);
+    clock_cond_init(&object->stored);
+    return object;
+}
+
 int log_object_new(const struct log_env *env,
                    uint32_t pool,
                    _Atomic int *put_error,
                    struct log_object **ret_object)
 {
-    struct log_object *object = calloc(1, sizeof *object);
-    struct object_info *info;
+    struct object_info info = { .k = env->policy.k, .m = env->policy.m };
+    struct object_writer *writer;
+    struct log_object *object;
     int rc;
 
+    env->meta->new_object_id(env->meta, pool, &info.id);
+    rc = object_writer_new(env->objio, &env->policy, &info.id, &writer);
+    if (rc != 0) {
+        return rc;
+    }
+    info.unit = object_writer_unit(writer);
+    object = log_object_wrap(env, &info, writer);
     if (object == NULL) {
         return -ENOMEM;
     }
-    info = &object->source.info;
-    env->meta->new_object_id(env->meta, pool, &info->id);
-    rc =
-        object_writer_new(env->objio, &env->policy, &info->id, &object->writer);
-    if (rc != 0) {
-        free(object);
-        return rc;
-    }
-    info->k = env->policy.k;
-    info->m = env->policy.m;
-    info->unit = object_writer_unit(object->writer);
-    object->source.refs = 1;
-    object->source.log = object;
-    object->source.destroy = destroy;
-    object->env = env;
     object->put_error = put_error;
-    (void)pthread_mutex_init(&object->lock, NULL);
-    (void)pthread_mutex_init(&object->sync_lock, NULL);
-    clock_cond_init(&object->stored);
     *ret_object = object;
     return 0;
 }
@@ -325,6 +339,7 @@ static int make_durable(struct log_object *object,
         if (rc == 0) {
             LOCK_GUARD(&object->lock);
             object->is_synced = true;
+            log_object_erase_record(object);
             done = finish_locked(object);
         }
     }

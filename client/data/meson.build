@@ -6,6 +6,7 @@ client_sources += files(
   'log_copy.c',
   'log_object.c',
   'log_outage.c',
+  'log_record.c',
   'pending.c',
   'read_cache.c',
   'readahead.c',

@@ -79,6 +79,7 @@ struct log_object {
     size_t n_unstored;            /* stripes not STORED */
     enum log_keeping keeping;
     _Atomic int *put_error; /* see log_object_new() */
+    struct ledger *ledger;  /* borrowed: has its record; or NULL */
 };
 
 /* ---------------------------------------------------------------- objects */

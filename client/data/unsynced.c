@@ -41,7 +41,6 @@ static void remove_locked(struct unsynced *list, struct unsynced_entry *entry)
 {
     TAILQ_REMOVE(&list->entries, entry, link);
     list->count--;
-    unsaved_end(list->meta->unsaved, entry->ino);
     log_object_unref(entry->object);
     free(entry);
 }
@@ -74,7 +73,6 @@ static int add_locked(struct unsynced *list,
     entry->since_ms = since_ms;
     TAILQ_INSERT_TAIL(&list->entries, entry, link);
     list->count++;
-    unsaved_begin(list->meta->unsaved, ino);
     return 0;
 }
 

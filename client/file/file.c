@@ -5,7 +5,6 @@
 #include "common/clock.h"
 
 #include "client/file/file_impl.h"
-#include "client/meta/unsaved.h"
 
 static struct file *new_file(struct file_store *store, uint64_t ino)
 {
@@ -108,7 +107,6 @@ void file_set_dirty_locked(struct file *file)
         return;
     }
     state_move(&file_dirty_machine, &file->dirty_state, DIRTY_OPEN);
-    unsaved_begin(store->config.meta->unsaved, file->ino);
     file_set_base_locked(file);
     LOCK_GUARD(&store->lock);
     file->refs++;
@@ -160,7 +158,7 @@ void file_set_clean_locked(struct file *file)
     file->origin = NULL;
     state_move(&file_dirty_machine, &file->dirty_state, DIRTY_NO);
     file_unstick_locked(file);
-    unsaved_end(store->config.meta->unsaved, file->ino);
+    file_record_locked(file);
     file->active_since = OP_POSITION_NONE;
     LOCK_GUARD(&store->lock);
     file->since = OP_POSITION_NONE;
@@ -259,6 +257,7 @@ void file_set_conditional_locked(struct file *file)
     }
     set_late(&file->active, &file->base);
     set_late(&file->flushing, &file->base);
+    file_record_locked(file);
 }
 
 bool file_has_failed(const struct file *file)
@@ -365,6 +364,7 @@ bool file_defer_attr(struct file *file,
     if (is_held && file->is_closed) {
         file_mark_closed_dirty_locked(file);
     }
+    file_record_locked(file);
     return is_held;
 }
 
@@ -385,6 +385,7 @@ bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns)
         file_set_dirty_locked(file);
         file_mark_closed_dirty_locked(file);
     }
+    file_record_locked(file);
     return is_held;
 }
 
@@ -394,6 +395,7 @@ bool file_stop_deferring_attr(struct file *file)
     state_move(&file_age_machine, &file->age_state,
                file_is_new_locked(file) ? AGE_NEW_WITH_OPS : AGE_OLD);
     file->active.set.valid &= SET_ATTR_MTIME;
+    file_record_locked(file);
     return (file->flushing.set.valid & ~SET_ATTR_MTIME) == 0;
 }
 
@@ -416,4 +418,5 @@ void file_mtime_was_set(struct file *file)
         file->flushing.mtime_ns = 0;
     }
     file->active.mtime_ns = 0;
+    file_record_locked(file);
 }

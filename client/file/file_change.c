@@ -10,6 +10,7 @@
 
 #include "client/file/file_impl.h"
 #include "client/meta/borrow.h"
+#include "client/meta/call_step.h"
 
 /* Number of pending holes at which a file is committed. */
 #define HOLES_MAX 4096u
@@ -61,6 +62,7 @@ static int changed_locked(struct file *file,
     }
     file_set_attr_locked(file, attr);
     file_set_base_locked(file);
+    file_record_cut_locked(file, from, to, 0);
     return rc;
 }
 
@@ -75,6 +77,15 @@ static int prepare_change_held(struct file *file)
     has_cuts = pending_has_cuts(&file->active);
     (void)pthread_mutex_unlock(&file->lock);
     return rc == 0 && has_cuts ? file_flush_held(file) : rc;
+}
+
+/* A crash right after the op would leave pending data that it has not cut. The
+ * call must then be repeated, so the op is not its step. */
+static void check_step_held(const struct file *file)
+{
+    if (file->since != OP_POSITION_NONE) {
+        call_step_set(STEP_NONE);
+    }
 }
 
 static void drop_cuts(struct pending *pending)
@@ -102,6 +113,7 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
     is_replacing = size == 0 && file_has_failed(file);
     rc = is_replacing ? file_resolve_held(file) : prepare_change_held(file);
     if (rc == 0) {
+        check_step_held(file);
         rc = meta->set_size(meta, file->ino, size, mtime_ns, &attr);
     }
     if (rc == 0) {
@@ -111,6 +123,7 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
         if (is_replacing) {
             drop_cuts(&file->active);
         }
+        file_record_locked(file);
     }
     return rc;
 }
@@ -143,6 +156,7 @@ int file_allocate(struct file *file,
     LOCK_GUARD(&file->flush_lock);
     rc = prepare_change_held(file);
     if (rc == 0) {
+        check_step_held(file);
         rc = meta->allocate(meta, file->ino, offset, length, how, &attr);
     }
     if (rc == 0) {
@@ -153,6 +167,7 @@ int file_allocate(struct file *file,
         if (file->active.mtime_ns != 0) {
             pending_touch(&file->active, file_ctime_locked(file));
         }
+        file_record_locked(file);
     }
     return rc;
 }
@@ -266,6 +281,7 @@ static int cut_locked(struct file *file, const struct cut *cut)
     active->set.valid |= SET_ATTR_MTIME;
     file_note_change_locked(file, cut->from);
     file_mark_closed_dirty_locked(file);
+    file_record_cut_locked(file, cut->from, cut->to, hidden_end);
     return 0;
 }
 
@@ -376,7 +392,9 @@ static int share_extents(struct file *source,
     if (rc == 0) {
         rc = flush_first(source);
     }
-    if (rc == 0 && replaces(file, range->offset)) {
+    /* The ledger lists an unsynced object only for the files that wrote it. */
+    if (rc == 0 &&
+        (file_ledger(file) != NULL || replaces(file, range->offset))) {
         rc = unsynced_sync_strict(&file->store->unsynced, source->ino);
     }
     if (rc != 0) {

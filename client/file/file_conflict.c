@@ -140,6 +140,7 @@ int file_drop_conflict_locked(struct file *file)
         pending_discard(&file->flushing);
         file->flushing.n_losses =
             session_n_data_losses(file->store->config.session);
+        file_record_locked(file);
     }
     file_redirty_locked(file); /* a flush must still wait for its objects */
     file_end_flush_locked(file);

@@ -44,6 +44,7 @@ void file_fence(struct file *file)
     }
     pending_discard(&file->active);
     file_trim_promise_locked(file);
+    file_record_locked(file);
 }
 
 bool file_is_fenced(struct file *file)

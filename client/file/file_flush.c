@@ -542,6 +542,7 @@ int file_close(struct file *file)
     if (is_promised) {
         file->is_closed = true;
         file_mark_closed_dirty_locked(file);
+        file_record_locked(file);
         rc = file_take_error_locked(file);
     }
     (void)pthread_mutex_unlock(&file->lock);

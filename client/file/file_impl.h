@@ -102,6 +102,16 @@ struct file_inlined {
     bool is_synced_here;      /* has small synced writes of this mount */
 };
 
+/* The pieces in the ledger: see file_record.c. */
+struct file_recorded {
+    uint64_t first; /* of `flushing` */
+    uint64_t split; /* the first of `active` */
+    uint64_t end;
+    uint64_t flushing_size;
+    uint64_t active_size;
+    uint64_t commit; /* the id of the commit of `flushing`; 0: none yet */
+};
+
 /* The loading_offset while no thread fetches the layout. */
 #define LOADING_NONE UINT64_MAX
 
@@ -156,6 +166,7 @@ struct file {
     uint64_t removed_at; /* see file_store_discard(); or OP_POSITION_NONE */
     int64_t storing_since_ms; /* start of a flush's LOG_WAIT_FULL; 0: none */
     _Atomic bool is_stream;   /* see file_expect_stream() */
+    struct file_recorded recorded;
 
     /* The promise of that data. */
     _Atomic bool is_refused;    /* see file_promise_refused() */
@@ -241,6 +252,9 @@ struct file_store {
     _Atomic uint64_t short_bytes; /* buffers held by short objects */
     _Atomic uint64_t n_cursors;   /* layout cursors that may cache */
     _Atomic uint64_t n_extents_fetched;
+    _Atomic uint64_t n_commits;     /* the last file_commit.id */
+    _Atomic uint64_t recorded_size; /* the sum over the files */
+    int64_t trim_ms;                /* when writeback trims the ledger */
     struct worker writeback;
     _Atomic int64_t delayed_ms;     /* when an fsync last met closed files */
     _Atomic int64_t eager_until_ms; /* until then, closes limit their backlog */
@@ -540,3 +554,47 @@ MUST_CHECK int file_store_commit_older(struct file *file, uint64_t *ret_last);
 /* The parameters for creating objects of the policy. Borrowed; valid as long as
  * the store. Returns NULL when out of memory. */
 const struct log_env *file_store_env(struct file_store *store, uint32_t policy);
+
+/* file_write.c ------------------------------------------------------------- */
+
+/* Add bytes of a crashed process to `active`, and change nothing else. If
+ * `is_small`, the start of the file goes to the small buffer. Errors: those of
+ * stripe_log_reserve() */
+MUST_CHECK int file_write_again_locked(struct file *file,
+                                       uint64_t offset,
+                                       const uint8_t *data,
+                                       size_t length,
+                                       bool is_small);
+
+/* file_record.c ------------------------------------------------------------ */
+
+static inline struct ledger *file_ledger(const struct file *file)
+{
+    return file->store->config.meta->ledger;
+}
+
+/* Each change of the pending data must be followed by one of these three before
+ * the file's lock is released. A cut has dropped the pending bytes from..to-1,
+ * and hides the older ones from..hidden_end-1. */
+void file_record_locked(struct file *file);
+void file_record_write_locked(struct file *file,
+                              uint64_t offset,
+                              const uint8_t *data,
+                              size_t length);
+void file_record_cut_locked(struct file *file,
+                            uint64_t from,
+                            uint64_t to,
+                            uint64_t hidden_end);
+
+/* `active` has become `flushing`; `flushing` has been merged into `active`. */
+void file_record_split_locked(struct file *file);
+void file_record_merge_locked(struct file *file);
+
+enum file_backlog {
+    BACKLOG_SMALL,
+    BACKLOG_LARGE,    /* background writeback flushes the file at once */
+    BACKLOG_TOO_LARGE /* its writers must flush it */
+};
+
+/* By the memory that the file takes in the ledger. */
+enum file_backlog file_record_backlog_locked(const struct file *file);

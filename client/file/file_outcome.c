@@ -43,17 +43,20 @@ void file_begin_flush_locked(struct file *file)
     file->flushing = file->active;
     file->active = (struct pending){ .n_objects = 0 };
     file->active_since = OP_POSITION_NONE;
+    file_record_split_locked(file);
     file_check_locked(file);
 }
 
 void file_end_flush_locked(struct file *file)
 {
-    commit_ticket_unref(file->ticket);
-    file->ticket = NULL;
     pending_retire(&file->flushing);
     pending_clear(&file->flushing);
     file_trim_promise_locked(file);
     state_move(&file_flushing_machine, &file->flushing_state, FLUSHING_NONE);
+    file->recorded.commit = 0;
+    file_record_locked(file); /* before the ticket's record goes */
+    commit_ticket_unref(file->ticket);
+    file->ticket = NULL;
     file_check_locked(file);
 }
 
@@ -63,6 +66,7 @@ void file_redirty_locked(struct file *file)
         file_discarded_locked(file, 0, "out of memory");
         file->lost_error = -ENOMEM;
     }
+    file_record_merge_locked(file);
     file->active_since = file->since;
     file_restart_age_locked(file);
 }
@@ -213,6 +217,7 @@ static int drop_overtaken_held(struct file *file)
         file->lost_error = -EIO;
         pending_discard(&file->active);
         file_trim_promise_locked(file);
+        file_record_locked(file);
     }
     return 0;
 }

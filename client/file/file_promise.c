@@ -165,6 +165,7 @@ static bool guard(struct file *file)
     }
     file->active.is_guarded = !pending_is_empty(&file->active);
     file->flushing.is_guarded = file_is_flushing_locked(file);
+    file_record_locked(file);
     return true;
 }
 
@@ -301,6 +302,7 @@ void file_store_creation_rejected(struct file_store *store, uint64_t ino)
         file->flushing.is_fenced = file_is_flushing_locked(file);
         file_trim_promise_locked(file);
         file_set_gone_locked(file);
+        file_record_locked(file);
         (void)pthread_mutex_unlock(&file->lock);
         file_put(file);
     }

@@ -7,7 +7,9 @@
 #include "common/object/policy.h"
 #include "common/object/stripe.h"
 
+#include "client/file/file_handover.h"
 #include "client/file/file_impl.h"
+#include "client/meta/ledger.h"
 
 #define CACHE_SIZE_MIN ((uint64_t)32 << 20)
 
@@ -21,6 +23,9 @@
 
 /* How long to wait for buffers that the network still holds. */
 #define RELEASE_WAIT_MS 1000
+
+/* How long after the last write the ledger returns its free memory. */
+#define TRIM_AFTER_MS 30000
 
 /* ---------------------------------------------------------------- writeback */
 
@@ -201,6 +206,23 @@ static int retry_stuck(struct file_store *store)
     return rc;
 }
 
+/* Returns the delay until the next step of the writeback. */
+static int64_t trim_when_idle(struct file_store *store)
+{
+    struct ledger *ledger = store->config.meta->ledger;
+    int64_t now_ms = clock_mono_ms();
+
+    if (file_store_has_unsaved(store)) {
+        store->trim_ms = now_ms + TRIM_AFTER_MS;
+        return FILE_STORE_TICK_MS;
+    }
+    if (ledger != NULL && now_ms < store->trim_ms) {
+        return store->trim_ms - now_ms;
+    }
+    ledger_trim(ledger);
+    return WORKER_NO_TIMER;
+}
+
 /* A worker_step: commit the data that is due, and sync committed blocks. */
 static int64_t write_back(void *context)
 {
@@ -222,7 +244,7 @@ static int64_t write_back(void *context)
     if (rc != 0) {
         log_failure(&store->sync_limit, "cannot make data durable", rc);
     }
-    return file_store_has_unsaved(store) ? FILE_STORE_TICK_MS : WORKER_NO_TIMER;
+    return trim_when_idle(store);
 }
 
 /* ------------------------------------------------------------------- memory */
@@ -360,6 +382,13 @@ void file_store_free(struct file_store *store)
     free(store);
 }
 
+int file_store_start(struct file_store *store)
+{
+    /* The pause lets a caller have a file whose commits keep timing out. */
+    return worker_start(&store->writeback, "data-writeback", write_back, store,
+                        1);
+}
+
 int file_store_new(const struct file_store_config *config,
                    struct file_store **ret_store)
 {
@@ -380,9 +409,7 @@ int file_store_new(const struct file_store_config *config,
     unsynced_init(&store->unsynced, config->meta, config->objio);
     rc = init_parts(store);
     if (rc == 0) {
-        /* The pause lets a caller have a file whose commits keep timing out. */
-        rc = worker_start(&store->writeback, "data-writeback", write_back,
-                          store, 1);
+        rc = file_store_start(store);
     }
     if (rc != 0) {
         file_store_free(store);
@@ -546,6 +573,7 @@ void file_store_discard(struct file_store *store, uint64_t ino)
     (void)pthread_mutex_lock(&file->lock);
     file->removed_at = now;
     file_unstick_locked(file); /* its data need not be stored now */
+    file_record_locked(file);
     is_next = file_is_dirty_locked(file) && !file_has_failed(file) &&
               file->since + 1 >= now;
     was_sent = pending_was_sent(&file->active);

@@ -6,6 +6,7 @@
 #include "common/object/policy.h"
 
 #include "client/file/file_impl.h"
+#include "client/meta/call_step.h"
 
 /* A longer write is done in pieces; each of them is all or nothing. */
 #define PIECE_MAX ((size_t)1 << 20)
@@ -254,6 +255,8 @@ static int try_write(struct file *file, struct request *request, bool append_to)
         active->end = active->end > end ? active->end : end;
         pending_touch(active, file_ctime_locked(file));
         file_note_change_locked(file, request->offset);
+        file_record_write_locked(file, request->offset, request->data,
+                                 request->length);
     }
     return rc;
 }
@@ -268,16 +271,28 @@ static void expedite(struct file *file)
     }
 }
 
-/* Keep the number of pending extents in bounds. */
-static void limit_extents(struct file *file, size_t n)
+static enum file_backlog backlog_locked(const struct file *file)
+{
+    enum file_backlog recorded = file_record_backlog_locked(file);
+    size_t n = file->active.map.count;
+
+    if (n >= EXTENTS_TOO_MANY) {
+        return BACKLOG_TOO_LARGE;
+    }
+    return MAX(recorded, n >= EXTENTS_MANY ? BACKLOG_LARGE : BACKLOG_SMALL);
+}
+
+/* Keep the pending extents and pieces in bounds. */
+static void limit_backlog(struct file *file, enum file_backlog backlog)
 {
     uint64_t last;
 
-    if (n < EXTENTS_MANY) {
+    if (backlog == BACKLOG_SMALL) {
         return;
     }
     expedite(file);
-    if (n >= EXTENTS_TOO_MANY && file_store_commit_older(file, &last) == 0) {
+    if (backlog == BACKLOG_TOO_LARGE &&
+        file_store_commit_older(file, &last) == 0) {
         int rc = file_flush_waiting(file, last, FLUSH_COMMIT);
 
         (void)rc; /* recorded for the next call */
@@ -289,7 +304,7 @@ static int write_piece(struct file *file,
                        bool append_to)
 {
     struct file_store *store = file->store;
-    size_t n_extents;
+    enum file_backlog backlog;
     int rc;
 
     (void)pthread_mutex_lock(&file->lock);
@@ -309,10 +324,10 @@ static int write_piece(struct file *file,
             break;
         }
     }
-    n_extents = file->active.map.count;
+    backlog = backlog_locked(file);
     (void)pthread_mutex_unlock(&file->lock);
     if (rc == 0) {
-        limit_extents(file, n_extents);
+        limit_backlog(file, backlog);
     }
     return rc;
 }
@@ -334,10 +349,51 @@ int file_write(struct file *file,
                                    .length = MIN(length, PIECE_MAX),
                                    .data = source };
 
-        rc = write_piece(file, &request, append);
+        if (!call_step_skip(request.length)) {
+            rc = write_piece(file, &request, append);
+        }
         offset += request.length;
         source += request.length;
         length -= request.length;
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------ after a crash */
+
+static int append_again(struct file *file, const struct request *request)
+{
+    int rc = follow_policy(file, request->length);
+
+    rc = rc != 0 ? rc : stripe_log_reserve(&file->log, request->length);
+    if (rc == 0 && file_is_pinned_locked(file)) {
+        (void)log_object_pin(file->log.current);
+    }
+    return rc != 0
+               ? rc
+               : append(file, request->offset, request->data, request->length);
+}
+
+int file_write_again_locked(struct file *file,
+                            uint64_t offset,
+                            const uint8_t *data,
+                            size_t length,
+                            bool is_small)
+{
+    int rc = 0;
+
+    for (size_t at = 0; rc == 0 && at < length;) {
+        struct request request = { offset + at, MIN(length - at, PIECE_MAX),
+                                   data + at };
+
+        if (is_small && request.offset < FILE_INLINE_MAX) {
+            request.length =
+                MIN(request.length, FILE_INLINE_MAX - request.offset);
+            rc = write_small(file, &request);
+        } else {
+            rc = append_again(file, &request);
+        }
+        at += request.length;
     }
     return rc;
 }

@@ -11,6 +11,7 @@
 #include "common/object/policy.h"
 #include "common/thread/lock_guard.h"
 
+#include "client/data/log_record.h"
 #include "client/file/flush_impl.h"
 
 /* ------------------------------------------------------------------- taking */
@@ -327,6 +328,49 @@ static void add_write(const struct flush *flush,
     }
 }
 
+static void record_objects(const struct flush *flush)
+{
+    uint64_t packed[FLUSH_FILES_MAX];
+    size_t n = 0;
+
+    for (size_t i = 0; i < flush->n_objects; i++) {
+        const struct flush_object *object = &flush->objects[i];
+
+        if (!object->is_live || object->item->rc != 0) {
+            continue;
+        }
+        if (!object->is_packed && object->info_index != NO_INDEX) {
+            log_object_record(object->log, &object->item->file->ino, 1);
+        } else if (object->is_packed &&
+                   (n == 0 || packed[n - 1] != object->item->file->ino)) {
+            packed[n++] = object->item->file->ino;
+        }
+    }
+    if (n > 0) {
+        log_object_record(flush->pack, packed, n);
+    }
+}
+
+/* Enter in the ledger what the commit has. Returns its id. */
+static uint64_t record_commit(struct flush *flush,
+                              struct flush_item **committing,
+                              size_t n)
+{
+    if (flush->store->config.meta->ledger == NULL) {
+        return 0;
+    }
+    flush->id = ++flush->store->n_commits;
+    for (size_t i = 0; i < n; i++) {
+        struct file *file = committing[i]->file;
+
+        LOCK_GUARD(&file->lock);
+        file->recorded.commit = flush->id;
+        file_record_locked(file);
+    }
+    record_objects(flush);
+    return flush->id;
+}
+
 static int call_commit(struct flush *flush,
                        struct flush_item **committing,
                        size_t n)
@@ -349,6 +393,7 @@ static int call_commit(struct flush *flush,
         add_write(flush, committing[i], &commit, &writes[i]);
     }
     if (rc == 0) {
+        commit.id = record_commit(flush, committing, n);
         rc = meta->commit(meta, &commit, attrs);
     }
     if (rc == 0 || flush->ticket != NULL) {
@@ -563,11 +608,16 @@ static void finish_item(struct flush *flush, struct flush_item *item)
         file_set_clean_locked(file);
     } else {
         file_renew_since_locked(file);
+        file_record_locked(file);
     }
 }
 
 static void clean_up(struct flush *flush)
 {
+    if (flush->id != 0 && flush->ticket == NULL) {
+        ledger_erase(flush->store->config.meta->ledger,
+                     LEDGER_KEY(LEDGER_OUTCOMES, flush->id, 0));
+    }
     log_object_retire(flush->pack);
     commit_ticket_unref(flush->ticket);
     log_object_unref(flush->pack);

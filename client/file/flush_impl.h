@@ -32,6 +32,7 @@ struct flush {
     size_t n_infos;               /* at most n_objects */
     uint64_t op_position;         /* see struct file_commit */
     uint64_t session;             /* under which the data was taken */
+    uint64_t id;                  /* file_commit.id */
     struct commit_ticket *ticket; /* counted: the commit is in doubt; or NULL */
 };
 

@@ -1,6 +1,7 @@
 /* Saves and loads a client, by calling each of its components. */
 #include <assert.h>
 
+#include "client/file/file_handover.h"
 #include "client/fs_handover.h"
 #include "client/inode/inode_handover.h"
 #include "client/inode/inode_pages.h"
@@ -15,6 +16,57 @@ void fs_describe_origin(const struct client *client,
     origin->cluster = client->map->id;
     origin->root = client->root;
     origin->legacy_inode_numbers = client->config.legacy_inode_numbers;
+}
+
+Gabion__SavedNodes *fs_list_nodes(struct client *client, struct arena *arena)
+{
+    struct cluster_map *map = map_watch_newest(client->watch);
+    Gabion__SavedNodes *nodes = client_list_nodes(map, arena);
+
+    cluster_map_unref(map);
+    return nodes;
+}
+
+int fs_session_fd(const struct client *client)
+{
+    return session_marker_fd(client->mark);
+}
+
+/* -------------------------------------------------------------- the ledger */
+
+void fs_record_session(struct client *client)
+{
+    session_set_ledger(client->session, client->config.ledger);
+}
+
+void fs_handle_record(struct client *client, const struct fs_handle *handle)
+{
+    Gabion__SavedHandle saved;
+
+    if (!handle->is_directory && !fs_is_snapshot(handle->ino)) {
+        struct fs_file *file = handle->object;
+
+        file->locks.handle = handle->number;
+        fs_record_handle(file, call_id());
+        return;
+    }
+    gabion__saved_handle__init(&saved);
+    if (!fs_is_snapshot(handle->ino)) {
+        fs_dir_save(handle->object, &saved);
+    }
+    saved.number = handle->number;
+    saved.ino = handle->ino;
+    saved.is_directory = handle->is_directory;
+    saved.opened_by = call_id();
+    saved.end_cookie = 0; /* the record does not follow a listing */
+    ledger_put(client->config.ledger,
+               LEDGER_KEY(LEDGER_HANDLES, handle->number, 0), &saved.base);
+}
+
+void fs_handle_erase(struct client *client, const struct fs_handle *handle)
+{
+    ledger_erase(client->config.ledger,
+                 LEDGER_KEY(LEDGER_HANDLES, handle->number, 0));
 }
 
 /* --------------------------------------------------------- the old process */
@@ -35,13 +87,10 @@ static int save_file(struct fs_file *file,
     uint64_t losses = file->file_losses;
     int rc = fs_append_save(file, arena, saved);
 
-    saved->flags = file->flags;
+    fs_describe_handle(file, arena, saved);
     saved->error_seq = file->error_seq;
     saved->has_loss = file->has_loss || file_check_losses(file->file, &losses);
-    saved->is_broken = file->is_broken;
-    saved->bypasses_cache = file->bypasses_cache;
     saved->was_synced = file->was_synced;
-    lock_scope_save(&file->scope, arena, saved);
     return rc != 0 ? rc
                    : file_locks_save(file->client->locks, saved->ino,
                                      &file->locks, arena, &saved->locks);
@@ -126,6 +175,11 @@ void fs_abandon(struct client *client)
 
 /* --------------------------------------------------------- the new process */
 
+void fs_find_leaders(struct client *client)
+{
+    session_find_leaders(client->session);
+}
+
 void fs_stand_by(struct client *client)
 {
     session_stand_by(client->session);
@@ -149,6 +203,7 @@ static int load_file(struct client *client,
         return rc;
     }
     *ret_file = file;
+    file->locks.handle = saved->number;
     file->error_seq = saved->error_seq;
     file->has_loss = saved->has_loss;
     file->is_unchecked = inode_info(file->inode).n_links == 0;
@@ -171,7 +226,7 @@ static int load_file(struct client *client,
     return rc != 0 ? rc : fs_append_load(file, saved);
 }
 
-/* A crash loses the ids of snapshots, so calls on their handles fail. */
+/* If the id has been lost, calls on the handle fail. */
 static int load_in_snapshot(struct client *client, struct fs_handle *handle)
 {
     struct fs_snapshot_dir *dir = NULL;
@@ -229,6 +284,56 @@ static int load_session(struct client *client,
     return rc;
 }
 
+static int load_op(struct client *client, const Gabion__SavedOp *saved)
+{
+    int rc = inode_defer(client->inodes, saved->ino, saved->n_ino);
+
+    if (rc != 0) {
+        return rc;
+    }
+    inode_deferred(client->inodes, saved->ino, saved->n_ino, saved->order);
+    return session_load_op(client->session, saved);
+}
+
+static int load_changes(struct client *client, const Gabion__SavedMount *saved)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < saved->n_op; i++) {
+        rc = load_op(client, saved->op[i]);
+    }
+    for (size_t i = 0; rc == 0 && i < saved->n_outcome; i++) {
+        const Gabion__SavedOutcome *outcome = saved->outcome[i];
+
+        if (outcome->step == STEP_REPORT) {
+            unsaved_inherit_loss(&client->unsaved, outcome->value);
+        } else if (outcome->step != STEP_NONE) {
+            rc = call_step_load(client->session, outcome);
+        }
+    }
+    return rc != 0 ? rc : file_store_load(client->files, saved);
+}
+
+static int load_handles(struct client *client,
+                        const Gabion__SavedMount *saved,
+                        struct fs_handle *ret_handles)
+{
+    int rc;
+
+    file_locks_pause(client->locks);
+    rc = file_locks_load_places(client->locks, saved);
+    for (size_t i = 0; rc == 0 && i < saved->n_handle; i++) {
+        rc = load_handle(client, saved->handle[i], &ret_handles[i]);
+    }
+    for (size_t i = 0; rc == 0 && i < saved->n_file_locks; i++) {
+        rc = file_locks_load_closed(client->locks, saved->file_locks[i]);
+    }
+    for (size_t i = 0; rc == 0 && i < saved->n_handle; i++) {
+        file_locks_record(client->locks, saved->handle[i]->ino);
+    }
+    return rc;
+}
+
 int fs_load(struct client *client,
             const Gabion__SavedMount *saved,
             struct fs_handle *ret_handles,
@@ -239,19 +344,27 @@ int fs_load(struct client *client,
     if (rc != 0) {
         return rc;
     }
+    if (saved->dead_session != 0) {
+        session_close_dead(client->meta, saved->dead_session);
+    }
+    fs_record_session(client);
     leases_load_error_seq(client->leases, saved->error_seq);
     for (size_t i = 0; i < saved->n_lost_ino; i++) {
         unsaved_inherit_loss(&client->unsaved, saved->lost_ino[i]);
     }
-    if (saved->snapshots != NULL) {
-        rc = snapshot_node_load_all(client, saved->snapshots);
-    }
+    rc = saved->snapshots != NULL
+             ? snapshot_node_load_all(client, saved->snapshots)
+             : snapshot_node_recover_all(client, saved);
     for (size_t i = 0; rc == 0 && i < saved->n_inode; i++) {
         rc = inode_load(client->inodes, saved->inode[i]);
     }
-    for (size_t i = 0; rc == 0 && i < saved->n_handle; i++) {
-        rc = load_handle(client, saved->handle[i], &ret_handles[i]);
+    for (size_t i = 0; i < saved->n_lease; i++) { /* until fs_resume() */
+        ledger_put(client->config.ledger,
+                   LEDGER_KEY(LEDGER_LEASES, saved->lease[i]->ino, 0),
+                   &saved->lease[i]->base);
     }
+    rc = rc != 0 ? rc : load_handles(client, saved, ret_handles);
+    rc = rc != 0 ? rc : load_changes(client, saved);
     if (rc != 0) {
         errmsg_set(msg, "cannot take over the open files: %s", err_text(rc));
     }
@@ -263,8 +376,16 @@ int fs_load(struct client *client,
 static void resume_cache(struct client *client, const Gabion__SavedMount *saved)
 {
     for (size_t i = 0; i < saved->n_inode; i++) {
-        if (saved->inode[i]->was_owned && saved->inode[i]->attr_ms > 0) {
-            fs_cache_invalidate_attr(client, saved->inode[i]->ino);
+        const Gabion__SavedInode *inode = saved->inode[i];
+        int rc = inode->was_owned && inode->attr_ms > 0 &&
+                         client->cache.invalidate_attr != NULL
+                     ? client->cache.invalidate_attr(client->cache.context,
+                                                     inode->ino)
+                     : 0;
+
+        /* The crash has lost a FORGET, or the reply to a lookup. */
+        if (rc == -ENOENT && saved->is_after_crash) {
+            inode_forget(client->inodes, inode->ino, 1);
         }
     }
     for (size_t i = 0; i < saved->n_handle; i++) {
@@ -278,19 +399,51 @@ static void resume_cache(struct client *client, const Gabion__SavedMount *saved)
     }
 }
 
-int fs_resume(struct client *client, const Gabion__SavedMount *saved)
+static int resume_session(struct client *client,
+                          const Gabion__SavedMount *saved)
 {
-    resume_cache(client, saved);
-    client->drained_version = 0; /* it has not covered the mapped pages */
-    worker_wake(&client->drainer);
-    if (saved->session == NULL) {
-        return 0;
-    }
     for (size_t i = 0; i < saved->n_lease; i++) {
         leases_load(client->leases, saved->lease[i],
                     file_locks_are_leased(client->locks, saved->lease[i]->ino));
     }
     fs_appends_resume(client->appends);
     lease_renewer_resume(client->renewer, saved->session);
+    leases_op_deferred(client->leases, saved->n_op);
     return session_resume(client->session);
+}
+
+int fs_resume(struct client *client, const Gabion__SavedMount *saved)
+{
+    int rc;
+
+    resume_cache(client, saved);
+    rc = saved->session != NULL ? resume_session(client, saved) : 0;
+    client->drained_version = 0; /* it has not covered the mapped pages */
+    worker_wake(&client->drainer);
+    rc = rc != 0 ? rc : file_store_start(client->files);
+    return rc != 0 ? rc : file_locks_resume(client->locks);
+}
+
+void fs_send_recovered(struct client *client)
+{
+    int rc = file_store_commit(client->files, UINT32_MAX);
+
+    rc = file_error_is_transient(rc) ? rc : leases_sync(client->leases, NULL);
+    if (rc != 0) {
+        log_warn(
+            "some changes from before the crash are still pending error=\"%s\"",
+            err_text(rc));
+    }
+}
+
+void fs_adopt(struct client *client, uint64_t ino)
+{
+    if (!fs_is_snapshot(ino)) {
+        inode_adopt(client->inodes, ino);
+    }
+}
+
+bool fs_has_loss(struct client *client, uint64_t ino)
+{
+    return unsaved_has_loss(&client->unsaved, ino);
 }

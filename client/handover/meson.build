@@ -1,4 +1,4 @@
 client_sources += files(
   'handover.c',
-  'salvage.c',
+  'recovery.c',
 )

@@ -234,6 +234,9 @@ static int submit_with_ticket(struct file_meta_rpc *meta,
     if (what->ret_ticket != NULL) {
         rc = commit_ticket_new(meta->session, shard, what->session, &ticket);
     }
+    if (ticket != NULL) {
+        commit_ticket_record(ticket, op, what->id);
+    }
     if (rc == 0) {
         const struct session_commit commit = { shard, op, what->op_position,
                                                what->destroys ? what->n_losses
@@ -247,7 +250,8 @@ static int submit_with_ticket(struct file_meta_rpc *meta,
         rc != -ERR_SLOT_MOVED && op->sequence != 0) {
         commit_ticket_set_in_doubt(ticket, op->sequence);
         *what->ret_ticket = ticket;
-    } else {
+    } else if (ticket != NULL) {
+        commit_ticket_set_result(ticket, rc == 0);
         commit_ticket_unref(ticket);
     }
     return rc;

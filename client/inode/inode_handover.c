@@ -159,3 +159,8 @@ void inode_adopt(struct inode_table *table, uint64_t ino)
         inode_release_and_unlock(inode, NULL);
     }
 }
+
+void inode_table_set_ledger(struct inode_table *table, struct ledger *ledger)
+{
+    table->ledger = ledger;
+}

@@ -3,7 +3,10 @@
 #pragma once
 
 #include "client/inode/inode.h"
-#include "client/meta/saved.h"
+#include "client/meta/ledger.h"
+
+/* List the inodes that the kernel has in the ledger, which may be NULL. */
+void inode_table_set_ledger(struct inode_table *table, struct ledger *ledger);
 
 void inode_table_save(struct inode_table *table,
                       struct arena *arena,

@@ -143,6 +143,7 @@ struct inode {
 };
 
 struct inode_table {
+    struct ledger *ledger; /* borrowed; may be NULL */
     /* Each is held while its callback runs, and never with `lock`. Changing the
      * next three members takes both, in this order. */
     pthread_mutex_t kernel_lock;

@@ -6,8 +6,10 @@
  * were looked up longest ago. That has no effect on an inode in use, and on
  * kernels before Linux 6.18. */
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "client/inode/inode_impl.h"
+#include "client/meta/ledger.h"
 
 /* Forgetting a file drops its cached pages, so files with more are kept.
  * Their inodes are small beside those pages. */
@@ -70,6 +72,15 @@ void inode_lookups_add_locked(struct inode *inode, uint64_t n)
 {
     struct inode_table *table = inode->table;
 
+    if (inode->lookups == 0 && table->ledger != NULL) {
+        Gabion__SavedInode saved;
+
+        gabion__saved_inode__init(&saved);
+        saved.ino = inode->ino;
+        saved.mode = inode->attr.mode & S_IFMT;
+        ledger_put(table->ledger, LEDGER_KEY(LEDGER_INODES, inode->ino, 0),
+                   &saved.base);
+    }
     inode->lookups += n;
     unlist_locked(inode);
     TAILQ_INSERT_TAIL(&table->recent, inode, recent_link);
@@ -109,6 +120,8 @@ void inode_lookups_drop_locked(struct inode *inode, uint64_t n)
 {
     inode->lookups -= MIN(n, inode->lookups);
     if (inode->lookups == 0 && inode->kernel_state != KERNEL_FORGOTTEN) {
+        ledger_erase(inode->table->ledger,
+                     LEDGER_KEY(LEDGER_INODES, inode->ino, 0));
         unlist_locked(inode);
         state_move(&inode_kernel_machine, &inode->kernel_state,
                    KERNEL_FORGOTTEN);

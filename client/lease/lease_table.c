@@ -14,6 +14,8 @@
 #include "common/state_machine.h"
 #include "common/thread/lock_guard.h"
 
+#include "client/meta/ledger.h"
+
 /* A turn ends early when the mount pauses for as long as it took to get the
  * lease, within these bounds. */
 #define PAUSE_MS     10
@@ -72,6 +74,7 @@ struct entry {
 };
 
 struct lease_table {
+    struct ledger *ledger; /* borrowed; may be NULL */
     uint64_t root;
     pthread_mutex_t lock; /* guards all below */
     pthread_cond_t settled;
@@ -93,6 +96,16 @@ static struct entry *find_locked(const struct lease_table *table, uint64_t ino)
                       struct entry, link);
 }
 
+/* After a crash, the successor returns every kind of lease on the inode. */
+static void record(const struct lease_table *table, uint64_t ino)
+{
+    Gabion__SavedLease saved = GABION__SAVED_LEASE__INIT;
+
+    saved.ino = ino;
+    saved.had_locks = true;
+    ledger_put(table->ledger, LEDGER_KEY(LEDGER_LEASES, ino, 0), &saved.base);
+}
+
 /* Find or add the entry. Returns
  * NULL when out of memory; the shard then recalls a lease when it needs it. */
 static struct entry *get_locked(struct lease_table *table,
@@ -111,6 +124,7 @@ static struct entry *get_locked(struct lease_table *table,
         }
         entry->lease.ino = ino;
         hash_table_insert(&table->entries, &entry->link, hash_u64(ino));
+        record(table, ino);
     }
     entry->shard = shard;
     table->n_entries[shard]++;
@@ -145,6 +159,8 @@ static void move_locked(struct lease_table *table,
     append(entry, list);
     if (state == NONE) {
         assert(entry->lease.inode == NULL && entry->lease.grant == NULL);
+        ledger_erase(table->ledger,
+                     LEDGER_KEY(LEDGER_LEASES, entry->lease.ino, 0));
         hash_table_remove(&table->entries, &entry->link);
         table->n_entries[entry->shard]--;
         free(entry);
@@ -453,7 +469,9 @@ size_t lease_table_count(struct lease_table *table, uint32_t shard)
 
 /* ---------------------------------------------------------------- lifecycle */
 
-int lease_table_new(uint64_t root, struct lease_table **ret_table)
+int lease_table_new(uint64_t root,
+                    struct ledger *ledger,
+                    struct lease_table **ret_table)
 {
     struct lease_table *table = calloc(1, sizeof *table);
 
@@ -461,6 +479,7 @@ int lease_table_new(uint64_t root, struct lease_table **ret_table)
         return -ENOMEM;
     }
     table->root = root;
+    table->ledger = ledger;
     TAILQ_INIT(&table->directories);
     TAILQ_INIT(&table->brief);
     for (size_t i = 0; i < SHARDS_MAX; i++) {

@@ -47,9 +47,12 @@ struct lease {
 };
 
 struct lease_table;
+struct ledger;
 
 /* `root` is the mounted directory. Errors: -ENOMEM */
-MUST_CHECK int lease_table_new(uint64_t root, struct lease_table **ret_table);
+MUST_CHECK int lease_table_new(uint64_t root,
+                               struct ledger *ledger,
+                               struct lease_table **ret_table);
 void lease_table_free(struct lease_table *table); /* NULL is allowed */
 
 /* Begin to take a lease on the inode, after waiting for a request in progress

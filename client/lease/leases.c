@@ -419,7 +419,7 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
     (void)pthread_mutex_init(&leases->lock, NULL);
     clock_cond_init(&leases->flush_state.done);
     (void)pthread_mutex_init(&leases->change_lock, NULL);
-    rc = lease_table_new(config->root, &leases->table);
+    rc = lease_table_new(config->root, config->ledger, &leases->table);
     if (rc == 0) {
         rc = worker_start(&leases->trimmer, "lease-trim", lease_trim_step,
                           leases, 0);

@@ -32,6 +32,7 @@ struct leases;
 
 /* All borrowed. */
 struct leases_config {
+    struct ledger *ledger; /* may be NULL */
     struct meta_client *meta;
     struct session *session;
     struct inode_table *inodes;

@@ -61,6 +61,7 @@ void file_locks_release_owner(struct file_locks *locks,
         held_prune_locked(locks, ino);
     }
     lost_locks_close_locked(locks, ino, owner, NULL);
+    file_locks_record_locked(locks, ino);
 }
 
 static struct held *find_by_holder_locked(struct file_locks *locks,
@@ -87,6 +88,7 @@ static struct leased_file *drop_own_locked(
 
     if (file != NULL) {
         lock_ranges_drop_holder(&file->ranges, holder);
+        file_locks_record_locked(locks, ino);
         lock_waits_wake_locked(locks, ino);
     }
     return file;
@@ -198,7 +200,7 @@ static int take(struct file_locks *locks,
         wait->is_queued = rc != 0;
     }
     if (!is_refusal(rc)) {
-        held_grant(held, lock);
+        held->is_held = true;
     }
     if (rc == 0 &&
         !session_is_current(locks->config.session, ret_view->session)) {
@@ -221,8 +223,6 @@ static int give(struct file_locks *locks, const Gabion__LockFile *lock)
     if (rc == 0 && lock->first == 0 && lock->last == INT64_MAX) {
         held_mark_locked(locks, lock, false, 0);
         held_prune_locked(locks, lock->ino);
-    } else if (rc == 0) {
-        held_narrow_locked(locks, lock);
     }
     lock_waits_wake_locked(locks, lock->ino);
     return rc;
@@ -334,6 +334,7 @@ void file_locks_session_lost(struct file_locks *locks)
     LOCK_GUARD(&locks->lock);
     HASH_TABLE_FOR_EACH (link, &locks->held) {
         struct held *held = HASH_ENTRY(link, struct held, link);
+        uint64_t ino = held->ino;
 
         if (held->is_held && held->holder != NULL) {
             const Gabion__LockFile lock = { .ino = held->ino,
@@ -345,6 +346,7 @@ void file_locks_session_lost(struct file_locks *locks)
         held->is_held = false;
         held->is_admitted = false;
         held_drop_locked(locks, held);
+        file_locks_record_locked(locks, ino);
     }
     leased_locks_session_lost_locked(locks);
     lock_waits_unqueue_locked(locks, 0);
@@ -402,6 +404,7 @@ void file_locks_free(struct file_locks *locks)
         return;
     }
     file_locks_stop(locks);
+    locks->config.ledger = NULL; /* the holders are gone */
     leased_locks_free(locks);
     free(locks->lost);
     free(locks->abandoned);
@@ -409,7 +412,6 @@ void file_locks_free(struct file_locks *locks)
         free(HASH_ENTRY(link, struct held, link));
     }
     hash_table_close(&locks->held);
-    hash_table_close(&locks->recorded);
     (void)pthread_cond_destroy(&locks->changed);
     (void)pthread_mutex_destroy(&locks->lock);
     free(locks);

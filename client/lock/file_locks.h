@@ -15,7 +15,6 @@
 #include <sys/queue.h>
 
 #include "common/err.h"
-#include "common/hash_table.h"
 
 #include "client/file/file.h"
 #include "client/inode/inode.h"
@@ -36,6 +35,7 @@ struct file_locks_config {
     struct leases *leases;    /* NULL: the shard handles every lock */
     struct file_store *files; /* to be fenced; may be NULL */
     struct inode_table *inodes;
+    struct ledger *ledger; /* may be NULL */
 };
 
 /* Errors: -ENOMEM, -EAGAIN no thread */
@@ -54,9 +54,7 @@ struct file_lock_holder {
     /* While it is set, the loss of the holder's locks does not fence
      * the file. The owner clears it, then tests is_lost. */
     _Atomic bool is_idle;
-    uint8_t *record;       /* borrowed, or NULL: see file_locks_record() */
-    struct hash_link link; /* private: in use while `*record` is set */
-    bool is_live;          /* private */
+    uint64_t handle; /* the number of its open file in the ledger */
 };
 
 /* The state of a file when a lock on it was granted. */

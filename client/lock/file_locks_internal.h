@@ -22,7 +22,6 @@ struct held {
     uint64_t owner;
     bool whole;
     struct file_lock_holder *holder; /* borrowed; NULL: closed */
-    uint64_t first, end;             /* they are within these bytes */
     unsigned n_trying;               /* lock ops in flight */
     bool is_held;                    /* the shard may have such locks */
     bool is_releasing;               /* being released */
@@ -70,12 +69,11 @@ struct lost_lock {
 struct file_locks {
     struct file_locks_config config;
     struct worker retrier;
-    pthread_mutex_t lock;       /* guards all below */
-    pthread_cond_t changed;     /* signaled on a release or a lease change */
-    struct hash_table held;     /* owned: struct held, by inode */
-    struct hash_table own;      /* owned: struct leased_file, by inode */
-    struct hash_table recorded; /* borrowed: holders with locks, by inode */
-    size_t n_unreleased;        /* entries of `held` with no holder */
+    pthread_mutex_t lock;   /* guards all below */
+    pthread_cond_t changed; /* signaled on a release or a lease change */
+    struct hash_table held; /* owned: struct held, by inode */
+    struct hash_table own;  /* owned: struct leased_file, by inode */
+    size_t n_unreleased;    /* entries of `held` with no holder */
     TAILQ_HEAD(, file_lock_wait) waits; /* in order of arrival */
     Gabion__LockFile *abandoned; /* owned by the worker: places to give up */
     size_t n_abandoned;
@@ -127,19 +125,13 @@ bool held_matches(const struct held *held, uint64_t owner, bool whole);
 /* Free the entry if it is unused. */
 void held_drop_locked(struct file_locks *locks, struct held *held);
 
-/* Free the inode's unused entries. */
+/* Free the inode's unused entries, and record the others. */
 void held_prune_locked(struct file_locks *locks, uint64_t ino);
 
 /* Find or create the entry for this lock. Returns NULL when out of memory. */
 struct held *held_get_locked(struct file_locks *locks,
                              const Gabion__LockFile *lock,
                              struct file_lock_holder *holder);
-
-/* The shard may have granted the lock. */
-void held_grant(struct held *held, const Gabion__LockFile *lock);
-
-/* The shard has applied this unlock. */
-void held_narrow_locked(struct file_locks *locks, const Gabion__LockFile *lock);
 
 /* Set `is_releasing` in all the owner's entries of this kind. If `rc`, the
  * result of the release, is 0, also mark them as not held. */
@@ -224,3 +216,14 @@ void leased_locks_session_lost_locked(struct file_locks *locks);
 int64_t leased_locks_trim_locked(struct file_locks *locks);
 
 void leased_locks_free(struct file_locks *locks);
+
+/* lock_handover.c ---------------------------------------------------------- */
+
+/* Update the ledger after a change of the file's locks, before a program or a
+ * shard can learn of it. */
+void file_locks_record_locked(struct file_locks *locks, uint64_t ino);
+
+/* Record whether the request may have a place in its shard's queue. */
+void file_locks_record_place(struct file_locks *locks,
+                             const Gabion__LockFile *lock,
+                             bool may_have);

@@ -1,12 +1,12 @@
 /* The file locks that shards have granted to processes on this mount. */
 #include <errno.h>
 #include <stdlib.h>
-#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/log.h"
 
 #include "client/lock/file_locks_internal.h"
+#include "client/lock/lock_handover.h"
 
 /* Delay before a failed release is retried. */
 #define OWED_PAUSE_MS 1000
@@ -53,31 +53,6 @@ struct held *held_get_locked(struct file_locks *locks,
     return held;
 }
 
-void held_grant(struct held *held, const Gabion__LockFile *lock)
-{
-    bool has_bytes = held->is_held && held->first < held->end;
-
-    held->first = MIN(lock->first, has_bytes ? held->first : UINT64_MAX);
-    held->end = MAX(lock->last + 1, has_bytes ? held->end : 0);
-    held->is_held = true;
-}
-
-void held_narrow_locked(struct file_locks *locks, const Gabion__LockFile *lock)
-{
-    struct held *held = held_first(locks, lock->ino);
-
-    for (; held != NULL; held = held_next(held)) {
-        if (!held_matches(held, lock->owner, lock->whole)) {
-            continue;
-        }
-        if (lock->first <= held->first) {
-            held->first = MAX(held->first, lock->last + 1);
-        } else if (lock->last + 1 >= held->end) {
-            held->end = MIN(held->end, lock->first);
-        }
-    }
-}
-
 void held_drop_locked(struct file_locks *locks, struct held *held)
 {
     if (!held->is_held && held->n_trying == 0 && !held->is_releasing) {
@@ -92,6 +67,7 @@ void held_prune_locked(struct file_locks *locks, uint64_t ino)
     HASH_TABLE_FOR_EACH_MATCH (link, &locks->held, hash_u64(ino)) {
         held_drop_locked(locks, HASH_ENTRY(link, struct held, link));
     }
+    file_locks_record_locked(locks, ino);
 }
 
 int held_submit(struct file_locks *locks,
@@ -111,6 +87,10 @@ int held_submit(struct file_locks *locks,
     op.is_granted = is_granted;
     ret_view = ret_view != NULL ? ret_view : &unused;
     ret_view->request_stamp = inode_table_now(locks->config.inodes);
+    if (lock->waits) {
+        file_locks_record_place(locks, lock, true);
+    }
+    file_locks_record(locks, lock->ino);
     rc = session_submit(locks->config.session, lock->ino, &op, &result);
     ret_view->session = op.session;
     attr = session_result_attr(&result, lock->ino);
@@ -234,6 +214,7 @@ void file_locks_admit(struct file_locks *locks, const Gabion__LockFile *lock)
 {
     LOCK_GUARD(&locks->lock);
     held_admit_locked(locks, lock);
+    file_locks_record_locked(locks, lock->ino);
 }
 
 bool file_locks_has_admitted(struct file_locks *locks, uint64_t ino)

@@ -59,6 +59,7 @@ static void remove_locked(struct file_locks *locks, struct leased_file *file)
 {
     hash_table_remove(&locks->own, &file->link);
     lock_ranges_clear(&file->ranges);
+    file_locks_record_locked(locks, file->ino);
     free(file);
     (void)pthread_cond_broadcast(&locks->changed);
 }
@@ -88,6 +89,7 @@ int leased_locks_set_locked(struct file_locks *locks,
                             struct file_lock_grant *ret_view)
 {
     struct leased_file *file = leased_locks_find_locked(locks, lock->ino);
+    int rc;
 
     if (file == NULL) {
         return -ERR_NEEDS_SHARD;
@@ -108,7 +110,9 @@ int leased_locks_set_locked(struct file_locks *locks,
     file->used_ms = clock_mono_ms();
     holder->has_locks = true;
     lock_waits_wake_locked(locks, lock->ino);
-    return lock_ranges_set(&file->ranges, lock, holder);
+    rc = lock_ranges_set(&file->ranges, lock, holder);
+    file_locks_record_locked(locks, lock->ino);
+    return rc;
 }
 
 /* ------------------------------------------------------------------ taking */
@@ -275,7 +279,7 @@ static int record_held_locked(struct file_locks *locks,
     struct held *held = held_get_locked(locks, lock, holder);
 
     if (held != NULL) {
-        held_grant(held, lock);
+        held->is_held = true;
         held_admit_locked(locks, lock); /* granted under the lease */
     }
     return held != NULL ? 0 : -ENOMEM;
@@ -394,6 +398,7 @@ void leased_locks_session_lost_locked(struct file_locks *locks)
             lost_locks_add_locked(locks, &range->lock, range->holder);
         }
         file->is_lost = true;
+        file_locks_record_locked(locks, file->ino);
         if (file->state == LOCKS_LEASED) {
             remove_locked(locks, file);
         } else if (file->state == LOCKS_DRAINING) {

@@ -7,6 +7,7 @@
 #include "common/clock.h"
 
 #include "client/lock/file_locks_internal.h"
+#include "client/meta/ledger.h"
 
 bool file_locks_are_settled(struct file_locks *locks)
 {
@@ -15,32 +16,38 @@ bool file_locks_are_settled(struct file_locks *locks)
            locks->n_unreleased + locks->n_abandoned == 0;
 }
 
+static void save_held(const struct held *held, Gabion__SavedLockOwner *saved)
+{
+    saved->owner = held->owner;
+    saved->whole = held->whole;
+    saved->is_for_append = held->is_for_append;
+    saved->is_admitted = held->is_admitted;
+}
+
+static void save_lost(const struct lost_lock *lost,
+                      Gabion__SavedLockOwner *saved)
+{
+    saved->owner = lost->owner;
+    saved->whole = lost->whole;
+    saved->fences_journal = lost->fences_journal;
+}
+
 static void save_owners_locked(const struct file_locks *locks,
                                uint64_t ino,
                                const struct file_lock_holder *holder,
                                struct arena *arena,
                                Gabion__SavedLocks *saved)
 {
-    Gabion__SavedLockOwner *owner;
-
     for (const struct held *held = held_first(locks, ino); held != NULL;
          held = held_next(held)) {
         if (held->holder == holder && held->is_held) {
-            owner = SAVED_ADD(arena, saved, held, saved_lock_owner);
-            owner->owner = held->owner;
-            owner->whole = held->whole;
-            owner->first = held->first;
-            owner->end = held->end;
-            owner->is_for_append = held->is_for_append;
-            owner->is_admitted = held->is_admitted;
+            save_held(held, SAVED_ADD(arena, saved, held, saved_lock_owner));
         }
     }
     for (size_t i = 0; i < locks->n_lost; i++) {
         if (locks->lost[i].holder == holder) {
-            owner = SAVED_ADD(arena, saved, lost, saved_lock_owner);
-            owner->owner = locks->lost[i].owner;
-            owner->whole = locks->lost[i].whole;
-            owner->fences_journal = locks->lost[i].fences_journal;
+            save_lost(&locks->lost[i],
+                      SAVED_ADD(arena, saved, lost, saved_lock_owner));
         }
     }
 }
@@ -88,7 +95,6 @@ static int load_leased_locked(struct file_locks *locks,
                                       .state = LOCKS_LEASED,
                                       .used_ms = clock_mono_ms() };
         hash_table_insert(&locks->own, &file->link, hash_u64(lock.ino));
-        worker_wake(&locks->retrier);
     }
     lock.base.n_unknown_fields = 0; /* they belong to the message */
     return lock_ranges_set(&file->ranges, &lock, holder);
@@ -108,8 +114,6 @@ static int load_held_locked(struct file_locks *locks,
         return -ENOMEM;
     }
     held->is_held = true;
-    held->first = saved->first;
-    held->end = saved->end;
     held->is_for_append = saved->is_for_append;
     held->is_admitted = saved->is_admitted;
     return 0;
@@ -153,61 +157,138 @@ bool file_locks_are_leased(struct file_locks *locks, uint64_t ino)
     return leased_locks_peek_locked(locks, ino) != NULL;
 }
 
-static void mark_live_locked(struct file_locks *locks,
-                             uint64_t ino,
-                             bool is_live)
-{
-    const struct leased_file *file = leased_locks_peek_locked(locks, ino);
+/* --------------------------------------------------------------- the ledger */
 
-    for (const struct lock_range *range = file != NULL ? file->ranges : NULL;
-         range != NULL; range = range->next) {
-        range->holder->is_live = is_live;
-    }
-    for (const struct held *held = held_first(locks, ino); held != NULL;
+/* A request in flight counts as granted, so that a close releases it. But the
+ * successor relies on an append lock without asking again, so a doubtful one
+ * gets no handle. */
+static void list_held_locked(const struct file_locks *locks,
+                             struct arena *arena,
+                             Gabion__SavedFileLocks *saved)
+{
+    for (const struct held *held = held_first(locks, saved->ino); held != NULL;
          held = held_next(held)) {
-        if (held->is_held && held->first < held->end && held->holder != NULL) {
-            held->holder->is_live = is_live;
+        bool is_certain = held->is_held && !held->is_releasing;
+        Gabion__SavedLock *lock;
+
+        if (!held->is_held && held->n_trying == 0) {
+            continue;
         }
+        lock = SAVED_ADD(arena, saved, lock, saved_lock);
+        if (held->holder != NULL && (is_certain || !held->is_for_append)) {
+            lock->handle = held->holder->handle;
+        }
+        lock->is_for_append = held->is_for_append;
+        lock->held = SAVED_NEW(arena, saved_lock_owner);
+        save_held(held, lock->held);
     }
 }
 
-static void record_locked(struct file_locks *locks,
-                          uint64_t ino,
-                          struct file_lock_holder *holder)
+void file_locks_record_locked(struct file_locks *locks, uint64_t ino)
 {
-    bool has_locks = holder->is_live || holder->is_lost;
-
-    if (has_locks && !*holder->record) {
-        hash_table_insert(&locks->recorded, &holder->link, hash_u64(ino));
-    } else if (!has_locks && *holder->record) {
-        hash_table_remove(&locks->recorded, &holder->link);
-    }
-    *holder->record = has_locks;
-}
-
-void file_locks_record(struct file_locks *locks,
-                       uint64_t ino,
-                       struct file_lock_holder *holder)
-{
-    LOCK_GUARD(&locks->lock);
-    mark_live_locked(locks, ino, true);
-    record_locked(locks, ino, holder);
-    HASH_TABLE_FOR_EACH_MATCH (link, &locks->recorded, hash_u64(ino)) {
-        record_locked(locks, ino,
-                      HASH_ENTRY(link, struct file_lock_holder, link));
-    }
-    mark_live_locked(locks, ino, false);
-}
-
-void file_locks_end_record(struct file_locks *locks,
-                           struct file_lock_holder *holder)
-{
-    if (holder->record == NULL) {
+    if (locks->config.ledger == NULL) {
         return;
     }
-    LOCK_GUARD(&locks->lock);
-    if (*holder->record) {
-        hash_table_remove(&locks->recorded, &holder->link);
+    const struct leased_file *file = leased_locks_peek_locked(locks, ino);
+    const struct ledger_key key = { LEDGER_LOCKS, ino, 0 };
+    Gabion__SavedFileLocks saved = GABION__SAVED_FILE_LOCKS__INIT;
+    struct arena arena = { 0 };
+    Gabion__SavedLock *lock;
+
+    saved.ino = ino;
+    for (struct lock_range *range =
+             file != NULL && !file->is_lost ? file->ranges : NULL;
+         range != NULL; range = range->next) {
+        lock = SAVED_ADD(&arena, &saved, lock, saved_lock);
+        lock->handle = range->holder->handle;
+        lock->is_for_append =
+            range->lock.whole && range->lock.last != INT64_MAX;
+        lock->leased = &range->lock;
     }
-    holder->record = NULL;
+    list_held_locked(locks, &arena, &saved);
+    for (size_t i = 0; i < locks->n_lost; i++) {
+        if (locks->lost[i].ino == ino) {
+            lock = SAVED_ADD(&arena, &saved, lock, saved_lock);
+            lock->handle = locks->lost[i].holder->handle;
+            lock->lost = SAVED_NEW(&arena, saved_lock_owner);
+            save_lost(&locks->lost[i], lock->lost);
+        }
+    }
+    if (saved.n_lock > 0) {
+        ledger_put(locks->config.ledger, key, &saved.base);
+    } else {
+        ledger_erase(locks->config.ledger, key);
+    }
+    arena_close(&arena);
+}
+
+void file_locks_record(struct file_locks *locks, uint64_t ino)
+{
+    if (locks->config.ledger != NULL) {
+        LOCK_GUARD(&locks->lock);
+        file_locks_record_locked(locks, ino);
+    }
+}
+
+void file_locks_record_place(struct file_locks *locks,
+                             const Gabion__LockFile *lock,
+                             bool may_have)
+{
+    const struct ledger_key key = { LEDGER_PLACES, lock->ino,
+                                    mix64(lock->owner) ^
+                                        (lock->first << 1 | lock->whole) };
+
+    if (may_have) {
+        ledger_put(locks->config.ledger, key, &lock->base);
+    } else {
+        ledger_erase(locks->config.ledger, key);
+    }
+}
+
+int file_locks_load_places(struct file_locks *locks,
+                           const Gabion__SavedMount *saved)
+{
+    for (size_t i = 0; i < saved->n_place; i++) {
+        if (ARRAY_GROW(&locks->abandoned, locks->n_abandoned) != 0) {
+            return -ENOMEM;
+        }
+        locks->abandoned[locks->n_abandoned++] = *saved->place[i];
+    }
+    return 0;
+}
+
+/* None counts as an append lock, so all data is committed before the release.
+ */
+int file_locks_load_closed(struct file_locks *locks,
+                           const Gabion__SavedFileLocks *saved)
+{
+    LOCK_GUARD(&locks->lock);
+    for (size_t i = 0; i < saved->n_lock; i++) {
+        struct held *held = malloc(sizeof *held);
+
+        if (held == NULL) {
+            return -ENOMEM;
+        }
+        *held = (struct held){ .ino = saved->ino,
+                               .owner = saved->lock[i]->held->owner,
+                               .whole = saved->lock[i]->held->whole,
+                               .is_held = true };
+        hash_table_insert(&locks->held, &held->link, hash_u64(held->ino));
+        locks->n_unreleased++;
+    }
+    file_locks_record_locked(locks, saved->ino);
+    return 0;
+}
+
+void file_locks_pause(struct file_locks *locks)
+{
+    worker_stop(&locks->retrier);
+    locks->retrier = (struct worker){ .name = NULL };
+}
+
+int file_locks_resume(struct file_locks *locks)
+{
+    LOCK_GUARD(&locks->lock); /* held by all that wake the worker */
+    return worker_start(&locks->retrier, "lock-waits", lock_waits_step, locks,
+                        0);
 }

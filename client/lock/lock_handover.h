@@ -15,6 +15,11 @@ MUST_CHECK int file_locks_save(struct file_locks *locks,
                                struct arena *arena,
                                Gabion__SavedLocks **ret_saved);
 
+/* Locks are loaded between these two calls, while no worker acts on a part of
+ * them. Errors: -EAGAIN no thread */
+void file_locks_pause(struct file_locks *locks);
+MUST_CHECK int file_locks_resume(struct file_locks *locks);
+
 /* `saved` may be NULL. Errors: -ENOMEM */
 MUST_CHECK int file_locks_load(struct file_locks *locks,
                                uint64_t ino,
@@ -23,13 +28,15 @@ MUST_CHECK int file_locks_load(struct file_locks *locks,
 
 bool file_locks_are_leased(struct file_locks *locks, uint64_t ino);
 
-/* Store in `*holder->record`, which starts as 0, whether the holder may have a
- * lock or has lost one. Also update the file's other holders, because a process
- * can release its fcntl(2) locks through any of them. */
-void file_locks_record(struct file_locks *locks,
-                       uint64_t ino,
-                       struct file_lock_holder *holder);
+/* Give up the places that a crashed process had in the shards' queues. Errors:
+ * -ENOMEM */
+MUST_CHECK int file_locks_load_places(struct file_locks *locks,
+                                      const Gabion__SavedMount *saved);
 
-/* Call before the holder or its record is freed. */
-void file_locks_end_record(struct file_locks *locks,
-                           struct file_lock_holder *holder);
+/* Release these locks of a crashed process, which have no holder. Call after
+ * all holders are loaded. Errors: -ENOMEM */
+MUST_CHECK int file_locks_load_closed(struct file_locks *locks,
+                                      const Gabion__SavedFileLocks *saved);
+
+/* Enter the file's locks in the ledger, once all of them are loaded. */
+void file_locks_record(struct file_locks *locks, uint64_t ino);

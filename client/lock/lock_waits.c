@@ -177,6 +177,7 @@ static void leave_queues(struct file_locks *locks)
         lock->type = FILE_LOCK_NONE;
         lock->ends_wait = true;
         if (held_submit(locks, lock, false, NULL) == 0) {
+            file_locks_record_place(locks, lock, false);
             *lock = locks->abandoned[--locks->n_abandoned];
         }
     }
@@ -195,6 +196,8 @@ static void end_wait_locked(struct file_locks *locks,
     if (wait->is_queued && wait->lock.waits &&
         ARRAY_GROW(&locks->abandoned, locks->n_abandoned) == 0) {
         locks->abandoned[locks->n_abandoned++] = wait->lock;
+    } else {
+        file_locks_record_place(locks, &wait->lock, false);
     }
     (void)pthread_mutex_unlock(&locks->lock);
     wait->done(wait, rc, view);

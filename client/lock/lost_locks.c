@@ -87,6 +87,7 @@ void lost_locks_unlock_locked(struct file_locks *locks,
 
         if (lost->ino == lock->ino && lost->owner == lock->owner) {
             lost->fences_journal = false;
+            file_locks_record_locked(locks, lock->ino);
         }
     }
 }

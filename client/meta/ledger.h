@@ -1,7 +1,13 @@
-/* Tables in shared memory that outlive a crash of the process, from which its
- * successor learns what was in progress (docs/design/handover.md). A record is
- * free while it is all zeros. Later releases read these tables, so their layout
- * is part of MountOrigin.format. Thread-safe. */
+/* The *ledger*: records in shared memory that outlive a crash of the process,
+ * and from which its successor continues (docs/design/handover.md).
+ *
+ * Each record is one element of a SavedMount. A component stores it before it
+ * acts on the state that the record describes, and erases it afterwards. A
+ * change is atomic, at whichever instruction the process dies.
+ *
+ * An omitted record would be a silent loss, so the process aborts if it has no
+ * memory for one. Thread-safe; the lock is taken after all others. Functions
+ * that store or erase do nothing if the ledger is NULL. */
 #pragma once
 
 #include <stddef.h>
@@ -9,41 +15,102 @@
 
 #include "common/err.h"
 
+#include "client/meta/saved.h"
+
+/* The numbers of the fields of SavedMount, each with the parts of its key. */
 enum ledger_table {
-    LEDGER_REQUESTS, /* of the front end, without a reply */
-    LEDGER_UNSAVED,  /* inode numbers: see client/meta/unsaved.h */
-    LEDGER_HANDLES,  /* struct ledger_handle */
-    LEDGER_N_TABLES
+    LEDGER_SESSION = 1,
+    LEDGER_INODES = 2,   /* inode */
+    LEDGER_LEASES = 3,   /* inode */
+    LEDGER_HANDLES = 4,  /* number */
+    LEDGER_LOSSES = 6,   /* inode, which is also the value */
+    LEDGER_ALIASES = 8,  /* node id */
+    LEDGER_REQUESTS = 9, /* call */
+    LEDGER_NODES = 13,
+    LEDGER_OPS = 14,      /* order, id */
+    LEDGER_OUTCOMES = 15, /* call and step, or commit and 0 */
+    LEDGER_FILES = 16,    /* inode */
+    LEDGER_PIECES = 17,   /* inode, index */
+    LEDGER_OBJECTS = 18,  /* session, serial */
+    LEDGER_LOCKS = 19,    /* inode */
+    LEDGER_PLACES = 20,   /* inode, hash of the place */
+    LEDGER_DAMAGE = 21,
+    LEDGER_SNAPSHOT_NODES = 24, /* id */
 };
 
-#define LEDGER_REQUEST_SIZE 48u
+struct ledger_key {
+    enum ledger_table table;
+    uint64_t major;
+    uint64_t minor;
+};
 
-struct ledger_handle {
-    _Atomic uint64_t number; /* written last */
-    uint64_t ino;
-    uint64_t found_in; /* the directory of `name`, or ".." */
-    int32_t flags;     /* of open(2) */
-    uint8_t is_directory;
-    uint8_t bypasses_cache;
-    uint8_t has_locks;
-    uint8_t is_broken;
-    char name[256];
+#define LEDGER_KEY(table, major, minor) \
+    ((struct ledger_key){ table, major, minor })
+
+struct ledger_record {
+    struct ledger_key key;
+    const ProtobufCMessage *message; /* borrowed; NULL: the value is `bytes` */
+    const void *bytes;               /* borrowed */
+    size_t size;
 };
 
 struct ledger;
 
-/* Map a memfd, which is empty or has an earlier ledger. The caller keeps `fd`.
- * Errors: -ENOMEM; those of ftruncate(2) and mmap(2) */
+/* Begin a ledger in an empty memfd; open and verify that of a dead process.
+ * The caller keeps `fd` open. Errors: -ENOMEM; those of mmap(2) */
+MUST_CHECK int ledger_create(int fd, struct ledger **ret_ledger);
 MUST_CHECK int ledger_open(int fd, struct ledger **ret_ledger);
 void ledger_close(struct ledger *ledger); /* NULL is allowed */
 
-/* Take a free record. Returns NULL if the table is full. */
-void *ledger_take(struct ledger *ledger, enum ledger_table table);
+/* What ledger_open() or ledger_read() has found wrong, or NULL. A damaged
+ * ledger has only its intact records, and may only be read and closed. */
+const char *ledger_damage(const struct ledger *ledger);
 
-/* Free a record, its first eight bytes first. NULL is allowed. */
-void ledger_give(struct ledger *ledger, enum ledger_table table, void *record);
+/* Copy all records into a new message. Each table is sorted by key. */
+Gabion__SavedMount *ledger_read(struct ledger *ledger, struct arena *arena);
 
-/* All records that have ever been taken, as an array of `*ret_n`. */
-void *ledger_records(struct ledger *ledger,
-                     enum ledger_table table,
-                     size_t *ret_n);
+/* Store a message, replacing the record with this key. */
+void ledger_put(struct ledger *ledger,
+                struct ledger_key key,
+                const ProtobufCMessage *message);
+
+/* Store up to LEDGER_PUT_MAX records, so that a crash leaves all or none. */
+#define LEDGER_PUT_MAX 3u
+void ledger_put_all(struct ledger *ledger,
+                    const struct ledger_record *records,
+                    size_t n);
+
+/* Erase a record, if it exists; erase those with `n` consecutive minor keys. */
+void ledger_erase(struct ledger *ledger, struct ledger_key key);
+void ledger_erase_range(struct ledger *ledger,
+                        struct ledger_key first,
+                        uint64_t n);
+
+/* Return the memory of erased records to the system. */
+void ledger_trim(struct ledger *ledger);
+
+/* Shared memory for a system call to fill. It has no checksum yet. */
+struct ledger_buffer {
+    uint8_t *bytes;
+    size_t capacity;
+};
+
+/* Take a buffer of at least `size` bytes. Its pages are mapped, and its first
+ * 64 bytes are zeros. */
+struct ledger_buffer *ledger_take_buffer(struct ledger *ledger, size_t size);
+
+/* Take a buffer that the dead process had, or return NULL. */
+struct ledger_buffer *ledger_inherit_buffer(struct ledger *ledger);
+
+/* Make a record of the first `size` bytes, which stay where they are; or free
+ * the buffer. */
+void ledger_seal_buffer(struct ledger *ledger,
+                        struct ledger_buffer *buffer,
+                        struct ledger_key key,
+                        size_t size);
+void ledger_free_buffer(struct ledger *ledger, struct ledger_buffer *buffer);
+
+/* How many processes in a row have died of their own faults. Both functions are
+ * async-signal-safe. */
+unsigned ledger_n_faults(const struct ledger *ledger);
+void ledger_set_faults(struct ledger *ledger, unsigned n);

@@ -71,7 +71,32 @@ struct commit_ticket {
     enum ticket_state state;
     uint64_t sequence;           /* of the op; while sending, a lower bound */
     enum commit_outcome outcome; /* once resolved */
+
+    /* Its record in the ledger. */
+    struct ledger_key key; /* `major` is 0 if it has none */
+    uint64_t value;
+    const Gabion__Op *op; /* while sending; only compared */
+    bool owns_record;
 };
+
+static void record_locked(const struct commit_ticket *ticket, uint64_t sequence)
+{
+    Gabion__SavedOutcome saved = GABION__SAVED_OUTCOME__INIT;
+
+    if (ticket->key.major == 0) {
+        return;
+    }
+    saved.id = ticket->key.major;
+    saved.step = (uint32_t)ticket->key.minor;
+    saved.state = ticket->state == TICKET_RESOLVED
+                      ? (Gabion__OutcomeState)ticket->outcome
+                      : GABION__OUTCOME_STATE__OUTCOME_IN_DOUBT;
+    saved.value = ticket->value;
+    saved.shard = ticket->shard;
+    saved.session = ticket->number;
+    saved.sequence = sequence;
+    ledger_put(ticket->session->ledger, ticket->key, &saved.base);
+}
 
 /* Keep the acknowledged mark below the ops of all listed tickets. */
 static void hold_results_locked(struct session_shard *shard)
@@ -101,6 +126,15 @@ static void unlist_locked(struct commit_ticket *ticket)
     }
 }
 
+/* The shard may drop the result from now on, so the ledger gets it. */
+static void resolve_locked(struct commit_ticket *ticket,
+                           enum commit_outcome outcome)
+{
+    ticket->outcome = outcome;
+    unlist_locked(ticket);
+    record_locked(ticket, 0);
+}
+
 struct commit_ticket *commit_ticket_ref(struct commit_ticket *ticket)
 {
     ticket->refs++;
@@ -118,6 +152,9 @@ void commit_ticket_unref(struct commit_ticket *ticket)
     is_last = --ticket->refs == 0;
     if (is_last && ticket->state != TICKET_RESOLVED) {
         unlist_locked(ticket);
+    }
+    if (is_last && ticket->owns_record) {
+        ledger_erase(ticket->session->ledger, ticket->key);
     }
     (void)pthread_mutex_unlock(&ticket->session->lock);
     if (is_last) {
@@ -168,8 +205,7 @@ int commit_ticket_resolve(struct commit_ticket *ticket,
     /* Of concurrent queries only the first counts: once it has released the
      * mark, the shard may have dropped the result. */
     if (rc == 0 && ticket->state == TICKET_IN_DOUBT) {
-        ticket->outcome = *ret_outcome;
-        unlist_locked(ticket);
+        resolve_locked(ticket, *ret_outcome);
     }
     *ret_outcome = ticket->outcome;
     (void)pthread_mutex_unlock(&session->lock);
@@ -241,6 +277,72 @@ void commit_ticket_set_in_doubt(struct commit_ticket *ticket, uint64_t sequence)
     assert(ticket->state == TICKET_SENDING && sequence >= ticket->sequence);
     ticket->state = TICKET_IN_DOUBT;
     ticket->sequence = sequence;
+    ticket->owns_record = true;
+}
+
+void commit_ticket_set_result(struct commit_ticket *ticket, bool is_applied)
+{
+    LOCK_GUARD(&ticket->session->lock);
+    assert(ticket->state == TICKET_SENDING);
+    resolve_locked(ticket, is_applied ? COMMIT_APPLIED : COMMIT_NOT_APPLIED);
+}
+
+void commit_ticket_record(struct commit_ticket *ticket,
+                          const Gabion__Op *op,
+                          uint64_t id)
+{
+    LOCK_GUARD(&ticket->session->lock);
+    ticket->key = LEDGER_KEY(LEDGER_OUTCOMES, id, 0);
+    ticket->op = op;
+}
+
+void commit_tickets_note_number_locked(const struct session_shard *shard,
+                                       const Gabion__Op *op)
+{
+    const struct commit_ticket *ticket;
+
+    LIST_FOREACH (ticket, &shard->tickets, link) {
+        if (ticket->state == TICKET_SENDING && ticket->op == op) {
+            record_locked(ticket, op->sequence);
+        }
+    }
+}
+
+int commit_ticket_load(struct session *session,
+                       const Gabion__SavedOutcome *saved,
+                       struct commit_ticket **ret_ticket)
+{
+    struct session_shard *shard = &session->shards[saved->shard];
+    struct commit_ticket *ticket = malloc(sizeof *ticket);
+
+    if (ticket == NULL) {
+        return -ENOMEM;
+    }
+    *ticket = (struct commit_ticket){ .session = session,
+                                      .shard = saved->shard,
+                                      .number = saved->session,
+                                      .refs = 1,
+                                      .state = TICKET_RESOLVED,
+                                      .sequence = saved->sequence,
+                                      .key = { LEDGER_OUTCOMES, saved->id,
+                                               saved->step },
+                                      .value = saved->value,
+                                      .owns_record = saved->step == 0 };
+    *ret_ticket = ticket;
+    if (saved->state != GABION__OUTCOME_STATE__OUTCOME_IN_DOUBT) {
+        ticket->outcome = (enum commit_outcome)saved->state;
+        return 0;
+    }
+    LOCK_GUARD(&session->lock);
+    assert(session->is_frozen);
+    ticket->state = TICKET_IN_DOUBT;
+    LIST_INSERT_HEAD(&shard->tickets, ticket, link);
+    /* The window has begun above this op, and has sent no mark yet. */
+    if (ticket->number == shard->number &&
+        (shard->window.held == 0 || ticket->sequence < shard->window.held)) {
+        shard->window.held = ticket->sequence;
+    }
+    return 0;
 }
 
 /* -------------------------------------------------------- without receipts */

@@ -18,13 +18,17 @@
  *    record of the file's last writer decides (client/file/file_outcome.c). */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "common/err.h"
 
+#include "client/meta/saved.h"
+
 struct commit_ticket;
 struct session;
 
+/* The numbers are those of OutcomeState in handover.proto. */
 enum commit_outcome {
     COMMIT_APPLIED,
     COMMIT_NOT_APPLIED, /* and it never will be */
@@ -41,6 +45,22 @@ MUST_CHECK int commit_ticket_new(struct session *session,
                                  uint32_t shard,
                                  uint64_t number,
                                  struct commit_ticket **ret_ticket);
+
+/* Keep the outcome of `op`, which is about to be submitted, in the ledger under
+ * `id`. If the commit ends in doubt, the record lasts as long as the ticket.
+ * Otherwise the caller erases it. */
+void commit_ticket_record(struct commit_ticket *ticket,
+                          const Gabion__Op *op,
+                          uint64_t id);
+
+/* The commit has its result, or was never sent. */
+void commit_ticket_set_result(struct commit_ticket *ticket, bool is_applied);
+
+/* A ticket for a commit or step of a crashed process. Call before the session
+ * sends an op. Errors: -ENOMEM */
+MUST_CHECK int commit_ticket_load(struct session *session,
+                                  const Gabion__SavedOutcome *saved,
+                                  struct commit_ticket **ret_ticket);
 
 /* Record that the commit was sent as the op `sequence` and is in doubt. */
 void commit_ticket_set_in_doubt(struct commit_ticket *ticket,

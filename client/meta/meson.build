@@ -1,7 +1,9 @@
 client_sources += files(
   'borrow.c',
+  'call_step.c',
   'inspect_queue.c',
   'ledger.c',
+  'ledger_read.c',
   'lost_reply.c',
   'meta_call.c',
   'meta_client.c',
@@ -18,6 +20,7 @@ client_sources += files(
   'session_order.c',
   'session_promise.c',
   'session_queue.c',
+  'session_record.c',
   'session_replay.c',
   'session_slots.c',
   'shard_routes.c',

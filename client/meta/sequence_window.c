@@ -21,6 +21,15 @@ uint64_t sequence_window_begin(struct sequence_window *window)
     return window->next++;
 }
 
+void sequence_window_inherit(struct sequence_window *window, uint64_t sequence)
+{
+    size_t n = window->n_in_flight;
+
+    assert(!sequence_window_is_full(window) && sequence < window->next);
+    assert(n == 0 || window->in_flight[n - 1] < sequence);
+    window->in_flight[window->n_in_flight++] = sequence;
+}
+
 /* Those up to the mark are refused by it. */
 static void forget_acked(struct sequence_window *window)
 {

@@ -37,6 +37,10 @@ bool sequence_window_is_full(const struct sequence_window *window);
 /* Assign the next number. The window must not be full. */
 uint64_t sequence_window_begin(struct sequence_window *window);
 
+/* An earlier process has this op in flight. Call in ascending order, before a
+ * number is assigned. */
+void sequence_window_inherit(struct sequence_window *window, uint64_t sequence);
+
 /* The result of the op has arrived. */
 void sequence_window_end(struct sequence_window *window, uint64_t sequence);
 

@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 
+#include "client/meta/call_step.h"
 #include "client/meta/session_impl.h"
 
 /* The session timeout, until the shard has reported its own. */
@@ -89,8 +90,8 @@ void session_clear_abandoned(Gabion__Op *op)
 }
 
 /* Ops that do not fit in the window are dropped from the submission. */
-static void number_ops_locked(struct session_shard *shard,
-                              uint64_t writer,
+static void number_ops_locked(struct session *session,
+                              struct session_shard *shard,
                               struct meta_submission *submission)
 {
     size_t n = 0;
@@ -98,9 +99,7 @@ static void number_ops_locked(struct session_shard *shard,
     while (n < submission->n_ops && !sequence_window_is_full(&shard->window)) {
         Gabion__Op *op = submission->ops[n++];
 
-        op->session = shard->number;
-        op->writer = writer;
-        op->sequence = sequence_window_begin(&shard->window);
+        session_number_op_locked(session, shard, op);
         op->acked = sequence_window_acked(&shard->window);
         op->now_ns = op->now_ns != 0 ? op->now_ns : clock_real_ns();
     }
@@ -149,7 +148,7 @@ static int begin_ops(struct session *session,
     }
     *ret_attached = shard->number == session->number;
     if (rc == 0 && *ret_attached) {
-        number_ops_locked(shard, session->writer, submission);
+        number_ops_locked(session, shard, submission);
         session_add_abandoned_locked(shard, submission->ops[0], space);
     }
     return rc;
@@ -222,6 +221,8 @@ static int submit_once(struct session *session,
                                            submission->ops[0])
              ? -EIO
              : session_call(session, submission, &ret_result->reply);
+    session_record_result(session, submission->ops[0],
+                          rc == 0 ? ret_result->reply->result[0] : NULL);
     end_ops(session, submission, rc);
     if (rc != 0) {
         return rc;
@@ -348,6 +349,7 @@ static void attached_locked(struct session *session,
     shard->alive_until_ms = session_valid_until(shard, since_ms);
     sequence_window_init(&shard->window);
     sequence_window_end(&shard->window, sequence_window_begin(&shard->window));
+    session_record_locked(session);
     (void)pthread_cond_broadcast(&session->room);
     worker_wake(&session->heartbeat);
 }
@@ -396,6 +398,15 @@ static bool is_attached(struct session *session,
     return session->shards[index].number == session->number;
 }
 
+/* A successor must attach too, or the shard would expire the session. */
+static void note_attaching(struct session *session, uint32_t index)
+{
+    LOCK_GUARD(&session->lock);
+    add_shards(session, index + 1);
+    session->shards[index].may_be_attached = true;
+    session_record_locked(session);
+}
+
 /* Several threads may attach at once: the shard applies the first op and treats
  * the others as retries. It rejects a retry that arrives after later ops, but
  * the session is attached by then. */
@@ -412,6 +423,7 @@ int session_attach(struct session *session, uint32_t index, int64_t deadline_ms)
         if (n_tries++ == ATTACHES_MAX) {
             return -EIO;
         }
+        note_attaching(session, index);
         rc = submit_open(session, index, number, deadline_ms, &same);
         (void)pthread_mutex_lock(&session->lock);
         if (session->shards[index].number == session->number) {
@@ -637,6 +649,7 @@ void session_free(struct session *session)
     if (session == NULL) {
         return;
     }
+    call_steps_close(session);
     for (size_t i = 0; i < session->n_shards; i++) {
         struct session_shard *shard = &session->shards[i];
         struct deferred *first;

@@ -125,7 +125,7 @@ static bool is_cancelled_locked(const struct session *session,
  * false. */
 static bool begin_one_locked(struct session *session,
                              struct session_shard *shard,
-                             const struct deferred *deferred,
+                             struct deferred *deferred,
                              bool may_wait)
 {
     Gabion__Op *op = deferred->op;
@@ -143,9 +143,8 @@ static bool begin_one_locked(struct session *session,
     assert(deferred->past == PAST_NONE || op->is_late); /* W3 */
     if (op->sequence == 0) {
         update_held_open(session, op);
-        op->session = session->number;
-        op->writer = session->writer;
-        op->sequence = sequence_window_begin(&shard->window);
+        session_number_op_locked(session, shard, op);
+        session_record_op_locked(session, deferred);
     }
     return true;
 }
@@ -165,7 +164,7 @@ static size_t begin_ops(struct session *session,
     size_t size = 0;
     size_t n = 0;
     LOCK_GUARD(&session->lock);
-    const struct deferred *next = TAILQ_FIRST(&shard->queue);
+    struct deferred *next = TAILQ_FIRST(&shard->queue);
 
     assert(limit > 0 && limit <= shard->n_deferred);
     /* Such an op probably fails as a repetition. */
@@ -203,11 +202,12 @@ static size_t count_applied(const Gabion__SubmitReply *reply)
 static void take_back(struct session *session, struct session_shard *shard)
 {
     LOCK_GUARD(&session->lock);
-    for (const struct deferred *next = TAILQ_FIRST(&shard->queue);
+    for (struct deferred *next = TAILQ_FIRST(&shard->queue);
          next != NULL && next->op->sequence != 0;
          next = TAILQ_NEXT(next, link)) {
         session_end_op_locked(shard, next->op, false);
         next->op->sequence = 0;
+        session_record_op_locked(session, next);
     }
     (void)pthread_cond_broadcast(&session->room);
 }

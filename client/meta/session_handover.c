@@ -8,6 +8,7 @@
 #include "common/log.h"
 
 #include "client/meta/session_impl.h"
+#include "client/meta/session_promise.h"
 
 /* For finding the leaders of all shards. */
 #define SEARCH_MS 5000
@@ -19,19 +20,47 @@ static void save_shard_locked(const struct session *session,
     const struct session_shard *shard = &session->shards[index];
 
     saved->index = index;
-    saved->number = shard->number;
+    /* With the number of no session, the successor attaches again. */
+    saved->number = shard->number != 0 ? shard->number : UINT64_MAX;
     saved->next_sequence = shard->window.next;
     saved->expiry_ms = shard->expiry_ms;
     saved->alive_until_ms = shard->alive_until_ms;
     saved->feature_level = shard->feature_level;
 }
 
+Gabion__SavedSession *session_describe_locked(const struct session *session,
+                                              struct arena *arena)
+{
+    Gabion__SavedSession *own = SAVED_NEW(arena, saved_session);
+
+    for (uint32_t i = 0; i < session->n_shards; i++) {
+        if (session->shards[i].number != 0 ||
+            session->shards[i].may_be_attached) {
+            save_shard_locked(session, i,
+                              SAVED_ADD(arena, own, shard, saved_shard));
+        }
+    }
+    own->number = session->number;
+    own->previous = session->previous;
+    own->writer = session->writer;
+    own->serial = session->serial;
+    own->n_lost = session->n_lost;
+    own->n_data_losses = session->n_data_losses;
+    own->protect_error =
+        clock_mono_ms() < session->protect_until_ms ? -session->protect_rc : 0;
+    own->has_trash = session->has_trash;
+    own->followed_version = session->followed_version;
+    own->followed = ARENA_NEW(arena, uint32_t, METADATA_SLOTS);
+    for (; own->n_followed < METADATA_SLOTS; own->n_followed++) {
+        own->followed[own->n_followed] = session->followed[own->n_followed];
+    }
+    return own;
+}
+
 int session_save(struct session *session,
                  struct arena *arena,
                  Gabion__SavedMount *saved)
 {
-    Gabion__SavedSession *own = SAVED_NEW(arena, saved_session);
-
     LOCK_GUARD(&session->lock);
     session->is_frozen = true;
     if (session->is_evicted) {
@@ -43,26 +72,9 @@ int session_save(struct session *session,
         if (shard->window.n_in_flight > 0 || !TAILQ_EMPTY(&shard->queue)) {
             return -EAGAIN;
         }
-        if (shard->number != 0) {
-            save_shard_locked(session, i,
-                              SAVED_ADD(arena, own, shard, saved_shard));
-        }
     }
-    own->number = session->number;
-    own->previous = session->previous;
-    own->writer = session->writer;
-    own->serial = session->serial;
-    own->n_lost = session->n_lost;
-    own->has_trash = session->has_trash;
-    own->followed_version = session->followed_version;
-    own->followed = ARENA_NEW(arena, uint32_t, METADATA_SLOTS);
-    for (; own->n_followed < METADATA_SLOTS; own->n_followed++) {
-        own->followed[own->n_followed] = session->followed[own->n_followed];
-    }
-    saved->session = own;
-    return session->is_renewing || clock_mono_ms() < session->protect_until_ms
-               ? -EAGAIN
-               : 0;
+    saved->session = session_describe_locked(session, arena);
+    return session->is_renewing ? -EAGAIN : 0;
 }
 
 void session_thaw(struct session *session)
@@ -80,7 +92,7 @@ void session_abandon(struct session *session)
     meta_client_refuse_calls(session->config.meta);
 }
 
-void session_stand_by(struct session *session)
+void session_find_leaders(struct session *session)
 {
     int64_t deadline_ms = clock_mono_ms() + SEARCH_MS;
 
@@ -89,6 +101,10 @@ void session_stand_by(struct session *session)
             log_debug("cannot find the leader shard=%u", i);
         }
     }
+}
+
+void session_stand_by(struct session *session)
+{
     worker_stop(&session->heartbeat);
     if (session_close_at_shards(session) != 0) {
         log_debug("cannot close the first session; it will time out");
@@ -100,6 +116,7 @@ void session_stand_by(struct session *session)
         session->shards[i].number = 0;
         session->shards[i].beat_number = 0;
         session->shards[i].grant = 0;
+        session->shards[i].may_be_attached = false;
     }
 }
 
@@ -143,6 +160,9 @@ int session_load(struct session *session, const Gabion__SavedSession *saved)
     session->writer = saved->writer;
     session->serial = saved->serial;
     session->n_lost = saved->n_lost;
+    session->n_data_losses = saved->n_data_losses;
+    session->protect_rc = -saved->protect_error;
+    session->protect_until_ms = clock_mono_ms() + SESSION_PROTECT_MS;
     session->has_trash = saved->has_trash;
     session->followed_version = saved->followed_version;
     for (size_t i = 0; i < METADATA_SLOTS; i++) {

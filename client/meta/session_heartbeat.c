@@ -263,6 +263,8 @@ void session_send_heartbeats(struct session *session,
     }
     (void)pthread_mutex_unlock(&session->beat_lock);
     session_notify_alive(session);
+    LOCK_GUARD(&session->lock);
+    session_record_locked(session);
 }
 
 bool session_has_quotas(struct session *session)

@@ -11,6 +11,7 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
+#include "client/meta/ledger.h"
 #include "client/meta/lost_reply.h"
 #include "client/meta/sequence_window.h"
 #include "client/meta/session.h"
@@ -73,6 +74,7 @@ struct session_shard {
     _Atomic uint32_t n_writers;     /* see session_n_writers() */
     int64_t next_beat_ms;           /* when the worker next serves this shard */
     struct session_beats beats;
+    bool may_be_attached; /* an op that attaches has been sent */
 
     /* Ops that wait to be sent: see session_defer.c. */
     struct deferred_queue queue; /* owned; only the sender removes any */
@@ -117,7 +119,8 @@ struct given_up {
  * waiting for it. */
 #define SESSION_UNREACHABLE_MS 6000
 
-/* What is known about a deferred op that was sent in a lost session. */
+/* What is known about a deferred op that was sent in a lost session. The ledger
+ * stores these numbers. */
 enum deferred_past {
     PAST_NONE,      /* it was not sent, or not applied */
     PAST_APPLIED,   /* it is completed without being sent again */
@@ -129,9 +132,10 @@ enum deferred_past {
  * ordered among the deferred ones. */
 struct deferred {
     TAILQ_ENTRY(deferred) link;
-    uint64_t order;                         /* see session_last_deferred() */
-    Gabion__Op *op;                         /* owned, unless synchronous */
-    size_t size;                            /* of the packed op */
+    uint64_t id;    /* in the ledger; 0: it is not there */
+    uint64_t order; /* see session_last_deferred() */
+    Gabion__Op *op; /* owned, unless synchronous */
+    size_t size;    /* of the packed op */
     uint32_t shards[SESSION_OP_INODES_MAX]; /* of `inos`, with Op.cross_shard */
     size_t n_shards;                        /* 0 for any other op */
     uint64_t number;                        /* of the session */
@@ -185,6 +189,11 @@ struct session {
     int protect_rc; /* see session_check_destroy() */
     int64_t protect_until_ms;
     struct session_turn turn;
+    struct ledger *ledger; /* borrowed, or NULL: see session_record.c */
+    unsigned n_reserved;   /* numbers that its record still covers */
+    uint64_t last_op_id;
+    struct inherited_step *steps; /* owned array: see call_step.c */
+    _Atomic size_t n_steps;
     /* A counting Bloom filter of the inodes that deferred ops affect. */
     uint32_t deferred_counts[SESSION_DEFERRED_SLOTS];
 };
@@ -302,7 +311,17 @@ MUST_CHECK int session_refill_locked(struct session *session,
 /* session_queue.c -----------------------------------------------------------
  */
 
+/* An entry with a copy of the op. NULL when out of memory. */
+struct deferred *session_deferred_new(const Gabion__Op *op,
+                                      const uint64_t *inos,
+                                      size_t n_inos);
 void session_deferred_free(struct deferred *deferred);
+
+/* Insert the op after `before`, or at the front if that is NULL. */
+void session_queue_link_locked(struct session *session,
+                               struct session_shard *shard,
+                               struct deferred *before,
+                               struct deferred *deferred);
 
 /* Take the first op out of the queue. */
 void session_queue_take_locked(struct session *session,
@@ -378,6 +397,10 @@ MUST_CHECK int lost_reply_resolve(struct session *session,
                                   uint64_t ino,
                                   Gabion__Op *op,
                                   struct session_result *ret_result);
+
+/* The op has its sequence number, which its ticket may have to record. */
+void commit_tickets_note_number_locked(const struct session_shard *shard,
+                                       const Gabion__Op *op);
 
 /* Ops that were sent to one shard under one session. */
 struct probe {
@@ -475,3 +498,33 @@ int64_t session_overdue_ms_locked(const struct session_shard *shard);
 
 /* The worker_step of `heartbeat`; its context is the session. */
 int64_t session_heartbeat_step(void *context);
+
+/* session_handover.c ------------------------------------------------------- */
+
+Gabion__SavedSession *session_describe_locked(const struct session *session,
+                                              struct arena *arena);
+
+/* session_record.c --------------------------------------------------------- */
+
+/* Update the session's record in the ledger, if there is one. */
+void session_record_locked(struct session *session);
+
+/* A sequence number or object id has been assigned, and not yet sent. */
+void session_use_number_locked(struct session *session);
+
+/* Give the op its session and the next sequence number. */
+void session_number_op_locked(struct session *session,
+                              struct session_shard *shard,
+                              Gabion__Op *op);
+
+/* Call before a synchronous op leaves the window, after which the shard may
+ * drop its result. `result` is NULL without a reply. */
+void session_record_result(struct session *session,
+                           const Gabion__Op *op,
+                           const Gabion__OpResult *result);
+
+/* Call after each change of a queued op, and when it leaves the queue. */
+void session_record_op_locked(struct session *session,
+                              struct deferred *deferred);
+void session_erase_op_locked(struct session *session,
+                             const struct deferred *deferred);

@@ -118,6 +118,11 @@ static bool close_session(struct meta_client *meta,
     return first_rc == 0;
 }
 
+void session_close_dead(struct meta_client *meta, uint64_t number)
+{
+    (void)close_session(meta, number, clock_mono_ms() + CLOSE_MS);
+}
+
 static bool is_old(int file)
 {
     struct stat attr;
@@ -141,7 +146,10 @@ static bool parse_name(const char *name,
 }
 
 /* The lock of a marker is free once its mount has died. */
-static void close_dead(struct meta_client *meta, uint64_t cluster, DIR *list)
+static void close_dead(struct meta_client *meta,
+                       uint64_t cluster,
+                       uint64_t spared,
+                       DIR *list)
 {
     int64_t deadline_ms = clock_mono_ms() + CLOSE_MS;
     int folder = dirfd(list);
@@ -152,7 +160,8 @@ static void close_dead(struct meta_client *meta, uint64_t cluster, DIR *list)
         uint64_t number;
         int file;
 
-        if (!parse_name(entry->d_name, &its_cluster, &number)) {
+        if (!parse_name(entry->d_name, &its_cluster, &number) ||
+            number == spared) {
             continue;
         }
         file = openat(folder, entry->d_name, O_RDONLY | O_CLOEXEC);
@@ -183,6 +192,7 @@ static int make_file(struct session_marker *mark)
 int session_marker_new(struct meta_client *meta,
                        uint64_t cluster,
                        uint64_t number,
+                       uint64_t spared,
                        struct session_marker **ret_mark)
 {
     struct session_marker *mark = calloc(1, sizeof *mark);
@@ -196,7 +206,7 @@ int session_marker_new(struct meta_client *meta,
     name_of(cluster, number, mark->name);
     rc = enter_folder(mark);
     if (mark->list != NULL && rc == 0) {
-        close_dead(meta, cluster, mark->list);
+        close_dead(meta, cluster, spared, mark->list);
         rc = make_file(mark);
         (void)flock(mark->folder, LOCK_UN);
     }
@@ -206,6 +216,11 @@ int session_marker_new(struct meta_client *meta,
     }
     *ret_mark = mark;
     return 0;
+}
+
+int session_marker_fd(const struct session_marker *mark)
+{
+    return mark != NULL ? mark->file : -1;
 }
 
 void session_marker_set(struct session_marker *mark, uint64_t number)

@@ -19,15 +19,23 @@
 
 struct session_marker;
 
-/* Close the sessions of this cluster's dead mounts on this machine, and create
- * the marker for session `number`. `meta` is borrowed for the call. Shards that
- * do not reply within seconds are left to expire the sessions.
- * Errors: -ENOMEM; -ETIMEDOUT another mount has been running this cleanup for
- *         too long; those of mkdir(2), open(2) and flock(2) */
+/* Close the sessions of this cluster's dead mounts on this machine, except
+ * `spared`, and create the marker for session `number`. `meta` is borrowed for
+ * the call. Shards that do not reply within seconds are left to expire the
+ * sessions. Errors: -ENOMEM; -ETIMEDOUT another mount has been running this
+ * cleanup for too long; those of mkdir(2), open(2) and flock(2) */
 MUST_CHECK int session_marker_new(struct meta_client *meta,
                                   uint64_t cluster,
                                   uint64_t number,
+                                  uint64_t spared,
                                   struct session_marker **ret_mark);
+
+/* Close the session of a dead mount, as above. */
+void session_close_dead(struct meta_client *meta, uint64_t number);
+
+/* The locked file, or -1 if `mark` is NULL. The mount counts as alive while any
+ * process has a copy of this descriptor. */
+int session_marker_fd(const struct session_marker *mark);
 
 /* Update the marker to a new session number. NULL is allowed. */
 void session_marker_set(struct session_marker *mark, uint64_t number);

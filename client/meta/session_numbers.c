@@ -156,7 +156,9 @@ void session_new_object(struct session *session,
     LOCK_GUARD(&session->lock);
     if (session->serial == 0) {
         session->serial = first_serial(session->number);
+        session->n_reserved = 1; /* the record has no serial yet */
     }
     ret_id->session = session->number;
     ret_id->serial = object_serial(shard, ++session->serial);
+    session_use_number_locked(session);
 }

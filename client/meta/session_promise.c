@@ -154,7 +154,10 @@ void session_cancel_removals_locked(struct session *session, uint64_t position)
                  TAILQ_LAST(&session->shards[i].queue, deferred_queue);
              later != NULL && later->order > position;
              later = TAILQ_PREV(later, deferred_queue, link)) {
-            later->is_cancelled = session_op_victim(later->op) != 0;
+            if (!later->is_cancelled && session_op_victim(later->op) != 0) {
+                later->is_cancelled = true;
+                session_record_op_locked(session, later);
+            }
         }
     }
 }
@@ -164,6 +167,7 @@ static void protect_locked(struct session *session, int rc, bool is_lost)
     session->n_data_losses += is_lost;
     session->protect_rc = rc == -ENOSPC ? rc : -EIO;
     session->protect_until_ms = clock_mono_ms() + SESSION_PROTECT_MS;
+    session_record_locked(session);
 }
 
 void session_op_refused_locked(struct session *session,

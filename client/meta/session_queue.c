@@ -8,7 +8,6 @@
 #include "common/mix64.h"
 
 #include "client/meta/session_impl.h"
-#include "client/meta/unsaved.h"
 
 /* Maximum number of deferred ops per shard. */
 #define DEFERRED_MAX 16384u
@@ -34,8 +33,6 @@ static void count_concerns_locked(struct session *session,
                                   bool comes)
 {
     for (size_t i = 0; i < SESSION_OP_INODES_MAX; i++) {
-        (comes ? unsaved_begin : unsaved_end)(session->config.unsaved,
-                                              deferred->inos[i]);
         for (unsigned j = 0; j < N_PROBES && deferred->inos[i] != 0; j++) {
             *concern_of(session, deferred->inos[i], j) +=
                 comes ? 1 : UINT32_MAX;
@@ -90,10 +87,9 @@ void session_deferred_free(struct deferred *deferred)
     free(deferred);
 }
 
-/* A copy of the op. NULL when out of memory. */
-static struct deferred *copy_op(const Gabion__Op *op,
-                                const uint64_t *inos,
-                                size_t n_inos)
+struct deferred *session_deferred_new(const Gabion__Op *op,
+                                      const uint64_t *inos,
+                                      size_t n_inos)
 {
     struct deferred *deferred = calloc(1, sizeof *deferred);
     size_t size = gabion__op__get_packed_size(op);
@@ -119,15 +115,11 @@ static struct deferred *copy_op(const Gabion__Op *op,
     return deferred;
 }
 
-/* Insert the op after `before`, or at the front if that is NULL. */
-static void insert_locked(struct session *session,
-                          struct session_shard *shard,
-                          struct deferred *before,
-                          struct deferred *deferred)
+void session_queue_link_locked(struct session *session,
+                               struct session_shard *shard,
+                               struct deferred *before,
+                               struct deferred *deferred)
 {
-
-    deferred->number = session->number;
-    deferred->order = before != NULL ? before->order : 0;
     if (before != NULL) {
         TAILQ_INSERT_AFTER(&shard->queue, before, deferred, link);
     } else {
@@ -135,6 +127,17 @@ static void insert_locked(struct session *session,
     }
     shard->n_deferred++;
     count_concerns_locked(session, deferred, true);
+}
+
+/* Link a new op, and announce it. */
+static void insert_locked(struct session *session,
+                          struct session_shard *shard,
+                          struct deferred *before,
+                          struct deferred *deferred)
+{
+    deferred->number = session->number;
+    deferred->order = before != NULL ? before->order : 0;
+    session_queue_link_locked(session, shard, before, deferred);
     if (session->config.deferred != NULL) {
         session->config.deferred(session->config.context, shard->n_deferred);
     }
@@ -152,6 +155,7 @@ void session_queue_take_locked(struct session *session,
                               first);
     session_promise_end_locked(session, shard, first->promised);
     if (first->result == NULL) {
+        session_erase_op_locked(session, first);
         session_order_release_locked(session);
     }
 }
@@ -263,6 +267,7 @@ static int enqueue_locked(struct session *session,
     session_order_hold_locked(session, index);
     insert_locked(session, shard, before, deferred);
     deferred->order = last != UINT64_MAX ? last : ++session->last_order;
+    session_record_op_locked(session, deferred);
     return 0;
 }
 
@@ -274,7 +279,7 @@ int session_defer(struct session *session,
                   const uint64_t *dirty_since)
 {
     uint32_t index = meta_client_shard(session->config.meta, inos[0]);
-    struct deferred *deferred = copy_op(op, inos, n_inos);
+    struct deferred *deferred = session_deferred_new(op, inos, n_inos);
     int rc;
 
     if (deferred == NULL) {

@@ -129,6 +129,7 @@ static int probe_locked(struct session *session,
     for (size_t i = 0; rc == 0 && i < n; i++) {
         sent[i]->past = pasts[probe.outcomes[i]];
         sent[i]->op->sequence = 0;
+        session_record_op_locked(session, sent[i]);
     }
     return rc;
 }
@@ -158,6 +159,7 @@ int session_take_over_lost(struct session *session,
             rc = -EIO;
         } else if (d->number != session->number) {
             take_over(d, session->number);
+            session_record_op_locked(session, d);
             n++;
         }
     }
@@ -234,25 +236,19 @@ static bool is_worth_keeping(struct session *session,
            S_ISDIR(deferred->op->create->mode);
 }
 
-/* The name in the next op that renames or removes this entry; or NULL. */
-static ProtobufCBinaryData *next_use_locked(const struct deferred *deferred,
-                                            uint64_t parent,
-                                            uint64_t ino,
-                                            const ProtobufCBinaryData *name)
+/* The name in the op, if it renames or removes this entry; or NULL. */
+static ProtobufCBinaryData *name_used(const Gabion__Op *op,
+                                      uint64_t parent,
+                                      uint64_t ino,
+                                      const ProtobufCBinaryData *name)
 {
-    while ((deferred = TAILQ_NEXT(deferred, link)) != NULL) {
-        Gabion__Op *op = deferred->op;
-
-        if (op->body_case == GABION__OP__BODY_RENAME &&
-            op->rename->ino == ino && op->rename->parent == parent &&
-            wire_equals(&op->rename->name, name)) {
-            return &op->rename->name;
-        }
-        if (op->body_case == GABION__OP__BODY_UNLINK &&
-            op->unlink->ino == ino && op->unlink->parent == parent &&
-            wire_equals(&op->unlink->name, name)) {
-            return &op->unlink->name;
-        }
+    if (op->body_case == GABION__OP__BODY_RENAME && op->rename->ino == ino &&
+        op->rename->parent == parent && wire_equals(&op->rename->name, name)) {
+        return &op->rename->name;
+    }
+    if (op->body_case == GABION__OP__BODY_UNLINK && op->unlink->ino == ino &&
+        op->unlink->parent == parent && wire_equals(&op->unlink->name, name)) {
+        return &op->unlink->name;
     }
     return NULL;
 }
@@ -264,7 +260,8 @@ static bool change_name(struct session *session,
                         uint64_t ino,
                         ProtobufCBinaryData *name)
 {
-    ProtobufCBinaryData *later;
+    struct deferred *next = deferred;
+    ProtobufCBinaryData *later = NULL;
     ProtobufCBinaryData other;
     ProtobufCBinaryData copy;
 
@@ -277,10 +274,13 @@ static bool change_name(struct session *session,
               ino, parent);
     session_count_conflict(session);
     LOCK_GUARD(&session->lock);
-    later = next_use_locked(deferred, parent, ino, name);
+    while (later == NULL && (next = TAILQ_NEXT(next, link)) != NULL) {
+        later = name_used(next->op, parent, ino, name);
+    }
     if (later != NULL && session_conflict_name(*name, ino, &copy) == 0) {
         free(later->data);
         *later = copy;
+        session_record_op_locked(session, next);
     }
     free(name->data);
     *name = other;

@@ -1,25 +1,17 @@
 #include "client/meta/unsaved.h"
 
-#include <assert.h>
 #include <stdlib.h>
 
 #include "common/memory/arena.h"
 #include "common/thread/lock_guard.h"
 
+#include "client/meta/call_step.h"
 #include "client/meta/ledger.h"
-
-enum loss {
-    LOSS_NONE,
-    LOSS_OWN,
-    LOSS_INHERITED
-};
 
 struct entry {
     struct hash_link link;
     uint64_t ino;
-    uint64_t *record; /* in the ledger, or NULL */
-    size_t n_changes;
-    enum loss loss;
+    bool is_inherited;
 };
 
 void unsaved_init(struct unsaved *set, struct ledger *ledger)
@@ -28,17 +20,10 @@ void unsaved_init(struct unsaved *set, struct ledger *ledger)
     (void)pthread_mutex_init(&set->lock, NULL);
 }
 
-static void remove_locked(struct unsaved *set, struct entry *entry)
-{
-    ledger_give(set->ledger, LEDGER_UNSAVED, entry->record);
-    hash_table_remove(&set->entries, &entry->link);
-    free(entry);
-}
-
 void unsaved_close(struct unsaved *set)
 {
     HASH_TABLE_FOR_EACH (link, &set->entries) {
-        remove_locked(set, HASH_ENTRY(link, struct entry, link));
+        free(HASH_ENTRY(link, struct entry, link));
     }
     hash_table_close(&set->entries);
     (void)pthread_mutex_destroy(&set->lock);
@@ -50,69 +35,41 @@ static struct entry *find_locked(const struct unsaved *set, uint64_t ino)
                       struct entry, link);
 }
 
-static struct entry *get_locked(struct unsaved *set, uint64_t ino)
+static void add_loss(struct unsaved *set, uint64_t ino, bool is_inherited)
 {
-    struct entry *entry = find_locked(set, ino);
+    const struct ledger_record record = { .key = { LEDGER_LOSSES, ino, 0 } };
+    struct entry *entry;
 
-    if (entry != NULL) {
-        return entry;
+    LOCK_GUARD(&set->lock);
+    if (find_locked(set, ino) != NULL) {
+        return;
     }
-    entry = calloc(1, sizeof *entry);
+    ledger_put_all(set->ledger, &record, 1);
+    entry = malloc(sizeof *entry);
     if (entry == NULL) {
         abort();
     }
-    entry->ino = ino;
-    if (set->ledger != NULL) {
-        entry->record = ledger_take(set->ledger, LEDGER_UNSAVED);
-        assert(entry->record != NULL);
-        *entry->record = ino;
-    }
+    *entry = (struct entry){ .ino = ino, .is_inherited = is_inherited };
     hash_table_insert(&set->entries, &entry->link, hash_u64(ino));
-    return entry;
-}
-
-void unsaved_begin(struct unsaved *set, uint64_t ino)
-{
-    if (set != NULL && set->ledger != NULL && ino != 0) {
-        LOCK_GUARD(&set->lock);
-        get_locked(set, ino)->n_changes++;
-    }
-}
-
-void unsaved_end(struct unsaved *set, uint64_t ino)
-{
-    if (set != NULL && set->ledger != NULL && ino != 0) {
-        LOCK_GUARD(&set->lock);
-        struct entry *entry = find_locked(set, ino);
-
-        assert(entry != NULL && entry->n_changes > 0);
-        if (--entry->n_changes == 0 && entry->loss == LOSS_NONE) {
-            remove_locked(set, entry);
-        }
-    }
-}
-
-static void add_loss(struct unsaved *set, uint64_t ino, enum loss loss)
-{
-    if (set != NULL && ino != 0) {
-        LOCK_GUARD(&set->lock);
-        struct entry *entry = get_locked(set, ino);
-
-        if (entry->loss == LOSS_NONE) {
-            entry->loss = loss;
-            set->n_lost++;
-        }
-    }
+    set->n_lost++;
 }
 
 void unsaved_note_loss(struct unsaved *set, uint64_t ino)
 {
-    add_loss(set, ino, LOSS_OWN);
+    if (set != NULL && ino != 0) {
+        add_loss(set, ino, false);
+    }
 }
 
 void unsaved_inherit_loss(struct unsaved *set, uint64_t ino)
 {
-    add_loss(set, ino, LOSS_INHERITED);
+    add_loss(set, ino, true);
+}
+
+bool unsaved_has_loss(struct unsaved *set, uint64_t ino)
+{
+    LOCK_GUARD(&set->lock);
+    return find_locked(set, ino) != NULL;
 }
 
 bool unsaved_take_loss(struct unsaved *set, uint64_t ino)
@@ -122,16 +79,16 @@ bool unsaved_take_loss(struct unsaved *set, uint64_t ino)
     }
     LOCK_GUARD(&set->lock);
     struct entry *entry = find_locked(set, ino);
-    enum loss loss = entry != NULL ? entry->loss : LOSS_NONE;
+    bool is_inherited = entry != NULL && entry->is_inherited;
 
-    if (loss != LOSS_NONE) {
-        entry->loss = LOSS_NONE;
+    if (entry != NULL) {
+        call_note_report(set->ledger, ino);
+        ledger_erase(set->ledger, LEDGER_KEY(LEDGER_LOSSES, ino, 0));
+        hash_table_remove(&set->entries, &entry->link);
         set->n_lost--;
-        if (entry->n_changes == 0) {
-            remove_locked(set, entry);
-        }
+        free(entry);
     }
-    return loss == LOSS_INHERITED;
+    return is_inherited;
 }
 
 size_t unsaved_list_losses(struct unsaved *set,
@@ -143,11 +100,7 @@ size_t unsaved_list_losses(struct unsaved *set,
     LOCK_GUARD(&set->lock);
     *ret_inos = ARENA_NEW(arena, uint64_t, set->n_lost);
     HASH_TABLE_FOR_EACH (link, &set->entries) {
-        const struct entry *entry = HASH_ENTRY(link, struct entry, link);
-
-        if (entry->loss != LOSS_NONE) {
-            (*ret_inos)[n++] = entry->ino;
-        }
+        (*ret_inos)[n++] = HASH_ENTRY(link, struct entry, link)->ino;
     }
     return n;
 }

@@ -1,6 +1,5 @@
-/* The inodes whose next fsync(2) must fail if this process ends now: they have
- * changes that are not durable, or have lost some since their last fsync. The
- * ledger lists them at all times. Without a ledger only losses are tracked.
+/* The inodes that have lost changes since their last fsync(2), so that the next
+ * one fails even if another process serves it.
  *
  * An omission would hide a loss, so the process aborts if it has no memory for
  * an entry. Thread-safe; the lock is taken after all others. */
@@ -26,16 +25,14 @@ struct unsaved {
 void unsaved_init(struct unsaved *set, struct ledger *ledger);
 void unsaved_close(struct unsaved *set);
 
-/* Bracket the time in which a change is not durable. `set` may be NULL. */
-void unsaved_begin(struct unsaved *set, uint64_t ino);
-void unsaved_end(struct unsaved *set, uint64_t ino);
-
 /* A change is lost, and the caller arranges for this process to report that.
  * `set` may be NULL. */
 void unsaved_note_loss(struct unsaved *set, uint64_t ino);
 
 /* An earlier process has lost a change. */
 void unsaved_inherit_loss(struct unsaved *set, uint64_t ino);
+
+bool unsaved_has_loss(struct unsaved *set, uint64_t ino);
 
 /* For fsync(2): forget the inode's loss. Returns whether it was inherited. */
 bool unsaved_take_loss(struct unsaved *set, uint64_t ino);

@@ -40,6 +40,7 @@ struct snapshot_catalog {
 };
 
 struct fs_snapshots {
+    struct ledger *ledger; /* borrowed; may be NULL */
     struct snapshot_cache cache;
     struct snapshot_ids ids; /* its lock comes after `lock` */
     struct worker holder;
@@ -83,6 +84,10 @@ void snapshot_node_save_all(struct client *client,
                             Gabion__SavedMount *mount);
 MUST_CHECK int snapshot_node_load_all(struct client *client,
                                       const Gabion__SavedSnapshots *saved);
+
+/* Load the nodes that the ledger has kept through a crash. Errors: -ENOMEM */
+MUST_CHECK int snapshot_node_recover_all(struct client *client,
+                                         const Gabion__SavedMount *saved);
 
 /* The inode number that programs see; 0 when out of memory. */
 ino_t snapshot_st_ino(struct client *client, uint64_t snapshot, uint64_t ino);

@@ -51,6 +51,7 @@ static int make_tables(struct client *client)
     client->snapshots = all;
     client->file_meta.get_snapshot_layout = snapshot_file_layout;
     client->file_meta.context = client;
+    all->ledger = client->config.ledger;
     return 0;
 }
 
@@ -286,6 +287,33 @@ static uint64_t hash_of(const struct snapshot_node *node)
     return hash_buffer(key_of(node).top, key, sizeof key);
 }
 
+static void save_node(const struct referenced *found,
+                      struct arena *arena,
+                      Gabion__SavedSnapshotNode *saved)
+{
+    saved->id = found->id;
+    saved->n_refs = found->n_refs;
+    saved->snapshot = found->node.inode.snapshot;
+    saved->attr = SAVED_NEW(arena, attr);
+    *saved->attr = attr_copy(&found->node.inode.attr);
+    saved->attr->base.descriptor = &gabion__attr__descriptor;
+    saved->top = found->node.top;
+    saved->found_in = found->node.found_in;
+}
+
+static void record(struct ledger *ledger, const struct referenced *added)
+{
+    Gabion__SavedSnapshotNode saved = GABION__SAVED_SNAPSHOT_NODE__INIT;
+    struct arena arena = { 0 };
+
+    if (ledger != NULL) {
+        save_node(added, &arena, &saved);
+        ledger_put(ledger, LEDGER_KEY(LEDGER_SNAPSHOT_NODES, added->id, 0),
+                   &saved.base);
+        arena_close(&arena);
+    }
+}
+
 static int add_locked(struct fs_snapshots *all,
                       uint64_t id,
                       uint64_t n_refs,
@@ -297,6 +325,7 @@ static int add_locked(struct fs_snapshots *all,
         return -ENOMEM;
     }
     *added = (struct referenced){ .id = id, .n_refs = n_refs, .node = *node };
+    record(all->ledger, added);
     hash_table_insert(&all->by_id, &added->by_id, hash_u64(id));
     hash_table_insert(&all->by_inode, &added->by_inode, hash_of(node));
     return 0;
@@ -383,6 +412,7 @@ void fs_snapshot_forget(struct client *client, uint64_t id, uint64_t n)
         id != client->snapshot_root ? find_locked(all, id) : NULL;
 
     if (found != NULL && (found->n_refs -= MIN(n, found->n_refs)) == 0) {
+        ledger_erase(all->ledger, LEDGER_KEY(LEDGER_SNAPSHOT_NODES, id, 0));
         hash_table_remove(&all->by_id, &found->by_id);
         hash_table_remove(&all->by_inode, &found->by_inode);
         free(found);
@@ -451,17 +481,9 @@ void snapshot_node_save_all(struct client *client,
     HASH_TABLE_FOR_EACH (link, &all->by_id) {
         const struct referenced *found =
             HASH_ENTRY(link, struct referenced, by_id);
-        Gabion__SavedSnapshotNode *node =
-            SAVED_ADD(arena, saved, node, saved_snapshot_node);
 
-        node->id = found->id;
-        node->n_refs = found->n_refs;
-        node->snapshot = found->node.inode.snapshot;
-        node->attr = SAVED_NEW(arena, attr);
-        *node->attr = attr_copy(&found->node.inode.attr);
-        node->attr->base.descriptor = &gabion__attr__descriptor;
-        node->top = found->node.top;
-        node->found_in = found->node.found_in;
+        save_node(found, arena,
+                  SAVED_ADD(arena, saved, node, saved_snapshot_node));
     }
     HASH_TABLE_FOR_EACH (link, &all->tags) {
         const struct tag *found = HASH_ENTRY(link, struct tag, link);
@@ -513,6 +535,22 @@ int snapshot_node_load_all(struct client *client,
                              .snapshot = saved->tag[i]->snapshot,
                              .range = saved->tag[i]->range };
         hash_table_insert(&all->tags, &tag->link, hash_u64(tag->number));
+    }
+    return rc;
+}
+
+/* This process has looked up the root of a mounted snapshot itself. */
+int snapshot_node_recover_all(struct client *client,
+                              const Gabion__SavedMount *saved)
+{
+    struct fs_snapshots *all = client->snapshots;
+    int rc = 0;
+
+    LOCK_GUARD(&all->lock);
+    for (size_t i = 0; rc == 0 && i < saved->n_snapshot_node; i++) {
+        if (saved->snapshot_node[i]->id != client->snapshot_root) {
+            rc = load_node_locked(all, saved->snapshot_node[i]);
+        }
     }
     return rc;
 }

@@ -12,3 +12,10 @@
  *         Those of objio_read(), object_writer_put() and object_writer_sync().
  */
 MUST_CHECK int object_rebuild(struct object_writer *writer);
+
+/* A writer for an object that another process has stored. Its sync checks which
+ * blocks the assigned nodes have. Errors: those of object_writer_new() */
+MUST_CHECK int object_writer_adopt(struct objio *objio,
+                                   const struct object_info *object,
+                                   uint32_t min_write,
+                                   struct object_writer **ret_writer);

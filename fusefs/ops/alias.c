@@ -18,6 +18,22 @@ struct alias {
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards both */
 static struct hash_table aliases;                        /* owned, by node id */
 static uint64_t n_added;
+static struct ledger *ledger; /* borrowed; may be NULL */
+
+void alias_set_ledger(struct ledger *shared)
+{
+    ledger = shared;
+}
+
+static void insert_locked(struct alias *alias)
+{
+    Gabion__SavedAlias saved = GABION__SAVED_ALIAS__INIT;
+
+    saved.node = alias->node;
+    saved.ino = alias->ino;
+    ledger_put(ledger, LEDGER_KEY(LEDGER_ALIASES, alias->node, 0), &saved.base);
+    hash_table_insert(&aliases, &alias->link, hash_u64(alias->node));
+}
 
 static struct alias *find_locked(uint64_t node)
 {
@@ -41,7 +57,7 @@ int alias_add(uint64_t ino, uint64_t *ret_node)
         *ret_node = (hash_u64(ino) + n_added++) | ALIAS_BIT;
     } while (find_locked(*ret_node) != NULL);
     alias->node = *ret_node;
-    hash_table_insert(&aliases, &alias->link, hash_u64(*ret_node));
+    insert_locked(alias);
     return 0;
 }
 
@@ -61,6 +77,7 @@ uint64_t alias_remove(uint64_t node)
 
     if (alias != NULL) {
         ino = alias->ino;
+        ledger_erase(ledger, LEDGER_KEY(LEDGER_ALIASES, node, 0));
         hash_table_remove(&aliases, &alias->link);
         free(alias);
     }
@@ -99,6 +116,6 @@ int alias_load(const Gabion__SavedAlias *saved)
                              .ino = saved->ino,
                              .n_opens = saved->n_opens };
     LOCK_GUARD(&lock);
-    hash_table_insert(&aliases, &alias->link, hash_u64(alias->node));
+    insert_locked(alias);
     return 0;
 }

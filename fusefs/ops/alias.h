@@ -8,7 +8,7 @@
 
 #include "common/err.h"
 
-#include "client/meta/saved.h"
+#include "client/meta/ledger.h"
 
 /* Inode numbers have 63 bits. */
 #define ALIAS_BIT (UINT64_C(1) << 63)
@@ -33,3 +33,7 @@ bool alias_note_open(uint64_t node);
 /* Pass the aliases to another process. Errors: -ENOMEM */
 void alias_save(struct arena *arena, Gabion__SavedMount *mount);
 MUST_CHECK int alias_load(const Gabion__SavedAlias *saved);
+
+/* List the aliases in this ledger, which may be NULL. Call before any is added.
+ */
+void alias_set_ledger(struct ledger *shared);

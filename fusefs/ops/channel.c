@@ -21,6 +21,11 @@
 /* FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6, as a bit of `flags2`. */
 #define MAPS_DIRECT (1u << 4)
 
+#define NOTIFY_RESEND 7 /* FUSE_NOTIFY_RESEND of Linux 6.9 */
+
+/* An INTERRUPT has the number of its request with this bit. */
+#define INTERRUPT_BIT 1u
+
 /* FUSE_NOTIFY_PRUNE of Linux 6.18. The node ids follow it. */
 #define NOTIFY_PRUNE 9
 struct prune_message {
@@ -201,14 +206,32 @@ static bool wants_kill(uint32_t opcode, const void *buf, size_t size)
     }
 }
 
-void channel_reply(int fd, uint64_t unique, int rc)
+static int send_header(int fd, uint64_t unique, int error)
 {
     const struct fuse_out_header header = { .len = sizeof header,
-                                            .error = rc,
+                                            .error = error,
                                             .unique = unique };
-    ssize_t n = write(fd, &header, sizeof header);
 
-    (void)n; /* it fails if the request has ended meanwhile */
+    return write(fd, &header, sizeof header) >= 0 ? 0 : -errno;
+}
+
+/* It fails if the request has ended meanwhile. */
+void channel_reply(int fd, uint64_t unique, int rc)
+{
+    (void)send_header(fd, unique, rc);
+}
+
+/* The kernel looks up the request for a reply to its INTERRUPT, whether or not
+ * it has sent one, and does not end it (fuse_dev_do_write() in fs/fuse/dev.c).
+ */
+bool channel_is_awaited(int fd, uint64_t unique)
+{
+    return send_header(fd, unique | INTERRUPT_BIT, -EAGAIN) != -ENOENT;
+}
+
+int channel_resend(int fd)
+{
+    return send_header(fd, 0, NOTIFY_RESEND);
 }
 
 int channel_prune(int fd, const uint64_t *nodes, size_t n)
@@ -267,8 +290,7 @@ static void note_interrupt(const struct channel *channel,
     }
 }
 
-/* All other changes need a file that is open for writing. */
-static bool begins_change(const struct fuse_in_header *header, size_t size)
+static bool is_change(const struct fuse_in_header *header, size_t size)
 {
     const struct fuse_open_in *open = argument(header, size, sizeof *open);
 
@@ -288,6 +310,9 @@ static bool begins_change(const struct fuse_in_header *header, size_t size)
     case FUSE_SETXATTR:
     case FUSE_REMOVEXATTR:
     case FUSE_CREATE:
+    case FUSE_WRITE:
+    case FUSE_FALLOCATE:
+    case FUSE_COPY_FILE_RANGE:
         return true;
     default:
         return false;
@@ -322,16 +347,14 @@ static bool track(const struct channel *channel,
     if (header->opcode == FUSE_SETLKW) {
         memcpy(request.lock_wait, header, MIN(size, sizeof request.lock_wait));
     }
-    request.record = intake_keep(channel->intake);
-    rc = channel->refuses_changes && begins_change(header, size) ? -EROFS : 0;
+    rc = channel->refuses_changes && is_change(header, size) ? -EROFS : 0;
     for (size_t i = 0; rc == 0 && channel->admit != NULL && i < 2; i++) {
-        rc = channel->admit(channel->admit_context, header->opcode,
-                            request.nodes[i]);
+        rc = channel->admit(channel->admit_context, header, request.nodes[i]);
     }
     rc = rc != 0 ? rc : inflight_add(channel->inflight, &request);
     if (rc != 0) {
         channel_reply(fd, header->unique, rc);
-        intake_end(channel->intake, request.record);
+        intake_end(channel->intake, header->unique);
     }
     return rc == 0;
 }
@@ -434,11 +457,11 @@ ssize_t channel_writev(struct channel *channel,
         end_request(channel, iov, n_iov);
         n = is_init_reply(channel, iov, n_iov) ? reply_to_init(channel, fd, iov)
                                                : writev(fd, iov, n_iov);
+        error = errno;
+        intake_end(channel->intake, header->unique);
+        errno = error;
     }
-    error = errno;
-    intake_end(channel->intake, request.record);
     channel->n_replying--;
-    errno = error;
     return n;
 }
 

@@ -20,6 +20,7 @@
 /* FUSE_HAS_SYNCFS of protocol 7.47 (bit 44), as a bit of `flags2`. */
 #define CHANNEL_HAS_SYNCFS (1u << 12)
 
+struct fuse_in_header;
 struct inflight;
 struct intake;
 struct metric_table;
@@ -30,7 +31,7 @@ struct channel {
     size_t init_size;
     uint32_t max_write;   /* of its reply */
     bool is_inherited;    /* an earlier process has replied to INIT */
-    bool refuses_changes; /* for `ro`, if the kernel does not know of it */
+    bool refuses_changes; /* read-only, although the kernel allows writes */
     bool kills_priv;      /* FUSE_HANDLE_KILLPRIV_V2 was negotiated */
     bool maps_direct;     /* FUSE_DIRECT_IO_ALLOW_MMAP was negotiated */
     bool wants_syncfs;    /* accept FUSE_HAS_SYNCFS; set before INIT */
@@ -47,7 +48,9 @@ struct channel {
     _Atomic unsigned n_replying; /* threads in channel_writev() */
     /* Called with each node of a request. An error becomes its reply. May be
      * NULL. */
-    int (*admit)(void *context, uint32_t opcode, uint64_t node);
+    int (*admit)(void *context,
+                 const struct fuse_in_header *header,
+                 uint64_t node);
     void *admit_context;     /* borrowed */
     struct client_load load; /* the requests that have been replied to */
 };
@@ -71,6 +74,14 @@ bool channel_pause(struct channel *channel);
 
 /* Reply to a request with 0 or a negative errno, bypassing libfuse. */
 void channel_reply(int fd, uint64_t unique, int rc);
+
+/* Whether the kernel waits for the reply to a request that has been read. If
+ * its caller has had a signal, the kernel sends INTERRUPT again. */
+bool channel_is_awaited(int fd, uint64_t unique);
+
+/* Have the kernel send all such requests again.
+ * Errors: -EINVAL Linux before 6.9 */
+int channel_resend(int fd);
 
 /* Request that the kernel drop the nodes' unused directory entries, and so
  * forget those that are not in use. Takes no directory lock, unlike the

@@ -5,8 +5,11 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/clock.h"
 #include "common/hash_table.h"
 #include "common/thread/lock_guard.h"
+
+#define NUMBERS_PER_MS 100000u /* more than any process uses */
 
 struct entry {
     struct hash_link link;
@@ -34,23 +37,28 @@ int handles_add(struct client *client,
                 uint64_t *ret_number)
 {
     struct entry *entry = malloc(sizeof *entry);
-    int rc;
 
     if (entry == NULL) {
         return -ENOMEM;
     }
     (void)pthread_mutex_lock(&lock);
+    /* The kernel may have numbers that a crash has lost. */
+    last_number = last_number != 0 ? last_number
+                                   : (uint64_t)clock_boot_ms() * NUMBERS_PER_MS;
     handle.number = handle.number != 0 ? handle.number : last_number + 1;
     last_number = MAX(last_number, handle.number);
     entry->handle = handle;
     hash_table_insert(&entries, &entry->link, hash_u64(handle.number));
     (void)pthread_mutex_unlock(&lock);
-    rc = fs_handle_record(client, &entry->handle);
-    if (rc != 0) {
-        (void)handles_remove(client, handle.number);
-    }
+    fs_handle_record(client, &entry->handle);
     *ret_number = handle.number;
-    return rc;
+    return 0;
+}
+
+bool handles_has(uint64_t number)
+{
+    LOCK_GUARD(&lock);
+    return hash_table_find(&entries, hash_u64(number)) != NULL;
 }
 
 void *handles_get(uint64_t number)

@@ -6,10 +6,12 @@
 #include "client/fs_handover.h"
 
 /* Add a copy of the handle, with a new number unless it has one.
- * Errors: -ENOMEM; those of fs_handle_record() */
+ * Errors: -ENOMEM */
 MUST_CHECK int handles_add(struct client *client,
                            struct fs_handle handle,
                            uint64_t *ret_number);
+
+bool handles_has(uint64_t number);
 
 /* Both return the object of a handle, which must exist. */
 void *handles_get(uint64_t number);

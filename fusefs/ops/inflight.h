@@ -49,7 +49,6 @@ struct inflight_request {
     uint32_t opcode;
     uint32_t tid;      /* of the caller; 0: unknown, or the kernel itself */
     uint64_t nodes[2]; /* node ids that it concerns; 0: none */
-    void *record;      /* see intake_keep() */
     uint8_t lock_wait[INFLIGHT_LOCK_WAIT_SIZE]; /* the whole of a SETLKW */
     bool is_recalled; /* see inflight_recall_waits() */
 };

@@ -2,17 +2,24 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <linux/fuse.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <sys/queue.h>
-#include <sys/uio.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "common/thread/lock_guard.h"
 
+#include "client/meta/call_step.h"
+
 /* A signal that comes just before read(2) has no effect, so it is repeated. */
 #define SIGNAL_PAUSE_NS 1000000
+
+/* A WRITE of this size stays in the buffer that it was read into. */
+#define LARGE_WRITE_SIZE (32u << 10)
+#define WRITE_HEAD_SIZE \
+    (sizeof(struct fuse_in_header) + sizeof(struct fuse_write_in))
 
 enum reader_state {
     READER_BUSY,
@@ -25,12 +32,12 @@ struct reader {
     struct intake *intake; /* borrowed; NULL: the thread is not listed */
     pthread_t thread;
     _Atomic enum reader_state state;
-    void *record; /* owned: in the ledger, for the next read; or NULL */
+    struct ledger_buffer *buffer; /* owned, during a read; or NULL */
+    const void *write_data;       /* in the ledger; or NULL */
 };
 
 struct parked {
     STAILQ_ENTRY(parked) link;
-    void *record; /* owned: in the ledger; or NULL */
     size_t size;
     uint8_t request[];
 };
@@ -52,7 +59,9 @@ static void unlist(void *context)
 {
     struct reader *reader = context;
 
-    intake_end(reader->intake, reader->record);
+    if (reader->buffer != NULL) {
+        ledger_free_buffer(reader->intake->ledger, reader->buffer);
+    }
     LOCK_GUARD(&reader->intake->lock);
     LIST_REMOVE(reader, link);
 }
@@ -123,26 +132,56 @@ static size_t await_turn(struct intake *intake, void *buf, size_t size)
     assert(parked->size <= size);
     size = parked->size;
     memcpy(buf, parked->request, size);
-    intake_end(intake, self.record);
-    self.record = parked->record;
     free(parked);
     return size;
 }
 
-static void *take_record(struct intake *intake)
+void intake_record(struct ledger *ledger, const struct fuse_in_header *header)
 {
-    return intake->ledger != NULL ? ledger_take(intake->ledger, LEDGER_REQUESTS)
-                                  : NULL;
+    const struct ledger_record record = { .key = { LEDGER_REQUESTS,
+                                                   header->unique, 0 },
+                                          .bytes = header,
+                                          .size = header->len };
+
+    if (header->opcode != FUSE_FORGET && header->opcode != FUSE_BATCH_FORGET &&
+        header->opcode != FUSE_INTERRUPT) {
+        ledger_put_all(ledger, &record, 1);
+    }
 }
 
-static ssize_t read_recorded(int fd, uint8_t *buf, size_t size)
+void intake_erase(struct ledger *ledger, uint64_t unique)
 {
-    const struct iovec parts[] = { { self.record, LEDGER_REQUEST_SIZE },
-                                   { buf + LEDGER_REQUEST_SIZE,
-                                     size - LEDGER_REQUEST_SIZE } };
-    ssize_t n = readv(fd, parts, 2);
+    ledger_erase(ledger, LEDGER_KEY(LEDGER_REQUESTS, unique, 0));
+    call_end(ledger, unique);
+}
 
-    memcpy(buf, self.record, LEDGER_REQUEST_SIZE);
+/* The buffer's pages must be mapped. The kernel handles no page fault for a
+ * process that has been killed, and would fail the request with EIO. */
+ssize_t intake_receive(struct ledger *ledger, int fd, void *buf, size_t size)
+{
+    struct ledger_buffer *buffer = ledger_take_buffer(ledger, size);
+    const struct fuse_in_header *header = (void *)buffer->bytes;
+    ssize_t n;
+    int error;
+
+    self.buffer = buffer; /* in case libfuse cancels the thread */
+    n = read(fd, buffer->bytes, size);
+    error = errno;
+    self.buffer = NULL;
+    if (n >= LARGE_WRITE_SIZE && header->opcode == FUSE_WRITE) {
+        ledger_seal_buffer(ledger, buffer,
+                           LEDGER_KEY(LEDGER_REQUESTS, header->unique, 0),
+                           (size_t)n);
+        memcpy(buf, header, WRITE_HEAD_SIZE);
+        self.write_data = buffer->bytes + WRITE_HEAD_SIZE;
+        return n;
+    }
+    if (n > 0) {
+        memcpy(buf, header, (size_t)n);
+        intake_record(ledger, buf);
+    }
+    ledger_free_buffer(ledger, buffer);
+    errno = error;
     return n;
 }
 
@@ -163,32 +202,32 @@ ssize_t intake_read(struct intake *intake, int fd, void *buf, size_t size)
         self.thread = pthread_self();
         LIST_INSERT_HEAD(&intake->readers, &self, link);
     }
+    self.write_data = NULL;
     if (intake->is_paused || intake->n_parked > 0) {
         n = (ssize_t)await_turn(intake, buf, size);
     }
     if (n == 0) {
-        self.record = self.record != NULL ? self.record : take_record(intake);
         self.state = READER_READING;
-        n = self.record != NULL ? read_recorded(fd, buf, size)
-                                : read(fd, buf, size);
+        n = intake->ledger != NULL
+                ? intake_receive(intake->ledger, fd, buf, size)
+                : read(fd, buf, size);
         self.state = READER_BUSY;
+    }
+    if (n > 0 && intake->ledger != NULL) {
+        call_begin(((const struct fuse_in_header *)buf)->unique);
     }
     return n;
 }
 
-void *intake_keep(struct intake *intake)
+const void *intake_write_data(const void *data)
 {
-    void *record = self.record;
-
-    assert(self.intake == intake);
-    self.record = NULL;
-    return record;
+    return self.write_data != NULL ? self.write_data : data;
 }
 
-void intake_end(struct intake *intake, void *record)
+void intake_end(struct intake *intake, uint64_t unique)
 {
-    if (record != NULL) {
-        ledger_give(intake->ledger, LEDGER_REQUESTS, record);
+    if (intake != NULL) {
+        intake_erase(intake->ledger, unique);
     }
 }
 
@@ -224,16 +263,13 @@ int intake_park(struct intake *intake, const void *request, size_t size)
 {
     struct parked *parked = malloc(sizeof *parked + size);
 
-    assert(size >= LEDGER_REQUEST_SIZE);
+    assert(size >= sizeof(struct fuse_in_header));
     if (parked == NULL) {
         return -ENOMEM;
     }
     parked->size = size;
     memcpy(parked->request, request, size);
-    parked->record = take_record(intake);
-    if (parked->record != NULL) {
-        memcpy(parked->record, request, LEDGER_REQUEST_SIZE);
-    }
+    intake_record(intake->ledger, (void *)parked->request);
     (void)pthread_mutex_lock(&intake->lock);
     STAILQ_INSERT_TAIL(&intake->parked, parked, link);
     intake->n_parked++;
@@ -269,9 +305,9 @@ void intake_save(struct intake *intake,
 
     LOCK_GUARD(&intake->lock);
     assert(intake->is_paused);
-    saved->lock_wait = ARENA_NEW(arena, ProtobufCBinaryData, intake->n_parked);
+    saved->request = ARENA_NEW(arena, ProtobufCBinaryData, intake->n_parked);
     STAILQ_FOREACH (parked, &intake->parked, link) {
-        saved->lock_wait[saved->n_lock_wait++] =
+        saved->request[saved->n_request++] =
             (ProtobufCBinaryData){ parked->size, parked->request };
     }
 }

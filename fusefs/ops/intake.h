@@ -1,9 +1,8 @@
 /* Reads the kernel's requests so that another process can take over.
  *
- * With a ledger, read(2) itself stores the start of each request there, so no
- * crash leaves a caller waiting unnoticed. During a *pause*, requests stay in
- * the kernel. A *parked* request is read once more, by this process or the
- * next.
+ * With a ledger, read(2) itself stores each request there, so a successor can
+ * repeat it. During a *pause*, requests stay in the kernel. A *parked* request
+ * is read once more, by this process or the next.
  *
  * SIGUSR1 must interrupt read(2). Thread-safe. */
 #pragma once
@@ -14,6 +13,7 @@
 #include "client/meta/ledger.h"
 #include "client/meta/saved.h"
 
+struct fuse_in_header;
 struct intake;
 
 /* `ledger` is borrowed, and may be NULL. Errors: -ENOMEM, -EAGAIN */
@@ -22,14 +22,22 @@ MUST_CHECK int intake_new(struct ledger *ledger, struct intake **ret_intake);
 /* The threads that have read must have ended. NULL is allowed. */
 void intake_free(struct intake *intake);
 
-/* As read(2). The thread counts as busy until its next call. `intake` may be
- * NULL here and in the next two functions. */
+/* As read(2), but see intake_write_data(). The thread counts as busy until its
+ * next call. `intake` may be NULL here and in intake_end(). */
 ssize_t intake_read(struct intake *intake, int fd, void *buf, size_t size);
 
-/* Keep the request that this thread has just read in the ledger, until the
- * result is passed to intake_end() after the reply. */
-void *intake_keep(struct intake *intake);
-void intake_end(struct intake *intake, void *record);
+/* The bytes of the WRITE that this thread has just read, which libfuse expects
+ * at `data`. Large ones are not copied there. Valid until the reply. */
+const void *intake_write_data(const void *data);
+
+/* The request has its reply. */
+void intake_end(struct intake *intake, uint64_t unique);
+
+/* Read a request into the ledger; copy one there; erase one, with its steps.
+ * These need no intake, and the last two accept NULL. */
+ssize_t intake_receive(struct ledger *ledger, int fd, void *buf, size_t size);
+void intake_record(struct ledger *ledger, const struct fuse_in_header *header);
+void intake_erase(struct ledger *ledger, uint64_t unique);
 
 /* Park a copy of the request. Errors: -ENOMEM */
 MUST_CHECK int intake_park(struct intake *intake,

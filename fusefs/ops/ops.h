@@ -29,7 +29,20 @@ struct ops_context {
     /* Serve and reply to the request of upgrade_request.h, with
      * channel.context. */
     void (*upgrade)(void *context, fuse_req_t req);
+    struct ledger *ledger; /* borrowed; may be NULL */
+    struct errmsg damage;  /* why a crash has lost changes; or empty */
+    _Atomic bool
+        has_unknown_requests; /* it may have left some without a reply */
 };
+
+static inline bool ops_has_damage(const struct ops_context *ops)
+{
+    return ops->damage.text[0] != '\0';
+}
+
+/* NULL unless ops_has_damage(). */
+Gabion__SavedDamage *ops_save_damage(const struct ops_context *ops,
+                                     struct arena *arena);
 
 static inline uint64_t ops_n_losses(const struct ops_context *ops)
 {

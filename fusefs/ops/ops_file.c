@@ -5,6 +5,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "fusefs/ops/intake.h"
 #include "fusefs/ops/ops.h"
 
 /* A WRITE carries at most 256 pages. A direct one loses up to two of them for
@@ -205,6 +206,7 @@ void ops_write(fuse_req_t req,
     int rc;
 
     (void)node;
+    data = intake_write_data(data);
     io.may_continue = io.is_append && may_continue(&io);
     rc = fs_cache_write(&caller, ops_handle(fi), &io, data, reply_written);
     if (rc == -EDQUOT && io.is_writeback) {

@@ -1,23 +1,20 @@
-"""What programs keep through upgrades of their mount, and what they are told after a crash.
+"""What programs keep through upgrades and crashes of their mount.
 
     handover.py upgrade|crash MOUNT OTHER-MOUNT PID-FILE
 
 Each check gets the paths of a file of its own on both mounts, and yields once, for the event.
 No process is started, because closing its copies of the descriptors would flush them.
 """
-import contextlib
-import errno
 import fcntl
 import mmap
 import os
 import signal
-import struct
 import sys
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
-from typing import Callable, ContextManager, Iterator
+from typing import Callable, Iterator
 
 Steps = Iterator[None]
 EVENT, MOUNT, OTHER, PID_FILE = sys.argv[1:]
@@ -31,16 +28,6 @@ def eventually(condition: Callable[[], bool]) -> None:
     while not condition():
         assert time.monotonic() < deadline
         time.sleep(0.01)
-
-
-@contextlib.contextmanager
-def fails(code: int = errno.EIO) -> Steps:
-    try:
-        yield
-    except OSError as error:
-        assert error.errno == code, error
-    else:
-        raise AssertionError("no error")
 
 
 def create(path: str, data: bytes = b"saved", flags: int = os.O_RDWR) -> int:
@@ -65,27 +52,6 @@ def start_wait(fd: int) -> Callable[[float], None]:
     eventually(lambda: any(f" {fd:#x} {fcntl.LOCK_EX:#x} " in call.read_text()
                            for call in Path("/proc/self/task").glob("*/syscall")))
     return result
-
-
-def expect_broken(fd: int, path: str) -> None:
-    """Closes `fd`. Another descriptor fills the kernel's caches before each call."""
-    sound = os.open(path, os.O_RDONLY)
-    copy = create(path + ".copy")
-    calls: list[Callable[[], object]] = [
-        lambda: os.pread(fd, 1, 0), lambda: os.pread(fd, 1, MIB), lambda: os.write(fd, b"x"),
-        lambda: os.lseek(fd, 0, os.SEEK_DATA), lambda: os.lseek(fd, 0, os.SEEK_HOLE),
-        lambda: os.lseek(fd, 0, os.SEEK_END), lambda: os.ftruncate(fd, 0),
-        lambda: os.posix_fallocate(fd, 0, 9), lambda: os.copy_file_range(fd, copy, 1, 0, 0),
-        lambda: os.copy_file_range(copy, fd, 1, 0, 0),
-        lambda: fcntl.fcntl(fd, fcntl.F_GETLK, struct.pack("hhqqq", fcntl.F_WRLCK, 0, 0, 0, 0)),
-        lambda: fcntl.flock(fd, fcntl.LOCK_UN), lambda: fcntl.lockf(fd, fcntl.LOCK_UN),
-        lambda: os.fsync(fd), lambda: os.close(fd)]
-    for call in calls:
-        assert os.pread(sound, 9, 0) == b"saved"
-        with fails():
-            call()
-    os.close(sound)
-    os.close(copy)
 
 
 def saved_file(here: str, there: str) -> Steps:
@@ -140,12 +106,8 @@ def unlinked_file(here: str, _: str) -> Steps:
     os.unlink(here)
     os.fsync(fd)
     yield
-    if EVENT == "crash":
-        with fails():
-            os.write(fd, b"x")
-    else:
-        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
-        assert Path(f"/proc/self/fd/{fd}").read_bytes() == data
+    os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+    assert Path(f"/proc/self/fd/{fd}").read_bytes() == data
 
 
 def snapshot(_here: str, _there: str) -> Steps:
@@ -154,9 +116,8 @@ def snapshot(_here: str, _there: str) -> Steps:
     fd = os.open(path, os.O_RDONLY | os.O_DIRECT)
     number = path.stat().st_ino
     yield
-    with fails(errno.ESTALE) if EVENT == "crash" else contextlib.nullcontext():
-        assert os.read(fd, 9) == b"kept\n"
-        assert "kept" in os.listdir(directory)
+    assert os.read(fd, 9) == b"kept\n"
+    assert "kept" in os.listdir(directory)
     os.close(fd)
     os.close(directory)
     assert path.read_bytes() == b"kept\n" and path.stat().st_ino == number
@@ -175,14 +136,9 @@ def locks(here: str, there: str) -> Steps:
             held.append((lock, name, fd))
     yield
     for lock, name, fd in held:
-        if EVENT == "crash":
-            with fails():
-                os.truncate(here + name, 0)
-            expect_broken(fd, here + name)
-        else:
-            assert is_locked(there + name, lock), name
-            os.write(fd, b"x")
-            os.close(fd)
+        assert is_locked(there + name, lock), name
+        os.write(fd, b"x")
+        os.close(fd)
         eventually(lambda: not is_locked(there + name, lock))
         os.truncate(here + name, 0)
 
@@ -202,12 +158,12 @@ def released_locks(here: str, there: str) -> Steps:
                 fcntl.lockf(second, fcntl.LOCK_UN, *unlock)
             else:
                 os.close(second)
-            files.append((fd, unlock is not None and unlock[0] == 3))
+            files.append((name, fd, unlock is not None and unlock[0] == 3))
     yield
-    for fd, has_lock in files:
-        with fails() if has_lock and EVENT == "crash" else contextlib.nullcontext():
-            os.write(fd, b"x")
-            os.close(fd)
+    for name, fd, has_lock in files:
+        assert is_locked(there + name, fcntl.lockf) == has_lock, name
+        os.write(fd, b"x")
+        os.close(fd)
 
 
 def lock_wait(here: str, there: str) -> Steps:
@@ -216,13 +172,12 @@ def lock_wait(here: str, there: str) -> Steps:
     result = start_wait(os.open(here, os.O_RDWR))
     yield
     os.close(holder)
-    with fails() if EVENT == "crash" else contextlib.nullcontext():
-        result(60)
-        assert is_locked(there)
+    result(60)
+    assert is_locked(there)
 
 
 def long_appends(here: str, there: str) -> Steps:
-    """The kernel splits these writes, so an upgrade comes between their parts."""
+    """The kernel splits these writes, so the event comes between their parts."""
     size = 2 * MIB + 1
     stop = threading.Event()
 
@@ -254,28 +209,13 @@ def unsaved_writes(here: str, there: str) -> Steps:
     os.mknod(f"{here}/new")
     os.pwrite(fd, b"fresh", 0)
     yield
-    lost = {"open": Path(there, "open").read_bytes() != b"fresh",
-            "11": os.stat(f"{there}/11").st_size == 5,
-            ".": not os.path.exists(f"{there}/new")}
-    print("lost:", lost)
-    assert os.read(reader, 9) == (b"saved" if lost["open"] else b"fresh")
-
-    def expect(name: str) -> ContextManager[None]:
-        """A writeback may just have been in progress at the crash."""
-        if EVENT == "crash":
-            return fails() if lost[name] else contextlib.suppress(OSError)
-        assert not lost[name]
-        return contextlib.nullcontext()
-    calls: list[Callable[[int], object]] = [
-        os.fsync, os.fsync, lambda fd: os.write(fd, b"x"), os.close]
-    for call in calls:
-        with expect("open"):
-            call(fd)
-    for name in "11", ".":
-        fd = os.open(f"{here}/{name}", os.O_RDONLY)
-        with expect(name):
-            os.fsync(fd)
-        os.fsync(fd)
+    assert os.read(reader, 9) == Path(there, "open").read_bytes() == b"fresh"
+    assert Path(there, "11").read_bytes() == b"saved later"
+    assert os.path.exists(f"{there}/new")
+    os.write(fd, b"x")
+    os.close(fd)
+    for name in "open", "11", ".":
+        os.fsync(os.open(f"{here}/{name}", os.O_RDONLY))
 
 
 def upgrade() -> None:
@@ -294,8 +234,7 @@ def crash() -> None:
 
 def main() -> None:
     checks = [saved_file, listing, dirty_mapping, mapping_follows, unlinked_file, snapshot, locks,
-              released_locks, lock_wait]
-    checks += [long_appends, unsaved_writes] if EVENT == "upgrade" else [unsaved_writes]
+              released_locks, lock_wait, long_appends, unsaved_writes]
     running = [check(f"{MOUNT}/{check.__name__}", f"{OTHER}/{check.__name__}") for check in checks]
     for steps in running:
         next(steps)

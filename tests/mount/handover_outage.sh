@@ -26,9 +26,7 @@ hold_files() {
     echo "a known secret" >&4
     sync "$dir/written"
     [ "$(cat <&3)" = saved ] && [ "$(cd /dev/fd/6 && echo *)" = "read written" ] || fail "a descriptor is lost"
-    # The new session may have claimed this file before the old one has expired.
-    cat <&5 >"$work/said" 2>&1 || true
-    grep -qE '^saved$|Input/output|Stale' "$work/said" || fail "the unlinked file reads as '$(cat "$work/said")'"
+    [ "$(cat <&5)" = saved ] || fail "the unlinked file is lost"
 }
 mkfifo "$work/turn"
 hold_files &

@@ -42,6 +42,7 @@ unit_tests = {
   'client/lease/test_leases.c': ['lib/leases_fixture.c', 'lib/meta_fake.c'],
   'client/lock/test_file_locks.c': [],
   'client/lock/test_lock_ranges.c': ['lib/lock_model.c'],
+  'client/meta/test_ledger.c': [],
   'client/meta/test_meta_client.c': ['lib/meta_fake.c'],
   'client/meta/test_session.c': ['lib/meta_fake.c'],
   'client/meta/test_session_defer.c': ['lib/meta_fake.c'],

@@ -1,0 +1,355 @@
+/* The bytes of the saved pieces are written to new objects. A generation that
+ * was being flushed becomes one that is in doubt, and file_outcome.c takes it
+ * from there. Nothing here changes the records of a file, so the next process
+ * can start again if this one dies too. */
+#include "client/file/file_handover.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "client/data/log_record.h"
+#include "client/file/file_impl.h"
+#include "client/meta/ledger.h"
+#include "client/meta/session_handover.h"
+
+struct loading {
+    struct file_store *store;        /* borrowed */
+    const Gabion__SavedMount *saved; /* borrowed */
+    struct commit_ticket **tickets;  /* counted, or NULL: for each outcome */
+};
+
+/* ------------------------------------------------------------------- pieces */
+
+static int compare_piece(const void *key, const void *element)
+{
+    const Gabion__SavedPiece *x = key;
+    const Gabion__SavedPiece *y = *(Gabion__SavedPiece *const *)element;
+
+    if (x->ino != y->ino) {
+        return x->ino < y->ino ? -1 : 1;
+    }
+    return (x->index > y->index) - (x->index < y->index);
+}
+
+/* `written` maps ranges of the file to the addresses of their bytes. */
+static int replay_piece(const Gabion__SavedPiece *piece,
+                        struct extent_map *written,
+                        struct extent_map *holes)
+{
+    const struct map_extent extent = { .offset = piece->offset,
+                                       .length = piece->data.len,
+                                       .source_offset =
+                                           (uintptr_t)piece->data.data };
+    int rc = 0;
+
+    if (extent.length > 0) {
+        return extent_map_put(written, &extent);
+    }
+    if (piece->offset < piece->cut_end) {
+        rc = extent_map_cut(written, piece->offset,
+                            piece->cut_end - piece->offset);
+    }
+    return rc != 0 ? rc : extent_map_add(holes, piece->offset, piece->hole_end);
+}
+
+/* Replay the pieces from recorded.end up to `end`. */
+static int replay_pieces(const Gabion__SavedMount *saved,
+                         struct file *file,
+                         uint64_t end,
+                         struct extent_map *written)
+{
+    int rc = 0;
+
+    while (rc == 0 && file->recorded.end < end) {
+        const Gabion__SavedPiece key = { .ino = file->ino,
+                                         .index = file->recorded.end++ };
+        Gabion__SavedPiece *const *piece = bsearch(
+            &key, saved->piece, saved->n_piece, sizeof(void *), compare_piece);
+
+        rc = piece != NULL ? replay_piece(*piece, written, &file->active.holes)
+                           : -EBADMSG;
+    }
+    return rc;
+}
+
+/* Erase the pieces whose generation has ended just before the crash. */
+static void erase_unused_pieces(const struct loading *loading)
+{
+    const Gabion__SavedMount *saved = loading->saved;
+    size_t at = 0;
+
+    for (size_t i = 0; i < saved->n_piece; i++) {
+        const Gabion__SavedPiece *piece = saved->piece[i];
+
+        while (at < saved->n_file && saved->file[at]->ino < piece->ino) {
+            at++;
+        }
+        if (at == saved->n_file || saved->file[at]->ino != piece->ino ||
+            piece->index < saved->file[at]->first_piece ||
+            piece->index >= saved->file[at]->end_piece) {
+            ledger_erase(loading->store->config.meta->ledger,
+                         LEDGER_KEY(LEDGER_PIECES, piece->ino, piece->index));
+        }
+    }
+}
+
+/* -------------------------------------------------------------- generations */
+
+static struct file_basis load_basis(const Gabion__SavedBasis *saved)
+{
+    return (struct file_basis){ .is_late = true,
+                                .data_version = saved->data_version,
+                                .attr_version = saved->attr_version,
+                                .mtime_ns = saved->mtime_ns };
+}
+
+static void load_members(struct pending *pending,
+                         const Gabion__SavedPending *saved)
+{
+    if (saved->set != NULL) {
+        pending->set = (struct file_set){ .valid = saved->set->valid,
+                                          .mode = saved->set->mode,
+                                          .uid = saved->set->uid,
+                                          .gid = saved->set->gid,
+                                          .atime_ns = saved->set->atime_ns };
+    }
+    if (saved->late != NULL) {
+        pending->basis = load_basis(saved->late);
+    }
+    pending->end = saved->end;
+    pending->sets_size = saved->sets_size;
+    pending->mtime_ns = saved->mtime_ns;
+    pending->set.ctime_ns = saved->ctime_ns;
+    pending->is_fenced = saved->is_fenced;
+    pending->n_losses = saved->n_losses;
+    pending->is_guarded = saved->is_guarded;
+    pending->promised = saved->promised;
+    pending->is_exclusive = true; /* this process returns the leases */
+}
+
+/* Fill `active`, whose pieces end at `end_piece`. */
+static int load_generation_locked(const struct loading *loading,
+                                  struct file *file,
+                                  const Gabion__SavedPending *saved,
+                                  uint64_t end_piece)
+{
+    struct extent_map written = { .root = NULL };
+    int rc = replay_pieces(loading->saved, file, end_piece, &written);
+
+    load_members(&file->active, saved);
+    file->promised += saved->promised;
+    file->store->promised += saved->promised;
+    session_load_promise(file->store->config.session, file->promise_shard,
+                         saved->promised);
+    EXTENT_MAP_FOR_EACH (extent, &written) {
+        if (rc == 0) {
+            rc = file_write_again_locked(
+                file, extent.offset,
+                (const uint8_t *)(uintptr_t)extent.source_offset, extent.length,
+                saved->is_small);
+        }
+    }
+    file->recorded.active_size = written.bytes;
+    file->store->recorded_size += written.bytes;
+    extent_map_clear(&written);
+    return rc;
+}
+
+/* A commit that has no record was not sent. */
+static int load_ticket(const struct loading *loading,
+                       uint64_t commit,
+                       struct commit_ticket **ret_ticket)
+{
+    Gabion__SavedOutcome unsent = GABION__SAVED_OUTCOME__INIT;
+
+    for (size_t i = 0; i < loading->saved->n_outcome; i++) {
+        if (loading->tickets[i] != NULL &&
+            loading->saved->outcome[i]->id == commit) {
+            *ret_ticket = commit_ticket_ref(loading->tickets[i]);
+            return 0;
+        }
+    }
+    unsent.state = GABION__OUTCOME_STATE__OUTCOME_NOT_APPLIED;
+    return commit_ticket_load(loading->store->config.session, &unsent,
+                              ret_ticket);
+}
+
+static int load_flushing_locked(const struct loading *loading,
+                                struct file *file,
+                                const Gabion__SavedFile *saved)
+{
+    int rc = load_generation_locked(loading, file, saved->flushing,
+                                    saved->active_piece);
+
+    rc = rc != 0 ? rc : load_ticket(loading, saved->commit, &file->ticket);
+    if (rc != 0) {
+        return rc;
+    }
+    file_begin_flush_locked(file);
+    file->active_since = saved->active_since;
+    file->recorded.commit = saved->commit;
+    file->ticket_version = saved->commit_version;
+    state_move_atomic(&file_flushed_machine, &file->flushed_state,
+                      FLUSHED_FAILED);
+    state_move(&file_flushing_machine, &file->flushing_state,
+               FLUSHING_IN_DOUBT);
+    return 0;
+}
+
+/* -------------------------------------------------------------------- files */
+
+static void load_order_locked(struct file *file, const Gabion__SavedFile *saved)
+{
+    struct file_store *store = file->store;
+    uint64_t op_position = MAX(saved->since, saved->op_position);
+
+    file->active_since = saved->since;
+    file_set_dirty_locked(file);
+    if (saved->is_closed) {
+        file_mark_closed_dirty_locked(file);
+    }
+    /* If another shard is open, the hold had ended before the crash. */
+    if (saved->has_hold && !file_order_hold_locked(file)) {
+        log_debug("the file's shard is not open ino=%#llx",
+                  (unsigned long long)file->ino);
+    }
+    if (saved->active_since != OP_POSITION_NONE) {
+        op_position = MAX(op_position, saved->active_since);
+    }
+    session_load_order(store->config.session, op_position, saved->follows);
+    file_note_writer(file, 0);
+    file->removed_at = saved->removed_at;
+    LOCK_GUARD(&store->lock);
+    file->dirty_number = saved->dirty_number;
+    file->order.follows = saved->follows;
+    file->order.op_position = saved->op_position;
+    file->order.is_interleaved = saved->is_interleaved;
+    file->order.may_retry = true;
+    store->n_dirtied = MAX(store->n_dirtied, saved->dirty_number);
+    store->n_commits = MAX(store->n_commits, saved->commit);
+    store->followed = MAX(store->followed, saved->follows);
+}
+
+static int load_data(const struct loading *loading,
+                     struct file *file,
+                     const Gabion__SavedFile *saved)
+{
+    const struct file_attr attr = { .size = saved->size,
+                                    .allocated = saved->allocated,
+                                    .mtime_ns = saved->basis->mtime_ns,
+                                    .data_version = saved->data_version,
+                                    .attr_version =
+                                        saved->basis->attr_version };
+    int rc = 0;
+
+    LOCK_GUARD(&file->lock);
+    if (saved->has_attr) {
+        file_set_attr_locked(file, &attr);
+    }
+    load_order_locked(file, saved);
+    file->base = load_basis(saved->basis);
+    file->policy = saved->policy;
+    file->truncated_size = saved->truncated_size;
+    file->promise_shard = file_shard(file);
+    file->recorded = (struct file_recorded){ .first = saved->first_piece,
+                                             .split = saved->first_piece,
+                                             .end = saved->first_piece };
+    if (saved->flushing != NULL) {
+        rc = load_flushing_locked(loading, file, saved);
+    }
+    return rc != 0 ? rc
+                   : load_generation_locked(loading, file, saved->active,
+                                            saved->end_piece);
+}
+
+static int load_file(const struct loading *loading,
+                     const Gabion__SavedFile *saved)
+{
+    struct file_origin origin = { .parent = saved->parent,
+                                  .uid = saved->uid,
+                                  .gid = saved->gid,
+                                  .policy = saved->policy };
+    struct file *file;
+    int rc = file_get(loading->store, saved->ino, &file);
+
+    rc = rc != 0 ? rc : load_data(loading, file, saved);
+    if (rc == 0) {
+        (void)snprintf(origin.name, sizeof origin.name, "%s", saved->name);
+        file_set_origin(file, &origin);
+    }
+    file_put(file);
+    return rc;
+}
+
+static int compare_age(const void *a, const void *b)
+{
+    const Gabion__SavedFile *x = *(Gabion__SavedFile *const *)a;
+    const Gabion__SavedFile *y = *(Gabion__SavedFile *const *)b;
+
+    return (x->dirty_number > y->dirty_number) -
+           (x->dirty_number < y->dirty_number);
+}
+
+static int load_files(const struct loading *loading, struct arena *arena)
+{
+    const Gabion__SavedMount *saved = loading->saved;
+    Gabion__SavedFile **files =
+        ARENA_NEW(arena, Gabion__SavedFile *, saved->n_file);
+    int rc = 0;
+
+    for (size_t i = 0; i < saved->n_file; i++) {
+        files[i] = saved->file[i];
+    }
+    qsort(files, saved->n_file, sizeof(void *), compare_age);
+    write_memory_ignore_limit(loading->store->memory, true);
+    for (size_t i = 0; rc == 0 && i < saved->n_file; i++) {
+        rc = load_file(loading, files[i]);
+    }
+    write_memory_ignore_limit(loading->store->memory, false);
+    return rc;
+}
+
+static int load_object(struct file_store *store,
+                       const Gabion__SavedObject *saved)
+{
+    struct log_object *object = NULL;
+    int rc = log_object_load(&store->env, saved, &object);
+
+    for (size_t i = 0; rc == 0 && i < saved->n_ino; i++) {
+        rc = unsynced_add(&store->unsynced, saved->ino[i], object);
+    }
+    log_object_unref(rc == 0 ? object : NULL);
+    return rc;
+}
+
+/* The last reference to a ticket or object erases its record. After an error,
+ * which ends the process, they are therefore not released. */
+int file_store_load(struct file_store *store, const Gabion__SavedMount *saved)
+{
+    struct arena arena = { 0 };
+    const struct loading loading = { store, saved,
+                                     ARENA_NEW(&arena, struct commit_ticket *,
+                                               saved->n_outcome) };
+    int rc = 0;
+
+    file_store_stop(store);
+    store->writeback = (struct worker){ .name = NULL };
+    erase_unused_pieces(&loading);
+    for (size_t i = 0; rc == 0 && i < saved->n_outcome; i++) {
+        if (saved->outcome[i]->step == 0) {
+            rc = commit_ticket_load(store->config.session, saved->outcome[i],
+                                    &loading.tickets[i]);
+        }
+    }
+    for (size_t i = 0; rc == 0 && i < saved->n_object; i++) {
+        rc = load_object(store, saved->object[i]);
+    }
+    rc = rc != 0 ? rc : load_files(&loading, &arena);
+    for (size_t i = 0; rc == 0 && i < saved->n_outcome; i++) {
+        commit_ticket_unref(loading.tickets[i]);
+    }
+    arena_close(&arena);
+    return rc;
+}

@@ -1,0 +1,218 @@
+/* Turns the records of a crashed process into what fs_save() would have
+ * written, so that fs_load() serves both. The ledger does not follow the
+ * kernel's caches, so all that these have counts as stale. */
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "client/fs_handover.h"
+#include "client/fs_impl.h"
+#include "client/inode/snapshot_id.h"
+
+/* -------------------------------------------------------------------- calls */
+
+void fs_recover_calls(struct ledger *ledger,
+                      Gabion__SavedMount *saved,
+                      bool (*is_repeated)(const Gabion__SavedMount *saved,
+                                          uint64_t call))
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < saved->n_outcome; i++) {
+        Gabion__SavedOutcome *outcome = saved->outcome[i];
+
+        if (outcome->step == STEP_NONE || is_repeated(saved, outcome->id)) {
+            saved->outcome[n++] = outcome;
+        } else {
+            call_end(ledger, outcome->id);
+        }
+    }
+    saved->n_outcome = n;
+    n = 0;
+    for (size_t i = 0; i < saved->n_handle; i++) {
+        Gabion__SavedHandle *handle = saved->handle[i];
+
+        if (is_repeated(saved, handle->opened_by)) {
+            ledger_erase(ledger, LEDGER_KEY(LEDGER_HANDLES, handle->number, 0));
+        } else {
+            saved->handle[n++] = handle;
+        }
+    }
+    saved->n_handle = n;
+}
+
+/* -------------------------------------------------------------------- locks */
+
+static int compare_numbers(const void *a, const void *b)
+{
+    uint64_t x = *(const uint64_t *)a;
+    uint64_t y = *(const uint64_t *)b;
+
+    return (x > y) - (x < y);
+}
+
+static int compare_handle(const void *number, const void *element)
+{
+    return compare_numbers(number,
+                           &(*(Gabion__SavedHandle *const *)element)->number);
+}
+
+static Gabion__SavedHandle *find_handle(const Gabion__SavedMount *saved,
+                                        uint64_t number)
+{
+    Gabion__SavedHandle **found =
+        saved->n_handle > 0 ? bsearch(&number, saved->handle, saved->n_handle,
+                                      sizeof(void *), compare_handle)
+                            : NULL;
+
+    return found != NULL ? *found : NULL;
+}
+
+static void add_lock(struct arena *arena,
+                     const Gabion__SavedLock *lock,
+                     Gabion__SavedHandle *handle)
+{
+    Gabion__SavedLocks **locks =
+        lock->is_for_append ? &handle->append_lock : &handle->locks;
+
+    if (*locks == NULL) {
+        *locks = SAVED_NEW(arena, saved_locks);
+    }
+    if (lock->is_for_append) {
+        handle->append_owner =
+            lock->leased != NULL ? lock->leased->owner : lock->held->owner;
+    }
+    if (lock->leased != NULL) {
+        *SAVED_ADD(arena, *locks, leased, lock_file) = *lock->leased;
+    } else if (lock->held != NULL) {
+        *SAVED_ADD(arena, *locks, held, saved_lock_owner) = *lock->held;
+    } else {
+        *SAVED_ADD(arena, *locks, lost, saved_lock_owner) = *lock->lost;
+        (*locks)->is_lost = true;
+    }
+}
+
+/* Move the locks to their handles. Those that stay are to be released. */
+static void assign_locks(struct arena *arena,
+                         Gabion__SavedMount *saved,
+                         Gabion__SavedFileLocks *file)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < file->n_lock; i++) {
+        Gabion__SavedHandle *handle = find_handle(saved, file->lock[i]->handle);
+
+        if (handle != NULL) {
+            add_lock(arena, file->lock[i], handle);
+        } else if (file->lock[i]->held != NULL) {
+            file->lock[n++] = file->lock[i];
+        }
+    }
+    file->n_lock = n;
+}
+
+/* ------------------------------------------------------- inodes and handles */
+
+static bool is_lost(const Gabion__SavedMount *saved, uint64_t ino)
+{
+    return saved->n_lost_ino > 0 &&
+           bsearch(&ino, saved->lost_ino, saved->n_lost_ino, sizeof ino,
+                   compare_numbers) != NULL;
+}
+
+/* The inode may be listed already. The later entry adds to the earlier. */
+static void add_open_inode(struct arena *arena,
+                           const Gabion__SavedHandle *handle,
+                           Gabion__SavedMount *saved)
+{
+    Gabion__SavedInode *inode = SAVED_ADD(arena, saved, inode, saved_inode);
+
+    inode->ino = handle->ino;
+    inode->mode = handle->is_directory ? S_IFDIR : S_IFREG;
+    inode->found_in = handle->parent;
+    inode->name = handle->name;
+    inode->content = SAVED_NEW(arena, saved_content);
+    inode->content->has_pages = true;
+    inode->content->has_stale_pages = true;
+}
+
+void fs_recover(struct arena *arena, Gabion__SavedMount *saved)
+{
+    for (size_t i = 0; i < saved->n_file_locks; i++) {
+        assign_locks(arena, saved, saved->file_locks[i]);
+    }
+    for (size_t i = 0; i < saved->n_handle; i++) {
+        Gabion__SavedHandle *handle = saved->handle[i];
+
+        handle->has_loss = is_lost(saved, handle->ino);
+        handle->was_synced = handle->locks != NULL;
+        if (!fs_is_snapshot(handle->ino)) {
+            add_open_inode(arena, handle, saved);
+        }
+    }
+    /* The kernel forgets an inode all at once, so its FORGET covers this count.
+     */
+    for (size_t i = 0; i < saved->n_inode; i++) {
+        saved->inode[i]->lookups = 1;
+        saved->inode[i]->kernel_size = UINT64_MAX;
+        saved->inode[i]->was_owned = true;
+        saved->inode[i]->attr_ms = SHARED_LEASE_TERM_MS;
+    }
+    /* The losses that no fsync has reported are in `lost_ino`. */
+    saved->error_seq = saved->session != NULL ? saved->session->n_lost : 0;
+    for (size_t i = 0; i < saved->n_handle; i++) {
+        saved->handle[i]->error_seq = saved->error_seq;
+    }
+    saved->is_after_crash = true;
+    saved->has_unknown_inodes = true;
+    saved->has_unreported_loss = saved->n_lost_ino > 0 || saved->damage != NULL;
+}
+
+/* ------------------------------------------------------------------- damage */
+
+static void list_losses(struct arena *arena, Gabion__SavedMount *saved)
+{
+    uint64_t *inos = ARENA_NEW(arena, uint64_t,
+                               saved->n_lost_ino + saved->n_file +
+                                   saved->n_piece + saved->n_op);
+    size_t n = 0;
+
+    for (size_t i = 0; i < saved->n_lost_ino; i++) {
+        inos[n++] = saved->lost_ino[i];
+    }
+    for (size_t i = 0; i < saved->n_file; i++) {
+        inos[n++] = saved->file[i]->ino;
+    }
+    for (size_t i = 0; i < saved->n_piece; i++) {
+        inos[n++] = saved->piece[i]->ino;
+    }
+    for (size_t i = 0; i < saved->n_op; i++) {
+        if (saved->op[i]->op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
+            inos[n++] = saved->op[i]->ino[0];
+        }
+    }
+    qsort(inos, n, sizeof *inos, compare_numbers);
+    saved->lost_ino = inos;
+    saved->n_lost_ino = n;
+}
+
+/* An intact change may depend on one that is missing, so all are dropped. */
+void fs_drop_changes(struct arena *arena, Gabion__SavedMount *saved)
+{
+    list_losses(arena, saved);
+    for (size_t i = 0; i < saved->n_file_locks; i++) {
+        assign_locks(arena, saved, saved->file_locks[i]);
+    }
+    for (size_t i = 0; i < saved->n_handle; i++) {
+        Gabion__SavedHandle *handle = saved->handle[i];
+
+        handle->is_broken = handle->locks != NULL ||
+                            is_lost(saved, handle->ino) ||
+                            (handle->flags & O_ACCMODE) != O_RDONLY;
+        handle->locks = handle->append_lock = NULL;
+    }
+    saved->dead_session = saved->session != NULL ? saved->session->number : 0;
+    saved->session = NULL;
+    saved->n_op = saved->n_outcome = saved->n_lease = 0;
+    saved->n_file = saved->n_piece = 0;
+    saved->n_file_locks = saved->n_place = 0;
+}
