@@ -10,7 +10,7 @@ bad=0
 # Each program builds on the shared folders and on no other program, except that
 # gabion-transfer has the command line of gabion.
 shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc,rpc/path} proto
-    cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot})
+    cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot,health})
 library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock,quota} client client/{whole,snapshot,bulk,handover})
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)

@@ -7,8 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/health/node_set.h"
 #include "ctl/status/status_space.h"
-#include "ctl/util/node_set.h"
 
 /* Warn if the cluster will be full within this time. */
 #define FULL_DAYS_MIN 14

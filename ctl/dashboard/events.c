@@ -4,8 +4,8 @@
 #include <stdarg.h>
 #include <string.h>
 
+#include "cluster/health/node_set.h"
 #include "common/object/policy.h"
-#include "ctl/util/node_set.h"
 
 /* Two samples and the place for their events. All are borrowed. */
 struct comparison {

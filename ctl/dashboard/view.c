@@ -3,12 +3,12 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "cluster/health/host_tolerance.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
 #include "ctl/dashboard/advice.h"
 #include "ctl/dashboard/s3_view.h"
 #include "ctl/status/activity.h"
-#include "ctl/status/host_tolerance.h"
 #include "ctl/status/node_list.h"
 #include "ctl/util/backup_figures.h"
 

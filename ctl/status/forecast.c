@@ -6,11 +6,11 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/health/host_tolerance.h"
 #include "cluster/map/failure_domain.h"
 #include "common/mix64.h"
 #include "common/object/policy.h"
 #include "common/rpc_address.h"
-#include "ctl/status/host_tolerance.h"
 #include "ctl/util/size_text.h"
 
 /* The map that the nodes will agree on. */

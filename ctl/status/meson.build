@@ -4,7 +4,6 @@ ctl_sources += files(
   'df.c',
   'forecast.c',
   'repair_wait.c',
-  'host_tolerance.c',
   'maintenance_status.c',
   'mount_list.c',
   'node_list.c',

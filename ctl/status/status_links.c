@@ -6,32 +6,13 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/health/node_set.h"
 #include "cluster/map/link_faults.h"
-#include "common/array.h"
 #include "common/rpc/path/path_watch.h"
 #include "ctl/util/json.h"
-#include "ctl/util/node_set.h"
-
-/* A node that has started shortly before a probe may not have listened yet. A
- * mount's report also ages until its next heartbeat. */
-#define START_MARGIN_MS 3000
 
 /* The rest is in the JSON output. */
 #define WARNINGS_MAX 16u
-
-/* The *ends* of links are numbered: the nodes in the order of the map, then
- * this machine, then the mounts in the order of their list. */
-struct link {
-    size_t from;                    /* the end that has reported the fault */
-    size_t to;                      /* a node */
-    const Gabion__LinkFault *fault; /* borrowed */
-};
-
-struct links {
-    const struct cluster_status *status; /* borrowed */
-    struct link *list;                   /* owned */
-    size_t n;
-};
 
 /* The faults of one kind that have one end in common. */
 struct cause {
@@ -48,106 +29,12 @@ struct cause {
 
 /* --------------------------------------------------------------- collecting */
 
-/* An unreachable node shows a faulty link only if it was running. */
-static bool is_evident(const struct node_status *to,
-                       const Gabion__LinkFault *fault,
-                       uint64_t delay_ms)
-{
-    if (fault->kind != PATH_CUT) {
-        return fault->kind > PATH_SOUND && fault->kind < PATH_N_FAULTS;
-    }
-    return to->reply != NULL &&
-           to->reply->serving_ms > fault->age_ms + delay_ms + START_MARGIN_MS;
-}
-
-static void add_faults(struct links *links,
-                       size_t from,
-                       Gabion__LinkFault *const *faults,
-                       size_t n,
-                       uint64_t delay_ms)
-{
-    const struct cluster_map *map = links->status->map;
-
-    for (size_t i = 0; i < n; i++) {
-        const struct cluster_node *node =
-            cluster_map_node(map, faults[i]->node);
-        size_t to = node != NULL ? (size_t)(node - map->nodes) : from;
-
-        if (to != from &&
-            is_evident(&links->status->nodes[to], faults[i], delay_ms) &&
-            ARRAY_GROW(&links->list, links->n) == 0) {
-            links->list[links->n++] = (struct link){ from, to, faults[i] };
-        }
-    }
-}
-
 /* Both kinds of lost large packets have the same cause. */
 static enum path_fault kind_of(const struct link *link)
 {
     return link->fault->kind == PATH_LARGE_IN
                ? PATH_LARGE_OUT
                : (enum path_fault)link->fault->kind;
-}
-
-/* Equal for both directions of a link. */
-static uint64_t pair_of(const struct link *link)
-{
-    return (uint64_t)MIN(link->from, link->to) << 32 |
-           MAX(link->from, link->to);
-}
-
-static int compare(const void *a, const void *b)
-{
-    const struct link *x = a;
-    const struct link *y = b;
-
-    if (pair_of(x) != pair_of(y)) {
-        return pair_of(x) < pair_of(y) ? -1 : 1;
-    }
-    return (x->from > y->from) - (x->from < y->from);
-}
-
-/* The list is sorted by pair. The caller frees it. */
-static struct links collect(const struct cluster_status *status)
-{
-    const Gabion__ListMountsReply *mounts = status->mounts;
-    size_t n_nodes = status->map->n_nodes;
-    struct links links = { .status = status };
-
-    for (size_t i = 0; i < n_nodes; i++) {
-        const Gabion__NodeStatsReply *reply = status->nodes[i].reply;
-
-        if (reply != NULL) {
-            add_faults(&links, i, reply->link_fault, reply->n_link_fault, 0);
-        }
-    }
-    if (status->own_faults != NULL) {
-        add_faults(&links, n_nodes, status->own_faults->list,
-                   status->own_faults->n, 0);
-    }
-    for (size_t i = 0; mounts != NULL && i < mounts->n_mount; i++) {
-        const Gabion__MountInfo *mount = mounts->mount[i];
-
-        add_faults(&links, n_nodes + 1 + i, mount->report->link_fault,
-                   mount->report->n_link_fault, mount->idle_ms);
-    }
-    if (links.n > 0) {
-        qsort(links.list, links.n, sizeof *links.list, compare);
-    }
-    return links;
-}
-
-size_t status_links_count(const struct cluster_status *status)
-{
-    struct links links = collect(status);
-    size_t n = 0;
-
-    for (size_t i = 0; i < links.n; i++) {
-        n += links.list[i].from < status->map->n_nodes &&
-             (i == 0 || pair_of(&links.list[i]) != pair_of(&links.list[i - 1]));
-    }
-    free(links.list);
-    return n;
 }
 
 static bool is_down_for_a_node(const struct cluster_status *status, uint32_t id)
@@ -337,7 +224,7 @@ void status_links_warn(const struct cluster_status *status,
                        status_warning_cb *report,
                        void *context)
 {
-    struct links links = collect(status);
+    struct links links = status_links_list(status);
     struct cause cause;
 
     for (unsigned i = 0;
@@ -378,7 +265,7 @@ static json_t *link_json(const struct cluster_status *status,
 
 void status_links_put(const struct cluster_status *status, json_t **object)
 {
-    struct links links = collect(status);
+    struct links links = status_links_list(status);
     json_t *array = json_array();
 
     for (size_t i = 0; i < links.n; i++) {

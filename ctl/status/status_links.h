@@ -4,11 +4,8 @@
 
 #include <stddef.h>
 
+#include "cluster/health/link_status.h"
 #include "ctl/status/status.h"
-
-/* The number of pairs of nodes with a faulty link. Those of clients do not
- * count, because no client decides on the health of the cluster. */
-size_t status_links_count(const struct cluster_status *status);
 
 /* Wait up to `until_ms` for the verdicts on this machine's failed calls, except
  * to nodes that others find down too, and update `own_faults`. Returns whether

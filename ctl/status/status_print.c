@@ -2,9 +2,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cluster/health/host_tolerance.h"
 #include "cluster/map/cluster_slots.h"
 #include "common/object/policy.h"
-#include "ctl/status/host_tolerance.h"
 #include "ctl/status/maintenance_status.h"
 #include "ctl/status/node_list.h"
 #include "ctl/status/slot_balance.h"
@@ -207,6 +207,47 @@ static void print_warning(const char *warning, void *file)
     (void)fprintf(file, "warning: %s\n", warning);
 }
 
+/* `what` is "host" or "zone". */
+static void print_domains(const struct repair_status *repair,
+                          const char *what,
+                          size_t n,
+                          int n_losable,
+                          FILE *file)
+{
+    if (n == 1) {
+        (void)fprintf(
+            file,
+            "%ss: all nodes are %s one %s, so the cluster survives no "
+            "%s failure\n",
+            what, what[0] == 'h' ? "on" : "in", what, what);
+    } else if (n_losable == 0 && repair->n_losable > 0 &&
+               (repair->n_objects > 0 || repair->n_unchecked_shards > 0)) {
+        (void)fprintf(file,
+                      "%ss: %zu; a %s failure is not known to be safe during "
+                      "repair\n",
+                      what, n, what);
+    } else if (n_losable == 0) {
+        (void)fprintf(file,
+                      "%ss: %zu; the cluster survives no %s failure now\n",
+                      what, n, what);
+    } else {
+        (void)fprintf(file, "%ss: %zu; %d %s%s may fail without data loss\n",
+                      what, n, n_losable, what, n_losable > 1 ? "s" : "");
+    }
+}
+
+static void print_hosts(const struct cluster_status *status, FILE *file)
+{
+    struct host_tolerance tolerance = host_tolerance_get(status);
+
+    print_domains(&status->repair, "host", tolerance.n_hosts,
+                  tolerance.n_losable, file);
+    if (tolerance.n_zones > 0) {
+        print_domains(&status->repair, "zone", tolerance.n_zones,
+                      tolerance.n_losable_zones, file);
+    }
+}
+
 static void print_summary(const struct cluster_status *status, FILE *file)
 {
     const struct cluster_map *map = status->map;
@@ -228,7 +269,7 @@ static void print_summary(const struct cluster_status *status, FILE *file)
                   status->n_shards);
     slot_balance_print_moves(map, file);
     status_print_repair(status, file);
-    host_tolerance_print(status, file);
+    print_hosts(status, file);
     maintenance_status_print(map, file);
 }
 

@@ -6,33 +6,6 @@
 #include "common/rpc_address.h"
 #include "ctl/util/json.h"
 
-/* `reply` may be NULL. */
-static const Gabion__SlowPart *find_in(const Gabion__NodeStatsReply *reply,
-                                       uint32_t node)
-{
-    for (size_t i = 0; reply != NULL && i < reply->n_slow_part; i++) {
-        if (reply->slow_part[i]->node == node) {
-            return reply->slow_part[i];
-        }
-    }
-    return NULL;
-}
-
-/* The slow part of a node, or NULL. The reports of other nodes count only while
- * it is down. */
-static const Gabion__SlowPart *find_part(const struct cluster_status *status,
-                                         size_t index)
-{
-    const struct node_status *node = &status->nodes[index];
-    const Gabion__SlowPart *part = find_in(node->reply, node->id);
-
-    for (size_t i = 0; !node->up && part == NULL && i < status->map->n_nodes;
-         i++) {
-        part = find_in(status->nodes[i].reply, node->id);
-    }
-    return part;
-}
-
 static struct errmsg path_of(const Gabion__SlowPart *part)
 {
     struct errmsg path = { "" };
@@ -42,16 +15,6 @@ static struct errmsg path_of(const Gabion__SlowPart *part)
             (char)(iscntrl(part->path.data[i]) ? '?' : part->path.data[i]);
     }
     return path;
-}
-
-size_t status_slow_count(const struct cluster_status *status)
-{
-    size_t n = 0;
-
-    for (size_t i = 0; i < status->map->n_nodes; i++) {
-        n += status->nodes[i].up && find_part(status, i) != NULL;
-    }
-    return n;
 }
 
 static struct errmsg describe(const struct node_status *node,
@@ -81,7 +44,7 @@ void status_slow_warn(const struct cluster_status *status,
                       void *context)
 {
     for (size_t i = 0; i < status->map->n_nodes; i++) {
-        const Gabion__SlowPart *part = find_part(status, i);
+        const Gabion__SlowPart *part = status_slow_part(status, i);
 
         if (part != NULL) {
             report(describe(&status->nodes[i], part).text, context);
@@ -110,7 +73,7 @@ void status_slow_put(const struct cluster_status *status, json_t **object)
     json_t *array = json_array();
 
     for (size_t i = 0; i < status->map->n_nodes; i++) {
-        const Gabion__SlowPart *part = find_part(status, i);
+        const Gabion__SlowPart *part = status_slow_part(status, i);
 
         if (part != NULL) {
             json_append(&array, part_json(&status->nodes[i], part));

@@ -5,9 +5,6 @@
 
 #include "ctl/status/status.h"
 
-/* The number of nodes that are up, but slow. */
-size_t status_slow_count(const struct cluster_status *status);
-
 /* Call `report` for each node that is slow, or was so when it went down. */
 void status_slow_warn(const struct cluster_status *status,
                       status_warning_cb *report,

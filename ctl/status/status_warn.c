@@ -2,10 +2,10 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cluster/health/host_tolerance.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "ctl/status/bottleneck.h"
-#include "ctl/status/host_tolerance.h"
 #include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_certificates.h"

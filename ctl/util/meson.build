@@ -6,7 +6,6 @@ ctl_sources += files(
   'mirror_figures.c',
   'newest_map.c',
   'node_name.c',
-  'node_set.c',
   'node_wait.c',
   'program.c',
   'shard_call.c',

@@ -8,9 +8,9 @@
 
 #include <check.h>
 
+#include "cluster/health/node_set.h"
 #include "ctl/dashboard/advice.h"
 #include "ctl/dashboard/events.h"
-#include "ctl/util/node_set.h"
 #include "tests/run_suite.h"
 
 #define N_DISKS 4u /* per host */

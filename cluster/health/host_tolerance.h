@@ -4,9 +4,8 @@
 
 #include <stdbool.h>
 #include <stddef.h>
-#include <stdio.h>
 
-#include "ctl/status/status.h"
+#include "cluster/health/cluster_status.h"
 
 /* The warning for a cluster whose placement ignores its hosts. */
 #define HOST_TOLERANCE_WARNING                                        \
@@ -26,7 +25,7 @@ struct host_tolerance {
 /* Compute the tolerance from the placement table, the replicas of the shards,
  * and the state of the nodes. While blocks or replicas may be elsewhere than
  * the map specifies, the result is a lower bound. `status` has been filled in
- * by status_collect(). */
+ * by status_query(). */
 struct host_tolerance host_tolerance_get(const struct cluster_status *status);
 
 /* Like host_tolerance_get(), but counts only the failures that also leave
@@ -36,6 +35,3 @@ struct host_tolerance host_tolerance_get_writable(
 
 /* Whether HOST_TOLERANCE_WARNING applies to the cluster. */
 bool host_tolerance_needs_spread(const struct cluster_map *map);
-
-/* Print one line of text, and another if there are zones. */
-void host_tolerance_print(const struct cluster_status *status, FILE *file);

@@ -1,4 +1,4 @@
-#include "ctl/status/host_tolerance.h"
+#include "cluster/health/host_tolerance.h"
 
 #include <limits.h>
 
@@ -261,45 +261,4 @@ bool host_tolerance_needs_spread(const struct cluster_map *map)
     needs_spread = !failure_domain_is_spread(message);
     gabion__cluster_map__free_unpacked(message, NULL);
     return needs_spread;
-}
-
-/* `what` is "host" or "zone". */
-static void print_line(const struct repair_status *repair,
-                       const char *what,
-                       size_t n,
-                       int n_losable,
-                       FILE *file)
-{
-    if (n == 1) {
-        (void)fprintf(
-            file,
-            "%ss: all nodes are %s one %s, so the cluster survives no "
-            "%s failure\n",
-            what, what[0] == 'h' ? "on" : "in", what, what);
-    } else if (n_losable == 0 && repair->n_losable > 0 &&
-               (repair->n_objects > 0 || repair->n_unchecked_shards > 0)) {
-        (void)fprintf(file,
-                      "%ss: %zu; a %s failure is not known to be safe during "
-                      "repair\n",
-                      what, n, what);
-    } else if (n_losable == 0) {
-        (void)fprintf(file,
-                      "%ss: %zu; the cluster survives no %s failure now\n",
-                      what, n, what);
-    } else {
-        (void)fprintf(file, "%ss: %zu; %d %s%s may fail without data loss\n",
-                      what, n, n_losable, what, n_losable > 1 ? "s" : "");
-    }
-}
-
-void host_tolerance_print(const struct cluster_status *status, FILE *file)
-{
-    struct host_tolerance tolerance = host_tolerance_get(status);
-
-    print_line(&status->repair, "host", tolerance.n_hosts, tolerance.n_losable,
-               file);
-    if (tolerance.n_zones > 0) {
-        print_line(&status->repair, "zone", tolerance.n_zones,
-                   tolerance.n_losable_zones, file);
-    }
 }

@@ -1,4 +1,4 @@
-#include "ctl/util/node_set.h"
+#include "cluster/health/node_set.h"
 
 #include <inttypes.h>
 #include <stdio.h>

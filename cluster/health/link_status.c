@@ -1,0 +1,105 @@
+#include "cluster/health/link_status.h"
+
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "cluster/map/link_faults.h"
+#include "common/array.h"
+#include "common/rpc/path/path_fault.h"
+
+/* A node that has started shortly before a probe may not have listened yet. A
+ * mount's report also ages until its next heartbeat. */
+#define START_MARGIN_MS 3000
+
+/* An unreachable node shows a faulty link only if it was running. */
+static bool is_evident(const struct node_status *to,
+                       const Gabion__LinkFault *fault,
+                       uint64_t delay_ms)
+{
+    if (fault->kind != PATH_CUT) {
+        return fault->kind > PATH_SOUND && fault->kind < PATH_N_FAULTS;
+    }
+    return to->reply != NULL &&
+           to->reply->serving_ms > fault->age_ms + delay_ms + START_MARGIN_MS;
+}
+
+static void add_faults(struct links *links,
+                       size_t from,
+                       Gabion__LinkFault *const *faults,
+                       size_t n,
+                       uint64_t delay_ms)
+{
+    const struct cluster_map *map = links->status->map;
+
+    for (size_t i = 0; i < n; i++) {
+        const struct cluster_node *node =
+            cluster_map_node(map, faults[i]->node);
+        size_t to = node != NULL ? (size_t)(node - map->nodes) : from;
+
+        if (to != from &&
+            is_evident(&links->status->nodes[to], faults[i], delay_ms) &&
+            ARRAY_GROW(&links->list, links->n) == 0) {
+            links->list[links->n++] = (struct link){ from, to, faults[i] };
+        }
+    }
+}
+
+uint64_t status_link_pair(const struct link *link)
+{
+    return (uint64_t)MIN(link->from, link->to) << 32 |
+           MAX(link->from, link->to);
+}
+
+static int compare(const void *a, const void *b)
+{
+    const struct link *x = a;
+    const struct link *y = b;
+
+    if (status_link_pair(x) != status_link_pair(y)) {
+        return status_link_pair(x) < status_link_pair(y) ? -1 : 1;
+    }
+    return (x->from > y->from) - (x->from < y->from);
+}
+
+struct links status_links_list(const struct cluster_status *status)
+{
+    const Gabion__ListMountsReply *mounts = status->mounts;
+    size_t n_nodes = status->map->n_nodes;
+    struct links links = { .status = status };
+
+    for (size_t i = 0; i < n_nodes; i++) {
+        const Gabion__NodeStatsReply *reply = status->nodes[i].reply;
+
+        if (reply != NULL) {
+            add_faults(&links, i, reply->link_fault, reply->n_link_fault, 0);
+        }
+    }
+    if (status->own_faults != NULL) {
+        add_faults(&links, n_nodes, status->own_faults->list,
+                   status->own_faults->n, 0);
+    }
+    for (size_t i = 0; mounts != NULL && i < mounts->n_mount; i++) {
+        const Gabion__MountInfo *mount = mounts->mount[i];
+
+        add_faults(&links, n_nodes + 1 + i, mount->report->link_fault,
+                   mount->report->n_link_fault, mount->idle_ms);
+    }
+    if (links.n > 0) {
+        qsort(links.list, links.n, sizeof *links.list, compare);
+    }
+    return links;
+}
+
+size_t status_links_count(const struct cluster_status *status)
+{
+    struct links links = status_links_list(status);
+    size_t n = 0;
+
+    for (size_t i = 0; i < links.n; i++) {
+        n += links.list[i].from < status->map->n_nodes &&
+             (i == 0 || status_link_pair(&links.list[i]) !=
+                            status_link_pair(&links.list[i - 1]));
+    }
+    free(links.list);
+    return n;
+}

@@ -1,0 +1,213 @@
+#include "cluster/health/repair_status.h"
+
+#include <limits.h>
+#include <sys/param.h>
+
+#include "cluster/health/space_status.h"
+
+static bool has_blocks(const struct node_status *node)
+{
+    return node->up && !node->is_new;
+}
+
+/* The largest number of nodes, among the first `n_assigned` of any partition,
+ * that are unreachable or have lost all their blocks. */
+static int count_down(const struct cluster_status *status, uint32_t n_assigned)
+{
+    const struct cluster_map *map = status->map;
+    const uint32_t *table = placement_table(map->placement);
+    uint32_t width = placement_width(map->placement);
+    int most = 0;
+
+    for (uint32_t i = 0; i < PLACEMENT_PARTITIONS; i++) {
+        int n = 0;
+
+        for (uint32_t j = 0; j < width && j < n_assigned; j++) {
+            const struct cluster_node *node =
+                cluster_map_node(map, table[i * width + j]);
+
+            n += node == NULL || !has_blocks(&status->nodes[node - map->nodes]);
+        }
+        most = MAX(n, most);
+    }
+    return most;
+}
+
+/* Count the nodes that can hold blocks. That includes those that are down, but
+ * not those that have never started. */
+static int count_usable(const struct cluster_status *status)
+{
+    const struct cluster_map *map = status->map;
+    int n = 0;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        const struct cluster_node *node = &map->nodes[i];
+
+        n += !node->is_dead && !node->is_draining &&
+             (node->incarnation != 0 || status->nodes[i].up);
+    }
+    return n;
+}
+
+/* Account for the failures that objects with one policy tolerate. */
+static void add_policy(const struct cluster_status *status,
+                       uint32_t k,
+                       uint32_t m,
+                       struct repair_status *repair)
+{
+    int n_absent = count_down(status, k + m);
+
+    repair->n_absent = MAX(repair->n_absent, n_absent);
+    repair->n_nodes_needed =
+        MAX(repair->n_nodes_needed, (int)(k + m) - count_usable(status));
+    repair->margin_max = MIN(repair->margin_max, (int)m);
+    repair->margin = MIN(repair->margin, (int)m - n_absent);
+}
+
+/* Account for all policies in use, and for the default policy. */
+static void add_policies(const struct cluster_status *status,
+                         struct repair_status *repair)
+{
+    uint16_t used[EC_K_MAX + 1] = { 0 };
+
+    used[status->map->policy.k] |= (uint16_t)(1u << status->map->policy.m);
+    for (size_t i = 0; i < status->n_shards; i++) {
+        const struct replica_status *leader = status->shards[i].leader;
+
+        for (uint32_t k = 1; leader != NULL && k <= EC_K_MAX; k++) {
+            used[k] |= leader->policies[k];
+        }
+    }
+    for (uint32_t k = 1; k <= EC_K_MAX; k++) {
+        for (uint32_t m = 0; m <= EC_M_MAX; m++) {
+            if ((used[k] & 1u << m) != 0) {
+                add_policy(status, k, m, repair);
+            }
+        }
+    }
+}
+
+/* Replicas that the shard may lose and still have a majority. */
+static int count_losable_replicas(const struct shard_status *shard)
+{
+    return (int)shard->n_up - (int)(shard->n_replicas / 2 + 1);
+}
+
+/* Take from `n_losable` what is not known to exist. Blocks that are merely
+ * unverified are not reported as unreadable. */
+static void discount_unverified(const struct cluster_status *status,
+                                struct repair_status *repair)
+{
+    int known;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        repair->n_unverified += status->nodes[i].is_unverified;
+    }
+    known = repair->n_unchecked_shards > 0
+                ? 0
+                : MAX(repair->margin - (int)repair->n_unverified, 0);
+    repair->n_losable = MIN(repair->n_losable, known);
+}
+
+/* How many of the `n` nodes are unreachable or have lost all their blocks. */
+static int count_absent(const struct cluster_status *status,
+                        const uint32_t *ids,
+                        size_t n)
+{
+    int n_absent = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        const struct cluster_node *node = cluster_map_node(status->map, ids[i]);
+
+        n_absent += node == NULL ||
+                    !has_blocks(&status->nodes[node - status->map->nodes]);
+    }
+    return n_absent;
+}
+
+/* The margin of a shard's queued objects while up to `n_down` nodes of a stripe
+ * are absent. An absent node costs an object nothing if the leader already
+ * counts its block as lost. Without groups, the result is a lower bound. */
+static int find_margin(const struct cluster_status *status,
+                       const struct replica_status *leader,
+                       int n_down)
+{
+    size_t n_groups = leader->reply != NULL ? leader->reply->n_margin_group : 0;
+    int least = leader->margin - n_down;
+    int margin = n_groups > 0 ? leader->margin : least;
+
+    for (size_t i = 0; i < n_groups; i++) {
+        const Gabion__MarginGroup *group = leader->reply->margin_group[i];
+        int n = n_down - count_absent(status, group->lacking, group->n_lacking);
+
+        if (group->n_holder > 0) {
+            n = MIN(n, count_absent(status, group->holder, group->n_holder));
+        }
+        margin = MIN(margin, group->margin - MAX(n, 0));
+    }
+    return MAX(margin, least);
+}
+
+/* Deleted objects also leave the queue, which is no sign of progress. */
+static uint64_t estimate_left_s(const struct replica_status *leader)
+{
+    uint64_t n = leader->n_repair - MIN(leader->n_lost, leader->n_repair);
+
+    return leader->repair_bytes_per_s > 0 && leader->repair_objects_per_hour > 0
+               ? n * 3600 / leader->repair_objects_per_hour + 1
+               : 0;
+}
+
+enum repair_obstacle status_find_obstacle(const struct repair_status *repair)
+{
+    if (repair->n_nodes_needed > 0) {
+        return OBSTACLE_TOO_FEW_NODES;
+    }
+    if (repair->n_absent > 0) {
+        return OBSTACLE_NODES_DOWN;
+    }
+    return repair->has_full_nodes && repair->bytes_per_s == 0 ? OBSTACLE_SPACE
+                                                              : OBSTACLE_NONE;
+}
+
+struct repair_status status_repair(const struct cluster_status *status)
+{
+    uint64_t layout = cluster_map_layout(status->map);
+    int n_down = count_down(status, status->map->n_assigned);
+    struct repair_status repair = {
+        .margin = INT_MAX,
+        .margin_max = INT_MAX,
+        .n_losable = INT_MAX,
+        .has_full_nodes = status_space_get(status).data.full.n > 0,
+    };
+
+    add_policies(status, &repair);
+    for (size_t i = 0; i < status->n_shards; i++) {
+        const struct shard_status *shard = &status->shards[i];
+        const struct replica_status *leader = shard->leader;
+
+        if (leader == NULL || leader->layout != layout) {
+            repair.n_unchecked_shards++;
+        }
+        if (leader != NULL && leader->n_repair > 0) {
+            repair.margin =
+                MIN(repair.margin, find_margin(status, leader, n_down));
+            repair.n_objects += leader->n_repair;
+            repair.n_endangered += leader->n_endangered;
+            repair.n_lost += leader->n_lost;
+            repair.bytes_per_s += leader->repair_bytes_per_s;
+            repair.left_s = MAX(estimate_left_s(leader), repair.left_s);
+        }
+        if (leader != NULL) {
+            repair.n_rewrite += leader->n_rewrite;
+            repair.rewrite_bytes_per_s += leader->rewrite_bytes_per_s;
+        }
+        repair.n_losable = MIN(repair.n_losable, count_losable_replicas(shard));
+    }
+    repair.n_losable = MIN(repair.n_losable, repair.margin);
+    discount_unverified(status, &repair);
+    if (status_find_obstacle(&repair) != OBSTACLE_NONE) {
+        repair.left_s = 0;
+    }
+    return repair;
+}

@@ -1,0 +1,185 @@
+#include "cluster/health/space_status.h"
+
+#include "cluster/map/cluster_space.h"
+
+/* With this much available, other programs' files cause no warning. */
+#define AMPLE_BYTES (UINT64_C(4) << 30)
+
+/* -------------------------------------------------------------------- disks */
+
+static bool is_data_full(const struct node_status *node)
+{
+    return node->up && node->available < CLUSTER_SPACE_FULL_BYTES;
+}
+
+static bool is_metadata_full(const struct node_status *node)
+{
+    return node->up && node->metadata_total > 0 &&
+           node->metadata_available < CLUSTER_SPACE_FULL_BYTES;
+}
+
+/* The bytes of blocks on a filesystem, or -1 if it is no node's data disk. */
+static int64_t count_used(const struct cluster_status *status,
+                          uint64_t filesystem)
+{
+    uint64_t used = 0;
+    bool is_found = false;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        if (status->nodes[i].up && status->nodes[i].filesystem == filesystem) {
+            used += status->nodes[i].used;
+            is_found = true;
+        }
+    }
+    return is_found ? (int64_t)used : -1;
+}
+
+/* Add the node to the set for its share of free space, if that is low. */
+static void add_if_low(const struct cluster_status *status,
+                       const struct node_space *disk,
+                       struct disks_status *disks)
+{
+    int64_t used = count_used(status, disk->filesystem);
+    uint64_t size = used >= 0 && disk->available >= AMPLE_BYTES
+                        ? (uint64_t)used + disk->available
+                        : disk->total;
+
+    if (disk->available < size / 100 * SPACE_VERY_LOW_PERCENT) {
+        node_set_add(&disks->very_low, disk->node);
+    } else if (disk->available < size / 100 * SPACE_LOW_PERCENT) {
+        node_set_add(&disks->low, disk->node);
+    }
+}
+
+static void add_node(const struct cluster_status *status,
+                     size_t i,
+                     struct space_status *space)
+{
+    const struct cluster_node *place = &status->map->nodes[i];
+    const struct node_status *node = &status->nodes[i];
+    const struct node_space data = { .node = node->id,
+                                     .filesystem = node->filesystem,
+                                     .total = node->total,
+                                     .available = node->available };
+    const struct node_space metadata = { .node = node->id,
+                                         .filesystem =
+                                             node->metadata_filesystem,
+                                         .total = node->metadata_total,
+                                         .available =
+                                             node->metadata_available };
+    bool takes_blocks = !place->is_dead && !place->is_draining;
+    bool has_replicas = cluster_map_count_replicas(status->map, node->id) > 0;
+    bool is_full = false;
+
+    if (takes_blocks && is_data_full(node)) {
+        node_set_add(&space->data.full, node->id);
+        is_full = true;
+    } else if (takes_blocks) {
+        add_if_low(status, &data, &space->data);
+    }
+    if (has_replicas && is_metadata_full(node)) {
+        node_set_add(&space->metadata.full, node->id);
+        is_full = true;
+    } else if (has_replicas && metadata.filesystem != data.filesystem) {
+        add_if_low(status, &metadata, &space->metadata);
+    }
+    space->n_full += is_full;
+}
+
+/* ------------------------------------------------------------------- writes */
+
+static const struct node_status *find_node(const struct cluster_status *status,
+                                           uint32_t id)
+{
+    static const struct node_status unknown = { .up = false };
+    const struct cluster_node *node = cluster_map_node(status->map, id);
+
+    return node != NULL ? &status->nodes[node - status->map->nodes] : &unknown;
+}
+
+static enum writes_state to_state(size_t n_failing, size_t n)
+{
+    if (n_failing == 0) {
+        return WRITES_OK;
+    }
+    return n_failing < n ? WRITES_SOME_FAIL : WRITES_FAIL;
+}
+
+/* A stripe needs min_write nodes of its partition, including the spares. */
+static void assess_data(const struct cluster_status *status,
+                        struct disks_status *disks)
+{
+    const uint32_t *list = placement_table(status->map->placement);
+    uint32_t width = placement_width(status->map->placement);
+    size_t n_failing = 0;
+
+    for (uint32_t row = 0; row < PLACEMENT_PARTITIONS; row++, list += width) {
+        uint32_t n_up = 0;
+        uint32_t n_full = 0;
+
+        for (uint32_t i = 0; i < width; i++) {
+            const struct node_status *node = find_node(status, list[i]);
+
+            n_up += node->up;
+            n_full += is_data_full(node);
+        }
+        if (n_up - n_full < status->map->policy.min_write) {
+            n_failing++;
+            disks->lacks_space |= n_full > 0;
+        }
+    }
+    disks->writes = to_state(n_failing, PLACEMENT_PARTITIONS);
+}
+
+/* A full leader hands over to another replica if a majority has space. */
+static void assess_metadata(const struct cluster_status *status,
+                            struct disks_status *disks)
+{
+    size_t n_failing = 0;
+
+    for (size_t i = 0; i < status->n_shards; i++) {
+        const struct shard_status *shard = &status->shards[i];
+        size_t n_usable = 0;
+        bool has_full = false;
+        bool lacks_space;
+
+        for (size_t j = 0; j < shard->n_replicas; j++) {
+            bool is_full =
+                is_metadata_full(find_node(status, shard->replicas[j].node));
+
+            n_usable += shard->replicas[j].up && !is_full;
+            has_full |= is_full;
+        }
+        lacks_space =
+            has_full && n_usable <= shard->n_replicas / 2 &&
+            (shard->leader == NULL ||
+             is_metadata_full(find_node(status, shard->leader->node)));
+        n_failing += lacks_space || shard->leader == NULL;
+        disks->lacks_space |= lacks_space;
+    }
+    disks->writes = to_state(n_failing, status->n_shards);
+}
+
+struct space_status status_space_get(const struct cluster_status *status)
+{
+    struct space_status space = { .health = HEALTH_GOOD };
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        if (status->nodes[i].up) {
+            add_node(status, i, &space);
+        }
+    }
+    for (size_t i = 0; i < status->n_shards; i++) {
+        const struct replica_status *leader = status->shards[i].leader;
+
+        space.has_kept_data |= leader != NULL && leader->kept_size > 0;
+    }
+    assess_data(status, &space.data);
+    assess_metadata(status, &space.metadata);
+    if (space.data.lacks_space || space.metadata.lacks_space) {
+        space.health = HEALTH_AT_RISK;
+    } else if (space.n_full > 0) {
+        space.health = HEALTH_DEGRADED;
+    }
+    return space;
+}
