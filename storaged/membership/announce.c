@@ -30,11 +30,10 @@ static void log_once(struct announce *announce, int error, const char *detail)
         return;
     }
     announce->last_error = error;
-    log_error(
-        "cannot register this node with the cluster, retrying node=%" PRIu32
-        " error=\"%s\"",
-        announce->node,
-        detail != NULL && detail[0] != '\0' ? detail : err_text(error));
+    log_error("cannot register this node with the cluster%s node=%" PRIu32
+              " error=\"%s\"",
+              error == ENOTUNIQ ? "" : ", retrying", announce->node,
+              detail != NULL && detail[0] != '\0' ? detail : err_text(error));
 }
 
 /* Returns the error of the call or of the reply, and logs it. */
@@ -126,6 +125,11 @@ bool announce_run(struct announce *announce, const struct cluster_map *map)
 {
     int rc;
 
+    /* A clone is out of date, and must not step in when the original restarts.
+     */
+    if (announce->last_error == ENOTUNIQ) {
+        return false;
+    }
     if (is_registered(announce, map)) {
         announce->last_error = 0;
         return false;

@@ -1,11 +1,13 @@
 #include <errno.h>
 #include <inttypes.h>
+#include <string.h>
 
 #include "cluster/calls/cluster_client.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
+#include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/membership/map_edit.h"
@@ -48,6 +50,76 @@ static bool is_alive(struct planner *planner,
     return is_alive;
 }
 
+/* The instance of the process that runs as the announced node at `address`; 0
+ * if none replies. */
+static uint64_t find_instance(struct planner *planner,
+                              const Gabion__AnnounceRequest *announced,
+                              const char *address)
+{
+    Gabion__NodeStatsRequest request = GABION__NODE_STATS_REQUEST__INIT;
+    struct rpc_call call = { RPC_CALL(rpc_block_node_stats, &request),
+                             .lane = RPC_CONTROL,
+                             .deadline_ms = clock_mono_ms() + PROBE_MS };
+    struct rpc_client *rpc = planner->job.host->rpc;
+    struct rpc_peer *peer;
+    uint64_t instance = 0;
+
+    request.cluster = announced->cluster;
+    request.instance_only = true;
+    if (rpc_client_node(rpc, announced->node, address, &peer) == 0 &&
+        rpc_call_sync(rpc, peer, &call) == 0) {
+        const Gabion__NodeStatsReply *reply = (const void *)call.reply;
+
+        instance = reply->node == announced->node ? reply->instance : 0;
+    }
+    rpc_call_clear(&call);
+    return instance;
+}
+
+/* A running node keeps its place. It may change its address, and then replies
+ * at both. Errors, described in `msg`: -EBUSY; -ENOTUNIQ */
+static int check_vacant(struct planner *planner,
+                        const Gabion__Node *node,
+                        const Gabion__AnnounceRequest *request,
+                        struct errmsg *msg)
+{
+    uint64_t present;
+    uint64_t announcing;
+
+    if (node->incarnation != request->incarnation) {
+        if (node->incarnation == 0 ||
+            !is_alive(planner, request->cluster, node)) {
+            return 0;
+        }
+        errmsg_set(msg,
+                   "another running process already uses node id %" PRIu32
+                   ": keep this disk, and stop that process to use it",
+                   node->id);
+        return -EBUSY;
+    }
+    present = strcmp(node->address, request->address) != 0
+                  ? find_instance(planner, request, node->address)
+                  : 0;
+    announcing =
+        present != 0 ? find_instance(planner, request, request->address) : 0;
+    if (announcing == present) {
+        return 0;
+    }
+    if (announcing == 0) {
+        errmsg_set(
+            msg, "node %" PRIu32 " is running at %s, and does not reply at %s",
+            node->id, node->address, request->address);
+        return -EBUSY;
+    }
+    errmsg_set(msg,
+               "node %" PRIu32 " is running at %s, and %s has a copy of its "
+               "data directory: stop the copy",
+               node->id, node->address, request->address);
+    log_warn("refusing a clone node=%" PRIu32 " address=%s", node->id,
+             request->address);
+    return -ENOTUNIQ;
+}
+
 /* Reassign blocks and replicas in the same map version as a node change. */
 static int rearrange(Gabion__ClusterMap *map)
 {
@@ -79,14 +151,11 @@ static int edit_announce(struct planner *planner,
         const Gabion__Node *node = map->node[i];
 
         is_first |= node->id == request->node && node->incarnation == 0;
-        if (node->id == request->node && node->incarnation != 0 &&
-            node->incarnation != request->incarnation &&
-            is_alive(planner, map->id, node)) {
-            errmsg_set(msg,
-                       "another running process already uses node id %" PRIu32
-                       ": stop it, or give this node a different id",
-                       request->node);
-            return -EBUSY;
+        rc = node->id == request->node
+                 ? check_vacant(planner, node, request, msg)
+                 : 0;
+        if (rc != 0) {
+            return rc;
         }
     }
     rc = map_edit_announce(map, request->node, request->incarnation,
