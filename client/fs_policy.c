@@ -1,16 +1,20 @@
 /* The storage policy of a file or directory, as a virtual extended attribute.
  * It is not listed, so a copy made with all attributes inherits the policy of
- * its destination. A second attribute returns why a policy was refused. */
+ * its destination. A second attribute returns why a policy was refused, and a
+ * third the coding that data has kept from an earlier default. */
 #include <string.h>
+
+#include "cluster/meta/stored_coding.h"
 
 #include "client/fs_impl.h"
 
 #define REFUSAL_XATTR "gabion.policy.refusal"
+#define STORED_XATTR  "gabion.policy.stored"
 
 bool fs_is_policy_xattr(const char *name)
 {
     return strcmp(name, FS_XATTR_POLICY) == 0 ||
-           strcmp(name, REFUSAL_XATTR) == 0;
+           strcmp(name, REFUSAL_XATTR) == 0 || strcmp(name, STORED_XATTR) == 0;
 }
 
 int fs_submit_policy(struct client *client,
@@ -87,6 +91,31 @@ int fs_set_policy_xattr(const struct fs_caller *caller,
     return rc;
 }
 
+/* Errors: -ENODATA no data has an earlier coding; those of
+ * meta_client_get_layout() */
+static int get_stored(struct client *client,
+                      const Gabion__Attr *attr,
+                      struct errmsg *ret_text)
+{
+    struct stored_coding search =
+        stored_coding_begin(attr, policies_get_default(&client->policies));
+
+    while (!search.is_done) {
+        Gabion__GetLayoutReply *page;
+        int rc = meta_client_get_layout(client->meta, &search.request, &page);
+
+        if (rc != 0) {
+            return rc == -ENOENT ? -ENODATA : rc; /* it is not committed yet */
+        }
+        stored_coding_take(&search, page);
+    }
+    if (search.former == 0) {
+        return -ENODATA;
+    }
+    policy_print_full(search.former, ret_text->text);
+    return 0;
+}
+
 int fs_get_policy_xattr(const struct fs_caller *caller,
                         uint64_t ino,
                         const char *name,
@@ -102,6 +131,9 @@ int fs_get_policy_xattr(const struct fs_caller *caller,
     }
     rc = fs_get_inode(client, ino, &inode, &attr);
     inode_put(inode);
+    if (rc == 0 && strcmp(name, STORED_XATTR) == 0) {
+        return get_stored(client, &attr, ret_text);
+    }
     if (rc == 0) {
         policies_name(&client->policies, attr.policy, ret_text->text);
     }

@@ -32,6 +32,7 @@ cluster_sources = files(
   'map/zone.c',
   'meta/initial_attr.c',
   'meta/op.c',
+  'meta/stored_coding.c',
   'snapshot/backup_job.c',
   'snapshot/cluster_pause.c',
   'snapshot/op_stamp.c',

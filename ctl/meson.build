@@ -3,6 +3,7 @@ ctl_sources = files(
   'client.c',
   'client_command.c',
   'cluster_command.c',
+  'cluster_policy.c',
   'create.c',
   'disk.c',
   'host_setup.c',

@@ -1,4 +1,4 @@
-/* `gabion policy`: how the files of a mount are stored. */
+/* `gabion policy`: how files are stored. */
 #include <errno.h>
 #include <fts.h>
 #include <inttypes.h>
@@ -11,15 +11,18 @@
 #include "cli/argument_values.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cli/local_path.h"
 #include "cluster/meta/history_escape.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
 #include "common/thread/backoff.h"
+#include "ctl/cluster_policy.h"
 #include "ctl/tree/trash.h"
 #include "ctl/util/json.h"
 
 #define NAME   "gabion.policy"
 #define REASON "gabion.policy.refusal"
+#define STORED "gabion.policy.stored"
 
 /* Where a bucket has its noncurrent versions. */
 #define S3_RESERVED "/.gabion-s3"
@@ -60,28 +63,22 @@ static void explain(const char *path, int error, struct errmsg *msg)
     }
 }
 
-/* Print the policy of a file or directory on a mount.
+/* Get the policy of a file or directory on a mount.
  *
  * Errors, described in `msg`: -EOPNOTSUPP `path` is not on a Gabion mount;
  * others of getxattr(2) */
-static int path_policy_show(const char *path,
-                            bool json,
-                            FILE *file,
-                            struct errmsg *msg)
+static int path_policy_get(const char *path,
+                           struct policy_texts *ret_texts,
+                           struct errmsg *msg)
 {
-    char text[64] = "";
-    ssize_t length = getxattr(path, NAME, text, sizeof text - 1);
-
-    if (length < 0) {
+    *ret_texts = (struct policy_texts){ "", "" };
+    if (getxattr(path, NAME, ret_texts->policy, POLICY_TEXT_SIZE - 1) < 0 ||
+        (getxattr(path, STORED, ret_texts->stored, POLICY_TEXT_SIZE - 1) < 0 &&
+         errno != ENODATA && errno != EOPNOTSUPP)) {
         int error = errno;
 
         explain(path, error, msg);
         return -error;
-    }
-    if (json) {
-        json_print(json_pack("{s:o}", "policy", json_text(text)), file);
-    } else {
-        (void)fprintf(file, "%s\n", text);
     }
     return 0;
 }
@@ -252,7 +249,7 @@ static void set_trash(const char *path,
  * others are still changed. The directory's trash is included if `identity`, a
  * file or NULL, gives access to it.
  *
- * Errors, described in `msg`: those of path_policy_show(); the setxattr(2)
+ * Errors, described in `msg`: those of path_policy_get(); the setxattr(2)
  * error of one of the entries; those of trash_follow_policy() */
 static int path_policy_set(const char *path,
                            const char *policy,
@@ -285,21 +282,56 @@ static int path_policy_set(const char *path,
     return rc;
 }
 
-/* Policies are read and set through a mount. Only -R needs an identity, for the
- * trash. */
+/* Whether the path starts at the root of the cluster's filesystem. */
+static bool is_in_cluster(const char *path)
+{
+    return path[0] == '/' && !local_path_is_on_mount(path) &&
+           getxattr(path, NAME, NULL, 0) < 0;
+}
+
+/* On a mount only -R needs an identity, for the trash. */
 static int check(struct tree_call *call, struct errmsg *msg)
 {
     const char *policy = call->operands[1];
     bool is_recursive = tree_call_has(call, "R");
 
-    call->flags |= is_recursive ? TREE_SEEDS_OPTIONAL : TREE_LOCAL;
+    call->flags |= is_recursive || is_in_cluster(call->operands[0])
+                       ? TREE_SEEDS_OPTIONAL
+                       : TREE_LOCAL;
     if (policy != NULL) {
         return argument_check_policy(call, policy, msg);
     }
     return is_recursive ? argument_refuse("-R needs a policy to set", msg) : 0;
 }
 
-static int run(const struct tree_call *call, struct errmsg *msg)
+static bool wants_output(const struct tree_call *call)
+{
+    return call->operands[1] == NULL || call->json;
+}
+
+static void print(const struct tree_call *call,
+                  const struct policy_texts *texts)
+{
+    bool has_former = texts->stored[0] != '\0';
+
+    if (call->json) {
+        json_t *object = json_pack("{s:o}", "policy", json_text(texts->policy));
+
+        if (has_former) {
+            json_put(&object, "stored", json_text(texts->stored));
+        }
+        json_print(object, call->file);
+    } else if (has_former) {
+        (void)fprintf(call->file, "%s (new data: %s)\n", texts->stored,
+                      texts->policy);
+    } else {
+        (void)fprintf(call->file, "%s\n", texts->policy);
+    }
+}
+
+static int run_on_mount(const struct tree_call *call,
+                        struct policy_texts *ret_texts,
+                        struct errmsg *msg)
 {
     const char *path = call->operands[0];
     const char *policy = call->operands[1];
@@ -309,8 +341,47 @@ static int run(const struct tree_call *call, struct errmsg *msg)
         rc = path_policy_set(path, policy, tree_call_has(call, "R"),
                              call->identity, stderr, msg);
     }
-    if (rc == 0 && (policy == NULL || call->json)) {
-        rc = path_policy_show(path, call->json, call->file, msg);
+    return rc == 0 && wants_output(call) ? path_policy_get(path, ret_texts, msg)
+                                         : rc;
+}
+
+static int run_in_cluster(struct tree_call call,
+                          struct policy_texts *ret_texts,
+                          struct errmsg *msg)
+{
+    struct tree_path path;
+    int rc = tree_call_connect(&call, &call.rpc, &call.map, msg);
+
+    if (rc == 0) {
+        rc = tree_path_find(call.rpc, call.map, call.operands[0], &path, msg);
+    }
+    if (rc == 0 && path.ino == 0) {
+        errmsg_set(
+            msg,
+            "%s is not on a gabion mount, and the cluster has no such path",
+            call.operands[0]);
+        rc = -ENOENT;
+    }
+    if (rc == 0 && call.operands[1] != NULL) {
+        rc = cluster_policy_set(&call, &path, msg);
+    }
+    if (rc == 0 && wants_output(&call)) {
+        rc = cluster_policy_get(&call, &path, ret_texts, msg);
+    }
+    cluster_map_unref(call.map);
+    rpc_client_free(call.rpc);
+    return rc;
+}
+
+static int run(const struct tree_call *call, struct errmsg *msg)
+{
+    struct policy_texts texts = { "", "" };
+    int rc = call->n_seeds > 0 && is_in_cluster(call->operands[0])
+                 ? run_in_cluster(*call, &texts, msg)
+                 : run_on_mount(call, &texts, msg);
+
+    if (rc == 0 && wants_output(call)) {
+        print(call, &texts);
     }
     return rc;
 }
@@ -320,11 +391,15 @@ static const char help[] =
     "gabion policy PATH [--json]\n"
     "gabion policy PATH POLICY [-R]\n"
     "\n"
-    "Show or set the storage policy of a file or directory on a mount. New files\n"
-    "inherit the policy of their directory. When a file's policy changes, its data is\n"
+    "Show or set the storage policy of a file or directory. New files inherit the\n"
+    "policy of their directory. When a file's policy changes, its data is\n"
     "converted in the background. A policy is refused if the cluster has too few\n"
     "nodes for it. Files of up to 16 KiB are stored with the metadata at first, and\n"
     "by their policy once they have been idle for the setting rewrite_after.\n"
+    "\n"
+    "PATH is on a mount, or starts at the root of the cluster's filesystem. A file\n"
+    "that was written under an earlier default policy is shown with both, as in\n"
+    "\"copies:1 (new data: copies:3)\". Setting a policy, even default, converts it.\n"
     "\n"
     "Policies:\n"
     "  ec:K+M    erasure coding with K data and M parity blocks on K+M nodes;\n"
@@ -337,11 +412,11 @@ static const char help[] =
     "Append \",encrypted\" to encrypt file contents at rest. File names are not\n"
     "encrypted. Each node needs the key file, which is `keys` in storaged.conf.\n"
     "\n"
-    "Options:\n"
+    "Options:\n" CLUSTER_OPTIONS
     "  -R               also set the policy of everything below the directory; with\n"
     "                   an administrator's identity, also in its trash\n" JSON_OPTION
     "\n"
-    "Exit status: 0 success; 1 failure; 3 usage error.\n"
+    "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
     "\n"
     "Examples:\n"
     "  gabion policy /mnt/gabion/db copies:3\n"
@@ -355,7 +430,7 @@ const struct tree_group policy_group = {
         "show or set erasure coding, replication and encryption of a path",
     .help = help,
     .flags = TREE_PRECHECKED,
-    .command = { .required = { "a path on a Gabion mount" },
+    .command = { .required = { "a path on a Gabion mount or in the cluster" },
                  .n_optional = 1,
                  .options = { "R" },
                  .check = check,

@@ -16,8 +16,7 @@ void policies_init(struct policies *policies,
                                    .lock = PTHREAD_MUTEX_INITIALIZER };
 }
 
-/* The cluster's default policy, packed. */
-static uint32_t get_default(struct policies *policies)
+uint32_t policies_get_default(struct policies *policies)
 {
     struct cluster_map *map = map_watch_newest(policies->config.watch);
     uint32_t policy = policy_pack(map->policy.k, map->policy.m);
@@ -44,19 +43,22 @@ int policies_find(struct policies *policies,
     if (k != 0) {
         *ret_policy = policy_pack(k, m) | suffixes;
     } else {
-        *ret_policy = suffixes != 0 ? get_default(policies) | suffixes : 0;
+        *ret_policy =
+            suffixes != 0 ? policies_get_default(policies) | suffixes : 0;
     }
     return 0;
 }
 
 uint32_t policies_encrypt(struct policies *policies, uint32_t policy)
 {
-    return policy_encrypt(policy != 0 ? policy : get_default(policies));
+    return policy_encrypt(policy != 0 ? policy
+                                      : policies_get_default(policies));
 }
 
 void policies_name(struct policies *policies, uint32_t policy, char *ret_text)
 {
-    policy_print_full(policy != 0 ? policy : get_default(policies), ret_text);
+    policy_print_full(policy != 0 ? policy : policies_get_default(policies),
+                      ret_text);
 }
 
 /* ---------------------------------------------------------------- admission */

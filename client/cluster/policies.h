@@ -73,3 +73,6 @@ void policies_set_error(struct policies *policies,
 MUST_CHECK int policies_take_error(struct policies *policies,
                                    pid_t pid,
                                    struct errmsg *ret_msg);
+
+/* The cluster's default policy, packed. */
+uint32_t policies_get_default(struct policies *policies);

@@ -1,6 +1,8 @@
 /* `gabion trash`, which is implemented in trash/. */
 #pragma once
 
+#include <sys/types.h>
+
 #include "cli/tree_command.h"
 #include "proto/metadata.pb-c.h"
 
@@ -18,6 +20,12 @@ MUST_CHECK int trash_restore(const struct tree_call *call, struct errmsg *msg);
 MUST_CHECK int trash_follow_policy(const char *path,
                                    const char *identity,
                                    struct errmsg *msg);
+
+/* Like trash_follow_policy(), for the first operand of a connected call. Unless
+ * `user` is 0, only that user's files change. */
+MUST_CHECK int trash_follow_policy_as(const struct tree_call *call,
+                                      uid_t user,
+                                      struct errmsg *msg);
 
 /* Store a rule. The directory's ancestors are kept as long, since its paths
  * lead through them. Errors: those of trash_view_change() */

@@ -96,3 +96,28 @@ void shard_session_close(struct shard_session *session)
         log_debug("session not closed error=%s", err_text(rc));
     }
 }
+
+int shard_session_run(const struct shard_session *settings,
+                      Gabion__Op **ops,
+                      size_t n,
+                      Gabion__SubmitReply **ret_reply,
+                      struct errmsg *msg)
+{
+    struct shard_session first = *settings;
+    struct shard_session other = *settings;
+    int rc;
+
+    first.shard = 0;
+    rc = shard_session_open(&first, msg);
+    if (rc == 0 && other.shard != 0) {
+        other.number = first.number;
+        rc = shard_session_open(&other, msg);
+    }
+    if (rc == 0) {
+        rc = shard_session_submit_all(other.shard != 0 ? &other : &first, ops,
+                                      n, ret_reply, msg);
+    }
+    shard_session_close(&other);
+    shard_session_close(&first);
+    return rc;
+}

@@ -44,3 +44,11 @@ MUST_CHECK int shard_session_submit_all(struct shard_session *session,
 
 /* Close the session, if it has a number. If that fails, it expires. */
 void shard_session_close(struct shard_session *session);
+
+/* Like shard_session_submit_all(), in a session that is opened and closed for
+ * these ops. `settings` is a session that has not been opened. */
+MUST_CHECK int shard_session_run(const struct shard_session *settings,
+                                 Gabion__Op **ops,
+                                 size_t n,
+                                 Gabion__SubmitReply **ret_reply,
+                                 struct errmsg *msg);

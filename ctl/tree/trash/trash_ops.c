@@ -56,38 +56,27 @@ static Gabion__Op *encode(const struct trash_view *view,
 /* Sessions without heartbeats expire soon, so each batch has its own. */
 static int submit(struct trash_view *view, struct trash_op *ops, size_t n)
 {
-    uint32_t shard = shard_of(view, ops[0].ino);
-    struct shard_session first = { .rpc = view->call->rpc,
-                                   .map = view->call->map,
-                                   .purpose = "change the trash",
-                                   .is_undo = true };
-    struct shard_session other = first;
+    const struct shard_session session = { .rpc = view->call->rpc,
+                                           .map = view->call->map,
+                                           .shard = shard_of(view, ops[0].ino),
+                                           .purpose = "change the trash",
+                                           .is_undo = true };
     Gabion__Op *batch[TXN_BATCH_OPS_MAX];
     Gabion__SubmitReply *reply = NULL;
     struct arena arena = { 0 };
-    int rc = shard_session_open(&first, view->msg);
+    int rc;
 
     assert(n <= TXN_BATCH_OPS_MAX);
     for (size_t i = 0; i < n; i++) {
         batch[i] = encode(view, &ops[i], ARENA_NEW(&arena, struct message, 1));
     }
-    if (rc == 0 && shard != 0) {
-        other.shard = shard;
-        other.number = first.number;
-        rc = shard_session_open(&other, view->msg);
-    }
-    if (rc == 0) {
-        rc = shard_session_submit_all(shard != 0 ? &other : &first, batch, n,
-                                      &reply, view->msg);
-    }
+    rc = shard_session_run(&session, batch, n, &reply, view->msg);
     if (rc == 0) {
         for (size_t i = 0; i < n; i++) {
             ops[i].error = reply->result[i]->error;
         }
         gabion__submit_reply__free_unpacked(reply, NULL);
     }
-    shard_session_close(&other);
-    shard_session_close(&first);
     arena_close(&arena);
     return rc;
 }

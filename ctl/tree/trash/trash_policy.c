@@ -11,14 +11,16 @@
 #include "ctl/tree/trash/trash_ops.h"
 
 /* As on a mount, users change only their own files. One that still has a name
- * is not the trash's to change. */
-static bool needs_change(const Gabion__Attr *attr, uint32_t policy)
+ * is not the trash's to change. The default may have changed since a file was
+ * written. */
+static bool needs_change(const Gabion__Attr *attr, uint32_t policy, uid_t user)
 {
     return (S_ISREG(attr->mode) || S_ISDIR(attr->mode)) && attr->nlink == 0 &&
-           attr->policy != policy && (geteuid() == 0 || geteuid() == attr->uid);
+           (attr->policy != policy || policy == 0) &&
+           (user == 0 || user == attr->uid);
 }
 
-static int change_items(struct trash_view *view, uint32_t policy)
+static int change_items(struct trash_view *view, uint32_t policy, uid_t user)
 {
     struct trash_op *ops = calloc(view->n_items + 1, sizeof *ops);
     size_t n = 0;
@@ -31,7 +33,7 @@ static int change_items(struct trash_view *view, uint32_t policy)
         const struct trash_item *item = &view->items[i];
 
         if (trash_view_selects(view, item) &&
-            needs_change(item->entry->attr, policy)) {
+            needs_change(item->entry->attr, policy, user)) {
             ops[n++] = (struct trash_op){ .kind = TRASH_OP_POLICY,
                                           .value = policy,
                                           .ino = item->entry->ino,
@@ -47,7 +49,9 @@ static int change_items(struct trash_view *view, uint32_t policy)
     return rc;
 }
 
-static int change_tree(const struct tree_call *call, struct errmsg *msg)
+int trash_follow_policy_as(const struct tree_call *call,
+                           uid_t user,
+                           struct errmsg *msg)
 {
     const struct live_tree live = { .call = call, .msg = msg };
     struct trash_view view;
@@ -61,7 +65,7 @@ static int change_tree(const struct tree_call *call, struct errmsg *msg)
         rc = trash_view_load(&view);
     }
     if (rc == 0) {
-        rc = change_items(&view, top.attr.policy);
+        rc = change_items(&view, top.attr.policy, user);
     }
     rc = trash_view_fail(&view, rc);
     trash_view_close(&view);
@@ -84,7 +88,7 @@ int trash_follow_policy(const char *path,
     if (tree_arguments_find_seeds(&call) &&
         tree_call_connect(&call, &call.rpc, &call.map, msg) == 0) {
         rc = call.map->feature_level >= FEATURE_LEVEL_TRASH
-                 ? change_tree(&call, msg)
+                 ? trash_follow_policy_as(&call, geteuid(), msg)
                  : 0;
     }
     cluster_map_unref(call.map);

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "common/feature.h"
 #include "common/op_flags.h"
 #include "storaged/meta/apply/apply_file.h"
 #include "storaged/meta/db/meta_extra.h"
@@ -83,12 +84,16 @@ int apply_set_plain(struct apply *apply,
     return rc;
 }
 
-/* Existing data is re-encoded in the background. */
+/* Existing data is re-encoded in the background. The default may have changed
+ * since a file that follows it was written. */
 static int set_policy(struct apply *apply,
                       struct meta_inode *inode,
                       uint32_t policy)
 {
-    bool is_other = inode->policy != policy && inode->allocated > 0;
+    bool renews_default = policy == 0 && meta_db_feature_level(apply->db) >=
+                                             FEATURE_LEVEL_COHERENCE;
+    bool is_other =
+        (inode->policy != policy || renews_default) && inode->allocated > 0;
 
     inode->policy = policy;
     return is_other ? meta_rewrite_enqueue(apply->db, inode->ino,

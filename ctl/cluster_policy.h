@@ -1,0 +1,26 @@
+/* `gabion policy` without a mount, for a path from the root of the filesystem.
+ * The calls are connected, and all errors are described in `msg`. */
+#pragma once
+
+#include "cli/tree_command.h"
+#include "common/object/policy.h"
+#include "ctl/tree/tree_path.h"
+
+struct policy_texts {
+    char policy[POLICY_TEXT_SIZE];
+    char stored[POLICY_TEXT_SIZE]; /* see stored_coding.h; "": none */
+};
+
+/* Errors: those of inode_call() */
+MUST_CHECK int cluster_policy_get(const struct tree_call *call,
+                                  const struct tree_path *path,
+                                  struct policy_texts *ret_texts,
+                                  struct errmsg *msg);
+
+/* Set the policy in the second operand, and with -R also below `path` and in
+ * its trash. An inode that refuses is reported on standard error, and the
+ * others are still changed. Errors: -EPERM some have refused; those of
+ * shard_call() */
+MUST_CHECK int cluster_policy_set(const struct tree_call *call,
+                                  const struct tree_path *path,
+                                  struct errmsg *msg);
