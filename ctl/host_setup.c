@@ -172,9 +172,11 @@ int host_setup_join(const struct host_setup *setup,
 
     if (rc == 0 && starts_services(setup) &&
         !wait_registered(setup->dir, first, n)) {
-        (void)fputs("The cluster has not confirmed the start yet: see 'gabion "
-                    "node list' and\njournalctl -u 'gabion-storaged@*'.\n",
-                    setup->file);
+        errmsg_set(
+            msg,
+            "the node is set up, but the cluster has not confirmed its start: "
+            "see 'gabion node list' and journalctl -u 'gabion-storaged@*'");
+        return -ETIMEDOUT;
     }
     return rc;
 }

@@ -71,7 +71,7 @@ MUST_CHECK int host_setup_start(const struct host_setup *setup,
                                 struct errmsg *msg);
 
 /* host_setup_start() for a cluster that has other running nodes. It then waits
- * for the started nodes (node_wait.h), and prints a warning if that fails. */
+ * for the started nodes (node_wait.h). Errors: also -ETIMEDOUT */
 MUST_CHECK int host_setup_join(const struct host_setup *setup,
                                uint32_t first,
                                uint32_t n,

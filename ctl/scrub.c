@@ -104,26 +104,34 @@ static void wait_for_end(struct rpc_client *rpc,
     progress_clear(progress);
 }
 
-/* Errors: -ENOMEM */
+/* Errors: -EHOSTUNREACH a shard was not compared; -ENOMEM */
 static int compare_replicas(struct rpc_client *rpc,
                             const struct cluster_map *map,
                             struct report *reports)
 {
     bool *is_up = calloc(map->n_nodes, sizeof *is_up);
     uint64_t *differing = calloc(map->n_nodes, sizeof *differing);
+    size_t n_skipped = 0;
     int rc = is_up != NULL && differing != NULL ? 0 : -ENOMEM;
 
     for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
         is_up[i] = reports[i].reply != NULL;
     }
     if (rc == 0) {
-        scrub_replicas(rpc, map, is_up, differing);
+        n_skipped = scrub_replicas(rpc, map, is_up, differing);
     }
     for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
         reports[i].differing = differing[i];
     }
     free(is_up);
     free(differing);
+    if (n_skipped > 0) {
+        (void)fprintf(stderr,
+                      "gabion: the replicas of %zu of %zu shards were not "
+                      "compared: see gabion status\n",
+                      n_skipped, map->n_shards);
+        return -EHOSTUNREACH;
+    }
     return rc;
 }
 
@@ -308,7 +316,7 @@ static const char help[] =
     "                   exceed 5 % of its blocks, in case metadata was lost. Check\n"
     "                   that no files are missing before you use this option\n" JSON_OPTION
     "\n"
-    "Exit status: 0 clean; 1 damage found and being repaired; 2 a node is\n"
+    "Exit status: 0 clean; 1 damage found and being repaired; 2 a node or a shard is\n"
     "unreachable; 3 usage error.\n"
     "\n"
     "Example:\n"

@@ -5,6 +5,7 @@
 
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
+#include "common/thread/backoff.h"
 #include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
@@ -13,6 +14,9 @@
 
 /* How long replicas may take to apply the op that begins a comparison. */
 #define BEGIN_WAIT_MS 10000
+
+/* How long to wait for shards that have no leader. */
+#define ELECTION_MS 5000
 
 struct scope {
     struct rpc_client *rpc;        /* borrowed */
@@ -101,17 +105,23 @@ static bool wait_for_difference(const struct scope *scope,
     return differs;
 }
 
-void scrub_replicas(struct rpc_client *rpc,
-                    const struct cluster_map *map,
-                    const bool *is_up,
-                    uint64_t *ret_differing)
+size_t scrub_replicas(struct rpc_client *rpc,
+                      const struct cluster_map *map,
+                      const bool *is_up,
+                      uint64_t *ret_differing)
 {
     struct scope scope = { .rpc = rpc, .map = map, .is_up = is_up };
     uint64_t comparisons[SHARDS_MAX] = { 0 };
+    struct backoff election =
+        backoff_until(clock_mono_ms() + ELECTION_MS, POLL_NS / 1000000);
+    size_t n_skipped = 0;
 
     assert(map->n_shards <= SHARDS_MAX);
     for (uint32_t shard = 0; shard < map->n_shards; shard++) {
-        comparisons[shard] = begin(&scope, shard);
+        do {
+            comparisons[shard] = begin(&scope, shard);
+        } while (comparisons[shard] == 0 && backoff_wait(&election) == 0);
+        n_skipped += comparisons[shard] == 0;
     }
     scope.begun_by_ms = clock_mono_ms() + BEGIN_WAIT_MS;
     for (uint32_t shard = 0; shard < map->n_shards; shard++) {
@@ -127,4 +137,5 @@ void scrub_replicas(struct rpc_client *rpc,
             }
         }
     }
+    return n_skipped;
 }
