@@ -13,6 +13,7 @@
 #include "ctl/tree/snapshot.h"
 #include "ctl/tree/volume.h"
 #include "ctl/util/json.h"
+#include "ctl/util/mirror_hold.h"
 
 #include "transfer/apply/properties.h"
 #include "transfer/mirror/mirror_plan.h"
@@ -317,6 +318,34 @@ static void print_added(const struct mirror_work *work, bool is_read_only)
     }
 }
 
+/* This mirror may replace one whose site was lost, and whose hold remains. */
+static void name_other_holds(struct site *source, const char *own)
+{
+    struct errmsg why = { "" };
+
+    if (site_list(source, &why) != 0) {
+        (void)fprintf(
+            stderr, "gabion: warning: cannot list the source's snapshots: %s\n",
+            why.text);
+        return;
+    }
+    for (size_t i = 0; i < source->list->n_snapshot; i++) {
+        const Gabion__Snapshot *snapshot = source->list->snapshot[i];
+
+        for (size_t j = 0; j < snapshot->n_hold; j++) {
+            const char *hold = snapshot->hold[j];
+
+            if (snapshot->directory == source->root &&
+                mirror_hold_is_of_mirror(hold) && strcmp(hold, own) != 0) {
+                (void)fprintf(
+                    stderr, "gabion: warning: at the source, %s\n",
+                    mirror_hold_describe(snapshot, hold, "another mirror")
+                        .text);
+            }
+        }
+    }
+}
+
 static int confirm_retention(const struct mirror_work *work,
                              Gabion__SnapshotSchedule schedule)
 {
@@ -369,6 +398,7 @@ static int add(struct mirror_work *work)
         rc = site_set_access(&work->target, SITE_MIRRORED, run->msg);
     }
     if (rc == 0) {
+        name_other_holds(&work->source, settings.hold.name);
         print_added(work, is_read_only);
     }
     site_close(&work->source);

@@ -4,6 +4,7 @@ ctl_sources += files(
   'json.c',
   'map_change.c',
   'mirror_figures.c',
+  'mirror_hold.c',
   'newest_map.c',
   'node_name.c',
   'node_wait.c',

@@ -60,7 +60,9 @@ expect_error "administrator" gabion snapshot delete /home@tuesday --identity "$w
 
 echo "a mirror under load"
 gabion snapshot schedule /home --every 3s --last 10
-mirror_at_b site-b
+gabion snapshot hold /home@tuesday mirror-lost
+mirror_at_b site-b 2>&1 | contains "release /home@tuesday mirror-lost" || fail "the hold of a lost mirror is not named"
+gabion snapshot release /home@tuesday mirror-lost
 GABION_IDENTITY=$identities2/admin.pem start_mirror $((port + 17))
 wait_until 90 write_until_mirrored || fail "no snapshots arrive: $(at_b mirror status)"
 gabion snapshot create /home known
