@@ -10,6 +10,7 @@ cluster_sources = files(
   'health/cluster_status.c',
   'health/health.c',
   'health/host_tolerance.c',
+  'health/key_status.c',
   'health/link_status.c',
   'health/node_set.c',
   'health/repair_status.c',

@@ -393,7 +393,7 @@ static int check_dispensable(const struct machine *machine,
         return rc;
     }
     if (status.nodes[node - machine->map->nodes].up &&
-        (status.repair.n_losable < 1 || status.redundancy == HEALTH_AT_RISK)) {
+        (status.n_losable < 1 || status.redundancy == HEALTH_AT_RISK)) {
         errmsg_set(msg,
                    "node %" PRIu32 " is up, and the cluster cannot lose a disk "
                    "now: wait for 'gabion repair', or add the new disk and "

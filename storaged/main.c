@@ -73,6 +73,7 @@ static void block_signals(sigset_t *ret_ending)
 static void write_metrics(void *context, FILE *page)
 {
     node_write_metrics(context, page);
+    node_write_cluster_metrics(context, page);
 }
 
 /* Returns NULL if metrics are disabled or cannot be served. The node runs

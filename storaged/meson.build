@@ -1,11 +1,13 @@
 storaged_sources = files(
   'backup_main.c',
+  'cluster_metrics.c',
   'cluster_service.c',
   'daemon_options.c',
   'extract_main.c',
   'feature_service.c',
   'index_move.c',
   'journal.c',
+  'machine_id.c',
   'memory_budget.c',
   'node.c',
   'node_dirs.c',

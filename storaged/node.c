@@ -36,6 +36,7 @@
 #include "storaged/block/block_store.h"
 #include "storaged/block/service/block_service.h"
 #include "storaged/block/service/restore_service.h"
+#include "storaged/cluster_metrics.h"
 #include "storaged/cluster_service.h"
 #include "storaged/feature_service.h"
 #include "storaged/health/data_repair.h"
@@ -43,6 +44,7 @@
 #include "storaged/join/formation.h"
 #include "storaged/join/metadata_lost.h"
 #include "storaged/join/registrar.h"
+#include "storaged/machine_id.h"
 #include "storaged/node_dirs.h"
 #include "storaged/node_metrics.h"
 #include "storaged/node_report.h"
@@ -93,6 +95,7 @@ struct node {
     struct callers *callers;             /* owned */
     struct expiry expiry;
     struct node_report report;
+    struct cluster_metrics health;
     struct feature_service features;
     struct access access;      /* of the server */
     struct rpc_server *server; /* owned */
@@ -364,7 +367,13 @@ static int make_identities(struct node *node, const struct node_config *config)
                : 0;
 }
 
-static int make_report(struct node *node, const char *data)
+/* Where the node listens. */
+static const char *node_listen(const struct node_config *config)
+{
+    return config->listen != NULL ? config->listen : node_address(config);
+}
+
+static int make_report(struct node *node, const struct node_config *config)
 {
     const struct pace_watch_config pace = { node->rpc, node->maps, node->watch,
                                             node->map->id, node->id };
@@ -386,9 +395,11 @@ static int make_report(struct node *node, const char *data)
                                          node->time,
                                          node->rpc,
                                          node->pace,
+                                         node->keys,
+                                         machine_id(node_listen(config)),
                                          "" };
     (void)snprintf(node->report.data_path, sizeof node->report.data_path, "%s",
-                   data);
+                   config->data);
     block_service_on_stats(node->blocks, node_report_send, &node->report);
     return rc;
 }
@@ -400,12 +411,6 @@ static unsigned n_pollers(void)
     long n = sysconf(_SC_NPROCESSORS_ONLN) / CORES_PER_POLLER;
 
     return n < 1 ? 1 : n > POLLERS_MAX ? POLLERS_MAX : (unsigned)n;
-}
-
-/* Where the node listens. */
-static const char *node_listen(const struct node_config *config)
-{
-    return config->listen != NULL ? config->listen : node_address(config);
 }
 
 static int make_registrar(struct node *node,
@@ -559,7 +564,7 @@ static int make_parts(struct node *node,
                             &node->watch);
     }
     if (rc == 0) {
-        rc = make_report(node, config->data);
+        rc = make_report(node, config);
     }
     if (rc == 0) {
         rc = make_server(node, config, msg);
@@ -673,6 +678,11 @@ void node_write_metrics(struct node *node, FILE *page)
     node_metrics_write(&metrics, page);
     node_report_write_metrics(&node->report, page);
     metadata_write_metrics(node->meta, page);
+}
+
+void node_write_cluster_metrics(struct node *node, FILE *page)
+{
+    cluster_metrics_write(&node->health, &node->report, node->id, page);
 }
 
 enum data_fault node_check(struct node *node, struct errmsg *msg)

@@ -69,6 +69,10 @@ int node_port(const struct node *node);
  * the disk. Callable from any thread between node_start() and node_stop(). */
 void node_write_metrics(struct node *node, FILE *page);
 
+/* Like node_write_metrics(), for the health of the cluster. May block on other
+ * nodes. Only one thread may call it. */
+void node_write_cluster_metrics(struct node *node, FILE *page);
+
 /* Check the data directory: see data_watch_check(). Callable between
  * node_start() and node_stop() from any thread, but only one at a time. */
 enum data_fault node_check(struct node *node, struct errmsg *msg);

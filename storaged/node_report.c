@@ -1,10 +1,12 @@
 #include "storaged/node_report.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "cluster/map/cluster_space.h"
 #include "cluster/map/link_faults.h"
+#include "common/crypto/key_version.h"
 #include "common/metrics.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc/rpc_caller.h"
@@ -61,6 +63,19 @@ static Gabion__ServedCalls *get_served(const struct rpc_request *request,
     return calls;
 }
 
+/* Returns the number of keys. */
+static size_t list_keys(const struct node_report *report,
+                        protobuf_c_boolean ret_has[KEY_NUMBER_MAX])
+{
+    struct cluster_map *map = map_tracker_get(report->maps);
+    size_t n = map->n_keys;
+
+    assert(n <= KEY_NUMBER_MAX);
+    data_keys_list(report->keys, map, ret_has);
+    cluster_map_unref(map);
+    return n;
+}
+
 void node_report_send(void *context,
                       struct rpc_request *request,
                       Gabion__NodeStatsReply *reply)
@@ -73,6 +88,7 @@ void node_report_send(void *context,
     Gabion__ServedCalls served[4];
     struct link_faults faults;
     struct slow_parts slow;
+    protobuf_c_boolean has_key[KEY_NUMBER_MAX];
     bool has_role;
 
     if (agreed_time_get(report->time, &reply->agreed_ns) != 0) {
@@ -98,6 +114,9 @@ void node_report_send(void *context,
         link_faults_get(report->rpc, LINK_FAULTS_MAX, &faults);
         reply->link_fault = faults.list;
         reply->n_link_fault = faults.n;
+        reply->machine = report->machine;
+        reply->has_key = has_key;
+        reply->n_has_key = list_keys(report, has_key);
     }
     has_role = rpc_request_caller(request, &caller) == 0;
     if (message->callers && (!has_role || caller.role.kind != ROLE_CLIENT)) {
@@ -112,6 +131,7 @@ void node_report_send(void *context,
     } else {
         rpc_reply(request, &reply->base, NULL, 0, 0);
     }
+    reply->has_key = NULL;
     reply->link_fault = NULL;
     reply->slow_part = NULL;
 }

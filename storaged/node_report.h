@@ -1,4 +1,4 @@
-/* What a node reports about its metadata disk, calls, clock, links and
+/* What a node reports about its metadata disk, calls, clock, links, keys and
  * certificates, in NodeStats and as metrics. Thread-safe; may block on the
  * disk. */
 #pragma once
@@ -13,6 +13,7 @@
 #include "storaged/access/callers.h"
 #include "storaged/health/pace_watch.h"
 #include "storaged/meta/service/meta_space.h"
+#include "storaged/state/data_keys.h"
 #include "storaged/state/map_tracker.h"
 
 /* The sources of the report. All pointers are borrowed. */
@@ -24,6 +25,8 @@ struct node_report {
     struct agreed_time *time;
     struct rpc_client *rpc;
     struct pace_watch *pace;
+    const struct data_keys *keys;
+    uint64_t machine; /* see machine_id() */
     char data_path[PATH_MAX];
 };
 

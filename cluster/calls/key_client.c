@@ -24,6 +24,9 @@ static int take_reply(Gabion__GetKeyReply *reply,
         errmsg_set(msg, "%s",
                    reply->detail[0] != '\0' ? reply->detail
                                             : err_text(reply->error));
+        if (ret_key == NULL && reply->error != ENOKEY) {
+            return -EAGAIN; /* the node has not checked its file */
+        }
         return reply->error == EAGAIN ? -EAGAIN : -ENOKEY;
     }
     if (ret_key != NULL) {
@@ -112,11 +115,11 @@ int key_client_get(struct rpc_client *rpc,
     return rc == -EAGAIN ? -ENOKEY : rc;
 }
 
-bool key_client_confirm(struct rpc_client *rpc,
-                        uint32_t node,
-                        const char *address,
-                        uint64_t cluster,
-                        const Gabion__DataKey *key)
+int key_client_confirm(struct rpc_client *rpc,
+                       uint32_t node,
+                       const char *address,
+                       uint64_t cluster,
+                       const Gabion__DataKey *key)
 {
     Gabion__GetKeyRequest request = GABION__GET_KEY_REQUEST__INIT;
     struct errmsg msg;
@@ -124,5 +127,5 @@ bool key_client_confirm(struct rpc_client *rpc,
     request.cluster = cluster;
     request.number = key->number;
     request.check = key->check;
-    return ask(rpc, node, address, &request, NULL, &msg) == 0;
+    return ask(rpc, node, address, &request, NULL, &msg);
 }

@@ -28,10 +28,11 @@ MUST_CHECK int key_client_get(struct rpc_client *rpc,
                               struct cipher_key *ret_key,
                               struct errmsg *msg);
 
-/* Whether `node` at `address` confirms that `key` is in its key file. The
- * cluster need not use the key yet. */
-bool key_client_confirm(struct rpc_client *rpc,
-                        uint32_t node,
-                        const char *address,
-                        uint64_t cluster,
-                        const Gabion__DataKey *key);
+/* Have `node` at `address` confirm that `key` is in its key file. The cluster
+ * need not use the key yet. Errors: -ENOKEY it is not; any other if that is
+ * unknown */
+MUST_CHECK int key_client_confirm(struct rpc_client *rpc,
+                                  uint32_t node,
+                                  const char *address,
+                                  uint64_t cluster,
+                                  const Gabion__DataKey *key);

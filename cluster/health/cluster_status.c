@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "cluster/health/health.h"
+#include "cluster/health/key_status.h"
 #include "cluster/map/link_faults.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
@@ -68,6 +69,8 @@ static void take_node(struct node_status *node,
     node->up = true;
     node->is_new = reply->incarnation != 0 && place->incarnation != 0 &&
                    reply->incarnation != place->incarnation;
+    node->has_damage = reply->n_unreported_damage > 0;
+    node->machine = reply->machine;
     node->filesystem = reply->filesystem;
     if (reply->conf_warning[0] != '\0') {
         describe_error(&node->conf_warning, 0, reply->conf_warning);
@@ -154,6 +157,7 @@ static void take_replica(struct replica_status *replica,
          i++) {
         replica->members[replica->n_members++] = reply->member[i];
     }
+    replica->n_voters = MIN(reply->n_voters, replica->n_members);
 }
 
 static void take_reply(struct rpc_call *call)
@@ -328,6 +332,9 @@ int status_query(struct rpc_client *rpc,
     }
     status.n_shards = map->n_shards;
     rc = query_all(rpc, &status, deadline_ms);
+    if (rc == 0) {
+        rc = key_status_query(rpc, &status);
+    }
     if (rc != 0) {
         goto fail;
     }
@@ -354,8 +361,10 @@ void status_clear(struct cluster_status *status)
     }
     for (size_t i = 0; status->nodes != NULL && i < status->map->n_nodes; i++) {
         gabion__node_stats_reply__free_unpacked(status->nodes[i].reply, NULL);
+        free(status->nodes[i].keys);
     }
     gabion__list_snapshots_reply__free_unpacked(status->schedules, NULL);
+    gabion__list_snapshots_reply__free_unpacked(status->snapshots, NULL);
     gabion__list_mounts_reply__free_unpacked(status->mounts, NULL);
     free(status->own_faults);
     free(status->nodes);

@@ -29,6 +29,13 @@ struct served_calls {
     uint64_t sum_ns;
 };
 
+/* Whether a node's key file has a data key. */
+enum key_state {
+    KEY_UNCHECKED,
+    KEY_PRESENT,
+    KEY_MISSING
+};
+
 /* One node. */
 struct node_status {
     const char *address; /* borrowed from the map */
@@ -39,13 +46,16 @@ struct node_status {
     bool is_new;
     bool is_unverified;         /* up, but some shard has not checked its blocks
                                    since it started */
+    bool has_damage;            /* that its shards have yet to record */
     bool has_clock;             /* it reported its time */
     struct errmsg failure;      /* why it is not up */
     struct errmsg conf_warning; /* about its cluster.conf; "": none */
-    uint64_t filesystem;        /* equal for nodes that share one */
-    uint64_t total;             /* bytes of its filesystem */
-    uint64_t available;         /* bytes that may still be stored */
-    uint64_t used;              /* bytes on the disk */
+    enum key_state *keys; /* owned: for each key of the map; NULL: not up */
+    uint64_t machine;     /* equal for the nodes of a host; 0: unknown */
+    uint64_t filesystem;  /* equal for nodes that share one */
+    uint64_t total;       /* bytes of its filesystem */
+    uint64_t available;   /* bytes that may still be stored */
+    uint64_t used;        /* bytes on the disk */
     uint64_t n_blocks;
     uint64_t block_bytes;    /* of these blocks */
     uint64_t instance;       /* random id of the running process */
@@ -87,12 +97,15 @@ struct replica_status {
     uint16_t policies[EC_K_MAX + 1];
     uint64_t members[15]; /* leaders: ids of the group's members */
     size_t n_members;
+    size_t n_voters;                /* among the members */
     Gabion__ShardStatsReply *reply; /* owned: for its lists; NULL: none */
 };
 
-/* Health, from best to worst. */
+/* Health, from best to worst. The numbers are those of gabion_cluster_health.
+ */
 enum status_health {
     HEALTH_GOOD,     /* everything is up */
+    HEALTH_UNKNOWN,  /* no fault is known, but not everything was checked */
     HEALTH_DEGRADED, /* something is down or full, but more may fail */
     HEALTH_AT_RISK   /* no further failure is tolerated, or writes lack space */
 };
@@ -125,6 +138,7 @@ struct repair_status {
     /* Shards that have no leader or have not finished checking their blocks. */
     size_t n_unchecked_shards;
     size_t n_unverified; /* nodes with is_unverified */
+    size_t n_damaged;    /* the other nodes with has_damage */
     /* The most assigned nodes of one stripe that are unreachable or have lost
      * all their blocks. */
     int n_absent;
@@ -134,11 +148,17 @@ struct repair_status {
     /* `margin` when no block is missing. Files may have a policy that tolerates
      * fewer losses than the default one. */
     int margin_max;
-    /* How many more nodes can verifiably be lost now. Negative: some data is
-     * unreadable now. */
-    int n_losable;
+    uint32_t weakest_policy;      /* the one that has `margin_max` */
+    uint32_t outdated_policy;     /* as in ShardStatsReply */
     uint64_t n_rewrite;           /* mostly dead objects and fragmented files */
     uint64_t rewrite_bytes_per_s; /* recent rewrite rate */
+};
+
+/* The data keys on the nodes that are up. */
+struct key_status {
+    size_t n_lacking;   /* nodes that lack a key */
+    size_t n_unchecked; /* nodes that have not reported on every key */
+    int n_holders; /* nodes known to have the rarest key; INT_MAX: no keys */
 };
 
 struct cluster_status {
@@ -147,12 +167,17 @@ struct cluster_status {
     struct shard_status *shards; /* owned: one per shard of the map */
     size_t n_shards;
     struct repair_status repair;
+    struct key_status keys;
+    /* How many more nodes can verifiably be lost now. Negative: some data is
+     * unreadable now. */
+    int n_losable;
     enum status_health redundancy;   /* ignoring space and links */
     enum status_health health;       /* overall */
     bool lacks_time;                 /* no majority of clocks agree */
     struct link_faults *own_faults;  /* owned: of this process; may be NULL */
     Gabion__ListMountsReply *mounts; /* owned; NULL: not fetched */
     Gabion__ListSnapshotsReply *schedules; /* owned; NULL: not fetched */
+    Gabion__ListSnapshotsReply *snapshots; /* owned; NULL: not fetched */
 };
 
 /* Query all nodes of the map in parallel, until `deadline_ms`

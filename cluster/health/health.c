@@ -2,9 +2,18 @@
 
 #include <sys/param.h>
 
+#include "cluster/health/key_status.h"
 #include "cluster/health/link_status.h"
 #include "cluster/health/repair_status.h"
 #include "cluster/health/space_status.h"
+
+/* The result for one of the things that files need. */
+struct assessment {
+    enum status_health health;
+    int n_losable; /* nodes */
+};
+
+/* ----------------------------------------------------------------- metadata */
 
 static bool is_member(const struct replica_status *leader, uint64_t id)
 {
@@ -34,6 +43,23 @@ static void exclude_non_members(struct shard_status *shard,
     }
 }
 
+/* While the group changes, its voters are not the replicas of the map. Only the
+ * voters that are certain to be up count then. */
+int health_count_losable_replicas(const struct shard_status *shard)
+{
+    const struct replica_status *leader = shard->leader;
+    int n = (int)shard->n_up - (int)(shard->n_replicas / 2 + 1);
+
+    if (leader != NULL && leader->n_voters > 0) {
+        int n_voting =
+            (int)shard->n_up - (int)(leader->n_members - leader->n_voters);
+        int n_spare = MAX(n_voting - (int)(leader->n_voters / 2 + 1), 0);
+
+        n = MIN(n, n_spare);
+    }
+    return n;
+}
+
 /* A shard is at risk if it has no leader, or if one more failure would cost it
  * its quorum. */
 static void assess_shard(struct shard_status *shard,
@@ -60,13 +86,18 @@ static void assess_shard(struct shard_status *shard,
         shard->n_up += replica->up;
     }
     if (shard->leader != NULL && shard->n_up == shard->n_replicas) {
-        shard->health = HEALTH_GOOD;
+        shard->health = health_count_losable_replicas(shard) <
+                                (int)(shard->n_replicas - majority)
+                            ? HEALTH_DEGRADED
+                            : HEALTH_GOOD;
     } else if (shard->leader != NULL && shard->n_up > majority) {
         shard->health = HEALTH_DEGRADED;
     } else {
         shard->health = HEALTH_AT_RISK;
     }
 }
+
+/* ------------------------------------------------------------------- blocks */
 
 /* A leader of an older version cannot report this, and is trusted. */
 static bool has_verified(const struct replica_status *leader,
@@ -92,37 +123,84 @@ static void find_unverified(struct cluster_status *status)
     }
 }
 
-/* The health of the blocks. A dead node matters until it has been replaced. A
- * node that has never started holds no blocks. */
-static enum status_health assess_blocks(const struct cluster_status *status)
+int health_count_losable_blocks(const struct repair_status *repair)
+{
+    int n_known = repair->n_unchecked_shards > 0
+                      ? 0
+                      : MAX(repair->margin -
+                                (int)(repair->n_unverified + repair->n_damaged),
+                            0);
+
+    return MIN(repair->margin, n_known);
+}
+
+/* A dead node matters until it has been replaced. A node that has never started
+ * holds no blocks. */
+static struct assessment assess_blocks(const struct cluster_status *status)
 {
     const struct repair_status *repair = &status->repair;
-    bool is_whole = repair->n_unchecked_shards == 0 && repair->n_absent == 0 &&
-                    repair->margin >= repair->margin_max;
+    struct assessment blocks = { HEALTH_GOOD,
+                                 health_count_losable_blocks(repair) };
+    bool is_reduced = repair->n_absent > 0 || repair->n_damaged > 0 ||
+                      repair->margin < repair->margin_max ||
+                      repair->outdated_policy != 0;
     bool has_alarm = false;
 
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         has_alarm = has_alarm || status->nodes[i].n_held_orphans > 0;
-        is_whole = is_whole && !status_is_node_down(status, i);
+        is_reduced = is_reduced || status_is_node_down(status, i);
     }
-    if (repair->margin <= 0 && !is_whole) {
-        return HEALTH_AT_RISK;
+    if (is_reduced && repair->margin <= 0) {
+        blocks.health = HEALTH_AT_RISK;
+    } else if (is_reduced || has_alarm) {
+        blocks.health = HEALTH_DEGRADED;
+    } else if (repair->n_unchecked_shards + repair->n_unverified > 0) {
+        blocks.health = HEALTH_UNKNOWN;
     }
-    is_whole = is_whole && !has_alarm && repair->n_unverified == 0;
-    return is_whole ? HEALTH_GOOD : HEALTH_DEGRADED;
+    return blocks;
+}
+
+/* --------------------------------------------------------------------- keys */
+
+static struct assessment assess_keys(const struct key_status *sum)
+{
+    struct assessment keys = { HEALTH_GOOD, sum->n_holders - 1 };
+
+    if (sum->n_unchecked > 0) {
+        keys = (struct assessment){ HEALTH_UNKNOWN, MAX(keys.n_losable, 0) };
+    }
+    if (sum->n_lacking > 0) {
+        keys.health = keys.n_losable > 0 ? HEALTH_DEGRADED : HEALTH_AT_RISK;
+    }
+    return keys;
+}
+
+/* ------------------------------------------------------------------ cluster */
+
+static void include(struct cluster_status *status, struct assessment part)
+{
+    status->redundancy = MAX(status->redundancy, part.health);
+    status->n_losable = MIN(status->n_losable, part.n_losable);
 }
 
 void health_assess(struct cluster_status *status)
 {
+    status->redundancy = HEALTH_GOOD;
+    status->n_losable = (int)status->map->n_nodes;
     for (size_t i = 0; i < status->n_shards; i++) {
-        assess_shard(&status->shards[i], &status->map->shards[i]);
+        struct shard_status *shard = &status->shards[i];
+
+        assess_shard(shard, &status->map->shards[i]);
+        include(status,
+                (struct assessment){ shard->health,
+                                     health_count_losable_replicas(shard) });
     }
     find_unverified(status);
     status->repair = status_repair(status);
-    status->redundancy = assess_blocks(status);
-    for (size_t i = 0; i < status->n_shards; i++) {
-        status->redundancy = MAX(status->redundancy, status->shards[i].health);
-    }
+    include(status, assess_blocks(status));
+    status->keys = key_status_sum(status);
+    include(status, assess_keys(&status->keys));
+
     status->health = status_space_get(status).health;
     status->health = MAX(status->health, status->redundancy);
     if (status_links_count(status) > 0 || status_slow_count(status) > 0) {

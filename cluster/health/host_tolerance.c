@@ -2,6 +2,8 @@
 
 #include <limits.h>
 
+#include "cluster/health/health.h"
+#include "cluster/health/key_status.h"
 #include "cluster/map/failure_domain.h"
 #include "common/rpc_address.h"
 
@@ -102,7 +104,8 @@ static int losable_by_policy(struct hosts *hosts,
             size_t index = node_index(map, list[i]);
             const struct node_status *node = &hosts->status->nodes[index];
 
-            if (node->up && !node->is_new && !node->is_unverified) {
+            if (node->up && !node->is_new && !node->is_unverified &&
+                !node->has_damage) {
                 add_holder(hosts, index);
             }
         }
@@ -143,7 +146,8 @@ static int losable_by_blocks(struct hosts *hosts)
     /* The table describes the blocks only if none is missing or misplaced. */
     if (repair->n_objects > 0 || repair->n_unchecked_shards > 0 ||
         repair->margin < margin) {
-        n = losable_by_nodes(hosts, min(margin, repair->margin));
+        n = losable_by_nodes(hosts,
+                             min(margin, health_count_losable_blocks(repair)));
     }
     return n;
 }
@@ -151,7 +155,7 @@ static int losable_by_blocks(struct hosts *hosts)
 static int losable_by_shard(struct hosts *hosts,
                             const struct shard_status *shard)
 {
-    int n_redundant = (int)shard->n_up - (int)(shard->n_replicas / 2 + 1);
+    int n_redundant = health_count_losable_replicas(shard);
 
     /* Replicas that the map no longer lists may still be voters. */
     if (shard->leader != NULL && shard->leader->n_members > shard->n_replicas) {
@@ -164,6 +168,18 @@ static int losable_by_shard(struct hosts *hosts,
         }
     }
     return count_losable(hosts, n_redundant);
+}
+
+static int losable_by_key(struct hosts *hosts, size_t key_index)
+{
+    const struct cluster_status *status = hosts->status;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        if (key_status_of(&status->nodes[i], key_index) == KEY_PRESENT) {
+            add_holder(hosts, i);
+        }
+    }
+    return count_losable(hosts, (int)hosts->n_holders - 1);
 }
 
 static size_t count_hosts(struct hosts *hosts)
@@ -183,13 +199,50 @@ static size_t count_hosts(struct hosts *hosts)
 static int losable(struct hosts *hosts, int n_nodes)
 {
     const struct cluster_status *status = hosts->status;
-    int n = min(status->repair.n_losable, losable_by_blocks(hosts));
+    int n = min(status->n_losable, losable_by_blocks(hosts));
 
     for (size_t i = 0; i < status->n_shards; i++) {
         n = min(n, losable_by_shard(hosts, &status->shards[i]));
     }
+    if (status->keys.n_lacking + status->keys.n_unchecked > 0) {
+        for (size_t i = 0; i < status->map->n_keys; i++) {
+            n = min(n, losable_by_key(hosts, i));
+        }
+    }
     n = min(n, losable_by_nodes(hosts, n_nodes));
     return n > 0 ? n : 0;
+}
+
+size_t host_tolerance_first_on_machine(const struct cluster_status *status,
+                                       size_t index)
+{
+    uint64_t machine = status->nodes[index].machine;
+
+    for (size_t i = 0; machine != 0 && i < index; i++) {
+        if (status->nodes[i].machine == machine) {
+            return i;
+        }
+    }
+    return index;
+}
+
+/* Give all spellings of a host one key, also on the nodes that are down. */
+static void group_by_host(struct hosts *hosts)
+{
+    const struct cluster_map *map = hosts->status->map;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        hosts->keys[i] = rpc_address_host_key(map->nodes[i].address);
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        uint64_t alias = hosts->keys[i];
+        uint64_t key =
+            hosts->keys[host_tolerance_first_on_machine(hosts->status, i)];
+
+        for (size_t j = 0; alias != key && j < map->n_nodes; j++) {
+            hosts->keys[j] = hosts->keys[j] == alias ? key : hosts->keys[j];
+        }
+    }
 }
 
 /* Replace the key of each host by that of its zone, if it has one. A node
@@ -220,9 +273,7 @@ static struct host_tolerance assess(const struct cluster_status *status,
     struct hosts hosts = { .status = status };
     struct host_tolerance tolerance = { 0 };
 
-    for (size_t i = 0; i < status->map->n_nodes; i++) {
-        hosts.keys[i] = rpc_address_host_key(status->map->nodes[i].address);
-    }
+    group_by_host(&hosts);
     tolerance.n_hosts = count_hosts(&hosts);
     tolerance.n_losable = losable(&hosts, n_nodes);
     if (group_by_zone(&hosts)) {

@@ -1,5 +1,6 @@
-/* How many hosts and zones may fail at this moment, for `gabion status`. A host
- * is the host part of a node's address, whatever zones the nodes have. */
+/* How many hosts and zones may fail at this moment. Nodes are on one host if
+ * their addresses have the same host part, or if they report the same machine.
+ */
 #pragma once
 
 #include <stdbool.h>
@@ -35,3 +36,8 @@ struct host_tolerance host_tolerance_get_writable(
 
 /* Whether HOST_TOLERANCE_WARNING applies to the cluster. */
 bool host_tolerance_needs_spread(const struct cluster_map *map);
+
+/* The index of the first node that reports the same machine as the node at
+ * `index`, which may be that node itself. */
+size_t host_tolerance_first_on_machine(const struct cluster_status *status,
+                                       size_t index);

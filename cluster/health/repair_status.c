@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "cluster/health/space_status.h"
+#include "common/object/policy.h"
 
 static bool has_blocks(const struct node_status *node)
 {
@@ -60,7 +61,10 @@ static void add_policy(const struct cluster_status *status,
     repair->n_absent = MAX(repair->n_absent, n_absent);
     repair->n_nodes_needed =
         MAX(repair->n_nodes_needed, (int)(k + m) - count_usable(status));
-    repair->margin_max = MIN(repair->margin_max, (int)m);
+    if ((int)m < repair->margin_max) {
+        repair->margin_max = (int)m;
+        repair->weakest_policy = policy_pack(k, m);
+    }
     repair->margin = MIN(repair->margin, (int)m - n_absent);
 }
 
@@ -87,26 +91,17 @@ static void add_policies(const struct cluster_status *status,
     }
 }
 
-/* Replicas that the shard may lose and still have a majority. */
-static int count_losable_replicas(const struct shard_status *shard)
+/* Count the draining nodes that are down. They are in no partition, but queued
+ * objects may still have blocks on them. */
+static int count_down_draining(const struct cluster_status *status)
 {
-    return (int)shard->n_up - (int)(shard->n_replicas / 2 + 1);
-}
-
-/* Take from `n_losable` what is not known to exist. Blocks that are merely
- * unverified are not reported as unreadable. */
-static void discount_unverified(const struct cluster_status *status,
-                                struct repair_status *repair)
-{
-    int known;
+    int n = 0;
 
     for (size_t i = 0; i < status->map->n_nodes; i++) {
-        repair->n_unverified += status->nodes[i].is_unverified;
+        n +=
+            status->map->nodes[i].is_draining && status_is_node_down(status, i);
     }
-    known = repair->n_unchecked_shards > 0
-                ? 0
-                : MAX(repair->margin - (int)repair->n_unverified, 0);
-    repair->n_losable = MIN(repair->n_losable, known);
+    return n;
 }
 
 /* How many of the `n` nodes are unreachable or have lost all their blocks. */
@@ -148,6 +143,16 @@ static int find_margin(const struct cluster_status *status,
     return MAX(margin, least);
 }
 
+/* Keep the weakest of the shards' outdated policies. */
+static void add_outdated(uint32_t policy, struct repair_status *repair)
+{
+    if (policy != 0 && policy_is_valid(policy) &&
+        (repair->outdated_policy == 0 ||
+         policy_m(policy) < policy_m(repair->outdated_policy))) {
+        repair->outdated_policy = policy;
+    }
+}
+
 /* Deleted objects also leave the queue, which is no sign of progress. */
 static uint64_t estimate_left_s(const struct replica_status *leader)
 {
@@ -173,11 +178,11 @@ enum repair_obstacle status_find_obstacle(const struct repair_status *repair)
 struct repair_status status_repair(const struct cluster_status *status)
 {
     uint64_t layout = cluster_map_layout(status->map);
-    int n_down = count_down(status, status->map->n_assigned);
+    int n_down = count_down(status, status->map->n_assigned) +
+                 count_down_draining(status);
     struct repair_status repair = {
         .margin = INT_MAX,
         .margin_max = INT_MAX,
-        .n_losable = INT_MAX,
         .has_full_nodes = status_space_get(status).data.full.n > 0,
     };
 
@@ -199,13 +204,16 @@ struct repair_status status_repair(const struct cluster_status *status)
             repair.left_s = MAX(estimate_left_s(leader), repair.left_s);
         }
         if (leader != NULL) {
+            add_outdated(leader->reply->outdated_policy, &repair);
             repair.n_rewrite += leader->n_rewrite;
             repair.rewrite_bytes_per_s += leader->rewrite_bytes_per_s;
         }
-        repair.n_losable = MIN(repair.n_losable, count_losable_replicas(shard));
     }
-    repair.n_losable = MIN(repair.n_losable, repair.margin);
-    discount_unverified(status, &repair);
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        repair.n_unverified += status->nodes[i].is_unverified;
+        repair.n_damaged +=
+            status->nodes[i].has_damage && !status->nodes[i].is_unverified;
+    }
     if (status_find_obstacle(&repair) != OBSTACLE_NONE) {
         repair.left_s = 0;
     }

@@ -267,6 +267,7 @@ static void record_health(const struct comparison *comparison)
 {
     static const enum severity severities[] = {
         [HEALTH_GOOD] = SEVERITY_GOOD,
+        [HEALTH_UNKNOWN] = SEVERITY_WARNING,
         [HEALTH_DEGRADED] = SEVERITY_WARNING,
         [HEALTH_AT_RISK] = SEVERITY_CRITICAL,
     };

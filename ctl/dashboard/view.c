@@ -173,7 +173,7 @@ json_t *view_cluster(const struct sample *before,
                       reasons.text, advice_list(now, history), history);
     json_put(&view, "cluster", json_sprintf("%016" PRIx64, status->map->id));
     json_put(&view, "policy", json_text(policy));
-    json_put(&view, "losable_nodes", json_integer(status->repair.n_losable));
+    json_put(&view, "losable_nodes", json_integer(status->n_losable));
     json_put(&view, "losable_hosts", json_integer(tolerance.n_losable));
     json_put(&view, "losable_zones", json_integer(tolerance.n_losable_zones));
     json_put(&view, "nodes", nodes_json(before, now));

@@ -52,8 +52,7 @@ static int assume_healthy(struct cluster_status *status)
         }
     }
     status->repair.margin = (int)map->policy.m;
-    status->repair.n_losable =
-        (int)MIN(map->policy.m, map->shards[0].n_replicas / 2);
+    status->n_losable = (int)MIN(map->policy.m, map->shards[0].n_replicas / 2);
     return 0;
 }
 
@@ -109,7 +108,7 @@ static void print_tolerance(const struct cluster_status *status, FILE *file)
     const struct cluster_map *map = status->map;
     struct host_tolerance kept = host_tolerance_get(status);
     struct host_tolerance writable = host_tolerance_get_writable(status);
-    int n_nodes = status->repair.n_losable;
+    int n_nodes = status->n_losable;
     int n_writable = MIN(n_nodes, (int)(map->n_nodes - map->policy.min_write));
 
     if (n_nodes == 0) {

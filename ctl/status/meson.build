@@ -13,6 +13,7 @@ ctl_sources += files(
   'status_certificates.c',
   'status_clocks.c',
   'status_command.c',
+  'status_disks.c',
   'status_links.c',
   'status_print.c',
   'status_repair.c',

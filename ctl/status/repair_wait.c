@@ -18,10 +18,6 @@
 #define STATS_TIMEOUT_MS 3000
 #define POLL_NS          500000000
 
-/* How long to wait for metadata replicas, once the blocks are in place. One
- * whose disk is full or failing may never catch up. */
-#define REPLICAS_MS 30000
-
 /* A repair pass that was requested from a leader. */
 struct pass_request {
     uint64_t term; /* the leader's term; 0: not requested yet */
@@ -35,7 +31,6 @@ struct waiter {
     struct progress progress;
     struct pass_request requests[SHARDS_MAX];
     uint64_t n_peak; /* most objects to repair since the repair last waited */
-    int64_t finished_ms; /* when the blocks were first in place; 0: not yet */
 };
 
 /* ------------------------------------------------------------------- passes */
@@ -123,36 +118,34 @@ static bool is_finished(const struct waiter *waiter,
 
         if (shard->leader == NULL || shard->leader->layout != layout ||
             shard->leader->n_repair > shard->leader->n_lost ||
+            shard->leader->reply->salvages ||
             (now && !is_pass_done(waiter, shard))) {
             return false;
         }
     }
     return find_joining(waiter, status) == NULL && find_down(status) == NULL &&
-           status->repair.n_absent == 0 && status->repair.n_unverified == 0;
+           status->repair.n_absent == 0 && status->repair.n_unverified == 0 &&
+           status->repair.n_damaged == 0;
 }
 
-/* Whether a node that is up has yet to rebuild a replica. People replace the
- * next disk when this command returns. */
-static bool awaits_replica(struct waiter *waiter,
-                           const struct cluster_status *status)
+/* Whether a replica is being built or moved. One on a dead node cannot be while
+ * all other nodes have a replica of its shard. */
+static bool awaits_replica(const struct cluster_status *status)
 {
-    bool is_missing = false;
+    size_t n_usable = 0;
 
-    if (waiter->finished_ms == 0) {
-        waiter->finished_ms = clock_mono_ms();
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        n_usable += status->nodes[i].up && !status->map->nodes[i].is_draining;
     }
     for (size_t i = 0; i < status->n_shards; i++) {
         const struct shard_status *shard = &status->shards[i];
 
-        for (size_t j = 0; j < shard->n_replicas; j++) {
-            const struct cluster_node *node =
-                cluster_map_node(status->map, shard->replicas[j].node);
-
-            is_missing |= !shard->replicas[j].up && node != NULL &&
-                          status->nodes[node - status->map->nodes].up;
+        if (shard->health != HEALTH_GOOD &&
+            (shard->n_up < n_usable || shard->n_up == shard->n_replicas)) {
+            return true;
         }
     }
-    return is_missing && clock_mono_ms() - waiter->finished_ms < REPLICAS_MS;
+    return false;
 }
 
 static void show(struct waiter *waiter, const struct cluster_status *status)
@@ -188,7 +181,7 @@ static void show(struct waiter *waiter, const struct cluster_status *status)
         errmsg_set(&words,
                    "waiting for node %" PRIu32 " to get its share of the data",
                    joining->id);
-    } else if (waiter->finished_ms != 0) {
+    } else if (awaits_replica(status)) {
         errmsg_set(&words, "waiting for metadata replicas");
     } else {
         errmsg_set(&words, "checking block locations");
@@ -203,11 +196,32 @@ static void print(const struct cluster_status *status, bool json, FILE *file)
         json_t *object =
             json_pack("{s:b}", "whole", status->repair.n_objects == 0);
 
-        status_put_repair(&status->repair, &object);
+        status_put_repair(status, &object);
         json_print(object, file);
         return;
     }
     status_print_repair(status, file);
+}
+
+/* People replace the next disk when `gabion repair` succeeds. */
+static enum repair_wait_result conclude(
+    const struct cluster_status *status,
+    const struct repair_wait_options *options,
+    struct errmsg *msg)
+{
+    struct errmsg reasons;
+
+    if (status->repair.n_objects > 0) {
+        return REPAIR_WAIT_LOST;
+    }
+    if (!options->needs_redundancy || status->redundancy == HEALTH_GOOD) {
+        return REPAIR_WAIT_DONE;
+    }
+    status_describe_health(status, &reasons);
+    errmsg_set(msg,
+               "repair cannot restore full redundancy: %s; see gabion status",
+               reasons.text);
+    return REPAIR_WAIT_REDUCED;
 }
 
 /* Check the state once. Errors: -EAGAIN repair is not finished; those of
@@ -215,7 +229,8 @@ static void print(const struct cluster_status *status, bool json, FILE *file)
 static int poll_once(struct waiter *waiter,
                      const struct repair_wait_options *options,
                      FILE *file,
-                     enum repair_wait_result *ret_result)
+                     enum repair_wait_result *ret_result,
+                     struct errmsg *msg)
 {
     struct cluster_status status;
     int rc = newest_map(waiter->rpc, &waiter->map);
@@ -231,11 +246,10 @@ static int poll_once(struct waiter *waiter,
         request_pass(waiter, &status.shards[i]);
     }
     if (is_finished(waiter, &status, options->now) &&
-        !awaits_replica(waiter, &status)) {
+        !awaits_replica(&status)) {
         progress_clear(&waiter->progress);
         print(&status, options->json, file);
-        *ret_result =
-            status.repair.n_objects == 0 ? REPAIR_WAIT_DONE : REPAIR_WAIT_LOST;
+        *ret_result = conclude(&status, options, msg);
     } else {
         show(waiter, &status);
         rc = -EAGAIN;
@@ -259,7 +273,7 @@ enum repair_wait_result repair_wait(struct rpc_client *rpc,
     int rc;
 
     progress_init(&waiter.progress, progress);
-    while ((rc = poll_once(&waiter, options, file, &result)) == -EAGAIN) {
+    while ((rc = poll_once(&waiter, options, file, &result, msg)) == -EAGAIN) {
         (void)nanosleep(&pause, NULL);
     }
     if (rc != 0) {

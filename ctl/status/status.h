@@ -31,11 +31,11 @@ MUST_CHECK int status_collect_stable(struct rpc_client *rpc,
                                      int64_t patience_ms,
                                      struct cluster_status *ret_status);
 
-/* Call `report` with each warning: faulty links, mass-deletion alarms,
- * certificates that expire soon or are not renewed, edits of cluster.conf that
- * have no effect, clock skew, blocks that are not spread over the hosts, and a
- * disk that limits the capacity. For the warnings about space, see
- * status_space.h. */
+/* Call `report` with each warning: faulty links, missing keys, mass-deletion
+ * alarms, certificates that expire soon or are not renewed, edits of
+ * cluster.conf that have no effect, clock skew, blocks that are not spread over
+ * the hosts, and a disk that limits the capacity. For the warnings about space,
+ * see status_space.h. */
 typedef void status_warning_cb(const char *warning, void *context);
 void status_find_warnings(const struct cluster_status *status,
                           status_warning_cb *report,
@@ -47,7 +47,7 @@ void status_print(const struct cluster_status *status,
                   bool verbose,
                   FILE *file);
 
-/* Return "healthy", "degraded" or "at risk". Static. */
+/* Return "healthy", "unknown", "degraded" or "at risk". Static. */
 const char *status_health_name(enum status_health health);
 
 /* List the reasons for the health, such as "1 node down, 3 objects to
@@ -70,9 +70,10 @@ struct errmsg status_describe_obstacle(const struct repair_status *repair);
 void status_print_repair(const struct cluster_status *status, FILE *file);
 
 /* Add the members "repair" and "rewrite" to a JSON object. */
-void status_put_repair(const struct repair_status *repair, json_t **object);
+void status_put_repair(const struct cluster_status *status, json_t **object);
 
-/* Fetch the details of backup jobs and missed schedules, if there are any. */
+/* Fetch the details of backup jobs, missed schedules and snapshots, if there
+ * are any. */
 void status_fetch_schedules(struct cluster_status *status,
                             struct rpc_client *rpc,
                             int64_t timeout_ms);

@@ -25,7 +25,8 @@ static const char status_help[] =
     "certificates that expire within 30 days or cannot be renewed.\n"
     "\n"
     "Health:\n"
-    "  healthy   all data and metadata have full redundancy\n"
+    "  healthy   all data, metadata and keys have the redundancy that was chosen\n"
+    "  unknown   no fault is known, but some blocks or keys have not been checked\n"
     "  degraded  redundancy is reduced, a node is full or slow, or a network link\n"
     "            between nodes is faulty, but another node may fail\n"
     "  at risk   no further failure is tolerated, data may be unavailable, or writes\n"
@@ -44,8 +45,8 @@ static const char status_help[] =
     "Options:\n" CLUSTER_OPTIONS
     "  --verbose        list all metadata shards, not only those with a problem\n" JSON_OPTION
     "\n"
-    "Exit status: 0 healthy; 1 degraded; 2 at risk or cluster unreachable; 3 usage\n"
-    "error.\n"
+    "Exit status: 0 healthy; 1 degraded or unknown; 2 at risk or cluster unreachable;\n"
+    "3 usage error.\n"
     "\n"
     "Example:\n"
     "  gabion status --cluster host1,host2\n";
@@ -97,9 +98,9 @@ static const char repair_help[] =
     "gabion repair [--now] [--json]\n"
     "gabion rebalance [--now] [--json]\n"
     "\n"
-    "Wait until no block is missing or misplaced. The cluster repairs and rebalances\n"
-    "automatically. Progress is shown on standard error. Then wait up to 30 s for\n"
-    "metadata replicas that are being rebuilt, and print the redundancy.\n"
+    "Wait until no block or metadata replica is missing or misplaced, and print the\n"
+    "redundancy. The cluster repairs and rebalances automatically. Progress is shown\n"
+    "on standard error. There is no time limit.\n"
     "\n"
     "If a node is down, the command waits until it returns or is declared dead, by\n"
     "gabion node dead or after `dead_after` (gabion config). gabion rebalance also\n"
@@ -110,7 +111,8 @@ static const char repair_help[] =
     "                   otherwise done daily, and retry failed repairs; use this\n"
     "                   after fixing a disk, or if a node has lost files\n" JSON_OPTION
     "\n"
-    "Exit status: 0 success; 1 some objects are lost (gabion fsck lists the files);\n"
+    "Exit status: 0 success; 1 some objects are lost (gabion fsck lists the files),\n"
+    "or repair has ended without full redundancy, as when a node lacks a key;\n"
     "2 cluster unreachable; 3 usage error.\n"
     "\n"
     "Example:\n"
@@ -127,6 +129,7 @@ static int fail_unreachable(int rc, struct errmsg *msg)
 static int run_status(const struct tree_call *call, struct errmsg *msg)
 {
     static const int exits[] = { [HEALTH_GOOD] = TREE_EXIT_SUCCESS,
+                                 [HEALTH_UNKNOWN] = TREE_EXIT_FAILURE,
                                  [HEALTH_DEGRADED] = TREE_EXIT_FAILURE,
                                  [HEALTH_AT_RISK] = TREE_EXIT_CRITICAL };
     struct cluster_status status;
@@ -190,11 +193,13 @@ static int run_repair(const struct tree_call *call, struct errmsg *msg)
 {
     static const int results[] = { [REPAIR_WAIT_DONE] = TREE_EXIT_SUCCESS,
                                    [REPAIR_WAIT_LOST] = TREE_EXIT_FAILURE,
+                                   [REPAIR_WAIT_REDUCED] = -EIO,
                                    [REPAIR_WAIT_FAILED] = -EHOSTUNREACH };
     const struct repair_wait_options options = {
         .now = tree_call_has(call, "now"),
         .json = call->json,
         .awaits_new = call->group == &rebalance_group,
+        .needs_redundancy = call->group == &repair_group,
     };
 
     return results[repair_wait(call->rpc, call->map, &options, call->progress,

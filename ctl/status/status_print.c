@@ -9,6 +9,7 @@
 #include "ctl/status/node_list.h"
 #include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
+#include "ctl/status/status_disks.h"
 #include "ctl/status/status_links.h"
 #include "ctl/status/status_slow.h"
 #include "ctl/status/status_space.h"
@@ -20,6 +21,7 @@
 #define LAG_MAX 1000u
 
 static const char *const health_names[] = { [HEALTH_GOOD] = "healthy",
+                                            [HEALTH_UNKNOWN] = "unknown",
                                             [HEALTH_DEGRADED] = "degraded",
                                             [HEALTH_AT_RISK] = "at risk" };
 
@@ -119,11 +121,10 @@ static void append_reason(const struct reason *reason, struct errmsg *text)
     }
 }
 
-void status_describe_health(const struct cluster_status *status,
-                            struct errmsg *ret_text)
+static void append_reasons(const struct cluster_status *status,
+                           struct errmsg *ret_text)
 {
     const struct repair_status *repair = &status->repair;
-    const struct space_status space = status_space_get(status);
     enum {
         FULL,
         DOWN,
@@ -137,11 +138,14 @@ void status_describe_health(const struct cluster_status *status,
         ABSENT,
         UNCHECKED,
         UNVERIFIED,
+        DAMAGED,
+        KEYLESS,
+        UNCHECKED_KEYS,
         ALARM,
         N_REASONS
     };
     struct reason reasons[N_REASONS] = {
-        [FULL] = { space.n_full, "node", "full" },
+        [FULL] = { status_space_get(status).n_full, "node", "full" },
         [DOWN] = { 0, "node", "down" },
         [MAINTENANCE] = { 0, "node", "down for maintenance" },
         [SLOW] = { status_slow_count(status), "node", "slow" },
@@ -155,6 +159,10 @@ void status_describe_health(const struct cluster_status *status,
         [UNCHECKED] = { repair->n_unchecked_shards, "shard",
                         "with unchecked blocks" },
         [UNVERIFIED] = { repair->n_unverified, "node", "not yet verified" },
+        [DAMAGED] = { repair->n_damaged, "node", "with damaged blocks" },
+        [KEYLESS] = { status->keys.n_lacking, "node", "without a data key" },
+        [UNCHECKED_KEYS] = { status->keys.n_unchecked, "node",
+                             "with unchecked keys" },
         [ALARM] = { 0, "node", "with a mass-deletion alarm" },
     };
 
@@ -177,19 +185,63 @@ void status_describe_health(const struct cluster_status *status,
     if (reasons[DOWN].n + reasons[MAINTENANCE].n >= reasons[ABSENT].n) {
         reasons[ABSENT].n = 0; /* the down nodes explain it */
     }
-    if (status->health == HEALTH_GOOD) {
-        errmsg_set(ret_text, "all data and metadata have full redundancy");
-        return;
-    }
-    if (is_forming(status)) {
-        describe_forming(status, ret_text);
-        return;
-    }
-    errmsg_set(ret_text, "%s",
-               repair->n_losable < 0 ? "some data may be unavailable"
-                                     : status_space_verdict(&space));
     for (size_t i = 0; i < N_REASONS; i++) {
         append_reason(&reasons[i], ret_text);
+    }
+}
+
+/* Data that tolerates fewer failures than the default policy is always named.
+ */
+static void describe_good(const struct cluster_status *status,
+                          struct errmsg *ret_text)
+{
+    const struct repair_status *repair = &status->repair;
+    char policy[POLICY_TEXT_SIZE];
+
+    if (repair->margin_max < (int)status->map->policy.m) {
+        policy_print_full(repair->weakest_policy, policy);
+        errmsg_set(ret_text,
+                   "nothing is missing, but some data is stored as %s, with %s",
+                   policy,
+                   repair->margin_max == 0
+                       ? "no redundancy"
+                       : "less redundancy than the default");
+    } else if (status->n_losable == 0) {
+        errmsg_set(ret_text,
+                   "nothing is missing, but the cluster survives no failure");
+    } else {
+        errmsg_set(ret_text, "all data and metadata have full redundancy");
+    }
+}
+
+static void describe_faults(const struct cluster_status *status,
+                            struct errmsg *ret_text)
+{
+    const struct space_status space = status_space_get(status);
+
+    errmsg_set(ret_text, "%s",
+               status->n_losable < 0 ? "some data may be unavailable"
+                                     : status_space_verdict(&space));
+    append_reasons(status, ret_text);
+    if (status->repair.outdated_policy != 0) {
+        const struct errmsg before = *ret_text;
+        char policy[POLICY_TEXT_SIZE];
+
+        policy_print_full(status->repair.outdated_policy, policy);
+        errmsg_set(ret_text, "%s%ssome files are still stored as %s",
+                   before.text, before.text[0] != '\0' ? ", " : "", policy);
+    }
+}
+
+void status_describe_health(const struct cluster_status *status,
+                            struct errmsg *ret_text)
+{
+    if (status->health == HEALTH_GOOD) {
+        describe_good(status, ret_text);
+    } else if (is_forming(status)) {
+        describe_forming(status, ret_text);
+    } else {
+        describe_faults(status, ret_text);
     }
 }
 
@@ -208,19 +260,21 @@ static void print_warning(const char *warning, void *file)
 }
 
 /* `what` is "host" or "zone". */
-static void print_domains(const struct repair_status *repair,
+static void print_domains(const struct cluster_status *status,
                           const char *what,
                           size_t n,
                           int n_losable,
                           FILE *file)
 {
+    const struct repair_status *repair = &status->repair;
+
     if (n == 1) {
         (void)fprintf(
             file,
             "%ss: all nodes are %s one %s, so the cluster survives no "
             "%s failure\n",
             what, what[0] == 'h' ? "on" : "in", what, what);
-    } else if (n_losable == 0 && repair->n_losable > 0 &&
+    } else if (n_losable == 0 && status->n_losable > 0 &&
                (repair->n_objects > 0 || repair->n_unchecked_shards > 0)) {
         (void)fprintf(file,
                       "%ss: %zu; a %s failure is not known to be safe during "
@@ -240,10 +294,9 @@ static void print_hosts(const struct cluster_status *status, FILE *file)
 {
     struct host_tolerance tolerance = host_tolerance_get(status);
 
-    print_domains(&status->repair, "host", tolerance.n_hosts,
-                  tolerance.n_losable, file);
+    print_domains(status, "host", tolerance.n_hosts, tolerance.n_losable, file);
     if (tolerance.n_zones > 0) {
-        print_domains(&status->repair, "zone", tolerance.n_zones,
+        print_domains(status, "zone", tolerance.n_zones,
                       tolerance.n_losable_zones, file);
     }
 }
@@ -523,13 +576,14 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     json_put(&object, "health", json_text(health_names[status->health]));
     json_put(&object, "policy", policy);
     json_put(&object, "nodes", nodes);
-    status_put_repair(&status->repair, &object);
+    status_put_repair(status, &object);
     status_space_put(&space, &object);
     json_put(&object, "hosts", json_uint(tolerance.n_hosts));
     json_put(&object, "losable_hosts", json_integer(tolerance.n_losable));
     json_put(&object, "zones", json_uint(tolerance.n_zones));
     json_put(&object, "losable_zones", json_integer(tolerance.n_losable_zones));
     status_links_put(status, &object);
+    status_disks_put(status, &object);
     status_slow_put(status, &object);
     mirror_figures_put(status_mirrors(status), &object);
     backup_figures_put(status->schedules, &object);

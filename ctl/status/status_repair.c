@@ -63,23 +63,26 @@ void status_describe_repair(const struct repair_status *repair,
                size_text(repair->bytes_per_s).text, time.text);
 }
 
-static void print_redundancy(const struct repair_status *repair, FILE *file)
+static void print_redundancy(const struct cluster_status *status, FILE *file)
 {
+    const struct repair_status *repair = &status->repair;
+
     (void)fputs("redundancy: ", file);
-    if (repair->n_losable < 0) {
-        (void)fputs("none, some data may be unavailable: nodes, blocks or "
-                    "metadata replicas are missing\n",
-                    file);
-    } else if (repair->n_losable == 0 &&
+    if (status->n_losable < 0) {
+        (void)fputs(
+            "none, some data may be unavailable: nodes, blocks, keys or "
+            "metadata replicas are missing\n",
+            file);
+    } else if (status->n_losable == 0 &&
                repair->n_unchecked_shards + repair->n_unverified > 0) {
         (void)fputs(
             "unverified, no node may fail until the blocks have been checked\n",
             file);
-    } else if (repair->n_losable == 0) {
+    } else if (status->n_losable == 0) {
         (void)fputs("none, no further node may fail\n", file);
     } else {
         (void)fprintf(file, "%d more node%s may fail without data loss\n",
-                      repair->n_losable, repair->n_losable > 1 ? "s" : "");
+                      status->n_losable, status->n_losable > 1 ? "s" : "");
     }
 }
 
@@ -131,7 +134,7 @@ void status_print_repair(const struct cluster_status *status, FILE *file)
                       "blocks: up to %d per stripe on unavailable nodes%s\n",
                       repair->n_absent, time.text);
     } else if (repair->n_unchecked_shards == 0 && repair->n_unverified == 0 &&
-               repair->n_lost == 0) {
+               repair->n_lost == 0 && repair->n_damaged == 0) {
         (void)fputs("blocks: none missing or misplaced\n", file);
     }
     if (repair->rewrite_bytes_per_s > 0) {
@@ -141,11 +144,12 @@ void status_print_repair(const struct cluster_status *status, FILE *file)
                       repair->n_rewrite,
                       size_text(repair->rewrite_bytes_per_s).text);
     }
-    print_redundancy(repair, file);
+    print_redundancy(status, file);
 }
 
-void status_put_repair(const struct repair_status *repair, json_t **object)
+void status_put_repair(const struct cluster_status *status, json_t **object)
 {
+    const struct repair_status *repair = &status->repair;
     json_t *state = json_object();
     json_t *rewrite = json_object();
 
@@ -157,7 +161,7 @@ void status_put_repair(const struct repair_status *repair, json_t **object)
     json_put(&state, "shards_looking", json_uint(repair->n_unchecked_shards));
     json_put(&state, "absent", json_integer(repair->n_absent));
     json_put(&state, "wanting_nodes", json_integer(repair->n_nodes_needed));
-    json_put(&state, "losable_nodes", json_integer(repair->n_losable));
+    json_put(&state, "losable_nodes", json_integer(status->n_losable));
     json_put(&state, "unverified_nodes", json_uint(repair->n_unverified));
     json_put(&state, "waiting_for",
              json_text(repair->n_objects > repair->n_lost

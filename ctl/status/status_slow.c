@@ -1,21 +1,10 @@
 #include "ctl/status/status_slow.h"
 
-#include <ctype.h>
 #include <inttypes.h>
 
 #include "common/rpc_address.h"
+#include "ctl/status/status_disks.h"
 #include "ctl/util/json.h"
-
-static struct errmsg path_of(const Gabion__SlowPart *part)
-{
-    struct errmsg path = { "" };
-
-    for (size_t i = 0; i < part->path.len && i + 1 < sizeof path.text; i++) {
-        path.text[i] =
-            (char)(iscntrl(part->path.data[i]) ? '?' : part->path.data[i]);
-    }
-    return path;
-}
 
 static struct errmsg describe(const struct node_status *node,
                               const Gabion__SlowPart *part)
@@ -34,7 +23,8 @@ static struct errmsg describe(const struct node_status *node,
                    "node %" PRIu32 " on %s has a %s disk%s%s: check it with "
                    "smartctl and dmesg, or replace it",
                    node->id, host, node->up ? "slow" : "slow or hung",
-                   part->path.len > 0 ? " at " : "", path_of(part).text);
+                   part->path.len > 0 ? " at " : "",
+                   status_disks_path(part->path).text);
     }
     return text;
 }
@@ -63,7 +53,8 @@ static json_t *part_json(const struct node_status *node,
     json_put(&object, "host", json_text(host));
     json_put(&object, "part", json_text(part->is_link ? "link" : "disk"));
     if (part->path.len > 0) {
-        json_put(&object, "path", json_text(path_of(part).text));
+        json_put(&object, "path",
+                 json_text(status_disks_path(part->path).text));
     }
     return object;
 }

@@ -3,16 +3,22 @@
 #include <string.h>
 
 #include "cluster/health/host_tolerance.h"
+#include "cluster/health/key_status.h"
+#include "cluster/health/node_set.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/snapshot/snapshot_rules.h"
+#include "common/object/policy.h"
+#include "common/rpc_address.h"
 #include "ctl/status/bottleneck.h"
 #include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_certificates.h"
 #include "ctl/status/status_clocks.h"
+#include "ctl/status/status_disks.h"
 #include "ctl/status/status_links.h"
 #include "ctl/status/status_slow.h"
 #include "ctl/util/backup_figures.h"
+#include "ctl/util/mirror_hold.h"
 
 static void check_alarm(const struct node_status *node,
                         status_warning_cb *report,
@@ -26,6 +32,74 @@ static void check_alarm(const struct node_status *node,
                    "record of %" PRIu64 " of its blocks, and they are kept: "
                    "see gabion scrub --help",
                    node->id, node->n_held_orphans);
+        report(warning.text, context);
+    }
+}
+
+/* One warning is enough, because the remedy is the same for all keys. */
+static void check_keys(const struct cluster_status *status,
+                       status_warning_cb *report,
+                       void *context)
+{
+    struct node_set lacking = { 0 };
+    struct errmsg warning;
+
+    for (size_t j = 0; j < status->map->n_keys && lacking.n == 0; j++) {
+        for (size_t i = 0; i < status->map->n_nodes; i++) {
+            if (key_status_of(&status->nodes[i], j) == KEY_MISSING) {
+                node_set_add(&lacking, status->nodes[i].id);
+            }
+        }
+        if (lacking.n > 0) {
+            errmsg_set(
+                &warning,
+                "%s %s data key %" PRIu32
+                ": copy the key file from another node or from your backup",
+                node_set_text(&lacking).text,
+                node_set_choose(&lacking, "lacks", "lack"),
+                status->map->keys[j].number);
+            report(warning.text, context);
+        }
+    }
+}
+
+static void check_coding(const struct cluster_status *status,
+                         status_warning_cb *report,
+                         void *context)
+{
+    char policy[POLICY_TEXT_SIZE];
+    struct errmsg warning;
+
+    if (status->repair.outdated_policy != 0) {
+        policy_print_full(status->repair.outdated_policy, policy);
+        errmsg_set(&warning,
+                   "some files are stored as %s, which is weaker than their "
+                   "policy: 'gabion policy DIR POLICY -R' has them converted "
+                   "after rewrite_after",
+                   policy);
+        report(warning.text, context);
+    }
+}
+
+/* The placement knows hosts only by their spelling and their zone. */
+static void check_spelling(const struct cluster_status *status,
+                           size_t index,
+                           status_warning_cb *report,
+                           void *context)
+{
+    const struct cluster_node *node = &status->map->nodes[index];
+    const struct cluster_node *first =
+        &status->map->nodes[host_tolerance_first_on_machine(status, index)];
+    struct errmsg warning;
+
+    if (rpc_address_host_key(node->address) !=
+            rpc_address_host_key(first->address) &&
+        (node->zone == 0 || node->zone != first->zone)) {
+        errmsg_set(&warning,
+                   "%s and %s are on one host, but get blocks as if they were "
+                   "on two: spell the host the same way, or give nodes %" PRIu32
+                   " and %" PRIu32 " one zone",
+                   first->address, node->address, first->id, node->id);
         report(warning.text, context);
     }
 }
@@ -84,13 +158,14 @@ static uint64_t count_missed(const struct cluster_status *status)
                : 0;
 }
 
-static bool has_backups(const struct cluster_status *status)
+/* The reply of the leader of shard 0, which has the catalog; or NULL. */
+static const Gabion__ShardStatsReply *get_catalog(
+    const struct cluster_status *status)
 {
     const struct replica_status *leader =
         status->n_shards > 0 ? status->shards[0].leader : NULL;
 
-    return leader != NULL && leader->reply != NULL &&
-           leader->reply->n_backups > 0;
+    return leader != NULL ? leader->reply : NULL;
 }
 
 void status_fetch_schedules(struct cluster_status *status,
@@ -100,8 +175,16 @@ void status_fetch_schedules(struct cluster_status *status,
     const struct snapshot_client client = { .rpc = rpc,
                                             .map = status->map,
                                             .timeout_ms = timeout_ms };
+    const Gabion__ShardStatsReply *catalog = get_catalog(status);
 
-    if ((count_missed(status) == 0 && !has_backups(status)) ||
+    if (catalog == NULL) {
+        return;
+    }
+    if (catalog->n_snapshots < 2 ||
+        snapshot_client_list(&client, false, &status->snapshots, NULL) != 0) {
+        status->snapshots = NULL;
+    }
+    if (catalog->n_missed_schedules + catalog->n_backups == 0 ||
         snapshot_client_list(&client, true, &status->schedules, NULL) != 0) {
         status->schedules = NULL;
     }
@@ -158,10 +241,32 @@ static void check_mirrors(const struct cluster_status *status,
     }
 }
 
+/* `list` may be NULL. */
+static void check_holds(const Gabion__ListSnapshotsReply *list,
+                        status_warning_cb *report,
+                        void *context)
+{
+    for (size_t i = 0; list != NULL && i < list->n_snapshot; i++) {
+        const Gabion__Snapshot *snapshot = list->snapshot[i];
+
+        for (size_t j = 0; j < snapshot->n_hold; j++) {
+            if (mirror_hold_is_left_behind(list, i, snapshot->hold[j])) {
+                report(mirror_hold_describe(snapshot, snapshot->hold[j],
+                                            "a mirror that has stopped pulling")
+                           .text,
+                       context);
+            }
+        }
+    }
+}
+
 void status_find_warnings(const struct cluster_status *status,
                           status_warning_cb *report,
                           void *context)
 {
+    check_keys(status, report, context);
+    check_coding(status, report, context);
+    status_disks_warn(status, report, context);
     status_slow_warn(status, report, context);
     status_links_warn(status, report, context);
     if (host_tolerance_needs_spread(status->map)) {
@@ -170,10 +275,12 @@ void status_find_warnings(const struct cluster_status *status,
     check_capacity(status, report, context);
     check_schedules(status, report, context);
     check_mirrors(status, report, context);
+    check_holds(status->snapshots, report, context);
     backup_figures_warn(status->schedules, report, context);
     slot_balance_warn(status, report, context);
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         check_alarm(&status->nodes[i], report, context);
+        check_spelling(status, i, report, context);
         check_conf(status, i, report, context);
     }
     status_clocks_warn(status, report, context);

@@ -3,6 +3,33 @@
 # The names of the scrape jobs must begin with "gabion". To watch several clusters with one
 # Prometheus, give their targets a label "cluster".
 groups:
+  # Several nodes export the health. Each counts only what it can verify, so the best view is right.
+  - name: gabion-health
+    rules:
+      - alert: GabionClusterAtRisk
+        expr: min by (cluster) (gabion_cluster_health) == 3
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The cluster tolerates no further failure, or is not fully available
+          description: Stop no node. "gabion status" gives the reasons.
+      - alert: GabionClusterDegraded
+        expr: min by (cluster) (gabion_cluster_health) >= 2
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The cluster is degraded
+          description: See "gabion status" for the reasons.
+      - alert: GabionClusterHealthUnknown
+        expr: >-
+          min by (cluster) (gabion_cluster_health) == 1
+          or (count by (cluster) (gabion_node_info) unless count by (cluster) (gabion_cluster_health))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: It is not known which failures the cluster survives
+          description: See "gabion status", and check that Prometheus scrapes all nodes.
+
   - name: gabion-data
     rules:
       - alert: GabionObjectsLost

@@ -131,6 +131,22 @@ int data_keys_confirm(const struct data_keys *keys,
     return rc;
 }
 
+void data_keys_list(const struct data_keys *keys,
+                    const struct cluster_map *map,
+                    protobuf_c_boolean *ret_has)
+{
+    struct key_file file;
+    bool has_file = map->n_keys > 0 && read_file(keys, &file, NULL) == 0;
+
+    for (size_t i = 0; i < map->n_keys; i++) {
+        ret_has[i] = has_file && check_key(keys, &file, map->keys[i].number,
+                                           map->keys[i].check, NULL) == 0;
+    }
+    if (has_file) {
+        key_file_clear(&file);
+    }
+}
+
 /* Log the map's keys that this node lacks. Without them it can neither serve
  * them to mounts nor rewrite files. */
 static void log_missing(const struct data_keys *keys,

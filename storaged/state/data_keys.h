@@ -46,6 +46,11 @@ MUST_CHECK int data_keys_confirm(const struct data_keys *keys,
                                  uint64_t check,
                                  struct errmsg *msg);
 
+/* Store in `ret_has`, for each key of `map`, whether the node's file has it. */
+void data_keys_list(const struct data_keys *keys,
+                    const struct cluster_map *map,
+                    protobuf_c_boolean *ret_has);
+
 /* Add the file's last key to `map`, so that new data is encrypted with it, and
  * return its number in `*ret_number`. The map's version is not changed. `keys`
  * may be NULL.

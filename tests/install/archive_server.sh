@@ -73,7 +73,7 @@ echo "a new disk"
 find "$root/srv/2" -mindepth 1 -delete
 start_server --replace /srv/2
 run gabion repair || fail "repair"
-end=$((SECONDS + 120)) # repair does not wait for the replicas of the metadata
+end=$((SECONDS + 120))
 until status=$(run gabion status); do
     [ $SECONDS -lt $end ] || fail "the cluster is not healthy: $status"
     sleep 0.5

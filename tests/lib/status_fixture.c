@@ -20,12 +20,18 @@ static void answer_node(struct rpc_request *request, void *context)
     const Gabion__NodeStatsRequest *question =
         (const Gabion__NodeStatsRequest *)rpc_request_message(request);
     struct fake *fake = context;
+    protobuf_c_boolean has_key = fake->key_error == 0;
     Gabion__NodeStatsReply reply;
 
     gabion__node_stats_reply__init(&reply);
     reply.error = question->cluster == CLUSTER ? fake->error : ESTALE;
     reply.detail = (char *)(uintptr_t)fake->detail;
     reply.node = fake->id;
+    reply.machine = fake->machine;
+    reply.has_key = &has_key;
+    reply.n_has_key = fake->lists_key;
+    reply.n_unreported_damage = fake->n_unreported_damage;
+    reply.disk_is_failing = fake->disk_is_failing;
     reply.total = 1000000;
     reply.available = (uint64_t)3 << 29;
     reply.used = UINT64_C(2048) * fake->id;
@@ -44,6 +50,7 @@ static void answer_node(struct rpc_request *request, void *context)
 static void answer_shard(struct rpc_request *request, void *context)
 {
     struct fake *fake = context;
+    uint64_t members[N_NODES + 1] = { 1, 2, 3, 4, 5, 6 };
     Gabion__ShardStatsReply reply;
 
     gabion__shard_stats_reply__init(&reply);
@@ -56,7 +63,8 @@ static void answer_shard(struct rpc_request *request, void *context)
     reply.n_leases = 55;
     reply.applied = fake->applied;
     reply.term = fake->term;
-    reply.catching_up = fake->is_catching_up;
+    reply.catching_up = fake->is_catching_up || fake->n_behind > 0;
+    fake->n_behind -= fake->n_behind > 0;
     reply.leads = fake->leads && fake->n_unelected == 0;
     fake->n_unelected -= fake->n_unelected > 0;
     reply.committed = fake->leads ? 5000 : 0;
@@ -67,6 +75,10 @@ static void answer_shard(struct rpc_request *request, void *context)
     reply.margin = fake->margin;
     reply.policy = &fake->policy;
     reply.n_policy = fake->policy != 0;
+    reply.outdated_policy = fake->outdated_policy;
+    reply.member = members;
+    reply.n_member = fake->n_members;
+    reply.n_voters = fake->n_voters;
     reply.verifies = fake->n_verified > 0;
     reply.verified = fake->verified;
     reply.n_verified = fake->n_verified;
@@ -75,11 +87,34 @@ static void answer_shard(struct rpc_request *request, void *context)
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
 
+static void answer_key(struct rpc_request *request, void *context)
+{
+    const struct fake *fake = context;
+    Gabion__GetKeyReply reply;
+
+    gabion__get_key_reply__init(&reply);
+    reply.error = fake->key_error;
+    rpc_reply(request, &reply.base, NULL, 0, 0);
+}
+
+static void answer_map(struct rpc_request *request, void *context)
+{
+    Gabion__GetMapReply reply;
+
+    (void)context;
+    gabion__get_map_reply__init(&reply);
+    reply.map = cluster_map_encode(map);
+    rpc_reply(request, &reply.base, NULL, 0, 0);
+    gabion__cluster_map__free_unpacked(reply.map, NULL);
+}
+
 static void start_fake(struct fake *fake, uint32_t id)
 {
     const struct rpc_binding methods[] = {
         { &rpc_block_node_stats, answer_node, fake },
         { &rpc_meta_shard_stats, answer_shard, fake },
+        { &rpc_cluster_get_key, answer_key, fake },
+        { &rpc_cluster_get_map, answer_map, NULL },
     };
     struct errmsg msg = { "" };
 
@@ -91,7 +126,7 @@ static void start_fake(struct fake *fake, uint32_t id)
                            .applied = 4999,
                            .certificate_left_s = INT64_C(100) * 86400 };
     ck_assert_msg(rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" },
-                                 methods, 2, 1, &fake->server, &msg) == 0,
+                                 methods, 4, 1, &fake->server, &msg) == 0,
                   "%s", msg.text);
     ck_assert_int_eq(rpc_server_start(fake->server), 0);
 }
@@ -140,10 +175,10 @@ void start_all(void)
 void stop_all(void)
 {
     rpc_client_free(rpc);
-    cluster_map_unref(map);
     for (uint32_t i = 0; i < N_NODES; i++) {
         stop_fake(&fakes[i]);
     }
+    cluster_map_unref(map);
 }
 
 void collect(struct cluster_status *status)

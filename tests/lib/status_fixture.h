@@ -29,6 +29,14 @@ struct fake {
     Gabion__ServedCalls syncs;
     uint64_t verified[5]; /* instances */
     size_t n_verified;    /* 0: an older version, which does not verify */
+    uint32_t outdated_policy;
+    unsigned n_behind; /* replies before its replica has caught up */
+    uint64_t n_unreported_damage;
+    bool disk_is_failing;
+    uint64_t machine;
+    bool lists_key; /* false: an older version, which only confirms it */
+    int key_error;  /* 0: it has the map's only key */
+    uint32_t n_members, n_voters;
     uint64_t n_held_orphans;
     int64_t ahead_s; /* its clock */
     int64_t certificate_left_s;

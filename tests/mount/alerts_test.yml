@@ -5,6 +5,8 @@ tests:
   - name: a healthy, busy cluster
     interval: 1m
     input_series:
+      - {series: 'gabion_node_info{instance="a"}', values: 1x120}
+      - {series: 'gabion_cluster_health{instance="a"}', values: 0x120}
       - {series: 'up{job="gabion-node", instance="a"}', values: 1x120}
       - {series: 'gabion_shard_snapshot_bytes{instance="b", shard="1"}', values: 900x120}
       - {series: 'gabion_shard_trash_bytes{instance="b", shard="1"}', values: 900x120}
@@ -52,6 +54,24 @@ tests:
       - {series: 'gabion_certificate_renewal_failing{instance="a"}', values: 0x120}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 120m, exp_samples: []}
+
+  - name: the health of each cluster
+    interval: 1m
+    input_series:
+      - {series: 'gabion_node_info{cluster="unscraped"}', values: 1x30}
+      - {series: 'gabion_cluster_health{cluster="unchecked"}', values: 1x30}
+      - {series: 'gabion_cluster_health{cluster="split", instance="a"}', values: 2x30}
+      - {series: 'gabion_cluster_health{cluster="split", instance="isolated"}', values: 3x30}
+      - {series: 'gabion_cluster_health{cluster="bare"}', values: 3x30}
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="GabionClusterHealthUnknown", cluster="unscraped"}', value: 1}
+          - {labels: '{alertname="GabionClusterHealthUnknown", cluster="unchecked"}', value: 1}
+          - {labels: '{alertname="GabionClusterDegraded", cluster="split"}', value: 1}
+          - {labels: '{alertname="GabionClusterDegraded", cluster="bare"}', value: 1}
+          - {labels: '{alertname="GabionClusterAtRisk", cluster="bare"}', value: 1}
 
   - name: every fault
     interval: 1m

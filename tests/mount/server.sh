@@ -149,7 +149,7 @@ gabion node join "$token" 192.0.2.1 --dir "$work/host2" --data e >/dev/null
 "$build/storaged/gabion-storaged" --config "$work/host2/storaged-5.conf" 2>"$work/host2/log" &
 loads+=($!)
 gabion rebalance >/dev/null
-await_status 'code == 0 and s["hosts"] == 2 and len(s["nodes"]) == 5'
+await_status 'code == 0 and s["hosts"] == 1 and "192.0.2.2:7800 are on one host" in warnings and len(s["nodes"]) == 5'
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
 s3 letters/cat | cmp - "$work/cat"
 cmp a/config/cluster.conf d/config/cluster.conf

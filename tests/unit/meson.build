@@ -103,6 +103,7 @@ unit_tests = {
   'ctl/fsck/test_find_files.c': [],
   'ctl/fsck/test_fsck.c': [],
   'ctl/fsck/test_object_check.c': ['lib/block_fake.c', 'lib/stored_object.c'],
+  'ctl/status/test_health.c': ['lib/status_fixture.c'],
   'ctl/status/test_slot_balance.c': [],
   'ctl/status/test_status.c': ['lib/status_fixture.c'],
   'ctl/status/test_status_links.c': [],

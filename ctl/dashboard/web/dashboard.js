@@ -10,7 +10,8 @@ const STALE_S = 45; // the server samples every 10 s at least, and waits for hun
 const NEARLY_FULL = 0.9;
 
 const HEALTH_SEVERITIES = {
-  healthy: "good", degraded: "warning", "at risk": "critical", unreachable: "critical",
+  healthy: "good", unknown: "warning", degraded: "warning",
+  "at risk": "critical", unreachable: "critical",
 };
 const NODE_SEVERITIES = {
   up: "good", down: "critical", dead: "critical",

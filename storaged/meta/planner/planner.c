@@ -131,9 +131,10 @@ static int check_spread(const struct planner *planner,
         bool is_up = !node->dead && planner_nodes_is_up(planner, node->id);
 
         n_nodes += !node->dead;
-        n_have += node->id == planner->job.host->node ||
-                  (is_up && key_client_confirm(planner->job.host->rpc, node->id,
-                                               node->address, map->id, key));
+        n_have +=
+            node->id == planner->job.host->node ||
+            (is_up && key_client_confirm(planner->job.host->rpc, node->id,
+                                         node->address, map->id, key) == 0);
     }
     if (2 * n_have > n_nodes) {
         return 0;

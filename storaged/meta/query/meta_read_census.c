@@ -9,6 +9,7 @@
 #include "cluster/meta/session_number.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
+#include "storaged/meta/db/meta_inode.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 struct search {
@@ -188,4 +189,54 @@ int meta_read_census(struct meta_reader *reader,
              ? step(reader, request, reply)
              : -EAGAIN;
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
+}
+
+/* Errors: -ENOENT no file has outdated data in this coding; those of SQLite */
+static int find_outdated(struct meta_sql *sql,
+                         uint32_t coding,
+                         uint32_t default_m)
+{
+    sqlite3_stmt *rows = NULL;
+    int rc = meta_sql_query(
+        sql,
+        "SELECT DISTINCT policy FROM (SELECT ino FROM (SELECT session, serial"
+        " FROM object WHERE k = ?1 AND m = ?2 LIMIT ?3) AS sample"
+        " CROSS JOIN extent USING (session, serial)"
+        " WHERE extent.session <> 0 LIMIT ?3) CROSS JOIN inode USING (ino)"
+        " WHERE nlink > 0 AND (mode >> 32) & ?4 = 0",
+        (int64_t[]){ policy_k(coding), policy_m(coding), META_OUTDATED_ROWS,
+                     META_INODE_RETAINED },
+        4, &rows);
+
+    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+        uint32_t policy = (uint32_t)column(rows, 0);
+
+        if ((policy != 0 ? policy_m(policy) : default_m) > policy_m(coding)) {
+            break;
+        }
+    }
+    (void)sqlite3_reset(rows);
+    return rc;
+}
+
+int meta_read_outdated_policy(struct meta_reader *reader,
+                              uint32_t default_m,
+                              Gabion__ShardStatsReply *reply)
+{
+    uint32_t weakest_m = default_m;
+
+    for (size_t i = 0; i < reply->n_policy; i++) {
+        uint32_t coding = reply->policy[i];
+        int rc = policy_m(coding) < weakest_m
+                     ? find_outdated(&reader->sql, coding, default_m)
+                     : -ENOENT;
+
+        if (rc == 0) {
+            reply->outdated_policy = coding;
+            weakest_m = policy_m(coding);
+        } else if (rc != -ENOENT) {
+            return rc;
+        }
+    }
+    return 0;
 }

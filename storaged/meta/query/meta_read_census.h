@@ -13,3 +13,15 @@
 MUST_CHECK int meta_read_census(struct meta_reader *reader,
                                 const Gabion__CensusRequest *request,
                                 Gabion__CensusReply **ret_reply);
+
+/* The search for outdated data runs on a poller thread, so it is limited to
+ * this many objects and extents of a coding. Those of the oldest sessions come
+ * first. */
+#define META_OUTDATED_ROWS 1024u
+
+/* Set `outdated_policy` in a reply from meta_read_stats(). The default policy
+ * has `default_m` parity blocks. Removed and retained files are ignored.
+ * Errors: those of SQLite */
+MUST_CHECK int meta_read_outdated_policy(struct meta_reader *reader,
+                                         uint32_t default_m,
+                                         Gabion__ShardStatsReply *reply);

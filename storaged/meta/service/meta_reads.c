@@ -452,8 +452,9 @@ static int add_details(struct meta_reads *reads,
 
     if (rc == 0) {
         rc = meta_read_slot_stats(reader, request->by_slot, reply);
-        if (request->margin_groups && reply->leads) {
+        if (rc == 0 && request->margin_groups && reply->leads) {
             healer_report_margins(reads->healer, reader, reply);
+            rc = rewriter_report_outdated(reads->rewriter, reader, reply);
         }
         shard_reader_release(reads->shard, reader);
     }

@@ -485,7 +485,7 @@ static int losable_hosts(uint32_t down, uint64_t n_repair)
         }
     }
     status.repair.margin = down != 0 ? 1 : 2;
-    status.repair.n_losable = status.repair.margin;
+    status.n_losable = status.repair.margin;
     status.repair.n_objects = n_repair;
     n = host_tolerance_get(&status).n_losable;
     cluster_map_unref(status.map);

@@ -200,8 +200,8 @@ START_TEST(unverified_nodes_are_no_redundancy)
         fakes[i].instance = i < (size_t)_i ? 200 + i : 100 + i;
     }
     collect(&status);
-    ck_assert_int_eq(status.health, _i == 0 ? HEALTH_GOOD : HEALTH_DEGRADED);
-    ck_assert_int_eq(status.repair.n_losable, _i < 2 ? 2 - _i : 0);
+    ck_assert_int_eq(status.health, _i == 0 ? HEALTH_GOOD : HEALTH_UNKNOWN);
+    ck_assert_int_eq(status.n_losable, _i < 2 ? 2 - _i : 0);
     check_prints(&status, print_text, verdicts[_i]);
     status_clear(&status);
 }
@@ -261,7 +261,7 @@ static const struct {
     { false, 0, 0, false, HEALTH_GOOD,
       "blocks: none missing or misplaced\n"
       "redundancy: 2 more nodes may fail without data loss\n" },
-    { true, 0, 0, false, HEALTH_DEGRADED,
+    { true, 0, 0, false, HEALTH_UNKNOWN,
       "blocks: location check pending in 1 of 1 shards\n"
       "redundancy: unverified, no node may fail until" },
     { false, 300, 2, false, HEALTH_GOOD, /* they are only elsewhere */

@@ -1,0 +1,24 @@
+/* The health of the whole cluster as metrics (cluster/health/health.h). The
+ * nodes with a replica of shard 0 export them, with or without a quorum. */
+#pragma once
+
+#include <stdio.h>
+
+#include "cluster/health/host_tolerance.h"
+#include "storaged/node_report.h"
+
+/* The last result. Zero it at first. Not thread-safe. */
+struct cluster_metrics {
+    int64_t valid_until_ms; /* clock_mono_ms() */
+    enum status_health health;
+    int n_losable;
+    struct host_tolerance hosts;
+};
+
+/* Write the metrics of `node` to `page` (common/metrics.h). Queries all nodes
+ * unless the last result is recent, which takes seconds if one of them hangs.
+ */
+void cluster_metrics_write(struct cluster_metrics *metrics,
+                           const struct node_report *sources,
+                           uint32_t node,
+                           FILE *page);

@@ -1,0 +1,187 @@
+/* What a cluster survives, given its keys, codings, voters, hosts and damage.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <check.h>
+
+#include "cluster/health/host_tolerance.h"
+#include "common/object/policy.h"
+#include "ctl/status/repair_wait.h"
+#include "ctl/util/mirror_hold.h"
+#include "tests/lib/status_fixture.h"
+#include "tests/run_suite.h"
+
+#define HOUR_MS INT64_C(3600000)
+
+static struct fake *const leader = &fakes[1];
+
+static void check_status(enum status_health health,
+                         int n_losable,
+                         const char *expected)
+{
+    struct cluster_status status;
+    char *text = NULL;
+    size_t size = 0;
+    FILE *file = open_memstream(&text, &size);
+
+    collect(&status);
+    status_print(&status, false, file);
+    ck_assert_int_eq(fclose(file), 0);
+    ck_assert_msg(strstr(text, expected) != NULL, "%s", text);
+    ck_assert_int_eq(status.health, health);
+    ck_assert_int_eq(status.n_losable, n_losable);
+    free(text);
+    status_clear(&status);
+}
+
+static enum repair_wait_result await_repair(void)
+{
+    const struct repair_wait_options options = { .needs_redundancy = true };
+    struct errmsg msg;
+
+    return repair_wait(rpc, map, &options, NULL, stderr, &msg);
+}
+
+static const struct {
+    /* + has the key, - lacks it; older releases: y has it, n lacks it, ?
+     * refuses */
+    const char *nodes;
+    enum status_health health;
+    int n_losable;
+    const char *text;
+} key_cases[] = {
+    { "+++++", HEALTH_GOOD, 2, "full redundancy" },
+    { "++yyy", HEALTH_GOOD, 2, "full redundancy" },
+    { "++++n", HEALTH_DEGRADED, 2, "node 5 lacks data key 3" },
+    { "++---", HEALTH_DEGRADED, 1, "degraded: 3 nodes without a data key" },
+    { "+----", HEALTH_AT_RISK, 0, "nodes 2, 3, 4 and 5 lack" },
+    { "-----", HEALTH_AT_RISK, -1, "some data may be unavailable" },
+    { "?????", HEALTH_UNKNOWN, 0, "unknown: 5 nodes with unchecked keys" },
+};
+
+START_TEST(data_survives_only_with_its_key)
+{
+    map->keys = calloc(1, sizeof *map->keys);
+    ck_assert_ptr_nonnull(map->keys);
+    map->keys[map->n_keys++] = (struct cluster_key){ .number = 3, .check = 1 };
+    for (size_t i = 0; i < N_NODES; i++) {
+        char state = key_cases[_i].nodes[i];
+
+        fakes[i].lists_key = strchr("+-", state) != NULL;
+        if (strchr("+y", state) == NULL) {
+            fakes[i].key_error = state == '?' ? EACCES : ENOKEY;
+        }
+    }
+    check_status(key_cases[_i].health, key_cases[_i].n_losable,
+                 key_cases[_i].text);
+}
+END_TEST
+
+START_TEST(a_weak_coding_is_named_and_healthy_only_if_chosen)
+{
+    leader->policy = policy_pack(1, 0);
+    check_status(HEALTH_GOOD, 0, "stored as copies:1, with no redundancy");
+    leader->outdated_policy = leader->policy;
+    check_status(HEALTH_AT_RISK, 0,
+                 "at risk: some files are still stored as copies:1");
+    ck_assert_int_eq(await_repair(), REPAIR_WAIT_REDUCED);
+}
+END_TEST
+
+START_TEST(only_voters_are_redundancy)
+{
+    leader->n_members = leader->n_voters = 5;
+    check_status(HEALTH_GOOD, 2, "healthy:");
+    leader->n_voters = 4;
+    check_status(HEALTH_DEGRADED, 1, "1 shard with replicas down");
+    leader->n_members = leader->n_voters = 6;
+    check_status(HEALTH_DEGRADED, 1, "1 shard with replicas down");
+}
+END_TEST
+
+START_TEST(damage_counts_before_a_shard_knows_of_it)
+{
+    fakes[2].n_unreported_damage = 8;
+    check_status(HEALTH_DEGRADED, 1, "degraded: 1 node with damaged blocks");
+}
+END_TEST
+
+START_TEST(a_failing_disk_is_named)
+{
+    fakes[2].disk_is_failing = true;
+    check_status(HEALTH_GOOD, 2, "node 3 on 127.0.0.1 has a failing disk");
+}
+END_TEST
+
+/* The long form takes more than half a minute, so it also finds time limits. */
+START_TEST(repair_waits_for_the_last_replica)
+{
+    fakes[3].n_behind = getenv("GABION_TEST_LONG") != NULL ? 70 : 2;
+    ck_assert_int_eq(await_repair(), REPAIR_WAIT_DONE);
+    check_status(HEALTH_GOOD, 2, "healthy:");
+}
+END_TEST
+
+START_TEST(two_spellings_are_one_host)
+{
+    struct cluster_status status;
+
+    for (size_t i = 0; i < N_NODES; i++) {
+        fakes[i].machine = i < 3 ? 7 : 0;
+    }
+    collect(&status);
+    for (size_t i = 0; i < N_NODES; i++) {
+        map->nodes[i].address[0] = (char)('a' + i);
+    }
+    ck_assert_uint_eq(host_tolerance_get(&status).n_hosts, 3);
+    ck_assert_int_eq(host_tolerance_get(&status).n_losable, 0);
+    status_clear(&status);
+}
+END_TEST
+
+START_TEST(a_hold_is_left_behind_after_a_day)
+{
+    char name[] = "mirror-1";
+    char *holds[] = { name };
+    Gabion__Snapshot held = { .hold = holds, .n_hold = 1 };
+    Gabion__Snapshot next = { .created_ms = 48 * HOUR_MS };
+    Gabion__Snapshot *all[] = { &held, &next, &next };
+    Gabion__ListSnapshotsReply list = { .snapshot = all,
+                                        .n_snapshot = 2,
+                                        .now_ms = 49 * HOUR_MS };
+
+    ck_assert(!mirror_hold_is_left_behind(&list, 0, name));
+    list.n_snapshot = 3;
+    ck_assert(mirror_hold_is_left_behind(&list, 0, name));
+    list.n_snapshot = 2;
+    list.now_ms = 73 * HOUR_MS;
+    ck_assert(mirror_hold_is_left_behind(&list, 0, name));
+    ck_assert(!mirror_hold_is_left_behind(&list, 0, "audit"));
+    next.directory = 5;
+    ck_assert(!mirror_hold_is_left_behind(&list, 0, name));
+    next = held; /* a transfer is in progress */
+    ck_assert(!mirror_hold_is_left_behind(&list, 0, name));
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("health");
+    TCase *tcase = tcase_create("health");
+
+    tcase_set_timeout(tcase, 120);
+    tcase_add_checked_fixture(tcase, start_all, stop_all);
+    tcase_add_loop_test(tcase, data_survives_only_with_its_key, 0,
+                        sizeof key_cases / sizeof *key_cases);
+    tcase_add_test(tcase, a_weak_coding_is_named_and_healthy_only_if_chosen);
+    tcase_add_test(tcase, only_voters_are_redundancy);
+    tcase_add_test(tcase, damage_counts_before_a_shard_knows_of_it);
+    tcase_add_test(tcase, a_failing_disk_is_named);
+    tcase_add_test(tcase, repair_waits_for_the_last_replica);
+    tcase_add_test(tcase, two_spellings_are_one_host);
+    tcase_add_test(tcase, a_hold_is_left_behind_after_a_day);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
