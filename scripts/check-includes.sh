@@ -14,7 +14,7 @@ shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc,
 library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock,quota} client client/{whole,snapshot,bulk,handover})
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)
-node=(storaged/{sql,state,access,block/segment,block,block/service}
+node=(storaged/{state,sql,access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}
     storaged/meta/db+storaged/meta/snapshot/rows+storaged/meta/usage/rows
     storaged/meta/{trash/rows,slots,apply,query,check,shard,session,txn,trash,jobs,usage,planner,snapshot,service}

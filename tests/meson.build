@@ -9,10 +9,10 @@ everything = [storaged, fusefs, gateway, transfer, client, ctl, cluster, common,
 add_test_setup('isolated', exe_wrapper: find_program('isolate.sh'),
   env: {'CK_DEFAULT_TIMEOUT': '20', 'CK_TIMEOUT_MULTIPLIER': '5'}, timeout_multiplier: 2)
 
+subdir('bench')
 subdir('unit')
 subdir('cluster')
 subdir('fuzz')
 subdir('install')
 subdir('mount')
 subdir('s3')
-subdir('bench')

@@ -6,9 +6,11 @@
 #include <fcntl.h>
 #include <sys/param.h>
 
+#include "common/thread/lock_guard.h"
 #include "storaged/block/block_get.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
+#include "storaged/state/bad_sector.h"
 
 /* The blocks of one long read begin within this many bytes. A request may have
  * to wait for them, 20 ms on a hard disk. */
@@ -192,6 +194,28 @@ int block_store_verify(struct block_store *store, const struct block_key *key)
     }
     mark_rc = block_store_mark_damaged(store, &block);
     return mark_rc != 0 ? mark_rc : rc;
+}
+
+static bool find_below(struct block_store *store, struct index_row *row)
+{
+    struct index_row above;
+
+    LOCK_GUARD(&store->index_lock);
+    return block_index_neighbours(store->index, row->place, row, &above) == 0 &&
+           row->place != 0;
+}
+
+void block_check_sector(struct block_store *store, uint64_t place)
+{
+    const uint64_t n_places = BAD_SECTOR_SIZE / RECORD_ALIGN;
+    uint64_t first = place - place % n_places;
+    struct index_row row = { .place = first + n_places };
+    int rc = index_tx_flush(store);
+
+    while (rc != -ENOMEM && find_below(store, &row) &&
+           row.place + record_size(row.length) / RECORD_ALIGN > first) {
+        rc = block_store_verify(store, &row.key);
+    }
 }
 
 int block_store_set_variables(struct block_store *store,

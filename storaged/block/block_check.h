@@ -10,3 +10,7 @@
 size_t block_check_prefetch(struct block_store *store,
                             const struct block_info *blocks,
                             size_t n);
+
+/* Verify the blocks that share the sector of `place`, and mark those that are
+ * damaged. After a failure they are left to scrub. Takes the index lock. */
+void block_check_sector(struct block_store *store, uint64_t place);

@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
+#include "storaged/block/block_check.h"
 #include "storaged/block/block_index_dead.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
@@ -95,6 +96,8 @@ static int erase_range(struct block_store *store,
                        struct segment *file,
                        const struct dead_range *range)
 {
+    int rc;
+
     if (file->fd < 0) {
         char name[SEGMENT_NAME_SIZE];
 
@@ -104,7 +107,13 @@ static int erase_range(struct block_store *store,
     if (file->fd < 0) {
         return errno == ENOENT ? 0 : -errno;
     }
-    return dead_range_erase(store->disk, file, range);
+    rc = dead_range_erase(store->disk, file, range);
+    if (rc == -EBADMSG) {
+        block_check_sector(store, range->place);
+        block_check_sector(store, dead_range_end(range) - 1);
+        return 0;
+    }
+    return rc;
 }
 
 /* Erase ranges until the time is up, and drop the others from the batch. */
@@ -173,6 +182,7 @@ static int erase_batch(struct block_store *store, struct batch *batch)
 
         rc = rc != 0 ? rc : sync_rc;
     }
+    segment_set_trim_active(&store->set);
     return rc == 0 ? mark_erased(store, batch) : rc;
 }
 

@@ -49,7 +49,7 @@ static const char schema[] =
     "CREATE TABLE note(id INTEGER PRIMARY KEY, value INTEGER NOT NULL);"
     "PRAGMA user_version=2";
 
-static_assert(FORMAT == 2, "the schema sets the format too");
+static_assert(FORMAT == 2, "the schema and a rebuild set the format too");
 
 /* Releases that do not know this table can use the index too: the triggers
  * discard the size of any segment whose row they write. */
@@ -423,20 +423,15 @@ void block_index_close(struct block_index *index, bool clean)
     free(index);
 }
 
-int block_index_discard(const char *path, bool aside)
+/* Releases up to 0.4 kept a damaged index under the last of these names. */
+int block_index_discard(const char *path)
 {
     static const char *const suffixes[] = { "", "-wal", "-shm",
-                                            PAGE_SEAL_SUFFIX };
+                                            PAGE_SEAL_SUFFIX, ".damaged" };
     char name[PATH_LIMIT];
 
     if (strlen(path) + sizeof ".damaged" > sizeof name) {
         return -ENAMETOOLONG;
-    }
-    if (aside) {
-        (void)snprintf(name, sizeof name, "%s.damaged", path);
-        if (rename(path, name) < 0 && errno != ENOENT) {
-            return -errno;
-        }
     }
     for (size_t i = 0; i < sizeof suffixes / sizeof *suffixes; i++) {
         (void)snprintf(name, sizeof name, "%s%s", path, suffixes[i]);
@@ -448,6 +443,29 @@ int block_index_discard(const char *path, bool aside)
 }
 
 /* Writing. */
+
+/* Leaving WAL mode syncs the invalid format. Without secure_delete, SQLite
+ * would not write the pages that it frees, and they would lack checksums. */
+int block_index_begin_rebuild(struct block_index *index)
+{
+    static const char pragmas[] = "PRAGMA user_version=-1;"
+                                  "PRAGMA journal_mode=OFF;"
+                                  "PRAGMA secure_delete=ON";
+
+    return error_of(index->db,
+                    sqlite3_exec(index->db, pragmas, NULL, NULL, NULL));
+}
+
+int block_index_end_rebuild(struct block_index *index)
+{
+    static const char pragmas[] = "PRAGMA secure_delete=OFF;"
+                                  "PRAGMA journal_mode=WAL;"
+                                  "PRAGMA user_version=2";
+    int rc =
+        error_of(index->db, sqlite3_exec(index->db, pragmas, NULL, NULL, NULL));
+
+    return rc != 0 ? rc : block_index_sync(index);
+}
 
 int block_index_begin(struct block_index *index)
 {

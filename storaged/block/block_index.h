@@ -63,10 +63,15 @@ MUST_CHECK int block_index_open(const char *path,
  * call may be in progress. NULL is allowed. */
 void block_index_close(struct block_index *index, bool clean);
 
-/* Remove the files of an index that is not open. With `aside`, rename the main
- * file to `path`.damaged instead.
- * Errors: those of rename(2) and unlink(2). */
-MUST_CHECK int block_index_discard(const char *path, bool aside);
+/* Remove the files of an index. Errors: those of unlink(2). */
+MUST_CHECK int block_index_discard(const char *path);
+
+/* Between these calls, a new index is written without its write-ahead log,
+ * which would need as much space again. It must have no readers. If the second
+ * call is not reached, as after a rollback or a crash, the index counts as
+ * damaged. */
+MUST_CHECK int block_index_begin_rebuild(struct block_index *index);
+MUST_CHECK int block_index_end_rebuild(struct block_index *index);
 
 MUST_CHECK int block_index_begin(struct block_index *index);
 MUST_CHECK int block_index_commit(struct block_index *index);

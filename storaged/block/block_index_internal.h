@@ -50,6 +50,7 @@ struct block_index {
     int stamp_fd;              /* owned: see index_stamp.h; -1: none */
     uint64_t run;              /* for the stamp */
     uint64_t n_syncs;          /* for the stamp */
+    bool was_stamp_behind;     /* see index_stamp_was_behind() */
     bool has_released;         /* pages that the file still includes */
     pthread_mutex_t lock;      /* guards what follows */
     struct index_reader *idle; /* owned: readers not in use */

@@ -3,8 +3,20 @@
 #include <sys/stat.h>
 
 #include "common/memory/slices.h"
+#include "storaged/block/block_check.h"
 #include "storaged/block/block_get.h"
 #include "storaged/block/block_state.h"
+#include "storaged/state/bad_sector.h"
+
+/* A record may meet a bad sector in its run, and then at the end of the log. */
+#define APPEND_ATTEMPTS 3
+
+enum put_kind {
+    PUT_BUFFERED,
+    PUT_USING_RESERVE,
+    PUT_WITHOUT_RUN,
+    PUT_DIRECT
+};
 
 static int check_payload(const struct block_payload *payload)
 {
@@ -58,23 +70,64 @@ static int write_checked(struct block_store *store,
     return rc;
 }
 
+/* After a failed write, return the place of a bad sector that explains it, or
+ * 0. The kernel reads the sectors that a write covers in part, and the last one
+ * of a file that it extends. */
+static uint64_t find_bad_sector(const struct reservation *reservation)
+{
+    const struct segment *segment = reservation->segment;
+    const uint32_t ends[] = {
+        reservation->offset + 1, reservation->offset + reservation->size,
+        __atomic_load_n(&segment->file_size, __ATOMIC_ACQUIRE)
+    };
+
+    for (size_t i = 0; i < sizeof ends / sizeof *ends; i++) {
+        if (ends[i] > 0 &&
+            bad_sector_is_in(segment->fd, ends[i] - 1, ends[i])) {
+            return place_make(segment, ends[i] - 1);
+        }
+    }
+    return 0;
+}
+
+/* Errors: also -EAGAIN a bad sector is in the way, and its segment is sealed */
+static int write_or_cancel(struct block_store *store,
+                           struct reservation *reservation,
+                           const struct record *record,
+                           const struct block_payload *payload)
+{
+    int rc = write_checked(store, reservation, record, payload);
+    uint64_t bad = bad_sector_may_cause(rc) ? find_bad_sector(reservation) : 0;
+
+    if (bad != 0) {
+        segment_set_seal(&store->set, reservation->segment);
+        (void)segment_set_close_runs(&store->set, false);
+        block_check_sector(store, bad);
+        rc = -EAGAIN;
+    }
+    if (rc < 0) {
+        /* Cancelling the reservation would also change the file's size. */
+        (void)segment_set_complete(&store->set, reservation, rc == -ESTALE);
+    }
+    return rc;
+}
+
 static int append(struct block_store *store,
                   const struct record *record,
                   const struct block_payload *payload,
-                  bool is_direct,
+                  enum put_kind kind,
                   struct reservation *ret_reservation)
 {
-    int rc = segment_set_reserve(
-        &store->set, record->type == RECORD_BLOCK ? &record->key.object : NULL,
-        payload->stream, record_size(record->length), is_direct,
-        ret_reservation);
+    bool may_have_run = record->type == RECORD_BLOCK && kind != PUT_WITHOUT_RUN;
+    int rc = -EAGAIN;
 
-    if (rc == 0) {
-        rc = write_checked(store, ret_reservation, record, payload);
-        if (rc < 0) {
-            /* Cancelling the reservation would also change the file's size. */
-            (void)segment_set_complete(&store->set, ret_reservation,
-                                       rc == -ESTALE);
+    for (int i = 0; i < APPEND_ATTEMPTS && rc == -EAGAIN; i++) {
+        rc = segment_set_reserve(&store->set,
+                                 may_have_run ? &record->key.object : NULL,
+                                 payload->stream, record_size(record->length),
+                                 kind == PUT_DIRECT, ret_reservation);
+        if (rc == 0) {
+            rc = write_or_cancel(store, ret_reservation, record, payload);
         }
     }
     switch (rc) {
@@ -101,7 +154,12 @@ int block_store_append(struct block_store *store,
                        const struct block_payload *payload,
                        struct reservation *ret_reservation)
 {
-    return append(store, record, payload, false, ret_reservation);
+    /* Where holes count as used, those of runs would have the copies that
+     * compaction makes compacted again. */
+    return append(store, record, payload,
+                  segment_set_counts_holes(&store->set) ? PUT_WITHOUT_RUN
+                                                        : PUT_BUFFERED,
+                  ret_reservation);
 }
 
 /* Return 0 if the block is already stored with the same bytes.
@@ -128,12 +186,6 @@ static int compare_stored(struct block_store *store,
     rc = block_get_classify_error(store, row, rc);
     return rc == -ENOMEM ? rc : -ENOENT;
 }
-
-enum put_kind {
-    PUT_BUFFERED,
-    PUT_USING_RESERVE,
-    PUT_DIRECT
-};
 
 /* Store a block whose key is claimed. `row` is its pending row. On success the
  * caller completes `*ret_reservation`, unless its segment is NULL because the
@@ -177,7 +229,7 @@ static int put_claimed(struct block_store *store,
         /* Recovery takes the later copy, and a run may precede the old one. */
         (void)segment_set_close_runs(&store->set, false);
     }
-    rc = append(store, &record, payload, kind == PUT_DIRECT, ret_reservation);
+    rc = append(store, &record, payload, kind, ret_reservation);
     if (rc == 0) {
         *row = (struct index_row){
             key, place_make(ret_reservation->segment, ret_reservation->offset),

@@ -40,7 +40,8 @@
 /* Lock order: placement_lock; the eraser's lock; index_lock; totals_lock or the
  * lock of `sync`; the locks of flusher, set, pending, erase_tracker and space.
  * No other lock is taken while one of the last five is held. Puts, gets, syncs
- * and statistics take none of the first three. */
+ * and statistics take none of the first three, unless a put meets a bad sector.
+ */
 struct block_store {
     int dir_fd;                         /* owned: the data directory */
     bool is_index_apart;                /* see index_stamp.h */

@@ -184,10 +184,10 @@ static int open_matching_index(struct block_store *store,
 
 static int open_new_index(struct block_store *store, struct errmsg *msg)
 {
-    int rc = block_index_discard(store->index_path, true);
+    int rc = block_index_discard(store->index_path);
 
     if (rc < 0) {
-        errmsg_set(msg, "cannot move the damaged index %s aside: %s",
+        errmsg_set(msg, "cannot delete the damaged index %s: %s",
                    store->index_path, err_text(rc));
         return rc;
     }
@@ -237,7 +237,7 @@ static int open_index(struct block_store *store, struct errmsg *msg)
     int rc = 0;
 
     if (is_new) {
-        rc = block_index_discard(store->index_path, false);
+        rc = block_index_discard(store->index_path);
     }
     if (rc == 0) {
         rc = open_matching_index(store, is_new, msg);
@@ -363,11 +363,11 @@ int block_store_open(const struct block_store_options *options,
 void block_store_prepare_exit(struct block_store *store)
 {
     int rc = __atomic_load_n(&store->index_broken, __ATOMIC_ACQUIRE)
-                 ? block_index_discard(store->index_path, true)
+                 ? block_index_discard(store->index_path)
                  : 0;
 
     if (rc < 0) {
-        log_error("cannot move the damaged index aside path=%s error=%s",
+        log_error("cannot delete the damaged index path=%s error=%s",
                   store->index_path, err_text(rc));
     }
 }

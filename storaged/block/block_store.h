@@ -18,7 +18,8 @@
  * 5. A block that is moved or replaced is on stable storage at its new place
  *    before it is erased at the old one.
  * 6. After a failed write or sync the store writes nothing more, because the
- *    state of the kernel's pages is unknown. Reads continue.
+ *    state of the kernel's pages is unknown. Reads continue. A write that
+ *    fails because it has to read a bad sector is repeated in a new segment.
  *
  * All functions are thread-safe. */
 #pragma once
@@ -49,7 +50,7 @@ struct block_store_options {
 };
 
 /* Open the store and recover the state that the previous process left. A
- * damaged index is renamed and rebuilt. The partial record of an interrupted
+ * damaged index is deleted and rebuilt. The partial record of an interrupted
  * put is dropped.
  *
  * Errors, described in `msg`: -EINVAL invalid segment_size; -EIO, -ENOSPC,
@@ -338,5 +339,5 @@ MUST_CHECK int block_store_check_files(struct block_store *store,
                                        struct errmsg *msg);
 
 /* Prepare a failed store for the process to end without closing it: a damaged
- * index is moved aside, so that the next start rebuilds it. */
+ * index is deleted, so that the next start rebuilds it. */
 void block_store_prepare_exit(struct block_store *store);

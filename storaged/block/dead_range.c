@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <string.h>
 
 /* These two are part of the format. A filesystem with larger pages zeroes what
@@ -65,14 +64,9 @@ int dead_range_erase(struct disk *disk,
     uint32_t end = from + range->size;
     uint32_t low = range->work & DEAD_ZERO_HEAD ? from : page_ceil(from);
     uint32_t high = range->work & DEAD_ZERO_TAIL ? end : page_floor(end);
+    int rc = segment_punch(segment, low, high);
 
-    if (low >= high ||
-        fallocate(segment->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
-                  (off_t)low, (off_t)(high - low)) == 0) {
-        return 0;
-    }
-    return errno == EOPNOTSUPP ? segment_erase(disk, segment, from, end)
-                               : -errno;
+    return rc == -EOPNOTSUPP ? segment_erase(disk, segment, from, end) : rc;
 }
 
 static bool is_zero_page(struct disk *disk,
@@ -102,7 +96,7 @@ bool dead_range_is_hollow(struct disk *disk,
             return false;
         }
     }
-    return segment_verify(disk, segment, offset, record) == -EBADMSG;
+    return segment_verify(disk, segment, offset, record) != 0;
 }
 
 bool dead_range_cuts_header(struct disk *disk,

@@ -40,12 +40,14 @@ struct dead_range dead_range_of(uint64_t place, uint32_t length);
 /* Extend `range` by `next`. Returns false unless that follows it directly. */
 bool dead_range_merge(struct dead_range *range, const struct dead_range *next);
 
-/* Do the range's work, without a sync. Errors: those of segment_erase() */
+/* Do the range's work, without a sync.
+ * Errors: those of segment_punch() but -EOPNOTSUPP */
 MUST_CHECK int dead_range_erase(struct disk *disk,
                                 const struct segment *segment,
                                 const struct dead_range *range);
 
-/* Whether the record at `offset` is hollow. An unreadable one is not. */
+/* Whether the record at `offset` is hollow. It is not if one of its whole pages
+ * is unreadable. */
 bool dead_range_is_hollow(struct disk *disk,
                           const struct segment *segment,
                           uint32_t offset,

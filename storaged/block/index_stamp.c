@@ -9,6 +9,7 @@
 #include "common/fd_io.h"
 #include "common/log.h"
 #include "storaged/block/block_index_internal.h"
+#include "storaged/state/bad_sector.h"
 
 /* The run of a stamp to which no index has been attached. */
 #define RUN_ANY UINT64_MAX
@@ -34,7 +35,7 @@ static int write_stamp(const struct block_index *index, int fd)
     uint64_t stamp[N_STAMPED] = { htole64(index->run),
                                   htole64(index->n_syncs) };
 
-    return fd_pwrite_all(fd, stamp, sizeof stamp, 0);
+    return bad_sector_overwrite(fd, stamp, sizeof stamp);
 }
 
 int index_stamp_create(const char *path)
@@ -59,6 +60,7 @@ static int compare(struct block_index *index, uint64_t run, uint64_t n_syncs)
                  index->path);
         return -EBADMSG;
     }
+    index->was_stamp_behind = n_syncs < own[N_SYNCS];
     return rc;
 }
 
@@ -88,16 +90,20 @@ int index_stamp_attach(struct block_index *index, int dir, bool is_new)
 {
     uint64_t stamp[N_STAMPED];
     int fd = openat(dir, INDEX_STAMP_NAME, O_RDWR | O_CLOEXEC);
+    ssize_t n;
     int rc;
 
     if (fd < 0) {
         return -errno;
     }
-    if (fd_pread_all(fd, stamp, sizeof stamp, 0) != sizeof stamp) {
+    n = bad_sector_pread(fd, stamp, sizeof stamp, 0);
+    if (n != sizeof stamp) {
         stamp[RUN] = stamp[N_SYNCS] = 0;
     }
-    rc = block_index_get_variable(index, BLOCK_VAR_STAMP + (uint32_t)N_SYNCS,
-                                  &index->n_syncs);
+    rc = n == -EIO
+             ? -EIO
+             : block_index_get_variable(
+                   index, BLOCK_VAR_STAMP + (uint32_t)N_SYNCS, &index->n_syncs);
     if (rc == 0 && !is_new && stamp[RUN] != RUN_ANY) {
         rc = compare(index, le64toh(stamp[RUN]), le64toh(stamp[N_SYNCS]));
     }
@@ -110,6 +116,11 @@ int index_stamp_attach(struct block_index *index, int dir, bool is_new)
     }
     index->stamp_fd = fd;
     return 0;
+}
+
+bool index_stamp_was_behind(const struct block_index *index)
+{
+    return index->was_stamp_behind;
 }
 
 void index_stamp_before_sync(struct block_index *index)

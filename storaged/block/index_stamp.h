@@ -30,6 +30,10 @@ MUST_CHECK int index_stamp_attach(struct block_index *index,
                                   int dir,
                                   bool is_new);
 
+/* Whether the stamp lagged when the index was attached, as it may after a power
+ * failure or a rollback of the segments' disk. */
+bool index_stamp_was_behind(const struct block_index *index);
+
 /* For block_index_sync(): count the sync in the index before it, and in the
  * stamp after it. A failure only makes the stamp lag. Both do nothing unless
  * the index is attached. */

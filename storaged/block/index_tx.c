@@ -221,7 +221,7 @@ static int erase_range(struct block_store *store,
     if (rc == -EIO) {
         block_store_fail(store, "erase", rc);
     }
-    return rc;
+    return rc == -EBADMSG ? 0 : rc;
 }
 
 /* The eraser repeats this, and syncs it. */

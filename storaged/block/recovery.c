@@ -6,18 +6,26 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/array.h"
 #include "common/log.h"
+#include "storaged/block/block_get.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/dead_range.h"
+#include "storaged/block/index_stamp.h"
 #include "storaged/block/index_tx.h"
+
+/* Only the last segments of a disk's snapshot can have had open runs or
+ * unsynced writes. Runs are closed a little after they have expired. */
+#define RECENT_SEGMENTS (2 * (size_t)LAG_SEGMENTS_MAX)
 
 struct recovery {
     struct block_store *store; /* borrowed */
     bool is_new;               /* the index is empty */
+    bool has_lost_synced;      /* see note_lost_synced() */
     struct index_tx tx;        /* the only transaction of a recovery */
     struct object_id *deleted; /* owned: objects that tombstones name */
     size_t n_deleted;
@@ -69,10 +77,11 @@ int recovery_find_segments(struct block_store *store, struct errmsg *msg)
 }
 
 /* Record a loss that is not confined to the unsynced end of the log. */
-static void note_lost_synced(struct block_store *store)
+static void note_lost_synced(struct recovery *recovery)
 {
-    store->has_lost_blocks = true;
-    store->intact_end = 0;
+    recovery->has_lost_synced = true;
+    recovery->store->has_lost_blocks = true;
+    recovery->store->intact_end = 0;
 }
 
 /* The place up to which the index has recorded all of the log as synced. */
@@ -111,7 +120,7 @@ static int match_segment(struct recovery *recovery,
     }
     /* A power failure may take a segment that was never synced. */
     if (known->n_live > 0 && known->covered > 0) {
-        note_lost_synced(recovery->store);
+        note_lost_synced(recovery);
         log_error(
             "a segment file is missing, its blocks are lost segment=%" PRIx64
             " blocks=%" PRIu64,
@@ -248,6 +257,8 @@ static int replay_record(struct scan *scan,
 {
     struct index_row row = { record->key, place_make(scan->segment, offset),
                              record->length, DAMAGE_NONE };
+    struct block_store *store = scan->recovery->store;
+    uint64_t n_failed = scan->watch.n_failed;
     int rc = check_record(scan, offset, record);
 
     if (rc < 0) {
@@ -258,6 +269,11 @@ static int replay_record(struct scan *scan,
     }
     rc = index_tx_insert(&scan->recovery->tx, &row);
     scan->recovery->n_found += rc == 0;
+    if (rc == 0 && scan->watch.n_failed > n_failed) {
+        rc = block_store_index_result(
+            store,
+            block_index_mark_damaged(store->index, row.place, DAMAGE_FOUND));
+    }
     return rc;
 }
 
@@ -337,7 +353,7 @@ static void keep_unreadable(struct scan *scan)
     log_error("parts of a segment are unreadable, the next start retries: "
               "check the disk segment=%" PRIx64 " failed_reads=%" PRIu64,
               scan->segment->number, scan->watch.n_failed);
-    note_lost_synced(scan->recovery->store);
+    note_lost_synced(scan->recovery);
     segment_set_mark_unreadable(&scan->recovery->store->set, scan->segment);
 }
 
@@ -423,31 +439,137 @@ static int recover_segment(struct recovery *recovery,
     return rc;
 }
 
-/* Mark the blocks that extend past the end of the file as damaged, so that they
- * count as missing. Their places must not be reused. */
-static int mark_truncated(struct block_store *store,
+/* Replace `*row` by the block before it, if that is in the same segment and has
+ * bytes at or after `from`. Errors: also -ENOENT there is none */
+static int previous_row(struct block_store *store,
+                        const struct segment *segment,
+                        uint32_t from,
+                        struct index_row *row)
+{
+    struct index_row above;
+    int rc = block_store_index_result(
+        store, block_index_neighbours(store->index, row->place, row, &above));
+
+    if (rc == 0 && (place_segment(row->place) != segment->number ||
+                    place_offset(row->place) + record_header_size(row->length) +
+                            row->length <=
+                        from)) {
+        return -ENOENT;
+    }
+    return rc;
+}
+
+/* Mark a block as damaged unless its segment has it, so that it counts as
+ * missing. */
+static int verify_row(struct recovery *recovery, const struct index_row *row)
+{
+    struct block_store *store = recovery->store;
+    struct record record;
+    int rc = row->damage == DAMAGE_NONE
+                 ? block_get_verify_row(store, row, &record)
+                 : 0;
+
+    if (rc != -EBADMSG && rc != -EIO) {
+        return rc;
+    }
+    note_lost_synced(recovery);
+    return block_store_index_result(
+        store,
+        block_index_mark_damaged(store->index, row->place, DAMAGE_FOUND));
+}
+
+/* Verify the blocks that begin in the page before from..end-1, or reach into
+ * that range. */
+static int verify_range(struct recovery *recovery,
+                        const struct segment *segment,
+                        uint32_t from,
+                        uint32_t end)
+{
+    uint32_t before = from - MIN(from, CHECKSUM_UNIT);
+    struct index_row row = { .place = place_make(segment, end) };
+    int rc;
+
+    do {
+        rc = previous_row(recovery->store, segment, before, &row);
+        if (rc == 0 &&
+            (place_offset(row.place) >= before ||
+             place_offset(row.place) + record_size(row.length) > from)) {
+            rc = verify_row(recovery, &row);
+        }
+    } while (rc == 0);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* verify_range() reads backwards, so a hard disk needs the prefetch. */
+static int verify_segment(struct recovery *recovery,
                           const struct segment *segment)
 {
-    struct index_row row = { .place = (segment->number + 1) << PLACE_BITS };
-    struct index_row above;
-    int rc = 0;
+    struct disk *disk = recovery->store->disk;
 
-    while (rc == 0) {
-        rc = block_index_neighbours(store->index, row.place, &row, &above);
-        if (rc != 0 || place_segment(row.place) != segment->number ||
-            place_offset(row.place) + record_header_size(row.length) +
-                    row.length <=
-                segment->file_size) {
-            break;
-        }
-        segment_set_seal(&store->set, segment);
-        if (row.damage == DAMAGE_NONE) {
-            note_lost_synced(store);
-            rc =
-                block_index_mark_damaged(store->index, row.place, DAMAGE_FOUND);
+    for (uint32_t at = 0; at < segment->file_size; at += PAGE_LIMIT) {
+        disk->prefetch(disk, segment->fd, at, PAGE_LIMIT);
+    }
+    return verify_range(recovery, segment, 0, SEGMENT_SIZE_MAX);
+}
+
+/* Verify all blocks of a segment, or only those in its holes. */
+static int verify_blocks(struct recovery *recovery,
+                         struct segment *segment,
+                         bool is_thorough)
+{
+    struct segment_set *set = &recovery->store->set;
+    uint32_t from;
+    uint32_t end = 0;
+    int rc = segment_set_use(set, segment->number, &segment);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (is_thorough) {
+        rc = verify_segment(recovery, segment);
+    } else {
+        while (rc == 0 && segment_find_hole(segment, end, &from, &end)) {
+            rc = verify_range(recovery, segment, from, end);
         }
     }
-    return block_store_index_result(store, rc);
+    segment_set_release(set, segment);
+    return rc;
+}
+
+/* A file that ends before its last block may be an older copy, whose runs lack
+ * other blocks too. The places past its end must not be reused. */
+static int check_truncated(struct recovery *recovery, struct segment *segment)
+{
+    struct index_row last = { .place = place_make(segment, SEGMENT_SIZE_MAX) };
+    int rc = previous_row(recovery->store, segment, segment->file_size, &last);
+
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    segment_set_seal(&recovery->store->set, segment);
+    return verify_blocks(recovery, segment, true);
+}
+
+/* The segments' disk can return to a snapshot without the index's disk. Runs
+ * that were open then lack blocks, even in files of the right size. A clean
+ * stop leaves a stamp that settles the matter. After a crash, only the holes
+ * are checked, unless a loss is already known. */
+static int check_recent(struct recovery *recovery)
+{
+    const struct block_store *store = recovery->store;
+    size_t n = store->set.n_segments;
+    bool was_closed = store->previous != 0;
+    bool is_suspect = recovery->has_lost_synced ||
+                      (was_closed && index_stamp_was_behind(store->index));
+    int rc = 0;
+
+    if (was_closed && !is_suspect) {
+        return 0;
+    }
+    for (size_t i = n - MIN(n, RECENT_SEGMENTS); i < n && rc == 0; i++) {
+        rc = verify_blocks(recovery, store->set.segments[i], is_suspect);
+    }
+    return rc;
 }
 
 /* Nothing is appended to a segment that had its final size, because it may lack
@@ -467,7 +589,7 @@ static int check_segment(struct recovery *recovery, struct segment *segment)
     }
     rc = recover_segment(recovery, segment,
                          STAILQ_NEXT(segment, tx_link) == NULL);
-    return rc == 0 ? mark_truncated(store, segment) : rc;
+    return rc == 0 ? check_truncated(recovery, segment) : rc;
 }
 
 /* At start-up all segments are changing, so the transaction lists them all, in
@@ -500,8 +622,29 @@ static int recover_all(struct recovery *recovery)
     for (size_t i = 0; i < recovery->n_removed && rc == 0; i++) {
         rc = index_tx_remove_place(tx, recovery->removed[i], NULL);
     }
+    if (rc == 0 && tx->store->is_index_apart && !recovery->is_new) {
+        rc = check_recent(recovery);
+    }
     segment_set_snapshot(&tx->store->set, &tx->segments);
     return rc;
+}
+
+static int run_transaction(struct recovery *recovery)
+{
+    int rc = index_tx_begin(recovery->store, &recovery->tx);
+
+    return rc != 0 ? rc : index_tx_end(&recovery->tx, recover_all(recovery));
+}
+
+static int rebuild(struct recovery *recovery)
+{
+    struct block_index *index = recovery->store->index;
+    int rc = block_index_begin_rebuild(index);
+
+    if (rc == 0) {
+        rc = run_transaction(recovery);
+    }
+    return rc != 0 ? rc : block_index_end_rebuild(index);
 }
 
 int recovery_run(struct block_store *store, bool is_new, struct errmsg *msg)
@@ -510,10 +653,8 @@ int recovery_run(struct block_store *store, bool is_new, struct errmsg *msg)
     int rc;
 
     (void)pthread_mutex_lock(&store->index_lock);
-    rc = index_tx_begin(store, &recovery.tx);
-    if (rc == 0) {
-        rc = index_tx_end(&recovery.tx, recover_all(&recovery));
-    }
+    rc = is_new && store->set.n_segments > 0 ? rebuild(&recovery)
+                                             : run_transaction(&recovery);
     (void)pthread_mutex_unlock(&store->index_lock);
     free(recovery.deleted);
     free(recovery.removed);

@@ -7,7 +7,8 @@
  * truncated after the last one. Tombstones and removals apply to all records,
  * regardless of position. A segment with unreadable parts is left unchanged and
  * is scanned again at the next start. A segment that has the final size in the
- * index is not opened, and none of its rows is read. */
+ * index is not opened, and none of its rows is read, unless it is among the
+ * last ones of a disk that may have been rolled back. */
 #pragma once
 
 #include <stdbool.h>

@@ -6,7 +6,6 @@
 #include <linux/magic.h>
 #include <string.h>
 #include <sys/param.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -20,10 +19,6 @@
 
 /* Room in a run for starting a new page after a sync or writeback. */
 #define PADDING_SIZE (5 * DIRECT_ALIGN)
-
-/* A run expires once this many segments follow its own, because a restart would
- * scan them all. */
-#define LAG_SEGMENTS_MAX 4u
 
 /* ------------------------------------------------------------------- runs */
 
@@ -81,10 +76,7 @@ static void free_rest(struct segment_set *set,
                       uint32_t from,
                       uint32_t end)
 {
-    struct statfs fs;
-
-    if (from < end && fstatfs(segment->fd, &fs) == 0 &&
-        fs.f_type == XFS_SUPER_MAGIC &&
+    if (from < end && set->fs_type == XFS_SUPER_MAGIC &&
         segment_set_erase(set, segment, from, end) < 0) {
         log_debug("cannot free the rest of a run segment=%" PRIx64,
                   segment->number);

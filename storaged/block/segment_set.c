@@ -3,15 +3,18 @@
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/magic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
 #include <sys/resource.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "common/array.h"
 #include "common/clock.h"
+#include "storaged/block/direct_buf.h"
 #include "storaged/block/segment_set_internal.h"
 
 /* Segments may use a quarter of the process's file descriptors. */
@@ -30,6 +33,8 @@ void segment_set_init(struct segment_set *set,
                       uint32_t size_max,
                       struct disk *disk)
 {
+    struct statfs fs;
+
     assert(size_max <= SEGMENT_SIZE_MAX &&
            size_max >= record_size(RECORD_PAYLOAD_MAX));
     memset(set, 0, sizeof *set);
@@ -42,6 +47,22 @@ void segment_set_init(struct segment_set *set,
     set->disk = disk;
     set->size_max = size_max;
     set->n_open_max = open_files_max();
+    set->fs_type = fstatfs(dir_fd, &fs) == 0 ? (uint32_t)fs.f_type : 0;
+}
+
+bool segment_set_counts_holes(const struct segment_set *set)
+{
+    return set->fs_type == BTRFS_SUPER_MAGIC;
+}
+
+static void set_allocated_locked(struct segment_set *set,
+                                 struct segment *segment,
+                                 uint64_t allocated,
+                                 uint64_t size)
+{
+    set->allocated -= segment->allocated;
+    segment->allocated = segment_set_counts_holes(set) ? size : allocated;
+    set->allocated += segment->allocated;
 }
 
 static void segment_free(struct segment *segment)
@@ -116,8 +137,7 @@ int segment_set_add(struct segment_set *set, const struct segment_file *file)
     }
     if (rc == 0) {
         set_changing_locked(set, segment, true);
-        set->allocated += file->allocated;
-        segment->allocated = file->allocated;
+        set_allocated_locked(set, segment, file->allocated, file->size);
         segment->measured = true;
         segment->file_size = file->size;
         segment->tail = tail;
@@ -337,7 +357,8 @@ int segment_set_prepare_locked(struct segment_set *set, uint32_t size)
     struct segment *active = set->active;
     int rc = 0;
 
-    if (active != NULL && set->size_max - active->tail >= size) {
+    if (active != NULL && !set->is_trimming &&
+        set->size_max - active->tail >= size) {
         if (active->fd >= 0) {
             return 0;
         }
@@ -347,7 +368,7 @@ int segment_set_prepare_locked(struct segment_set *set, uint32_t size)
         } else if (set->active != active) {
             rc = 0;
         }
-    } else if (set->is_rolling) {
+    } else if (set->is_rolling || set->is_trimming) {
         (void)pthread_cond_wait(&set->rolled, &set->lock);
     } else {
         rc = roll_locked(set);
@@ -599,9 +620,8 @@ static uint64_t measure_locked(struct segment_set *set, struct segment *segment)
     if (!segment->measured) {
         segment_name(segment->number, segment->salt, name);
         if (fstatat(set->dir_fd, name, &status, 0) == 0) {
-            set->allocated -= segment->allocated;
-            segment->allocated = (uint64_t)status.st_blocks * 512;
-            set->allocated += segment->allocated;
+            set_allocated_locked(set, segment, (uint64_t)status.st_blocks * 512,
+                                 (uint64_t)status.st_size);
             segment->measured = !segment->dirty;
         }
     }
@@ -628,16 +648,12 @@ void segment_set_remeasure(struct segment_set *set, uint64_t number)
     (void)segment_set_measure(set, segment);
 }
 
-/* Returns false if the segment may still grow. Releases the lock meanwhile. */
-static bool trim_locked(struct segment_set *set, struct segment *segment)
+/* Nothing may be reserved beyond the tail. Releases the lock meanwhile. */
+static void free_beyond_tail_locked(struct segment_set *set,
+                                    struct segment *segment)
 {
-    off_t end = (segment->tail + PAGE_LIMIT - 1) & ~(PAGE_LIMIT - 1);
-    bool is_idle;
+    off_t end = direct_align(segment->tail);
 
-    (void)segment_set_completed_locked(set, segment, &is_idle);
-    if (segment == set->active || !is_idle) {
-        return false;
-    }
     if (use_locked(set, segment) == 0) {
         (void)pthread_mutex_unlock(&set->lock);
         (void)fallocate(segment->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
@@ -647,7 +663,34 @@ static bool trim_locked(struct segment_set *set, struct segment *segment)
         (void)measure_locked(set, segment);
         release_locked(set, segment);
     }
+}
+
+/* Returns false if the segment may still grow. Releases the lock meanwhile. */
+static bool trim_locked(struct segment_set *set, struct segment *segment)
+{
+    bool is_idle;
+
+    (void)segment_set_completed_locked(set, segment, &is_idle);
+    if (segment == set->active || !is_idle) {
+        return false;
+    }
+    free_beyond_tail_locked(set, segment);
     return true;
+}
+
+void segment_set_trim_active(struct segment_set *set)
+{
+    (void)pthread_mutex_lock(&set->lock);
+    assert(!set->is_trimming);
+    if (set->fs_type == XFS_SUPER_MAGIC && set->active != NULL &&
+        !set->active->dirty && set->active->n_runs == 0 &&
+        TAILQ_EMPTY(&set->reservations)) {
+        set->is_trimming = true;
+        free_beyond_tail_locked(set, set->active);
+        set->is_trimming = false;
+        (void)pthread_cond_broadcast(&set->rolled);
+    }
+    (void)pthread_mutex_unlock(&set->lock);
 }
 
 void segment_set_trim(struct segment_set *set)

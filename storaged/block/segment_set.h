@@ -26,6 +26,10 @@
 #include "storaged/block/object_runs.h"
 #include "storaged/block/segment/segment.h"
 
+/* A run expires once this many segments follow its own, because a restart would
+ * scan them all. */
+#define LAG_SEGMENTS_MAX 4u
+
 /* Further ranges are left to the next sync. */
 #define WRITEBACKS_MAX 128u
 
@@ -52,11 +56,13 @@ struct segment_set {
     int dir_fd;                /* owned: segments/; never changes */
     struct disk *disk;         /* borrowed; never changes */
     uint32_t size_max;         /* bytes of a segment; never changes */
+    uint32_t fs_type;          /* as in statfs(2); never changes */
     struct segment **segments; /* owned, sorted by number */
     size_t n_segments;
     struct segment *active; /* borrowed; NULL: the next put creates one */
     bool is_rolling;        /* a thread is creating the next active segment */
-    pthread_cond_t rolled;  /* it has finished */
+    bool is_trimming; /* a thread punches beyond the active segment's tail */
+    pthread_cond_t rolled; /* either has finished */
     struct object_runs runs;
     struct writeback_range writebacks[WRITEBACKS_MAX];
     size_t n_writebacks;
@@ -196,6 +202,15 @@ MUST_CHECK int segment_set_remove(struct segment_set *set,
  * keep as much as their size for minutes, and the set would count it until the
  * next start. A failure only wastes that space. One call at a time. */
 void segment_set_trim(struct segment_set *set);
+
+/* As segment_set_trim(), for the active segment, unless it is being written.
+ * Reservations wait meanwhile. The caller holds the eraser's lock. */
+void segment_set_trim_active(struct segment_set *set);
+
+/* Whether a segment counts with its whole size. Btrfs keeps an extent of up to
+ * 128 MiB until all of it is punched, and does not show that in `st_blocks`.
+ * Only compaction is sure to free the space there. */
+bool segment_set_counts_holes(const struct segment_set *set);
 
 /* Bytes that a segment takes on the disk. */
 uint64_t segment_set_measure(struct segment_set *set, struct segment *segment);

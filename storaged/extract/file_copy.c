@@ -4,23 +4,47 @@
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/fd_io.h"
+#include "common/log.h"
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/redo_log.h"
+#include "storaged/state/bad_sector.h"
 
 #define BUF_SIZE (1u << 20)
 
-static int copy_bytes(int in, int out)
+/* Read up to BUF_SIZE bytes. An unreadable sector becomes zeros, which the
+ * checksums of the copy reveal. The disk is not probed, because that writes. */
+static ssize_t salvage(const char *path, int fd, char *buf, uint64_t offset)
+{
+    ssize_t n = fd_pread_all(fd, buf, BUF_SIZE, offset);
+    struct stat status;
+
+    if (bad_sector_may_cause(n)) {
+        n = bad_sector_reread(fd, &(struct iovec){ buf, BUF_SIZE }, 1, offset);
+    }
+    if (n != -EIO || fstat(fd, &status) != 0 ||
+        status.st_size <= (off_t)offset) {
+        return n;
+    }
+    log_warn("unreadable sector file=%s offset=%ju", path, (uintmax_t)offset);
+    memset(buf, 0, BAD_SECTOR_SIZE);
+    return (ssize_t)MIN(BAD_SECTOR_SIZE, (uint64_t)status.st_size - offset);
+}
+
+static int copy_bytes(const char *from, int in, int out)
 {
     char *buf = malloc(BUF_SIZE);
     ssize_t n = 1;
     int rc = buf != NULL ? 0 : -ENOMEM;
 
-    while (rc == 0 && n > 0) {
-        n = read(in, buf, BUF_SIZE);
-        rc = n < 0 ? -errno : fd_write_all(out, buf, (size_t)n);
+    for (uint64_t offset = 0; rc == 0 && n > 0; offset += (uint64_t)n) {
+        n = salvage(from, in, buf, offset);
+        rc = n < 0 ? (int)n : fd_write_all(out, buf, (size_t)n);
     }
     free(buf);
     return rc;
@@ -31,7 +55,7 @@ static int copy_file(const char *from, const char *to)
     int in = open(from, O_RDONLY | O_CLOEXEC);
     int out =
         in >= 0 ? open(to, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600) : -1;
-    int rc = in < 0 || out < 0 ? -errno : copy_bytes(in, out);
+    int rc = in < 0 || out < 0 ? -errno : copy_bytes(from, in, out);
 
     if (in >= 0) {
         (void)close(in);
@@ -70,9 +94,8 @@ int file_copy_database(const char *from, const char *to)
     }
     if (rc == 0) {
         /* Without a seal, a replay uses the intact records and warns about the
-         * others. That includes those after a read error here. */
+         * others. */
         rc = copy_beside(from, to, REDO_LOG_SUFFIX);
-        rc = rc == -EIO ? 0 : rc;
     }
     return rc != 0 ? rc : copy_beside(from, to, PAGE_SEAL_SUFFIX);
 }

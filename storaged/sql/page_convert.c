@@ -11,6 +11,7 @@
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/page_vfs.h"
 #include "storaged/sql/schema_check.h"
+#include "storaged/state/bad_sector.h"
 
 #define CACHE_KIB 16384u
 
@@ -32,10 +33,10 @@ static int read_header(const char *path, bool *ret_has_trailers)
     if (fd < 0) {
         return errno == ENOENT ? -ENOENT : -EIO;
     }
-    n = pread(fd, first, sizeof first, 0);
+    n = bad_sector_pread(fd, first, sizeof first, 0);
     (void)close(fd);
     if (n != PAGE_BYTES) {
-        return n < 0 ? -EIO : -EBADMSG;
+        return n == -EIO ? -EIO : -EBADMSG;
     }
     *ret_has_trailers = page_has_trailers(first);
     return 0;
@@ -76,10 +77,11 @@ static int stamp_file(const char *path, bool repairs)
     int rc = fd >= 0 ? 0 : -EIO;
 
     for (uint32_t number = 1; rc == 0; number++) {
-        ssize_t n = pread(fd, page, sizeof page, page_offset(number));
+        ssize_t n = bad_sector_pread(fd, page, sizeof page,
+                                     (uint64_t)page_offset(number));
 
         if (n != PAGE_BYTES) {
-            rc = n == 0 ? 0 : n < 0 ? -EIO : -EBADMSG;
+            rc = n == 0 ? 0 : n == -EIO ? -EIO : -EBADMSG;
             break;
         }
         rc = stamp_page(fd, page, number, repairs);

@@ -14,6 +14,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "storaged/sql/page_watch.h"
+#include "storaged/state/bad_sector.h"
 
 static pthread_mutex_t files_lock = PTHREAD_MUTEX_INITIALIZER;
 static struct page_file *files; /* guard: files_lock */
@@ -299,13 +300,21 @@ static bool awaits_checkpoint(struct page_file *file, uint32_t number)
     return awaits;
 }
 
+const char *page_file_describe_fault(ssize_t n_read)
+{
+    return n_read == PAGE_BYTES ? "fails its checksum"
+           : n_read < 0         ? "cannot be read"
+                                : "is missing";
+}
+
 int page_file_read_locked(struct page_file *file,
                           uint32_t number,
                           uint8_t ret_page[PAGE_BYTES])
 {
-    ssize_t n = pread(file->fd, ret_page, PAGE_BYTES, page_offset(number));
+    ssize_t n = bad_sector_pread_cached(file->fd, ret_page, PAGE_BYTES,
+                                        (uint64_t)page_offset(number));
 
-    if (n < 0) {
+    if (n == -EIO) {
         return -EIO;
     }
     if (n == PAGE_BYTES && page_file_accepts_page(file, number, ret_page)) {
@@ -316,8 +325,7 @@ int page_file_read_locked(struct page_file *file,
         return 0;
     }
     return page_file_damage(file, "page %" PRIu32 " %s", number,
-                            n == PAGE_BYTES ? "fails its checksum"
-                                            : "is missing");
+                            page_file_describe_fault(n));
 }
 
 /* ----------------------------------------------------------------- opening */
@@ -345,7 +353,9 @@ static int scan_wal(struct page_file *file, struct page_wal *ret_wal)
     }
     rc = page_wal_scan(fd, remember_frame, file, ret_wal);
     (void)close(fd);
-    return rc;
+    return rc == -EBADMSG
+               ? page_file_damage(file, "its write-ahead log cannot be read")
+               : rc;
 }
 
 /* Errors: -EBADMSG, reported by page_file_damage(); -EIO */
@@ -418,15 +428,16 @@ static int open_seal(struct page_file *file)
 static int load(struct page_file *file, bool is_writable)
 {
     uint8_t first[PAGE_BYTES] = { 0 };
-    ssize_t n = pread(file->fd, first, sizeof first, 0);
+    ssize_t n = bad_sector_pread_cached(file->fd, first, sizeof first, 0);
     int rc = is_writable ? open_seal(file) : -ENOENT;
     bool is_sealed = rc == 0;
     struct page_wal wal;
 
-    if (n < 0 || (rc != 0 && rc != -ENOENT)) {
-        return n < 0 ? -EIO : rc;
+    if (n == -EIO || (rc != 0 && rc != -ENOENT)) {
+        return n == -EIO ? -EIO : rc;
     }
-    atomic_store(&file->has_trailers, is_sealed || page_has_trailers(first));
+    atomic_store(&file->has_trailers,
+                 is_sealed || n < 0 || page_has_trailers(first));
     if (n > 0 && !atomic_load(&file->has_trailers)) {
         return 0;
     }
@@ -435,7 +446,9 @@ static int load(struct page_file *file, bool is_writable)
         rc = check_seal(file, &wal);
     }
     if (rc == 0 && is_sealed && n < PAGE_BYTES) {
-        rc = page_file_damage(file, "it has been truncated");
+        rc = page_file_damage(file, "%s",
+                              n < 0 ? "page 1 cannot be read"
+                                    : "it has been truncated");
     }
     if (rc != 0) {
         return rc == -EBADMSG ? 0 : rc;

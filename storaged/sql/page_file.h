@@ -15,6 +15,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #include "common/err.h"
 #include "storaged/sql/page_seal.h"
@@ -82,6 +83,10 @@ bool page_file_accepts_frame(struct page_file *file,
 
 /* Whether this process has written or verified the page in the main file. */
 bool page_file_knows_page(struct page_file *file, uint32_t number);
+
+/* What is wrong with a page or frame that is not accepted, given the result of
+ * reading it with bad_sector.h. Static. */
+const char *page_file_describe_fault(ssize_t n_read);
 
 /* Read a page of the main file and check it, with io_lock held. A page that a
  * checkpoint has yet to write is not checked, and `*ret_page` is zeroed.

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "common/checksum.h"
+#include "storaged/state/bad_sector.h"
 
 #define GENERATION_AT (PAGE_BYTES - PAGE_TRAILER_SIZE)
 #define CHECKSUM_AT   (PAGE_BYTES - 4u)
@@ -151,19 +152,20 @@ int page_wal_scan(int fd,
 {
     uint8_t bytes[WAL_FRAME_SIZE];
     struct wal_sum sum;
-    ssize_t n = pread(fd, bytes, WAL_HEADER_SIZE, 0);
+    ssize_t n = bad_sector_pread(fd, bytes, WAL_HEADER_SIZE, 0);
     int rc = 0;
 
     *ret_wal = (struct page_wal){ 0 };
     if (n != WAL_HEADER_SIZE || !is_valid_header(bytes, &sum)) {
-        return n < 0 ? -EIO : 0;
+        return n < 0 ? (int)n : 0;
     }
     ret_wal->salt = page_wal_salt(bytes);
     for (uint32_t number = 1; rc == 0; number++) {
-        n = pread(fd, bytes, sizeof bytes, page_frame_offset(number));
+        n = bad_sector_pread(fd, bytes, sizeof bytes,
+                             (uint64_t)page_frame_offset(number));
         if (n != WAL_FRAME_SIZE ||
             !is_valid_frame(bytes, ret_wal->salt, &sum)) {
-            return n < 0 ? -EIO : 0;
+            return n < 0 ? (int)n : 0;
         }
         if (page_frame_is_commit(bytes)) {
             ret_wal->n_committed = number;

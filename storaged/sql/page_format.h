@@ -71,7 +71,7 @@ typedef int page_frame_cb(void *context, uint32_t number, const uint8_t *frame);
 
 /* Read the log `fd` up to its first invalid frame.
  *
- * Errors: -EIO; those of `visit` */
+ * Errors: -EBADMSG a bad sector hides where it ends; -EIO; those of `visit` */
 MUST_CHECK int page_wal_scan(int fd,
                              page_frame_cb *visit,
                              void *context,

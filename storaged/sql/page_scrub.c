@@ -9,6 +9,7 @@
 #include "storaged/sql/page_file.h"
 #include "storaged/sql/page_vfs.h"
 #include "storaged/sql/page_watch.h"
+#include "storaged/state/bad_sector.h"
 
 /* Get the database with its io_lock held. */
 static int acquire(const char *path, struct page_file **ret_file)
@@ -23,23 +24,6 @@ static int acquire(const char *path, struct page_file **ret_file)
     return *ret_file != NULL ? 0 : -ENOENT;
 }
 
-/* A read has failed. If the disk still takes writes, it has a bad sector.
- * Otherwise the disk has failed as a whole, and the file may be intact. */
-static int classify_read_error(struct page_file *file)
-{
-    int rc;
-
-    if (file->seal_fd < 0) {
-        return -EIO;
-    }
-    (void)pthread_mutex_lock(&file->lock);
-    rc = page_seal_write(file->seal_fd, &file->seal);
-    (void)pthread_mutex_unlock(&file->lock);
-    return rc == 0 && fdatasync(file->seal_fd) == 0
-               ? page_file_damage(file, "part of it cannot be read")
-               : -EIO;
-}
-
 /* Check a frame of `wal` in the log `fd`, which is -1 if the log is missing. */
 static int check_frame(struct page_file *file,
                        const struct page_wal *wal,
@@ -48,18 +32,18 @@ static int check_frame(struct page_file *file,
 {
     uint8_t page[PAGE_BYTES];
     off_t offset = page_frame_offset(number) + WAL_FRAME_HEADER_SIZE;
-    ssize_t n = fd >= 0 ? pread(fd, page, sizeof page, offset) : 0;
+    ssize_t n =
+        fd >= 0 ? bad_sector_pread(fd, page, sizeof page, (uint64_t)offset) : 0;
 
-    if (n < 0) {
+    if (n == -EIO) {
         return -EIO;
     }
     if ((n == PAGE_BYTES && page_file_accepts_frame(file, number, page)) ||
         page_file_get_wal(file).salt != wal->salt /* the log has restarted */) {
         return 0;
     }
-    return page_file_damage(
-        file, "frame %" PRIu32 " of its write-ahead log %s", number,
-        n == PAGE_BYTES ? "fails its checksum" : "is missing");
+    return page_file_damage(file, "frame %" PRIu32 " of its write-ahead log %s",
+                            number, page_file_describe_fault(n));
 }
 
 /* Check the frames `first` to `last`. SQLite holds no POSIX lock on the log, so
@@ -139,7 +123,7 @@ static int step(struct page_file *file, struct page_scrub *scrub)
     if (rc == 0 && (scrub->n_pages > 0 || scrub->n_frames >= wal.n_committed)) {
         rc = step_pages(file, scrub);
     }
-    return rc == -EIO ? classify_read_error(file) : rc;
+    return rc;
 }
 
 static int check_known_damage(struct page_file *file)

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/checksum.h"
+#include "storaged/state/bad_sector.h"
 
 #define SEAL_MAGIC 0x316c616553626147u /* "GabSeal1" */
 
@@ -58,13 +59,13 @@ int page_seal_open(const char *path, int flags)
 int page_seal_read(int fd, struct page_seal *ret_seal)
 {
     uint64_t words[N_WORDS];
-    ssize_t n = pread(fd, words, sizeof words, 0);
+    ssize_t n = bad_sector_pread(fd, words, sizeof words, 0);
     uint64_t flags;
 
     if (n != (ssize_t)sizeof words ||
         le64toh(words[WORD_MAGIC]) != SEAL_MAGIC ||
         words[WORD_CHECKSUM] != checksum_of(words)) {
-        return n < 0 ? -EIO : -ENOENT;
+        return n == -EIO ? -EIO : -ENOENT;
     }
     flags = le64toh(words[WORD_FLAGS]);
     *ret_seal = (struct page_seal){
@@ -104,14 +105,11 @@ int page_seal_write(int fd, const struct page_seal *seal)
         [WORD_FRAMES] = htole64(seal->n_frames),
         [WORD_NEXT_SALT] = htole64(seal->next_salt),
     };
-    ssize_t n;
+    int rc;
 
     words[WORD_CHECKSUM] = checksum_of(words);
-    n = pwrite(fd, words, sizeof words, 0);
-    if (n == (ssize_t)sizeof words) {
-        return 0;
-    }
-    return n >= 0 || errno == ENOSPC ? -ENOSPC : -EIO;
+    rc = bad_sector_overwrite(fd, words, sizeof words);
+    return rc == 0 || rc == -ENOSPC ? rc : -EIO;
 }
 
 int page_seal_mark_damaged(const char *path)

@@ -11,7 +11,8 @@
  * S3 Before a checkpoint, the seal records its frames and is synced. A log that
  *    ended earlier would hide some of the newer pages, and show others.
  *
- * A seal that is missing or fails its own checksum claims nothing. */
+ * A seal that is missing, has a bad sector or fails its own checksum claims
+ * nothing. */
 #pragma once
 
 #include <stdbool.h>

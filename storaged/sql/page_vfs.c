@@ -1,8 +1,10 @@
 #include "storaged/sql/page_vfs.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <sqlite3.h>
 
@@ -10,6 +12,7 @@
 #include "storaged/sql/page_file.h"
 #include "storaged/sql/vfs_shim.h"
 #include "storaged/sql/wal_vfs.h"
+#include "storaged/state/bad_sector.h"
 
 /* In the first page, SQLite reads less than this only to get at the header. */
 #define PAGE_BYTES_MIN 512
@@ -22,6 +25,7 @@ struct handle {
     struct vfs_shim shim;
     struct page_file *file; /* counted by the main file's handle */
     enum page_vfs_kind kind;
+    bool is_log;
     struct page_shm_user user; /* only of the main file */
 };
 
@@ -57,13 +61,74 @@ static int code_of(int rc)
 
 /* -------------------------------------------------------------- forwarding */
 
+static ssize_t reread_log(const struct page_file *file,
+                          void *to,
+                          size_t size,
+                          uint64_t offset)
+{
+    int fd = open(file->wal_path, O_RDONLY | O_CLOEXEC);
+    ssize_t n;
+
+    if (fd < 0) {
+        return -EIO;
+    }
+    n = bad_sector_pread(fd, to, size, offset);
+    (void)close(fd);
+    return n;
+}
+
+/* Repeat a read that has failed, to tell a bad sector from a failed disk. */
+static int reread(const struct handle *handle,
+                  uint8_t *to,
+                  size_t size,
+                  uint64_t offset)
+{
+    struct page_file *file = handle->file;
+    ssize_t n = handle->is_log
+                    ? reread_log(file, to, size, offset)
+                    : bad_sector_pread_cached(file->fd, to, size, offset);
+
+    if (n == -EBADMSG) {
+        return code_of(page_file_damage(file, "part of it cannot be read"));
+    }
+    if (n < 0) {
+        return SQLITE_IOERR_READ;
+    }
+    memset(to + n, 0, size - (size_t)n);
+    return (size_t)n < size ? SQLITE_IOERR_SHORT_READ : SQLITE_OK;
+}
+
+/* Frames share sectors, so a bad one also fails writes to the log. wal_vfs.h
+ * defers writes, which hides the offset of the one that has failed. */
+static int classify_log_write(struct page_file *file, int code)
+{
+    int fd = code == SQLITE_IOERR_WRITE
+                 ? open(file->wal_path, O_RDONLY | O_CLOEXEC)
+                 : -1;
+
+    if (fd < 0) {
+        return code;
+    }
+    if (bad_sector_is_in(fd, 0, UINT64_MAX)) {
+        code = code_of(
+            page_file_damage(file, "its write-ahead log cannot be read"));
+    }
+    (void)close(fd);
+    return code;
+}
+
 /* The files of a damaged database are neither read nor changed any more. */
 static int pass_read(sqlite3_file *base, void *to, int n, sqlite3_int64 offset)
 {
-    return atomic_load(&handle_of(base)->file->is_damaged)
-               ? SQLITE_CORRUPT
-               : vfs_shim_disk(base)->pMethods->xRead(vfs_shim_disk(base), to,
-                                                      n, offset);
+    const struct handle *handle = handle_of(base);
+    sqlite3_file *disk = vfs_shim_disk(base);
+    int code = atomic_load(&handle->file->is_damaged)
+                   ? SQLITE_CORRUPT
+                   : disk->pMethods->xRead(disk, to, n, offset);
+
+    return code == SQLITE_IOERR_READ || code == SQLITE_IOERR_CORRUPTFS
+               ? reread(handle, to, (size_t)n, (uint64_t)offset)
+               : code;
 }
 
 static int pass_write(sqlite3_file *base,
@@ -406,7 +471,7 @@ static int log_write(sqlite3_file *base,
     if (code != SQLITE_OK) {
         page_file_end_transaction(file, false);
     }
-    return code;
+    return classify_log_write(file, code);
 }
 
 static int log_truncate(sqlite3_file *base, sqlite3_int64 size)
@@ -428,7 +493,7 @@ static int log_sync(sqlite3_file *base, int flags)
     } else if (handle->kind == PAGE_VFS_PLAIN) {
         page_file_seal_wal(handle->file, &wal);
     }
-    return code;
+    return classify_log_write(handle->file, code);
 }
 
 static const sqlite3_io_methods log_methods = {
@@ -464,7 +529,8 @@ static int open_file(sqlite3_vfs *vfs,
     if (path == NULL || (!is_log && (flags & SQLITE_OPEN_MAIN_DB) == 0)) {
         return below[kind]->xOpen(below[kind], path, base, flags, ret_flags);
     }
-    *handle = (struct handle){ .shim.disk = disk, .kind = kind };
+    *handle =
+        (struct handle){ .shim.disk = disk, .kind = kind, .is_log = is_log };
     disk->pMethods = NULL;
     code = below[kind]->xOpen(below[kind], path, disk, flags, ret_flags);
     if (code == SQLITE_OK && is_log) {

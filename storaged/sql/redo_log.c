@@ -16,6 +16,7 @@
 #include "common/fd_io.h"
 #include "common/log.h"
 #include "storaged/sql/page_seal.h"
+#include "storaged/state/bad_sector.h"
 
 #define BLOCK 4096u
 
@@ -272,7 +273,8 @@ static void read_blocks(int fd, struct content *content)
     for (uint32_t offset = 0; offset < REDO_LOG_SIZE; offset += BLOCK) {
         content->is_read[offset / BLOCK] =
             size >= (ssize_t)offset + BLOCK ||
-            fd_pread_all(fd, content->bytes + offset, BLOCK, offset) == BLOCK;
+            bad_sector_pread(fd, content->bytes + offset, BLOCK, offset) ==
+                BLOCK;
     }
 }
 

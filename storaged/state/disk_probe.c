@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <string.h>
@@ -30,18 +31,22 @@ void disk_probe_close(struct disk_probe *probe)
     }
 }
 
+/* The lock keeps two probes from opening the same file. */
 static int create_file(struct disk_probe *probe, const char *dir)
 {
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
     int dir_fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     int rc;
 
     if (dir_fd < 0) {
         return -errno;
     }
+    (void)pthread_mutex_lock(&lock);
     probe->fd =
         openat(dir_fd, DISK_PROBE_NAME, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
     rc = probe->fd >= 0 ? 0 : -errno;
     (void)unlinkat(dir_fd, DISK_PROBE_NAME, 0);
+    (void)pthread_mutex_unlock(&lock);
     (void)close(dir_fd);
     return rc;
 }

@@ -1,5 +1,6 @@
 /* Tests whether the filesystem of a directory still works: writes a page to an
- * unlinked file, syncs it and reads it back from the disk. For one thread. */
+ * unlinked file, syncs it and reads it back from the disk. Each probe is for
+ * one thread. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,4 +1,5 @@
 storaged_sources += files(
+  'bad_sector.c',
   'conf_watch.c',
   'data_dir.c',
   'data_keys.c',

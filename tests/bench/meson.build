@@ -10,4 +10,4 @@ endforeach
 executable('make_store', 'make_store.c', '../lib/synthetic_store.c',
   dependencies: everything, build_by_default: false)
 # The fault tests need this one.
-executable('hdd', 'hdd.c', dependencies: fuse3)
+hdd = executable('hdd', 'hdd.c', dependencies: fuse3)

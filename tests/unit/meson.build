@@ -157,6 +157,7 @@ unit_tests = {
   'storaged/block/test_block_recovery.c': ['lib/block_fixture.c'],
   'storaged/block/test_block_runs.c': ['lib/block_fixture.c'],
   'storaged/block/test_block_scale.c': ['lib/block_fixture.c', 'lib/synthetic_store.c'],
+  'storaged/block/test_block_sectors.c': ['lib/block_fixture.c', 'lib/file_damage.c'],
   'storaged/block/test_block_space.c': ['lib/block_fixture.c'],
   'storaged/block/test_block_store.c': ['lib/block_fixture.c'],
   'storaged/block/service/test_block_service.c': ['lib/block_fixture.c'],
@@ -462,7 +463,7 @@ foreach source, shared : unit_tests
     dependencies: [everything, check], link_args: link_args,
     override_options: t in optimized ? [] : ['optimization=0'],
     c_args: t == 'meta_migrate' ? [source_dir_arg] : [])
-  test(t, program, env: env, suite: suites,
+  test(t, program, env: env, suite: suites, depends: t == 'block_sectors' ? hdd : [],
     priority: durations.get(t, 0), timeout: 300)
   if t in database_tests or (fs.parent(source) in database_folders and t not in not_repeated)
     test(t + '_sqlite', files('newer_sqlite.sh'), args: [meson.project_build_root() / 'newer-sqlite', program],

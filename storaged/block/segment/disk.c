@@ -4,6 +4,8 @@
 #include <fcntl.h>
 #include <unistd.h>
 
+#include "storaged/state/bad_sector.h"
+
 static ssize_t system_read(struct disk *disk,
                            int fd,
                            const struct iovec *iov,
@@ -17,6 +19,9 @@ static ssize_t system_read(struct disk *disk,
     do {
         n = preadv2(fd, iov, n_iov, offset, flags);
     } while (n < 0 && errno == EINTR);
+    if (n < 0 && flags == 0 && bad_sector_may_cause(-errno)) {
+        return bad_sector_reread(fd, iov, n_iov, (uint64_t)offset);
+    }
     return n < 0 ? -errno : n;
 }
 

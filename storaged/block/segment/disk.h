@@ -7,7 +7,7 @@
 
 struct disk {
     /* preadv2(2): bytes read or a negative errno. `flags` is 0 or RWF_NOWAIT.
-     */
+     * A blocking read fails only if its first sector is unreadable. */
     ssize_t (*read)(struct disk *disk,
                     int fd,
                     const struct iovec *iov,

@@ -8,10 +8,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/array.h"
+#include "storaged/state/bad_sector.h"
 
 /* Maximum iov parts per system call, and bytes per step of a search or
  * verification. */
@@ -214,10 +216,12 @@ int segment_read_record(struct disk *disk,
     struct iovec iov = { bytes, sizeof bytes };
     ssize_t n = disk->read(disk, segment->fd, &iov, 1, (off_t)offset, flags);
 
-    if (n < 0) {
-        return (int)n;
+    if (n > 0 && (size_t)n < sizeof bytes &&
+        record_decode(bytes, (size_t)n, &place, ret_record) != 0) {
+        /* A bad sector nearby can cut a read short. */
+        n = segment_read(disk, segment, offset, &iov, 1, flags);
     }
-    return record_decode(bytes, (size_t)n, &place, ret_record);
+    return n < 0 ? (int)n : record_decode(bytes, (size_t)n, &place, ret_record);
 }
 
 int segment_verify(struct disk *disk,
@@ -276,10 +280,10 @@ static bool search_step(struct disk *disk,
     uint8_t bytes[STEP_SIZE];
     uint32_t size = end - *from < STEP_SIZE ? end - *from : STEP_SIZE;
     struct iovec iov = { bytes, size };
-    ssize_t n = segment_read(disk, segment, *from, &iov, 1, 0);
+    ssize_t n = disk->read(disk, segment->fd, &iov, 1, (off_t)*from, 0);
 
-    if (n < 0) {
-        *from += CHECKSUM_UNIT;
+    if (n <= 0) {
+        *from = n == 0 ? end : roundup(*from + 1, BAD_SECTOR_SIZE);
         return false;
     }
     for (uint32_t at = 0; at + RECORD_HEADER_MIN <= (size_t)n;
@@ -291,7 +295,7 @@ static bool search_step(struct disk *disk,
             return true;
         }
     }
-    *from += STEP_SIZE;
+    *from += record_align((uint32_t)n);
     return false;
 }
 
@@ -339,20 +343,73 @@ static int erase_headers(struct disk *disk,
     return 0;
 }
 
+static int punch(const struct segment *segment, uint32_t from, uint32_t end)
+{
+    if (from >= end ||
+        fallocate(segment->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                  (off_t)from, (off_t)(end - from)) == 0) {
+        return 0;
+    }
+    return bad_sector_may_cause(-errno) ? -EIO : -errno;
+}
+
+/* Punch the whole sectors and each partial one separately. Only the partial
+ * ones have to be read. */
+static int punch_in_parts(const struct segment *segment,
+                          uint32_t from,
+                          uint32_t end)
+{
+    uint32_t low = MIN(roundup(from, BAD_SECTOR_SIZE), end);
+    uint32_t high = MAX(end - end % BAD_SECTOR_SIZE, low);
+    const uint32_t edges[2][2] = { { from, low }, { high, end } };
+    bool has_bad_edge = false;
+    int rc = punch(segment, low, high);
+
+    for (size_t i = 0; i < 2 && rc == 0; i++) {
+        rc = punch(segment, edges[i][0], edges[i][1]);
+        if (rc == -EIO &&
+            bad_sector_is_in(segment->fd, edges[i][0], edges[i][1])) {
+            has_bad_edge = true;
+            rc = 0;
+        }
+    }
+    return rc == 0 && has_bad_edge ? -EBADMSG : rc;
+}
+
+int segment_punch(const struct segment *segment, uint32_t from, uint32_t end)
+{
+    int rc = punch(segment, from, end);
+
+    return rc == -EIO ? punch_in_parts(segment, from, end) : rc;
+}
+
 int segment_erase(struct disk *disk,
                   const struct segment *segment,
                   uint32_t from,
                   uint32_t end)
 {
+    int rc = segment_punch(segment, from, end);
+
     assert(from < end);
-    if (fallocate(segment->fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
-                  (off_t)from, (off_t)(end - from)) == 0) {
-        return 0;
+    if (rc == -EOPNOTSUPP) {
+        return erase_headers(disk, segment, from, end);
     }
-    if (errno != EOPNOTSUPP) {
-        return -errno;
+    return rc == -EBADMSG ? 0 : rc;
+}
+
+bool segment_find_hole(const struct segment *segment,
+                       uint32_t from,
+                       uint32_t *ret_from,
+                       uint32_t *ret_end)
+{
+    off_t hole = lseek(segment->fd, (off_t)from, SEEK_HOLE);
+
+    if (hole < 0 || hole >= (off_t)segment->file_size) {
+        return false;
     }
-    return erase_headers(disk, segment, from, end);
+    *ret_from = (uint32_t)hole;
+    *ret_end = skip_hole(segment, *ret_from + RECORD_ALIGN, SEGMENT_SIZE_MAX);
+    return true;
 }
 
 /* An atime would cost a commit of the filesystem's journal. Only the file's

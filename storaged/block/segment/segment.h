@@ -193,7 +193,20 @@ MUST_CHECK int segment_find_record(struct disk *disk,
                                    uint32_t *ret_offset,
                                    struct record *ret_record);
 
-/* Zero the bytes from..end-1 and deallocate their whole pages. If the
+/* Find the first hole at or after `from`. Start-up only. */
+bool segment_find_hole(const struct segment *segment,
+                       uint32_t from,
+                       uint32_t *ret_from,
+                       uint32_t *ret_end);
+
+/* Zero the bytes from..end-1, if any, and deallocate their whole pages.
+ * Errors: -EBADMSG that is done, except in a bad sector at either end, which
+ * other records may share; -EOPNOTSUPP, -EIO and others of fallocate(2). */
+MUST_CHECK int segment_punch(const struct segment *segment,
+                             uint32_t from,
+                             uint32_t end);
+
+/* As segment_punch(), but a bad sector counts as erased. If the
  * filesystem cannot punch holes, only headers are zeroed: that of a record at
  * `from` and any others found after it.
  * Errors: -EIO and others of fallocate(2). */

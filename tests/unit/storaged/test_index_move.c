@@ -146,6 +146,58 @@ START_TEST(an_index_is_rebuilt_unless_it_matches_the_segments)
 }
 END_TEST
 
+/* Put stripes from..end-1 of `n` objects in turn, so that each gets a run. */
+static void put_stripes(struct block_store *store,
+                        uint64_t n,
+                        uint32_t from,
+                        uint32_t end)
+{
+    for (uint32_t stripe = from; stripe < end; stripe++) {
+        for (uint64_t i = 0; i < n; i++) {
+            struct block_key key = fixture_key(10 + i, stripe, 0);
+
+            ck_assert_int_eq(fixture_put(store, &key, 0, LENGTH / 4), 0);
+        }
+    }
+}
+
+static const struct {
+    uint64_t n_continued; /* of 3 objects; only the last one extends the file */
+    const char *command;
+} rollbacks[] = {
+    { 3, "cp -a snapshot blocks" },
+    { 2, "cp -a --sparse=never snapshot blocks" },
+    { 2, "cp -a snapshot blocks && rm -r ssd && mv crashed ssd" },
+};
+
+START_TEST(blocks_that_a_rolled_back_disk_lacks_count_as_damaged)
+{
+    struct block_info blocks[16];
+    struct block_store *store;
+    size_t n;
+
+    ck_assert(restart(4, 1));
+    fixture_options.segment_size = 0;
+    store = fixture_open();
+    put_stripes(store, 3, 0, 4);
+    shell("cp -a blocks snapshot");
+    put_stripes(store, rollbacks[_i].n_continued, 4, 6);
+    /* Close the runs, and have the index cover them. */
+    (void)block_store_next_place(store);
+    ck_assert_int_eq(block_store_sync(store), 0);
+    ck_assert_int_eq(block_store_walk(store, 0, true, 16, blocks, &n), 0);
+    shell("cp -a ssd crashed");
+    block_store_close(store);
+    shell("rm -r blocks");
+    shell(rollbacks[_i].command);
+    store = fixture_open();
+    ck_assert_int_eq(block_store_walk(store, 0, true, 16, blocks, &n), 0);
+    ck_assert_uint_eq(n, 2 * rollbacks[_i].n_continued);
+    ck_assert_uint_eq(block_store_previous_instance(store), 0);
+    block_store_close(store);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("index_move");
@@ -160,6 +212,9 @@ int main(void)
     tcase_add_loop_test(tcase,
                         an_index_is_rebuilt_unless_it_matches_the_segments, 0,
                         sizeof changes / sizeof *changes);
+    tcase_add_loop_test(tcase,
+                        blocks_that_a_rolled_back_disk_lacks_count_as_damaged,
+                        0, sizeof rollbacks / sizeof *rollbacks);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -1,10 +1,12 @@
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
@@ -12,6 +14,8 @@
 #include <check.h>
 
 #include "common/checksum.h"
+#include "storaged/block/block_index.h"
+#include "storaged/sql/page_scrub.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
 
@@ -165,18 +169,67 @@ START_TEST(index_is_rebuilt_whatever_happened_to_it)
 }
 END_TEST
 
-START_TEST(damaged_index_is_moved_aside)
+START_TEST(index_is_rebuilt_in_the_space_of_the_damaged_one)
 {
-    struct block_store *store = fixture_open();
-    char path[128];
+    const uint32_t n_blocks = 10000; /* an index of 700 KiB */
+    struct block_store_stats stats;
+    struct block_store *store;
+    char size[32];
 
-    put_many(store, 1, 10);
-    block_store_close(store);
-    harm_index(OTHER_BYTES);
+    if (mount("tmpfs", fixture_dir, "tmpfs", 0, NULL) < 0) {
+        return; /* needs privileges */
+    }
     store = fixture_open();
-    ck_assert_int_eq(access(fixture_index(".damaged", path), F_OK), 0);
-    check_many(store, 1, 10, 0);
+    for (uint32_t i = 0; i < n_blocks; i++) {
+        struct block_key key = fixture_key(1, i, 0);
+
+        ck_assert_int_eq(fixture_put(store, &key, 0, 1), 0);
+    }
     block_store_close(store);
+    store = fixture_open();
+    ck_assert_int_eq(block_store_stats(store, &stats), 0);
+    block_store_close(store);
+    harm_index(HEAD);
+    (void)snprintf(size, sizeof size, "size=%" PRIu64,
+                   stats.used + (128 << 10));
+    ck_assert_int_eq(mount(NULL, fixture_dir, NULL, MS_REMOUNT, size), 0);
+    store = fixture_open();
+    ck_assert_int_eq(block_store_stats(store, &stats), 0);
+    ck_assert_uint_eq(stats.n_blocks, n_blocks);
+    block_store_close(store);
+    ck_assert_int_eq(umount(fixture_dir), 0);
+}
+END_TEST
+
+START_TEST(a_rebuilt_index_is_valid_only_if_it_was_finished)
+{
+    const struct object_id object = { 7, 1 };
+    struct block_index *index;
+    struct index_row *rows;
+    char path[128];
+    size_t n;
+
+    ck_assert_int_eq(block_index_open(fixture_index("", path), &index, NULL),
+                     0);
+    ck_assert_int_eq(block_index_begin_rebuild(index), 0);
+    ck_assert_int_eq(block_index_begin(index), 0);
+    for (uint32_t i = 1; i <= 3000; i++) {
+        struct index_row row = { fixture_key(1, i, 0), i, 1, DAMAGE_NONE };
+        struct index_row old;
+
+        ck_assert_int_eq(block_index_insert(index, &row, &old), 0);
+    }
+    /* The pages that this frees need checksums too. */
+    ck_assert_int_eq(block_index_remove_object(index, &object, &rows, &n), 0);
+    free(rows);
+    ck_assert_int_eq(block_index_commit(index), 0);
+    ck_assert_int_eq(_i == 0 ? 0 : block_index_end_rebuild(index), 0);
+    block_index_close(index, false);
+    ck_assert_int_eq(page_scrub_closed(path), 0);
+    index = NULL;
+    ck_assert_int_eq(block_index_open(path, &index, NULL),
+                     _i == 0 ? -EBADMSG : 0);
+    block_index_close(index, false);
 }
 END_TEST
 
@@ -734,7 +787,9 @@ static Suite *block_recovery_suite(void)
     tcase_set_timeout(damage, 90);
     tcase_add_loop_test(ends, index_is_rebuilt_whatever_happened_to_it, 0,
                         N_HARMS);
-    tcase_add_test(ends, damaged_index_is_moved_aside);
+    tcase_add_test(ends, index_is_rebuilt_in_the_space_of_the_damaged_one);
+    tcase_add_loop_test(ends, a_rebuilt_index_is_valid_only_if_it_was_finished,
+                        0, 2);
     tcase_add_test(ends, tombstone_kills_whatever_the_order);
     tcase_add_test(ends,
                    removed_segment_takes_no_tombstone_with_it_that_is_needed);
