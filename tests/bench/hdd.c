@@ -257,9 +257,10 @@ static bool apply_setting(const char *text)
         hung_until_ms = now_ms() + value * 1e3;
         return true;
     }
-    if (parse_setting(text, "bad=", &value) && value >= 0 &&
-        value < (double)disk_size) {
-        sectors[(size_t)value / SECTOR].is_bad = true;
+    if ((parse_setting(text, "bad=", &value) ||
+         parse_setting(text, "good=", &value)) &&
+        value >= 0 && value < (double)disk_size) {
+        sectors[(size_t)value / SECTOR].is_bad = text[0] == 'b';
         return true;
     }
     if (parse_setting(text, "cut=", &value)) {

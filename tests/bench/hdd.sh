@@ -9,6 +9,7 @@
 #       slow=1                   all times are multiplied by this; 0 for quick preparation
 #       hang=SECONDS             no replies and no errors for that long; 0 ends it
 #       bad=OFFSET               the 4 KiB sector with this byte is unreadable until it is written
+#       good=OFFSET              it is readable again
 #       cut=PERCENT              a power cut, which this share of the unflushed sectors survives
 #       power=1                  ends the power cut, during which all requests fail
 #       readahead=128            the kernel's, in KiB, for files that are opened later

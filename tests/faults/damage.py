@@ -12,7 +12,7 @@ PAGE = 4096
 def files_by_kind(data: Path) -> dict[str, list[Path]]:
     """Group the files of a data directory by their paths, with numbers replaced by N."""
     kinds: dict[str, list[Path]] = {}
-    for directory, _, names in os.walk(data):
+    for directory, _, names in os.walk(data, followlinks=True):
         for name in sorted(names):
             path = Path(directory, name)
             kind = re.sub(r"[0-9a-f]{16}|[0-9]+", "N", str(path.relative_to(data)))

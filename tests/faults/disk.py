@@ -127,6 +127,10 @@ class Disk:
             os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
         return True
 
+    def mend(self, sector: int) -> None:
+        """Undo spoil() for the sector at this offset of the device."""
+        self._set(f"good={sector}")
+
     def cut(self) -> None:
         """Drop the page cache and part of the device's write cache, and fail all further I/O."""
         if self.is_cut:

@@ -8,6 +8,8 @@ import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
+from .damage import read_sectors
+
 # The fixed part of a record header: see storaged/block/segment/record.h.
 HEADER = struct.Struct("<4sBBHQ24sII")
 RECORD_BLOCK = 1
@@ -23,7 +25,7 @@ def stored_blocks(data: Path) -> set[bytes]:
     blocks: set[bytes] = set()
     for path in data.glob("blocks/segments/*.seg"):
         with contextlib.suppress(FileNotFoundError):
-            blocks.update(_segment_blocks(path.read_bytes()))
+            blocks.update(_segment_blocks(read_sectors(path)[0]))
     return blocks
 
 

@@ -1,5 +1,6 @@
 """A gabion-storaged process, supervised as its systemd unit would do it."""
 import asyncio
+import re
 import signal
 from collections.abc import Sequence
 from pathlib import Path
@@ -9,6 +10,8 @@ from .process import Word, send_signal, spawn, wait_exit
 # RestartPreventExitStatus= of the unit.
 EXIT_NO_RESTART = 1
 RESTART_SECONDS = 1
+
+RESTART_IN_PLACE = re.compile(rb"the node (?:restarts to repair|is down until)")
 
 
 class Node:
@@ -48,6 +51,10 @@ class Node:
     def has_given_up(self) -> bool:
         """Whether the process has exited in a way after which systemd leaves it down."""
         return self._process is not None and self._process.returncode in (0, EXIT_NO_RESTART)
+
+    def count_restarts(self) -> int:
+        """Count the unrequested exits, and the times that the process has executed itself again."""
+        return len(self.exits) + len(RESTART_IN_PLACE.findall(self.log.read_bytes()))
 
     def last_log_line(self) -> str:
         return self.log.read_text(errors="replace").rstrip().rpartition("\n")[2]

@@ -16,9 +16,11 @@ from .disk import MKFS_OPTIONS, Disk
 from .process import Failure, run_main
 from .sweep_case import DAMAGES, ROLES, STATES, Case, Trial
 from .sweep_cluster import SweepCluster
+from .sweep_sector import SectorTrial, sector_cases
 
 # A cluster is replaced after so many cases, since every case adds files that all later ones read.
 CASES_PER_CLUSTER = 25
+SECTORS_PER_CLUSTER = 100
 SETUP_FAILURES_MAX = 3
 DISK_SIZE = 4 << 30  # for all clusters
 
@@ -47,7 +49,7 @@ class Sweep:
                     continue
                 if self._pending is None:
                     self._pending = await self._plan(cluster)
-                for _ in range(CASES_PER_CLUSTER):
+                for _ in range(SECTORS_PER_CLUSTER if self._options.sectors else CASES_PER_CLUSTER):
                     if not self._pending or not await self._try(self._pending.pop(), cluster):
                         break
             finally:
@@ -56,6 +58,8 @@ class Sweep:
 
     async def _start(self, cluster: SweepCluster) -> bool:
         """Start a cluster. A failure is reported, and ends the sweep only if it repeats."""
+        if self._options.sectors:
+            cluster.separate_metadata()
         try:
             await cluster.start()
         except Failure as failure:
@@ -68,12 +72,14 @@ class Sweep:
 
     async def _plan(self, cluster: SweepCluster) -> list[Case]:
         await cluster.write_files((20000,))
-        leader, _ = await cluster.replicas()
         if self._pending is not None:
             return self._pending
-        kinds = sorted(files_by_kind(leader.data))
+        kinds = sorted({kind for node in cluster.nodes for kind in files_by_kind(node.data)})
         print("kinds of file:", *kinds, flush=True)
-        cases = [Case(*words) for words in itertools.product(kinds, DAMAGES, ROLES, STATES)]
+        if self._options.sectors:
+            cases = sector_cases(kinds, self._options.sectors, Random(self._options.seed))
+        else:
+            cases = [Case(*words) for words in itertools.product(kinds, DAMAGES, ROLES, STATES)]
         cases = [case for case in cases if _is_selected(case, self._options.cases or ["*"])]
         if not cases:
             raise Failure("no case matches")
@@ -83,7 +89,9 @@ class Sweep:
         return cases
 
     async def _try(self, case: Case, cluster: SweepCluster) -> bool:
-        trial = Trial(case, cluster, Random(f"{self._options.seed} {case}"))
+        random = Random(f"{self._options.seed} {case}")
+        trial: Trial | SectorTrial = (SectorTrial(case, cluster, self._options.disk, random)
+                                      if self._options.sectors else Trial(case, cluster, random))
         start = time.monotonic()
         try:
             is_applicable = await trial.run()
@@ -127,19 +135,20 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--jobs", type=int, default=4, help="clusters that run side by side")
     parser.add_argument("--sample", type=int, help="run only so many cases, chosen by the seed")
     parser.add_argument("--filesystem", choices=MKFS_OPTIONS, help="instead of that of --work")
+    parser.add_argument("--sectors", type=int, help="sweep bad sectors, with so many random ones")
     parser.add_argument("cases", nargs="*", metavar="KIND[:DAMAGE[:ROLE[:STATE]]]")
     return parser.parse_intermixed_args()
 
 
 @contextlib.asynccontextmanager
 async def _own_filesystem(options: argparse.Namespace) -> AsyncIterator[None]:
-    """With --filesystem, move `options.work` to a new disk."""
+    """With --filesystem or --sectors, move `options.work` to the new `options.disk`."""
     async with contextlib.AsyncExitStack() as stack:
-        if options.filesystem:
-            disk = Disk(options.work, options.build, options.filesystem, DISK_SIZE)
+        if options.filesystem or options.sectors:
+            disk = Disk(options.work, options.build, options.filesystem or "ext4", DISK_SIZE)
             stack.push_async_callback(disk.remove)
             await disk.replace()
-            options.work = disk.path
+            options.work, options.disk = disk.path, disk
         yield
 
 

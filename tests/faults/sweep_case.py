@@ -40,6 +40,21 @@ class Case:
     def __str__(self) -> str:
         return f"{self.kind}:{self.damage}:{self.role}:{self.state}"
 
+    async def interrupt(self, node: Node) -> None:
+        """Keep the node from changing its files until resume()."""
+        if self.state == "running":
+            node.signal(signal.SIGSTOP)
+        else:
+            # A clean stop would empty the write-ahead logs and the redo log.
+            is_log = self.kind.endswith(("-wal", *REDO_SUFFIXES))
+            await node.stop(signal.SIGKILL if is_log else signal.SIGTERM)
+
+    async def resume(self, node: Node) -> None:
+        if self.state == "running":
+            node.signal(signal.SIGCONT)
+        else:
+            await node.start()
+
 
 class Trial:
     """Runs a case on a healthy cluster, and leaves the cluster healthy unless it fails."""
@@ -81,12 +96,7 @@ class Trial:
         return True
 
     async def _inflict(self, node: Node, copies: list[dict[Path, bytes]]) -> Path | None:
-        if self._case.state == "running":
-            node.signal(signal.SIGSTOP)
-        else:
-            # A clean stop would empty the write-ahead logs and the redo log.
-            is_log = self._case.kind.endswith(("-wal", *REDO_SUFFIXES))
-            await node.stop(signal.SIGKILL if is_log else signal.SIGTERM)
+        await self._case.interrupt(node)
         paths = damage.files_by_kind(node.data).get(self._case.kind, [])
         self._random.shuffle(paths)
         damaged = None
@@ -96,10 +106,7 @@ class Trial:
                 self._damaged_content = path.read_bytes() if path.exists() else None
                 damaged = path
                 break
-        if self._case.state == "running":
-            node.signal(signal.SIGCONT)
-        else:
-            await node.start()
+        await self._case.resume(node)
         return damaged
 
     def _damage(self, path: Path, copies: list[bytes]) -> str | None:

@@ -16,7 +16,7 @@ from .node import Node
 from .process import Failure, run, wait_clear
 
 N_NODES = 6
-SCRUB_PERIOD = 2
+SCRUB_PERIOD = 1
 
 
 class SweepCluster:
@@ -36,6 +36,13 @@ class SweepCluster:
         self._random = random
         self._files: dict[str, bytes] = {}
         self._configure(addresses)
+
+    def separate_metadata(self) -> None:
+        """Before start(), give every other node a directory for its metadata and its index."""
+        for node in self.nodes[::2]:
+            node.data.with_name("ssd").mkdir()
+            with node.data.with_name("storaged.conf").open("a") as conf:
+                conf.write(f"metadata = {node.data.with_name('ssd')}\n")
 
     async def start(self) -> None:
         """Create the cluster and write the first files."""
@@ -62,14 +69,16 @@ class SweepCluster:
         await self.mount.kill()
         await asyncio.gather(*(node.stop() for node in self.nodes))
 
-    async def write_files(self, sizes: tuple[int, ...]) -> None:
+    async def write_files(self, sizes: tuple[int, ...], and_verify: bool = False) -> None:
         """Add files of these sizes and replace a small one, durably."""
         files = {f"file{len(self._files) + i}": self._random.randbytes(size)
                  for i, size in enumerate(sizes)}
         files["replaced"] = self._random.randbytes(2000)
         async with self._mounted():
             await asyncio.to_thread(self._write, files)
-        self._files.update(files)
+            self._files.update(files)
+            if and_verify:
+                await asyncio.to_thread(self._verify)
 
     async def verify_files(self) -> None:
         """Read all files through a new mount, which has nothing cached."""

@@ -7,6 +7,8 @@
 #   damage_sweep.sh BUILD-FOLDER KIND[:DAMAGE[:ROLE[:STATE]]]... [--jobs N] [--sample N]
 #
 # With --filesystem ext4 or xfs, the nodes run on a new filesystem of that type.
+# With --sectors N, the damage is an unreadable sector: the first and last of each kind of file,
+# and N random ones.
 #
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
@@ -14,6 +16,10 @@ shift
 
 if ! unshare --net true 2>"$work/why"; then
     echo "SKIP: needs a network namespace: $(cat "$work/why")"
+    exit 77
+fi
+if [[ " $* " == *" --sectors "* ]] && ! losetup --find >/dev/null 2>"$work/why"; then
+    echo "SKIP: needs loop devices: $(cat "$work/why")"
     exit 77
 fi
 [ $# -gt 0 ] || set -- --sample 4 --jobs 2
