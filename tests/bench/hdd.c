@@ -174,6 +174,7 @@ static void drain(double percent)
     while (undos != NULL) {
         struct undo *undo = undos;
 
+        /* NOLINTNEXTLINE(concurrency-mt-unsafe): there is one thread */
         if (erand48(seed) * 100 >= percent) {
             memcpy(platter + undo->index * SECTOR, undo->bytes, SECTOR);
         }
