@@ -1,6 +1,7 @@
 cluster_sources = files(
   'calls/block_client.c',
   'calls/cluster_client.c',
+  'calls/damage_reports.c',
   'calls/hold_client.c',
   'calls/join_address.c',
   'calls/key_client.c',

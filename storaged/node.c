@@ -397,6 +397,7 @@ static int make_report(struct node *node, const struct node_config *config)
                                          node->pace,
                                          node->keys,
                                          machine_id(node_listen(config)),
+                                         node->scrub_service,
                                          "" };
     (void)snprintf(node->report.data_path, sizeof node->report.data_path, "%s",
                    config->data);

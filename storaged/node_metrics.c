@@ -69,12 +69,29 @@ static void write_store(FILE *page, struct block_store *store)
         block_store_syncs(store));
 }
 
+static void write_errors(FILE *page, const struct disk_errors *errors)
+{
+    metric_write(page, "gabion_disk_errors_total", METRIC_COUNTER,
+                 "Damaged blocks ever found on this disk",
+                 (double)errors->n_total);
+    metric_write(page, "gabion_disk_recent_errors", METRIC_GAUGE,
+                 "Damaged blocks found since the last 30 days without one",
+                 (double)errors->n_recent);
+    metric_write(page, "gabion_disk_failing", METRIC_GAUGE,
+                 "1 while the disk should be replaced because of its errors",
+                 disk_errors_is_failing(errors));
+}
+
 static void write_scrub(FILE *page, struct scrub_service *scrub_service)
 {
     struct inventory_stats inventory;
     struct scrub_state scrub;
 
     scrub_service_get_stats(scrub_service, &scrub, &inventory);
+    write_errors(page, &scrub.errors);
+    metric_write(page, "gabion_blocks_damaged_unreported", METRIC_GAUGE,
+                 "Damaged blocks that their shards have not acknowledged yet",
+                 (double)inventory.n_unreported);
     metric_write(page, "gabion_scrub_checked_bytes_total", METRIC_COUNTER,
                  "Bytes of blocks checked by scrubbing",
                  (double)scrub.checked_bytes);

@@ -76,6 +76,19 @@ static size_t list_keys(const struct node_report *report,
     return n;
 }
 
+static void set_damage(const struct node_report *report,
+                       Gabion__NodeStatsReply *reply)
+{
+    struct inventory_stats inventory;
+    struct scrub_state scrub;
+
+    scrub_service_get_stats(report->scrub, &scrub, &inventory);
+    reply->n_disk_errors = scrub.errors.n_total;
+    reply->n_recent_disk_errors = scrub.errors.n_recent;
+    reply->disk_is_failing = disk_errors_is_failing(&scrub.errors);
+    reply->n_unreported_damage = inventory.n_unreported;
+}
+
 void node_report_send(void *context,
                       struct rpc_request *request,
                       Gabion__NodeStatsReply *reply)
@@ -98,6 +111,7 @@ void node_report_send(void *context,
         rpc_reply(request, &reply->base, NULL, 0, 0);
         return;
     }
+    set_damage(report, reply);
     reply->puts = get_served(request, &rpc_block_put_block, &served[0]);
     reply->gets = get_served(request, &rpc_block_get_block, &served[1]);
     reply->syncs = get_served(request, &rpc_block_sync_blocks, &served[2]);

@@ -13,6 +13,7 @@
 #include "storaged/access/callers.h"
 #include "storaged/health/pace_watch.h"
 #include "storaged/meta/service/meta_space.h"
+#include "storaged/scrub/scrub_service.h"
 #include "storaged/state/data_keys.h"
 #include "storaged/state/map_tracker.h"
 
@@ -27,6 +28,7 @@ struct node_report {
     struct pace_watch *pace;
     const struct data_keys *keys;
     uint64_t machine; /* see machine_id() */
+    struct scrub_service *scrub;
     char data_path[PATH_MAX];
 };
 

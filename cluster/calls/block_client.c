@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/queue.h>
 
+#include "cluster/calls/damage_reports.h"
 #include "cluster/validate/validate.h"
 #include "common/checksum.h"
 #include "common/clock.h"
@@ -46,10 +47,11 @@ struct block_node {
 };
 
 struct block_client {
-    struct block_io io;     /* first: the vtable leads back here */
-    struct rpc_client *rpc; /* borrowed */
-    uint64_t cluster;       /* its id */
-    bool is_background;     /* no application waits for its transfers */
+    struct block_io io;             /* first: the vtable leads back here */
+    struct rpc_client *rpc;         /* borrowed */
+    uint64_t cluster;               /* its id */
+    bool is_background;             /* no application waits for its transfers */
+    struct damage_reports *reports; /* owned; NULL: disabled */
     _Atomic int64_t average_us[BLOCK_SYNC + 1]; /* of all nodes, by type */
     struct job_local key;                       /* the thread's block_queue */
     pthread_mutex_t lock;      /* guards what follows, and the queues' links */
@@ -323,6 +325,15 @@ static void take_more(const struct block_op *op,
     }
 }
 
+static void report_if_damaged(const struct block_node *node,
+                              const struct block_op *op)
+{
+    if (op->type == BLOCK_GET && (op->rc == -EBADMSG || op->rc == -EIO) &&
+        node->client->reports != NULL) {
+        damage_reports_add(node->client->reports, node->peer, &op->key);
+    }
+}
+
 static void transfer_done(struct rpc_call *call)
 {
     struct transfer *transfer = call->context;
@@ -339,6 +350,10 @@ static void transfer_done(struct rpc_call *call)
         op->rc = take_sync(op, call->reply);
     }
     take_more(op, call->rc == 0 ? (const void *)call->reply : NULL);
+    report_if_damaged(transfer->node, op);
+    for (size_t i = 0; i < op->n_more; i++) {
+        report_if_damaged(transfer->node, op->more[i]);
+    }
     rpc_call_clear(call);
     free(transfer);
     op->impl = NULL;
@@ -654,6 +669,9 @@ int block_client_new(struct rpc_client *rpc,
     }
     (void)pthread_mutex_init(&client->lock, NULL);
     rc = block_client_set_map(client, map);
+    if (rc == 0) {
+        rc = damage_reports_new(rpc, map->id, &client->reports);
+    }
     if (rc != 0) {
         block_client_free(client);
         return rc;
@@ -679,11 +697,18 @@ void block_client_set_background(struct block_client *client)
     client->is_background = true;
 }
 
+void block_client_disable_reports(struct block_client *client)
+{
+    damage_reports_free(client->reports);
+    client->reports = NULL;
+}
+
 void block_client_free(struct block_client *client)
 {
     if (client == NULL) {
         return;
     }
+    damage_reports_free(client->reports);
     job_local_close(&client->key);
     for (struct block_queue *queue = LIST_FIRST(&client->queues), *next;
          queue != NULL; queue = next) {

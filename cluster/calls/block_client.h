@@ -1,4 +1,5 @@
-/* struct block_io over gRPC: the client of the block service. */
+/* struct block_io over gRPC: the client of the block service. It reports each
+ * block that a get finds damaged to its node (damage_reports.h). */
 #pragma once
 
 #include "cluster/map/cluster_map.h"
@@ -25,6 +26,10 @@ MUST_CHECK int block_client_set_map(struct block_client *client,
  * application waits for them, and other work does not yield to them. Call this
  * before the first transfer. */
 void block_client_set_background(struct block_client *client);
+
+/* Leave the reports of damage to the caller. Call this before the first
+ * transfer. */
+void block_client_disable_reports(struct block_client *client);
 
 /* Start connecting to all nodes, unless there are more than 32. Only the first
  * call has an effect. */

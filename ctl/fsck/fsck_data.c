@@ -442,6 +442,7 @@ static int run(struct fsck *fsck)
     }
     fsck->client_version = fsck->map->version;
     block_client_set_background(fsck->client);
+    block_client_disable_reports(fsck->client); /* see report() */
     count_all(fsck);
     for (size_t i = 0; i < fsck->map->n_shards; i++) {
         int shard_rc = fsck_shard(fsck, (uint32_t)i);

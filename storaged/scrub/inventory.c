@@ -21,7 +21,6 @@
  * an ordinary loss of one of k+m blocks, which is detected and repaired. */
 #include "storaged/scrub/inventory.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdbool.h>
@@ -31,13 +30,13 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
+#include "storaged/scrub/block_batch.h"
+#include "storaged/scrub/damage_notifier.h"
 #include "storaged/scrub/deletion_guard.h"
 #include "storaged/scrub/inventory_progress.h"
 #include "storaged/scrub/object_query.h"
 
-/* Blocks per step, and the pause between steps: at most about ten thousand
- * blocks a second. */
-#define BATCH_BLOCKS  512u
+/* The pause between batches: at most about ten thousand blocks a second. */
 #define STEP_PAUSE_MS 50
 
 /* Time for compaction between two passes. */
@@ -65,15 +64,15 @@ struct inventory {
     struct inventory_config config;
     struct worker worker;
     struct deletion_guard guard;
+    struct damage_notifier *notifier; /* owned */
 
     /* The worker thread. */
     struct inventory_progress progress;
-    uint64_t at;         /* the pass has reached this place */
-    bool is_running;     /* a pass is in progress */
-    bool needs_recheck;  /* the pass has found a block to check again */
-    uint64_t end;        /* of the pass: younger blocks have greater places */
-    int64_t began_ms;    /* clock_mono_ms() */
-    uint64_t damaged_at; /* damaged blocks up to this place are reported */
+    uint64_t at;        /* the pass has reached this place */
+    bool is_running;    /* a pass is in progress */
+    bool needs_recheck; /* the pass has found a block to check again */
+    uint64_t end;       /* of the pass: younger blocks have greater places */
+    int64_t began_ms;   /* clock_mono_ms() */
     struct age_mark marks[MARKS]; /* oldest first */
     size_t n_marks;
 
@@ -136,104 +135,6 @@ static uint64_t old_place(struct inventory *inventory, int64_t limit_ms)
     return n > 0 ? inventory->marks[0].place : 0;
 }
 
-/* ------------------------------------------------------------ object states */
-
-/* A batch of blocks and the states of their objects. */
-struct batch {
-    struct cluster_map *map; /* counted: the newest map before the query */
-    struct block_info blocks[BATCH_BLOCKS];
-    size_t n_blocks;
-    struct queried_object objects[BATCH_BLOCKS]; /* sorted by id */
-    size_t n_objects;
-};
-
-static int compare_objects(const void *a, const void *b)
-{
-    return object_id_compare(&((const struct queried_object *)a)->id,
-                             &((const struct queried_object *)b)->id);
-}
-
-/* List the distinct objects of the blocks. Damaged blocks with the same index
- * in different stripes count once, because each stripe has lost only one of
- * them. */
-static void list_objects(struct batch *batch, bool is_old, bool are_damaged)
-{
-    size_t n = 0;
-
-    for (size_t i = 0; i < batch->n_blocks; i++) {
-        batch->objects[i] = (struct queried_object){
-            .id = batch->blocks[i].key.object,
-            .is_old = is_old,
-            .damaged = are_damaged ? 1u << batch->blocks[i].key.index % 32 : 0
-        };
-    }
-    if (batch->n_blocks > 0) {
-        qsort(batch->objects, batch->n_blocks, sizeof batch->objects[0],
-              compare_objects);
-    }
-    for (size_t i = 0; i < batch->n_blocks; i++) {
-        if (n > 0 &&
-            compare_objects(&batch->objects[i], &batch->objects[n - 1]) == 0) {
-            batch->objects[n - 1].damaged |= batch->objects[i].damaged;
-        } else {
-            batch->objects[n++] = batch->objects[i];
-        }
-    }
-    for (size_t i = 0; i < n; i++) {
-        batch->objects[i].damaged =
-            (uint32_t)__builtin_popcount(batch->objects[i].damaged);
-    }
-    batch->n_objects = n;
-}
-
-/* Aborts a query when the inventory stops. */
-static bool is_over(void *context)
-{
-    const struct inventory *inventory = context;
-
-    return worker_is_stopping(&inventory->worker);
-}
-
-/* Query the states of the listed objects. */
-static int query_shards(struct inventory *inventory, struct batch *batch)
-{
-    const struct object_query object_query = { inventory->config.rpc,
-                                               batch->map, is_over, inventory };
-    int rc = object_query_run(&object_query, batch->objects, batch->n_objects);
-
-    if (rc == 0 && batch->n_objects > 0) {
-        qsort(batch->objects, batch->n_objects, sizeof batch->objects[0],
-              compare_objects);
-    }
-    return rc;
-}
-
-static const struct queried_object *object_of(const struct batch *batch,
-                                              const struct block_info *block)
-{
-    const struct queried_object wanted = { .id = block->key.object };
-    const struct queried_object *found =
-        bsearch(&wanted, batch->objects, batch->n_objects,
-                sizeof batch->objects[0], compare_objects);
-
-    assert(found != NULL);
-    return found;
-}
-
-/* Whether the block is a copy that belongs on another node, of an object that
- * is complete on its assigned nodes. */
-static bool is_surplus(const struct inventory *inventory,
-                       const struct batch *batch,
-                       const struct block_info *block)
-{
-    const struct queried_object *object = object_of(batch, block);
-
-    return object->verdict == OBJECT_HEALTHY &&
-           object->layout == batch->map->layout &&
-           deletion_guard_is_misplaced(&inventory->guard, batch->map,
-                                       &block->key);
-}
-
 /* ---------------------------------------------------------------- deletions */
 
 /* The map under which copies were found to be surplus. */
@@ -255,7 +156,7 @@ static bool is_map_current(void *context)
 }
 
 static int delete_blocks(struct inventory *inventory,
-                         const struct batch *batch,
+                         const struct block_batch *batch,
                          const struct block_info *orphans,
                          size_t n_orphans,
                          const struct block_info *surplus,
@@ -284,11 +185,11 @@ static int delete_blocks(struct inventory *inventory,
 /* Delete the orphans and surplus copies. `*ret_final` is the number of leading
  * blocks that need no further check. */
 static int delete_unneeded(struct inventory *inventory,
-                           const struct batch *batch,
+                           const struct block_batch *batch,
                            size_t *ret_final)
 {
-    struct block_info *orphans = calloc(BATCH_BLOCKS, sizeof *orphans);
-    struct block_info *surplus = calloc(BATCH_BLOCKS, sizeof *surplus);
+    struct block_info *orphans = calloc(BLOCK_BATCH_MAX, sizeof *orphans);
+    struct block_info *surplus = calloc(BLOCK_BATCH_MAX, sizeof *surplus);
     size_t n_orphans = 0;
     size_t n_surplus = 0;
     int rc = orphans != NULL && surplus != NULL ? 0 : -ENOMEM;
@@ -296,11 +197,11 @@ static int delete_unneeded(struct inventory *inventory,
     *ret_final = batch->n_blocks;
     for (size_t i = 0; i < batch->n_blocks && rc == 0; i++) {
         const struct block_info *block = &batch->blocks[i];
-        const struct queried_object *object = object_of(batch, block);
+        const struct queried_object *object = block_batch_object(batch, block);
 
         if (object->verdict == OBJECT_REFUSED) {
             orphans[n_orphans++] = *block;
-        } else if (is_surplus(inventory, batch, block)) {
+        } else if (block_batch_is_surplus(batch, &inventory->guard, block)) {
             surplus[n_surplus++] = *block;
         } else if (object->verdict != OBJECT_HEALTHY ||
                    object->layout != batch->map->layout) {
@@ -318,17 +219,27 @@ static int delete_unneeded(struct inventory *inventory,
 
 /* -------------------------------------------------------------------- steps */
 
-/* Check the next batch of the pass. */
-static int check_batch(struct inventory *inventory, struct batch *batch)
+/* Aborts a query when the inventory stops. */
+static bool is_over(void *context)
 {
+    const struct inventory *inventory = context;
+
+    return worker_is_stopping(&inventory->worker);
+}
+
+/* Check the next batch of the pass. */
+static int check_batch(struct inventory *inventory, struct block_batch *batch)
+{
+    const struct object_query object_query = { inventory->config.rpc,
+                                               batch->map, is_over, inventory };
     size_t n_final = 0;
     int rc = block_store_walk(inventory->config.store, inventory->at, false,
-                              BATCH_BLOCKS, batch->blocks, &batch->n_blocks);
+                              BLOCK_BATCH_MAX, batch->blocks, &batch->n_blocks);
 
     if (rc != 0) {
         return rc;
     }
-    inventory->is_running = batch->n_blocks == BATCH_BLOCKS;
+    inventory->is_running = batch->n_blocks == BLOCK_BATCH_MAX;
     while (batch->n_blocks > 0 &&
            batch->blocks[batch->n_blocks - 1].place >= inventory->end) {
         batch->n_blocks--;
@@ -337,13 +248,9 @@ static int check_batch(struct inventory *inventory, struct batch *batch)
     if (batch->n_blocks == 0) {
         return 0;
     }
-    list_objects(batch, batch->map->orphan_after_s > 0, false);
-    rc = query_shards(inventory, batch);
+    block_batch_list_objects(batch, batch->map->orphan_after_s > 0);
+    rc = block_batch_query(batch, &object_query);
     if (rc == 0) {
-        const struct object_query object_query = { inventory->config.rpc,
-                                                   batch->map, is_over,
-                                                   inventory };
-
         rc = deletion_guard_filter(&inventory->guard, &object_query,
                                    batch->blocks, batch->n_blocks,
                                    batch->objects, batch->n_objects);
@@ -357,64 +264,6 @@ static int check_batch(struct inventory *inventory, struct batch *batch)
             inventory->progress.final_to = batch->blocks[n_final - 1].place;
         }
         inventory->needs_recheck |= n_final < batch->n_blocks;
-    }
-    return rc;
-}
-
-/* Record in the store whether a file needs this damaged block.
- * `*ret_must_report` is set if the shard counts the block as intact. */
-static int classify_damage(struct inventory *inventory,
-                           const struct batch *batch,
-                           const struct block_info *block,
-                           bool *ret_must_report)
-{
-    struct block_store *store = inventory->config.store;
-    enum object_state verdict = object_of(batch, block)->verdict;
-    bool is_needed =
-        (verdict == OBJECT_HEALTHY || verdict == OBJECT_MISPLACED) &&
-        !is_surplus(inventory, batch, block);
-
-    *ret_must_report = is_needed && verdict == OBJECT_HEALTHY;
-    if (verdict == 0 || is_needed == (block->damage == DAMAGE_FOUND)) {
-        return 0;
-    }
-    return is_needed ? block_store_mark_damaged(store, block)
-                     : block_store_mark_unreferenced(store, block);
-}
-
-/* Report to the shards the damaged blocks that they count as intact. */
-static int report_damage(struct inventory *inventory, struct batch *batch)
-{
-    size_t n = 0;
-    int rc =
-        block_store_walk(inventory->config.store, inventory->damaged_at, true,
-                         BATCH_BLOCKS, batch->blocks, &batch->n_blocks);
-
-    if (rc != 0 || batch->n_blocks == 0) {
-        inventory->damaged_at = 0;
-        return rc;
-    }
-    list_objects(batch, false, false);
-    rc = query_shards(inventory, batch);
-    for (size_t i = 0; i < batch->n_blocks && rc == 0; i++) {
-        bool must_report;
-
-        rc = classify_damage(inventory, batch, &batch->blocks[i], &must_report);
-        if (must_report) {
-            batch->blocks[n++] = batch->blocks[i];
-        }
-    }
-    inventory->damaged_at = batch->n_blocks == BATCH_BLOCKS
-                                ? batch->blocks[BATCH_BLOCKS - 1].place
-                                : 0;
-    batch->n_blocks = n;
-    if (rc == 0 && n > 0) {
-        list_objects(batch, false, true);
-        rc = query_shards(inventory, batch);
-    }
-    if (rc == 0) {
-        (void)__atomic_add_fetch(&inventory->stats.n_reported, n,
-                                 __ATOMIC_RELAXED);
     }
     return rc;
 }
@@ -487,24 +336,20 @@ static int compact(struct inventory *inventory, int64_t *ret_wait_ms)
 /* Run one step. On success `*ret_wait_ms` is the delay before the next one, or
  * -1 if the pass has ended. */
 static int run(struct inventory *inventory,
-               struct batch *batch,
+               struct block_batch *batch,
                int64_t *ret_wait_ms)
 {
-    int rc = 0;
+    int rc;
 
     if (!inventory->is_running) {
         begin_pass(inventory, batch->map);
-        rc = report_damage(inventory, batch);
-    } else if (inventory->damaged_at > 0) {
-        rc = report_damage(inventory, batch);
+        damage_notifier_review(inventory->notifier);
     }
-    if (rc == 0) {
-        rc = check_batch(inventory, batch);
-    }
+    rc = check_batch(inventory, batch);
     if (rc == 0 && !inventory->is_running) {
         end_pass(inventory, batch->map);
     }
-    if (rc != 0 || inventory->is_running || inventory->damaged_at > 0) {
+    if (rc != 0 || inventory->is_running) {
         *ret_wait_ms = 0;
         return rc;
     }
@@ -529,7 +374,7 @@ static int64_t inventory_step(void *context)
     static struct log_limit limit;
     struct inventory *inventory = context;
     const struct cluster_view *view = inventory->config.view;
-    struct batch *batch = calloc(1, sizeof *batch);
+    struct block_batch *batch = calloc(1, sizeof *batch);
     uint64_t dropped;
     int64_t wait_ms;
     int rc;
@@ -540,6 +385,9 @@ static int64_t inventory_step(void *context)
     batch->map = view->map(view->context);
     rc = run(inventory, batch, &wait_ms);
     save_progress(inventory, false);
+    if (damage_notifier_n_unreported(inventory->notifier) > 0) {
+        damage_notifier_wake(inventory->notifier); /* compaction reads blocks */
+    }
     if (rc != 0 && rc != -EAGAIN && rc != -ECANCELED &&
         log_limit_allow(&limit, 60000, &dropped)) {
         log_warn("block inventory interrupted, retrying error=\"%s\"",
@@ -563,7 +411,9 @@ int inventory_new(const struct inventory_config *config,
 {
     struct inventory *inventory = calloc(1, sizeof *inventory);
 
-    if (inventory == NULL) {
+    if (inventory == NULL || damage_notifier_new(config, &inventory->guard,
+                                                 &inventory->notifier) != 0) {
+        free(inventory);
         return -ENOMEM;
     }
     inventory->config = *config;
@@ -578,18 +428,26 @@ int inventory_new(const struct inventory_config *config,
 
 void inventory_free(struct inventory *inventory)
 {
-    free(inventory);
+    if (inventory != NULL) {
+        damage_notifier_free(inventory->notifier);
+        free(inventory);
+    }
 }
 
 int inventory_start(struct inventory *inventory)
 {
-    return worker_start_shared(&inventory->worker, "inventory", inventory_step,
-                               inventory, STEP_PAUSE_MS);
+    int rc = damage_notifier_start(inventory->notifier);
+
+    return rc != 0
+               ? rc
+               : worker_start_shared(&inventory->worker, "inventory",
+                                     inventory_step, inventory, STEP_PAUSE_MS);
 }
 
 void inventory_stop(struct inventory *inventory)
 {
     worker_stop(&inventory->worker);
+    damage_notifier_stop(inventory->notifier);
     if (inventory->progress.final_to != inventory->progress.saved_to) {
         save_progress(inventory, true);
     }
@@ -603,7 +461,7 @@ void inventory_request_pass(struct inventory *inventory)
 
 void inventory_wake(struct inventory *inventory)
 {
-    worker_wake(&inventory->worker);
+    damage_notifier_wake(inventory->notifier);
 }
 
 void inventory_allow_deletion(struct inventory *inventory)
@@ -625,6 +483,6 @@ void inventory_get_stats(struct inventory *inventory,
     ret_stats->n_held_orphans = inventory->guard.n_held;
     ret_stats->n_surplus =
         __atomic_load_n(&inventory->stats.n_surplus, __ATOMIC_RELAXED);
-    ret_stats->n_reported =
-        __atomic_load_n(&inventory->stats.n_reported, __ATOMIC_RELAXED);
+    ret_stats->n_reported = damage_notifier_n_reported(inventory->notifier);
+    ret_stats->n_unreported = damage_notifier_n_unreported(inventory->notifier);
 }

@@ -16,10 +16,7 @@
  * Age is measured only since the process started, so clock jumps and downtime
  * make no block older.
  *
- * Damaged blocks (block_store_mark_damaged()) are reported to their shards for
- * as long as those consider the object healthy. A damaged block that no file
- * needs is never repaired. It is marked as unreferenced, which hides it from
- * scrub, until it is deleted or its object is committed. At the end of a pass,
+ * The inventory also runs the node's damage_notifier. At the end of a pass,
  * mostly dead segments are compacted. */
 #pragma once
 
@@ -69,6 +66,7 @@ struct inventory_stats {
     uint64_t n_orphans; /* deleted blocks, as is n_surplus */
     uint64_t n_surplus;
     uint64_t n_reported;     /* damaged blocks that a shard did not know of */
+    uint64_t n_unreported;   /* now: those that a shard has yet to learn of */
     uint64_t n_held_orphans; /* now, by the mass-deletion alarm */
 };
 void inventory_get_stats(struct inventory *inventory,

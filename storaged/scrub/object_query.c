@@ -43,6 +43,7 @@ static void fill(struct request_buffer *buffer,
         to->id.data = buffer->ids[i];
         to->is_old = objects[i].is_old;
         to->damaged = objects[i].damaged;
+        to->renews_mark = objects[i].renews_mark;
         to->loan = objects[i].loan;
         buffer->pointers[i] = to;
     }

@@ -16,6 +16,7 @@ struct queried_object {
     struct object_id id;
     bool is_old;      /* see HeldObject in metadata.proto */
     uint32_t damaged; /* number of its blocks found damaged */
+    bool renews_mark; /* see HeldObject */
     /* If `loan` is not 0, `borrower` is asked about that loan of the object,
      * instead of the object's own shard. */
     uint64_t loan;

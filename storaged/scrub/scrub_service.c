@@ -30,6 +30,7 @@ static void found_damage(void *context)
     struct scrub_service *scrub_service = context;
 
     inventory_wake(scrub_service->inventory);
+    scrubber_wake(scrub_service->scrubber);
 }
 
 void scrub_service_get_stats(struct scrub_service *scrub_service,

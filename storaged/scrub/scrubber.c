@@ -42,9 +42,12 @@ struct scrubber {
     uint64_t vars[N_VARS]; /* written by the worker thread; guard: lock */
     bool is_loaded;    /* worker thread: `vars` have been read from the index */
     int64_t saved_ms;  /* the worker thread: clock_mono_ms() */
+    int64_t resume_ms; /* the worker thread: the end of the pause */
     bool is_requested; /* guard: lock. A pass is to begin now */
     uint64_t checked_bytes; /* guard: lock, as the next one */
     uint64_t n_damaged;
+    struct disk_errors errors; /* written by the worker thread; guard: lock */
+    uint64_t n_counted; /* the part of block_store_n_marked() in `errors` */
     pthread_mutex_t lock;
 };
 
@@ -57,13 +60,18 @@ static uint64_t now_s(void)
 
 static int load(struct scrubber *scrubber)
 {
+    struct disk_errors errors;
     uint64_t vars[N_VARS];
     int rc = block_store_get_variables(scrubber->config.store,
                                        BLOCK_VAR_SCRUBBER, N_VARS, vars);
 
     if (rc == 0) {
+        rc = disk_errors_load(scrubber->config.store, &errors);
+    }
+    if (rc == 0) {
         (void)pthread_mutex_lock(&scrubber->lock);
         memcpy(scrubber->vars, vars, sizeof vars);
+        scrubber->errors = errors;
         (void)pthread_mutex_unlock(&scrubber->lock);
         scrubber->is_loaded = true;
     }
@@ -76,6 +84,32 @@ static int save(struct scrubber *scrubber)
     scrubber->saved_ms = clock_mono_ms();
     return block_store_set_variables(scrubber->config.store, BLOCK_VAR_SCRUBBER,
                                      scrubber->vars, N_VARS);
+}
+
+/* Add the blocks that have been marked since the last call. A pass at full
+ * speed covers the errors that are found before it ends. */
+static int count_errors(struct scrubber *scrubber)
+{
+    uint64_t n_marked = block_store_n_marked(scrubber->config.store);
+    struct disk_errors errors = scrubber->errors;
+    bool has_changed =
+        disk_errors_update(&errors, n_marked - scrubber->n_counted, now_s());
+
+    if (scrubber->vars[VAR_MANUAL] != 0 && errors.n_unscrubbed > 0) {
+        errors.n_unscrubbed = 0;
+        has_changed = true;
+    }
+    if (disk_errors_is_failing(&errors) &&
+        !disk_errors_is_failing(&scrubber->errors)) {
+        log_warn("the disk of this node is failing, replace it "
+                 "recent_errors=%" PRIu64,
+                 errors.n_recent);
+    }
+    scrubber->n_counted = n_marked;
+    (void)pthread_mutex_lock(&scrubber->lock);
+    scrubber->errors = errors;
+    (void)pthread_mutex_unlock(&scrubber->lock);
+    return has_changed ? disk_errors_save(scrubber->config.store, &errors) : 0;
 }
 
 /* --------------------------------------------------------------------- pass */
@@ -204,14 +238,21 @@ static int64_t continue_pass(struct scrubber *scrubber, int *ret_rc)
 {
     struct disk_scheduler *scheduler =
         block_store_scheduler(scrubber->config.store);
-    struct disk_turn turn = disk_scheduler_begin(scheduler, DISK_SCRUB);
+    int64_t delay_ms = scrubber->resume_ms - clock_mono_ms();
+    struct disk_turn turn;
 
+    if (delay_ms > 0) {
+        return delay_ms; /* new damage has woken the worker early */
+    }
+    turn = disk_scheduler_begin(scheduler, DISK_SCRUB);
     *ret_rc = check_some(scrubber);
     disk_scheduler_end(&turn);
     if (*ret_rc == 0 && clock_mono_ms() - scrubber->saved_ms >= SAVE_MS) {
         *ret_rc = save(scrubber);
     }
-    return disk_scheduler_delay_ms(scheduler, DISK_SCRUB);
+    delay_ms = disk_scheduler_delay_ms(scheduler, DISK_SCRUB);
+    scrubber->resume_ms = clock_mono_ms() + delay_ms;
+    return delay_ms;
 }
 
 static bool is_requested(struct scrubber *scrubber)
@@ -232,6 +273,17 @@ static int run(struct scrubber *scrubber, uint64_t period_s, int64_t *ret_wait)
     *ret_wait = WAIT_MS_MAX;
     if (rc == 0 && is_requested(scrubber)) {
         rc = begin_pass(scrubber, true);
+    }
+    if (rc == 0) {
+        rc = count_errors(scrubber);
+    }
+    if (rc == 0 && period_s > 0 &&
+        scrubber->errors.n_unscrubbed >= DISK_ERRORS_TO_SCRUB) {
+        log_warn("errors of the disk accumulate, scrubbing it now "
+                 "recent_errors=%" PRIu64,
+                 scrubber->errors.n_recent);
+        *ret_wait = 0;
+        return begin_pass(scrubber, true);
     }
     if (rc == 0 && vars[VAR_END] == 0 && period_s > 0 &&
         now_s() - vars[VAR_STARTED] >= period_s) {
@@ -319,6 +371,11 @@ void scrubber_request_pass(struct scrubber *scrubber)
     worker_wake(&scrubber->worker);
 }
 
+void scrubber_wake(struct scrubber *scrubber)
+{
+    worker_wake(&scrubber->worker);
+}
+
 void scrubber_get_state(struct scrubber *scrubber,
                         struct scrub_state *ret_state)
 {
@@ -333,6 +390,7 @@ void scrubber_get_state(struct scrubber *scrubber,
         .started_s = vars[VAR_STARTED],
         .finished_s = vars[VAR_FINISHED],
         .n_found = vars[VAR_FOUND],
+        .errors = scrubber->errors,
         .checked_bytes = scrubber->checked_bytes,
         .n_damaged = scrubber->n_damaged,
     };

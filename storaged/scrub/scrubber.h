@@ -7,8 +7,11 @@
  * The disk's scheduler paces the reads (disk_scheduler.h).
  *
  * A damaged block is marked (block_store_mark_damaged()), and its intact parts
- * stay readable. The inventory reports it to the shard, and repair replaces
- * it. If the inventory finds that no file needs it, later passes skip it. */
+ * stay readable. The damage_notifier reports it to the shard, and repair
+ * replaces it. If no file needs it, later passes skip it.
+ *
+ * The scrubber also counts the disk's errors (disk_errors.h). When they
+ * accumulate, it begins a pass that is not spread over the period. */
 #pragma once
 
 #include <stdbool.h>
@@ -16,6 +19,7 @@
 
 #include "common/err.h"
 #include "storaged/block/block_store.h"
+#include "storaged/scrub/disk_errors.h"
 #include "storaged/state/cluster_view.h"
 
 struct scrubber;
@@ -46,6 +50,9 @@ void scrubber_stop(struct scrubber *scrubber);
  * Callable from any thread. */
 void scrubber_request_pass(struct scrubber *scrubber);
 
+/* Notify the scrubber of newly found damage. Callable from any thread. */
+void scrubber_wake(struct scrubber *scrubber);
+
 struct scrub_state {
     bool is_running; /* a pass is in progress */
     bool is_manual;  /* the pass is not spread over scrub_period */
@@ -55,6 +62,7 @@ struct scrub_state {
     uint64_t started_s;
     uint64_t finished_s; /* end of the last complete pass; 0: never */
     uint64_t n_found;    /* damaged blocks found by the current or last pass */
+    struct disk_errors errors;
 
     /* Since the start of the process. */
     uint64_t checked_bytes;

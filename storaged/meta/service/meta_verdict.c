@@ -196,7 +196,8 @@ static void gather(struct inquiry *inquiry)
             (may_refuse || object->loan != 0)) {
             add_refusal(inquiry, object);
         }
-        if (object->damaged > 0 && inquiry->verdicts[i] <= OBJECT_MISPLACED) {
+        if ((object->damaged > 0 || object->renews_mark) &&
+            inquiry->verdicts[i] <= OBJECT_MISPLACED) {
             Gabion__MarkedObject *marked =
                 &inquiry->marked[inquiry->mark_body.n_object];
 

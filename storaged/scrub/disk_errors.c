@@ -1,0 +1,50 @@
+#include "storaged/scrub/disk_errors.h"
+
+#define N_VARS 4u
+
+bool disk_errors_update(struct disk_errors *errors,
+                        uint64_t n_new,
+                        uint64_t now_s)
+{
+    bool expires =
+        errors->n_recent > 0 && now_s >= errors->last_s + DISK_ERRORS_QUIET_S;
+
+    if (expires) {
+        errors->n_recent = errors->n_unscrubbed = 0;
+    }
+    if (n_new > 0) {
+        errors->last_s = now_s;
+    }
+    errors->n_total += n_new;
+    errors->n_recent += n_new;
+    errors->n_unscrubbed += n_new;
+    return expires || n_new > 0;
+}
+
+bool disk_errors_is_failing(const struct disk_errors *errors)
+{
+    return errors->n_recent >= DISK_ERRORS_TO_FAIL;
+}
+
+int disk_errors_load(struct block_store *store, struct disk_errors *ret_errors)
+{
+    uint64_t vars[N_VARS];
+    int rc =
+        block_store_get_variables(store, BLOCK_VAR_DISK_ERRORS, N_VARS, vars);
+
+    if (rc == 0) {
+        *ret_errors =
+            (struct disk_errors){ vars[0], vars[1], vars[2], vars[3] };
+    }
+    return rc;
+}
+
+int disk_errors_save(struct block_store *store,
+                     const struct disk_errors *errors)
+{
+    const uint64_t vars[N_VARS] = { errors->n_total, errors->n_recent,
+                                    errors->n_unscrubbed, errors->last_s };
+
+    return block_store_set_variables(store, BLOCK_VAR_DISK_ERRORS, vars,
+                                     N_VARS);
+}

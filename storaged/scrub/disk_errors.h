@@ -1,0 +1,39 @@
+/* The count of a disk's *errors*: the blocks that readers, scrub or compaction
+ * have found damaged. It is saved in the block index, so it stays with the
+ * disk. Times are in seconds since the epoch. Not thread-safe. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "storaged/block/block_store.h"
+
+/* Errors are *recent* until the disk has had none for this long. */
+#define DISK_ERRORS_QUIET_S (UINT64_C(30) * 24 * 3600)
+
+/* One bad sector can damage two blocks, and is no reason for either limit. */
+#define DISK_ERRORS_TO_SCRUB 3u /* of `n_unscrubbed`: scrub the disk now */
+#define DISK_ERRORS_TO_FAIL  5u /* of `n_recent`: the disk is failing */
+
+struct disk_errors {
+    uint64_t n_total;
+    uint64_t n_recent;
+    uint64_t n_unscrubbed; /* recent, and since the last scrub at full speed */
+    uint64_t last_s;       /* of the latest error */
+};
+
+/* Add `n_new` errors, or let old ones expire. Returns whether a count changed.
+ */
+bool disk_errors_update(struct disk_errors *errors,
+                        uint64_t n_new,
+                        uint64_t now_s);
+
+bool disk_errors_is_failing(const struct disk_errors *errors);
+
+/* Errors: those of block_store_get_variables() */
+MUST_CHECK int disk_errors_load(struct block_store *store,
+                                struct disk_errors *ret_errors);
+
+/* Errors: those of block_store_set_variables() */
+MUST_CHECK int disk_errors_save(struct block_store *store,
+                                const struct disk_errors *errors);
