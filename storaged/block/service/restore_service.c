@@ -262,13 +262,19 @@ static int store_block(struct restore *restore,
     return rc;
 }
 
-/* Store the stream's oldest block, unless an earlier stripe of it has failed.
- */
+/* Whether to restore further stripes of a block with this result so far. EIO
+ * means that one stripe is lost. Any other error would recur. */
+static bool may_continue(int32_t result)
+{
+    return result == 0 || result == EIO;
+}
+
+/* Store the stream's oldest block. */
 static void finish_oldest(struct restore *restore)
 {
     int32_t *result = restore_stream_context(restore->stream);
     struct restored_block block;
-    int rc = -*result;
+    int rc = may_continue(*result) ? 0 : -*result;
 
     while (rc == 0) {
         if (is_stopping(restore->service)) {
@@ -280,7 +286,12 @@ static void finish_oldest(struct restore *restore)
     if (rc == 0) {
         rc = restore_stream_get(restore->stream, &block);
     }
-    *result = -(rc == 0 ? store_block(restore, &block) : rc);
+    if (rc == 0) {
+        rc = store_block(restore, &block);
+    }
+    if (rc != 0) {
+        *result = -rc;
+    }
     restore_stream_remove(restore->stream);
 }
 
@@ -368,6 +379,11 @@ static int find_stripes(struct restore *restore,
     return rc;
 }
 
+static bool has_bit(const uint64_t *words, size_t n_words, uint32_t bit)
+{
+    return bit / 64 < n_words && (words[bit / 64] & 1ull << bit % 64) != 0;
+}
+
 /* Begin to restore the block of each stripe that lacks it. `*result` is final
  * once the stream is empty. */
 static void add_block(struct restore *restore,
@@ -392,11 +408,17 @@ static void add_block(struct restore *restore,
         rc = find_stripes(restore, &object, block->index, stripes);
     }
     *result = -rc;
-    for (uint32_t i = 0; i < n_stripes && *result == 0; i++) {
-        if ((stripes[i / 64] & 1ull << i % 64) == 0) {
-            struct lost_block lost = { &object, i, block->index,
-                                       block->source };
+    for (uint32_t i = 0; rc == 0 && i < n_stripes && may_continue(*result);
+         i++) {
+        const struct lost_block lost = { &object, i, block->index,
+                                         block->source };
 
+        if (has_bit(stripes, STRIPE_WORDS, i)) {
+            continue;
+        }
+        if (has_bit(block->skipped, block->n_skipped, i)) {
+            *result = EIO;
+        } else {
             add_stripe(restore, &lost, result);
         }
     }

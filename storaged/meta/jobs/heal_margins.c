@@ -16,6 +16,7 @@
 struct survey {
     uint64_t next_mark; /* it covers the objects with lower marks */
     int32_t margin;     /* INT32_MAX: none of them is still marked */
+    bool salvages;      /* as in ShardStatsReply */
     size_t n_holders;
     uint32_t holders[PLACEMENT_NODES_MAX];
 };
@@ -32,6 +33,7 @@ static void begin_survey(struct survey *survey, uint64_t next_mark)
 {
     survey->next_mark = next_mark;
     survey->margin = INT32_MAX;
+    survey->salvages = false;
     survey->n_holders = 0;
 }
 
@@ -47,16 +49,40 @@ static void add_holder(struct survey *survey, uint32_t node)
     }
 }
 
+/* The node that has this block of all stripes, preferably its home, or 0. */
+static uint32_t holder_of(const struct heal_object *object, uint32_t index)
+{
+    return (object->home & 1u << index) != 0 ? object->list[index]
+                                             : object->sources[index];
+}
+
+/* The margin in nodes. While blocks move, a node may have several of a stripe,
+ * so each further one is deducted. That leaves a lower bound. */
+static int32_t count_losable_nodes(const struct heal_object *object)
+{
+    int32_t margin = heal_object_reachable_margin(object);
+
+    for (uint32_t i = 1; i < EC_BLOCKS_MAX && margin > 0; i++) {
+        uint32_t first = 0;
+
+        while (holder_of(object, first) != holder_of(object, i)) {
+            first++;
+        }
+        margin -= first < i && holder_of(object, i) != 0;
+    }
+    return margin;
+}
+
 static void add_located(struct survey *survey, const struct heal_object *object)
 {
     const struct heal_partial *partial = object->partial;
 
-    survey->margin = MIN(survey->margin, heal_object_reachable_margin(object));
+    survey->margin = MIN(survey->margin, count_losable_nodes(object));
+    survey->salvages |=
+        heal_object_margin(object) < 0 && heal_object_is_restorable(object);
     for (uint32_t i = 0; i < EC_BLOCKS_MAX; i++) {
-        if ((object->home & 1u << i) != 0) {
-            add_holder(survey, object->list[i]);
-        } else if ((object->found & 1u << i) != 0) {
-            add_holder(survey, object->sources[i]);
+        if (holder_of(object, i) != 0) {
+            add_holder(survey, holder_of(object, i));
         }
     }
     for (uint32_t i = 0; partial != NULL && i < partial->n_holders; i++) {
@@ -171,6 +197,7 @@ static int report_object(void *context, const struct meta_stored_object *object)
         reply->n_margin_group > GROUPS_MAX) {
         return -E2BIG;
     }
+    reply->salvages |= object->margin < 0;
     group.margin = object->margin;
     group.lacking = skipped;
     group.n_lacking = list_skipped(report->placement, object, skipped);
@@ -201,8 +228,10 @@ void heal_margins_report(struct heal_margins *margins,
     survey = margins->last;
     (void)pthread_mutex_unlock(&margins->lock);
     if (survey.margin == INT32_MAX && reply->n_repair > OBJECTS_MAX) {
+        reply->salvages = reply->n_lost > 0;
         return;
     }
+    reply->salvages = survey.salvages;
     rc = meta_read_marked_since(reader, survey.next_mark, report_object,
                                 &report);
     if (rc == 0 && survey.margin != INT32_MAX) {

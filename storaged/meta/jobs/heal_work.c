@@ -47,7 +47,7 @@ static int32_t margin_with(const struct heal_object *object, uint32_t assumed)
     int32_t n = partial != NULL ? INT32_MAX : __builtin_popcount(whole);
 
     for (uint32_t i = 0; partial != NULL && i < partial->n_stripes; i++) {
-        n = MIN(n, __builtin_popcount(whole | partial->found[i]));
+        n = MIN(n, __builtin_popcount(whole | partial->stripes[i].found));
     }
     return n - (int32_t)object->stored.k;
 }
@@ -65,6 +65,33 @@ int32_t heal_object_margin(const struct heal_object *object)
     int32_t most = margin_with(object, unknown);
 
     return stored->is_marked ? MIN(MAX(stored->margin, least), most) : most;
+}
+
+static bool can_rebuild(const struct heal_object *object, uint32_t blocks)
+{
+    return (uint32_t)__builtin_popcount(object->found | blocks) >=
+           object->stored.k;
+}
+
+/* The blocks that their homes lack, and that can be copied, or rebuilt in at
+ * least one stripe if the blocks in `assumed` exist too. */
+static uint32_t find_restorable(const struct heal_object *object,
+                                uint32_t assumed)
+{
+    const struct heal_partial *partial = object->partial;
+    uint32_t blocks = can_rebuild(object, assumed) ? UINT32_MAX : object->found;
+
+    for (uint32_t i = 0; partial != NULL && i < partial->n_stripes; i++) {
+        if (can_rebuild(object, assumed | partial->stripes[i].found)) {
+            blocks |= ~partial->stripes[i].home;
+        }
+    }
+    return blocks & heal_object_all(object) & ~object->home;
+}
+
+bool heal_object_is_restorable(const struct heal_object *object)
+{
+    return (find_restorable(object, 0) & ~object->no_reply) != 0;
 }
 
 /* A StoredObject message and the storage for its id. */
@@ -173,7 +200,8 @@ static void note_held(const struct heal_work *work,
 }
 
 /* Note the stripes for which a node has a block. Errors: -EPROTO, -ENOMEM */
-static int note_partial(struct heal_object *object,
+static int note_partial(const struct heal_work *work,
+                        struct heal_object *object,
                         uint32_t node,
                         const Gabion__PartialBlock *block)
 {
@@ -182,13 +210,15 @@ static int note_partial(struct heal_object *object,
         stripe_count(stored->size, stored->k,
                      stored->unit & ~(OBJECT_COMPRESSED | OBJECT_KEY_BITS));
     struct heal_partial *partial = object->partial;
+    bool is_home = place_of(work, object, node) == (int)block->index;
 
     if (block->index >= stored->k + stored->m ||
         block->n_stripes != howmany(n_stripes, 64)) {
         return -EPROTO;
     }
     if (partial == NULL) {
-        partial = calloc(1, sizeof *partial + n_stripes * sizeof(uint32_t));
+        partial =
+            calloc(1, sizeof *partial + n_stripes * sizeof *partial->stripes);
         if (partial == NULL) {
             return -ENOMEM;
         }
@@ -204,7 +234,8 @@ static int note_partial(struct heal_object *object,
     }
     for (uint32_t i = 0; i < n_stripes; i++) {
         if (block->stripes[i / 64] & 1ull << i % 64) {
-            partial->found[i] |= 1u << block->index;
+            partial->stripes[i].found |= 1u << block->index;
+            partial->stripes[i].home |= is_home ? 1u << block->index : 0;
         }
     }
     return 0;
@@ -251,7 +282,7 @@ static int objects_checked(struct heal_node *node,
         const Gabion__PartialBlock *block = reply->partial[i];
 
         rc = block->object < n
-                 ? note_partial(asked[block->object], node->id, block)
+                 ? note_partial(work, asked[block->object], node->id, block)
                  : -EPROTO;
     }
     return rc;
@@ -410,6 +441,31 @@ static bool is_full(const struct batch *batch)
            batch->bytes >= batch->bytes_max;
 }
 
+/* List the stripes that have too few blocks, in an array that `block` owns.
+ * Those that depend on an unresponsive node are attempted only when no others
+ * are left, because the first timeout ends the work on the block. Without the
+ * list, the node attempts all stripes. */
+static void list_skipped(const struct heal_object *object,
+                         Gabion__RestoredBlock *block)
+{
+    const struct heal_partial *partial = object->partial;
+    size_t n_words = howmany(partial->n_stripes, 64);
+    uint32_t assumed = (find_restorable(object, 0) & 1u << block->index) != 0
+                           ? 0
+                           : object->no_reply;
+
+    block->skipped = calloc(n_words, sizeof *block->skipped);
+    if (block->skipped == NULL) {
+        return;
+    }
+    block->n_skipped = n_words;
+    for (uint32_t i = 0; i < partial->n_stripes; i++) {
+        if (!can_rebuild(object, assumed | partial->stripes[i].found)) {
+            block->skipped[i / 64] |= 1ull << i % 64;
+        }
+    }
+}
+
 static void add_block(struct batch *batch,
                       const struct heal_object *object,
                       uint32_t index)
@@ -420,6 +476,9 @@ static void add_block(struct batch *batch,
     batch->blocks[i].object = to_wire(object, &batch->objects[i]);
     batch->blocks[i].index = index;
     batch->blocks[i].source = object->sources[index];
+    if (object->partial != NULL && object->sources[index] == 0) {
+        list_skipped(object, &batch->blocks[i]);
+    }
     batch->pointers[i] = &batch->blocks[i];
     batch->bytes += block_bytes(object);
 }
@@ -496,6 +555,9 @@ static bool restore_on(struct heal_work *work, struct heal_node *node)
         heal_node_call(node, &rpc_block_restore_blocks, &batch.request.base,
                        RESTORE_TIMEOUT_MS);
     }
+    for (size_t i = 0; i < batch.request.n_block; i++) {
+        free(batch.blocks[i].skipped);
+    }
     return true;
 }
 
@@ -505,14 +567,12 @@ static uint32_t find_wanted(const struct heal_work *work,
                             const struct heal_object *object)
 {
     uint32_t width = placement_width(work->placement);
-    bool can_rebuild = margin_with(object, object->no_reply) >= 0;
+    uint32_t restorable = find_restorable(object, object->no_reply);
     uint32_t wanted = 0;
 
     for (uint32_t i = 0; i < object->stored.k + object->stored.m && i < width;
          i++) {
-        bool is_there = (object->found & 1u << i) != 0;
-
-        if ((object->home & 1u << i) == 0 && (is_there || can_rebuild) &&
+        if ((restorable & 1u << i) != 0 &&
             !heal_node_is_unreachable(
                 heal_nodes_find(work->nodes, object->list[i]))) {
             wanted |= 1u << i;

@@ -22,13 +22,16 @@ enum heal_scope {
 };
 
 /* Blocks that nodes have for only some stripes of an object. A writer leaves
- * these when nodes fill up or fail during the object, so every stripe may be
- * readable although no node has the same block of all of them. */
+ * these when nodes fill up or fail during the object, and so does damage. Every
+ * stripe may be readable although no node has the same block of all of them. */
 struct heal_partial {
     uint32_t holders[EC_BLOCKS_MAX]; /* these nodes */
     uint32_t n_holders;
     uint32_t n_stripes;
-    uint32_t found[]; /* by stripe; bit i: block i */
+    struct heal_stripe {
+        uint32_t found; /* as in struct heal_object */
+        uint32_t home;
+    } stripes[];
 };
 
 /* An object of the batch. Bit i of a mask stands for block i of every
@@ -81,6 +84,10 @@ uint32_t heal_object_all(const struct heal_object *object);
 /* How many more of the blocks that were found or restored may be lost, in the
  * stripe that has the fewest. */
 int32_t heal_object_reachable_margin(const struct heal_object *object);
+
+/* Whether a home that has replied lacks a block that can be copied or rebuilt,
+ * in any stripe. */
+bool heal_object_is_restorable(const struct heal_object *object);
 
 /* The margin to record. A block that is assigned to an unresponsive node counts
  * as present, unless its writer could not store it or the recorded margin
