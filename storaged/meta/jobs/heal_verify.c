@@ -189,6 +189,16 @@ bool heal_verify_is_useful(struct heal_verify *verify)
     return false;
 }
 
+/* Whether the node may still use the disk of `instance`. Otherwise another disk
+ * receives its blocks, and the first must not pass as verified if it returns.
+ */
+static bool continues(const struct tracked *tracked, uint64_t instance)
+{
+    return tracked->instance == 0 || tracked->instance == instance ||
+           tracked->polled.previous == instance ||
+           tracked->polled.last == instance;
+}
+
 Gabion__MarkObjects *heal_verify_get_update(struct heal_verify *verify,
                                             bool has_ended)
 {
@@ -206,6 +216,9 @@ Gabion__MarkObjects *heal_verify_get_update(struct heal_verify *verify,
         if (is_unverified(verify, tracked) && (is_covered || is_clean)) {
             instance = tracked->instance;
             is_news = true;
+        } else if (instance != 0 && !continues(tracked, instance)) {
+            instance = 0;
+            is_news = true;
         }
         if (instance != 0) {
             gabion__node_instance__init(&tracked->published);
@@ -215,7 +228,7 @@ Gabion__MarkObjects *heal_verify_get_update(struct heal_verify *verify,
                 &tracked->published;
         }
     }
-    return is_news ? &verify->news : NULL;
+    return is_news && verify->news.n_verified > 0 ? &verify->news : NULL;
 }
 
 /* ------------------------------------------------------------ the replicas */
