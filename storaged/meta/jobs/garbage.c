@@ -378,11 +378,23 @@ static int64_t next_retry_ms(const struct garbage *garbage)
 }
 
 /* The next portion, of the objects after `after`. */
-static int read_portion(struct garbage *garbage,
-                        const struct meta_garbage *after)
+static int read_portion(struct garbage *garbage, struct shard_job_round *round)
 {
-    return SHARD_QUERY(garbage->job.shard, meta_read_garbage, after,
-                       GARBAGE_BATCH, garbage->objects, &garbage->n_objects);
+    struct meta_garbage after;
+    struct object_id last;
+    int rc;
+
+    object_id_encode(&round->after, after.object);
+    rc = SHARD_QUERY(garbage->job.shard, meta_read_garbage, &after,
+                     GARBAGE_BATCH, garbage->objects, &garbage->n_objects);
+    if (rc != 0) {
+        return rc;
+    }
+    if (garbage->n_objects < GARBAGE_BATCH) {
+        return shard_job_round_advance(round, NULL);
+    }
+    object_id_decode(garbage->objects[GARBAGE_BATCH - 1].object, &last);
+    return shard_job_round_advance(round, &last);
 }
 
 /* Create a target for each node of the map, keeping the retry state of known
@@ -481,12 +493,9 @@ static void collect_loans_and_trash(struct garbage *garbage)
                          retention_expiry_now_ms(garbage->job.host->time));
 }
 
-/* A pass ends at a short portion. Otherwise it could follow a mount's new
- * garbage for ever, and never return to lower ids or to the other duties. */
 static int pass(struct garbage *garbage)
 {
-    const struct meta_garbage *after = NULL;
-    struct meta_garbage last;
+    struct shard_job_round round;
     int rc = follow_map(garbage);
 
     if (rc == 0) {
@@ -499,6 +508,9 @@ static int pass(struct garbage *garbage)
         rc = retention_expiry_run(garbage->job.shard, garbage->job.host->time,
                                   &garbage->retention_wait_ms);
     }
+    if (rc == 0) {
+        rc = shard_job_round_begin(&round, garbage->job.shard);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -506,12 +518,10 @@ static int pass(struct garbage *garbage)
     end_back_offs(garbage);
     garbage->has_unconfirmed = false;
     do {
-        rc = read_portion(garbage, after);
+        rc = read_portion(garbage, &round);
         if (rc < 0 || garbage->n_objects == 0) {
             break;
         }
-        last = garbage->objects[garbage->n_objects - 1];
-        after = garbage->n_objects == GARBAGE_BATCH ? &last : NULL;
         if (clock_mono_ms() < atomic_load(&garbage->held_until_ms)) {
             garbage->has_unconfirmed = true;
             break;
@@ -528,7 +538,7 @@ static int pass(struct garbage *garbage)
             send_deletions(garbage);
         }
         rc = settle_portion(garbage);
-    } while (rc == 0 && after != NULL &&
+    } while (rc == 0 && !round.is_over &&
              !worker_is_stopping(&garbage->job.worker));
     waiting_swap(garbage);
     return rc;

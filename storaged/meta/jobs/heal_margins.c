@@ -97,15 +97,11 @@ void heal_margins_reset(struct heal_margins *margins)
     (void)pthread_mutex_unlock(&margins->lock);
 }
 
-int heal_margins_begin_round(struct heal_margins *margins, struct shard *shard)
+void heal_margins_begin_round(struct heal_margins *margins, uint64_t next_mark)
 {
-    uint64_t next_mark = 0;
-    int rc = SHARD_QUERY(shard, meta_read_next_mark, &next_mark);
-
     (void)pthread_mutex_lock(&margins->lock);
     begin_survey(&margins->next, next_mark);
     (void)pthread_mutex_unlock(&margins->lock);
-    return rc;
 }
 
 void heal_margins_add(struct heal_margins *margins,

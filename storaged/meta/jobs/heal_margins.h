@@ -28,10 +28,8 @@ void heal_margins_free(struct heal_margins *margins); /* NULL is allowed */
 /* Discard the survey, because the layout or the leader has changed. */
 void heal_margins_reset(struct heal_margins *margins);
 
-/* Begin a round over all objects that are marked now. Errors: those of
- * shard_reader_take() and meta_read_next_mark() */
-MUST_CHECK int heal_margins_begin_round(struct heal_margins *margins,
-                                        struct shard *shard);
+/* Begin a round over the objects whose marks are below `next_mark`. */
+void heal_margins_begin_round(struct heal_margins *margins, uint64_t next_mark);
 
 /* The round has located an object that stays marked. */
 void heal_margins_add(struct heal_margins *margins,

@@ -9,8 +9,10 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/jobs/heal_margins.h"
 #include "storaged/meta/jobs/heal_ops.h"
+#include "storaged/meta/jobs/heal_reports.h"
 #include "storaged/meta/jobs/heal_verify.h"
 #include "storaged/meta/jobs/heal_work.h"
 #include "storaged/meta/jobs/rate_meter.h"
@@ -68,6 +70,7 @@ struct healer {
     bool is_pass_requested; /* a pass is to begin now */
     bool is_passing;        /* a pass is in progress */
     uint64_t n_passes;      /* completed */
+    struct heal_reports reports;
 };
 
 /* -------------------------------------------------------------------- speed */
@@ -233,6 +236,9 @@ static int publish_verified(struct healer *healer, bool has_ended)
 void healer_apply_marks(struct healer *healer, const Gabion__MarkObjects *op)
 {
     heal_verify_apply(healer->verify, op);
+    (void)pthread_mutex_lock(&healer->job.lock);
+    heal_reports_add(&healer->reports, op);
+    (void)pthread_mutex_unlock(&healer->job.lock);
     healer_wake(healer);
 }
 
@@ -253,6 +259,89 @@ uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n)
     return heal_verify_list(healer->verify, ret_n);
 }
 
+/* -------------------------------------------------------------------- batch */
+
+/* Unmark the batch's complete objects, and update the margins of the others. */
+static int record_batch(struct healer *healer, struct heal_settlements *settled)
+{
+    const struct heal_work *work = &healer->work;
+    struct heal_marks marks = { .body = GABION__MARK_OBJECTS__INIT };
+    int rc;
+
+    for (size_t i = 0; i < work->n; i++) {
+        const struct heal_object *object = &work->objects[i];
+
+        if (object->home == heal_object_all(object)) {
+            heal_ops_add_settled(settled, &object->stored);
+            continue;
+        }
+        heal_margins_add(healer->margins, object);
+        if (heal_object_margin(object) != object->stored.margin) {
+            heal_ops_add_mark(&marks, object);
+        }
+    }
+    rc = run_settled(healer, settled);
+    return rc != 0 ? rc : run_marks(healer, &marks);
+}
+
+static void log_begin(struct healer *healer)
+{
+    healer->begin_ms = clock_mono_ms();
+    healer->begin_bytes = healer->n_bytes;
+    healer->begin_repaired = healer->n_repaired;
+    rate_meter_begin(&healer->rate_meter);
+    log_info("repairing missing or misplaced blocks shard=%" PRIu32,
+             shard_number(healer->job.shard));
+}
+
+/* Repair the marked objects that are in the batch. */
+static int heal_batch(struct healer *healer, struct heal_settlements *settled)
+{
+    int rc = 0;
+
+    if (healer->work.n > 0 && healer->begin_ms == 0) {
+        log_begin(healer);
+    }
+    if (healer->work.n > 0) {
+        rc = heal_work_locate(&healer->work, true);
+    }
+    if (rc == 0 && healer->work.n > 0) {
+        rc = heal_work_restore(&healer->work);
+    }
+    if (rc == 0) {
+        rc = record_batch(healer, settled);
+    }
+    if (rc == 0) {
+        healer->n_repaired += settled->body.n_object;
+        rate_meter_count(&healer->rate_meter, 0, settled->body.n_object);
+    }
+    return rc;
+}
+
+static struct heal_reports take_reports(struct healer *healer)
+{
+    LOCK_GUARD(&healer->job.lock);
+    struct heal_reports reports = healer->reports;
+
+    healer->reports.n = 0;
+    return reports;
+}
+
+/* Repair the objects with new damage. A round follows, for any that remain. */
+static int heal_reported(struct healer *healer)
+{
+    struct heal_settlements settled = { .body = GABION__SETTLE_OBJECTS__INIT };
+    struct heal_reports reports = take_reports(healer);
+    int rc;
+
+    if (reports.n == 0) {
+        return 0;
+    }
+    healer->next_round_ms = healer->back_off_ms = 0;
+    rc = heal_reports_read(&reports, healer->job.shard, &healer->work);
+    return rc != 0 ? rc : heal_batch(healer, &settled);
+}
+
 /* --------------------------------------------------------------------- pass */
 
 /* A pass over all objects, or over recent ones. */
@@ -261,7 +350,7 @@ struct pass {
     bool only_verifies; /* it ends when no unverified node needs it */
     int64_t since_ms; /* of the recent objects; HEAL_VERIFY_ALL: all objects */
     struct meta_object_list recent; /* those objects; no `ids`: all objects */
-    struct object_id last;
+    struct shard_job_round round;   /* over all objects */
     uint64_t n_objects;
     uint64_t n_marked;
 };
@@ -271,21 +360,24 @@ static int read_batch(struct healer *healer,
                       struct meta_stored_object ret_stored[HEAL_BATCH],
                       size_t *ret_n)
 {
-    struct meta_reader *reader;
-    int rc = shard_reader_take(healer->job.shard, &reader);
+    struct shard *shard = healer->job.shard;
+    int rc;
 
+    *ret_n = 0;
+    if (pass->recent.ids != NULL) {
+        return SHARD_QUERY(shard, meta_read_listed_objects, &pass->recent,
+                           HEAL_BATCH, ret_stored, ret_n);
+    }
+    if (pass->round.is_over) {
+        return 0;
+    }
+    rc = SHARD_QUERY(shard, meta_read_objects, &pass->round.after, HEAL_BATCH,
+                     ret_stored, ret_n);
     if (rc != 0) {
         return rc;
     }
-    if (pass->recent.ids != NULL) {
-        rc = meta_read_listed_objects(reader, &pass->recent, HEAL_BATCH,
-                                      ret_stored, ret_n);
-    } else {
-        rc = meta_read_objects(reader, pass->n_objects > 0 ? &pass->last : NULL,
-                               HEAL_BATCH, ret_stored, ret_n);
-    }
-    shard_reader_release(healer->job.shard, reader);
-    return rc;
+    return shard_job_round_advance(
+        &pass->round, *ret_n == HEAL_BATCH ? &ret_stored[*ret_n - 1].id : NULL);
 }
 
 /* Scan the next batch. `*ret_done`: no objects were left. */
@@ -313,7 +405,6 @@ static int scan_batch(struct healer *healer, struct pass *pass, bool *ret_done)
             heal_ops_add_mark(&marks, &work->objects[i]);
         }
     }
-    pass->last = stored[work->n - 1].id;
     pass->n_objects += work->n;
     pass->n_marked += marks.body.n_object;
     return rc != 0 ? rc : run_marks(healer, &marks);
@@ -374,7 +465,7 @@ static int run_pass(struct healer *healer, struct pass *pass)
 {
     int64_t begin_ms = clock_mono_ms();
     bool is_done = false;
-    int rc = 0;
+    int rc = shard_job_round_begin(&pass->round, healer->job.shard);
 
     set_passing(healer, true);
     list_recent(healer, pass);
@@ -385,6 +476,9 @@ static int run_pass(struct healer *healer, struct pass *pass)
         if (rc == 0) {
             (void)poll_nodes(healer);
             rc = publish_verified(healer, is_done);
+        }
+        if (rc == 0 && !is_done) {
+            rc = heal_reported(healer);
         }
     }
     free(pass->recent.ids);
@@ -469,23 +563,18 @@ static int run_due_pass(struct healer *healer)
  * Garbage goes directly to `settled`. `*ret_n` is the number of objects read.
  */
 static int read_marked(struct healer *healer,
+                       const struct shard_job_round *round,
                        struct meta_stored_object *last,
                        struct heal_settlements *settled,
                        size_t *ret_n)
 {
     struct heal_work *work = &healer->work;
     struct meta_stored_object stored[HEAL_BATCH];
-    struct meta_reader *reader;
     uint64_t bytes = 0;
     size_t n = 0;
-    int rc = shard_reader_take(healer->job.shard, &reader);
+    int rc = SHARD_QUERY(healer->job.shard, meta_read_repairs, round->next_mark,
+                         last->mark != 0 ? last : NULL, HEAL_BATCH, stored, &n);
 
-    if (rc != 0) {
-        return rc;
-    }
-    rc = meta_read_repairs(reader, last->mark != 0 ? last : NULL, HEAL_BATCH,
-                           stored, &n);
-    shard_reader_release(healer->job.shard, reader);
     work->n = 0;
     *ret_n = 0;
     for (size_t i = 0; i < n && rc == 0 && bytes < BATCH_BYTES; i++) {
@@ -501,66 +590,6 @@ static int read_marked(struct healer *healer,
     return rc;
 }
 
-/* Unmark the batch's complete objects, and update the margins of the others. */
-static int record_batch(struct healer *healer, struct heal_settlements *settled)
-{
-    const struct heal_work *work = &healer->work;
-    struct heal_marks marks = { .body = GABION__MARK_OBJECTS__INIT };
-    int rc;
-
-    for (size_t i = 0; i < work->n; i++) {
-        const struct heal_object *object = &work->objects[i];
-
-        if (object->home == heal_object_all(object)) {
-            heal_ops_add_settled(settled, &object->stored);
-            continue;
-        }
-        heal_margins_add(healer->margins, object);
-        if (heal_object_margin(object) != object->stored.margin) {
-            heal_ops_add_mark(&marks, object);
-        }
-    }
-    rc = run_settled(healer, settled);
-    return rc != 0 ? rc : run_marks(healer, &marks);
-}
-
-static void log_begin(struct healer *healer)
-{
-    healer->begin_ms = clock_mono_ms();
-    healer->begin_bytes = healer->n_bytes;
-    healer->begin_repaired = healer->n_repaired;
-    rate_meter_begin(&healer->rate_meter);
-    log_info("repairing missing or misplaced blocks shard=%" PRIu32,
-             shard_number(healer->job.shard));
-}
-
-/* Repair the next batch of marked objects; `*ret_n` is their number. */
-static int heal_batch(struct healer *healer,
-                      struct meta_stored_object *last,
-                      size_t *ret_n)
-{
-    struct heal_settlements settled = { .body = GABION__SETTLE_OBJECTS__INIT };
-    int rc = read_marked(healer, last, &settled, ret_n);
-
-    if (rc == 0 && healer->work.n > 0 && healer->begin_ms == 0) {
-        log_begin(healer);
-    }
-    if (rc == 0 && healer->work.n > 0) {
-        rc = heal_work_locate(&healer->work, true);
-    }
-    if (rc == 0 && healer->work.n > 0) {
-        rc = heal_work_restore(&healer->work);
-    }
-    if (rc == 0) {
-        rc = record_batch(healer, &settled);
-    }
-    if (rc == 0) {
-        healer->n_repaired += settled.body.n_object;
-        rate_meter_count(&healer->rate_meter, 0, settled.body.n_object);
-    }
-    return rc;
-}
-
 static void log_end(struct healer *healer)
 {
     log_info("block repair finished shard=%" PRIu32 " objects=%" PRIu64
@@ -572,18 +601,28 @@ static void log_end(struct healer *healer)
     healer->begin_ms = 0;
 }
 
-/* Process each marked object once; `*ret_n_left` remain marked. */
+/* Process once each object that is marked now; `*ret_n_left` remain marked. */
 static int run_round(struct healer *healer, uint64_t *ret_n_left)
 {
     struct meta_stored_object last = { .mark = 0 };
-    uint64_t n_repaired = healer->n_repaired;
-    uint64_t n_seen = 0;
+    struct shard_job_round round;
     size_t n = 1;
-    int rc = heal_margins_begin_round(healer->margins, healer->job.shard);
+    int rc = shard_job_round_begin(&round, healer->job.shard);
 
+    heal_margins_begin_round(healer->margins, round.next_mark);
+    *ret_n_left = 0;
     while (rc == 0 && n > 0) {
-        rc = heal_batch(healer, &last, &n);
-        n_seen += n;
+        struct heal_settlements settled = { .body =
+                                                GABION__SETTLE_OBJECTS__INIT };
+
+        rc = read_marked(healer, &round, &last, &settled, &n);
+        if (rc == 0) {
+            rc = heal_batch(healer, &settled);
+            *ret_n_left += n - settled.body.n_object;
+        }
+        if (rc == 0 && n > 0) {
+            rc = heal_reported(healer);
+        }
         if (rc == 0 && (is_outdated(healer) || poll_nodes(healer))) {
             rc = -EAGAIN;
         }
@@ -591,7 +630,6 @@ static int run_round(struct healer *healer, uint64_t *ret_n_left)
     if (rc == 0) {
         heal_margins_end_round(healer->margins);
     }
-    *ret_n_left = n_seen - (healer->n_repaired - n_repaired);
     return rc;
 }
 
@@ -644,6 +682,7 @@ static bool take_pass_request(struct healer *healer)
 static int heal(struct healer *healer, int64_t *ret_wait_ms)
 {
     uint64_t n_repaired = healer->n_repaired;
+    uint64_t n_bytes = healer->n_bytes;
     uint64_t n_left = 0;
     int rc = follow_map(healer);
 
@@ -661,13 +700,17 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
         healer->next_pass_ms = 0;
     }
     rc = run_due_pass(healer);
+    if (rc == 0) {
+        rc = heal_reported(healer);
+    }
     if (rc != 0 || clock_mono_ms() < healer->next_round_ms) {
         return rc;
     }
     rc = run_round(healer, &n_left);
     if (rc == 0) {
-        *ret_wait_ms =
-            after_round(healer, n_left, healer->n_repaired != n_repaired);
+        *ret_wait_ms = after_round(healer, n_left,
+                                   healer->n_repaired != n_repaired ||
+                                       healer->n_bytes != n_bytes);
     }
     return rc;
 }
@@ -678,6 +721,7 @@ static int64_t follow(void *context)
 
     healer->begin_ms = 0;
     healer->n_up = 0;
+    (void)take_reports(healer);
     heal_margins_reset(healer->margins);
     return WORKER_NO_TIMER;
 }

@@ -17,7 +17,10 @@
  *           the homes of missing blocks restore them (heal_work.h), and unmark
  *           ("settle") the objects that are complete. Objects that cannot be
  *           repaired wait for the next round, which starts after a backoff of
- *           up to HEAL_BACK_OFF_MAX_MS or when a node returns. */
+ *           up to HEAL_BACK_OFF_MAX_MS or when a node returns.
+ *
+ * Both cover only the objects that they find at their start, and let newly
+ * damaged objects go first (heal_reports.h). */
 #pragma once
 
 #include "proto/metadata.pb-c.h"

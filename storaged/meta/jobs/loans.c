@@ -106,16 +106,22 @@ static int query_batch(struct pass *pass, size_t n)
 static int run_pass(struct pass *pass)
 {
     struct meta_loan after = { .number = 0 };
-    size_t n = BATCH;
-    int rc = 0;
+    struct shard_job_round round;
+    size_t n = 0;
+    int rc = shard_job_round_begin(&round, pass->shard);
 
-    while (rc == 0 && n == BATCH) {
+    while (rc == 0 && !round.is_over) {
+        after.object = round.after;
         rc = SHARD_QUERY(pass->shard, meta_read_costly_loans, &after, BATCH,
                          pass->loans, &n);
         if (rc == 0 && n > 0) {
             after = pass->loans[n - 1];
             pass->n_listed += n;
             rc = query_batch(pass, n);
+        }
+        if (rc == 0) {
+            rc = shard_job_round_advance(&round,
+                                         n == BATCH ? &after.object : NULL);
         }
     }
     return rc;

@@ -31,6 +31,7 @@ struct window {
     struct meta_inline_item passed; /* by the scan */
     bool is_old; /* it scans the extents that only snapshots have */
     bool is_last;
+    int64_t begin_ns; /* of the scan, by clock_mono_ns() */
 };
 
 /* ------------------------------------------------------------------ upgrade */
@@ -67,11 +68,15 @@ static bool has_right_cipher(const struct meta_inline_item *item)
     return (item->position.stream != 0) == policy_is_encrypted(item->policy);
 }
 
+/* A file that is written during a long scan is left to the next one. */
 static bool is_ready(const struct packer_scan *scan,
+                     const struct window *window,
                      const struct meta_inline_item *item)
 {
+    int64_t elapsed_ns = clock_mono_ns() - window->begin_ns;
+
     return (item->changed_ns < scan->busy_from_ns ||
-            item->changed_ns > scan->busy_to_ns) &&
+            item->changed_ns > scan->busy_to_ns + elapsed_ns) &&
            has_right_cipher(item);
 }
 
@@ -95,7 +100,7 @@ static int read_portion(const struct packer_scan *scan, struct window *window)
         rc = ARRAY_RESERVE(&window->items, &window->capacity, window->n + n);
     }
     for (size_t i = 0; i < n && rc == 0; i++) {
-        if (is_ready(scan, &items[i])) {
+        if (is_ready(scan, window, &items[i])) {
             window->items[window->n++] = items[i];
         }
         window->passed = items[i];
@@ -277,7 +282,7 @@ static int pack_window(const struct packer_scan *scan, struct window *window)
 
 static int pack_all(const struct packer_scan *scan, bool is_old)
 {
-    struct window window = { .is_old = is_old };
+    struct window window = { .is_old = is_old, .begin_ns = clock_mono_ns() };
     int rc = 0;
 
     while (rc == 0 && !window.is_last) {

@@ -330,7 +330,7 @@ static int rewrite_file(struct rewriter *rewriter,
         rc = rewrite_small_files(rewriter, note);
     }
     if (rc == 0) {
-        rc = rewrite_range(rewriter, note, 0, UINT64_MAX);
+        rc = rewrite_range(rewriter, note, 0, note->size);
     }
     return rc != 0 ? rc : settle_note(rewriter, note);
 }
@@ -396,7 +396,8 @@ static int process_note(struct rewriter *rewriter,
 static int rewrite_files(struct rewriter *rewriter)
 {
     struct meta_rewrite_item note = { .ino = 0 };
-    int rc = 0;
+    struct shard_job_round round;
+    int rc = shard_job_round_begin(&round, rewriter->job.shard);
 
     rewriter->last_small = 0;
     while (rc == 0 && !is_stopping(rewriter)) {
@@ -408,7 +409,7 @@ static int rewrite_files(struct rewriter *rewriter)
         if (rc != 0) {
             break;
         }
-        rc = process_note(rewriter, &note);
+        rc = note.mark < round.next_mark ? process_note(rewriter, &note) : 0;
         if (rc == -EIO) {
             backoff_set_add(&rewriter->unreadable, note.ino, note.mark,
                             clock_mono_ms() + UNREADABLE_MS);

@@ -83,6 +83,29 @@ int meta_read_used_objects(struct meta_reader *reader,
                      limit, ret_objects, ret_n);
 }
 
+int meta_read_last_object(struct meta_reader *reader,
+                          uint64_t session,
+                          struct object_id *ret_id)
+{
+    sqlite3_stmt *row = NULL;
+    int rc = meta_sql_query(&reader->sql,
+                            "SELECT session, serial FROM object"
+                            " WHERE session <= ?1"
+                            " ORDER BY session DESC, serial DESC LIMIT 1",
+                            (int64_t[]){ (int64_t)session }, 1, &row);
+
+    *ret_id = (struct object_id){ 0, 0 };
+    if (rc == 0) {
+        rc = meta_sql_row(row);
+    }
+    if (rc == 0) {
+        ret_id->session = (uint64_t)sqlite3_column_int64(row, 0);
+        ret_id->serial = (uint64_t)sqlite3_column_int64(row, 1);
+        (void)sqlite3_reset(row);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
 int meta_read_recent_objects(struct meta_reader *reader,
                              int64_t since_ms,
                              struct meta_object_list *ret_list)
@@ -117,6 +140,7 @@ int meta_read_listed_objects(struct meta_reader *reader,
 }
 
 int meta_read_repairs(struct meta_reader *reader,
+                      uint64_t next_mark,
                       const struct meta_stored_object *after,
                       size_t limit,
                       struct meta_stored_object *ret_objects,
@@ -127,13 +151,13 @@ int meta_read_repairs(struct meta_reader *reader,
     if (after == NULL) {
         after = &first;
     }
-    return read_rows(
-        meta_reader_statement(
-            reader, READ_REPAIRS,
-            (int64_t[]){ after->margin, (int64_t)after->id.session,
-                         (int64_t)after->id.serial, (int64_t)limit },
-            4),
-        limit, ret_objects, ret_n);
+    return read_rows(meta_reader_statement(
+                         reader, READ_REPAIRS,
+                         (int64_t[]){ after->margin, (int64_t)after->id.session,
+                                      (int64_t)after->id.serial, (int64_t)limit,
+                                      (int64_t)next_mark },
+                         5),
+                     limit, ret_objects, ret_n);
 }
 
 int meta_read_marked_since(struct meta_reader *reader,

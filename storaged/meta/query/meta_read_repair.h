@@ -43,6 +43,12 @@ MUST_CHECK int meta_read_used_objects(struct meta_reader *reader,
                                       struct meta_stored_object *ret_objects,
                                       size_t *ret_n);
 
+/* Find the greatest id of any object, live or not, whose session is at most
+ * `session`. The id is zeroed if there is none. */
+MUST_CHECK int meta_read_last_object(struct meta_reader *reader,
+                                     uint64_t session,
+                                     struct object_id *ret_id);
+
 /* A position in a list of object ids. */
 struct meta_object_list {
     struct object_id *ids; /* owned: ascending, possibly with duplicates */
@@ -63,9 +69,11 @@ MUST_CHECK int meta_read_listed_objects(struct meta_reader *reader,
                                         struct meta_stored_object *ret_objects,
                                         size_t *ret_n);
 
-/* List the marked objects, the most endangered first, starting with the one
- * that follows `after` in that order (NULL: from the first). */
+/* List the objects with marks below `next_mark`, the most endangered first,
+ * starting with the one that follows `after` in that order (NULL: from the
+ * first). */
 MUST_CHECK int meta_read_repairs(struct meta_reader *reader,
+                                 uint64_t next_mark,
                                  const struct meta_stored_object *after,
                                  size_t limit,
                                  struct meta_stored_object *ret_objects,

@@ -93,7 +93,7 @@ static const char *const reader_texts[READ_STATEMENTS] = {
         " r.margin, o.missing"
         " FROM repair r INDEXED BY repair_order CROSS JOIN object o"
         " ON r.session = o.session AND r.serial = o.serial"
-        " WHERE (r.margin, r.session, r.serial) > (?1, ?2, ?3)"
+        " WHERE (r.margin, r.session, r.serial) > (?1, ?2, ?3) AND r.mark < ?5"
         " ORDER BY r.margin, r.session, r.serial LIMIT ?4",
     [READ_MARKED_SINCE] =
         "SELECT o.session, o.serial, o.size, o.k, o.m, o.unit, o.live, r.mark,"

@@ -9,6 +9,8 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
+#include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_repair.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 #define LOG_PERIOD_MS 60000
@@ -159,6 +161,36 @@ size_t shard_job_take(struct shard_job *job,
                 job->n_requests * sizeof *ret_requests);
     }
     return n;
+}
+
+int shard_job_round_begin(struct shard_job_round *round, struct shard *shard)
+{
+    int rc;
+
+    *round = (struct shard_job_round){ .shard = shard };
+    rc = SHARD_QUERY(shard, meta_read_next_mark, &round->next_mark);
+    return rc != 0 ? rc
+                   : SHARD_QUERY(shard, meta_read_last_object, INT64_MAX,
+                                 &round->last);
+}
+
+int shard_job_round_advance(struct shard_job_round *round,
+                            const struct object_id *last)
+{
+    assert(!round->is_over);
+    if (last == NULL || object_id_compare(last, &round->last) > 0) {
+        round->is_over = true;
+        return 0;
+    }
+    round->after = *last;
+    if (last->session != round->session_last.session) {
+        return SHARD_QUERY(round->shard, meta_read_last_object, last->session,
+                           &round->session_last);
+    }
+    if (last->serial > round->session_last.serial) {
+        round->after.serial = INT64_MAX;
+    }
+    return 0;
 }
 
 void shard_job_report(struct shard *shard,

@@ -1,12 +1,16 @@
 /* The background jobs of one replica of a shard. A job is a worker whose step
  * depends on whether the replica serves as the leader, and a queue of requests.
  *
+ * Every step must end, however fast clients add work, or the job's other duties
+ * starve. A loop therefore has a limit of time or ops, or is a shard_job_round.
+ *
  * Life cycle: shard_job_new() for each job, then shard_jobs_start(),
  * shard_jobs_stop() and shard_jobs_free() for all, on one thread. The other
  * functions are thread-safe. */
 #pragma once
 
 #include "common/log.h"
+#include "common/object_id.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
 #include "common/thread/worker.h"
@@ -104,6 +108,30 @@ size_t shard_job_take(struct shard_job *job,
 
 /* Reply to all waiting requests that this replica is not the leader. */
 void shard_job_redirect(struct shard_job *job);
+
+/* A scan that covers all work that existed at its start, and ends although more
+ * arrives. For one thread.
+ *
+ * A queue with marks is bounded by `next_mark`. A scan in the order of object
+ * ids is bounded for each session, because each appends to its own range. */
+struct shard_job_round {
+    uint64_t next_mark;     /* this and later marks belong to the next round */
+    struct object_id after; /* the scan of objects continues after this id */
+    bool is_over;           /* that scan has ended */
+
+    struct shard *shard;           /* private, like all below. Borrowed */
+    struct object_id last;         /* of the shard, at the start */
+    struct object_id session_last; /* when the scan reached its session */
+};
+
+/* Errors: those of shard_reader_take() and meta_read_last_object() */
+MUST_CHECK int shard_job_round_begin(struct shard_job_round *round,
+                                     struct shard *shard);
+
+/* Update `after` and `is_over`. `last` is the last object of a full portion, or
+ * NULL after a shorter one. Errors: those of shard_job_round_begin() */
+MUST_CHECK int shard_job_round_advance(struct shard_job_round *round,
+                                       const struct object_id *last);
 
 /* Warn of a `failure` that the job will retry, at most once a minute for each
  * `limit`. Success and shard_has_stepped_down() are no failures. */

@@ -114,7 +114,8 @@ static const char *marked(void)
     size_t n;
 
     text[0] = '\0';
-    ck_assert_int_eq(meta_read_repairs(f.reader, NULL, 8, objects, &n), 0);
+    ck_assert_int_eq(
+        meta_read_repairs(f.reader, INT64_MAX, NULL, 8, objects, &n), 0);
     for (size_t i = 0; i < n; i++) {
         ck_assert(objects[i].is_marked);
         length += (size_t)snprintf(
@@ -129,7 +130,8 @@ static struct meta_stored_object first_marked(void)
     struct meta_stored_object object;
     size_t n;
 
-    ck_assert_int_eq(meta_read_repairs(f.reader, NULL, 1, &object, &n), 0);
+    ck_assert_int_eq(
+        meta_read_repairs(f.reader, INT64_MAX, NULL, 1, &object, &n), 0);
     ck_assert_uint_eq(n, 1);
     return object;
 }
@@ -262,7 +264,8 @@ START_TEST(objects_come_in_portions)
     ck_assert_uint_eq(objects[0].id.serial, 5);
     ck_assert_int_eq(objects[0].margin, -1);
     after = objects[0];
-    ck_assert_int_eq(meta_read_repairs(f.reader, &after, 4, objects, &n), 0);
+    ck_assert_int_eq(
+        meta_read_repairs(f.reader, INT64_MAX, &after, 4, objects, &n), 0);
     ck_assert_uint_eq(n, 2);
     ck_assert_uint_eq(objects[0].id.serial, 2);
     ck_assert_uint_eq(objects[1].id.serial, 4);

@@ -257,7 +257,8 @@ START_TEST(a_kept_object_is_repaired_but_its_loss_is_no_damage)
     ck_assert_uint_eq(n_lost(), 1);
     ck_assert_int_eq(meta_fixture_set_size(&f, file, 0), 0);
     ck_assert_uint_eq(n_lost(), 0);
-    ck_assert_int_eq(meta_read_repairs(f.reader, NULL, 1, &object, &n), 0);
+    ck_assert_int_eq(
+        meta_read_repairs(f.reader, INT64_MAX, NULL, 1, &object, &n), 0);
     ck_assert(n == 1 && object.is_live);
     ck_assert_int_eq(
         meta_read_used_objects(f.reader, false, NULL, 1, &object, &n), 0);
