@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "common/array.h"
 #include "common/text/path.h"
@@ -240,6 +241,14 @@ int host_disks_check_only(const char *path,
         rc = -errno;
         errmsg_set(msg, "cannot read %s: %s", path, err_text(rc));
         return rc;
+    }
+    if (faccessat(dirfd(dir), "superblock", F_OK, 0) == 0) {
+        errmsg_set(msg,
+                   "%s is not empty, it has the data of a node, which files "
+                   "may depend on: to use it again, make it the 'data' of that "
+                   "node, and restart the node",
+                   path);
+        rc = -ENOTEMPTY;
     }
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): the stream is this thread's */
     while (rc == 0 && (entry = readdir(dir)) != NULL) {

@@ -4,7 +4,7 @@
  * own below the configured one, so the offline tools need only the data
  * directory. A data directory without the link always gets a new, empty
  * directory: the replicas that a replaced disk has left behind must never run
- * again. */
+ * beside another disk. */
 #pragma once
 
 #include <stdint.h>

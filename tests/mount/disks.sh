@@ -103,7 +103,7 @@ GABION_CONFIG_DIR=$work/aged gabion node list >/dev/null || fail "an expired ide
 # No disk is given up while the cluster needs it, or for one that is in use.
 new_disk large 2G
 expect_error "neither the id nor the data directory" gabion disk replace 7 --dir "$etc"
-expect_error "disk6 is not empty" gabion disk replace 6 --dir "$etc"
+expect_error "disk6 is not empty, it has the data of a node" gabion disk replace 6 --dir "$etc"
 expect_error "node 5 has its data in" gabion disk replace 6 "$work/disk5" --dir "$etc"
 expect_error "add a node first" gabion node drain 6
 stop_node 4
