@@ -5,12 +5,17 @@
 #include <stdlib.h>
 
 #include "common/array.h"
+#include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "storaged/scrub/block_batch.h"
 
 #define PAUSE_MS 200
 #define RETRY_MS 1000
+
+/* An unknown object may be about to be committed, so new damage to one is
+ * followed by frequent reviews for this long. */
+#define COMMIT_MS 60000
 
 struct places {
     uint64_t *items; /* owned */
@@ -23,6 +28,7 @@ struct damage_notifier {
     struct worker worker;
     struct places
         known; /* ascending: the blocks that shards have acknowledged */
+    int64_t review_until_ms; /* see COMMIT_MS */
     atomic_bool needs_review;
     _Atomic uint64_t n_reported;
     _Atomic uint64_t
@@ -83,6 +89,8 @@ static int classify(struct walk *walk, const struct block_info *block)
         object->damaged |= 1u << block->key.index % 32;
     } else if (is_needed && is_new(walk, block)) {
         object->renews_mark = true;
+    } else if (object->verdict == OBJECT_UNKNOWN && is_new(walk, block)) {
+        notifier->review_until_ms = clock_mono_ms() + COMMIT_MS;
     }
     if (object->verdict == 0 || is_needed == (block->damage == DAMAGE_FOUND)) {
         return 0;
@@ -215,6 +223,10 @@ static int64_t step(void *context)
         log_limit_allow(&limit, 60000, &n_dropped)) {
         log_warn("cannot report damage to the shards, retrying error=\"%s\"",
                  err_text(rc));
+    }
+    if (clock_mono_ms() < notifier->review_until_ms) {
+        notifier->needs_review = true;
+        return RETRY_MS;
     }
     return rc != 0 || damage_notifier_n_unreported(notifier) > 0
                ? RETRY_MS

@@ -210,7 +210,7 @@ static const struct {
 /* Also ends the inventory's pause, which is long after a disputed verdict. */
 static unsigned count_queries(void)
 {
-    inventory_wake(inventory);
+    inventory_request_pass(inventory);
     return __atomic_load_n(&n_judged, __ATOMIC_SEQ_CST);
 }
 
