@@ -6,6 +6,7 @@
     inventory.py count CLUSTER-FOLDER FROM
                                         rows of "SELECT * FROM FROM" in all shards
     inventory.py noise SEGMENT          overwrite a quarter of a segment file
+    inventory.py rot DATA-DIRECTORY N   damage a node's blocks of the first N stripes
     inventory.py coding CLUSTER-FOLDER INODE...
                                         how the objects of files are stored: K+M[,zstd]
     inventory.py stored CLUSTER-FOLDER INODE
@@ -14,6 +15,7 @@ import contextlib
 import functools
 import glob
 import os
+import re
 import sqlite3
 import struct
 import subprocess
@@ -107,6 +109,17 @@ def noise(path):
         f.write(os.urandom(size // 4))
 
 
+def rot(data, n_stripes):
+    for path in glob.glob(f"{data}/blocks/segments/*.seg"):
+        with open(path, "r+b") as f:
+            content = f.read()
+            for record in re.finditer(b"GBRC\x01\x01", content):
+                stripe, _, length = struct.unpack_from("<III", content, record.start() + 32)
+                if stripe < int(n_stripes):
+                    f.seek(record.start() + length // 2)
+                    f.write(os.urandom(16))
+
+
 def coding(cluster, *inodes):
     """What the newest replicas of all shards say together, a line for each file."""
     found = {int(ino): set() for ino in inodes}
@@ -127,4 +140,5 @@ def stored(cluster, ino):
 
 
 if __name__ == "__main__":
-    {"check": check, "count": count, "noise": noise, "coding": coding, "stored": stored}[sys.argv[1]](*sys.argv[2:])
+    commands = {"check": check, "count": count, "noise": noise, "rot": rot, "coding": coding, "stored": stored}
+    commands[sys.argv[1]](*sys.argv[2:])

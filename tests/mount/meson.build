@@ -9,7 +9,7 @@ skew_clock = shared_library('skew_clock', 'skew_clock.c', dependencies: cc.find_
 mount_tests = {
   'mount': {
     'atomic_append': 5, 'auto_unmount': 5, 'basic': 15, 'bounds': 10, 'clones': 35, 'coherence': 45, 'confined': 25, 'crash': 15,
-    'dashboard_http': 10, 'dead_disk': 20, 'dead_mount': 15, 'deaths': 25, 'disk': 35, 'evict': 25,
+    'block_damage': 25, 'dashboard_http': 10, 'dead_disk': 20, 'dead_mount': 15, 'deaths': 25, 'disk': 35, 'evict': 25,
     'failed_append': 5, 'fencing': 25, 'fsck': 15, 'full': 20, 'full_status': 15, 'handles': 5, 'hostname': 5,
     'identities': 10, 'idle': 15, 'inode_numbers': 5, 'late_servers': 15, 'leases': 25, 'locks': 50,
     'loss': 30, 'lost_blocks': 15, 'metrics': 5, 'model': 10, 'orphans': 40, 'page_cache': 10, 'pages': 10,

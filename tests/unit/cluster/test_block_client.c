@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include <check.h>
 
@@ -49,6 +50,8 @@ struct fixture {
     struct rpc_request *held; /* owned */
     char problem[128];        /* what the server did not like about a request */
     unsigned n_done;
+    _Atomic unsigned n_refusals; /* of reports, yet to come */
+    _Atomic unsigned n_reports;
 };
 
 static struct fixture f;
@@ -174,12 +177,31 @@ static void handle_sync(struct rpc_request *request, void *context)
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
 
+static void handle_verify(struct rpc_request *request, void *context)
+{
+    const Gabion__VerifyBlockRequest *verify =
+        (const void *)rpc_request_message(request);
+    Gabion__VerifyBlockReply reply;
+
+    (void)context;
+    if (f.n_refusals > 0) {
+        f.n_refusals--;
+        rpc_reject(request, -EAGAIN, "busy");
+        return;
+    }
+    check_key(verify->key);
+    f.n_reports++;
+    gabion__verify_block_reply__init(&reply);
+    rpc_reply(request, &reply.base, NULL, 0, 0);
+}
+
 static void set_up(void)
 {
     static const struct rpc_binding methods[] = {
         { &rpc_block_get_block, handle_get, NULL },
         { &rpc_block_put_block, handle_put, NULL },
         { &rpc_block_sync_blocks, handle_sync, NULL },
+        { &rpc_block_verify_block, handle_verify, NULL },
     };
     struct errmsg msg;
     char address[64];
@@ -187,7 +209,7 @@ static void set_up(void)
     memset(&f, 0, sizeof f);
     ck_assert_int_eq(
         rpc_server_new(&(struct rpc_guard){ .listen = "127.0.0.1:0" }, methods,
-                       3, 1, &f.server, &msg),
+                       4, 1, &f.server, &msg),
         0);
     ck_assert_int_eq(rpc_server_start(f.server), 0);
     (void)snprintf(address, sizeof address, "127.0.0.1:%d",
@@ -290,6 +312,41 @@ static const struct script scripts[] = {
     { "a negative error", -ENOENT, 0, 0, 0, 0, 0, -EPROTO, 0 },
     { "the least error", INT32_MIN, 0, 0, 0, 0, 0, -EPROTO, 0 },
 };
+
+static int run_get(void)
+{
+    uint8_t memory[8192];
+    struct block_op op;
+
+    prepare(&op, BLOCK_GET, 1);
+    op.offset = 4096;
+    op.length = sizeof memory;
+    op.target = memory;
+    return run(&op);
+}
+
+START_TEST(only_damage_is_reported_even_by_a_client_that_ends)
+{
+    f.script = scripts[_i];
+    ck_assert_int_eq(run_get(), f.script.rc);
+    block_client_free(f.client);
+    f.client = NULL;
+    ck_assert_uint_eq(f.n_reports, f.script.rc == -EBADMSG);
+    ck_assert_str_eq(f.problem, "");
+}
+END_TEST
+
+START_TEST(a_report_is_repeated_until_the_node_accepts_it)
+{
+    f.script.error = EIO;
+    f.n_refusals = 1;
+    ck_assert_int_eq(run_get(), -EIO);
+    for (unsigned i = 0; f.n_reports == 0; i++) {
+        ck_assert_uint_lt(i, 2000);
+        (void)usleep(10000);
+    }
+}
+END_TEST
 
 START_TEST(only_right_answers_to_a_get_are_taken)
 {
@@ -594,6 +651,10 @@ static Suite *block_client_suite(void)
     tcase_add_loop_test(
         tcase, a_node_that_does_not_answer_is_not_up_until_it_does, 0, 2);
     tcase_add_test(tcase, a_newer_map_counts_from_the_next_transfer);
+    tcase_add_loop_test(tcase,
+                        only_damage_is_reported_even_by_a_client_that_ends, 0,
+                        n_scripts);
+    tcase_add_test(tcase, a_report_is_repeated_until_the_node_accepts_it);
     suite_add_tcase(suite, tcase);
     return suite;
 }

@@ -32,6 +32,8 @@ static struct {
     uint64_t layout;           /* 0: that of the map */
     unsigned n_asked[SERIAL];
     unsigned n_damaged[SERIAL]; /* reported */
+    unsigned n_renewed[SERIAL];
+    int32_t error;
 } shards;
 
 static struct cluster_map *map; /* atomic */
@@ -59,7 +61,9 @@ static void object_query(struct rpc_request *request, void *context)
                                                    : OBJECT_UNKNOWN;
         shards.n_asked[id.serial]++;
         shards.n_damaged[id.serial] += message->object[i]->damaged;
+        shards.n_renewed[id.serial] += message->object[i]->renews_mark;
     }
+    reply.error = shards.error;
     reply.n_verdict = message->n_object;
     reply.verdict = verdicts;
     reply.layout = shards.layout != 0 ? shards.layout : map->layout;
@@ -394,6 +398,93 @@ START_TEST(pass_is_spread_and_goes_on_after_a_restart)
 }
 END_TEST
 
+static void harm_and_report(const struct block_key *key)
+{
+    harm(key);
+    ck_assert_int_eq(block_store_verify(store, key), -EBADMSG);
+}
+
+static uint64_t n_unreported(struct inventory *inventory)
+{
+    struct inventory_stats stats;
+
+    inventory_get_stats(inventory, &stats);
+    return stats.n_unreported;
+}
+
+START_TEST(damage_of_a_marked_object_is_reported_once_when_the_shard_replies)
+{
+    struct block_key key = put(1, 0);
+    struct inventory *inventory;
+    unsigned n_asked;
+
+    shards.verdicts[1] = OBJECT_MISPLACED;
+    shards.error = EINVAL;
+    harm_and_report(&key);
+    inventory = start_inventory();
+    WAIT_UNTIL(count(shards.n_asked, 1) >= 2);
+    ck_assert_uint_ge(n_unreported(inventory), 1);
+    (void)pthread_mutex_lock(&shards.lock);
+    shards.error = 0;
+    (void)pthread_mutex_unlock(&shards.lock);
+    WAIT_UNTIL(n_unreported(inventory) == 0);
+    n_asked = count(shards.n_asked, 1);
+    WAIT_UNTIL(count(shards.n_asked, 1) >= n_asked + 4);
+    ck_assert_uint_eq(count(shards.n_renewed, 1), 1);
+    ck_assert_uint_eq(count(shards.n_damaged, 1), 0);
+    end_inventory(inventory);
+}
+END_TEST
+
+START_TEST(false_and_repeated_reports_are_not_counted)
+{
+    struct block_key key = put(1, 0);
+
+    ck_assert_int_eq(block_store_verify(store, &key), 0);
+    ck_assert_uint_eq(block_store_n_marked(store), 0);
+    harm_and_report(&key);
+    harm_and_report(&key);
+    ck_assert_uint_eq(block_store_n_marked(store), 1);
+}
+END_TEST
+
+START_TEST(a_disk_whose_errors_accumulate_is_scrubbed_and_stays_failing)
+{
+    struct disk_errors errors;
+    struct scrubber *scrubber;
+    struct block_key keys[40];
+
+    cluster_map_unref(map);
+    map = make_map(1, 1000000);
+    for (uint32_t i = 0; i < 40; i++) {
+        keys[i] = put(i + 1, 0);
+    }
+    scrubber = start_scrubber();
+    WAIT_UNTIL(state_of(scrubber).done > 0);
+    harm(&keys[0]);
+    harm(&keys[39]);
+    for (uint32_t i = 0; i < DISK_ERRORS_TO_SCRUB; i++) {
+        WAIT_UNTIL(state_of(scrubber).errors.n_total == i);
+        ck_assert(!state_of(scrubber).is_manual);
+        harm_and_report(&keys[20 + i]);
+        scrubber_wake(scrubber);
+    }
+    WAIT_UNTIL(state_of(scrubber).finished_s != 0);
+    scrubber_stop(scrubber);
+    scrubber_free(scrubber);
+
+    block_store_close(store);
+    store = fixture_open();
+    ck_assert_int_eq(disk_errors_load(store, &errors), 0);
+    ck_assert_uint_eq(errors.n_unscrubbed, 0);
+    ck_assert(disk_errors_is_failing(&errors));
+    ck_assert(
+        disk_errors_update(&errors, 0, errors.last_s + DISK_ERRORS_QUIET_S));
+    ck_assert(!disk_errors_is_failing(&errors));
+    ck_assert_uint_eq(errors.n_total, DISK_ERRORS_TO_SCRUB + 2);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("scrub");
@@ -406,6 +497,12 @@ int main(void)
     tcase_add_test(tcase, settled_blocks_are_asked_about_once);
     tcase_add_test(tcase, rot_is_found_reported_and_kept_until_it_is_mended);
     tcase_add_test(tcase, pass_is_spread_and_goes_on_after_a_restart);
+    tcase_add_test(
+        tcase,
+        damage_of_a_marked_object_is_reported_once_when_the_shard_replies);
+    tcase_add_test(tcase, false_and_repeated_reports_are_not_counted);
+    tcase_add_test(
+        tcase, a_disk_whose_errors_accumulate_is_scrubbed_and_stays_failing);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -455,6 +455,9 @@ static const char *ask_inode(struct rpc_client *rpc, uint64_t ino)
 
 static const char *ask_block(struct rpc_client *rpc, uint32_t realm)
 {
+    Gabion__VerifyBlockRequest verify = GABION__VERIFY_BLOCK_REQUEST__INIT;
+    bool may_verify;
+    const char *refusal;
     Gabion__GetBlockRequest request = GABION__GET_BLOCK_REQUEST__INIT;
     Gabion__BlockKey key = GABION__BLOCK_KEY__INIT;
     struct object_id id = { 5, object_serial(0, 1) };
@@ -466,7 +469,12 @@ static const char *ask_block(struct rpc_client *rpc, uint32_t realm)
     request.cluster = map->id;
     request.key = &key;
     request.length = 1;
-    return ask_for(rpc, &rpc_block_get_block, &request.base);
+    verify.cluster = map->id;
+    verify.key = &key;
+    may_verify = *ask_for(rpc, &rpc_block_verify_block, &verify.base) == '\0';
+    refusal = ask_for(rpc, &rpc_block_get_block, &request.base);
+    ck_assert(may_verify == (*refusal == '\0'));
+    return refusal;
 }
 
 /* Whether the words are there; those of ask_for(). */

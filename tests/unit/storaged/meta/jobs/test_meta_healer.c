@@ -41,6 +41,10 @@ static struct mount mount;
 
 static _Atomic uint32_t slow_node;
 
+/* A check of this serial waits until the test changes the value. */
+static _Atomic uint64_t gated_serial;
+static _Atomic uint64_t waiting_serial;
+
 /* NOLINTBEGIN: the linker chooses this name */
 bool __wrap_path_watch_is_slow(struct rpc_client *rpc,
                                uint32_t node,
@@ -65,6 +69,15 @@ static uint64_t serial_of(const Gabion__StoredObject *object)
     return id.serial;
 }
 
+static void wait_at_gate(uint64_t serial)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    while (serial == gated_serial && look_again(deadline_ms)) {
+        waiting_serial = serial;
+    }
+}
+
 static void check_objects(struct rpc_request *rpc, void *context)
 {
     const Gabion__CheckObjectsRequest *request =
@@ -73,6 +86,9 @@ static void check_objects(struct rpc_request *rpc, void *context)
     Gabion__CheckObjectsReply reply;
     uint32_t held[OBJECTS_MAX + 1] = { 0 };
 
+    for (size_t i = 0; i < request->n_object; i++) {
+        wait_at_gate(serial_of(request->object[i]));
+    }
     gabion__check_objects_reply__init(&reply);
     (void)pthread_mutex_lock(&lock);
     if (request->layout != cluster_map_layout(fixture.map) ||
@@ -324,6 +340,32 @@ START_TEST(what_cannot_be_restored_is_told)
 }
 END_TEST
 
+/* Each batch of the healer ends only after another object has been written. */
+START_TEST(a_round_does_not_follow_a_writer)
+{
+    int64_t deadline_ms = clock_mono_ms() + INT64_C(2) * SOON_MS;
+
+    write_object(1, 1);
+    while (fixture_stats().margin != -1) {
+        ck_assert(look_again(deadline_ms));
+    }
+    waiting_serial = 0;
+    gated_serial = 2;
+    write_object(2, 7);
+    for (uint64_t serial = 2; n_restored() == 0; serial++) {
+        ck_assert_uint_lt(serial, 12);
+        while (waiting_serial != serial) {
+            ck_assert(look_again(deadline_ms));
+        }
+        give(1, serial == 3 ? 2 : 0);
+        write_object(serial + 1, 7);
+        gated_serial = serial + 1;
+    }
+    gated_serial = 0;
+    wait_for(0);
+}
+END_TEST
+
 /* For some rounds of the healer. */
 static void check_in_repair(void)
 {
@@ -432,6 +474,21 @@ START_TEST(a_rolled_back_node_stays_unverified_until_it_reports_its_blocks)
     (void)await_verified(12);
     wait_for(0);
     ck_assert_uint_eq(n_restored(), 1);
+}
+END_TEST
+
+START_TEST(a_disk_is_no_longer_verified_once_another_has_replaced_it)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+    uint64_t n_repair;
+
+    healing_of(1, 1)->instance = 21;
+    (void)await_verified(21);
+    restart_home((struct healing){ .instance = 12, .hides = true });
+    while (is_verified(11, &n_repair)) {
+        ck_assert(look_again(deadline_ms));
+    }
+    ck_assert(is_verified(21, &n_repair));
 }
 END_TEST
 
@@ -593,6 +650,9 @@ int main(void)
     tcase_add_test(tcase,
                    the_recent_objects_are_listed_completely_or_not_at_all);
     tcase_add_test(tcase, callers_share_one_poll_that_follows_the_node);
+    tcase_add_test(tcase, a_round_does_not_follow_a_writer);
+    tcase_add_test(tcase,
+                   a_disk_is_no_longer_verified_once_another_has_replaced_it);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
