@@ -109,6 +109,8 @@ def _needs_repair(path: Path) -> bool:
 
 def _wal_end(content: bytes) -> int:
     """Return the end of the last frame that has the salt of the log's header."""
+    if not any(content[:WAL_HEADER_SIZE]):
+        return WAL_HEADER_SIZE if content.strip(b"\0") else 0  # unreadable, or only preallocated
     return max((start + WAL_FRAME_SIZE
                 for start in range(WAL_HEADER_SIZE, len(content), WAL_FRAME_SIZE)
                 if content[start + 8:start + 16] == content[16:24]), default=WAL_HEADER_SIZE)
