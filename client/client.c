@@ -383,12 +383,14 @@ static int find_root(struct client *client, struct errmsg *msg)
 
 static int open_locks(struct client *client)
 {
-    const struct file_locks_config config = { .meta = client->meta,
-                                              .session = client->session,
-                                              .leases = client->leases,
-                                              .ledger = client->config.ledger,
-                                              .files = client->files,
-                                              .inodes = client->inodes };
+    const struct file_locks_config config = {
+        .meta = client->meta,
+        .session = client->session,
+        .leases = client_has_leases(client) ? client->leases : NULL,
+        .ledger = client->config.ledger,
+        .files = client->files,
+        .inodes = client->inodes
+    };
 
     return file_locks_new(&config, &client->locks);
 }
@@ -403,21 +405,26 @@ static int recalled(void *context, uint64_t ino)
 
 static int open_leases(struct client *client)
 {
-    const struct leases_config config = { .meta = client->meta,
-                                          .session = client->session,
-                                          .inodes = client->inodes,
-                                          .ledger = client->config.ledger,
-                                          .files = client->files,
-                                          .names = client->names,
-                                          .root = client->root,
-                                          .feature_level =
-                                              client->map->feature_level,
-                                          .writeback_ms =
-                                              client->config.writeback_ms,
-                                          .recalled = recalled,
-                                          .context = client };
+    const struct leases_config config = {
+        .meta = client->meta,
+        .session = client->session,
+        .inodes = client->inodes,
+        .ledger = client->config.ledger,
+        .files = client->files,
+        .names = client->names,
+        .root = client->root,
+        .feature_level = client->map->feature_level,
+        .writeback_ms = client->config.writeback_ms,
+        .is_for_writes_only = !client_has_leases(client),
+        .recalled = recalled,
+        .context = client
+    };
+    bool buffers_writes =
+        !client->config.sync_data && !client->config.whole_files_only;
 
-    return client_has_leases(client) ? leases_new(&config, &client->leases) : 0;
+    return client_has_leases(client) || buffers_writes
+               ? leases_new(&config, &client->leases)
+               : 0;
 }
 
 static int open_quotas(struct client *client)

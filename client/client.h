@@ -78,7 +78,7 @@ struct client {
     _Atomic int64_t refresh_until_ms;
     struct fs_appends *appends;
     struct atime_writer *atimes; /* NULL: access times are not updated */
-    struct leases *leases;       /* NULL unless the `leases` option is on */
+    struct leases *leases;       /* NULL if nothing is buffered under leases */
     uint64_t root;               /* inode number of the mounted directory */
     struct inode *root_inode;    /* counted: `root` is never looked up */
     unsigned root_depth;         /* depth of `root` in the filesystem */

@@ -174,17 +174,24 @@ static int ensure_lock(const struct fs_caller *caller,
 
 /* Only a lock that expires during the write fences the file. Earlier appends
  * are treated like any other pending data: see file_store_session_lost(). */
-static int write_under_lock(struct append_lock *lock,
+static int write_under_lock(const struct fs_file *handle,
+                            struct append_lock *lock,
                             const void *data,
                             size_t size)
 {
-    int rc;
+    struct leased_write write = { .inode = handle->inode,
+                                  .bytes = BYTE_SET_ALL };
+    int rc = leases_begin_write(handle->client->leases, &write);
 
+    if (rc != 0) {
+        return rc;
+    }
     lock->holder.is_idle = false;
     rc = lock->holder.is_lost ? -EIO
                               : file_write(lock->file, 0, size, data, true);
     lock->holder.is_idle = true;
-    return rc;
+    leases_end_write(handle->client->leases, &write);
+    return rc != 0 ? rc : fs_commit_unleased(handle, &write);
 }
 
 /* ---------------------------------------------------------- retained locks */
@@ -425,16 +432,22 @@ static int append(const struct fs_caller *caller,
     int rc;
 
     if (lock == NULL && !io->may_continue && inode_begin_owned(handle->inode)) {
+        const struct leased_write write = { .inode = handle->inode,
+                                            .bytes = BYTE_SET_ALL,
+                                            .cover = WRITE_OWNED };
+
+        leases_note_use(handle->client->leases, inode_number(handle->inode),
+                        true);
         rc = file_write(handle->file, 0, io->size, data, true);
         fs_end_owned(handle->inode, handle->file);
-        return rc;
+        return rc != 0 ? rc : fs_commit_unleased(handle, &write);
     }
     rc = ensure_lock(caller, handle, &lock);
     if (lock == NULL) {
         return rc;
     }
     if (rc == 0) {
-        rc = write_under_lock(lock, data, io->size);
+        rc = write_under_lock(handle, lock, data, io->size);
     }
     if (rc == 0 && io->may_continue) {
         retain(appends, lock, handle);

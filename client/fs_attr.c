@@ -68,6 +68,7 @@ int fs_attr_fetch(struct client *client,
     stamp = inode_table_now(client->inodes);
     rc = meta_client_get_attr(client->meta, inode_number(inode), &attr);
     if (rc == 0) {
+        leases_note_read(client->leases, attr.ino);
         fs_attr_update(inode, stamp, &attr, ret_attr);
     }
     return rc;

@@ -30,11 +30,10 @@ void fs_cache_invalidate_data(void *context, uint64_t ino, uint64_t offset)
     }
 }
 
-/* inode_pages_hooks.revalidate */
-static int revalidate(void *context, struct inode *inode)
+static int revalidate(struct client *client, struct inode *inode)
 {
     Gabion__Attr attr;
-    int rc = fs_attr_get(context, inode, &attr);
+    int rc = fs_attr_get(client, inode, &attr);
 
     if (rc == 0) {
         (void)inode_pages_check(inode, attr.data_version);
@@ -42,11 +41,24 @@ static int revalidate(void *context, struct inode *inode)
     return rc;
 }
 
+/* inode_pages_hooks.revalidate. A query would interrupt all other writers of
+ * the file, for pages that may not even be mapped. */
+static int revalidate_or_drop(void *context, struct inode *inode)
+{
+    struct client *client = context;
+
+    if (leases_is_divided(client->leases, inode_number(inode))) {
+        inode_pages_mark_stale(inode, 0);
+        return 0;
+    }
+    return revalidate(client, inode);
+}
+
 int fs_cache_attach(struct client *client, const struct fs_cache_hooks *hooks)
 {
     const struct inode_pages_hooks pages = { .invalidate =
                                                  fs_cache_invalidate_data,
-                                             .revalidate = revalidate,
+                                             .revalidate = revalidate_or_drop,
                                              .context = client };
 
     client->cache = *hooks;

@@ -347,6 +347,7 @@ static int get_privileges(struct client *client,
     struct inode_info info = inode_info(inode);
 
     if (cover == INODE_COVERED ||
+        leases_has_ranges(client->leases, inode_number(inode)) ||
         (!setid && (cover == INODE_OVERDUE ||
                     session_has_unreachable_shard(client->session)))) {
         ret_attr->mode = info.mode;

@@ -1,7 +1,7 @@
 /* Opening, flushing and closing regular files.
  *
- * Close-to-open consistency: an open gets the file's data version, under a
- * lease or from the shard, so it sees what any client has written and closed
+ * An open gets the file's data version, under a
+ * lease or from the shard, so it sees what any client has written
  * before. A close commits the data, unless no other client can reach the file.
  */
 #include <stdatomic.h>
@@ -412,6 +412,9 @@ int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
     (void)fs_log_failure(file, "write back after close", rc);
     file_locks_close(locks, ino, &file->locks,
                      inode_info(file->inode).n_open == 1);
+    if (rc == 0 && inode_info(file->inode).n_open == 1) {
+        leases_release_ranges(file->client->leases, ino);
+    }
     if (closed != NULL) {
         closed(context, rc);
     }

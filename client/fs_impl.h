@@ -20,7 +20,8 @@ struct fs_file {
     _Atomic bool is_unchecked; /* inherited, and its file may be gone */
     struct file_lock_holder locks;
     struct lock_scope scope;
-    _Atomic bool was_synced; /* since its last unlock: see fs_lock.c */
+    struct write_pattern pattern; /* for struct leased_write */
+    _Atomic bool was_synced;      /* since its last unlock: see fs_lock.c */
     _Atomic int64_t *_Atomic closing_ms; /* in `client`; NULL: no flock yet */
     int64_t first_charge_ms;             /* atomic: see fs_quota.c */
     /* For the front end's cache; constant after fs_cache_open(). */
@@ -318,6 +319,11 @@ MUST_CHECK int fs_check_locks(struct fs_file *handle);
 int fs_log_failure(const struct fs_file *handle, const char *what, int rc);
 
 /* ----------------------------------------------------------------- fs_io.c */
+
+/* Call after buffering a write: commit it, unless a lease covers it (W6).
+ * Errors: those of file_flush() */
+MUST_CHECK int fs_commit_unleased(const struct fs_file *handle,
+                                  const struct leased_write *write);
 
 /* The write that fs_write() and fs_cache_write() share. */
 MUST_CHECK int fs_write_io(const struct fs_caller *caller,

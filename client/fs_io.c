@@ -62,6 +62,75 @@ static void note_data_change(struct fs_file *handle)
     }
 }
 
+int fs_commit_unleased(const struct fs_file *handle,
+                       const struct leased_write *write)
+{
+    int rc;
+
+    if (leases_may_buffer(handle->client->leases, write)) {
+        return 0;
+    }
+    if (write->cover == WRITE_UNLEASED) {
+        file_expect_sync(handle->file); /* a few pages then take one RPC */
+    }
+    rc = file_flush(handle->file);
+    if (rc != 0) {
+        file_set_late(handle->file);
+        return rc;
+    }
+    file_compact(handle->file, false);
+    return 0;
+}
+
+static bool is_synced(const struct fs_file *handle, const struct fs_io *io)
+{
+    return io->is_sync || handle->client->config.sync_data;
+}
+
+static int drop_privileges(const struct fs_caller *caller,
+                           const struct fs_file *handle,
+                           const struct fs_io *io)
+{
+    if (!io->is_writeback) {
+        return fs_drop_privileges(caller, handle->inode, !caller->keeps_setid);
+    }
+    return inode_info(handle->inode).has_xattrs
+               ? fs_remove_capability(handle->client, handle->inode)
+               : 0;
+}
+
+/* The lease comes first, because it brings the mode. Xattrs need a query, which
+ * would recall the other writers, so such a file is leased whole. */
+static int write_at(const struct fs_caller *caller,
+                    struct fs_file *handle,
+                    const struct fs_io *io,
+                    const void *data)
+{
+    struct leased_write write = {
+        .inode = handle->inode,
+        .bytes = { .first = io->offset, .end = io->offset + io->size },
+        .pattern =
+            inode_info(handle->inode).has_xattrs ? NULL : &handle->pattern,
+    };
+    int rc;
+
+    if (!byte_set_is_valid(write.bytes)) {
+        return io->size > 0 ? -EFBIG : 0;
+    }
+    rc = leases_begin_write(handle->client->leases, &write);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = drop_privileges(caller, handle, io);
+    if (rc == 0) {
+        rc = file_write(handle->file, io->offset, io->size, data, false);
+    }
+    leases_end_write(handle->client->leases, &write);
+    return rc != 0 || is_synced(handle, io)
+               ? rc
+               : fs_commit_unleased(handle, &write);
+}
+
 static int write_data(const struct fs_caller *caller,
                       struct fs_file *handle,
                       const struct fs_io *io,
@@ -71,27 +140,22 @@ static int write_data(const struct fs_caller *caller,
 
     if (rc == 0 && !io->is_writeback) {
         note_data_change(handle);
-        rc = fs_drop_privileges(caller, handle->inode, !caller->keeps_setid);
-    } else if (rc == 0 && inode_info(handle->inode).has_xattrs) {
-        rc = fs_remove_capability(handle->client, handle->inode);
     }
-    if (rc == 0 && !io->is_append && !handle->locks.has_locks) {
-        leases_announce_write(handle->client->leases,
-                              inode_number(handle->inode));
+    if (rc == 0 && io->is_append) {
+        rc = drop_privileges(caller, handle, io);
     }
     if (rc == 0 && !io->is_writeback) { /* file_write() skips what was done */
         rc = call_step_begin(handle->client->session, STEP_WRITE);
         rc = rc == STEP_WAS_DONE ? 0 : rc;
     }
     if (rc == 0) {
-        rc = io->is_append
-                 ? fs_append_data(caller, handle, io, data)
-                 : file_write(handle->file, io->offset, io->size, data, false);
+        rc = io->is_append ? fs_append_data(caller, handle, io, data)
+                           : write_at(caller, handle, io, data);
     }
     if (rc == 0) {
         file_note_writer(handle->file, io->is_writeback ? 0 : caller->pid);
     }
-    if (rc == 0 && (io->is_sync || handle->client->config.sync_data)) {
+    if (rc == 0 && is_synced(handle, io)) {
         rc = fs_sync_file(handle);
     }
     return rc;
@@ -249,6 +313,8 @@ int fs_copy_range(const struct fs_caller *caller,
                   uint64_t target_offset,
                   uint64_t *length)
 {
+    struct leased_write write = { .inode = target->inode,
+                                  .bytes = BYTE_SET_ALL };
     struct quota_charge charge = { 0 };
     Gabion__Attr attr;
     int rc =
@@ -274,8 +340,14 @@ int fs_copy_range(const struct fs_caller *caller,
                                 !fs_is_privileged(caller));
     }
     if (rc == 0) {
+        rc = leases_begin_write(target->client->leases, &write);
+    }
+    if (rc == 0) {
+        /* A recall must not wait for the source, which may be leased too. */
+        leases_end_write(target->client->leases, &write);
         rc = file_clone(source->file, source_offset, target->file,
                         target_offset, *length, length);
+        rc = rc != 0 ? rc : fs_commit_unleased(target, &write);
         rc = rc == 0 && target->client->config.sync_data
                  ? fs_sync_file(target)
                  : sync_if_mirrored(target, rc);

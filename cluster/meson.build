@@ -32,6 +32,7 @@ cluster_sources = files(
   'map/shard_plan.c',
   'map/weight.c',
   'map/zone.c',
+  'meta/byte_set.c',
   'meta/initial_attr.c',
   'meta/op.c',
   'meta/stored_coding.c',

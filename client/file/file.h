@@ -98,10 +98,10 @@ MUST_CHECK int file_store_guard(struct file_store *store,
 
 /* Call before a lock can pass to another client: keep all promises, and commit
  * the data of all open files. Data that cannot be stored, or whose shard is
- * down, is left behind and becomes late. So is that of the inode `flushed` (0:
- * none), if the caller has failed to flush it. Errors: those of
- * file_store_commit() that file_error_is_transient() matches; those of
- * session_order_flush() */
+ * down, is left behind under its lease; below feature level 5 it becomes late.
+ * That of the inode `flushed` (0: none) becomes late if the caller has failed
+ * to flush it. Errors: those of file_store_commit() that
+ * file_error_is_transient() matches; those of session_order_flush() */
 MUST_CHECK int file_store_hand_over(struct file_store *store, uint64_t flushed);
 
 /* Call file_flush() on the inode's file if file_close() has left it with
@@ -128,6 +128,10 @@ void file_store_disowned(struct file_store *store, uint64_t ino);
 /* Whether a thread that has been busy since `since_ms` probably waits for nodes
  * that are down. */
 bool file_store_is_stalled(struct file_store *store, int64_t since_ms);
+
+/* Whether the inode has pending data that is not late. Other clients must wait
+ * for such data. */
+bool file_store_has_buffered(struct file_store *store, uint64_t ino);
 
 /* Whether the inode has pending data that a close has promised. */
 bool file_store_has_promise(struct file_store *store, uint64_t ino);

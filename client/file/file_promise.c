@@ -319,6 +319,25 @@ bool file_store_has_promise(struct file_store *store, uint64_t ino)
 
 /* ---------------------------------------------------------------- late data */
 
+static bool is_buffered(const struct pending *pending)
+{
+    return !pending_is_empty(pending) && !pending->basis.is_late &&
+           !pending->is_fenced;
+}
+
+bool file_store_has_buffered(struct file_store *store, uint64_t ino)
+{
+    struct file *file = file_find(store, ino);
+    bool has = false;
+
+    if (file != NULL) {
+        LOCK_GUARD(&file->lock);
+        has = is_buffered(&file->active) || is_buffered(&file->flushing);
+    }
+    file_put(file);
+    return has;
+}
+
 void file_store_disowned(struct file_store *store, uint64_t ino)
 {
     struct file *file = file_find(store, ino);

@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "common/object/stripe.h"
 
@@ -484,17 +485,22 @@ int file_store_commit(struct file_store *store, uint32_t shard)
 static bool prepare_hand_over(struct file *file, uint64_t flushed)
 {
     struct session *session = file->store->config.session;
+    bool is_leased = session_feature_level(session, file_shard(file)) >=
+                     FEATURE_LEVEL_COHERENCE; /* W6 */
+    bool is_down =
+        session_order_reach(session, file_shard(file)) == SESSION_IS_DOWN;
+    bool has_failed = file->ino == flushed && file_has_failed(file);
 
     if (file->promised == 0) {
         file->urgent_until_ms = clock_mono_ms() + FILE_HAND_OVER_MS;
     }
-    file_store_disowned(file->store, file->ino);
-    if (session_order_reach(session, file_shard(file)) != SESSION_IS_DOWN &&
-        !(file->ino == flushed && file_has_failed(file))) {
-        return true;
+    if (!is_leased) {
+        file_store_disowned(file->store, file->ino);
     }
-    file_set_late(file);
-    return false;
+    if (has_failed || (is_down && !is_leased)) {
+        file_set_late(file);
+    }
+    return !is_down && !has_failed;
 }
 
 int file_store_hand_over(struct file_store *store, uint64_t flushed)

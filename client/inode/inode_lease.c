@@ -9,6 +9,7 @@
  * which a recall waits out. It looks up all other names on each use. */
 #include <errno.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "cluster/meta/ino.h"
@@ -186,6 +187,11 @@ int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr)
     if (inode->pages.n_broken > 0 ||
         (inode->n_open > 0 && !inode_pages_are_valid_locked(inode))) {
         ms = 0; /* the next read must send a GETATTR: see ops_getattr() */
+    }
+    if (inode->n_open > 0 && clock_mono_ms() < inode->contended_until_ms &&
+        S_ISREG(attr->mode) && attr->size != inode->pages.kernel_size &&
+        !inode_is_owned_locked(inode)) {
+        ms = 0; /* the next recall must not make the kernel discard this size */
     }
     if (inode->name.is_moving) {
         ms = 0; /* see RENAME_GUARD_MOVE */

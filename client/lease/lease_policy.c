@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/hash_table.h"
+#include "common/thread/backoff.h"
 
 #include "client/lease/leases_internal.h"
 
@@ -33,6 +34,15 @@
 
 /* An inode is contended for this long after a recall or a failure. */
 #define CONTENDED_MS 10000
+
+/* After a query of a contended file, a mount leases all of it for this long.
+ * Writers that also read get further in turns than by recalling each other. */
+#define READING_MS 250
+
+/* A shard that refuses a range lease this often in the mount's own turn grants
+ * none, as while slots move; and the pause before another wait for a turn. */
+#define REFUSALS_MAX  3u
+#define TURN_PAUSE_MS 10
 
 /* Number of slots in which an inode's record may be. Directories that a program
  * changes in turn must not evict each other. */
@@ -249,7 +259,7 @@ void leases_note_new(struct leases *leases, uint64_t directory)
 
 bool leases_cover_files(struct leases *leases, uint64_t ino)
 {
-    return leases != NULL &&
+    return leases != NULL && !leases->config.is_for_writes_only &&
            session_feature_level(leases->config.session,
                                  meta_client_shard(leases->config.meta, ino)) >=
                FEATURE_LEVEL_WHOLE_FILES;
@@ -293,4 +303,92 @@ void leases_acquire_locks(struct leases *leases,
     if (extend_run(leases, LOCKS_OF(ino)) >= RUN_MIN) {
         (void)take(leases, &wish, get_contention(leases, LOCKS_OF(ino), true));
     }
+}
+
+/* ------------------------------------------------------------------- ranges */
+
+void leases_note_read(struct leases *leases, uint64_t ino)
+{
+    if (leases != NULL) {
+        LOCK_GUARD(&leases->lock);
+        struct lease_history *seen = find_locked(leases, ino, false);
+
+        if (seen != NULL) {
+            seen->read_until_ms = clock_mono_ms() + READING_MS;
+        }
+    }
+}
+
+static size_t count_ranges(struct leases *leases, uint64_t ino)
+{
+    return lease_table_count_ranges(leases->table, ino,
+                                    session_number(leases->config.session));
+}
+
+bool leases_is_divided(struct leases *leases, uint64_t ino)
+{
+    if (leases == NULL) {
+        return false;
+    }
+    if (count_ranges(leases, ino) > 0) {
+        return !lease_table_covers(leases->table, ino,
+                                   session_number(leases->config.session),
+                                   BYTE_SET_ALL);
+    }
+    return lease_is_contended(leases, ino);
+}
+
+static bool may_divide(struct leases *leases, uint64_t ino)
+{
+    size_t n_ranges = count_ranges(leases, ino);
+    LOCK_GUARD(&leases->lock);
+    const struct lease_history *seen = find_locked(leases, ino, false);
+
+    return n_ranges + 1 < LEASE_RANGES_MAX &&
+           (seen == NULL || clock_mono_ms() >= seen->read_until_ms);
+}
+
+/* A mount that seems to be alone with the file leases all of it. */
+int lease_acquire_range(struct leases *leases,
+                        uint64_t ino,
+                        struct byte_set bytes,
+                        int64_t deadline_ms)
+{
+    struct backoff backoff = backoff_until(deadline_ms, TURN_PAUSE_MS);
+    bool is_holder = lease_table_await_return(
+        leases->table, ino, clock_mono_ms() + LEASE_SETTLE_MS);
+    enum contention contention = get_contention(leases, ino, true);
+    struct lease_wish wish = { .ino = ino,
+                               .kind = LEASE_RANGES,
+                               .is_brief = contention == SKIPPED };
+    bool awaits_turn = contention != UNCONTENDED && !is_holder;
+
+    for (unsigned n_refusals = 0;
+         n_refusals < REFUSALS_MAX && !lease_writeback_is_stopped(leases);
+         awaits_turn = true) {
+        int rc;
+
+        wish.bytes = (awaits_turn || count_ranges(leases, ino) > 0) &&
+                             may_divide(leases, ino)
+                         ? bytes
+                         : BYTE_SET_ALL;
+        rc = lease_take_range(leases, &wish, awaits_turn);
+        if (rc == -ENOLCK) { /* earlier processes have left too many ranges */
+            bytes = BYTE_SET_ALL;
+        }
+        if (rc == -EBUSY || rc == -ENOLCK) {
+            n_refusals += awaits_turn;
+            continue;
+        }
+        if (rc != -EAGAIN) {
+            return rc;
+        }
+        rc = meta_client_is_interrupted(leases->config.meta)
+                 ? -EINTR
+                 : backoff_wait(&backoff);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    return -EBUSY;
 }

@@ -12,6 +12,10 @@
 /* Interval between checks for idle leases, while there can be any. */
 #define TRIM_MS 250
 
+/* How long a return waits for the writes in progress. A slower one commits its
+ * own data. */
+#define WRITES_MS 250
+
 /* ---------------------------------------------------------------- returning */
 
 /* Errors: those of session_submit() */
@@ -38,6 +42,7 @@ static int give(struct leases *leases,
 static int stop_using(struct leases *leases, const struct lease_batch *batch)
 {
     const struct leases_config *config = &leases->config;
+    int64_t until_ms;
     int rc = 0;
 
     /* Locks first: a program may need its file lease to get to the unlock. */
@@ -52,9 +57,19 @@ static int stop_using(struct leases *leases, const struct lease_batch *batch)
     }
     (void)pthread_mutex_lock(&leases->change_lock);
     for (size_t i = 0; i < batch->n; i++) {
-        leases_forget_locked(leases, batch->leases[i]->ino);
+        uint64_t ino = batch->leases[i]->ino;
+
+        if (leases_cover_writes(leases, ino)) {
+            leases_disown_locked(leases, ino); /* see must_keep() */
+        } else {
+            leases_forget_locked(leases, ino);
+        }
     }
     (void)pthread_mutex_unlock(&leases->change_lock);
+    until_ms = clock_mono_ms() + WRITES_MS;
+    for (size_t i = 0; i < batch->n; i++) {
+        (void)lease_table_end_ranges(leases->table, batch->leases[i], until_ms);
+    }
     leases_await_disowned(leases, batch->shard);
     for (size_t i = 0; i < batch->n_recalled; i++) {
         const struct lease *lease = batch->leases[i];
@@ -64,6 +79,13 @@ static int stop_using(struct leases *leases, const struct lease_batch *batch)
         }
     }
     return rc;
+}
+
+/* Data that the flush has left behind keeps the leases of its file (W6). */
+static bool must_keep(struct leases *leases, uint64_t ino)
+{
+    return leases_cover_writes(leases, ino) &&
+           file_store_has_buffered(leases->config.files, ino);
 }
 
 /* Return the leases of the files whose locks stay leased, or of all other
@@ -82,7 +104,7 @@ static int give_part(struct leases *leases,
     for (size_t i = 0; i < batch->n; i++) {
         struct lease *lease = batch->leases[i];
 
-        if (lease->has_locks == has_locks &&
+        if (lease->has_locks == has_locks && !must_keep(leases, lease->ino) &&
             meta_client_shard(leases->config.meta, lease->ino) ==
                 batch->shard) {
             given[n] = lease;
@@ -170,6 +192,24 @@ void leases_release_locks(struct leases *leases, uint64_t ino, bool is_urgent)
         lease->had_locks = !is_given;
         lease_settle(leases, lease);
     }
+}
+
+void leases_release_ranges(struct leases *leases, uint64_t ino)
+{
+    struct lease *lease = leases_has_ranges(leases, ino)
+                              ? lease_table_begin_return(leases->table, ino)
+                              : NULL;
+
+    if (lease == NULL) {
+        return;
+    }
+    if (lease->kind == LEASE_RANGES && !lease->had_locks &&
+        lease_table_end_ranges(leases->table, lease, 0) &&
+        !must_keep(leases, ino) &&
+        give(leases, &ino, 1, GABION__LEASE_KINDS__LEASES_OF_INODES) == 0) {
+        lease->kind = LEASE_NOTHING;
+    }
+    lease_settle(leases, lease);
 }
 
 /* ------------------------------------------------------------------ recalls */

@@ -8,6 +8,7 @@
 #include <sys/queue.h>
 
 #include "cluster/validate/validate.h"
+#include "common/array.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/hash_table.h"
@@ -71,13 +72,17 @@ struct entry {
     int64_t granted_ms; /* 0: not yet */
     int64_t used_ms;
     int64_t pause_ms;
+    struct byte_set *ranges; /* owned */
+    size_t n_ranges;
+    uint64_t session;  /* that holds `ranges` */
+    unsigned n_writes; /* in progress under them */
 };
 
 struct lease_table {
     struct ledger *ledger; /* borrowed; may be NULL */
     uint64_t root;
-    pthread_mutex_t lock; /* guards all below */
-    pthread_cond_t settled;
+    pthread_mutex_t lock;      /* guards all below */
+    pthread_cond_t settled;    /* also signaled when writes have ended */
     struct hash_table entries; /* owned, by inode */
     int64_t used_ms;           /* of any lease */
     /* Held leases, least recently used first. One of locks alone is ended by
@@ -163,6 +168,7 @@ static void move_locked(struct lease_table *table,
                      LEDGER_KEY(LEDGER_LEASES, entry->lease.ino, 0));
         hash_table_remove(&table->entries, &entry->link);
         table->n_entries[entry->shard]--;
+        free(entry->ranges);
         free(entry);
     }
 }
@@ -179,6 +185,10 @@ static int64_t turn_end_ms(const struct lease_table *table,
                            const struct entry *entry)
 {
     assert(entry->state == RECALLED);
+    if (entry->lease.is_brief && !entry->lease.has_locks &&
+        entry->lease.n_changes > 0) {
+        return 0;
+    }
     return MIN(entry->granted_ms + entry->turn_ms,
                table->used_ms + MAX(entry->pause_ms, PAUSE_MS));
 }
@@ -326,6 +336,105 @@ void lease_table_recall(struct lease_table *table,
         if (entry->state == NONE || entry->state == HELD) {
             move_locked(table, entry, RECALLED);
         }
+    }
+}
+
+/* ------------------------------------------------------------------- ranges */
+
+int lease_table_add_range(struct lease_table *table,
+                          struct lease *lease,
+                          uint64_t session,
+                          struct byte_set bytes)
+{
+    struct entry *entry = CONTAINER_OF(lease, struct entry, lease);
+
+    LOCK_GUARD(&table->lock);
+    assert(entry->state == TAKING);
+    if (entry->session != session) {
+        entry->session = session;
+        entry->n_ranges = 0;
+    }
+    if (ARRAY_GROW(&entry->ranges, entry->n_ranges) != 0) {
+        return -ENOMEM;
+    }
+    entry->ranges[entry->n_ranges++] = bytes;
+    return 0;
+}
+
+bool lease_table_end_ranges(struct lease_table *table,
+                            struct lease *lease,
+                            int64_t deadline_ms)
+{
+    struct entry *entry = CONTAINER_OF(lease, struct entry, lease);
+
+    LOCK_GUARD(&table->lock);
+    assert(entry->state == RETURNING);
+    entry->n_ranges = 0;
+    while (entry->n_writes > 0 &&
+           clock_cond_wait(&table->settled, &table->lock, deadline_ms)) {
+    }
+    return entry->n_writes == 0;
+}
+
+/* `entry` may be NULL, also below. */
+static size_t count_ranges(const struct entry *entry, uint64_t session)
+{
+    return entry != NULL && entry->session == session ? entry->n_ranges : 0;
+}
+
+static bool covers(const struct entry *entry,
+                   uint64_t session,
+                   struct byte_set bytes)
+{
+    for (size_t i = count_ranges(entry, session); i > 0; i--) {
+        if (byte_set_has(entry->ranges[i - 1], bytes.first, bytes.end)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+size_t lease_table_count_ranges(struct lease_table *table,
+                                uint64_t ino,
+                                uint64_t session)
+{
+    LOCK_GUARD(&table->lock);
+    return count_ranges(find_locked(table, ino), session);
+}
+
+bool lease_table_covers(struct lease_table *table,
+                        uint64_t ino,
+                        uint64_t session,
+                        struct byte_set bytes)
+{
+    LOCK_GUARD(&table->lock);
+    return covers(find_locked(table, ino), session, bytes);
+}
+
+bool lease_table_begin_write(struct lease_table *table,
+                             uint64_t ino,
+                             uint64_t session,
+                             struct byte_set bytes)
+{
+    LOCK_GUARD(&table->lock);
+    struct entry *entry = find_locked(table, ino);
+
+    if (!covers(entry, session, bytes)) {
+        return false;
+    }
+    entry->n_writes++;
+    return true;
+}
+
+/* A write that has stalled may have outlived its entry. */
+void lease_table_end_write(struct lease_table *table, uint64_t ino)
+{
+    LOCK_GUARD(&table->lock);
+    struct entry *entry = find_locked(table, ino);
+
+    if (entry != NULL && entry->n_writes > 0 && --entry->n_writes == 0 &&
+        entry->state == RETURNING) {
+        (void)pthread_cond_broadcast(&table->settled);
     }
 }
 
@@ -502,6 +611,7 @@ void lease_table_free(struct lease_table *table)
         hash_table_remove(&table->entries, link);
         inode_put(entry->lease.inode);
         free(entry->lease.grant);
+        free(entry->ranges);
         free(entry);
     }
     hash_table_close(&table->entries);

@@ -15,6 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/meta/byte_set.h"
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
 
@@ -25,6 +26,7 @@ enum lease_kind {
     LEASE_NOTHING,
     LEASE_DIRECTORY,
     LEASE_FILE,
+    LEASE_RANGES,
     LEASE_UNUSED /* the shard may have granted it, but it has no local state */
 };
 
@@ -41,6 +43,7 @@ struct lease {
     enum lease_kind kind;
     bool has_locks;
     bool had_locks;      /* the shard may still have the lease of its locks */
+    bool is_brief;       /* its turn ends with the first change */
     uint64_t n_changes;  /* counted by lease_table_use() */
     struct inode *inode; /* counted, so that a file stays owned; or NULL */
     struct lease_grant *grant; /* owned: of a directory leased ahead; or NULL */
@@ -91,6 +94,39 @@ void lease_table_recall(struct lease_table *table,
                         uint64_t ino,
                         uint32_t shard,
                         uint32_t turn_ms);
+
+/* The range leases of one file. The last one must be for the whole file. */
+#define LEASE_RANGES_MAX 64u
+
+/* Add a range lease of the session to a lease that is being taken. Errors:
+ * -ENOMEM */
+MUST_CHECK int lease_table_add_range(struct lease_table *table,
+                                     struct lease *lease,
+                                     uint64_t session,
+                                     struct byte_set bytes);
+
+/* Forget the ranges of a lease that is being returned, and wait until
+ * `deadline_ms` for the writes under them. Returns whether all have ended. */
+bool lease_table_end_ranges(struct lease_table *table,
+                            struct lease *lease,
+                            int64_t deadline_ms);
+
+size_t lease_table_count_ranges(struct lease_table *table,
+                                uint64_t ino,
+                                uint64_t session);
+
+/* Whether a range lease of the session covers `bytes`, which are one range. */
+bool lease_table_covers(struct lease_table *table,
+                        uint64_t ino,
+                        uint64_t session,
+                        struct byte_set bytes);
+
+/* As lease_table_covers(). If so, the caller must end the write. */
+bool lease_table_begin_write(struct lease_table *table,
+                             uint64_t ino,
+                             uint64_t session,
+                             struct byte_set bytes);
+void lease_table_end_write(struct lease_table *table, uint64_t ino);
 
 #define LEASE_BATCH_MAX 1024u
 

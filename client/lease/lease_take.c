@@ -8,10 +8,8 @@
 #include "common/feature.h"
 #include "proto/services.pb-c.h"
 
+#include "client/inode/file_meta.h"
 #include "client/lease/leases_internal.h"
-
-/* How long a call waits for another request of this mount for the inode. */
-#define SETTLE_MS 1000
 
 /* One message of TakeLease ops: the wanted lease, and those taken ahead. */
 struct request {
@@ -29,11 +27,8 @@ static void revalidate(const struct leases *leases, const Gabion__Attr *attr)
     struct file *file = file_find(leases->config.files, attr->ino);
 
     if (file != NULL) {
-        file_revalidate(
-            file, &(struct file_attr){ .size = attr->size,
-                                       .allocated = attr->allocated,
-                                       .mtime_ns = attr->mtime_ns,
-                                       .data_version = attr->data_version });
+        file_set_policy(file, attr->policy);
+        file_meta_revalidate(file, attr);
         file_put(file);
     }
 }
@@ -176,6 +171,45 @@ static int request_lease(struct leases *leases,
     return rc;
 }
 
+/* With other writers, the grant is the only source of the file's attributes.
+ * Errors: -EPROTO, -ENOMEM; those of session_submit() */
+static int request_range(struct leases *leases,
+                         const struct lease_wish *wish,
+                         struct lease *lease)
+{
+    Gabion__ByteSet wanted = byte_set_encode(wish->bytes);
+    Gabion__TakeLease body = GABION__TAKE_LEASE__INIT;
+    Gabion__Op op = session_op(&body.base);
+    struct byte_set granted = wish->bytes;
+    struct session_result result;
+    struct inode_change change;
+    const Gabion__Attr *attr;
+    int rc;
+
+    body.ino = wish->ino;
+    body.bytes = &wanted;
+    op.slots_version = meta_client_slots_version(leases->config.meta) + 1;
+    inode_change_begin(leases->config.inodes, wish->ino, &change);
+    rc = session_submit_batch(leases->config.session, wish->ino, &op, 1,
+                              &result);
+    attr = session_result_attr(&result, wish->ino);
+    inode_change_end(&change, attr);
+    if (rc == 0 && (attr == NULL || result.op->length < granted.end)) {
+        rc = -EPROTO;
+    }
+    if (rc == 0) {
+        revalidate(leases, attr);
+        granted.end = result.op->length;
+        lease->is_brief = wish->is_brief;
+        rc = lease_table_add_range(leases->table, lease, op.session, granted);
+    }
+    if (rc != -EBUSY && lease->inode == NULL) {
+        lease->kind = LEASE_RANGES;
+    }
+    session_result_clear(&result);
+    return rc;
+}
+
 /* ------------------------------------------------------------------- taking */
 
 /* Whether the wish is fulfilled. If the kernel has forgotten the inode of a
@@ -200,7 +234,7 @@ static int try_take(struct leases *leases, const struct lease_wish *wish)
 {
     uint32_t shard = meta_client_shard(leases->config.meta, wish->ino);
     struct lease *lease = lease_table_begin_take(
-        leases->table, wish->ino, shard, clock_mono_ms() + SETTLE_MS);
+        leases->table, wish->ino, shard, clock_mono_ms() + LEASE_SETTLE_MS);
     int rc = 0;
 
     if (lease == NULL) {
@@ -218,21 +252,31 @@ static int try_take(struct leases *leases, const struct lease_wish *wish)
     return rc;
 }
 
-/* Errors: -EBUSY work without the lease; those of the RPC and try_take() */
-static int take_in_turn(struct leases *leases, const struct lease_wish *wish)
+/* Errors: -EBUSY work without the lease; those of the RPC */
+static int await_turn(struct leases *leases, const struct lease_wish *wish)
 {
     Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+    Gabion__ByteSet bytes = byte_set_encode(wish->bytes);
     Gabion__AttrReply *reply;
-    int rc = 0;
+    int rc;
 
     request.ino = wish->ino;
     request.awaits_turn = true;
-    if (!lease_table_await_return(leases->table, wish->ino,
-                                  clock_mono_ms() + SETTLE_MS)) {
-        rc = meta_client_read(leases->config.meta, wish->ino,
-                              RPC_ARGS(rpc_meta_get_attr, &request, &reply));
-        gabion__attr_reply__free_unpacked(reply, NULL);
-    }
+    request.awaited = wish->kind == LEASE_RANGES ? &bytes : NULL;
+    rc = meta_client_read(leases->config.meta, wish->ino,
+                          RPC_ARGS(rpc_meta_get_attr, &request, &reply));
+    gabion__attr_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+/* Errors: those of await_turn() and try_take() */
+static int take_in_turn(struct leases *leases, const struct lease_wish *wish)
+{
+    int rc = lease_table_await_return(leases->table, wish->ino,
+                                      clock_mono_ms() + LEASE_SETTLE_MS)
+                 ? 0
+                 : await_turn(leases, wish);
+
     return rc != 0 ? rc : try_take(leases, wish);
 }
 
@@ -250,9 +294,35 @@ int lease_take(struct leases *leases,
 {
     int rc;
 
-    if (!is_supported(leases)) {
+    if (leases->config.is_for_writes_only || !is_supported(leases)) {
         return -EAGAIN;
     }
     rc = is_contended ? -EBUSY : try_take(leases, wish);
     return rc == -EBUSY ? take_in_turn(leases, wish) : rc;
+}
+
+int lease_take_range(struct leases *leases,
+                     const struct lease_wish *wish,
+                     bool awaits_turn)
+{
+    uint32_t shard = meta_client_shard(leases->config.meta, wish->ino);
+    int rc = awaits_turn ? await_turn(leases, wish) : 0;
+    struct lease *lease =
+        rc == 0 ? lease_table_begin_take(leases->table, wish->ino, shard,
+                                         clock_mono_ms() + LEASE_SETTLE_MS)
+                : NULL;
+
+    if (lease == NULL) {
+        return rc == 0 || rc == -EBUSY ? -EAGAIN : rc;
+    }
+    inode_table_use_term(leases->config.inodes, shard); /* L6 */
+    if (!is_ready(leases, wish) &&
+        !lease_table_covers(leases->table, wish->ino,
+                            session_number(leases->config.session),
+                            wish->bytes)) {
+        rc = leases_flush_inode(leases, wish->ino);
+        rc = rc != 0 ? rc : request_range(leases, wish, lease);
+    }
+    lease_settle(leases, lease);
+    return rc;
 }

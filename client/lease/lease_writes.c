@@ -1,64 +1,112 @@
-/* Announcing writes to files that the mount does not own.
+/* The leases under which writes are buffered (invariant W6 of
+ * docs/design/write-back.md).
  *
- * Their data is committed later. If another mount had leased the file by then,
- * that commit would wait for its lease, and this mount's leases for the commit.
- * Two mounts could wait for each other in this way. An announcement recalls
- * such a lease before the write, and keeps a new one from being granted. */
+ * A write to a file that the mount does not own waits for a range lease, even
+ * if it is the only one. Committing it at once would be as consistent. But
+ * another mount's lease could block that commit, and the commit would block the
+ * return of this mount's leases, so two mounts could wait for each other. */
+#include <errno.h>
+
 #include "common/clock.h"
-#include "common/hash_table.h"
+#include "common/feature.h"
 
 #include "client/lease/leases_internal.h"
 
-/* An announcement lasts 4 s. The rest of that time is for write-back. */
-#define RENEW_MS 1500
-
-/* Nothing else makes a write wait for an unreachable shard. */
-#define TIMEOUT_MS 2000
-
-#define N_WAYS 4u
-
-/* The inode's slot, or else the one that it is to replace. */
-static struct lease_writes *find_locked(struct leases *leases, uint64_t ino)
+bool leases_cover_writes(struct leases *leases, uint64_t ino)
 {
-    struct lease_writes *oldest = NULL;
-
-    for (uint64_t i = 0; i < N_WAYS; i++) {
-        struct lease_writes *slot =
-            &leases->writes[(hash_u64(ino) + i) % LEASE_WRITES_SLOTS];
-
-        if (slot->ino == ino) {
-            return slot;
-        }
-        if (oldest == NULL || slot->until_ms < oldest->until_ms) {
-            oldest = slot;
-        }
-    }
-    return oldest;
+    return leases->config.feature_level >= FEATURE_LEVEL_COHERENCE ||
+           session_feature_level(leases->config.session,
+                                 meta_client_shard(leases->config.meta, ino)) >=
+               FEATURE_LEVEL_COHERENCE;
 }
 
-static bool is_announced(struct leases *leases, uint64_t ino)
+/* The session whose range leases count, or 0. */
+static uint64_t valid_session(const struct leases *leases)
 {
-    LOCK_GUARD(&leases->lock);
-    const struct lease_writes *slot = find_locked(leases, ino);
+    uint64_t number = session_number(leases->config.session);
 
-    return slot->ino == ino && clock_mono_ms() < slot->until_ms;
+    return leases_are_valid(leases) &&
+                   session_is_current(leases->config.session, number)
+               ? number
+               : 0;
 }
 
-void leases_announce_write(struct leases *leases, uint64_t ino)
+bool leases_has_ranges(struct leases *leases, uint64_t ino)
 {
-    int rc;
+    return leases != NULL && lease_table_count_ranges(
+                                 leases->table, ino, valid_session(leases)) > 0;
+}
 
-    if (leases == NULL || inode_info_of(leases->config.inodes, ino).is_owned ||
-        is_announced(leases, ino) || !leases_are_valid(leases) ||
-        session_order_reach(leases->config.session,
-                            meta_client_shard(leases->config.meta, ino)) !=
-            SESSION_REACHES) {
-        return;
+/* A write to a small file may have to read its layout, which would recall the
+ * other writers. */
+static struct byte_set predict(struct leases *leases,
+                               const struct leased_write *write)
+{
+    struct byte_set bytes;
+
+    if (write->pattern == NULL) {
+        return BYTE_SET_ALL;
     }
-    rc = meta_client_announce_writes(leases->config.meta, ino,
-                                     clock_mono_ms() + TIMEOUT_MS);
-    (void)rc; /* the leader then ends a deadlock: lease_waits.h */
     LOCK_GUARD(&leases->lock);
-    *find_locked(leases, ino) =
-        (struct lease_writes){ ino, clock_mono_ms() + RENEW_MS };
+    bytes =
+        write_pattern_add(write->pattern, write->bytes.first, write->bytes.end);
+    return write->bytes.end > FILE_INLINE_MAX ? bytes : BYTE_SET_ALL;
+}
+
+static bool try_begin(struct leases *leases, struct leased_write *write)
+{
+    uint64_t ino = inode_number(write->inode);
+
+    if (inode_begin_owned(write->inode)) {
+        write->cover = WRITE_OWNED;
+    } else if (lease_table_begin_write(leases->table, ino,
+                                       valid_session(leases), write->bytes)) {
+        write->cover = WRITE_IN_RANGE;
+    } else {
+        return false;
+    }
+    (void)lease_table_use(leases->table, ino, true);
+    return true;
+}
+
+int leases_begin_write(struct leases *leases, struct leased_write *write)
+{
+    uint64_t ino = inode_number(write->inode);
+    struct byte_set wanted;
+    int64_t deadline_ms;
+    int rc = 0;
+
+    write->cover = WRITE_UNLEASED;
+    if (leases == NULL || !leases_cover_writes(leases, ino)) {
+        return 0;
+    }
+    wanted = predict(leases, write);
+    deadline_ms = meta_client_deadline_ms(leases->config.meta);
+    while (rc == 0 && !try_begin(leases, write)) {
+        rc = lease_acquire_range(leases, ino, wanted, deadline_ms);
+        if (rc == 0 && valid_session(leases) == 0) {
+            break; /* the lease may expire at any moment */
+        }
+    }
+    return file_error_is_transient(rc) ? rc : 0;
+}
+
+void leases_end_write(struct leases *leases, const struct leased_write *write)
+{
+    if (write->cover == WRITE_OWNED) {
+        inode_end_owned(write->inode);
+    } else if (write->cover == WRITE_IN_RANGE) {
+        lease_table_end_write(leases->table, inode_number(write->inode));
+    }
+}
+
+bool leases_may_buffer(struct leases *leases, const struct leased_write *write)
+{
+    uint64_t ino = inode_number(write->inode);
+
+    return leases != NULL &&
+           (inode_info(write->inode).is_owned ||
+            !leases_cover_writes(leases, ino) ||
+            lease_table_covers(leases->table, ino, valid_session(leases),
+                               write->bytes));
 }

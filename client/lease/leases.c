@@ -207,10 +207,15 @@ static void disown_child(void *context, uint64_t ino)
     }
 }
 
-void leases_forget_locked(struct leases *leases, uint64_t ino)
+void leases_disown_locked(struct leases *leases, uint64_t ino)
 {
     name_cache_release(leases->config.names, ino, disown_child, leases);
     (void)inode_disown(leases->config.inodes, ino);
+}
+
+void leases_forget_locked(struct leases *leases, uint64_t ino)
+{
+    leases_disown_locked(leases, ino);
     /* Also if the lease only covered its locks. */
     file_store_disowned(leases->config.files, ino);
 }
@@ -319,6 +324,9 @@ void leases_invalidate(struct leases *leases, uint64_t directory, uint64_t ino)
 
 int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
 {
+    uint32_t shard;
+    int rc;
+
     if (leases == NULL || leases_has(leases, ino) ||
         inode_info_of(leases->config.inodes, ino).has_file_lease ||
         (leases_has(leases, directory) &&
@@ -326,8 +334,13 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
         return 0;
     }
     disown(leases, ino);
-    leases_await_disowned(leases, meta_client_shard(leases->config.meta, ino));
-    return file_store_commit_closed(leases->config.files, ino);
+    shard = meta_client_shard(leases->config.meta, ino);
+    leases_await_disowned(leases, shard);
+    rc = file_store_commit_closed(leases->config.files, ino);
+    return rc == 0 && !leases_has_ranges(leases, ino) &&
+                   file_store_has_buffered(leases->config.files, ino)
+               ? leases_flush_shard(leases, shard) /* W6 */
+               : rc;
 }
 
 uint64_t lease_op_subject(const Gabion__Op *op, uint64_t *directory)

@@ -24,6 +24,7 @@
 
 #include "client/file/file.h"
 #include "client/inode/inode.h"
+#include "client/lease/write_pattern.h"
 #include "client/meta/meta_client.h"
 #include "client/meta/session.h"
 #include "client/name/name_cache.h"
@@ -38,9 +39,10 @@ struct leases_config {
     struct inode_table *inodes;
     struct file_store *files;
     struct name_cache *names;
-    uint64_t root;          /* inode of the mounted directory */
-    uint32_t feature_level; /* that the cluster has at least */
-    int64_t writeback_ms;   /* maximum time that a change stays local */
+    uint64_t root;           /* inode of the mounted directory */
+    uint32_t feature_level;  /* that the cluster has at least */
+    int64_t writeback_ms;    /* maximum time that a change stays local */
+    bool is_for_writes_only; /* take no leases but range leases */
     /* Called before a recalled lease is released, to send any other local state
      * of the inode to the shard. On error the mount keeps the lease. May be
      * NULL. */
@@ -138,9 +140,46 @@ bool leases_cover_files(struct leases *leases, uint64_t ino);
  * is owned, so that the change may be deferred. */
 bool leases_acquire_inode(struct leases *leases, uint64_t ino);
 
-/* Call before buffering a write, with no lock held, so that no other mount's
- * file lease blocks its commit. A lock on the file has the same effect. */
-void leases_announce_write(struct leases *leases, uint64_t ino);
+/* ------------------------------------------------------------------ writes */
+
+/* A write in progress. The caller sets all members but `cover`. */
+struct leased_write {
+    struct inode *inode;   /* borrowed */
+    struct byte_set bytes; /* one range */
+    /* Borrowed from the handle, and guarded by `leases`. NULL: lease the whole
+     * file. */
+    struct write_pattern *pattern;
+    enum {
+        WRITE_UNLEASED,
+        WRITE_OWNED,
+        WRITE_IN_RANGE
+    } cover;
+};
+
+/* Call before buffering a write, with no lock held. Waits for a lease on its
+ * bytes, whose return then waits for leases_end_write(). It also succeeds if
+ * the shard grants no lease.
+ * Errors: those that file_error_is_transient() matches */
+MUST_CHECK int leases_begin_write(struct leases *leases,
+                                  struct leased_write *write);
+void leases_end_write(struct leases *leases, const struct leased_write *write);
+
+/* Call after buffering the write. If the result is false, it must be committed
+ * before the call returns (W6). */
+bool leases_may_buffer(struct leases *leases, const struct leased_write *write);
+
+/* Whether the mount has range leases on the file. No other client can then
+ * change its mode or xattrs. */
+bool leases_has_ranges(struct leases *leases, uint64_t ino);
+
+/* Whether other mounts probably write other parts of the file. */
+bool leases_is_divided(struct leases *leases, uint64_t ino);
+
+/* Record a query of the inode, which has recalled all other writers. */
+void leases_note_read(struct leases *leases, uint64_t ino);
+
+/* Return the file's range leases, if all its writes have been committed. */
+void leases_release_ranges(struct leases *leases, uint64_t ino);
 
 /* ------------------------------------------------------------------- names */
 
@@ -206,7 +245,7 @@ void leases_invalidate(struct leases *leases, uint64_t directory, uint64_t ino);
 
 /* Call before a shard gives the inode a name in the directory. If other mounts
  * can see that name, the inode stops being owned, and data that applications
- * have written to it and closed is committed.
+ * have written to it is committed.
  * Errors: those of file_flush() */
 MUST_CHECK int leases_expose(struct leases *leases,
                              uint64_t ino,

@@ -21,17 +21,13 @@ struct lease_history {
     uint64_t run_length;
     int64_t changed_ms;
     int64_t contended_until_ms;
-    uint32_t n_skips; /* changes to make without the lease */
+    int64_t read_until_ms; /* see leases_note_read() */
+    uint32_t n_skips;      /* changes to make without the lease */
     uint32_t n_skipped;
 };
 
-#define LEASE_WRITES_SLOTS 4096u
-
-/* An announcement: see lease_writes.c. */
-struct lease_writes {
-    uint64_t ino;
-    int64_t until_ms; /* a later write renews it */
-};
+/* How long a call waits for another request of this mount for the inode. */
+#define LEASE_SETTLE_MS 1000
 
 /* Maximum number of leases that one message takes. */
 #define LEASE_REQUEST_MAX 256u
@@ -79,7 +75,6 @@ struct leases {
     struct flush_state flush_state;
     struct lease_returner returners[SHARDS_MAX];
     struct lease_history seen[LEASE_HISTORY_SLOTS]; /* by hash of the inode */
-    struct lease_writes writes[LEASE_WRITES_SLOTS]; /* by that hash too */
 };
 
 /* leases.c ------------------------------------------------------------------
@@ -104,6 +99,10 @@ bool leases_are_valid(const struct leases *leases);
  * themselves leased stay owned, because access to them recalls their own lease.
  * change_lock must be held. */
 void leases_forget_locked(struct leases *leases, uint64_t ino);
+
+/* As leases_forget_locked(), for a lease that stays until the inode's own data
+ * has been committed. */
+void leases_disown_locked(struct leases *leases, uint64_t ino);
 
 /* Wait for the local changes that are in progress on disowned inodes of the
  * shard, unless they wait for nodes (W4). Their data then becomes late:
@@ -187,12 +186,27 @@ void lease_note_turn(struct leases *leases, const struct lease *lease);
 /* Whether either has happened recently. */
 bool lease_is_contended(struct leases *leases, uint64_t ino);
 
+/* Take a range lease on `bytes`, or on the whole file, in this mount's turn.
+ * Errors: -EBUSY the shard grants none; -ETIMEDOUT, -EINTR; those of
+ * lease_take_range() */
+MUST_CHECK int lease_acquire_range(struct leases *leases,
+                                   uint64_t ino,
+                                   struct byte_set bytes,
+                                   int64_t deadline_ms);
+
+/* lease_writes.c ---------------------------------------------------------- */
+
+/* Whether the inode's shard has range leases, so that W6 applies. */
+bool leases_cover_writes(struct leases *leases, uint64_t ino);
+
 /* lease_take.c ------------------------------------------------------------ */
 
 struct lease_wish {
     uint64_t ino;
     enum lease_kind kind;              /* LEASE_NOTHING: the file's locks */
     bool is_alone;                     /* take no lease ahead */
+    struct byte_set bytes;             /* for LEASE_RANGES */
+    bool is_brief;                     /* for LEASE_RANGES: see struct lease */
     leases_lock_acquired *locks_taken; /* for LEASE_NOTHING */
     void *context;                     /* borrowed, for locks_taken */
 };
@@ -203,6 +217,13 @@ struct lease_wish {
 MUST_CHECK int lease_take(struct leases *leases,
                           const struct lease_wish *wish,
                           bool is_contended);
+
+/* One attempt to take a range lease, after joining the queue if `awaits_turn`.
+ * Errors: -EAGAIN the turn has not come yet; -EBUSY the shard refuses it;
+ * -EPROTO, -ENOMEM; those of session_submit() */
+MUST_CHECK int lease_take_range(struct leases *leases,
+                                const struct lease_wish *wish,
+                                bool awaits_turn);
 
 /* lease_ahead.c ----------------------------------------------------------- */
 

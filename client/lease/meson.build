@@ -13,4 +13,5 @@ client_sources += files(
   'lease_writeback.c',
   'lease_writes.c',
   'leases.c',
+  'write_pattern.c',
 )

@@ -552,24 +552,6 @@ int meta_client_get_attrs(struct meta_client *client,
                             RPC_ARGS(rpc_meta_get_attr, &request, ret_reply));
 }
 
-int meta_client_announce_writes(struct meta_client *client,
-                                uint64_t ino,
-                                int64_t deadline_ms)
-{
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
-    const struct meta_call call = { .shard = meta_client_shard(client, ino),
-                                    .method = &rpc_meta_get_attr,
-                                    .deadline_ms = deadline_ms };
-    Gabion__AttrReply *reply;
-    int rc;
-
-    request.ino = ino;
-    request.announces_writes = true;
-    rc = read_once(client, 0, call, &request.base, &reply);
-    gabion__attr_reply__free_unpacked(reply, NULL);
-    return rc;
-}
-
 int meta_client_get_attr(struct meta_client *client,
                          uint64_t ino,
                          Gabion__Attr *ret_attr)

@@ -133,11 +133,6 @@ MUST_CHECK int meta_client_get_attr(struct meta_client *client,
                                     uint64_t ino,
                                     Gabion__Attr *ret_attr);
 
-/* GetAttrRequest.announces_writes. Does not wait for deferred ops. */
-MUST_CHECK int meta_client_announce_writes(struct meta_client *client,
-                                           uint64_t ino,
-                                           int64_t deadline_ms);
-
 /* Get the attributes of `ino`, and in AttrReply.also those of the `n` inodes in
  * `also` that are available at once. These must be ascending, in the same
  * shard, and at most ATTRS_ALSO_MAX. */

@@ -140,7 +140,8 @@ ROW(RESERVE_INODES, reserve_inodes, apply_reserve_inodes, TRAITS(OP_UNMETERED), 
     HOME(0), SLOTS(check_reserve(apply)), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(check_reserve(body, why))) \
 ROW(TAKE_LEASE, take_lease, apply_take_lease, TRAITS(0), \
-    LEVEL(whole_files_if(body->is_file_lease)), VALIDATE(validate_inode(body->ino, msg)), \
+    LEVEL(body->bytes != NULL ? FEATURE_LEVEL_COHERENCE : whole_files_if(body->is_file_lease)), \
+    VALIDATE(validate_take(body, msg)), \
     SPACE(0), HISTORY(0), LOCKS(1), INODES(1, body->ino), REALM(true), \
     HOME(body->ino), SLOTS(check_take_lease(apply)), PERMISSION(OP_FOR_READERS), CONFINE(0)) \
 ROW(GIVE_LEASES, give_leases, apply_give_leases, TRAITS(OP_UNMETERED), \

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/byte_set.h"
 #include "cluster/meta/op_table.h"
 #include "cluster/validate/validate_internal.h"
 #include "common/crypto/inline_cipher.h"
@@ -504,6 +505,15 @@ static int validate_open_session(const Gabion__OpenSession *op,
     }
     return REQUIRE(is_plain, msg,
                    "host name is too long or has invalid characters");
+}
+
+static int validate_take(const Gabion__TakeLease *op, struct errmsg *msg)
+{
+    int rc = REQUIRE(op->bytes == NULL ||
+                         byte_set_is_valid(byte_set_decode(op->bytes)),
+                     msg, "invalid bytes of a range lease");
+
+    return rc != 0 ? rc : validate_inode(op->ino, msg);
 }
 
 static int validate_give(const Gabion__GiveLeases *op, struct errmsg *msg)

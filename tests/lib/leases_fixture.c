@@ -30,6 +30,7 @@ int listing_error;
 
 int __wrap_file_store_commit(struct file_store *store, uint32_t shard);
 int __wrap_file_store_commit_closed(struct file_store *store, uint64_t ino);
+bool __wrap_file_store_has_buffered(struct file_store *store, uint64_t ino);
 bool __wrap_file_store_has_closed(struct file_store *store);
 int __wrap_file_store_hand_over(struct file_store *store, uint64_t flushed);
 int __wrap_file_store_refusal(struct file_store *store);
@@ -55,6 +56,13 @@ int __wrap_file_store_commit_closed(struct file_store *store, uint64_t ino)
     (void)store;
     exposed = ino;
     return 0;
+}
+
+bool __wrap_file_store_has_buffered(struct file_store *store, uint64_t ino)
+{
+    (void)store;
+    (void)ino;
+    return false;
 }
 
 bool __wrap_file_store_has_closed(struct file_store *store)

@@ -82,8 +82,11 @@ exec 7<&-
 server=$(server_of "$mnt")
 exec 7>"$mnt/unsaved"
 sync "$mnt" # the name is there, its bytes will not be
+mapfile -t majority < <(seq $((N_NODES * 2 / 3)))
+printf la >&7 # takes the lease under which the rest is buffered
+signal_nodes STOP "${majority[@]}"
+echo te >&7
 kill_majority
-echo late >&7 || true
 exec 7>&- || true
 exits 32 "could not be saved" umount "$mnt"
 grep -qF "still mounted" "$work/said" || fail "umount does not say that it has left the mount: $(cat "$work/said")"

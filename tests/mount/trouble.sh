@@ -63,10 +63,11 @@ cluster umount "$other"
 cluster mount "$other" timeout=2s >/dev/null
 exec 5>"$other/unsaved"
 head -c 100000 /dev/urandom >&5
+signal_nodes STOP 1 2 3 4 5 6 # while the mount still has the file's lease
+head -c 100000 /dev/urandom >&5 || true # it may be told already
 for id in 1 2 3 4 5 6; do
     cluster kill $id
 done
-head -c 100000 /dev/urandom >&5 || true # it may be told already
 exec 5>&-
 expect_error "could not be saved" cluster umount "$other"
 cluster up >/dev/null

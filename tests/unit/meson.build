@@ -302,6 +302,7 @@ unit_tests = {
   '../sim/mount/test_mount_tools.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_inodes.c': mount_sim,
   '../sim/mount/test_mount_appends.c': mount_sim + ['sim/mount/pair_sim.c'],
+  '../sim/mount/test_mount_writes.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_cross.c': mount_sim,
   '../sim/mount/test_mount_turns.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_progress.c': mount_sim + ['sim/mount/pair_sim.c'],
@@ -353,7 +354,8 @@ wrapped = {
   'journal': ['access', 'sd_journal_sendv'],
   'leader_balance': ['fstatvfs64', 'shard_is_lagging'],
   'leases': ['file_store_commit', 'file_store_commit_closed', 'file_store_discard', 'file_store_has_closed',
-             'file_store_disowned', 'file_store_hand_over', 'file_store_refusal', 'meta_client_read_dir'],
+             'file_store_disowned', 'file_store_hand_over', 'file_store_has_buffered', 'file_store_refusal',
+             'meta_client_read_dir'],
   'mount_sim': thread_sim + [
     'block_client_free', 'block_client_io', 'block_client_new', 'cluster_client_get_map',
     'cluster_client_new', 'map_watch_new', 'map_watch_newest', 'map_watch_time',
@@ -388,6 +390,7 @@ wrapped += { 'mount_progress': wrapped['mount_order'] + [
   'file_order_change', 'file_store_hand_over', 'lock_scope_is_ended_by',
   'session_order_hold', 'session_order_hold_locked', 'session_order_release', 'session_order_release_locked'] }
 wrapped += { 'mount_turns': wrapped['mount_order'] }
+wrapped += { 'mount_writes': wrapped['mount_order'] }
 wrapped += { 'mount_cross': wrapped['mount_order'] }
 wrapped += { 'mount_replace': wrapped['mount_order'] }
 wrapped += { 'mount_appends': wrapped['mount_sim'] }

@@ -19,6 +19,7 @@
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/apply/apply_slots.h"
 #include "storaged/meta/db/meta_hold.h"
+#include "storaged/meta/db/meta_range_lease.h"
 #include "storaged/meta/db/meta_receipt.h"
 #include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/snapshot/rows/catalog_table.h"
@@ -53,6 +54,8 @@ int apply_add_attr(struct apply *apply, const struct meta_inode *inode)
 {
     static const struct meta_inode gone = { .ino = 0 };
     Gabion__OpResult *result = apply->result;
+    uint64_t writer = 0;
+    int rc = 0;
 
     if (ARRAY_GROW(&result->attr, result->n_attr) != 0) {
         return -ENOMEM;
@@ -64,8 +67,11 @@ int apply_add_attr(struct apply *apply, const struct meta_inode *inode)
     if (result->attr[result->n_attr] == NULL) {
         return -ENOMEM;
     }
-    result->n_attr++;
-    return 0;
+    if (inode->lease == META_LEASE_RANGES) {
+        rc = apply_find_holder(apply, inode, 0, &writer);
+    }
+    result->attr[result->n_attr++]->has_other_writers = writer != 0;
+    return rc;
 }
 
 int apply_get_unlocked(struct apply *apply,

@@ -97,7 +97,10 @@ static int check_file(struct apply *apply,
             return -EINVAL;
         }
     }
-    rc = apply_get_inode(apply, file->ino, &inode);
+    rc = apply_get_unlocked(apply, file->ino, &inode);
+    if (rc == 0) {
+        rc = apply_check_write_leases(apply, file, &inode);
+    }
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc; /* skip a deleted file */
     }
@@ -319,7 +322,7 @@ static int commit_file(struct apply *apply,
 {
     bool is_rewritten = false;
     struct meta_inode inode;
-    int rc = apply_get_inode(apply, file->ino, &inode);
+    int rc = apply_get_unlocked(apply, file->ino, &inode);
 
     if (rc == -ENOENT) {
         return apply_add_attr(apply, NULL);

@@ -63,6 +63,28 @@ MUST_CHECK int apply_store_result(struct meta_db *db,
 MUST_CHECK int apply_check_lease(struct apply *apply,
                                  const struct meta_inode *inode);
 
+/* As apply_check_lease() for a commit, which range leases on other bytes do not
+ * block. Its extents must be valid. */
+MUST_CHECK int apply_check_write_leases(struct apply *apply,
+                                        const Gabion__FileWrite *file,
+                                        const struct meta_inode *inode);
+
+/* Find a session other than the op's and `ignored` (0: none) that has leased
+ * the inode or any of its bytes. `*ret_holder` is 0 if there is none. */
+MUST_CHECK int apply_find_holder(struct apply *apply,
+                                 const struct meta_inode *inode,
+                                 uint64_t ignored,
+                                 uint64_t *ret_holder);
+
+/* Grant TakeLease.bytes. Errors: -EBUSY, -ENOLCK, -EISDIR, -EINVAL */
+MUST_CHECK int apply_take_range(struct apply *apply,
+                                const Gabion__TakeLease *op,
+                                struct meta_inode *inode);
+
+/* Delete the session's range leases on the file. The caller updates the inode's
+ * `lease`. */
+MUST_CHECK int apply_delete_ranges(struct apply *apply, uint64_t ino);
+
 /* Read the inode `ino` unless it is locked. For a directory, leases and locks
  * on names in it are ignored. Errors: -ENOENT, -EINPROGRESS */
 MUST_CHECK int apply_get_unlocked(struct apply *apply,

@@ -14,21 +14,25 @@
 
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/db/meta_range_lease.h"
 #include "storaged/meta/db/meta_session_rows.h"
 
 int apply_check_lease(struct apply *apply, const struct meta_inode *inode)
 {
-    if (inode->lease == 0 || inode->lease == apply->op->session ||
-        (inode->lease == apply->op->overrides &&
-         !meta_inode_is_directory(inode))) {
-        return 0;
+    uint64_t ignored =
+        meta_inode_is_directory(inode) ? 0 : apply->op->overrides;
+    uint64_t holder;
+    int rc = apply_find_holder(apply, inode, ignored, &holder);
+
+    if (rc != 0 || holder == 0) {
+        return rc;
     }
     apply->result->leased = inode->ino;
-    apply->result->holder = inode->lease;
+    apply->result->holder = holder;
     return -EINPROGRESS;
 }
 
-/* Errors: -EBUSY */
+/* Range leases are left to check_file(). Errors: -EBUSY */
 static int check_free(const struct apply *apply,
                       const Gabion__TakeLease *op,
                       const struct meta_inode *inode)
@@ -36,7 +40,8 @@ static int check_free(const struct apply *apply,
     if (inode->lease == apply->op->session) {
         return 0;
     }
-    return inode->lease != 0 || op->is_wanted ||
+    return (inode->lease != 0 && inode->lease != META_LEASE_RANGES) ||
+                   op->is_wanted ||
                    (inode->ino == META_ROOT_INO &&
                     meta_db_feature_level(apply->db) < FEATURE_LEVEL_GRANTS) ||
                    meta_inode_is_retained(inode) || meta_inode_is_sealed(inode)
@@ -61,7 +66,8 @@ static int check_directory(const struct apply *apply,
     return rc;
 }
 
-/* A session with locks may have appended data that it has not committed.
+/* A session with locks may have appended data that it has not committed. Range
+ * leases count as locks here.
  * Errors: -EISDIR, -ENOENT, -EBUSY */
 static int check_file(struct apply *apply,
                       const Gabion__TakeLease *op,
@@ -80,10 +86,12 @@ static int take_locks(struct apply *apply,
                       const Gabion__TakeLease *op,
                       const struct meta_inode *inode)
 {
-    int rc = inode->lease == 0 || inode->lease == apply->op->session
-                 ? apply_lease_file_locks(apply, op)
-                 : -EBUSY;
+    uint64_t holder;
+    int rc = apply_find_holder(apply, inode, 0, &holder);
 
+    if (rc == 0) {
+        rc = holder == 0 ? apply_lease_file_locks(apply, op) : -EBUSY;
+    }
     return rc != 0 ? rc : apply_add_attr(apply, inode);
 }
 
@@ -95,26 +103,41 @@ int apply_take_lease(struct apply *apply, const Gabion__TakeLease *op)
     if (rc != 0) {
         return rc;
     }
+    if (op->bytes != NULL) {
+        rc = apply_take_range(apply, op, &inode);
+        return rc != 0 ? rc : apply_add_attr(apply, &inode);
+    }
     if (S_ISREG(inode.mode) && !op->is_file_lease) {
         return take_locks(apply, op, &inode);
     }
     rc = op->is_file_lease ? check_file(apply, op, &inode)
                            : check_directory(apply, op, &inode);
-    if (rc == 0 && inode.lease == 0) {
+    if (rc == 0 && inode.lease == META_LEASE_RANGES) {
+        rc = apply_delete_ranges(apply, op->ino);
+    }
+    if (rc == 0 && inode.lease != apply->op->session) {
         rc = meta_inode_lease(apply->db, &inode, apply->op->session);
     }
     return rc != 0 ? rc : apply_add_attr(apply, &inode);
 }
 
+/* The inode may be gone before its range leases. */
 static int give_inode(struct apply *apply, uint64_t ino)
 {
     struct meta_inode inode;
+    uint64_t other = 0;
     int rc = meta_inode_get(apply->db, ino, &inode);
 
-    if (rc == 0 && inode.lease == apply->op->session) {
-        rc = meta_inode_lease(apply->db, &inode, 0);
+    if (rc != 0) {
+        return rc == -ENOENT ? apply_delete_ranges(apply, ino) : rc;
     }
-    return rc == -ENOENT ? 0 : rc;
+    rc = apply_find_holder(apply, &inode, 0, &other);
+    if (rc == 0 && inode.lease == META_LEASE_RANGES) {
+        rc = apply_delete_ranges(apply, ino);
+    }
+    return rc == 0 && inode.lease != 0 && other == 0
+               ? meta_inode_lease(apply->db, &inode, 0)
+               : rc;
 }
 
 int apply_give_leases(struct apply *apply, const Gabion__GiveLeases *op)

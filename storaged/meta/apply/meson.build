@@ -12,6 +12,7 @@ storaged_sources += files(
   'apply_move.c',
   'apply_namespace.c',
   'apply_part.c',
+  'apply_range_lease.c',
   'apply_refuse.c',
   'apply_repair.c',
   'apply_rewrite_note.c',

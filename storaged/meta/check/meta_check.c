@@ -162,7 +162,12 @@ static const char *const rules[] = {
     " mode, nlink, lease)"
     " FROM inode"
     " WHERE lease <> 0 AND ((" META_IS_DIRECTORY("mode")
-    " AND nlink = 0) OR lease NOT IN (SELECT id FROM session))",
+    " AND nlink = 0) OR (lease NOT IN (SELECT id FROM session)"
+    " AND (lease <> -1 OR"
+    " ino NOT IN (SELECT ino FROM file_lock WHERE kind = -1))))",
+    "SELECT printf('inode %d: not marked for the range lease of session %x',"
+    " ino, session)"
+    " FROM file_lock JOIN inode USING (ino) WHERE kind = -1 AND lease <> -1",
     "SELECT printf('inode %d: locked by session %x, which is not open', ino,"
     " session)"
     " FROM file_lock"
@@ -171,7 +176,7 @@ static const char *const rules[] = {
     " a.ino, a.first, b.first)"
     " FROM file_lock a JOIN file_lock b ON a.ino = b.ino AND a.kind = b.kind"
     " AND (a.session, a.owner, a.first) < (b.session, b.owner, b.first)"
-    " WHERE a.kind < 3"
+    " WHERE a.kind BETWEEN 0 AND 2"
     " AND a.first <= b.last AND b.first <= a.last AND (a.type = 2 OR"
     " b.type = 2 OR (a.session, a.owner) = (b.session, b.owner))",
     "SELECT printf('inode %d: locked by session %x, leased to session %x', ino,"

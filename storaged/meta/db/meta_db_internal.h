@@ -46,7 +46,8 @@
  *   file_lock(ino, kind, session, owner, first)   application locks by fcntl
  *                          (kind 0) and flock (1); kind 2: the session has
  *                          leased the file's locks; 3 and 4: requests that
- *                          wait. See apply_file_lock.c
+ *                          wait. See apply_file_lock.c, and for the kind -1
+ *                          meta_range_lease.h
  *   cluster_map(id)        one row, in shard 0: version, and the packed map
  *   txn(number)            transactions that this shard coordinates
  *   intent(coordinator, number, part)   parts prepared in this shard
@@ -202,6 +203,10 @@ enum meta_statement {
     META_EXPIRED_INSERT,
     META_EXPIRED_DELETE,
     META_EXPIRED_ANY,
+    META_RANGE_LEASE_OTHERS,
+    META_RANGE_LEASE_COUNT,
+    META_RANGE_LEASE_INSERT,
+    META_RANGE_LEASE_DELETE,
     META_FILE_LOCK_LEASE,
     META_FILE_LOCK_OTHER,
     META_FILE_LOCK_COUNT,

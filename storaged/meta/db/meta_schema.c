@@ -12,6 +12,7 @@
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
+#include "storaged/meta/db/meta_range_lease.h"
 #include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/db/meta_xattr.h"
 #include "storaged/sql/meta_create.h"
@@ -131,7 +132,9 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_INODE_PUT_MARKED] = UPDATE_INODE SET_MARKS " WHERE ino = ?1",
     [META_INODE_LEASE] = "UPDATE inode SET lease = ?2 WHERE ino = ?1",
     [META_INODE_END_LEASES] =
-        "UPDATE inode SET lease = 0 WHERE lease = ?1 AND lease <> 0",
+        "UPDATE inode SET lease = 0 WHERE lease IN (?1, -1) AND lease <> 0"
+        " AND NOT EXISTS (SELECT 1 FROM file_lock WHERE ino = inode.ino"
+        " AND kind = -1 AND session <> ?1)",
     [META_INODE_DELETE] = "DELETE FROM inode WHERE ino = ?1",
     [META_DENTRY_GET] = "SELECT ino, type, cookie, 0 FROM dentry"
                         " WHERE parent = ?1 AND name = ?2",
@@ -233,6 +236,15 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_EXPIRED_ANY] =
         "SELECT 1 FROM meta WHERE key > 'expired:' AND key < 'expired;'",
     [META_ORPHAN_DELETE] = "DELETE FROM orphan WHERE number = ?1",
+    [META_RANGE_LEASE_OTHERS] = META_RANGE_LEASES_OF_OTHERS,
+    [META_RANGE_LEASE_COUNT] = "SELECT count(*) FROM file_lock"
+                               " WHERE ino = ?1 AND kind = -1 AND session = ?2",
+    [META_RANGE_LEASE_INSERT] =
+        "INSERT INTO file_lock SELECT ?1, -1, ?2, coalesce(max(owner), 0) + 1,"
+        " ?3, ?4, ?5, ?6 FROM file_lock WHERE ino = ?1 AND kind = -1",
+    [META_RANGE_LEASE_DELETE] =
+        "DELETE FROM file_lock"
+        " WHERE ino = ?1 AND kind = -1 AND session = ?2",
     [META_FILE_LOCK_LEASE] = "SELECT session FROM file_lock"
                              " WHERE ino = ?1 AND kind = 2",
     /* ?1..?8 are the columns of the table, here and in the next ones. */

@@ -198,11 +198,16 @@ static int fill_attr(struct meta_reader *reader,
 {
     const Gabion__GetAttrRequest *request = request_ptr;
     Gabion__AttrReply *reply = reply_ptr;
+    const struct byte_set bytes = request->awaited != NULL
+                                      ? byte_set_decode(request->awaited)
+                                      : BYTE_SET_ALL;
     struct meta_inode inode;
-    int rc = meta_reader_inode(reader, request->ino, &inode);
+    int rc = byte_set_is_valid(bytes)
+                 ? meta_reader_inode(reader, request->ino, &inode)
+                 : -EINVAL;
 
     if (rc == 0) {
-        rc = meta_reader_check_lease(reader, &inode, request->session);
+        rc = meta_reader_check_bytes(reader, &inode, request->session, bytes);
     }
     return rc != 0 ? rc : meta_reader_attr(reader, &reply->attr, &inode);
 }
@@ -286,7 +291,8 @@ int meta_read_attr(struct meta_reader *reader,
              ? meta_reader_inode(reader, request->ino, &inode)
              : -ENOENT;
     if (rc == -ENOENT ||
-        (rc == 0 && !meta_reader_saw_no_locks(reader, epoch))) {
+        (rc == 0 && (inode.lease == META_LEASE_RANGES ||
+                     !meta_reader_saw_no_locks(reader, epoch)))) {
         rc = meta_reader_run_in(reader, request->snapshot, fill_attr,
                                 check_attr, request, reply);
     } else if (rc == 0) {

@@ -15,6 +15,7 @@
 #include "common/err.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
+#include "storaged/meta/db/meta_range_lease.h"
 #include "storaged/meta/query/meta_read.h"
 
 enum reader_statement {
@@ -32,6 +33,7 @@ enum reader_statement {
     READ_FILE_LOCK,
     READ_LOCK_WAIT,
     READ_FILE_LOCK_LEASE,
+    READ_RANGE_LEASES,
     READ_LOCK_COUNT,
     READ_EXTENTS,
     READ_OBJECT,
@@ -243,7 +245,8 @@ MUST_CHECK int meta_reader_check(struct meta_reader *reader,
 MUST_CHECK int meta_reader_check_inode(struct meta_reader *reader,
                                        uint64_t ino);
 
-/* Whether a session other than `session` has leased the inode. */
+/* Whether a session other than `session` has leased the inode, or any session
+ * has range leases on it. */
 bool meta_reader_is_leased(const struct meta_inode *inode, uint64_t session);
 
 /* Check for a lease that blocks the session. Errors: -EINPROGRESS; the lease is
@@ -251,6 +254,13 @@ bool meta_reader_is_leased(const struct meta_inode *inode, uint64_t session);
 MUST_CHECK int meta_reader_check_lease(struct meta_reader *reader,
                                        const struct meta_inode *inode,
                                        uint64_t session);
+
+/* As meta_reader_check_lease(), but range leases count only if they overlap
+ * `bytes`. Both need a transaction if the inode has range leases. */
+MUST_CHECK int meta_reader_check_bytes(struct meta_reader *reader,
+                                       const struct meta_inode *inode,
+                                       uint64_t session,
+                                       struct byte_set bytes);
 
 /* As meta_reader_check_lease(), for the lease of the file's locks. */
 MUST_CHECK int meta_reader_check_lock_lease(struct meta_reader *reader,

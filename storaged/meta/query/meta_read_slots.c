@@ -164,8 +164,10 @@ int meta_read_slot_stats(struct meta_reader *reader,
 
 /* ------------------------------------------------------------------ leases */
 
-#define ALL_LEASES                                                         \
+/* All but range leases, under which no op is deferred. */
+#define SOLE_LEASES                                                        \
     "SELECT ino, lease FROM inode INDEXED BY inode_lease WHERE lease <> 0" \
+    " AND lease <> -1"                                                     \
     " UNION ALL SELECT ino, session FROM file_lock WHERE kind = 2"
 
 static int list_leases(struct meta_reader *reader,
@@ -189,7 +191,11 @@ int meta_read_leases(struct meta_reader *reader,
                      meta_lease_found *found,
                      void *context)
 {
-    return list_leases(reader, ALL_LEASES " LIMIT 4096", found, context);
+    return list_leases(
+        reader,
+        SOLE_LEASES " UNION ALL SELECT ino, min(session)"
+                    " FROM file_lock WHERE kind = -1 GROUP BY ino LIMIT 4096",
+        found, context);
 }
 
 int meta_read_lease_holders(struct meta_reader *reader,
@@ -197,6 +203,6 @@ int meta_read_lease_holders(struct meta_reader *reader,
                             void *context)
 {
     return list_leases(
-        reader, "SELECT min(ino), lease FROM (" ALL_LEASES ") GROUP BY lease",
+        reader, "SELECT min(ino), lease FROM (" SOLE_LEASES ") GROUP BY lease",
         found, context);
 }

@@ -21,7 +21,7 @@ typedef void meta_lease_found(void *context,
                               const struct meta_lease_conflict *lease);
 
 /* Call `found` for up to 4096 of the shard's exclusive leases, of all kinds; or
- * for one lease of each session that has any. */
+ * for one lease of each session that has other leases than range leases. */
 MUST_CHECK int meta_read_leases(struct meta_reader *reader,
                                 meta_lease_found *found,
                                 void *context);

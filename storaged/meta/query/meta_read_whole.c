@@ -144,15 +144,12 @@ static int inspect_inode(struct meta_reader *reader,
         return rc;
     }
     meta_inode_from_row(row, COLUMN_ANNOTATION + 1, &inode);
-    if (!meta_reader_is_leased(&inode, session)) {
-        rc = set_complete(info, &inode, row, 0);
-        if (rc == 0) {
-            rc = meta_read_retention(reader, &inode, info);
-        }
-    } else if (query->name.len > 0) {
+    if (query->name.len > 0 && meta_reader_is_leased(&inode, session)) {
         rc = set_partial(info, ino, inode.mode);
     } else {
         rc = meta_reader_check_lease(reader, &inode, session);
+        rc = rc != 0 ? rc : set_complete(info, &inode, row, 0);
+        rc = rc != 0 ? rc : meta_read_retention(reader, &inode, info);
     }
     (void)sqlite3_reset(row);
     return rc == 0 && query->n_extents > 0 && S_ISREG(inode.mode) &&

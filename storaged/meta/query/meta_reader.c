@@ -58,6 +58,7 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_XATTR_NAMES] = "SELECT name FROM xattr WHERE ino = ?1 ORDER BY name",
     [READ_LOCK_WAIT] = META_LOCK_WAIT_CONFLICT,
     [READ_FILE_LOCK] = META_FILE_LOCK_CONFLICT,
+    [READ_RANGE_LEASES] = META_RANGE_LEASES_OF_OTHERS,
     [READ_FILE_LOCK_LEASE] = "SELECT session FROM file_lock"
                              " WHERE ino = ?1 AND kind = 2 AND session <> ?2",
     [READ_LOCK_COUNT] =
@@ -403,11 +404,28 @@ int meta_reader_check_lease(struct meta_reader *reader,
                             const struct meta_inode *inode,
                             uint64_t session)
 {
-    if (!meta_reader_is_leased(inode, session)) {
-        return 0;
+    return meta_reader_check_bytes(reader, inode, session, BYTE_SET_ALL);
+}
+
+int meta_reader_check_bytes(struct meta_reader *reader,
+                            const struct meta_inode *inode,
+                            uint64_t session,
+                            struct byte_set bytes)
+{
+    const int64_t values[] = { (int64_t)inode->ino, (int64_t)session, 0 };
+    uint64_t holder = inode->lease;
+    int rc = 0;
+
+    if (holder == META_LEASE_RANGES) {
+        rc = meta_range_lease_find(
+            meta_reader_statement(reader, READ_RANGE_LEASES, values, 3), bytes,
+            &holder);
     }
-    reader->leased = (struct meta_lease_conflict){ .ino = inode->ino,
-                                                   .holder = inode->lease };
+    if (rc != 0 || holder == 0 || holder == session) {
+        return rc;
+    }
+    reader->leased =
+        (struct meta_lease_conflict){ .ino = inode->ino, .holder = holder };
     return -EINPROGRESS;
 }
 

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 #include <sys/queue.h>
 
+#include "cluster/meta/byte_set.h"
 #include "common/hash_table.h"
 #include "storaged/meta/session/lease_waits.h"
 
@@ -24,6 +25,10 @@
 /* The shared turn for a request that the release of the lease does not wake. It
  * exceeds the pause between the attempts of a transaction. */
 #define UNWOKEN_MS 300
+
+/* A visitor recalls the range leases of one holder after another. No lease is
+ * granted for this much longer after each, so that it gets to the end. */
+#define NEXT_HOLDER_MS 25
 
 /* A waiter is dropped this long after its last attempt, and the state of an
  * inode this long after its last use. */
@@ -64,6 +69,7 @@ struct contest {
     bool has_busy_visitor;   /* in the holder's turn, as the next two */
     bool has_writer;
     bool has_unwoken;
+    bool is_divided; /* the last request was for a part of the file */
 };
 
 struct lease_queue {
@@ -264,6 +270,16 @@ void lease_queue_block(struct lease_queue *queue,
     unlock(queue);
 }
 
+static bool is_visitors_turn(const struct contest *contest)
+{
+    int64_t until_ms = contest->shared_until_ms;
+
+    if (contest->is_divided) {
+        until_ms = contest->holder != 0 ? INT64_MAX : until_ms + NEXT_HOLDER_MS;
+    }
+    return contest->used_ms < until_ms && count_waiters(contest, false) > 0;
+}
+
 /* The holder may add a lease of another kind, since its waiters wait for it.
  * Errors: those of lease_queue_await_turn() */
 static int check_turn(const struct contest *contest, uint64_t session)
@@ -274,9 +290,7 @@ static int check_turn(const struct contest *contest, uint64_t session)
     if (contest->used_ms < contest->refused_until_ms) {
         return -EBUSY;
     }
-    return is_first(contest, session) &&
-                   (contest->used_ms >= contest->shared_until_ms ||
-                    count_waiters(contest, false) == 0)
+    return is_first(contest, session) && !is_visitors_turn(contest)
                ? 0
                : -EINPROGRESS;
 }
@@ -343,6 +357,20 @@ static bool is_queued(const Gabion__Op *op)
            (op->body_case == GABION__OP__BODY_RENAME && op->rename->ino != 0);
 }
 
+static bool is_wanted_locked(struct lease_queue *queue,
+                             const Gabion__TakeLease *op,
+                             uint64_t session)
+{
+    struct contest *contest = use_locked(queue, op->ino, false);
+
+    if (contest != NULL) {
+        contest->is_divided =
+            op->bytes != NULL && op->bytes->end != BYTE_SET_END;
+    }
+    return check_turn(contest, session) != 0 ||
+           (op->is_file_lease && has_other_writer(contest, session));
+}
+
 void lease_queue_decide(struct lease_queue *queue,
                         Gabion__Op *const *ops,
                         size_t n_ops)
@@ -359,18 +387,15 @@ void lease_queue_decide(struct lease_queue *queue,
 
         op->overrides = in_cycle == 0 && is_queued(op) ? overdue : in_cycle;
         if (op->body_case == GABION__OP__BODY_TAKE_LEASE) {
-            const struct contest *contest =
-                use_locked(queue, op->take_lease->ino, false);
-
-            op->take_lease->is_wanted = check_turn(contest, session) != 0 ||
-                                        (op->take_lease->is_file_lease &&
-                                         has_other_writer(contest, session));
+            op->take_lease->is_wanted =
+                is_wanted_locked(queue, op->take_lease, session);
         }
     }
     unlock(queue);
 }
 
-/* Begin a shared turn if `session` was the holder. `contest` may be NULL. */
+/* Begin a shared turn if `session` was the holder. `contest` may be NULL.
+ * Returns whether to wake the waiters. */
 static bool release_locked(struct lease_queue *queue,
                            struct contest *contest,
                            uint64_t session)
@@ -378,7 +403,7 @@ static bool release_locked(struct lease_queue *queue,
     int64_t max_ms;
 
     if (contest == NULL || contest->holder != session) {
-        return false;
+        return contest != NULL && contest->is_divided;
     }
     max_ms = (queue->now_ms - contest->taken_ms) *
              (count_waiters(contest, false) + (contest->has_writer ? 2 : 0)) /

@@ -11,13 +11,16 @@
 #include "common/object_id.h"
 
 /* Partial attributes, which have only the inode's number and type, get no
- * lease. `attr` may be NULL. */
+ * lease. Nor do those of a file that others may be writing. `attr` may be NULL.
+ */
 static void grant_attr(struct shared_leases *shared_leases,
                        uint64_t session,
                        uint64_t commit_seq,
                        Gabion__Attr *attr)
 {
-    if (attr != NULL && attr->data_version != 0 && attr->nlink > 0) {
+    if (attr != NULL && attr->has_other_writers) {
+        shared_leases_observe(shared_leases, session, attr->ino);
+    } else if (attr != NULL && attr->data_version != 0 && attr->nlink > 0) {
         attr->is_shared =
             shared_leases_grant(shared_leases, session, attr->ino, commit_seq);
     } else if (attr != NULL) {
@@ -176,7 +179,8 @@ static uint64_t after_get_attr(struct shared_leases *shared_leases,
         grant_attr(shared_leases, request->session, commit_seq, reply->also[i]);
     }
     return after_inode(shared_leases, commit_seq, request->session,
-                       request->ino, reply->attr);
+                       request->ino,
+                       request->awaited == NULL ? reply->attr : NULL);
 }
 
 static uint64_t after_get_xattr(struct shared_leases *shared_leases,

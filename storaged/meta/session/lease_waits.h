@@ -3,10 +3,9 @@
  * A mount sends its pending changes in order before it releases a lease. One of
  * them may be blocked by another mount's lease on a file, for example if two
  * mounts write the same two files and each has leased one. Mounts avoid that by
- * announcing their writes, but those of 0.3.0 and earlier do not, and a new
- * leader has lost the announcements. The leader records
- * which session's ops wait for which holder. If the waits form a cycle, it lets
- * one session's ops pass (Op.overrides).
+ * leasing the bytes first, but those of 0.4.0 and earlier do not. The leader
+ * records which session's ops wait for which holder. If the waits form a cycle,
+ * it lets one session's ops pass (Op.overrides).
  *
  * A cycle can also span shards, because a mount may have ops of one shard in
  * the queue of another. No leader sees such a cycle, so it is assumed when a

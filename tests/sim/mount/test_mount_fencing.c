@@ -170,6 +170,16 @@ static struct stat check_file(struct mount_sim *mount,
 
 /* ------------------------------------------------------------ exactly once */
 
+/* Leave data pending on the first mount without a lease, as a write does that
+ * gets none. A lease would keep the second mount out until the commit has a
+ * result. */
+static void fill_unleased(char byte, size_t offset, size_t size)
+{
+    memset(data, byte, size);
+    ck_assert_int_eq(
+        file_write(ops_handle(&a.fi)->file, offset, size, data, false), 0);
+}
+
 /* Bits of `variant`: leases, an object instead of inline data. The first mount
  * overwrites two thirds of the file, and the commit times out. */
 static size_t begin_in_doubt(int variant, enum calls_sim_fault fault)
@@ -177,7 +187,7 @@ static size_t begin_in_doubt(int variant, enum calls_sim_fault fault)
     size_t size = (variant & 2) != 0 ? LARGE : SMALL;
 
     begin((variant & 1) != 0, size);
-    ck_assert_int_eq(fill(&a, 'a', 0, size / 3 * 2), 0);
+    fill_unleased('a', 0, size / 3 * 2);
     set_fault(fault);
     ck_assert_int_eq(file_flush(ops_handle(&a.fi)->file), -ETIMEDOUT);
     return size;
@@ -256,7 +266,7 @@ START_TEST(an_expired_session_loses_no_commit_if_no_other_mount_writes)
     size_t size = begin_in_doubt(_i, (_i & 4) != 0 ? CALLS_SIM_LOSE_RESULTS
                                                    : CALLS_SIM_LOSE_COMMITS);
 
-    ck_assert_int_eq(fill(&a, 'c', size / 3 * 2, size / 3), 0);
+    fill_unleased('c', size / 3 * 2, size / 3);
     expire_session();
     set_fault(CALLS_SIM_NONE);
     ck_assert_int_eq(sync_fd(&a), 0);
@@ -311,9 +321,7 @@ START_TEST(data_of_an_expired_session_hides_no_later_write)
     }
     expire_session();
     overwrite_first_third(size);
-    ck_assert_int_eq(
-        file_write(ops_handle(&a.fi)->file, 0, 1, (const uint8_t *)"a", false),
-        0);
+    fill_unleased('a', 0, 1);
     set_fault(CALLS_SIM_NONE);
     (void)check_file(first, "boo", size);
     ck_assert_int_eq(sync_fd(&a), -EIO);
@@ -329,7 +337,7 @@ START_TEST(a_commit_does_not_outlive_the_close_that_released_its_lock)
     begin(false, SMALL);
     lock(&a, _i != 0);
     file = file_find(mount_sim_begin(first).context->client->files, a.node);
-    ck_assert_int_eq(fill(&a, 'a', 0, SMALL), 0);
+    fill_unleased('a', 0, SMALL);
     set_fault(CALLS_SIM_LOSE_COMMITS);
     ck_assert_int_eq(close_fd(&a), -ETIMEDOUT);
     lock(&b, _i != 0);

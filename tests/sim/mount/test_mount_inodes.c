@@ -557,7 +557,7 @@ START_TEST(a_replayed_mtime_does_not_hide_newer_data)
     begin(1, 1);
     OK(pthread_create(&keeper, NULL, keep, &n_troubled));
     make_file("f", "old text");
-    thread_sim_sleep_ms(5000); /* the announcement of that write ends */
+    thread_sim_sleep_ms(5000); /* the leases of that write end */
     if (_i == 1) {
         set_attr(1, "f", touch);
     }

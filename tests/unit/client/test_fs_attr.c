@@ -148,7 +148,7 @@ static void change_often(const struct fs_caller *caller, uint64_t ino)
     do {
         ck_assert_int_lt(clock_mono_ms(), deadline_ms);
         OK(fs_setattr(caller, ino, &set, &entry.attr));
-    } while (caller->client->leases != NULL &&
+    } while (client_has_leases(caller->client) &&
              !inode_info_of(caller->client->inodes, ino).has_file_lease);
 }
 

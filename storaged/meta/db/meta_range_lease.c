@@ -1,0 +1,37 @@
+#include "storaged/meta/db/meta_range_lease.h"
+
+#include <errno.h>
+
+#include "storaged/sql/meta_sql.h"
+
+int meta_range_lease_next(sqlite3_stmt *rows,
+                          struct meta_range_lease *ret_lease)
+{
+    int rc = meta_sql_row(rows);
+
+    if (rc == 0) {
+        *ret_lease = (struct meta_range_lease){
+            .holder = (uint64_t)sqlite3_column_int64(rows, 0),
+            .bytes.first = (uint64_t)sqlite3_column_int64(rows, 1),
+            .bytes.end = (uint64_t)sqlite3_column_int64(rows, 2),
+            .bytes.stride = (uint64_t)sqlite3_column_int64(rows, 3),
+            .bytes.length = (uint64_t)sqlite3_column_int64(rows, 4),
+        };
+    }
+    return rc;
+}
+
+int meta_range_lease_find(sqlite3_stmt *rows,
+                          struct byte_set bytes,
+                          uint64_t *ret_holder)
+{
+    struct meta_range_lease lease;
+    int rc;
+
+    do {
+        rc = meta_range_lease_next(rows, &lease);
+    } while (rc == 0 && byte_set_meet(bytes, lease.bytes) >= bytes.end);
+    (void)sqlite3_reset(rows);
+    *ret_holder = rc == 0 ? lease.holder : 0;
+    return rc == -ENOENT ? 0 : rc;
+}
