@@ -26,6 +26,7 @@
 #include "client/inode/inode.h"
 #include "client/inode/inode_name.h"
 #include "client/inode/lease_renewer.h"
+#include "client/inode/mapped_files.h"
 #include "client/lease/leases.h"
 #include "client/lock/file_locks.h"
 #include "client/meta/inspect_queue.h"
@@ -51,6 +52,7 @@ struct client {
     struct session *session;
     struct session_marker *mark; /* NULL: no directory is available for it */
     struct mount_report report;  /* used by the session's heartbeats */
+    struct mapped_files mapped;
     struct unsaved unsaved;
     struct block_client *blocks;
     struct objio *objio;

@@ -120,8 +120,19 @@ static Gabion__MountReport *report(void *context, uint64_t number)
     own->message.drained_version = client->drained_version;
     own->message.link_fault = own->faults.list;
     own->message.n_link_fault = own->faults.n;
+    mapped_files_report(&client->mapped, client->inodes, &own->message);
     return mount_report_update(own, number, map_watch_expiry(client->watch),
                                clock_mono_ms());
+}
+
+/* session_config.reported */
+static void reported(void *context, const Gabion__HeartbeatReply *reply)
+{
+    struct client *client = context;
+
+    for (size_t i = 0; i < reply->n_shared_mapping; i++) {
+        mapped_files_note_shared(&client->mapped, reply->shared_mapping[i]);
+    }
 }
 
 /* session_config.is_evicted */
@@ -295,6 +306,7 @@ int client_open_session(struct client *client, struct errmsg *msg)
         .abandoned = abandoned,
         .is_fenced = is_fenced,
         .report = report,
+        .reported = reported,
         .is_evicted = is_evicted,
         .is_at_rest = is_at_rest,
         .context = client,
@@ -302,6 +314,7 @@ int client_open_session(struct client *client, struct errmsg *msg)
         .unsaved = &client->unsaved,
     };
 
+    mapped_files_init(&client->mapped);
     mount_report_init(&client->report, &client->config.description,
                       clock_mono_ms());
     (void)gethostname(host, sizeof host - 1);

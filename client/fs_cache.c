@@ -5,6 +5,8 @@
 
 #include "common/thread/process.h"
 
+#include "common/clock.h"
+
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"
 
@@ -364,6 +366,34 @@ static bool has_other_end(const struct fs_file *handle, const struct fs_io *io)
     return attr.size != io->offset + io->size;
 }
 
+/* A program stops writing at ENOSPC, but the kernel goes on with every dirty
+ * page. Each would retry all the data that is waiting for space, so one refusal
+ * also applies to the pages that follow within this time. */
+#define FULL_MS 250
+
+static int write_back(const struct fs_caller *caller,
+                      struct fs_file *handle,
+                      const struct fs_io *io,
+                      const void *data)
+{
+    struct client *client = handle->client;
+    int rc;
+
+    if (clock_mono_ms() < handle->full_until_ms) {
+        inode_pages_mark_stale(handle->inode, 0);
+        return -ENOSPC;
+    }
+    handle->has_written_back = true;
+    mapped_files_note_write(&client->mapped, client->inodes,
+                            inode_number(handle->inode),
+                            handle->is_new ? 1 : handle->data_version);
+    rc = fs_write_io(caller, handle, io, data);
+    if (rc == -ENOSPC) {
+        handle->full_until_ms = clock_mono_ms() + FULL_MS;
+    }
+    return rc;
+}
+
 /* A direct write bypasses the pages of other handles. They are dropped before
  * it completes, or readers would see the zeros after the old end of the file. A
  * cached write cannot wait for that, because it may have a page locked. */
@@ -375,7 +405,8 @@ int fs_cache_write(const struct fs_caller *caller,
 {
     const struct write_result result = { io->is_append ? file : NULL, io->size,
                                          done, caller->context };
-    int rc = fs_write_io(caller, file, io, data);
+    int rc = io->is_writeback ? write_back(caller, file, io, data)
+                              : fs_write_io(caller, file, io, data);
 
     if (rc != 0) {
         return rc;

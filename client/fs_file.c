@@ -406,6 +406,10 @@ int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
     if (file->has_cache) {
         inode_pages_close(file->inode, fs_is_read_write(file));
     }
+    if (file->has_written_back) {
+        mapped_files_note_close(&file->client->mapped, file->client->inodes,
+                                ino);
+    }
     rc = flush_on_close(file, has_locks);
     rc = rc != 0 ? rc : fs_lock_before_close(file, NULL, has_locks);
     fs_append_release(file);

@@ -24,6 +24,8 @@ struct fs_file {
     _Atomic bool was_synced;      /* since its last unlock: see fs_lock.c */
     _Atomic int64_t *_Atomic closing_ms; /* in `client`; NULL: no flock yet */
     int64_t first_charge_ms;             /* atomic: see fs_quota.c */
+    _Atomic bool has_written_back;       /* pages of a mapping */
+    _Atomic int64_t full_until_ms;       /* see fs_cache.c */
     /* For the front end's cache; constant after fs_cache_open(). */
     uint64_t data_version; /* when it was opened, unless it is new */
     bool is_new;           /* opened by fs_create() */
@@ -400,27 +402,28 @@ MUST_CHECK int fs_lock_before_close(struct fs_file *handle,
  * to the call and return whether that was interrupted, or else unbind it. */
 bool fs_wait_is_cancelled(const void *context, bool is_over);
 
-/* ---------------------------------------------------------------- fs_wal.c */
+/* ----------------------------------------------------------- fs_database.c */
 
-/* Whether this is the lock that each user of a SQLite WAL index holds. */
-bool fs_wal_is_presence(const struct fs_file *handle,
-                        const Gabion__LockFile *lock);
+/* Whether this is the lock that each user of a SQLite WAL index or of LMDB's
+ * lock file holds. */
+bool fs_database_is_presence(const struct fs_file *handle,
+                             const Gabion__LockFile *lock);
 
 /* Check the result of file_locks_find() for such a lock.
  * Errors: -ENOLCK, which is logged: another mount uses the database */
-MUST_CHECK int fs_wal_check_holder(const struct fs_file *handle,
-                                   const Gabion__LockFile *found);
+MUST_CHECK int fs_database_check_holder(const struct fs_file *handle,
+                                        const Gabion__LockFile *found);
 
 /* Call when such a lock has been granted. After an error it is released.
  * Errors: -EBUSY try again; those of file_locks_find() and
- * fs_wal_check_holder() */
-MUST_CHECK int fs_wal_admit(struct fs_file *handle,
-                            const Gabion__LockFile *lock);
+ * fs_database_check_holder() */
+MUST_CHECK int fs_database_admit(struct fs_file *handle,
+                                 const Gabion__LockFile *lock);
 
 /* Call before any lock is set. Errors: those of fs_check_locks(), if it begins
  * a transaction on a database that another mount may have taken over */
-MUST_CHECK int fs_wal_check_lock(struct fs_file *handle,
-                                 const Gabion__LockFile *lock);
+MUST_CHECK int fs_database_check_lock(struct fs_file *handle,
+                                      const Gabion__LockFile *lock);
 
 /* ------------------------------------------------------------- fs_policy.c */
 

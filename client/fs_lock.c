@@ -67,8 +67,8 @@ _Atomic int64_t *fs_closing_ms(struct client *client, uint64_t ino)
 /* The result of a request for which file_locks_set() has returned `rc`. */
 static int admit(struct fs_file *handle, const Gabion__LockFile *lock, int rc)
 {
-    return rc == 0 && fs_wal_is_presence(handle, lock)
-               ? fs_wal_admit(handle, lock)
+    return rc == 0 && fs_database_is_presence(handle, lock)
+               ? fs_database_admit(handle, lock)
                : rc;
 }
 
@@ -271,7 +271,7 @@ static int try_lock(struct fs_file *handle,
     int rc = fs_check_handle(handle);
 
     if (rc == 0) {
-        rc = fs_wal_check_lock(handle, lock);
+        rc = fs_database_check_lock(handle, lock);
     }
     if (rc == 0) {
         rc = guard_writes(handle, lock, false);
@@ -341,8 +341,8 @@ int fs_getlk(struct fs_file *file,
     if (rc == 0) {
         rc = file_locks_find(file->client->locks, &wire, &found, NULL);
     }
-    if (rc == 0 && fs_wal_is_presence(file, &wire)) {
-        rc = fs_wal_check_holder(file, &found);
+    if (rc == 0 && fs_database_is_presence(file, &wire)) {
+        rc = fs_database_check_holder(file, &found);
     }
     if (rc != 0) {
         return rc;

@@ -7,6 +7,7 @@ client_sources = files(
   'fs_attr.c',
   'fs_cache.c',
   'fs_change.c',
+  'fs_database.c',
   'fs_dir.c',
   'fs_file.c',
   'fs_io.c',
@@ -17,7 +18,6 @@ client_sources = files(
   'fs_quota.c',
   'fs_rename.c',
   'fs_setattr.c',
-  'fs_wal.c',
   'fs_xattr.c',
 )
 subdir('annotation')

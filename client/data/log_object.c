@@ -141,6 +141,10 @@ static int try_put(struct stripe *stripe)
     if (rc != 0) {
         return rc;
     }
+    /* The object is useless without the stripe that was refused meanwhile. */
+    if (stripe->queued_ms < stripe->object->refused_ms) {
+        return -ENOSPC;
+    }
     sample = io_window_begin(env->window, clock_mono_ns());
     rc = put_stripe(stripe);
     io_window_end(env->window, &sample,
@@ -148,6 +152,9 @@ static int try_put(struct stripe *stripe)
                   clock_mono_ns());
     write_memory_set_window(env->memory, io_window_size(env->window));
     log_outage_note(env->outage, start_ms, rc);
+    if (rc == -ENOSPC) {
+        stripe->object->refused_ms = clock_mono_ms();
+    }
     return rc;
 }
 

@@ -78,8 +78,9 @@ struct log_object {
     size_t n_queued;              /* stripes QUEUED */
     size_t n_unstored;            /* stripes not STORED */
     enum log_keeping keeping;
-    _Atomic int *put_error; /* see log_object_new() */
-    struct ledger *ledger;  /* borrowed: has its record; or NULL */
+    _Atomic int *put_error;     /* see log_object_new() */
+    struct ledger *ledger;      /* borrowed: has its record; or NULL */
+    _Atomic int64_t refused_ms; /* of the last ENOSPC, or 0 */
 };
 
 /* ---------------------------------------------------------------- objects */

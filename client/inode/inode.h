@@ -81,7 +81,7 @@ struct inode_info {
     bool was_opened;       /* so the kernel may have pages of it */
     bool may_open_orphan;  /* inode_orphaned() has not released it */
     bool is_unlinked_here; /* this mount has removed its last name */
-    bool is_wal_index;     /* it is named NAME-shm: see client/fs_wal.c */
+    bool is_wal_index;     /* it is named NAME-shm: see client/fs_database.c */
     bool was_written;      /* this mount has committed data to it */
     uint32_t n_open;       /* handles */
     /* Raised when a directory comes back from the trash while the kernel still

@@ -1,5 +1,6 @@
 #include "client/inode/inode_name.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -150,6 +151,65 @@ void inode_name_set_moving(struct inode_table *table,
     if (inode != NULL) {
         inode->name.is_moving = is_moving;
     }
+}
+
+void inode_name_path(struct inode_table *table,
+                     uint64_t ino,
+                     char *ret_path,
+                     size_t size)
+{
+    LOCK_GUARD(&table->lock);
+    const struct inode *inode = inode_find_locked(table, ino);
+    size_t start = size;
+
+    assert(size > NAME_MAX);
+    memcpy(ret_path, "?", sizeof "?");
+    while (inode != NULL && inode->name.text != NULL &&
+           strlen(inode->name.text) < start) {
+        size_t length = strlen(inode->name.text);
+
+        ret_path[start - 1] = start == size ? '\0' : '/';
+        start -= length + 1;
+        memcpy(ret_path + start, inode->name.text, length);
+        inode = inode_find_locked(table, inode->found_in);
+    }
+    memmove(ret_path, ret_path + start, size - start);
+}
+
+/* -------------------------------------------------------------------- LMDB */
+
+static const char *text_of(const struct inode *inode)
+{
+    return inode != NULL && inode->name.text != NULL ? inode->name.text : "";
+}
+
+bool inode_name_is_lmdb_lock(struct inode_table *table, uint64_t ino)
+{
+    LOCK_GUARD(&table->lock);
+    const char *name = text_of(inode_find_locked(table, ino));
+    const char *suffix = strrchr(name, '-');
+
+    return strcmp(name, "lock.mdb") == 0 ||
+           (suffix != NULL && strcmp(suffix, "-lock") == 0);
+}
+
+bool inode_name_is_lmdb_data_of(struct inode_table *table,
+                                uint64_t data,
+                                uint64_t lock)
+{
+    LOCK_GUARD(&table->lock);
+    const struct inode *data_inode = inode_find_locked(table, data);
+    const struct inode *lock_inode = inode_find_locked(table, lock);
+    const char *stem = text_of(data_inode);
+    const char *name = text_of(lock_inode);
+
+    if (data_inode == NULL || lock_inode == NULL ||
+        data_inode->found_in != lock_inode->found_in) {
+        return false;
+    }
+    return (strcmp(stem, "data.mdb") == 0 && strcmp(name, "lock.mdb") == 0) ||
+           (strncmp(name, stem, strlen(stem)) == 0 &&
+            strcmp(name + strlen(stem), "-lock") == 0);
 }
 
 /* ------------------------------------------------------------------ SQLite */

@@ -46,6 +46,24 @@ bool inode_name_is_wal_of(struct inode_table *table,
                           uint64_t log,
                           uint64_t index);
 
+/* Whether the inode has a name that LMDB gives to its lock file: lock.mdb, or
+ * NAME-lock. */
+bool inode_name_is_lmdb_lock(struct inode_table *table, uint64_t ino);
+
+/* Whether `lock` has such a name, and `data` is data.mdb, or NAME, beside it.
+ */
+bool inode_name_is_lmdb_data_of(struct inode_table *table,
+                                uint64_t data,
+                                uint64_t lock);
+
+/* For messages: the path at which the inode was last found, relative to the
+ * mount. Directories that are unknown or do not fit are left out at its start.
+ * It is "?" if the name is unknown. `size` exceeds NAME_MAX. */
+void inode_name_path(struct inode_table *table,
+                     uint64_t ino,
+                     char *ret_path,
+                     size_t size);
+
 /* Whether `database` is named NAME, and the name or inode is NAME-journal
  * beside it. */
 bool inode_name_is_journal(struct inode_table *table,

@@ -16,4 +16,5 @@ client_sources += files(
   'inode_xattr.c',
   'layout_cache.c',
   'lease_renewer.c',
+  'mapped_files.c',
 )

@@ -196,8 +196,12 @@ bool file_locks_is_fenced(struct file_locks *locks, const Gabion__Op *op);
 #define WAL_TRANSACTION_BYTE 120u
 #define WAL_PRESENCE_BYTE    128u
 
-/* Record that the owner of `lock`, which covers WAL_PRESENCE_BYTE and has been
- * granted, is *admitted*: no other mount uses the index. */
+/* Each process that uses an LMDB database locks this byte of its lock file
+ * (mdb_env_excl_lock() in mdb.c). */
+#define LMDB_PRESENCE_BYTE 0u
+
+/* Record that the owner of `lock`, which covers the presence byte and has been
+ * granted, is *admitted*: no other mount uses the database. */
 void file_locks_admit(struct file_locks *locks, const Gabion__LockFile *lock);
 
 /* Whether an admitted owner on this mount still holds its lock. */

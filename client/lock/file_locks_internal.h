@@ -151,7 +151,7 @@ int held_release_locked(struct file_locks *locks,
  * another entry of the same owner needs them. */
 void held_release_closed_locked(struct file_locks *locks, struct held *held);
 
-/* If `lock` covers WAL_PRESENCE_BYTE, admit its owner, or end the admission if
+/* If `lock` covers the presence byte, admit its owner, or end the admission if
  * it is an unlock that is about to be sent. */
 void held_admit_locked(struct file_locks *locks, const Gabion__LockFile *lock);
 

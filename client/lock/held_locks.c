@@ -5,6 +5,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 
+#include "client/inode/inode_name.h"
 #include "client/lock/file_locks_internal.h"
 #include "client/lock/lock_handover.h"
 
@@ -191,16 +192,27 @@ void held_release_closed_locked(struct file_locks *locks, struct held *held)
     }
 }
 
-static bool covers_presence(const Gabion__LockFile *lock)
+static bool covers(const Gabion__LockFile *lock, uint64_t byte)
 {
-    return !lock->whole && lock->first <= WAL_PRESENCE_BYTE &&
-           lock->last >= WAL_PRESENCE_BYTE;
+    return !lock->whole && lock->first <= byte && lock->last >= byte;
+}
+
+static bool covers_presence(const struct file_locks *locks,
+                            const Gabion__LockFile *lock)
+{
+    bool for_lmdb = covers(lock, LMDB_PRESENCE_BYTE);
+    bool for_wal = covers(lock, WAL_PRESENCE_BYTE);
+
+    return for_lmdb != for_wal &&
+                   inode_name_is_lmdb_lock(locks->config.inodes, lock->ino)
+               ? for_lmdb
+               : for_wal;
 }
 
 void held_admit_locked(struct file_locks *locks, const Gabion__LockFile *lock)
 {
     struct held *held =
-        covers_presence(lock) ? held_first(locks, lock->ino) : NULL;
+        covers_presence(locks, lock) ? held_first(locks, lock->ino) : NULL;
 
     for (; held != NULL; held = held_next(held)) {
         if (held_matches(held, lock->owner, false)) {

@@ -110,9 +110,11 @@ static bool has_lost_locked(const struct file_locks *locks, uint64_t ino)
     bool has = is_fenced_journal_locked(locks, ino);
 
     for (size_t i = 0; !has && i < locks->n_lost; i++) {
-        has =
-            locks->lost[i].ino == ino ||
-            inode_name_is_wal_of(locks->config.inodes, ino, locks->lost[i].ino);
+        has = locks->lost[i].ino == ino ||
+              inode_name_is_wal_of(locks->config.inodes, ino,
+                                   locks->lost[i].ino) ||
+              inode_name_is_lmdb_data_of(locks->config.inodes, ino,
+                                         locks->lost[i].ino);
     }
     return has;
 }

@@ -91,6 +91,8 @@ struct session_config {
     /* Return the report for a heartbeat of session `number` to shard 0,
      * borrowed until the next call. Calls are serialized. May be NULL. */
     Gabion__MountReport *(*report)(void *context, uint64_t number);
+    /* Shard 0 has replied to that heartbeat. May be NULL. */
+    void (*reported)(void *context, const Gabion__HeartbeatReply *reply);
     /* Whether an administrator has evicted session `number`. The worker calls
      * this before each heartbeat. May be NULL. */
     bool (*is_evicted)(void *context, uint64_t number);

@@ -256,6 +256,10 @@ void session_send_heartbeats(struct session *session,
         if (rcs[i] == 0 && shards[i] == 0) {
             session->has_quotas = beats[i].reply->has_quotas;
             session->knows_quotas = true;
+            if (session->config.reported != NULL) {
+                session->config.reported(session->config.context,
+                                         beats[i].reply);
+            }
         }
         log_reachability(shard, shards[i], rcs[i]);
         set_next_beat(session, shard, &beats[i], sent_ms, is_at_rest);

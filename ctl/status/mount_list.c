@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "cluster/calls/leader_call.h"
+#include "cluster/meta/ino.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/size_text.h"
 #include "proto/services.pb-c.h"
@@ -42,6 +43,9 @@ static int complete(Gabion__MountInfo *mount)
     make_printable(mount->address);
     make_printable(mount->report->version);
     make_printable(mount->report->location);
+    for (size_t i = 0; i < mount->report->n_mapped; i++) {
+        make_printable(mount->report->mapped[i]->path);
+    }
     return 0;
 }
 
@@ -101,6 +105,21 @@ static const char *state_of(const Gabion__MountInfo *mount)
     return mount->idle_ms >= UNRESPONSIVE_MS ? "unresponsive" : "active";
 }
 
+static json_t *shared_mappings_json(const Gabion__MountReport *report)
+{
+    json_t *files = json_array();
+
+    for (size_t i = 0; i < report->n_mapped; i++) {
+        json_t *file = json_object();
+
+        json_put(&file, "path", json_text(report->mapped[i]->path));
+        json_put(&file, "inode",
+                 json_uint(ino_to_st_ino(report->mapped[i]->ino)));
+        json_append(&files, file);
+    }
+    return files;
+}
+
 static json_t *mount_json(const Gabion__MountInfo *mount)
 {
     const Gabion__MountReport *report = mount->report;
@@ -123,6 +142,7 @@ static json_t *mount_json(const Gabion__MountInfo *mount)
     json_put(&object, "read_bytes_per_s", json_uint(report->read_bytes_per_s));
     json_put(&object, "written_bytes_per_s",
              json_uint(report->written_bytes_per_s));
+    json_put(&object, "shared_mappings", shared_mappings_json(report));
     return object;
 }
 
@@ -188,6 +208,26 @@ static void print_row(const char *const *cells, const int *widths, FILE *file)
     }
 }
 
+static void print_shared_mappings(const Gabion__ListMountsReply *list,
+                                  FILE *file)
+{
+    const char *title = "\nSeveral mounts change these files through shared "
+                        "mappings, which can lose changes:\n";
+
+    for (size_t i = 0; i < list->n_mount; i++) {
+        const Gabion__MountReport *report = list->mount[i]->report;
+
+        for (size_t j = 0; j < report->n_mapped; j++) {
+            (void)fprintf(
+                file, "%s  %s (inode %" PRIu64 ") in mount %" PRIu64 " on %s\n",
+                title, report->mapped[j]->path,
+                ino_to_st_ino(report->mapped[j]->ino), report->id,
+                list->mount[i]->host);
+            title = "";
+        }
+    }
+}
+
 void mount_list_print(const Gabion__ListMountsReply *list, FILE *file)
 {
     static const char *const titles[N_COLUMNS] = {
@@ -211,4 +251,5 @@ void mount_list_print(const Gabion__ListMountsReply *list, FILE *file)
         fill_row(list->mount[i], &row);
         print_row(row.cells, widths, file);
     }
+    print_shared_mappings(list, file);
 }

@@ -17,6 +17,7 @@ mount_tests = {
     'placement': 10, 'posix': 15, 'quotas': 35, 'refusals': 15, 'replaced_name': 5, 'restore_twice': 15,
     'rewrite': 30, 'samba': 10, 'scrub': 25, 'snapshot_commands': 25, 'snapshot_cut': 10, 'snapshot_view': 10,
     'space': 10, 'sqlite_wal': 30, 'trash': 30, 'tree': 15, 'unmount': 5, 'waits': 20, 'wiped': 10,
+    'full_mapping': 10, 'mappings': 10,
     'handover': 20, 'nfs': 5, 'server': 25, 'syncfs': 35, 'volume_convert': 20, 'wire': 10, 'writeback': 40,
   },
   'extended': {

@@ -54,7 +54,7 @@ static int list_orphans(struct shard *shard, struct meta_heartbeat *heartbeat)
 /* Record what the mount reports. Errors: -EINVAL; those of
  * sessions_heartbeat() */
 static int record(const struct meta_heartbeat_target *target,
-                  const struct meta_heartbeat *heartbeat)
+                  struct meta_heartbeat *heartbeat)
 {
     const Gabion__HeartbeatRequest *request = heartbeat->request;
     const Gabion__CoarseSet *known = request->known;
@@ -76,6 +76,8 @@ static int record(const struct meta_heartbeat_target *target,
     }
     if (shard_number(target->shard) == 0) {
         meta_mounts_record(target->sessions, heartbeat->rpc, request);
+        meta_mounts_find_shared(target->sessions, request->report,
+                                &heartbeat->reply);
     }
     return 0;
 }
@@ -143,6 +145,7 @@ void meta_heartbeat_run(const struct meta_heartbeat_target *target,
 void meta_heartbeat_clear(struct meta_heartbeat *heartbeat)
 {
     free(heartbeat->reply.orphan);
+    free(heartbeat->reply.shared_mapping);
 }
 
 void meta_heartbeat_serve_node(struct rpc_request *rpc,

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "cluster/map/link_faults.h"
+#include "cluster/meta/mapped_limits.h"
 #include "common/array.h"
 #include "common/rpc/rpc_caller.h"
 #include "storaged/meta/query/meta_read_mounts.h"
@@ -23,6 +24,39 @@ static char *without_scheme(char *address)
                                            : address;
 }
 
+/* Reduce the report's mapped files to the shared ones, which `kept` then lists.
+ */
+static void keep_shared(Gabion__MountReport *report,
+                        Gabion__MappedFile *kept[MAPPED_FILES_MAX])
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < MIN(report->n_mapped, MAPPED_FILES_MAX); i++) {
+        size_t length = strlen(report->mapped[i]->path);
+
+        if (length > 0 && length < MAPPED_PATH_SIZE) {
+            kept[n++] = report->mapped[i];
+        }
+    }
+    report->mapped = kept;
+    report->n_mapped = n;
+}
+
+void meta_mounts_find_shared(struct sessions *sessions,
+                             const Gabion__MountReport *report,
+                             Gabion__HeartbeatReply *reply)
+{
+    size_t n = report != NULL ? MIN(report->n_mapped, MAPPED_FILES_MAX) : 0;
+
+    for (size_t i = 0; i < n; i++) {
+        if (sessions_note_mapped(sessions, report->id, report->mapped[i]) &&
+            ARRAY_GROW(&reply->shared_mapping, reply->n_shared_mapping) == 0) {
+            reply->shared_mapping[reply->n_shared_mapping++] =
+                report->mapped[i]->ino;
+        }
+    }
+}
+
 void meta_mounts_record(struct sessions *sessions,
                         const struct rpc_request *rpc,
                         const Gabion__HeartbeatRequest *request)
@@ -34,7 +68,10 @@ void meta_mounts_record(struct sessions *sessions,
     char version[TEXT_SIZE];
     Gabion__MountReport report;
     struct rpc_caller caller;
-    uint8_t packed[5 * TEXT_SIZE];
+    Gabion__MappedFile *shared[MAPPED_FILES_MAX];
+    uint8_t packed[(size_t)5 * TEXT_SIZE +
+                   MAPPED_FILES_MAX *
+                       (MAPPED_PATH_SIZE + sizeof(Gabion__MappedFile))];
 
     if (rpc_request_caller(rpc, &caller) == 0) {
         role_print(&caller.role, identity);
@@ -55,6 +92,7 @@ void meta_mounts_record(struct sessions *sessions,
         report.n_link_fault = MIN(report.n_link_fault, LINK_FAULTS_MOUNT_MAX);
         report.location = location;
         report.version = version;
+        keep_shared(&report, shared);
         info.report = &report;
     }
     if (gabion__mount_info__get_packed_size(&info) <= sizeof packed) {

@@ -24,6 +24,11 @@ void meta_mounts_record(struct sessions *sessions,
                         const struct rpc_request *rpc,
                         const Gabion__HeartbeatRequest *request);
 
+/* Set `reply->shared_mapping`, which the caller frees. `report` may be NULL. */
+void meta_mounts_find_shared(struct sessions *sessions,
+                             const Gabion__MountReport *report,
+                             Gabion__HeartbeatReply *reply);
+
 /* The session on whose behalf a request of any method is made; 0 if it has none
  * or only closes it. */
 uint64_t meta_mounts_session(const struct rpc_request *rpc);

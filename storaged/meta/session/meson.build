@@ -3,6 +3,7 @@ storaged_sources += files(
   'lease_quota.c',
   'lease_rules.c',
   'lease_waits.c',
+  'mapped_uses.c',
   'recall_waits.c',
   'session_limits.c',
   'session_loader.c',

@@ -11,6 +11,7 @@
 #include "common/array.h"
 #include "common/coarse_set.h"
 #include "common/sorted.h"
+#include "storaged/meta/session/mapped_uses.h"
 
 /* See sessions_use_quota(). */
 #define RECOUNT_MS 1000
@@ -61,6 +62,7 @@ struct sessions {
                              were no sessions to attend to */
     struct table live;
     struct table graces;
+    struct mapped_uses mapped;
     uint32_t n_writers;
     int64_t writers_until_ms; /* `n_writers` needs no recount before */
 };
@@ -167,6 +169,7 @@ void sessions_free(struct sessions *sessions)
     if (sessions != NULL) {
         sessions_clear(sessions);
         (void)pthread_mutex_destroy(&sessions->lock);
+        mapped_uses_close(&sessions->mapped);
         free(sessions);
     }
 }
@@ -398,6 +401,18 @@ void sessions_set_note(struct sessions *sessions,
         session->note_size = size;
     }
     (void)pthread_mutex_unlock(&sessions->lock);
+}
+
+bool sessions_note_mapped(struct sessions *sessions,
+                          uint64_t mount,
+                          const Gabion__MappedFile *file)
+{
+    bool is_shared;
+
+    (void)pthread_mutex_lock(&sessions->lock);
+    is_shared = mapped_uses_add(&sessions->mapped, mount, file);
+    (void)pthread_mutex_unlock(&sessions->lock);
+    return is_shared;
 }
 
 int sessions_get_note(struct sessions *sessions,

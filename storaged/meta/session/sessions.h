@@ -32,6 +32,7 @@
 #include <stdint.h>
 
 #include "common/err.h"
+#include "proto/metadata.pb-c.h"
 
 #define SESSIONS_GRACE_PERIODS     12
 #define SESSIONS_GRACE_ALL_PERIODS 3
@@ -137,6 +138,11 @@ void sessions_set_note(struct sessions *sessions,
 MUST_CHECK int sessions_get_note(struct sessions *sessions,
                                  uint64_t id,
                                  struct sessions_note *ret_note);
+
+/* As mapped_uses_add(). */
+bool sessions_note_mapped(struct sessions *sessions,
+                          uint64_t mount,
+                          const Gabion__MappedFile *file);
 
 /* Stall detection; call it before expiring sessions. If the previous call was
  * more than `gap_ms` ago, this process may have been stalled and unable to
