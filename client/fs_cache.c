@@ -3,9 +3,8 @@
 #include <semaphore.h>
 #include <stdlib.h>
 
-#include "common/thread/process.h"
-
 #include "common/clock.h"
+#include "common/thread/process.h"
 
 #include "client/fs_impl.h"
 #include "client/inode/inode_pages.h"

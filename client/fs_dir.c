@@ -22,8 +22,8 @@
 #include "common/thread/thread_pool.h"
 
 #include "client/fs_impl.h"
+#include "client/fs_snapshot.h"
 #include "client/inode/inode_pages.h"
-#include "client/snapshot/snapshot_impl.h"
 
 #define OFFSET_DOT    1u
 #define OFFSET_DOTDOT 2u
@@ -436,7 +436,7 @@ static int list_locked(struct listing *listing, uint64_t offset)
 
         if (offset == OFFSET_DOT && dir->shows_snapdir) {
             dots.name = dir->client->config.snapdir;
-            dots.st_ino = snapshot_st_ino(dir->client, 0, ino);
+            dots.st_ino = fs_snapdir_st_ino(dir->client, ino);
         }
         if (!add_dirent(listing, &dots)) {
             return 0;

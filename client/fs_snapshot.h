@@ -24,6 +24,9 @@ void fs_snapshot_keep_ids(struct client *client, unsigned number);
 /* Whether a missing name in a live directory leads to its snapshots. */
 bool fs_is_snapdir(const struct client *client, const char *name);
 
+/* The st_ino of that name in the live directory; 0 when out of memory. */
+ino_t fs_snapdir_st_ino(struct client *client, uint64_t directory);
+
 /* `parent` is an id or, for a name of fs_is_snapdir(), a live directory.
  * A result that the front end may not cache is valid only for this caller.
  * Errors: -EACCES the caller could not reach the directory in that snapshot */

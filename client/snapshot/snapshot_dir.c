@@ -37,6 +37,11 @@ bool fs_is_snapdir(const struct client *client, const char *name)
            map_watch_has_level(client->watch, FEATURE_LEVEL_HISTORY);
 }
 
+ino_t fs_snapdir_st_ino(struct client *client, uint64_t directory)
+{
+    return snapshot_st_ino(client, 0, directory);
+}
+
 /* The directory exists if it would list a snapshot, and has the time of the
  * newest one. */
 int snapshot_dir_find_snapdir(struct client *client, struct snapshot_node *node)
