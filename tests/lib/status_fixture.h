@@ -32,8 +32,8 @@ struct fake {
     uint32_t outdated_policy;
     unsigned n_behind; /* replies before its replica has caught up */
     uint64_t n_unreported_damage;
-    bool disk_is_failing;
     uint64_t machine;
+    bool disk_is_failing;
     bool lists_key; /* false: an older version, which only confirms it */
     int key_error;  /* 0: it has the map's only key */
     uint32_t n_members, n_voters;

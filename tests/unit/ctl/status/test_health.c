@@ -118,7 +118,7 @@ END_TEST
 /* The long form takes more than half a minute, so it also finds time limits. */
 START_TEST(repair_waits_for_the_last_replica)
 {
-    fakes[3].n_behind = getenv("GABION_TEST_LONG") != NULL ? 70 : 2;
+    fakes[3].n_behind = test_sized(2, 70);
     ck_assert_int_eq(await_repair(), REPAIR_WAIT_DONE);
     check_status(HEALTH_GOOD, 2, "healthy:");
 }
