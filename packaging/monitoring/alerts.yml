@@ -158,6 +158,12 @@ groups:
         annotations:
           summary: "A tenth of the syncs on {{ $labels.instance }} take more than a second"
           description: The disk is overloaded or failing. Read the kernel's log on its host.
+      - alert: GabionDiskFailing
+        expr: gabion_disk_failing == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "Errors accumulate on the disk of {{ $labels.instance }}"
+          description: Replace the disk. "gabion status" gives its host and path.
       - alert: GabionDamagedBlocks
         expr: increase(gabion_scrub_damaged_blocks_total[1d]) > 0
         labels: {severity: warning}

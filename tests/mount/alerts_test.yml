@@ -51,6 +51,7 @@ tests:
       - {series: 'gabion_caller_certificate_expiry_timestamp_seconds{instance="e", identity="admin/ann"}', values: 90000x120}
       - {series: 'gabion_clock_offset_seconds{instance="m"}', values: 1x120}
       - {series: 'gabion_clock_agreed{instance="a"}', values: 1x120}
+      - {series: 'gabion_disk_failing{instance="a"}', values: 0x120}
       - {series: 'gabion_certificate_renewal_failing{instance="a"}', values: 0x120}
     promql_expr_test:
       - {expr: ALERTS, eval_time: 120m, exp_samples: []}
@@ -120,6 +121,7 @@ tests:
       - {series: 'gabion_caller_certificate_expiry_timestamp_seconds{instance="e", identity="admin/ann"}', values: 90000x120}
       - {series: 'gabion_clock_offset_seconds{instance="m"}', values: -600x120}
       - {series: 'gabion_clock_agreed{instance="d"}', values: 0x120}
+      - {series: 'gabion_disk_failing{instance="d"}', values: 1x120}
       - {series: 'gabion_certificate_renewal_failing{instance="d"}', values: 1x120}
       - {series: 'gabion_fuse_request_errors_total{instance="m", error="ENOSPC"}', values: _x115 1x5}
     promql_expr_test:
@@ -148,6 +150,7 @@ tests:
           - {labels: '{alertname="GabionQuotaBytesNearlyUsed"}', value: 1}
           - {labels: '{alertname="GabionQuotaFilesNearlyUsed"}', value: 1}
           - {labels: '{alertname="GabionDiskSlow", instance="b"}', value: 1}
+          - {labels: '{alertname="GabionDiskFailing", instance="d"}', value: 1}
           - {labels: '{alertname="GabionDamagedBlocks", instance="b"}', value: 1}
           - {labels: '{alertname="GabionClientDisconnected", instance="m"}', value: 1}
           - {labels: '{alertname="GabionMountIOErrors", instance="m"}', value: 1}
