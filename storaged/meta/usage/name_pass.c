@@ -200,11 +200,16 @@ static int check_stage(struct name_pass *pass,
                        Gabion__UsageStage wanted)
 {
     for (uint32_t i = 0; i < host->n_shards; i++) {
-        Gabion__UsageStage stage = GABION__USAGE_STAGE__STAGE_WAITING;
+        Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
+        Gabion__UsageReply *reply = NULL;
+        bool is_reached;
 
         pass->awaited %= host->n_shards;
-        if (host->get_stage(host->context, pass->awaited, &stage) != 0 ||
-            stage < wanted) {
+        is_reached =
+            host->query(host->context, pass->awaited, &request, &reply) == 0 &&
+            reply->stage >= wanted;
+        gabion__usage_reply__free_unpacked(reply, NULL);
+        if (!is_reached) {
             return -EAGAIN;
         }
         pass->awaited++;

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 /* Rounds of one run, if each leaves a backlog. */
 #define ROUNDS_MAX 32u
@@ -132,18 +133,42 @@ static int run_round(struct round *round, uint64_t *n_deliveries)
     return n_delivered > 0 ? roll_up(round, n_delivered) : rc;
 }
 
+/* A recovery raises the era by a random amount. An earlier one, from another
+ * replica, may have gone further, and its shares would never be replaced. */
+static int overtake_lost_eras(struct round *round)
+{
+    const struct usage_host *host = round->host;
+    Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
+    Gabion__ChangeUsage op = GABION__CHANGE_USAGE__INIT;
+    int rc = 0;
+
+    request.slot = round->slots;
+    request.n_slot = round->n_slots;
+    for (uint32_t i = 0; rc == 0 && i < host->n_shards; i++) {
+        Gabion__UsageReply *reply;
+
+        rc = host->query(host->context, i, &request, &reply);
+        if (rc == 0) {
+            op.era = MAX(op.era, reply->era);
+            gabion__usage_reply__free_unpacked(reply, NULL);
+        }
+    }
+    if (rc != 0 || op.era <= round->position.era) {
+        return rc;
+    }
+    op.action = GABION__USAGE_ACTION__USAGE_OVERTAKE_ERA;
+    rc = host->change(host->context, host->shard, &op);
+    return rc != 0 ? rc : host->read(host->context, read_dirty, round);
+}
+
 /* A resend is costly, so it begins only when all shards reply. This shard comes
  * last, so that no other one forgets what it sends again. */
 static int resend(struct round *round)
 {
     const struct usage_host *host = round->host;
     Gabion__ChangeUsage op = GABION__CHANGE_USAGE__INIT;
-    Gabion__UsageStage stage;
-    int rc = 0;
+    int rc = overtake_lost_eras(round);
 
-    for (uint32_t i = 0; rc == 0 && i < host->n_shards; i++) {
-        rc = host->get_stage(host->context, i, &stage);
-    }
     op.action = GABION__USAGE_ACTION__USAGE_RESEND;
     op.era = round->position.era;
     op.slot = round->slots;

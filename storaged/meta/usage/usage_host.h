@@ -16,8 +16,10 @@ struct usage_host {
     /* Apply an op in any shard, and return its error. */
     int (*change)(void *context, uint32_t shard, Gabion__ChangeUsage *op);
 
-    int (*get_stage)(void *context,
-                     uint32_t shard,
-                     Gabion__UsageStage *ret_stage);
+    /* Query any shard. On success the caller frees the reply. */
+    int (*query)(void *context,
+                 uint32_t shard,
+                 Gabion__UsageRequest *request,
+                 Gabion__UsageReply **ret_reply);
     void *context; /* borrowed, for the callbacks */
 };

@@ -252,6 +252,27 @@ static int audit(struct usage_view *view, Gabion__UsageReply *reply)
     return end_of_rows(rc);
 }
 
+static int read_era(struct usage_view *view,
+                    const Gabion__UsageRequest *request,
+                    uint64_t *ret_era)
+{
+    uint8_t is_wanted[METADATA_SLOTS] = { 0 };
+    const ProtobufCBinaryData slots = { sizeof is_wanted, is_wanted };
+    int64_t era = 0;
+    int rc;
+
+    for (size_t i = 0; i < request->n_slot; i++) {
+        if (request->slot[i] >= METADATA_SLOTS) {
+            return -EINVAL;
+        }
+        is_wanted[request->slot[i]] = 1;
+    }
+    rc = usage_sql_get(&view->sql, USAGE_IN_ERA,
+                       &(struct usage_values){ .bytes = &slots }, 1, &era);
+    *ret_era = (uint64_t)era;
+    return rc;
+}
+
 int usage_read_totals(struct usage_view *view, void *argument)
 {
     const struct usage_exchange *exchange = argument;
@@ -267,6 +288,9 @@ int usage_read_totals(struct usage_view *view, void *argument)
     }
     if (rc == 0 && request->parent != 0) {
         rc = add_children(view, request, reply);
+    }
+    if (rc == 0 && request->n_slot > 0) {
+        rc = read_era(view, request, &reply->era);
     }
     return rc == 0 && request->audits ? audit(view, reply) : rc;
 }

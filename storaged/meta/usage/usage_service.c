@@ -226,20 +226,14 @@ static int host_change(void *context, uint32_t shard, Gabion__ChangeUsage *op)
                : usage_client_change(&service->client, shard, op, NULL);
 }
 
-static int host_get_stage(void *context,
-                          uint32_t shard,
-                          Gabion__UsageStage *ret_stage)
+static int host_query(void *context,
+                      uint32_t shard,
+                      Gabion__UsageRequest *request,
+                      Gabion__UsageReply **ret_reply)
 {
     struct usage_service *service = context;
-    Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
-    Gabion__UsageReply *reply = NULL;
-    int rc = usage_client_read(&service->client, shard, &request, &reply);
 
-    if (rc == 0) {
-        *ret_stage = reply->stage;
-        gabion__usage_reply__free_unpacked(reply, NULL);
-    }
-    return rc;
+    return usage_client_read(&service->client, shard, request, ret_reply);
 }
 
 static int send_shares(struct usage_service *service,
@@ -288,7 +282,7 @@ static int64_t send_all(void *context)
                                .rows_max = ROWS_MAX,
                                .read = host_read,
                                .change = host_change,
-                               .get_stage = host_get_stage,
+                               .query = host_query,
                                .context = service };
     struct cluster_map *map;
     int64_t wait_ms;

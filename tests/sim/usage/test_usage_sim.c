@@ -77,20 +77,14 @@ static Gabion__UsageReply *query(const struct meta_fixture *f,
     return reply;
 }
 
-static int host_get_stage(void *context,
-                          uint32_t shard,
-                          Gabion__UsageStage *ret_stage)
+static int host_query(void *context,
+                      uint32_t shard,
+                      Gabion__UsageRequest *request,
+                      Gabion__UsageReply **ret_reply)
 {
-    const Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
-    Gabion__UsageReply *reply = query(&world_shards[shard], &request);
-
     (void)context;
-    if (reply == NULL) {
-        return -EOPNOTSUPP;
-    }
-    *ret_stage = reply->stage;
-    gabion__usage_reply__free_unpacked(reply, NULL);
-    return 0;
+    *ret_reply = query(&world_shards[shard], request);
+    return *ret_reply != NULL ? 0 : -EOPNOTSUPP;
 }
 
 /* Returns whether the shard had nothing to do. */
@@ -98,9 +92,8 @@ static bool run_jobs(uint32_t shard)
 {
     struct meta_fixture *f = &world_shards[shard];
     uint16_t map[METADATA_SLOTS];
-    const struct usage_host host = {
-        shard, WORLD_SHARDS, map, 6, host_read, host_change, host_get_stage, f
-    };
+    const struct usage_host host = { shard,     WORLD_SHARDS, map,        6,
+                                     host_read, host_change,  host_query, f };
     uint64_t index = f->index;
     uint64_t n_deliveries = 0;
     int rc;
@@ -263,7 +256,8 @@ START_TEST(totals_equal_a_walk_after_an_upgrade_under_load)
 END_TEST
 
 /* The first statement is a delivery that the shard has lost with its log, and
- * the second one that it has made from the lost entries. */
+ * the second one that it has made from the lost entries. If `_i` is 1, those
+ * followed an earlier recovery, which leapt further. */
 START_TEST(a_recovered_shard_brings_the_totals_in_line)
 {
     Gabion__Leap leap = GABION__LEAP__INIT;
@@ -284,6 +278,13 @@ START_TEST(a_recovered_shard_brings_the_totals_in_line)
         0);
     come_to_rest();
     ck_assert_uint_ne(audit(), 0);
+    if (_i == 1) {
+        meta_fixture_migrate(f, FEATURE_LEVEL_COHERENCE);
+        ck_assert_int_eq(
+            meta_sql_exec(&world_shards[0].db->writer,
+                          "UPDATE usage_in SET era = 1 << 36 WHERE slot = 1"),
+            0);
+    }
     leap.by = 1000;
     ck_assert_int_eq(world_apply(f->id.shard, GABION__OP__BODY_LEAP, &leap), 0);
     check_at_rest();
@@ -340,7 +341,8 @@ int main(void)
     tcase_set_timeout(tcase, 300);
     tcase_add_loop_test(tcase, totals_equal_a_walk_after_an_upgrade_under_load,
                         0, seeds != NULL ? (int)strtol(seeds, NULL, 10) : 8);
-    tcase_add_test(tcase, a_recovered_shard_brings_the_totals_in_line);
+    tcase_add_loop_test(tcase, a_recovered_shard_brings_the_totals_in_line, 0,
+                        2);
     tcase_add_test(tcase, the_rules_find_each_kind_of_damage);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

@@ -104,6 +104,8 @@ int usage_change_apply(struct meta_db *db, const Gabion__ChangeUsage *op)
         return usage_shares_deliver(db, op);
     case GABION__USAGE_ACTION__USAGE_RESEND:
         return usage_shares_resend(db, op);
+    case GABION__USAGE_ACTION__USAGE_OVERTAKE_ERA:
+        return usage_shares_overtake(db, op->era);
     case GABION__USAGE_ACTION__USAGE_END_RECOVERY:
         return usage_sql_run(&db->usage.sql, USAGE_RECOVERY_END,
                              USAGE_VALUES(0));

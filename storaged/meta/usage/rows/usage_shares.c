@@ -10,6 +10,9 @@
 #define SHARES_MAX 1024u
 #define PASSES_MAX 16u
 
+/* More inode numbers than a lost replica has used since its last delivery. */
+#define SEQUENCE_GAP (UINT64_C(1) << 32)
+
 /* A dirty share, and what it has added to the directory above. */
 struct dirty {
     struct usage_share share;
@@ -223,6 +226,21 @@ int usage_shares_resend(struct meta_db *db, const Gabion__ChangeUsage *op)
     return rc != 0 ? rc
                    : usage_sql_run(&db->usage.sql, USAGE_SHARE_TOUCH_ALL,
                                    USAGE_VALUES(current_index(db)));
+}
+
+int usage_shares_overtake(struct meta_db *db, uint64_t era)
+{
+    uint64_t own = usage_era(db->counters.next_sequence, db->moved);
+    uint64_t by = era > own ? era - own + SEQUENCE_GAP : 0;
+
+    if (meta_db_feature_level(db) < FEATURE_LEVEL_COHERENCE) {
+        return -EINVAL;
+    }
+    if (by > META_SEQUENCE_MAX - db->counters.next_sequence) {
+        return -EOVERFLOW;
+    }
+    db->counters.next_sequence += by;
+    return 0;
 }
 
 int usage_shares_begin_recovery(struct meta_db *db)

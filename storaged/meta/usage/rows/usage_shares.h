@@ -42,3 +42,7 @@ MUST_CHECK int usage_shares_resend(struct meta_db *db,
 
 /* Record that the shard may have lost log entries, which breaks U3. */
 MUST_CHECK int usage_shares_begin_recovery(struct meta_db *db);
+
+/* Skip inode numbers if the shard's era is below `era`, until it is far above.
+ * Errors: -EOVERFLOW; -EINVAL below feature level 5, as from older releases */
+MUST_CHECK int usage_shares_overtake(struct meta_db *db, uint64_t era);

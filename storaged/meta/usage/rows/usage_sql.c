@@ -57,10 +57,12 @@ static const char *const texts[USAGE_STATEMENTS] = {
     [USAGE_IN_SUM] = "SELECT sum(bytes), sum(files) FROM usage_in"
                      " WHERE directory = ?1 AND owner = ?2",
     [USAGE_IN_DELETE] = "DELETE FROM usage_in WHERE directory = ?1",
-    /* ?2 has one byte for each slot. */
+    /* The last parameter of these two has one byte for each slot. */
     [USAGE_IN_FORGET] =
         "UPDATE usage_in SET bytes = 0, files = 0, era = ?1, version = 0"
         " WHERE era < ?1 AND substr(?2, slot + 1, 1) = x'01'",
+    [USAGE_IN_ERA] = "SELECT max(era) FROM usage_in"
+                     " WHERE substr(?1, slot + 1, 1) = x'01'",
     [USAGE_RECOVERY_GET] = "SELECT count(*) FROM meta WHERE key = 'resend'",
     [USAGE_RECOVERY_BEGIN] = "INSERT OR IGNORE INTO meta VALUES ('resend', 1)",
     [USAGE_RECOVERY_END] = "DELETE FROM meta WHERE key = 'resend'",
