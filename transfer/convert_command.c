@@ -207,8 +207,12 @@ static int replace_by_copy(const struct command_run *run,
                            struct conversion *work)
 {
     struct sealed_tree sealed;
-    int rc = sealed_tree_walk(&sealed, work->client, work->attr.ino, true);
+    int rc;
 
+    /* Once the copy is complete, there is no way but to finish. */
+    bulk_set_undo(work->client, is_committed(work));
+    rc = sealed_tree_walk(&sealed, work->client, work->attr.ino, true);
+    bulk_set_undo(work->client, true);
     if (rc == -EPERM) {
         errmsg_set(work->msg,
                    "it contains locked S3 objects: wait until their locks have "
@@ -216,7 +220,7 @@ static int replace_by_copy(const struct command_run *run,
     }
     /* The space of a discarded draft returns only later. */
     if (rc == 0 && !work->attr.is_sealed) {
-        rc = convert_check_space(work, sealed.size);
+        rc = convert_check_space(work, sealed.size, sealed.n_inodes);
     }
     if (rc == 0) {
         rc = copy_tree(run, work);
@@ -252,14 +256,16 @@ static int undo(const struct command_run *run, struct conversion *work)
                    "the copy is complete: run the command without --abort");
         return -EALREADY;
     }
+    /* They would keep a copy of each inode that is unsealed. */
+    rc = delete_snapshots(run, work);
+    if (rc != 0) {
+        return rc;
+    }
     rc = sealed_tree_walk(&sealed, work->client, work->attr.ino, false);
     if (rc == 0) {
         rc = sealed_tree_unseal(&sealed);
     }
     sealed_tree_close(&sealed);
-    if (rc == 0) {
-        rc = delete_snapshots(run, work);
-    }
     if (rc == 0) {
         volume_remove_leftovers(&work->call, work->directory.path);
         rc = check_entries(work);
@@ -287,6 +293,9 @@ static int prepare(struct conversion *work)
 {
     int rc = check_entries(work);
 
+    if (rc == 0 && !work->attr.is_sealed) {
+        rc = convert_check_usage(work);
+    }
     if (rc == 0 && !work->attr.is_sealed) {
         rc = consent_ask("the directory is read-only while it is copied. "
                          "Programs must then open its files again, and hard "
@@ -355,7 +364,7 @@ int command_convert(const struct command_run *run)
     work.call.rpc = run->cluster.rpc;
     rc = command_connect(run, false, &work.client);
     if (rc == 0) {
-        /* All but the copy must work on a full cluster. */
+        /* All but sealing and copying must work on a full cluster. */
         bulk_set_undo(work.client, true);
         rc = fs_whole_lock(work.client, FILESYSTEM_ROOT, MUTEX_SLOT, true,
                            &mutex);

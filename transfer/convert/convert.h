@@ -35,9 +35,15 @@ MUST_CHECK int convert_check_users(const struct conversion *work);
 MUST_CHECK int convert_check_entry(const struct conversion *work,
                                    const struct convert_entry *entry);
 
-/* convert_check.c. Errors: -ENOSPC; those of fs_statfs() */
+/* convert_check.c: check that a copy with this much data and so many inodes
+ * fits. Errors: -ENOSPC; those of fs_statfs() */
 MUST_CHECK int convert_check_space(const struct conversion *work,
-                                   uint64_t size);
+                                   uint64_t size,
+                                   uint64_t n_inodes);
+
+/* convert_check.c: convert_check_space() before anything is sealed, by the
+ * totals of `gabion du`, which may lag. Errors: also those of usage_client.h */
+MUST_CHECK int convert_check_usage(const struct conversion *work);
 
 /* convert_discard.c: remove the entry's tree, if it exists, and take it out of
  * the trash. Errors: those of sealed_tree.h and trash_view.h */

@@ -4,11 +4,18 @@
 
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_client.h"
+#include "cluster/usage/usage_client.h"
 #include "common/text/path.h"
 #include "ctl/util/size_text.h"
 
 #include "client/bulk/bulk.h"
 #include "transfer/convert/convert.h"
+
+/* Estimated space for the rows of a copy, and for those that snapshots keep of
+ * the original. */
+#define INODE_BYTES 1024u
+
+#define USAGE_TIMEOUT_MS 30000
 
 /* `ret_path` is empty if the directory has been removed. */
 static int find_path(const struct conversion *work,
@@ -122,11 +129,14 @@ int convert_check_entry(const struct conversion *work,
     return -EEXIST;
 }
 
-int convert_check_space(const struct conversion *work, uint64_t size)
+int convert_check_space(const struct conversion *work,
+                        uint64_t size,
+                        uint64_t n_inodes)
 {
     struct statvfs space;
     int rc = fs_statfs(work->client, 0, &space);
 
+    size += n_inodes * INODE_BYTES;
     if (rc == 0 && size > space.f_bavail * space.f_frsize) {
         errmsg_set(work->msg,
                    "its copy needs %s of space, but only %s are free",
@@ -135,4 +145,17 @@ int convert_check_space(const struct conversion *work, uint64_t size)
         return -ENOSPC;
     }
     return rc;
+}
+
+int convert_check_usage(const struct conversion *work)
+{
+    struct usage_client client = { .rpc = work->call.rpc,
+                                   .map = work->call.map,
+                                   .timeout_ms = USAGE_TIMEOUT_MS };
+    struct usage_total total = { .ino = work->attr.ino };
+    int rc = usage_client_totals(&client, &total, 1);
+
+    return rc != 0 ? rc
+                   : convert_check_space(work, total.used.bytes,
+                                         total.used.files + 1);
 }
