@@ -32,6 +32,9 @@
  * fraction of the last reserve. */
 #define UNDO_RESERVE_DIVISOR 4u
 
+/* With more free space than this, shorter logs would gain little. */
+#define NEARLY_FULL_MAX (2 * LAST_RESERVE_MAX)
+
 /* The old rows that snapshots keep of an op; 0: none that count. */
 enum kept_rows {
     KEEPS_CHANGED = 1,
@@ -44,6 +47,7 @@ struct meta_admission {
     struct space space;                  /* owns its descriptor */
     struct space removal_space;  /* the same disk, with the last reserve */
     struct space undo_space;     /* the same disk, with a part of that */
+    struct space log_space;      /* the same disk, until it is nearly full */
     struct space_grants *grants; /* owned */
 };
 
@@ -102,14 +106,15 @@ static uint64_t room_for(const Gabion__Op *op)
 }
 
 /* A new object lock adds a row. It must work on a full cluster, but leave the
- * last reserve. Ending a lock is part of a removal, and a conversion that has
- * failed for lack of space must be able to unseal its tree. */
+ * last reserve. Ending a lock is part of a removal. Sealing stops early, so
+ * that a conversion that fails has room to unseal its tree. */
 static enum kept_rows kept_by_retention(const Gabion__SetRetention *op)
 {
     const Gabion__Retention *lock = op->retention;
 
     if (lock == NULL) {
-        return op->pin == GABION__PIN_CHANGE__PIN_UNSEAL ? 0 : KEEPS_REMOVED;
+        return op->pin == GABION__PIN_CHANGE__PIN_SEAL ? KEEPS_CHANGED
+                                                       : KEEPS_REMOVED;
     }
     return lock->until_ms != 0 ||
                    lock->hold == GABION__LEGAL_HOLD__LEGAL_HOLD_ON
@@ -265,6 +270,11 @@ int meta_admission_take_bytes(struct meta_admission *admission, uint64_t size)
     return space_take(&admission->space, size, false);
 }
 
+bool meta_admission_is_nearly_full(struct meta_admission *admission)
+{
+    return space_available(&admission->log_space) == 0;
+}
+
 uint64_t meta_admission_grant(struct meta_admission *admission,
                               uint64_t session,
                               bool is_wanted)
@@ -294,6 +304,7 @@ int meta_admission_new(const struct meta_admission_config *config,
     int dir = admission != NULL ? fd_open_parent(config->path) : -ENOMEM;
     int removal_rc;
     int undo_rc;
+    int log_rc;
     int rc;
 
     if (dir < 0) {
@@ -307,7 +318,11 @@ int meta_admission_new(const struct meta_admission_config *config,
                             last_reserve(config->reserve));
     undo_rc = space_init(&admission->undo_space, dir,
                          meta_admission_spared(config->reserve));
+    log_rc =
+        space_init(&admission->log_space, dir,
+                   MIN(config->reserve - config->reserve / 4, NEARLY_FULL_MAX));
     rc = rc != 0 ? rc : undo_rc;
+    rc = rc != 0 ? rc : log_rc;
     if (rc == 0) {
         rc = removal_rc != 0
                  ? removal_rc
@@ -325,6 +340,7 @@ void meta_admission_free(struct meta_admission *admission)
 {
     if (admission != NULL) {
         space_grants_free(admission->grants);
+        space_close(&admission->log_space);
         space_close(&admission->undo_space);
         space_close(&admission->removal_space);
         space_close(&admission->space);

@@ -48,6 +48,10 @@ MUST_CHECK int meta_admission_take_chunk(struct meta_admission *admission,
 MUST_CHECK int meta_admission_take_bytes(struct meta_admission *admission,
                                          uint64_t size);
 
+/* Whether only removals and undos are admitted, and so little space is left
+ * that the size of the logs matters. It holds for followers too. */
+bool meta_admission_is_nearly_full(struct meta_admission *admission);
+
 /* Renew the session's grant, or end it unless `is_wanted`. Returns its size. */
 uint64_t meta_admission_grant(struct meta_admission *admission,
                               uint64_t session,

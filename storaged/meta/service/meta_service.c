@@ -246,6 +246,13 @@ static int jobs_new(struct meta_service *service,
     return jobs->rc != 0 ? jobs->rc : pin_guard_new(&pins, &service->pins);
 }
 
+static bool is_nearly_full(void *context)
+{
+    struct meta_service *service = context;
+
+    return meta_admission_is_nearly_full(service->admission);
+}
+
 static int admission_new(struct meta_service *service,
                          const struct meta_service_config *config)
 {
@@ -325,6 +332,7 @@ int meta_service_new(const struct meta_service_config *config,
     shard.applied = applied;
     shard.leased = leased;
     shard.led = led;
+    shard.is_nearly_full = is_nearly_full;
     shard.context = service;
     pool_task_init(&service->begin_task, shard.host->appliers, shard.id.shard,
                    begin_step);

@@ -119,6 +119,10 @@ struct shard_config {
     uint64_t snapshot_entries; /* between snapshots; 0:
                                   SHARD_SNAPSHOT_ENTRIES */
 
+    /* Whether the disk is so full that the replica must keep its logs short.
+     * Any thread; must return quickly. NULL: never. */
+    bool (*is_nearly_full)(void *context);
+
     struct meta_observer observer; /* of the ops; may be all zeros */
 
     /* Called on the apply thread after each transaction, once for each of its

@@ -236,11 +236,14 @@ static void count(struct shard *shard, const struct applied *applied, size_t n)
     (void)pthread_mutex_lock(&shard->lock);
     shard->shrink.is_done = false;
     for (size_t i = 0; i < n; i++) {
+        size_t size =
+            applied[i].entry.data != NULL ? applied[i].entry.data->size : 0;
+
         shard->stats.entries++;
         shard->stats.ops += applied[i].batch->n_op;
         shard->since_entries++;
-        shard->since_bytes +=
-            applied[i].entry.data != NULL ? applied[i].entry.data->size : 0;
+        shard->since_bytes += size;
+        atomic_fetch_add(&shard->log_growth, size);
     }
     (void)pthread_mutex_unlock(&shard->lock);
 }
@@ -253,8 +256,7 @@ static bool wants_keeping(struct shard *shard)
     (void)pthread_mutex_lock(&shard->lock);
     wants_snapshot = shard_is_snapshot_due_locked(shard);
     (void)pthread_mutex_unlock(&shard->lock);
-    return wants_snapshot ||
-           meta_db_wal_pages(shard->db) > shard->config.wal_pages_max;
+    return wants_snapshot || shard_is_wal_full(shard, shard->db);
 }
 
 /* Report the leases that have blocked ops. */

@@ -92,6 +92,9 @@ struct shard {
     /* checkpoint_task only: pages have been released since the last checkpoint
      */
     bool has_released;
+    /* Bytes of the entries applied since shard_shrink() last had the log
+     * trimmed. */
+    _Atomic uint64_t log_growth;
     atomic_bool cancels; /* aborts the install */
     struct {
         uint64_t index; /* minimum applied index; 0: no copy is needed */
@@ -162,6 +165,9 @@ int shard_store_close(struct shard *shard);
 
 /* Whether enough has been applied since the last snapshot. */
 bool shard_is_snapshot_due_locked(const struct shard *shard);
+
+/* shard_shrink.c: whether the write-ahead log needs a checkpoint. */
+bool shard_is_wal_full(const struct shard *shard, struct meta_db *db);
 
 /* The bodies of checkpoint_task and install_task. */
 void shard_checkpoint(struct pool_task *task);

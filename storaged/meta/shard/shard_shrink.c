@@ -1,6 +1,11 @@
 /* Returns the disk space that a quiet shard does not need: the free pages of
  * its database, its write-ahead log, and its entries in the Raft log. Each
- * replica does so on its own, because no row changes. */
+ * replica does so on its own, because no row changes.
+ *
+ * On a nearly full disk the logs must not take the space that remains for an
+ * undo or for deleting a snapshot. The replica then checkpoints early, and
+ * drops even the entries that an absent member lacks. That member will need a
+ * copy. */
 #include <errno.h>
 #include <inttypes.h>
 #include <sys/param.h>
@@ -18,13 +23,43 @@
 #define SLACK_PERCENT 5u
 #define WAL_SIZE_KEPT (256 << 10)
 
+#define WAL_PAGES_NEARLY_FULL 64u
+
+/* A smaller log is not worth the copy that an absent member would need. */
+#define TRIM_BYTES_MIN (UINT64_C(1) << 20)
+
+static bool is_nearly_full(const struct shard *shard)
+{
+    return shard->config.is_nearly_full != NULL &&
+           shard->config.is_nearly_full(shard->config.context);
+}
+
+bool shard_is_wal_full(const struct shard *shard, struct meta_db *db)
+{
+    uint64_t n_pages = meta_db_wal_pages(db);
+
+    return n_pages > shard->config.wal_pages_max ||
+           (n_pages > WAL_PAGES_NEARLY_FULL && is_nearly_full(shard));
+}
+
+/* A busy leader keeps its log, because its followers are a little behind. A
+ * busy follower cannot wait, because the leader admits ops by its own free
+ * space. */
+static bool must_trim(struct shard *shard, bool is_busy_leader)
+{
+    return !is_busy_leader &&
+           atomic_load(&shard->log_growth) >= TRIM_BYTES_MIN &&
+           is_nearly_full(shard);
+}
+
 void shard_note_quiet(void *context, uint64_t trim_index)
 {
     struct shard *shard = context;
     bool is_due;
 
     (void)pthread_mutex_lock(&shard->lock);
-    is_due = trim_index > 0 || !shard->shrink.is_done;
+    is_due = trim_index > 0 || !shard->shrink.is_done ||
+             atomic_load(&shard->log_growth) >= TRIM_BYTES_MIN;
     shard->shrink.is_due = is_due;
     shard->shrink.trim_index = trim_index;
     (void)pthread_mutex_unlock(&shard->lock);
@@ -102,13 +137,14 @@ int shard_shrink(struct shard *shard,
         shard->shrink = (struct shard_shrink){ .is_done = true };
     }
     (void)pthread_mutex_unlock(&shard->lock);
-    if (!shrink.is_due) {
-        return 0;
+    if (must_trim(shard, leads && !shrink.is_due)) {
+        shrink.trim_index = shard_applied(shard);
     }
-    rc = shrink_database(shard, db, leads);
+    rc = shrink.is_due ? shrink_database(shard, db, leads) : 0;
     if (rc == 0 && shrink.trim_index > 0 &&
         shard_applied(shard) >= shrink.trim_index) {
         *ret_trim_index = shrink.trim_index;
+        atomic_store(&shard->log_growth, 0);
         rc = meta_db_sync(db);
     }
     return rc;

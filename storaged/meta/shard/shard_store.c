@@ -201,7 +201,7 @@ static int checkpoint_and_sync(struct shard *shard,
     int rc = 0;
 
     *ret_durable = 0;
-    if (meta_db_wal_pages(db) > shard->config.wal_pages_max) {
+    if (shard_is_wal_full(shard, db)) {
         rc = meta_db_checkpoint(db);
         (void)pthread_mutex_lock(&shard->lock);
         shard->stats.checkpoints++;

@@ -1,4 +1,4 @@
-/* How much of a full disk's reserve object locks may use. */
+/* How much of a full disk's reserve object locks and seals may use. */
 #include <errno.h>
 #include <sys/statvfs.h>
 
@@ -88,6 +88,21 @@ START_TEST(locks_leave_only_the_last_reserve)
     ck_assert_int_eq(submit(&mount, &body), _i == 1 ? -ENOSPC : 0);
     body.retention = NULL;
     body.pin = GABION__PIN_CHANGE__PIN_UNSEAL;
+    ck_assert_int_eq(submit(&mount, &body), _i == 1 ? -ENOSPC : 0);
+    free_bytes = 0;
+}
+END_TEST
+
+START_TEST(sealing_leaves_room_to_unseal)
+{
+    Gabion__SetRetention body = GABION__SET_RETENTION__INIT;
+    struct mount mount = mount_open();
+
+    body.ino = mount_create(&mount, "a");
+    restart(RESERVE / 2, true);
+    body.pin = GABION__PIN_CHANGE__PIN_SEAL;
+    ck_assert_int_eq(submit(&mount, &body), -ENOSPC);
+    body.pin = GABION__PIN_CHANGE__PIN_UNSEAL;
     ck_assert_int_eq(submit(&mount, &body), 0);
     free_bytes = 0;
 }
@@ -101,6 +116,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, fixture_setup, fixture_teardown);
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, locks_leave_only_the_last_reserve, 0, 2);
+    tcase_add_test(tcase, sealing_leaves_room_to_unseal);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
