@@ -84,9 +84,11 @@ static int add_lines(struct report *report, const struct diff *diff)
         enum report_change change =
             name->in[DIFF_GOAL] != NULL ? REPORT_RENAMED : REPORT_REMOVED;
 
-        rc = add_line(report,
-                      name->in[DIFF_SOURCE] != NULL ? change : REPORT_ADDED,
-                      name);
+        if (!name->is_reused) {
+            rc = add_line(report,
+                          name->in[DIFF_SOURCE] != NULL ? change : REPORT_ADDED,
+                          name);
+        }
     }
     HASH_TABLE_FOR_EACH (link, &diff->inodes) {
         struct diff_inode *inode = HASH_ENTRY(link, struct diff_inode, link);
@@ -94,8 +96,9 @@ static int add_lines(struct report *report, const struct diff *diff)
         if (rc == 0 && inode->is_new && inode->ino == goal->root->ino) {
             rc = add_line(report, REPORT_ADDED,
                           &(struct diff_name){ .inode = inode });
-        } else if (rc == 0 && !inode->is_new &&
-                   (inode->has_other_data || inode->has_other_attr)) {
+        } else if (rc == 0 && (inode->is_new ? inode->is_amended
+                                             : inode->has_other_data ||
+                                                   inode->has_other_attr)) {
             rc = add_modified(report, tree_find(goal, inode->ino), inode);
         }
     }

@@ -172,8 +172,8 @@ static int compare_and_apply(struct restoration *work, struct client *client)
         is_refused = rc == -EDQUOT;
     }
     if (rc == 0) {
-        work->counts = report_count(&diff);
         rc = apply_diff(&config, &work->totals);
+        work->counts = report_count(&diff); /* without what it has reused */
     }
     if (rc == -EXDEV && work->before != NULL) {
         rc = diff_keep_nothing(&diff, roots, config.progress);

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "cluster/meta/ino.h"
@@ -677,18 +678,40 @@ int meta_client_pack_file(struct meta_client *client,
     return rc;
 }
 
+int64_t meta_client_extend_deadline(const struct meta_client *client,
+                                    int64_t deadline_ms)
+{
+    int64_t end_ms = client->space_wait_end_ms;
+
+    return end_ms != 0 && deadline_ms != 0
+               ? MAX(deadline_ms, end_ms + client->caller.timeout_ms)
+               : deadline_ms;
+}
+
+/* The waits of one submission, since any other has last found space. */
+struct space_waits {
+    unsigned n;
+    unsigned n_resumed; /* as in the client */
+};
+
 /* A full shard that is left alone soon returns the space of its logs. Returns
  * whether to submit again. */
-static bool await_space(struct meta_client *client, unsigned n_waits)
+static bool await_space(struct meta_client *client, struct space_waits *waits)
 {
-    struct backoff backoff =
-        backoff_until(clock_mono_ms() + SPACE_WAIT_MS, SPACE_POLL_MS);
+    int64_t end_ms = clock_mono_ms() + SPACE_WAIT_MS;
+    struct backoff backoff = backoff_until(end_ms, SPACE_POLL_MS);
 
-    if (n_waits == SPACE_WAITS) {
+    if (waits->n_resumed != client->n_resumed) {
+        *waits = (struct space_waits){ .n_resumed = client->n_resumed };
+    }
+    if (waits->n++ == SPACE_WAITS) {
         client->stays_full = true;
     }
-    while (client->is_undo && !client->stays_full &&
-           !meta_client_is_interrupted(client)) {
+    if (!client->is_undo || client->stays_full) {
+        return false;
+    }
+    client->space_wait_end_ms = end_ms;
+    while (!client->stays_full && !meta_client_is_interrupted(client)) {
         if (backoff_wait(&backoff) != 0) {
             return true;
         }
@@ -704,7 +727,7 @@ int meta_client_submit(struct meta_client *client,
     struct meta_call call = { .shard = submission->shard,
                               RPC_CALL(rpc_meta_submit, &request),
                               .deadline_ms = submission->deadline_ms };
-    unsigned n_waits = 0;
+    struct space_waits waits = { 0 };
     int rc;
 
     request.cluster = client->cluster;
@@ -719,8 +742,13 @@ int meta_client_submit(struct meta_client *client,
     do {
         struct meta_call attempt = call;
 
+        attempt.deadline_ms =
+            meta_client_extend_deadline(client, call.deadline_ms);
         rc = run_call(client, &attempt, ret_reply);
         submission->attempts += attempt.attempts;
-    } while (rc == -ENOSPC && await_space(client, n_waits++));
+    } while (rc == -ENOSPC && await_space(client, &waits));
+    if (rc == 0 && waits.n > 0) {
+        client->n_resumed++;
+    }
     return rc;
 }

@@ -80,6 +80,11 @@ void meta_client_refuse_calls(struct meta_client *client);
 int64_t meta_client_deadline_ms(const struct meta_client *client);
 bool meta_client_is_interrupted(const struct meta_client *client);
 
+/* Postpone a deadline if an undo has waited for space. The shard has replied,
+ * so the timeout begins again after that wait. */
+int64_t meta_client_extend_deadline(const struct meta_client *client,
+                                    int64_t deadline_ms);
+
 /* The duration of the fastest call so far, but at most 200 ms. */
 size_t meta_client_round_trip_ms(const struct meta_client *client);
 #define META_FAR_MS 4u /* from this round trip on, the nodes count as far */

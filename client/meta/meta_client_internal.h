@@ -11,7 +11,9 @@ struct meta_client {
     void *context; /* borrowed, for attach */
     _Atomic bool is_mirror;
     _Atomic bool is_undo;
-    _Atomic bool stays_full; /* an undo has waited for space in vain */
-    _Atomic uint32_t stamp;  /* of all ops (op_stamp.h); 0: none */
+    _Atomic bool stays_full;    /* an undo has waited for space in vain */
+    _Atomic unsigned n_resumed; /* submissions that succeeded after a wait */
+    _Atomic int64_t space_wait_end_ms; /* of the latest wait; 0: none */
+    _Atomic uint32_t stamp;            /* of all ops (op_stamp.h); 0: none */
     _Atomic bool is_mirrored[MAP_CLIENTS_MAX + 1]; /* by realm */
 };

@@ -135,7 +135,8 @@ static int begin_ops(struct session *session,
     while (rc == 0 &&
            (session->is_frozen || (shard->number == session->number &&
                                    sequence_window_is_full(&shard->window)))) {
-        if (clock_mono_ms() >= deadline_ms) {
+        if (clock_mono_ms() >=
+            meta_client_extend_deadline(session->config.meta, deadline_ms)) {
             rc = -ETIMEDOUT;
         } else {
             (void)clock_cond_wait(&session->room, &session->lock,

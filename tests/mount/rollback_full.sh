@@ -1,5 +1,6 @@
 #!/bin/bash
-# Rollbacks on full disks: of a removed volume, and of more small files than the reserve holds at once.
+# Rollbacks on full disks: of a removed volume, and of more small files than the reserve holds at once,
+# with a node down. A conversion is refused before it changes anything.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 N_NODES=3
@@ -33,10 +34,19 @@ for id in $(node_ids); do
     fallocate -l $((free - (7 << 20))) "$work/disk$id/ballast"
 done
 
+refusal=$(gabion volume convert /small --yes 2>&1) && fail "a conversion succeeds without space"
+[[ $refusal == *"its copy needs"*"are free" ]] || fail "the conversion has begun: $refusal"
+
+cluster kill 3
 gabion snapshot rollback /small@good
 ! grep "disk is full" "$work"/cluster/node*/log || fail "the rollback has filled a disk"
 [[ $(gabion snapshot rollback /volume@good) == *cloned ]] || fail "the volume needs a copy"
+before=$(stat -c '%i %z' "$mnt/volume/file")
+again=$(gabion snapshot rollback /volume@good --json)
+[ "$(stat -c '%i %z' "$mnt/volume/file")" = "$before" ] || fail "a repeated rollback writes a file: $again"
 diff -r "$mnt" "$mnt/.snapshots/good"
 [ "$(gabion volume list)" = $'/volume\n/volume/inner' ] || fail "volumes: $(gabion volume list)"
 rm "$work"/disk?/ballast
+cluster start 3
+wait_healthy "after the rollbacks"
 check_metadata

@@ -62,9 +62,18 @@ static struct bulk_source source_of(const struct inspection *side, size_t i)
     return (struct bulk_source){ side->snapshot, side->inos[i] };
 }
 
+/* Within a realm, a clone is cheaper than reading. But it writes inline data
+ * again, and the packer may have moved that of only one of the files. */
+static bool is_worth_reading(const Gabion__InodeInfo *live,
+                             const Gabion__InodeInfo *goal)
+{
+    return ino_realm(live->attr->ino) != ino_realm(goal->attr->ino) ||
+           (goal->attr->size <= WHOLE_SIZE_MAX &&
+            live->attr->mtime_ns == goal->attr->mtime_ns);
+}
+
 /* Another owner could keep access through an open descriptor, and a further
- * link would share the changes. Within a realm, a clone is cheaper than
- * reading. */
+ * link would share the changes. */
 static bool is_identical(struct client *client,
                          const struct inspection sides[DIFF_SIDES],
                          size_t i,
@@ -78,7 +87,7 @@ static bool is_identical(struct client *client,
            live->attr->size == goal->attr->size &&
            live->attr->uid == goal->attr->uid &&
            (has_same_extents(live->layout, goal->layout) ||
-            (ino_realm(live->attr->ino) != ino_realm(goal->attr->ino) &&
+            (is_worth_reading(live, goal) &&
              bulk_has_same_bytes(client, source_of(&sides[DIFF_SOURCE], i),
                                  source_of(&sides[DIFF_GOAL], i))));
 }
@@ -90,6 +99,7 @@ static void reuse(const struct match *match)
 
         name->inode->copy = name->occupant->inode->ino;
         name->is_reused = name->inode->is_reused = true;
+        name->occupant->is_reused = true;
     }
 }
 

@@ -2,6 +2,8 @@
  * a new one may have inherited a policy and ACLs. */
 #include <errno.h>
 
+#include "cluster/meta/name_order.h"
+
 #include "client/bulk/bulk.h"
 #include "transfer/apply/apply_impl.h"
 #include "transfer/apply/properties.h"
@@ -13,6 +15,7 @@ struct chunk {
     struct inspection goal;
     struct inspection live;
     struct inspect_reader reader; /* of the goal */
+    struct inspect_reader live_reader;
 };
 
 static bool is_created(const struct diff_inode *inode)
@@ -81,6 +84,30 @@ static int update_retained(const struct chunk *chunk,
                                      true);
 }
 
+/* Whether the live inode has these attributes and xattrs; false after an error.
+ */
+static bool has_properties(struct chunk *chunk,
+                           size_t i,
+                           const struct stream_inode *wanted)
+{
+    struct properties present = { 0 };
+    const struct stream_inode *live = &present.inode;
+    bool has = properties_read(&chunk->live_reader, i, &present) == 0 &&
+               live->mode == wanted->mode && live->uid == wanted->uid &&
+               live->gid == wanted->gid && live->mtime_ns == wanted->mtime_ns &&
+               live->policy == wanted->policy &&
+               live->n_xattrs == wanted->n_xattrs;
+
+    for (size_t j = 0; has && j < live->n_xattrs; j++) {
+        has = name_order_compare(&live->xattrs[j].name,
+                                 &wanted->xattrs[j].name) == 0 &&
+              name_order_compare(&live->xattrs[j].value,
+                                 &wanted->xattrs[j].value) == 0;
+    }
+    properties_clear(&present);
+    return has;
+}
+
 static int update(struct chunk *chunk,
                   size_t i,
                   const struct stream_inode *wanted)
@@ -99,6 +126,14 @@ static int update(struct chunk *chunk,
     if (S_ISREG(inode->type) &&
         (live->is_retained || (inode->is_retained && !inode->is_new))) {
         return update_retained(chunk, i, wanted);
+    }
+    if (S_ISREG(inode->type) && inode->is_reused) {
+        /* Snapshots keep a copy of each row that is written, even unchanged. */
+        if (has_properties(chunk, i, wanted)) {
+            return properties_set_annotation(chunk->queue, chunk->live.infos[i],
+                                             wanted->annotation, false);
+        }
+        chunk->steps[i].inode->is_amended = true;
     }
     if (wanted->policy != live->policy) {
         rc = properties_set_attr(chunk->queue, target.ino, wanted,
@@ -143,6 +178,7 @@ int apply_inodes(struct apply *apply,
         .goal = { .snapshot = apply->goal->snapshot, .n = n },
         .live = { .n = n },
         .reader = { .meta = apply->goal->meta, .inspection = &chunk.goal },
+        .live_reader = { .meta = apply->goal->meta, .inspection = &chunk.live },
     };
     int rc;
 
@@ -158,6 +194,7 @@ int apply_inodes(struct apply *apply,
     for (size_t i = 0; rc == 0 && i < n; i++) {
         rc = steps[i].inode->is_rebuilt ? 0 : run_step(&chunk, i);
     }
+    inspect_reader_close(&chunk.live_reader);
     inspect_reader_close(&chunk.reader);
     inspect_clear(&chunk.live);
     inspect_clear(&chunk.goal);

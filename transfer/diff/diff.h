@@ -28,6 +28,7 @@ struct diff_inode {
     bool has_other_attr; /* as in InodeChange, or a directory's entries */
     /* The rest is set while the diff is being applied. */
     bool is_reused;    /* it is new, but `copy` is an existing inode */
+    bool is_amended;   /* a reused file whose attributes have been changed */
     bool is_displaced; /* as one of its names */
     bool is_retained;  /* the live file */
     bool is_anchored;  /* the live file is retained, and has an anchor */
