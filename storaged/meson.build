@@ -15,6 +15,7 @@ storaged_sources = files(
   'node_report.c',
   'notify.c',
   'offline.c',
+  'reuse_guard.c',
 )
 subdir('sql')
 subdir('state')

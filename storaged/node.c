@@ -49,6 +49,7 @@
 #include "storaged/node_metrics.h"
 #include "storaged/node_report.h"
 #include "storaged/replicas/metadata.h"
+#include "storaged/reuse_guard.h"
 #include "storaged/scrub/db_files.h"
 #include "storaged/scrub/scrub_service.h"
 #include "storaged/state/conf_watch.h"
@@ -98,6 +99,7 @@ struct node {
     struct cluster_metrics health;
     struct feature_service features;
     struct access access;      /* of the server */
+    struct reuse_guard *reuse; /* owned */
     struct rpc_server *server; /* owned */
     struct access_wrapper wrappers[RPC_BINDINGS_MAX];
     bool is_started;
@@ -444,6 +446,7 @@ static int make_server(struct node *node,
                                      .admit = access_admit,
                                      .context = &node->access };
     struct rpc_bindings bindings = { .n = 0 };
+    int rc;
 
     node->features =
         (struct feature_service){ config->map->id, node->superblock };
@@ -457,6 +460,10 @@ static int make_server(struct node *node,
     formation_bind(node->formation, &bindings);
     if (node->registrar != NULL) {
         registrar_bind(node->registrar, &bindings);
+    }
+    rc = reuse_guard_new(node->maps, node->rpc, &bindings, &node->reuse);
+    if (rc != 0) {
+        return rc;
     }
     node->access.callers = node->callers;
     node->access.admins = node->admins;
@@ -722,6 +729,7 @@ void node_stop(struct node *node)
     }
     node->is_started = false;
     throttle_stop(node->throttle);
+    reuse_guard_stop(node->reuse);
     admin_recorder_stop(node->admins);
     identity_renewer_stop(node->identities);
     registrar_stop(node->registrar);
@@ -744,6 +752,7 @@ void node_free(struct node *node)
     assert(!node->is_started);
     conf_watch_stop(node->conf_watch);
     rpc_server_free(node->server);
+    reuse_guard_free(node->reuse);
     admin_recorder_free(node->admins);
     callers_free(node->callers);
     pace_watch_free(node->pace);

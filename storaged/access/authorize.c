@@ -89,7 +89,8 @@ static int check_annotation(uint64_t ino, struct errmsg *why)
 }
 
 /* Check that the client may read the object or, with `is_new`, create it. A
- * malformed id is left for the service to reject. */
+ * malformed id is left for the service to reject. The id has no generation of
+ * its realm: storaged/reuse_guard.h checks that. */
 static int check_object(const struct authorizer *authorizer,
                         const ProtobufCBinaryData *bytes,
                         bool is_new,

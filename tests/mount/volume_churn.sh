@@ -79,3 +79,22 @@ expect_error "it has been removed" mount_as former /former "$work/other"
 if is_long_form; then
     expect_error "it has been removed" mount_as later /outer/later "$work/other"
 fi
+
+echo "its tenant gets no block that a restore has left under the same number"
+trespass=("$build/tests/cluster/trespass" "127.0.0.1:$((port + 1))")
+MOUNT_OPTIONS=legacy_inode_numbers remount
+write_files "$mnt/former"
+gabion backup "$work/second" >/dev/null
+dd if=/dev/urandom of="$mnt/former/unrecorded" bs=1M count=1 conv=fsync status=none
+object=$("${trespass[@]}" layout "$(stat -c %i "$mnt/former/unrecorded")")
+cluster down
+rm -r "$work/cluster/node1/data/meta"
+"$build/ctl/gabion" restore --config "$work/cluster/node1/storaged.conf" "$work/second" >/dev/null
+up_and_mount
+add_client heir --path /former
+"${trespass[@]}" block "$object" >/dev/null || fail "the restore has not kept the block"
+expect_error "No such file" env GABION_IDENTITY="$work/heir.pem" "${trespass[@]}" block "$object"
+mount_as heir /former "$work/other"
+verify_files "$work/other" || verified=false
+umount "$work/other"
+$verified || fail "the tenant cannot read the restored files"
