@@ -21,6 +21,7 @@ from .machines import Client, Server
 from .mount import Mount
 from .nemesis import CRASHES, M, N_SHARDS, REFUSALS, ROUND, Nemesis, plan_lasting, plan_round
 from .process import Failure, run_main, wait_clear
+from .redundancy import Auditor
 from .snapshots import Snapshots
 from .tools import TOOLS
 from .workload import AREAS, HANDOVER_WORKLOADS, LOCAL_DIRECTORY
@@ -63,6 +64,7 @@ class CombinedTest:
         self._servers = [Server(self._host(n), options.work / f"cluster/node{n}", options.build,
                                 options.filesystem) for n in range(1, N_SERVERS + 1)]
         self._admin = Admin(options.build, ",".join(s.host.address for s in self._servers))
+        self.auditor = Auditor(self._servers, self._admin, self._report)
         self._clients = [self._client(index) for index in range(len(MOUNTS))]
         self._root = self._clients[0].mount.path
         self._snapshots = Snapshots(self._admin, self._root, self._on_mount, Random(options.seed))
@@ -80,7 +82,9 @@ class CombinedTest:
         while (n_left := self._options.faults - self.faults.total()) > 0:
             number += 1
             await self._reshape(number)
-            await self._run_round(f"round{number}", n_left, crashes_first=number % 2 == 1)
+            async with self.auditor.watching():
+                await self._run_round(f"round{number}", n_left, crashes_first=number % 2 == 1)
+            await self.auditor.audit_scrubbed()
             print(f"round {number}: {self.faults.total()} faults, {self.outcomes.total()} "
                   f"operations, {self._n_violations} violations, {time.monotonic() - start:.0f} s",
                   flush=True)
@@ -88,6 +92,8 @@ class CombinedTest:
             await self._verify_archived(name)
         print(f"{self._snapshots.n_taken_in_faults} snapshots were taken during the faults")
         await wait_clear(self._snapshots.usage_problem, RECOVERY_SECONDS, interval=1)
+        if self.auditor.n_stripes_max == 0:
+            self._report("the auditor has confirmed no claim about any data")
         if self._n_violations or self._n_failed_checks:
             raise Failure(f"{self._n_violations} violations and {self._n_failed_checks} other "
                           "failed checks; see above")
@@ -129,7 +135,7 @@ class CombinedTest:
             plan += plan_round(later_kinds or kinds, n_left, False, random)
         histories = self._histories / name
         (histories / LOCAL_DIRECTORY / "tools").mkdir(parents=True)
-        nemesis = Nemesis(self._servers, self._clients, self._admin, random, self._log, histories)
+        nemesis = Nemesis(self.auditor, self._clients, self._admin, random, self._log, histories)
         self._log(name)
         await self._on_mount(audit.prepare, self._root / name)
         await asyncio.gather(*(client.begin_round(name, histories) for client in self._clients))
@@ -330,6 +336,8 @@ async def main() -> int:
             print(f"logs and histories: {options.logs}")
         _print_counts("faults", test.faults)
         _print_counts("operations", test.outcomes)
+        _print_counts(f"claims confirmed for up to {test.auditor.n_stripes_max} stripes",
+                      test.auditor.confirmed)
         await test.stop()
     return 0 if has_passed else 1
 

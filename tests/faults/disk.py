@@ -103,6 +103,10 @@ class Disk:
             self._set("hang=0")
             self._is_stalled = False
 
+    def is_sound(self) -> bool:
+        """Whether the disk serves requests without delay."""
+        return self._is_mounted and not self.is_cut and not self._is_stalled
+
     def _set(self, setting: str) -> None:
         with (self._device / "control").open("r+b", buffering=0) as control:
             control.write(setting.encode())

@@ -1,23 +1,42 @@
 """Reads data directories without the help of Gabion, to see whether damage is really repaired."""
 import contextlib
+import ctypes
 import hashlib
-import shutil
 import sqlite3
 import struct
 import tempfile
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
+from typing import NamedTuple
 
-from .damage import read_sectors
+from .damage import PAGE, read_sectors
 
 # The fixed part of a record header: see storaged/block/segment/record.h.
 HEADER = struct.Struct("<4sBBHQ24sII")
+KEY_OBJECT, KEY_PIECE = struct.Struct(">QQ"), struct.Struct("<16xII")
 RECORD_BLOCK = 1
 RECORD_ALIGN = 64
 ZERO_UNIT = bytes(4096)  # what one checksum covers
 
 # The tables of a shard that describe files. They must be equal on all replicas.
 FILE_TABLES = ("inode", "dentry", "symlink", "xattr", "extent", "object")
+UNIT_SIZE_BITS = 0x1FF000  # of object.unit: see common/object/objio.h
+
+_ISAL = ctypes.CDLL("libisal.so.2")
+
+
+class Stripe(NamedTuple):
+    session: int
+    serial: int
+    number: int
+
+
+Block = tuple[Stripe, int]
+
+
+class Replica(NamedTuple):
+    applied: int
+    stripes: dict[Stripe, int]  # of the live objects, each with its k
 
 
 def stored_blocks(data: Path) -> set[bytes]:
@@ -25,11 +44,26 @@ def stored_blocks(data: Path) -> set[bytes]:
     blocks: set[bytes] = set()
     for path in data.glob("blocks/segments/*.seg"):
         with contextlib.suppress(FileNotFoundError):
-            blocks.update(_segment_blocks(read_sectors(path)[0]))
+            blocks.update(hashlib.sha1(key + payload).digest()
+                          for key, payload, checksums in _block_records(read_sectors(path)[0])
+                          if not _is_punched(payload, checksums))
     return blocks
 
 
-def _segment_blocks(segment: bytes) -> Iterator[bytes]:
+def intact_blocks(segment: Path) -> set[Block]:
+    """Return the blocks of a segment that match all their checksums."""
+    blocks = set()
+    with contextlib.suppress(FileNotFoundError):
+        for key, payload, checksums in _block_records(read_sectors(segment)[0]):
+            if all(_crc32c(payload[i * PAGE:(i + 1) * PAGE]) == checksum
+                   for i, checksum in enumerate(checksums)):
+                session, serial = KEY_OBJECT.unpack_from(key)
+                number, index = KEY_PIECE.unpack(key)
+                blocks.add((Stripe(session, serial, number), index))
+    return blocks
+
+
+def _block_records(segment: bytes) -> Iterator[tuple[bytes, bytes, tuple[int, ...]]]:
     start = -1
     while 0 <= (start := segment.find(b"GBRC", start + 1)) <= len(segment) - HEADER.size:
         _, _, kind, n_checksums, _, key, length, place = HEADER.unpack_from(segment, start)
@@ -38,8 +72,7 @@ def _segment_blocks(segment: bytes) -> Iterator[bytes]:
                 and segment[end:end + 4] == _crc32c(segment[start:end]).to_bytes(4, "little")):
             payload = segment[end + 4:end + 4 + length]
             checksums = struct.unpack_from(f"<{n_checksums}I", segment, start + HEADER.size)
-            if not _is_punched(payload, checksums):
-                yield hashlib.sha1(key + payload).digest()
+            yield key, payload, checksums
 
 
 def _is_punched(payload: bytes, checksums: tuple[int, ...]) -> bool:
@@ -49,24 +82,33 @@ def _is_punched(payload: bytes, checksums: tuple[int, ...]) -> bool:
 
 
 def _crc32c(data: bytes) -> int:
-    crc = 0xFFFFFFFF
-    for byte in data:
-        crc ^= byte
-        for _ in range(8):
-            crc = crc >> 1 ^ (0x82F63B78 if crc & 1 else 0)
-    return crc ^ 0xFFFFFFFF
+    return ~int(_ISAL.crc32_iscsi(data, len(data), -1)) & 0xFFFFFFFF
 
 
 @contextlib.contextmanager
-def _open_copy(database: Path) -> Iterator[sqlite3.Connection]:
+def _open_copy(database: Path,
+               read: Callable[[Path], bytes] = Path.read_bytes) -> Iterator[sqlite3.Connection]:
     """Open what a restart after a crash would find: a copy of the database and of its WAL."""
-    with tempfile.TemporaryDirectory(dir=database.parents[2]) as scratch:
-        shutil.copyfile(database, f"{scratch}/db")
+    with tempfile.TemporaryDirectory() as scratch:
+        Path(scratch, "db").write_bytes(read(database))
         with contextlib.suppress(FileNotFoundError):
-            shutil.copyfile(f"{database}-wal", f"{scratch}/db-wal")
+            Path(scratch, "db-wal").write_bytes(read(Path(f"{database}-wal")))
         with contextlib.closing(sqlite3.connect(f"{scratch}/db")) as connection:
             connection.text_factory = bytes
             yield connection
+
+
+def read_replica(database: Path) -> Replica | None:
+    """Return None if a checkpoint has raced with the copy. Raise sqlite3.Error for damage."""
+    written = database.stat().st_mtime_ns
+    with _open_copy(database, lambda path: read_sectors(path)[0]) as copy:
+        if database.stat().st_mtime_ns != written:
+            return None
+        (applied,) = copy.execute("SELECT applied FROM counter").fetchone()
+        objects = copy.execute("SELECT session, serial, size, k, unit FROM object WHERE live > 0")
+        return Replica(applied, {Stripe(session, serial, number): k
+                                 for session, serial, size, k, unit in objects
+                                 for number in range(-(-size // (k * (unit & UNIT_SIZE_BITS))))})
 
 
 def database_problem(database: Path, reference: Path | None) -> str | None:

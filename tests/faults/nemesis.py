@@ -6,10 +6,11 @@ Limits that keep the documented guarantees in force:
   space.
 - Only one server per round loses synced data, since fsync promises k+1 blocks and not k+m. It
   counts as faulty until the round ends, when the test waits for the repair.
-- Bit rot spares the last intact file that identifies a data directory.
+- Bit rot and bad sectors spare the last intact file that identifies a data directory.
 """
 import asyncio
 import contextlib
+import errno
 import signal
 import time
 from collections.abc import AsyncIterator, Callable, Iterator, Sequence
@@ -19,11 +20,13 @@ from random import Random
 from . import damage, history
 from .admin import Admin
 from .clock import choose_step
+from .disk import stored_sectors
 from .history import Crash
 from .host import Host
 from .machines import Client, Server
 from .process import Failure
 from .progress import wait_for_progress
+from .redundancy import Auditor
 from .workload import FLUSHING_WORKLOADS, SYNCING_WORKLOADS, WORKLOADS
 
 # As combined_faults.sh configures the cluster.
@@ -43,7 +46,7 @@ IDENTITY_FILES = frozenset(("superblock", "formation", "map"))
 # The faults of a full round. Each name is a method of Nemesis.
 SERVER_FAULTS = {"kill": 3, "pause": 2, "partition": 3, "dead_disk": 1, "full_disk": 1,
                  "bit_rot": 2, "clock_jump": 1, "packet_loss": 1, "large_packets_lost": 1,
-                 "slow_disk": 2, "hung_disk": 1}
+                 "slow_disk": 2, "hung_disk": 1, "bad_sectors": 2}
 CLIENT_FAULTS = {"kill_mount": 1, "pause_mount": 1, "partition_mount": 2, "expire_session": 1,
                  "clock_jump_mount": 1, "kill_program": 1, "pause_program": 1,
                  "pause_write_back": 1}
@@ -89,11 +92,12 @@ def plan_lasting(kinds: list[str], n_faults: int, size: int, random: Random) -> 
 class Nemesis:
     """Each fault is a method that injects it, waits, and removes its cause."""
 
-    def __init__(self, servers: list[Server], clients: list[Client], admin: Admin, random: Random,
+    def __init__(self, auditor: Auditor, clients: list[Client], admin: Admin, random: Random,
                  log: Callable[[str], None], histories: Path) -> None:
         self.crashes: list[Crash] = []
         self.damaged: Server | None = None  # the server that has lost synced data
-        self._servers = servers
+        self._auditor = auditor
+        self._servers = list(auditor.disks)
         self._clients = clients
         self._admin = admin
         self._random = random
@@ -103,7 +107,7 @@ class Nemesis:
         self._active: list[str] = []  # kinds of fault
         self._intact_identity = IDENTITY_FILES  # of the damaged server
         # Held while processes, disks or links change state, so that such steps do not interleave.
-        self._hardware = asyncio.Lock()
+        self._hardware = auditor.hardware
         # Set in run_lasting(). The faults meet there when all are injected, and again to end.
         self._lasting: asyncio.Barrier | None = None
 
@@ -168,7 +172,7 @@ class Nemesis:
         if kind not in SERVER_FAULTS:
             return [] if self._hardware.locked() else [None]
         faulty = [s for s in self._servers if s in self._faulty or s is self.damaged]
-        if kind == "bit_rot" and self.damaged:
+        if kind in ("bit_rot", "bad_sectors") and self.damaged:
             return [] if self.damaged in self._faulty else [self.damaged]
         if len(faulty) >= M:
             return [server for server in faulty if server not in self._faulty]
@@ -256,18 +260,14 @@ class Nemesis:
             await self._start_if_down(server)
 
     async def bit_rot(self, server: Server) -> None:
-        self.damaged = server
-        async with self._hardware:
-            kinds = damage.files_by_kind(server.node.data)
-            paths = [path for kind in sorted(kinds) for path in kinds[kind]]
-            has_joined = kinds.keys() & {"formation", "map", "founded", "meta/raft.db"}
-            for path in self._random.sample(paths, min(3, len(paths))):
-                if path.name in IDENTITY_FILES:
-                    self._intact_identity -= {path.name}
-                    if has_joined and not self._intact_identity & kinds.keys():
-                        continue
-                with contextlib.suppress(FileNotFoundError):
-                    self._log(f"{server.name} {path.name}: {damage.flip_bit(path, self._random)}")
+        await self._damage_files(server, lambda path: damage.flip_bit(path, self._random))
+
+    async def bad_sectors(self, server: Server) -> None:
+        def spoil(path: Path) -> str | None:
+            offset = self._random.choice(list(stored_sectors(path)) or [0])
+            return f"bad sector at {offset}" if server.disk.spoil(path, offset) else None
+
+        await self._damage_files(server, spoil)
 
     async def clock_jump(self, server: Server) -> None:
         await self._jump_clock(server.host)
@@ -399,6 +399,29 @@ class Nemesis:
             await self._lasting.wait()
         else:
             await self._sleep(shortest, longest)
+
+    async def _damage_files(self, server: Server, harm: Callable[[Path], str | None]) -> None:
+        """Harm three files of any kind, and three times a segment."""
+        self.damaged = server
+        async with self._hardware:
+            server.node.signal(signal.SIGSTOP)
+            kinds = damage.files_by_kind(server.node.data)
+            paths = [path for kind in sorted(kinds) for path in kinds[kind]]
+            segments = [path for path in paths if path.suffix == ".seg"]
+            has_joined = kinds.keys() & {"formation", "map", "founded", "meta/raft.db"}
+            for path in (self._random.sample(paths, min(3, len(paths)))
+                         + self._random.choices(segments, k=3 if segments else 0)):
+                if path.name in IDENTITY_FILES:
+                    self._intact_identity -= {path.name}
+                    if has_joined and not self._intact_identity & kinds.keys():
+                        continue
+                try:
+                    with self._auditor.disks[server].injecting(path):
+                        self._log(f"{server.name} {path.name}: {harm(path)}")
+                except OSError as error:  # the file is gone, or has a bad sector nearby
+                    if error.errno not in (errno.ENOENT, errno.EIO):
+                        raise
+            server.node.signal(signal.SIGCONT)
 
     async def _drop_packets(self, server: Server, match: str) -> None:
         """The server's switch port drops such packets, in one direction or in both."""

@@ -23,6 +23,7 @@ class Node:
         self.name = f"node{number}"
         self.data = directory / "data"
         self.log = directory / "log"
+        self.n_starts = 0
         self.exits: list[int] = []  # statuses of exits that the test has not asked for
         self._command = (*prefix, build / "storaged/gabion-storaged", "--config",
                          directory / "storaged.conf")
@@ -32,6 +33,7 @@ class Node:
     async def start(self) -> None:
         """Start the process, without waiting until it is ready."""
         self._process = await spawn(*self._command, log=self.log)
+        self.n_starts += 1
         self._supervisor = asyncio.create_task(self._supervise(self._process))
 
     async def stop(self, number: int = signal.SIGKILL) -> None:

@@ -55,7 +55,7 @@ test('sector_sweep', files('damage_sweep.sh'),
 test('combined_faults', files('combined_faults.sh'), args: [meson.project_build_root()],
   depends: skew_clock, suite: 'extended', is_parallel: false, priority: 200, timeout: 600)
 test('fault_checker', find_program('python3'),
-  args: ['-B', '-m', 'unittest', 'faults.test_checker', 'faults.test_s3_history'],
+  args: ['-B', '-m', 'unittest', 'faults.test_checker', 'faults.test_redundancy', 'faults.test_s3_history'],
   workdir: meson.project_source_root() / 'tests', suite: 'unit')
 
 # From the earlier releases, which are built first.
