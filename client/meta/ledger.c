@@ -19,6 +19,10 @@
 
 #define BUFFER_ZEROS 64u
 
+/* While free slots have more memory, the ledger takes none without returning as
+ * much. Otherwise each size class would keep its own peak. */
+#define SPARE_SIZE_MAX ((size_t)64 << 20)
+
 static _Noreturn void out_of_memory(void)
 {
     log_error("out of shared memory for the state that survives a crash");
@@ -93,19 +97,66 @@ static unsigned class_for(size_t size)
     return size_class;
 }
 
+static size_t spare_size_of(unsigned size_class)
+{
+    size_t size = ledger_class_size(size_class);
+
+    return size > (size_t)getpagesize() ? size : 0;
+}
+
+/* Return the pages of the first free slot of the class. */
+static void trim_slot_locked(struct ledger *ledger, unsigned size_class)
+{
+    struct slot_entry *entry = SLIST_FIRST(&ledger->free[size_class]);
+    size_t page_size = (size_t)getpagesize();
+    size_t skipped = -(uintptr_t)entry->buffer.bytes % page_size;
+    size_t n_pages = (entry->buffer.capacity - skipped) / page_size;
+
+    (void)madvise(entry->buffer.bytes + skipped, n_pages * page_size,
+                  MADV_REMOVE);
+    entry->n_mapped = 0;
+    ledger->spare_size -= spare_size_of(size_class);
+    SLIST_REMOVE_HEAD(&ledger->free[size_class], next);
+    SLIST_INSERT_HEAD(&ledger->trimmed[size_class], entry, next);
+}
+
+/* The buffers for requests are large and in constant use, so they come last. */
+static void trim_locked(struct ledger *ledger, size_t kept_size)
+{
+    unsigned size_class = class_for((size_t)getpagesize());
+
+    while (ledger->spare_size > kept_size) {
+        assert(size_class < LEDGER_N_CLASSES);
+        if (SLIST_EMPTY(&ledger->free[size_class])) {
+            size_class++;
+        } else {
+            trim_slot_locked(ledger, size_class);
+        }
+    }
+}
+
 /* The slot stays free in the shared memory. */
 static struct slot_entry *take_slot(struct ledger *ledger, size_t size)
 {
     unsigned size_class = class_for(size);
+    size_t spare_size = spare_size_of(size_class);
     LOCK_GUARD(&ledger->lock);
     struct slot_entry *entry = SLIST_FIRST(&ledger->free[size_class]);
 
     assert(ledger->damage == NULL);
+    if (entry != NULL) {
+        SLIST_REMOVE_HEAD(&ledger->free[size_class], next);
+        ledger->spare_size -= spare_size;
+        return entry;
+    }
+    if (ledger->spare_size > SPARE_SIZE_MAX + spare_size) {
+        trim_locked(ledger, ledger->spare_size - spare_size);
+    }
+    entry = SLIST_FIRST(&ledger->trimmed[size_class]);
     if (entry == NULL) {
         return add_slot_locked(ledger, size_class);
     }
-    SLIST_REMOVE_HEAD(&ledger->free[size_class], next);
-    entry->is_trimmed = false;
+    SLIST_REMOVE_HEAD(&ledger->trimmed[size_class], next);
     return entry;
 }
 
@@ -128,27 +179,14 @@ void ledger_free_locked(struct ledger *ledger, struct slot_entry *entry)
 {
     set_state(ledger, entry, SLOT_FREE);
     SLIST_INSERT_HEAD(&ledger->free[entry->size_class], entry, next);
+    ledger->spare_size += spare_size_of(entry->size_class);
 }
 
 void ledger_trim(struct ledger *ledger)
 {
-    size_t page_size = (size_t)getpagesize();
-
-    for (unsigned i = class_for(page_size);
-         ledger != NULL && i < LEDGER_N_CLASSES; i++) {
+    if (ledger != NULL) {
         LOCK_GUARD(&ledger->lock);
-        for (struct slot_entry *entry = SLIST_FIRST(&ledger->free[i]);
-             entry != NULL && !entry->is_trimmed;
-             entry = SLIST_NEXT(entry, next)) {
-            const struct ledger_buffer *buffer = &entry->buffer;
-            size_t skipped = -(uintptr_t)buffer->bytes % page_size;
-            size_t n_pages = (buffer->capacity - skipped) / page_size;
-
-            (void)madvise(buffer->bytes + skipped, n_pages * page_size,
-                          MADV_REMOVE);
-            entry->n_mapped = 0;
-            entry->is_trimmed = true;
-        }
+        trim_locked(ledger, 0);
     }
 }
 
@@ -385,6 +423,7 @@ void ledger_close(struct ledger *ledger)
     hash_table_close(&ledger->live);
     for (size_t i = 0; i < LEDGER_N_CLASSES; i++) {
         free_entries(&ledger->free[i]);
+        free_entries(&ledger->trimmed[i]);
     }
     free_entries(&ledger->inherited);
     (void)pthread_mutex_destroy(&ledger->lock);

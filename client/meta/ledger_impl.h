@@ -74,7 +74,6 @@ struct slot_entry {
     SLIST_ENTRY(slot_entry) next;
     unsigned size_class;
     size_t n_mapped; /* bytes whose pages this process has written to */
-    bool is_trimmed;
 };
 
 SLIST_HEAD(slot_list, slot_entry);
@@ -87,9 +86,11 @@ struct ledger {
     size_t file_size;
     size_t end;
     uint64_t version;
-    struct hash_table live;                  /* owned, by key */
-    struct slot_list free[LEDGER_N_CLASSES]; /* owned */
-    struct slot_list inherited;              /* owned: buffers */
+    struct hash_table live;                     /* owned, by key */
+    struct slot_list free[LEDGER_N_CLASSES];    /* owned */
+    struct slot_list trimmed[LEDGER_N_CLASSES]; /* owned: free, without pages */
+    size_t spare_size;          /* of the slots in `free` that can be trimmed */
+    struct slot_list inherited; /* owned: buffers */
 };
 
 static inline size_t ledger_class_size(unsigned size_class)

@@ -153,6 +153,28 @@ START_TEST(trimming_frees_memory_and_keeps_records)
 }
 END_TEST
 
+START_TEST(records_of_changing_sizes_share_their_memory)
+{
+    static uint8_t bytes[LARGE_SIZE];
+    const size_t batch_size = (size_t)16 << 20;
+    struct stat file;
+
+    for (size_t size = 64u << 10; size <= LARGE_SIZE; size += size / 4) {
+        struct ledger_record record = { .key.table = LEDGER_REQUESTS,
+                                        .bytes = bytes,
+                                        .size = size };
+
+        for (; record.key.minor < batch_size / size; record.key.minor++) {
+            ledger_put_all(ledger, &record, 1);
+        }
+        ledger_erase_range(ledger, LEDGER_KEY(LEDGER_REQUESTS, 0, 0),
+                           record.key.minor);
+    }
+    ck_assert_int_eq(fstat(fd, &file), 0);
+    ck_assert_uint_lt((size_t)file.st_blocks * S_BLKSIZE, 6 * batch_size);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("ledger");
@@ -163,6 +185,7 @@ int main(void)
     tcase_add_loop_test(tests, damage_is_reported_or_changes_nothing, 0, 2);
     tcase_add_test(tests, a_buffer_survives_until_it_is_sealed);
     tcase_add_test(tests, trimming_frees_memory_and_keeps_records);
+    tcase_add_test(tests, records_of_changing_sizes_share_their_memory);
     suite_add_tcase(suite, tests);
     return run_suite(suite);
 }
