@@ -21,6 +21,7 @@
 #include "common/clock.h"
 #include "common/thread/thread_pool.h"
 
+#include "client/fs_handover.h"
 #include "client/fs_impl.h"
 #include "client/fs_snapshot.h"
 #include "client/inode/inode_pages.h"
@@ -56,6 +57,7 @@ struct fs_dir {
     struct client *client; /* borrowed */
     struct inode *inode;   /* held by inode_open() */
     uint64_t parent;       /* inode number of ".." */
+    uint64_t number;       /* of its record in the ledger; 0: none */
     uint64_t error_seq;    /* for leases_sync() */
     _Atomic bool has_loss; /* as in struct fs_file */
     bool is_cached;        /* the front end caches what it reads */
@@ -167,13 +169,33 @@ int fs_fsyncdir(struct fs_dir *dir)
     return atomic_exchange(&dir->has_loss, false) || has_loss ? -EIO : rc;
 }
 
+static uint64_t end_cookie(const struct fs_dir *dir)
+{
+    return dir->page != NULL ? dir->end : dir->inherited_end;
+}
+
 void fs_dir_save(const struct fs_dir *dir, Gabion__SavedHandle *saved)
 {
     saved->parent = dir->parent;
     saved->error_seq = dir->error_seq;
     saved->has_loss = dir->has_loss;
     saved->bypasses_cache = !dir->is_cached;
-    saved->end_cookie = dir->page != NULL ? dir->end : dir->inherited_end;
+    saved->end_cookie = end_cookie(dir);
+}
+
+void fs_dir_record(struct fs_dir *dir, uint64_t number, uint64_t opened_by)
+{
+    Gabion__SavedHandle saved;
+
+    dir->number = number;
+    gabion__saved_handle__init(&saved);
+    fs_dir_save(dir, &saved);
+    saved.number = number;
+    saved.ino = inode_number(dir->inode);
+    saved.is_directory = true;
+    saved.opened_by = opened_by;
+    ledger_put(dir->client->config.ledger,
+               LEDGER_KEY(LEDGER_HANDLES, number, 0), &saved.base);
 }
 
 int fs_dir_load(struct client *client,
@@ -483,13 +505,18 @@ int fs_readdir(struct fs_dir *dir,
                                .is_first = offset == 0,
                                .add = add,
                                .context = context };
+    uint64_t recorded_end;
     int rc;
 
     (void)pthread_mutex_lock(&dir->lock);
+    recorded_end = end_cookie(dir);
     rc = list_locked(&listing, offset);
     invalidate_if_changed_locked(dir);
     if (rc == 0 && !listing.has_entries) {
         drop_page(dir); /* the kernel may serve a rewind from its cache */
+    }
+    if (dir->number != 0 && end_cookie(dir) != recorded_end) {
+        fs_dir_record(dir, dir->number, 0);
     }
     (void)pthread_mutex_unlock(&dir->lock);
     if (rc == 0 && offset == 0) {

@@ -34,6 +34,9 @@ struct fs_handle {
 void fs_handle_record(struct client *client, const struct fs_handle *handle);
 void fs_handle_erase(struct client *client, const struct fs_handle *handle);
 
+/* The part of fs_handle_record() for a directory outside the snapshots. */
+void fs_dir_record(struct fs_dir *dir, uint64_t number, uint64_t opened_by);
+
 /* Enter the client's own session there. For the first process of a mount. */
 void fs_record_session(struct client *client);
 

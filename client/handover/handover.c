@@ -50,15 +50,15 @@ void fs_handle_record(struct client *client, const struct fs_handle *handle)
         fs_record_handle(file, call_id());
         return;
     }
-    gabion__saved_handle__init(&saved);
     if (!fs_is_snapshot(handle->ino)) {
-        fs_dir_save(handle->object, &saved);
+        fs_dir_record(handle->object, handle->number, call_id());
+        return;
     }
+    gabion__saved_handle__init(&saved);
     saved.number = handle->number;
     saved.ino = handle->ino;
     saved.is_directory = handle->is_directory;
     saved.opened_by = call_id();
-    saved.end_cookie = 0; /* the record does not follow a listing */
     ledger_put(client->config.ledger,
                LEDGER_KEY(LEDGER_HANDLES, handle->number, 0), &saved.base);
 }
