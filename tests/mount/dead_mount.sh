@@ -72,7 +72,7 @@ works || fail "a dead mount that is in use is not replaced"
 mapfile -t node_pids < <(cat "$work"/cluster/node*/pid)
 ulimit -c 0
 
-# crash_while_invalidating SIGNAL
+# crash_while_invalidating SIGNAL [respawn]: a successor repeats the blocked read, which needs the nodes
 crash_while_invalidating() {
     local signal=$1 client
     client=$(mount_pid)
@@ -80,6 +80,10 @@ crash_while_invalidating() {
     wait_until 60 sh -c "grep -qs fuse_reverse_inval_inode /proc/$client/task/*/stack" ||
         fail "no invalidation waits"
     kill "-$signal" "$client"
+    if [ -n "${2:-}" ]; then
+        wait_until 60 grep -q "taking over" "$work/cluster/mount.log" || fail "no successor starts"
+        kill -CONT "${node_pids[@]}"
+    fi
     if ! wait_until 60 has_ended "$client"; then
         umount -icf "$mnt" || true
         fail "the client does not end on SIG$signal while an invalidation waits"
@@ -97,7 +101,7 @@ done
 
 crash
 mount_with_respawn hard
-crash_while_invalidating KILL
+crash_while_invalidating KILL respawn
 wait_until 60 works || fail "no mount after a crash during an invalidation"
 crash
 wait_until 60 works || fail "no mount after the second crash"
