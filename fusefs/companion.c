@@ -13,7 +13,7 @@ int companion_spawn(char *name, const int *fds, int n_fds, pid_t *ret_pid)
     posix_spawnattr_t attr;
     int rc;
 
-    assert(n_fds <= STDERR_FILENO + 1);
+    assert(n_fds <= STDERR_FILENO + 2);
     (void)posix_spawn_file_actions_init(&files);
     (void)posix_spawnattr_init(&attr);
     rc = posix_spawnattr_setflags(&attr, POSIX_SPAWN_SETSID);

@@ -5,8 +5,8 @@
 
 #include "common/err.h"
 
-/* Execute this program with `name` as its only argument. The `n_fds`
- * descriptors, which must be above 2, become its stdin, stdout and stderr, and
+/* Execute this program with `name` as its only argument. Up to four
+ * descriptors, which must be above 2, get the numbers from 0 on, and
  * it has no others. It gets its own session, to survive a signal to the process
  * group. `ret_pid` may be NULL. Errors: those of posix_spawn(3) */
 MUST_CHECK int companion_spawn(char *name,

@@ -7,6 +7,7 @@
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "common/clock.h"
@@ -165,6 +166,13 @@ static void take_buffers(const struct mount *mount)
     }
 }
 
+void crash_stop_if_unmounted(const struct mount *mount)
+{
+    if (!succession_is_connected(mount->succession)) {
+        (void)kill(getpid(), SIGTERM);
+    }
+}
+
 /* The device does not block meanwhile, because a killed caller withdraws its
  * request. */
 void crash_refuse_requests(struct mount *mount, int64_t duration_ms)
@@ -185,6 +193,8 @@ void crash_refuse_requests(struct mount *mount, int64_t duration_ms)
     }
     free(header);
     mount->has_refused = true;
+    crash_stop_if_unmounted(mount);
+    (void)poll(NULL, 0, (int)MAX(end_ms - clock_mono_ms(), 0));
 }
 
 /* --------------------------------------------------------------- the ledger */

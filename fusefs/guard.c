@@ -31,6 +31,10 @@
 /* How often the guard checks whether the parent has reaped the client. */
 #define REAPED_POLL_MS 100
 
+/* How long it then keeps the session's marker: until the session would expire.
+ */
+#define MARKER_MS 15000
+
 /* The kernel numbers its requests in steps of two. The guard tries so many
  * numbers between two checks of the client, and gives up after some minutes. */
 #define UNIQUE_STEP       2u
@@ -83,17 +87,18 @@ static int open_abort(unsigned connection)
     return fd;
 }
 
-static int spawn(int target_fd, int parent_fd, pid_t *ret_guard)
+static int spawn(int target_fd, int parent_fd, int session_fd, pid_t *ret_guard)
 {
     char name[] = GUARD_NAME;
     const int fds[] = { open("/proc/self/status", O_RDONLY | O_CLOEXEC),
-                        target_fd, parent_fd };
+                        target_fd, parent_fd, session_fd };
+    int n_fds = session_fd >= 0 ? 4 : 3;
     int rc;
 
     if (fds[0] < 0) {
         return -errno;
     }
-    rc = companion_spawn(name, fds, parent_fd >= 0 ? 3 : 2, ret_guard);
+    rc = companion_spawn(name, fds, parent_fd >= 0 ? n_fds : 2, ret_guard);
     (void)close(fds[0]);
     return rc;
 }
@@ -103,6 +108,7 @@ static int spawn(int target_fd, int parent_fd, pid_t *ret_guard)
 int guard_start(const struct mountpoint_line *mount,
                 int device,
                 int parent_fd,
+                int session_fd,
                 pid_t *ret_guard)
 {
     int abort_fd =
@@ -112,10 +118,11 @@ int guard_start(const struct mountpoint_line *mount,
     int rc;
 
     if (abort_fd < 0) {
-        return mount->device_major == 0 ? spawn(device, parent_fd, ret_guard)
-                                        : abort_fd;
+        return mount->device_major == 0
+                   ? spawn(device, parent_fd, session_fd, ret_guard)
+                   : abort_fd;
     }
-    rc = spawn(abort_fd, parent_fd, ret_guard);
+    rc = spawn(abort_fd, parent_fd, session_fd, ret_guard);
     (void)close(abort_fd);
     return rc;
 }
@@ -209,6 +216,8 @@ _Noreturn void guard_run(void)
     }
     while (poll(&parent, 1, REAPED_POLL_MS) <= 0) {
         if (pread(STDIN_FILENO, &unused, 1, 0) < 0 && errno == ESRCH) {
+            (void)close(STDOUT_FILENO);
+            (void)poll(&parent, 1, MARKER_MS);
             _exit(0);
         }
     }

@@ -74,7 +74,8 @@ static int run_in_background(const struct options *options,
     return code;
 }
 
-/* In an upgrade, the pid file stays the old process's until the end. */
+/* In an upgrade, the pid file stays the old process's until the end. After an
+ * unmount, it may be that of a new mount. */
 static int run_as_successor(const struct options *options,
                             struct succession *succession)
 {
@@ -87,7 +88,8 @@ static int run_as_successor(const struct options *options,
     daemon_resume(&daemon, peer,
                   !options->foreground && options->log_file == NULL);
     if (daemon_open_log(options->log_file, &msg) != 0 ||
-        (peer < 0 && daemon_write_pid(&daemon, options->pid_file, &msg) != 0)) {
+        (peer < 0 && succession_is_connected(succession) &&
+         daemon_write_pid(&daemon, options->pid_file, &msg) != 0)) {
         log_warn("%s", msg.text);
     }
     log_set_level(options->log_level);

@@ -358,8 +358,9 @@ void mount_start_guard(struct mount *mount)
 {
     int parent_fd =
         mount->ledger != NULL ? mount->succession->fds[SUCCESSION_PARENT] : -1;
-    int rc = guard_start(&mount->own, mount->succession->fds[SUCCESSION_DEVICE],
-                         parent_fd, &mount->guard);
+    int rc =
+        guard_start(&mount->own, mount->succession->fds[SUCCESSION_DEVICE],
+                    parent_fd, fs_session_fd(mount->ops.client), &mount->guard);
 
     if (rc != 0) {
         log_warn("cannot start " GUARD_NAME " error=\"%s\"", err_text(rc));
@@ -549,12 +550,11 @@ static bool is_transient(int rc)
            rc == -ERR_NOT_YET_VALID;
 }
 
-/* A respawned client keeps trying until the filesystem is unmounted. */
+/* A respawned client keeps trying until the signal thread ends it. */
 static bool may_retry(const struct mount *mount, int64_t start_ms)
 {
     return mount->succession->is_successor
-               ? mount_follows_crash(mount) &&
-                     succession_is_connected(mount->succession)
+               ? mount_follows_crash(mount)
                : clock_mono_ms() - start_ms < mount->options->retry_ms;
 }
 

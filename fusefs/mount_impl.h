@@ -19,10 +19,11 @@ struct mount {
     pid_t guard;                  /* 0: none */
     pthread_t main_thread;
     pthread_t signal_thread;
-    pthread_mutex_t lock;     /* guards is_attached; held while mounting */
-    bool is_attached;         /* there is something to unmount */
-    bool is_over;             /* atomic: the loop has ended */
-    _Atomic bool is_stopping; /* a signal has come */
+    pthread_mutex_t lock;          /* guards is_attached; held while mounting */
+    bool is_attached;              /* there is something to unmount */
+    bool is_over;                  /* atomic: the loop has ended */
+    _Atomic bool is_stopping;      /* a signal has come */
+    _Atomic bool inherits_nothing; /* a crash has left no unsaved change */
     _Atomic bool is_upgrading;
     _Atomic bool has_missed_init; /* the device has had another client */
 
@@ -82,6 +83,9 @@ void crash_count_faults(struct ledger *ledger);
 /* Set `saved`. Also set `ledger`, or else replace its file by an empty one, if
  * the changes in it must be given up. Errors: as takeover_prepare() */
 MUST_CHECK int crash_open_ledger(struct mount *mount);
+
+/* If the filesystem is gone, have the process save its changes and exit. */
+void crash_stop_if_unmounted(const struct mount *mount);
 
 /* Fail all requests with ENOTCONN for a while, between attempts to connect. */
 void crash_refuse_requests(struct mount *mount, int64_t duration_ms);

@@ -1,12 +1,15 @@
 /* The signal thread. It unmounts while the workers keep running, so that the
  * kernel can write back pages that were changed through mmap(2). Before the
- * filesystem is mounted, a signal ends the process immediately. */
+ * filesystem is mounted, a signal ends the process immediately, unless that
+ * would lose the changes of a crashed client. */
 #include <errno.h>
 #include <signal.h>
 #include <time.h>
 #include <unistd.h>
 
+#include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "fusefs/mount_impl.h"
 
 /* Interval at which the main thread is signaled to leave its loop. */
@@ -81,6 +84,31 @@ static void exit_signals(sigset_t *ret_set)
     (void)sigaddset(ret_set, SIGUSR2); /* from ourselves: the loop has ended */
 }
 
+static bool is_recovering(struct mount *mount)
+{
+    LOCK_GUARD(&mount->lock);
+    return !mount->is_attached && mount_follows_crash(mount) &&
+           !mount->inherits_nothing &&
+           !__atomic_load_n(&mount->is_over, __ATOMIC_ACQUIRE);
+}
+
+/* The inherited changes get as much time as those of any other unmount. */
+static void await_recovery(struct mount *mount)
+{
+    const struct timespec pause = { .tv_nsec = WAKE_MS * 1000000L };
+    int64_t deadline_ms = clock_mono_ms() + mount->options->client.timeout_ms;
+
+    while (is_recovering(mount)) {
+        if (clock_mono_ms() >= deadline_ms) {
+            log_error("the cluster is unreachable, so the unsaved changes from "
+                      "before the crash are lost mountpoint=%s",
+                      mount->mountpoint);
+            return;
+        }
+        (void)nanosleep(&pause, NULL);
+    }
+}
+
 /* Returns only when there is something to unmount. */
 static void end_unless_attached(struct mount *mount)
 {
@@ -103,7 +131,11 @@ static void *wait_for_signals(void *context)
         return NULL;
     }
     mount->is_stopping = true;
+    await_recovery(mount);
     end_unless_attached(mount);
+    if (!succession_is_connected(mount->succession)) {
+        return NULL; /* the loop ends by itself */
+    }
     log_info("unmounting on a signal signal=%s", sigabbrev_np(signal));
     if (!mount->succession->origin->is_by_descriptor &&
         !unmount(mount, false)) {

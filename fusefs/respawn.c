@@ -27,6 +27,9 @@
  * apart. */
 #define DYING_CHECKS 2u
 
+/* How many clients may try to save the changes of a mount that has ended. */
+#define LAST_CLIENTS_MAX 3u
+
 /* An announcement has the descriptors up to the ledger, then the program and
  * fs_session_fd(). A parent of 0.4.0 has no room for the last, and the kernel
  * closes it. */
@@ -201,6 +204,8 @@ static void wait_for_client(struct parent *parent)
         if (signal > 0) {
             parent->is_stopping = true;
             (void)kill(parent->client, signal);
+        } else if (signal < 0 && parent->is_stopping) {
+            (void)kill(parent->client, SIGTERM); /* it may be a new one */
         }
         n_dying = has_failed && checked == parent->client ? n_dying + 1 : 0;
         if (n_dying == DYING_CHECKS) {
@@ -259,17 +264,20 @@ static _Noreturn void supervise(struct parent *parent)
 {
     int64_t pause_ms = PAUSE_MS_MIN;
     unsigned n_failures = 0;
+    unsigned n_last = 0;
 
     wait_for_client(parent);
     if (!parent->has_served) {
         exit_like_client(parent);
     }
-    while (!parent->is_stopping &&
+    while (n_last < LAST_CLIENTS_MAX &&
            (WIFSIGNALED(parent->status) ||
             (n_failures == 1 &&
-             WEXITSTATUS(parent->status) != DAEMON_EXIT_INTERRUPTED)) &&
-           await_signal(pause_ms, false) <= 0 &&
-           succession_is_connected(parent->succession)) {
+             WEXITSTATUS(parent->status) != DAEMON_EXIT_INTERRUPTED))) {
+        parent->is_stopping |= await_signal(pause_ms, false) > 0;
+        n_last +=
+            parent->is_stopping || !succession_is_connected(parent->succession);
+
         int64_t started_ms = clock_mono_ms();
         int rc = start_successor(parent, n_failures);
 

@@ -18,6 +18,11 @@
 /* How long the whole mount waits for the recovered changes to be committed. */
 #define SEND_MS 3000
 
+static bool has_changes(const Gabion__SavedMount *saved)
+{
+    return saved->n_op + saved->n_file + saved->n_object > 0;
+}
+
 /* An upgrade passes an empty ledger, and the parent that of a crashed client.
  */
 int takeover_prepare(struct mount *mount)
@@ -27,6 +32,8 @@ int takeover_prepare(struct mount *mount)
 
     if (mount_follows_crash(mount)) {
         rc = crash_open_ledger(mount);
+        mount->inherits_nothing = rc == 0 && !has_changes(mount->saved);
+        crash_stop_if_unmounted(mount);
     } else if (succession->is_successor) {
         mount->saved = succession_read(succession->fds[SUCCESSION_STATE],
                                        &gabion__saved_mount__descriptor,
@@ -120,7 +127,10 @@ static void resume(struct mount *mount, const Gabion__SavedMount *saved)
         abort();
     }
     mount->is_attached = true;
-    mount_start_guard(mount);
+    /* Once the filesystem is gone, another may have its numbers. */
+    if (succession_is_connected(mount->succession)) {
+        mount_start_guard(mount);
+    }
 }
 
 /* ------------------------------------------------------------------ upgrade */
@@ -234,6 +244,10 @@ static void take_from_crashed(struct mount *mount, struct errmsg *msg)
     const Gabion__SavedMount *saved = mount->saved;
     int rc;
 
+    if (!succession_is_connected(mount->succession)) {
+        fuse_session_exit(
+            mount->ops.session); /* or it logs each failed write */
+    }
     crash_prepare_load(mount);
     if (saved->session != NULL) {
         fs_stand_by(client);

@@ -5,10 +5,13 @@
 import ctypes
 import errno
 import fcntl
+import json
 import mmap
 import os
+import select
 import signal
 import struct
+import subprocess
 import sys
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -19,6 +22,8 @@ HERE, THERE, PID_FILE = map(Path, sys.argv[2:])
 UNSAVED = b"unsaved!" * 500
 SYS_RT_SIGQUEUEINFO = {"x86_64": 129, "aarch64": 138}[os.uname().machine]
 SI_QUEUE = -1
+MNT_FORCE, MNT_DETACH = 1, 2
+TOOL = os.environ["GABION_TEST_TOOL"]
 
 
 def eventually(condition):
@@ -40,6 +45,19 @@ def client():
     return int(PID_FILE.read_text() or 0)
 
 
+def parent_of(pid):
+    return int(Path(f"/proc/{pid}/stat").read_text().split()[3])
+
+
+def ledger_of(pid):
+    return next(path for path in Path(f"/proc/{pid}/fd").iterdir()
+                if path.is_file() and "memfd" in os.readlink(path) and path.stat().st_size >> 20)
+
+
+def run(*command):
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout.strip()
+
+
 def crash(how=lambda pid: os.kill(pid, signal.SIGKILL)):
     pid = client()
     how(pid)
@@ -50,10 +68,8 @@ def crash(how=lambda pid: os.kill(pid, signal.SIGKILL)):
 def with_parent_paused(action):
     """Kill the client, and call action() with its ledger before it has a successor."""
     def how(pid):
-        parent = int(Path(f"/proc/{pid}/stat").read_text().split()[3])
-        ledger = next(path for path in Path(f"/proc/{pid}/fd").iterdir()
-                      if path.is_file() and "memfd" in os.readlink(path) and path.stat().st_size >> 20)
-        fd = os.open(ledger, os.O_RDWR)
+        parent = parent_of(pid)
+        fd = os.open(ledger_of(pid), os.O_RDWR)
         os.kill(parent, signal.SIGSTOP)
         os.kill(pid, signal.SIGKILL)
         eventually(lambda: len(os.listdir(f"/proc/{pid}/task")) == 1)
@@ -143,9 +159,69 @@ def expiry():
     assert error_of(os.write, locked, b"x") == errno.EIO
 
 
+def listing():
+    """A program that renames what it lists does not meet the new names."""
+    names = [f"{i:0250}" for i in range(300)]
+    for name in names:
+        os.mknod(HERE / name)
+    with os.scandir(HERE) as entries:
+        first = next(entries).name
+        os.rename(HERE / first, HERE / "renamed")
+        crash()
+        crash()
+        assert [first] + [entry.name for entry in entries] == names
+
+
+def handle():
+    """The lookup of "." for a forgotten inode counts once, so the removed file is freed."""
+    def n_inodes():
+        status = subprocess.run([TOOL, "status", "--json"], stdout=subprocess.PIPE).stdout
+        return sum(shard["inodes"] for shard in json.loads(status)["shards"])
+    handles = sys.executable, Path(__file__).with_name("handles.py")
+    crash()
+    (THERE / "file").write_text("bytes")
+    assert run(*handles, "open", HERE, run(*handles, "of", THERE / "file")) == "bytes"
+    eventually(lambda: n_inodes() == 3)  # with the root and this directory
+    (HERE / "file").unlink()
+    eventually(lambda: n_inodes() == 2)
+
+
+def neighbor():
+    """Another mount starts on this machine before the successor, and must spare its session."""
+    def mount_another(_):
+        os.getxattr(THERE.parent, "system.gabion.upgrade")  # starts a client
+    fd = write_copy()
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    with_parent_paused(mount_another)
+    os.write(fd, UNSAVED)
+    os.fsync(fd)
+    rival = os.open(THERE / "copy", os.O_RDWR)
+    assert error_of(fcntl.flock, rival, fcntl.LOCK_EX | fcntl.LOCK_NB) == errno.EAGAIN
+
+
+def end():
+    """The mount ends between the crash and the start of the successor."""
+    pid = client()
+    parent = parent_of(pid)
+    parent_fd = os.pidfd_open(parent)
+    os.close(write_copy())
+    (HERE / "last").write_bytes(UNSAVED)
+    os.kill(parent, signal.SIGSTOP)
+    os.kill(pid, signal.SIGKILL)
+    if CASE == "unmounted":
+        assert ctypes.CDLL(None).umount2(bytes(HERE.parent), MNT_FORCE | MNT_DETACH) == 0
+    else:
+        os.kill(parent, signal.SIGTERM)
+    os.kill(parent, signal.SIGCONT)
+    assert select.select([parent_fd], [], [], 120)[0]
+    assert (THERE / "copy").read_bytes() == (THERE / "last").read_bytes() == UNSAVED
+    assert not os.listdir(HERE.parent)
+
+
 try:
     HERE.mkdir()
-    {"faults": faults, "expiry": expiry}.get(CASE, damage)()
+    {"faults": faults, "expiry": expiry, "listing": listing, "handle": handle,
+     "neighbor": neighbor, "unmounted": end, "stopped": end}.get(CASE, damage)()
 except (AssertionError, OSError):
     sys.excepthook(*sys.exc_info())
     os._exit(1)  # a thread may wait for a lock
