@@ -243,6 +243,24 @@ static bool begin_local_cut(struct client *client,
     return true;
 }
 
+/* The file cannot be flushed while a cut waits at the shard, so neither can a
+ * lease be returned. A mount with buffered writes therefore first recalls the
+ * other writers, whose own cuts may be waiting for it. */
+static int prepare_shard_cut(struct client *client, struct inode *inode)
+{
+    struct leased_write write = { .inode = inode, .bytes = BYTE_SET_ALL };
+
+    if (file_store_has_buffered(client->files, inode_number(inode))) {
+        int rc = leases_begin_write(client->leases, &write);
+
+        if (rc != 0) {
+            return rc;
+        }
+        leases_end_write(client->leases, &write);
+    }
+    return leases_flush_to_destroy(client->leases, inode_number(inode));
+}
+
 static int truncate_data(struct client *client,
                          struct inode *inode,
                          struct file *file,
@@ -258,7 +276,7 @@ static int truncate_data(struct client *client,
     if (rc != -ERR_NEEDS_SHARD) {
         return rc;
     }
-    rc = leases_flush_to_destroy(client->leases, inode_number(inode));
+    rc = prepare_shard_cut(client, inode);
     return rc != 0 ? rc : file_truncate(file, size, clock_real_ns());
 }
 
@@ -287,8 +305,7 @@ static int allocate_data(const struct fs_file *handle,
     if (rc != -ERR_NEEDS_SHARD) {
         return rc;
     }
-    rc = leases_flush_to_destroy(handle->client->leases,
-                                 inode_number(handle->inode));
+    rc = prepare_shard_cut(handle->client, handle->inode);
     return rc != 0 ? rc : file_allocate(handle->file, offset, length, how);
 }
 

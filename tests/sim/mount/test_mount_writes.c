@@ -156,6 +156,62 @@ START_TEST(ranks_write_separate_parts_side_by_side)
 }
 END_TEST
 
+#define REGION ((uint64_t)1 << 20)
+
+static uint64_t region_of(uint64_t rank)
+{
+    return (1 + rank % N_RANKS) * REGION;
+}
+
+static void *punch_next_region(void *context)
+{
+    const struct rank *rank = context;
+
+    OK(fs_fallocate(CALLER(rank->mount), rank->file,
+                    FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                    region_of((uint64_t)(rank - ranks) + 1), REGION));
+    return NULL;
+}
+
+/* Only the first rank removes data. */
+static void *resize(void *context)
+{
+    const struct rank *rank = context;
+    const struct fs_setattr set = {
+        .valid = FS_SET_SIZE,
+        .size = rank == ranks ? 0 : (N_RANKS + 1) * REGION,
+    };
+    struct fs_attr attr;
+
+    OK(fs_setattr(CALLER(rank->mount), inode_number(rank->file->inode), &set,
+                  &attr));
+    return NULL;
+}
+
+START_TEST(simultaneous_cuts_remove_the_writes_of_all_ranks)
+{
+    begin(_i);
+    for (unsigned round = 0; round < 4; round++) {
+        for (unsigned i = 0; i < 4 * N_RANKS; i++) {
+            put(&ranks[i % N_RANKS], region_of(i), 1);
+        }
+        for (unsigned i = 0; i < N_RANKS; i++) {
+            OK(pthread_create(&ranks[i].thread, NULL,
+                              _i % 2 == 0 ? resize : punch_next_region,
+                              &ranks[i]));
+        }
+        for (unsigned i = 0; i < N_RANKS; i++) {
+            OK(pthread_join(ranks[i].thread, NULL));
+        }
+        for (unsigned i = 0; i < N_RANKS; i++) {
+            ck_assert_uint_eq(get(&ranks[N_RANKS], region_of(i)), 0);
+        }
+        pair_wait_s(1);
+    }
+    end();
+}
+END_TEST
+
 static void *end_outage(void *unused)
 {
     thread_sim_sleep_ms(2000);
@@ -292,6 +348,8 @@ int main(void)
 
     tcase_add_loop_test(tcase, every_mount_reads_the_last_write, 0, 4);
     tcase_add_loop_test(tcase, ranks_write_separate_parts_side_by_side, 0, 2);
+    tcase_add_loop_test(tcase, simultaneous_cuts_remove_the_writes_of_all_ranks,
+                        0, 4);
     tcase_add_loop_test(tcase, appends_outlast_an_outage_of_the_nodes, 0, 2);
     tcase_add_test(tcase, a_write_that_outlives_its_session_replaces_nothing);
     tcase_add_test(tcase, a_lease_that_the_mount_does_not_know_is_returned);
