@@ -132,6 +132,27 @@ void lease_back_off(struct leases *leases, uint64_t ino)
     set_contended(leases, ino, SKIPS_MAX);
 }
 
+static void note_writes_under_locks(struct leases *leases,
+                                    const struct lease *lease)
+{
+    bool was_written =
+        lease->kind == LEASE_RANGES &&
+        file_store_has_buffered(leases->config.files, lease->ino);
+
+    LOCK_GUARD(&leases->lock);
+    find_locked(leases, LOCKS_OF(lease->ino), true)->was_written = was_written;
+}
+
+static bool expects_writes_under_locks(struct leases *leases, uint64_t ino)
+{
+    LOCK_GUARD(&leases->lock);
+    const struct lease_history *seen =
+        find_locked(leases, LOCKS_OF(ino), false);
+
+    return seen != NULL && seen->was_written &&
+           clock_mono_ms() < seen->contended_until_ms;
+}
+
 void lease_note_turn(struct leases *leases, const struct lease *lease)
 {
     if (lease->kind == LEASE_FILE || lease->kind == LEASE_UNUSED) {
@@ -143,6 +164,7 @@ void lease_note_turn(struct leases *leases, const struct lease *lease)
         /* A single lock at the shard costs as many ops as a turn. */
         set_contended(leases, LOCKS_OF(lease->ino), 0);
         set_contended(leases, lease->ino, 0);
+        note_writes_under_locks(leases, lease);
     } else if (lease->kind != LEASE_NOTHING) {
         set_contended(leases, lease->ino,
                       lease->n_changes < USEFUL_CHANGES ? SKIPS_MIN : 0);
@@ -296,9 +318,12 @@ void leases_acquire_locks(struct leases *leases,
                           leases_lock_acquired *taken,
                           void *context)
 {
-    const struct lease_wish wish = {
-        .ino = ino, .is_alone = true, .locks_taken = taken, .context = context
-    };
+    const struct lease_wish wish = { .ino = ino,
+                                     .is_alone = true,
+                                     .will_write = expects_writes_under_locks(
+                                         leases, ino),
+                                     .locks_taken = taken,
+                                     .context = context };
 
     if (extend_run(leases, LOCKS_OF(ino)) >= RUN_MIN) {
         (void)take(leases, &wish, get_contention(leases, LOCKS_OF(ino), true));

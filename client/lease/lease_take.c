@@ -246,6 +246,14 @@ static int try_take(struct leases *leases, const struct lease_wish *wish)
                  ? accept_grant(leases, wish, lease, lease->grant)
                  : request_lease(leases, wish, lease);
     }
+    /* A write under a lock must not wait for the end of this turn, which waits
+     * for the unlock. After an error, the write asks again. */
+    if (rc == 0 && wish->will_write) {
+        (void)request_range(
+            leases,
+            &(struct lease_wish){ .ino = wish->ino, .bytes = BYTE_SET_ALL },
+            lease);
+    }
     free(lease->grant);
     lease->grant = NULL;
     lease_settle(leases, lease);

@@ -24,6 +24,7 @@ struct lease_history {
     int64_t read_until_ms; /* see leases_note_read() */
     uint32_t n_skips;      /* changes to make without the lease */
     uint32_t n_skipped;
+    bool was_written; /* locks: the last turn has ended with buffered writes */
 };
 
 /* How long a call waits for another request of this mount for the inode. */
@@ -203,10 +204,11 @@ bool leases_cover_writes(struct leases *leases, uint64_t ino);
 
 struct lease_wish {
     uint64_t ino;
-    enum lease_kind kind;              /* LEASE_NOTHING: the file's locks */
-    bool is_alone;                     /* take no lease ahead */
-    struct byte_set bytes;             /* for LEASE_RANGES */
-    bool is_brief;                     /* for LEASE_RANGES: see struct lease */
+    enum lease_kind kind;  /* LEASE_NOTHING: the file's locks */
+    bool is_alone;         /* take no lease ahead */
+    struct byte_set bytes; /* for LEASE_RANGES */
+    bool is_brief;         /* for LEASE_RANGES: see struct lease */
+    bool will_write;       /* for LEASE_NOTHING: also lease all bytes */
     leases_lock_acquired *locks_taken; /* for LEASE_NOTHING */
     void *context;                     /* borrowed, for locks_taken */
 };

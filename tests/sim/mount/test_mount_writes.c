@@ -146,7 +146,7 @@ START_TEST(ranks_write_separate_parts_side_by_side)
     for (unsigned i = 0; i < N_RANKS; i++) {
         OK(pthread_join(ranks[i].thread, NULL));
     }
-    ck_assert_uint_le(n_takes, 8 * N_RANKS);
+    ck_assert_uint_lt(n_takes / N_RANKS, 8);
     for (unsigned i = 0; i < N_RANKS * N_WRITES; i++) {
         uint64_t offset = offset_of(i % N_RANKS, i / N_RANKS);
 
