@@ -65,7 +65,9 @@ int fs_charge_write(struct fs_file *handle,
     Gabion__Attr attr;
     int rc;
 
-    if (!session_has_quotas(client->session)) {
+    /* The bytes of a write from before a crash are in the file already. */
+    if (!session_has_quotas(client->session) ||
+        call_step_is_inherited(client->session, STEP_WRITE)) {
         return 0;
     }
     rc = fs_stale_if_missing(

@@ -118,20 +118,36 @@ int call_step_load(struct session *session, const Gabion__SavedOutcome *saved)
     return rc;
 }
 
+static struct inherited_step *find_locked(const struct session *session,
+                                          enum call_step step)
+{
+    for (size_t i = 0; i < session->n_steps; i++) {
+        if (session->steps[i].call == call.id &&
+            session->steps[i].step == step) {
+            return &session->steps[i];
+        }
+    }
+    return NULL;
+}
+
+bool call_step_is_inherited(struct session *session, enum call_step step)
+{
+    LOCK_GUARD(&session->lock);
+    return find_locked(session, step) != NULL;
+}
+
 static bool take_inherited(struct session *session,
                            enum call_step step,
                            struct inherited_step *ret_step)
 {
     LOCK_GUARD(&session->lock);
-    for (size_t i = 0; i < session->n_steps; i++) {
-        if (session->steps[i].call == call.id &&
-            session->steps[i].step == step) {
-            *ret_step = session->steps[i];
-            session->steps[i] = session->steps[--session->n_steps];
-            return true;
-        }
+    struct inherited_step *found = find_locked(session, step);
+
+    if (found != NULL) {
+        *ret_step = *found;
+        *found = session->steps[--session->n_steps];
     }
-    return false;
+    return found != NULL;
 }
 
 int call_step_begin(struct session *session, enum call_step step)

@@ -54,6 +54,9 @@ void call_end(struct ledger *ledger, uint64_t id);
  * Errors: -EIO its outcome is unknown; those of commit_ticket_resolve() */
 MUST_CHECK int call_step_begin(struct session *session, enum call_step step);
 
+/* Whether an earlier process has left an outcome for call_step_begin(). */
+bool call_step_is_inherited(struct session *session, enum call_step step);
+
 /* End the step. Returns `rc`, or 0 for STEP_WAS_DONE. */
 MUST_CHECK int call_step_end(int rc);
 
