@@ -22,7 +22,7 @@
  * is unknown. Call from the main thread. Unless `parent_fd` is -1, the guard
  * leaves the connection to the process of `respawn` at the other end of that
  * socket, while that lives. It then also keeps `session_fd` (fs_session_fd();
- * -1: none) for the successor, which a parent of 0.4.0 cannot do.
+ * -1: none) for the successor.
  *
  * Errors: those of open(2) and posix_spawn(3) */
 MUST_CHECK int guard_start(const struct mountpoint_line *mount,

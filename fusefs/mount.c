@@ -169,9 +169,7 @@ static int allow_successors(struct mount *mount)
     rc = rc != 0 ? rc
                  : succession_write(succession->fds[SUCCESSION_ORIGIN],
                                     &origin->base);
-    return rc != 0 ? rc
-                   : respawn_announce(succession, getpid(),
-                                      fs_session_fd(mount->ops.client));
+    return rc != 0 ? rc : respawn_announce(succession, getpid());
 }
 
 /* The kernel has got the reply to INIT. */

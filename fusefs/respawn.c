@@ -30,14 +30,11 @@
 /* How many clients may try to save the changes of a mount that has ended. */
 #define LAST_CLIENTS_MAX 3u
 
-/* An announcement has the descriptors up to the ledger, then the program and
- * fs_session_fd(). A parent of 0.4.0 has no room for the last, and the kernel
- * closes it. */
-#define N_KEPT      (SUCCESSION_LEDGER + 1)
-#define N_ANNOUNCED (N_KEPT + 2)
+/* An announcement has the descriptors up to the ledger, then the program. */
+#define N_KEPT (SUCCESSION_LEDGER + 1)
 
 union control {
-    char bytes[CMSG_SPACE(N_ANNOUNCED * sizeof(int))];
+    char bytes[CMSG_SPACE((N_KEPT + 1) * sizeof(int))];
     size_t alignment;
 };
 
@@ -45,7 +42,6 @@ struct parent {
     struct succession *succession; /* borrowed; NULL: it only waits */
     int socket;
     int program_fd; /* of the last client that has served; -1: none */
-    int session_fd; /* -1: none */
     pid_t client;
     bool has_served; /* `client` has been announced */
     bool is_stopping;
@@ -62,14 +58,12 @@ static int open_proc(pid_t pid, const char *name, int flags)
 
 /* ------------------------------------------------------------ announcements */
 
-int respawn_announce(const struct succession *succession,
-                     pid_t pid,
-                     int session_fd)
+int respawn_announce(const struct succession *succession, pid_t pid)
 {
     union control control = { { 0 } };
     struct msghdr message = { .msg_iov = &(struct iovec){ &pid, sizeof pid },
                               .msg_iovlen = 1 };
-    int fds[N_ANNOUNCED];
+    int fds[N_KEPT + 1];
     int rc;
 
     if (succession->fds[SUCCESSION_PARENT] < 0) {
@@ -77,15 +71,13 @@ int respawn_announce(const struct succession *succession,
     }
     memcpy(fds, succession->fds, N_KEPT * sizeof *fds);
     fds[N_KEPT] = open_proc(pid, "exe", O_PATH);
-    fds[N_KEPT + 1] = fds[N_KEPT] >= 0 ? session_fd : -1;
     if (fds[SUCCESSION_LEDGER] >= 0) {
         struct cmsghdr *header = (void *)&control;
 
         header->cmsg_level = SOL_SOCKET;
         header->cmsg_type = SCM_RIGHTS;
         header->cmsg_len =
-            CMSG_LEN((N_KEPT + (fds[N_KEPT] >= 0) + (fds[N_KEPT + 1] >= 0)) *
-                     sizeof *fds);
+            CMSG_LEN((N_KEPT + (fds[N_KEPT] >= 0)) * sizeof *fds);
         memcpy(CMSG_DATA(header), fds, sizeof fds);
         message.msg_control = header;
         message.msg_controllen = header->cmsg_len;
@@ -102,7 +94,7 @@ int respawn_announce(const struct succession *succession,
 
 static void keep_fds(struct parent *parent, struct cmsghdr *header)
 {
-    int fds[N_ANNOUNCED];
+    int fds[N_KEPT + 1];
 
     memset(fds, -1, sizeof fds);
     memcpy(fds, CMSG_DATA(header), header->cmsg_len - CMSG_LEN(0));
@@ -114,10 +106,6 @@ static void keep_fds(struct parent *parent, struct cmsghdr *header)
         (void)close(parent->program_fd);
     }
     parent->program_fd = fds[N_KEPT];
-    if (parent->session_fd >= 0) {
-        (void)close(parent->session_fd);
-    }
-    parent->session_fd = fds[N_KEPT + 1];
 }
 
 static void read_announcements(struct parent *parent)
@@ -301,9 +289,7 @@ int respawn_start(struct daemon *daemon,
                   bool has_log_file,
                   struct errmsg *msg)
 {
-    struct parent parent = { .succession = succession,
-                             .program_fd = -1,
-                             .session_fd = -1 };
+    struct parent parent = { .succession = succession, .program_fd = -1 };
     int rc =
         succession_new_socket(succession, SUCCESSION_PARENT, &parent.socket);
 

@@ -23,11 +23,8 @@ MUST_CHECK int respawn_start(struct daemon *daemon,
                              struct errmsg *msg);
 
 /* Notify the parent, if it exists, that the process `pid` serves from now on,
- * with the descriptors of `succession`. The parent also keeps `session_fd`
- * open, unless that is -1. Errors: those of sendmsg(2) */
-MUST_CHECK int respawn_announce(const struct succession *succession,
-                                pid_t pid,
-                                int session_fd);
+ * with the descriptors of `succession`. Errors: those of sendmsg(2) */
+MUST_CHECK int respawn_announce(const struct succession *succession, pid_t pid);
 
 /* Replace this process by a parent without `respawn`. `child` has been
  * announced on the other end of `socket`. */

@@ -255,8 +255,7 @@ static void take_from_crashed(struct mount *mount, struct errmsg *msg)
     errmsg_set(msg, "cannot notify the parent process");
     rc = ops_load(&mount->ops, saved, &mount->inherited, msg);
     if (rc == 0) {
-        rc = respawn_announce(mount->succession, getpid(),
-                              fs_session_fd(client));
+        rc = respawn_announce(mount->succession, getpid());
     }
     if (rc != 0) {
         leave_to_next(rc, msg);

@@ -214,10 +214,8 @@ static int commit(struct upgrade *upgrade)
     int rc;
 
     (void)pthread_mutex_lock(&mount->lock);
-    rc = is_cancelled(upgrade)
-             ? -EINTR
-             : respawn_announce(&upgrade->next, upgrade->pid,
-                                fs_session_fd(mount->ops.client));
+    rc = is_cancelled(upgrade) ? -EINTR
+                               : respawn_announce(&upgrade->next, upgrade->pid);
     if (rc != 0) {
         (void)pthread_mutex_unlock(&mount->lock);
         errmsg_set(&upgrade->why, "cannot hand over: %s", err_text(rc));
