@@ -337,10 +337,10 @@ static void name_other_holds(struct site *source, const char *own)
 
             if (snapshot->directory == source->root &&
                 mirror_hold_is_of_mirror(hold) && strcmp(hold, own) != 0) {
-                (void)fprintf(
-                    stderr, "gabion: warning: at the source, %s\n",
-                    mirror_hold_describe(snapshot, hold, "another mirror")
-                        .text);
+                (void)fprintf(stderr, "gabion: warning: at the source, %s\n",
+                              mirror_hold_describe(source->path, snapshot->name,
+                                                   hold, "another mirror")
+                                  .text);
             }
         }
     }

@@ -251,7 +251,8 @@ static void check_holds(const Gabion__ListSnapshotsReply *list,
 
         for (size_t j = 0; j < snapshot->n_hold; j++) {
             if (mirror_hold_is_left_behind(list, i, snapshot->hold[j])) {
-                report(mirror_hold_describe(snapshot, snapshot->hold[j],
+                report(mirror_hold_describe(snapshot->path, snapshot->name,
+                                            snapshot->hold[j],
                                             "a mirror that has stopped pulling")
                            .text,
                        context);

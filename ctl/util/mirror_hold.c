@@ -39,7 +39,8 @@ bool mirror_hold_is_left_behind(const Gabion__ListSnapshotsReply *list,
     return list->now_ms - since_ms > PATIENCE_MS;
 }
 
-struct errmsg mirror_hold_describe(const Gabion__Snapshot *snapshot,
+struct errmsg mirror_hold_describe(const char *path,
+                                   const char *snapshot,
                                    const char *hold,
                                    const char *owner)
 {
@@ -48,7 +49,7 @@ struct errmsg mirror_hold_describe(const Gabion__Snapshot *snapshot,
     errmsg_set(&text,
                "%s holds a snapshot, which keeps deleted data; if that mirror "
                "is gone, run gabion snapshot release %.200s@%s %s",
-               owner, snapshot->path, snapshot->name, hold);
+               owner, path, snapshot, hold);
     for (char *c = text.text; *c != '\0'; c++) {
         if (iscntrl((unsigned char)*c)) {
             *c = '?';

@@ -16,6 +16,7 @@ bool mirror_hold_is_left_behind(const Gabion__ListSnapshotsReply *list,
                                 const char *hold);
 
 /* A warning with its remedy. `owner` is a phrase such as "another mirror". */
-struct errmsg mirror_hold_describe(const Gabion__Snapshot *snapshot,
+struct errmsg mirror_hold_describe(const char *path,
+                                   const char *snapshot,
                                    const char *hold,
                                    const char *owner);
