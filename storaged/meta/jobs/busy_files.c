@@ -36,20 +36,33 @@ static void add(struct busy_files *files,
     }
 }
 
-bool busy_files_visit(struct busy_files *files,
+bool busy_files_track(struct busy_files *files,
                       const struct meta_rewrite_item *note,
-                      int64_t now_ms,
-                      int64_t period_ms,
-                      uint64_t *ret_offset)
+                      int64_t now_ms)
 {
     struct busy_file *file = find(files, note->ino);
-    bool has_grown;
 
     if (file == NULL) {
         add(files, note, now_ms);
         return false;
     }
     file->is_visited = true;
+    return true;
+}
+
+bool busy_files_visit(struct busy_files *files,
+                      const struct meta_rewrite_item *note,
+                      int64_t now_ms,
+                      int64_t period_ms,
+                      uint64_t *ret_offset)
+{
+    struct busy_file *file;
+    bool has_grown;
+
+    if (!busy_files_track(files, note, now_ms)) {
+        return false;
+    }
+    file = find(files, note->ino);
     if (note->size < file->size) { /* truncated, as by log rotation */
         file->size = note->size;
         file->offset = 0;

@@ -23,6 +23,11 @@ struct busy_files {
 
 void busy_files_close(struct busy_files *files);
 
+/* Remember the file for the next scan. Returns whether it was known already. */
+bool busy_files_track(struct busy_files *files,
+                      const struct meta_rewrite_item *note,
+                      int64_t now_ms);
+
 /* Record that a scan of the rewrite queue has found the file in use. Returns
  * true if it is due, from `*ret_offset` to its size. `now_ms` is in
  * clock_mono_ms(). */

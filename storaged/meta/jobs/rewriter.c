@@ -409,7 +409,11 @@ static int rewrite_files(struct rewriter *rewriter)
         if (rc != 0) {
             break;
         }
-        rc = note.mark < round.next_mark ? process_note(rewriter, &note) : 0;
+        /* Writes can renew the mark of a file in use during every round. */
+        if (note.mark < round.next_mark ||
+            busy_files_track(&rewriter->busy, &note, clock_mono_ms())) {
+            rc = process_note(rewriter, &note);
+        }
         if (rc == -EIO) {
             backoff_set_add(&rewriter->unreadable, note.ino, note.mark,
                             clock_mono_ms() + UNREADABLE_MS);

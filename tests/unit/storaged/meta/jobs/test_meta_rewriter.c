@@ -1,6 +1,7 @@
 /* The rewriter of a shard, with blocks of nodes in memory. */
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include <check.h>
 
@@ -104,11 +105,14 @@ static struct object_id put_object(const uint8_t *bytes, size_t size)
 }
 
 /* Have the file refer to the object at this offset. */
-static void commit(const struct object_id *id, uint64_t offset, size_t size)
+static void commit(uint64_t ino,
+                   const struct object_id *id,
+                   uint64_t offset,
+                   size_t size)
 {
     struct op_box box;
 
-    op_commit(&box, mount.session, ++mount.sequence, file, id);
+    op_commit(&box, mount.session, ++mount.sequence, ino, id);
     box.object.size = box.extent.length = size;
     box.extent.offset = offset;
     box.file.end = offset + size;
@@ -123,7 +127,7 @@ static struct object_id write_file(uint64_t offset, size_t size)
         content[offset + i] = (uint8_t)(serial * 31 + i * 7 + i / 255);
     }
     id = put_object(content + offset, size);
-    commit(&id, offset, size);
+    commit(file, &id, offset, size);
     return id;
 }
 
@@ -351,21 +355,27 @@ START_TEST(an_overwritten_image_is_compacted_while_it_is_in_use)
 }
 END_TEST
 
-/* Also when others are not rewritten at all. */
-START_TEST(a_file_is_stored_anew_by_its_new_policy)
+static void set_policy(uint64_t ino, uint32_t policy)
 {
-    struct object_id old = write_file(0, FILE_SIZE);
     Gabion__SetAttr set = GABION__SET_ATTR__INIT;
-    Gabion__GetLayoutReply *reply;
     struct op_box box;
 
     op_init(&box, mount.session, ++mount.sequence);
     box.op.body_case = GABION__OP__BODY_SET_ATTR;
-    set.ino = file;
+    set.ino = ino;
     set.valid = 64;
-    set.policy = policy_pack(1, 1);
+    set.policy = policy;
     box.op.set_attr = &set;
     ck_assert_int_eq(fixture_submit_op(&box, NULL), 0);
+}
+
+/* Also when others are not rewritten at all. */
+START_TEST(a_file_is_stored_anew_by_its_new_policy)
+{
+    struct object_id old = write_file(0, FILE_SIZE);
+    Gabion__GetLayoutReply *reply;
+
+    set_policy(file, policy_pack(1, 1));
     begin_after((uint32_t)_i);
     wait_until_left(&old);
     reply = get_layout();
@@ -375,6 +385,42 @@ START_TEST(a_file_is_stored_anew_by_its_new_policy)
     }
     free_reply(reply);
     check_content();
+}
+END_TEST
+
+static uint64_t earlier_file; /* precedes `file` in the queue */
+static struct object_id awaited;
+static _Atomic bool is_appending;
+
+/* The new data has the old coding, which renews the marks of both files. */
+static void append_to_both(void)
+{
+    const uint64_t inos[] = { earlier_file, file };
+
+    for (size_t i = 0; i < 2; i++) {
+        struct object_id id = put_object(content, 1000);
+
+        commit(inos[i], &id, FILE_SIZE + serial * 1000, 1000);
+    }
+    while_copying = refers_to(&awaited) ? append_to_both : NULL;
+    is_appending = while_copying != NULL;
+}
+
+START_TEST(a_file_that_is_written_during_every_round_gets_its_turn)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+    uint64_t other = mount_create(&mount, "other");
+
+    earlier_file = MIN(file, other);
+    file = MAX(file, other);
+    awaited = write_file(0, 1000);
+    set_policy(earlier_file, policy_pack(1, 1));
+    set_policy(file, policy_pack(1, 2));
+    append_to_both();
+    begin();
+    while (is_appending) {
+        ck_assert(look_again(deadline_ms));
+    }
 }
 END_TEST
 
@@ -402,7 +448,7 @@ START_TEST(what_cannot_be_read_holds_up_nothing_else)
     struct object_id lost = { mount.session, ++serial };
     struct object_id old;
 
-    commit(&lost, 0, 200000);
+    commit(file, &lost, 0, 200000);
     old = write_file(200000, 200000);
     (void)write_file(0, 150000);
     (void)write_file(200000, 150000);
@@ -528,7 +574,7 @@ START_TEST(what_cannot_be_read_takes_no_space_and_not_all_the_time)
     struct object_id torn = put_object(content, 131072);
     struct object_id old;
 
-    commit(&torn, 0, FILE_SIZE);
+    commit(file, &torn, 0, FILE_SIZE);
     (void)write_file(100000, 250000);
     begin();
     wait_until_deleted(&first);
@@ -563,6 +609,8 @@ int main(void)
     tcase_add_test(tcase, full_nodes_take_no_copy_of_what_a_backup_holds);
     tcase_add_test(tcase,
                    what_cannot_be_read_takes_no_space_and_not_all_the_time);
+    tcase_add_test(tcase,
+                   a_file_that_is_written_during_every_round_gets_its_turn);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
