@@ -38,3 +38,31 @@ bool heal_ops_needs_mark(const struct heal_object *object, bool is_new_layout)
     }
     return (object->home | known) != heal_object_all(object);
 }
+
+int heal_ops_set_layout(struct shard *shard, uint64_t layout, uint64_t pass)
+{
+    Gabion__SetLayout body = GABION__SET_LAYOUT__INIT;
+
+    body.layout = layout;
+    body.pass = pass;
+    return shard_run_op(shard, GABION__OP__BODY_SET_LAYOUT, &body);
+}
+
+int heal_ops_run_marks(struct shard *shard, struct heal_marks *marks)
+{
+    if (marks->body.n_object == 0) {
+        return 0;
+    }
+    return shard_run_op(shard, GABION__OP__BODY_MARK_OBJECTS, &marks->body);
+}
+
+int heal_ops_run_settled(struct shard *shard,
+                         uint64_t layout,
+                         struct heal_settlements *settled)
+{
+    if (settled->body.n_object == 0) {
+        return 0;
+    }
+    settled->body.layout = layout;
+    return shard_run_op(shard, GABION__OP__BODY_SETTLE_OBJECTS, &settled->body);
+}

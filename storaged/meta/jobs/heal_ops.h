@@ -1,4 +1,4 @@
-/* Builds the healer's ops for one batch of objects (apply_repair.c). */
+/* Builds and runs the healer's ops (apply_repair.c). */
 #pragma once
 
 #include <stdbool.h>
@@ -6,6 +6,7 @@
 
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/jobs/heal_work.h"
+#include "storaged/meta/shard/shard.h"
 
 /* A MarkObjects op and the storage for its objects. Initialize `body`. */
 struct heal_marks {
@@ -35,3 +36,13 @@ void heal_ops_add_settled(struct heal_settlements *settled,
  * present unless the layout is new. An object that is already marked is marked
  * again if it has lost more blocks. */
 bool heal_ops_needs_mark(const struct heal_object *object, bool is_new_layout);
+
+/* Run an op, unless it is empty. Errors: those of shard_run_op() */
+MUST_CHECK int heal_ops_set_layout(struct shard *shard,
+                                   uint64_t layout,
+                                   uint64_t pass);
+MUST_CHECK int heal_ops_run_marks(struct shard *shard,
+                                  struct heal_marks *marks);
+MUST_CHECK int heal_ops_run_settled(struct shard *shard,
+                                    uint64_t layout,
+                                    struct heal_settlements *settled);

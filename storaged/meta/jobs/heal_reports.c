@@ -1,49 +1,102 @@
 #include "storaged/meta/jobs/heal_reports.h"
 
-#include <string.h>
+#include <assert.h>
+#include <stdlib.h>
+#include <sys/param.h>
 
-static void insert(struct heal_reports *reports, const struct object_id *id)
+#include "common/array.h"
+#include "storaged/meta/jobs/heal_ops.h"
+
+#define REPORTS_MAX 65536u
+
+static void push(struct heal_reports *reports, const struct object_id *id)
 {
-    struct object_id *ids = reports->ids;
-    size_t i = 0;
+    if (reports->n < REPORTS_MAX &&
+        ARRAY_GROW(&reports->ids, reports->n) == 0) {
+        reports->ids[reports->n++] = *id;
+    }
+}
 
-    while (i < reports->n && object_id_compare(&ids[i], id) < 0) {
-        i++;
-    }
-    if (i == reports->n || object_id_compare(&ids[i], id) != 0) {
-        memmove(&ids[i + 1], &ids[i], (reports->n - i) * sizeof *ids);
-        ids[i] = *id;
-        reports->n++;
-    }
+void heal_reports_clear(struct heal_reports *reports)
+{
+    free(reports->ids);
+    *reports = (struct heal_reports){ 0 };
 }
 
 void heal_reports_add(struct heal_reports *reports,
                       const Gabion__MarkObjects *op)
 {
-    for (size_t i = 0; op->more && i < op->n_object && reports->n < HEAL_BATCH;
-         i++) {
+    for (size_t i = 0; op->more && i < op->n_object; i++) {
         struct object_id id;
 
         object_id_decode(op->object[i]->id.data, &id);
-        insert(reports, &id);
+        push(reports, &id);
     }
 }
 
-int heal_reports_read(struct heal_reports *reports,
-                      struct shard *shard,
-                      struct heal_work *work)
+void heal_reports_add_batch(struct heal_reports *reports,
+                            const struct heal_work *work)
 {
-    struct meta_object_list list = { reports->ids, reports->n, 0 };
+    for (size_t i = 0; i < work->n; i++) {
+        if (work->objects[i].home != heal_object_all(&work->objects[i])) {
+            push(reports, &work->objects[i].stored.id);
+        }
+    }
+}
+
+static int compare_ids(const void *a, const void *b)
+{
+    return object_id_compare(a, b);
+}
+
+int heal_reports_pop(struct heal_reports *reports,
+                     struct shard *shard,
+                     struct heal_work *work)
+{
+    struct meta_object_list list = { .n_ids = MIN(reports->n, HEAL_BATCH) };
     struct meta_stored_object stored[HEAL_BATCH];
     size_t n = 0;
-    int rc = SHARD_QUERY(shard, meta_read_listed_objects, &list, HEAL_BATCH,
-                         stored, &n);
+    int rc;
 
+    assert(reports->n > 0);
+    reports->n -= list.n_ids;
+    list.ids = &reports->ids[reports->n];
+    qsort(list.ids, list.n_ids, sizeof *list.ids, compare_ids);
+    rc = SHARD_QUERY(shard, meta_read_listed_objects, &list, HEAL_BATCH, stored,
+                     &n);
     work->n = 0;
     for (size_t i = 0; i < n && rc == 0; i++) {
         if (stored[i].is_marked) {
             work->objects[work->n++].stored = stored[i];
         }
     }
+    return rc;
+}
+
+int heal_reports_assess(struct heal_reports *reports,
+                        struct shard *shard,
+                        struct heal_work *work,
+                        struct heal_reports *urgent)
+{
+    int rc = 0;
+
+    while (rc == 0 && reports->n > 0) {
+        struct heal_marks marks = { .body = GABION__MARK_OBJECTS__INIT };
+
+        rc = heal_reports_pop(reports, shard, work);
+        if (rc == 0) {
+            rc = heal_work_locate(work, false);
+        }
+        for (size_t i = 0; i < work->n && rc == 0; i++) {
+            if (heal_ops_needs_mark(&work->objects[i], false)) {
+                heal_ops_add_mark(&marks, &work->objects[i]);
+            }
+        }
+        if (rc == 0) {
+            heal_reports_add_batch(urgent, work);
+            rc = heal_ops_run_marks(shard, &marks);
+        }
+    }
+    heal_reports_clear(reports);
     return rc;
 }

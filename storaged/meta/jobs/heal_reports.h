@@ -1,6 +1,6 @@
-/* The objects for which damage has just been reported. The healer repairs them
- * between two batches of its other work. They are marked too, so a round
- * repairs those that do not fit here. Not thread-safe. */
+/* A stack of objects for which damage has been reported. The healer interrupts
+ * its other work for them. They are marked too, so a round repairs those that
+ * do not fit here. Not thread-safe. */
 #pragma once
 
 #include "proto/metadata.pb-c.h"
@@ -9,16 +9,33 @@
 
 /* A zeroed struct is empty. */
 struct heal_reports {
-    struct object_id ids[HEAL_BATCH]; /* ascending */
+    struct object_id *ids; /* owned */
     size_t n;
 };
+
+/* Free the ids, which leaves the stack empty. */
+void heal_reports_clear(struct heal_reports *reports);
 
 /* Add the objects of an applied op, if it is a report of damage. */
 void heal_reports_add(struct heal_reports *reports,
                       const Gabion__MarkObjects *op);
 
-/* Make the objects that are still marked the batch of `work`.
+/* Add the objects of the batch that lack blocks. */
+void heal_reports_add_batch(struct heal_reports *reports,
+                            const struct heal_work *work);
+
+/* Remove up to HEAL_BATCH objects from a stack that is not empty, and make
+ * those that are still marked the batch of `work`.
  * Errors: those of shard_reader_take() and meta_read_listed_objects() */
-MUST_CHECK int heal_reports_read(struct heal_reports *reports,
-                                 struct shard *shard,
-                                 struct heal_work *work);
+MUST_CHECK int heal_reports_pop(struct heal_reports *reports,
+                                struct shard *shard,
+                                struct heal_work *work);
+
+/* Record the margins of the objects, add them to `urgent`, and clear `reports`.
+ * A report itself leaves the margin of a marked object unchanged, because the
+ * node cannot know whether that already counts its block.
+ * Errors: those of heal_reports_pop(), heal_work_locate() and shard_run_op() */
+MUST_CHECK int heal_reports_assess(struct heal_reports *reports,
+                                   struct shard *shard,
+                                   struct heal_work *work,
+                                   struct heal_reports *urgent);

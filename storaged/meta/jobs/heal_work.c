@@ -519,6 +519,7 @@ static int blocks_restored(struct heal_node *node,
         for (uint32_t index = 0; index < EC_BLOCKS_MAX; index++) {
             if (n < reply->n_result && is_wanted(object, index, node->id)) {
                 object->wanted &= ~(1u << index);
+                work->has_progressed |= reply->result[n] == 0;
                 object->home |= reply->result[n++] == 0 ? 1u << index : 0;
             }
         }
@@ -581,22 +582,28 @@ static uint32_t find_wanted(const struct heal_work *work,
     return wanted;
 }
 
+static int finish_calls(struct heal_work *work)
+{
+    int rc = 0;
+
+    while (rc == 0 && heal_nodes_are_calling(work->nodes)) {
+        rc = wait_for_nodes(work);
+    }
+    return rc;
+}
+
 /* Send one request to each slow node. The next round continues. */
 static int restore_on_slow(struct heal_work *work)
 {
     size_t n;
     struct heal_node *nodes = heal_nodes_all(work->nodes, &n);
-    int rc = 0;
 
     for (size_t i = 0; i < n; i++) {
         if (heal_node_is_slow(&nodes[i])) {
             (void)restore_on(work, &nodes[i]);
         }
     }
-    while (rc == 0 && heal_nodes_are_calling(work->nodes)) {
-        rc = wait_for_nodes(work);
-    }
-    return rc;
+    return finish_calls(work);
 }
 
 int heal_work_restore(struct heal_work *work)
@@ -609,7 +616,12 @@ int heal_work_restore(struct heal_work *work)
     for (size_t i = 0; i < work->n; i++) {
         work->objects[i].wanted = find_wanted(work, &work->objects[i]);
     }
+    work->has_progressed = false;
     while (rc == 0 && !is_done) {
+        if (work->has_progressed && work->should_yield(work->context)) {
+            rc = finish_calls(work);
+            return rc != 0 ? rc : -EINTR;
+        }
         is_done = true;
         for (size_t i = 0; i < n; i++) {
             if (nodes[i].is_calling || (!heal_node_is_unreachable(&nodes[i]) &&

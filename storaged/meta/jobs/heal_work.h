@@ -55,14 +55,16 @@ struct heal_work {
     uint64_t layout;                   /* layout fingerprint of that map */
     uint64_t bytes_per_s_max;          /* its repair limit; 0: none */
     bool (*is_stopping)(void *context);
+    bool (*should_yield)(void *context); /* more urgent work is waiting */
     /* Progress callback: `bytes` of blocks have just been restored. */
     void (*restored)(void *context, uint64_t bytes);
-    void *context; /* borrowed, for is_stopping and restored */
+    void *context; /* borrowed, for the callbacks */
     struct heal_object objects[HEAL_BATCH];
     size_t n;
     enum heal_scope scope;       /* of the current round of queries */
     uint64_t survey;             /* number of the current round of queries */
     int64_t productive_until_ms; /* until then, slow nodes are put off */
+    bool has_progressed; /* this heal_work_restore() has restored a block */
 };
 
 /* Free what the objects own. The batch remains usable. */
@@ -75,7 +77,9 @@ MUST_CHECK int heal_work_locate(struct heal_work *work, bool sync);
 
 /* Restore the blocks that are missing from their home nodes, as far as the
  * required nodes are up. Slow nodes restore only some of theirs, and none while
- * other nodes have work. Errors: -ECANCELED */
+ * other nodes have work.
+ * Errors: -ECANCELED; -EINTR it has yielded. It does so only after it has
+ *         restored a block, so repeated attempts come to an end. */
 MUST_CHECK int heal_work_restore(struct heal_work *work);
 
 /* The mask of all blocks of an object. */

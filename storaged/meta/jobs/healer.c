@@ -65,12 +65,13 @@ struct healer {
     uint64_t begin_repaired; /* n_repaired at begin_ms */
     uint64_t begin_bytes;    /* n_bytes at begin_ms */
     struct rate_meter rate_meter;
+    struct heal_reports urgent; /* assessed, but not yet repaired */
 
     /* Guarded by the job's lock. */
-    bool is_pass_requested; /* a pass is to begin now */
-    bool is_passing;        /* a pass is in progress */
-    uint64_t n_passes;      /* completed */
-    struct heal_reports reports;
+    bool is_pass_requested;      /* a pass is to begin now */
+    bool is_passing;             /* a pass is in progress */
+    uint64_t n_passes;           /* completed */
+    struct heal_reports reports; /* not yet assessed */
 };
 
 /* -------------------------------------------------------------------- speed */
@@ -98,36 +99,6 @@ uint64_t healer_n_passes(struct healer *healer)
     n = healer->n_passes;
     (void)pthread_mutex_unlock(&healer->job.lock);
     return n;
-}
-
-/* ---------------------------------------------------------------------- ops */
-
-static int set_layout(struct healer *healer, uint64_t layout, uint64_t pass)
-{
-    Gabion__SetLayout body = GABION__SET_LAYOUT__INIT;
-
-    body.layout = layout;
-    body.pass = pass;
-    return shard_run_op(healer->job.shard, GABION__OP__BODY_SET_LAYOUT, &body);
-}
-
-static int run_marks(struct healer *healer, struct heal_marks *marks)
-{
-    if (marks->body.n_object == 0) {
-        return 0;
-    }
-    return shard_run_op(healer->job.shard, GABION__OP__BODY_MARK_OBJECTS,
-                        &marks->body);
-}
-
-static int run_settled(struct healer *healer, struct heal_settlements *settled)
-{
-    if (settled->body.n_object == 0) {
-        return 0;
-    }
-    settled->body.layout = healer->layout;
-    return shard_run_op(healer->job.shard, GABION__OP__BODY_SETTLE_OBJECTS,
-                        &settled->body);
 }
 
 /* ---------------------------------------------------------------- the map */
@@ -261,8 +232,12 @@ uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n)
 
 /* -------------------------------------------------------------------- batch */
 
-/* Unmark the batch's complete objects, and update the margins of the others. */
-static int record_batch(struct healer *healer, struct heal_settlements *settled)
+/* Unmark the batch's complete objects. Update the margins of the others, unless
+ * the batch will be repeated: a new mark would put them off to the next round.
+ */
+static int record_batch(struct healer *healer,
+                        struct heal_settlements *settled,
+                        bool will_repeat)
 {
     const struct heal_work *work = &healer->work;
     struct heal_marks marks = { .body = GABION__MARK_OBJECTS__INIT };
@@ -273,15 +248,15 @@ static int record_batch(struct healer *healer, struct heal_settlements *settled)
 
         if (object->home == heal_object_all(object)) {
             heal_ops_add_settled(settled, &object->stored);
-            continue;
-        }
-        heal_margins_add(healer->margins, object);
-        if (heal_object_margin(object) != object->stored.margin) {
-            heal_ops_add_mark(&marks, object);
+        } else if (!will_repeat) {
+            heal_margins_add(healer->margins, object);
+            if (heal_object_margin(object) != object->stored.margin) {
+                heal_ops_add_mark(&marks, object);
+            }
         }
     }
-    rc = run_settled(healer, settled);
-    return rc != 0 ? rc : run_marks(healer, &marks);
+    rc = heal_ops_run_settled(healer->job.shard, healer->layout, settled);
+    return rc != 0 ? rc : heal_ops_run_marks(healer->job.shard, &marks);
 }
 
 static void log_begin(struct healer *healer)
@@ -294,9 +269,11 @@ static void log_begin(struct healer *healer)
              shard_number(healer->job.shard));
 }
 
-/* Repair the marked objects that are in the batch. */
+/* Repair the marked objects that are in the batch.
+ * Errors: also -EINTR new reports come first, and the batch must be repeated */
 static int heal_batch(struct healer *healer, struct heal_settlements *settled)
 {
+    bool has_yielded;
     int rc = 0;
 
     if (healer->work.n > 0 && healer->begin_ms == 0) {
@@ -308,14 +285,25 @@ static int heal_batch(struct healer *healer, struct heal_settlements *settled)
     if (rc == 0 && healer->work.n > 0) {
         rc = heal_work_restore(&healer->work);
     }
-    if (rc == 0) {
-        rc = record_batch(healer, settled);
+    has_yielded = rc == -EINTR;
+    if (rc == 0 || has_yielded) {
+        rc = record_batch(healer, settled, has_yielded);
     }
     if (rc == 0) {
         healer->n_repaired += settled->body.n_object;
         rate_meter_count(&healer->rate_meter, 0, settled->body.n_object);
     }
-    return rc;
+    return rc == 0 && has_yielded ? -EINTR : rc;
+}
+
+/* ------------------------------------------------------------------ reports */
+
+static bool has_reports(void *context)
+{
+    struct healer *healer = context;
+
+    LOCK_GUARD(&healer->job.lock);
+    return healer->reports.n > 0;
 }
 
 static struct heal_reports take_reports(struct healer *healer)
@@ -323,23 +311,37 @@ static struct heal_reports take_reports(struct healer *healer)
     LOCK_GUARD(&healer->job.lock);
     struct heal_reports reports = healer->reports;
 
-    healer->reports.n = 0;
+    healer->reports = (struct heal_reports){ 0 };
     return reports;
 }
 
-/* Repair the objects with new damage. A round follows, for any that remain. */
+/* Repair the objects with new damage, until further reports arrive. A round
+ * follows, for any that remain. */
 static int heal_reported(struct healer *healer)
 {
-    struct heal_settlements settled = { .body = GABION__SETTLE_OBJECTS__INIT };
     struct heal_reports reports = take_reports(healer);
     int rc;
 
-    if (reports.n == 0) {
+    if (reports.n > 0) {
+        healer->next_round_ms = healer->back_off_ms = 0;
+    }
+    rc = heal_reports_assess(&reports, healer->job.shard, &healer->work,
+                             &healer->urgent);
+    while (rc == 0 && healer->urgent.n > 0 && !is_outdated(healer)) {
+        struct heal_settlements settled = { .body =
+                                                GABION__SETTLE_OBJECTS__INIT };
+
+        rc =
+            heal_reports_pop(&healer->urgent, healer->job.shard, &healer->work);
+        if (rc == 0) {
+            rc = heal_batch(healer, &settled);
+        }
+    }
+    if (rc == -EINTR) {
+        heal_reports_add_batch(&healer->urgent, &healer->work);
         return 0;
     }
-    healer->next_round_ms = healer->back_off_ms = 0;
-    rc = heal_reports_read(&reports, healer->job.shard, &healer->work);
-    return rc != 0 ? rc : heal_batch(healer, &settled);
+    return rc;
 }
 
 /* --------------------------------------------------------------------- pass */
@@ -407,7 +409,7 @@ static int scan_batch(struct healer *healer, struct pass *pass, bool *ret_done)
     }
     pass->n_objects += work->n;
     pass->n_marked += marks.body.n_object;
-    return rc != 0 ? rc : run_marks(healer, &marks);
+    return rc != 0 ? rc : heal_ops_run_marks(healer->job.shard, &marks);
 }
 
 static int random_number(uint64_t *ret_number)
@@ -503,12 +505,14 @@ static int switch_layout(struct healer *healer)
 
     heal_margins_reset(healer->margins);
     if (rc == 0) {
-        rc = set_layout(healer, healer->layout, pass.number);
+        rc =
+            heal_ops_set_layout(healer->job.shard, healer->layout, pass.number);
     }
     if (rc == 0) {
         rc = run_pass(healer, &pass);
     }
-    return rc != 0 ? rc : set_layout(healer, 0, pass.number);
+    return rc != 0 ? rc
+                   : heal_ops_set_layout(healer->job.shard, 0, pass.number);
 }
 
 /* Run a pass for nodes that have restarted or returned, if one is due. */
@@ -614,13 +618,17 @@ static int run_round(struct healer *healer, uint64_t *ret_n_left)
     while (rc == 0 && n > 0) {
         struct heal_settlements settled = { .body =
                                                 GABION__SETTLE_OBJECTS__INIT };
+        struct meta_stored_object end = last;
 
-        rc = read_marked(healer, &round, &last, &settled, &n);
+        rc = read_marked(healer, &round, &end, &settled, &n);
         if (rc == 0) {
             rc = heal_batch(healer, &settled);
+        }
+        if (rc == 0) {
+            last = end;
             *ret_n_left += n - settled.body.n_object;
         }
-        if (rc == 0 && n > 0) {
+        if (rc == -EINTR || (rc == 0 && n > 0)) {
             rc = heal_reported(healer);
         }
         if (rc == 0 && (is_outdated(healer) || poll_nodes(healer))) {
@@ -718,10 +726,12 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
 static int64_t follow(void *context)
 {
     struct healer *healer = context;
+    struct heal_reports reports = take_reports(healer);
 
     healer->begin_ms = 0;
     healer->n_up = 0;
-    (void)take_reports(healer);
+    heal_reports_clear(&reports);
+    heal_reports_clear(&healer->urgent);
     heal_margins_reset(healer->margins);
     return WORKER_NO_TIMER;
 }
@@ -756,6 +766,7 @@ static int init_job(void *state)
     healer->next_pass_ms = clock_mono_ms() + PASS_PERIOD_MS;
     healer->work.nodes = healer->nodes;
     healer->work.is_stopping = shard_job_should_abort;
+    healer->work.should_yield = has_reports;
     healer->work.restored = note_restored;
     healer->work.context = healer;
     if (rc == 0) {
@@ -768,6 +779,8 @@ static void close_job(void *state)
 {
     struct healer *healer = state;
 
+    heal_reports_clear(&healer->reports);
+    heal_reports_clear(&healer->urgent);
     heal_margins_free(healer->margins);
     heal_verify_free(healer->verify);
     heal_nodes_free(healer->nodes);

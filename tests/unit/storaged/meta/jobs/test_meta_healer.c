@@ -1,5 +1,6 @@
 /* The healer of a shard against nodes that only say which blocks they have. */
 #include <errno.h>
+#include <limits.h>
 #include <stdlib.h>
 
 #include <check.h>
@@ -366,6 +367,89 @@ START_TEST(a_round_does_not_follow_a_writer)
 }
 END_TEST
 
+/* The home of block 0 loses it, and reports that. */
+static void report_damage(uint64_t serial, bool is_marked)
+{
+    Gabion__JudgeObjectsRequest request = GABION__JUDGE_OBJECTS_REQUEST__INIT;
+    Gabion__HeldObject object = GABION__HELD_OBJECT__INIT;
+    Gabion__HeldObject *objects[] = { &object };
+    Gabion__JudgeObjectsReply *reply;
+    uint8_t id[OBJECT_ID_SIZE];
+
+    (void)pthread_mutex_lock(&lock);
+    healing_of(serial, 0)->held[serial] = 0;
+    (void)pthread_mutex_unlock(&lock);
+    object_id_encode(&(struct object_id){ mount.session, serial }, id);
+    object.id = (ProtobufCBinaryData){ sizeof id, id };
+    object.damaged = !is_marked;
+    object.renews_mark = is_marked;
+    request.cluster = FIXTURE_CLUSTER;
+    request.object = objects;
+    request.n_object = 1;
+    reply = fixture_call(&rpc_meta_judge_objects, &request.base);
+    ck_assert_int_eq(reply->error, 0);
+    free_reply(reply);
+}
+
+static void set_busy(struct healing *healing, bool is_busy)
+{
+    (void)pthread_mutex_lock(&lock);
+    healing->n_busy = is_busy ? UINT_MAX : 0;
+    (void)pthread_mutex_unlock(&lock);
+}
+
+static void await_restored(unsigned n)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    while (n_restored() < n) {
+        ck_assert(look_again(deadline_ms));
+    }
+}
+
+/* Write object 1, whose block 1 is restored. Its batch then waits for the home
+ * of block 2, which is busy. */
+static void begin_long_batch(void)
+{
+    set_busy(healing_of(1, 2), true);
+    (void)pthread_mutex_lock(&lock);
+    healing_of(1, 0)->held[1] = 2;
+    (void)pthread_mutex_unlock(&lock);
+    write_object(1, 1);
+    await_restored(1);
+}
+
+START_TEST(reported_damage_interrupts_a_batch)
+{
+    uint64_t other = 2;
+
+    while (home(other, 0) == home(1, 2)) {
+        other++;
+    }
+    write_object(other, 7);
+    wait_for(0);
+    begin_long_batch();
+    report_damage(other, false);
+    await_restored(2);
+    wait_for(1);
+    set_busy(healing_of(1, 2), false);
+    wait_for(0);
+    ck_assert_uint_eq(n_restored(), 3);
+}
+END_TEST
+
+START_TEST(reported_damage_lowers_the_margin_during_a_batch)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+
+    begin_long_batch();
+    report_damage(1, true);
+    while (fixture_stats().margin != -1) {
+        ck_assert(look_again(deadline_ms));
+    }
+}
+END_TEST
+
 /* For some rounds of the healer. */
 static void check_in_repair(void)
 {
@@ -653,6 +737,8 @@ int main(void)
     tcase_add_test(tcase, a_round_does_not_follow_a_writer);
     tcase_add_test(tcase,
                    a_disk_is_no_longer_verified_once_another_has_replaced_it);
+    tcase_add_test(tcase, reported_damage_interrupts_a_batch);
+    tcase_add_test(tcase, reported_damage_lowers_the_margin_during_a_batch);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
