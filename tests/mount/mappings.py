@@ -1,8 +1,10 @@
 """The programs of mappings.sh.
 
   mappings.py DIR OTHER      the same directory on two mounts"""
+import contextlib
 import fcntl
 import mmap
+import multiprocessing
 import subprocess
 import sys
 from pathlib import Path
@@ -27,6 +29,33 @@ def lmdb_is_on_one_mount(here, there, subdir):
     assert add_key(there, subdir, "later") == ""
     with lmdb.open(str(here), subdir=subdir) as database, database.begin() as reader:
         assert [key for key, _ in reader.cursor()] == [b"later", b"neighbor"]
+
+
+def only_other_mounts_keep_lmdb_out(here, there):
+    """A lock on two bytes stands for a process that has its lock, but is not admitted yet."""
+    assert add_key(here, True, "first") == ""
+    with open(here / "lock.mdb") as ours:
+        with open(there / "lock.mdb") as theirs:
+            for file in theirs, ours:
+                fcntl.lockf(file, fcntl.LOCK_SH, 2)
+            for path in here, there:
+                assert "No locks available" in add_key(path, True, "refused")
+        assert add_key(here, True, "neighbor") == ""
+
+
+def open_repeatedly(path):
+    """Take the locks that LMDB takes to open a database."""
+    for _ in range(200):
+        with open(path / "lock.mdb", "r+") as file:
+            with contextlib.suppress(BlockingIOError):
+                fcntl.lockf(file, fcntl.LOCK_EX | fcntl.LOCK_NB, 1)
+                file.truncate(8192)
+            fcntl.lockf(file, fcntl.LOCK_SH, 1)
+
+
+def processes_of_one_mount_are_all_admitted(path):
+    with multiprocessing.get_context("fork").Pool(6) as pool:
+        pool.map(open_repeatedly, [path] * 6)
 
 
 def other_lock_files_are_shared(here, there):
@@ -60,6 +89,8 @@ def change_through_mappings(here, there):
 def main(here, there):
     lmdb_is_on_one_mount(here / "directory", there / "directory", True)
     lmdb_is_on_one_mount(here / "file", there / "file", False)
+    only_other_mounts_keep_lmdb_out(here / "racing", there / "racing")
+    processes_of_one_mount_are_all_admitted(here / "racing")
     other_lock_files_are_shared(here / "job-lock", there / "job-lock")
     change_through_mappings(here, there)
 

@@ -57,7 +57,13 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_XATTR] = "SELECT value FROM xattr WHERE ino = ?1 AND name = ?2",
     [READ_XATTR_NAMES] = "SELECT name FROM xattr WHERE ino = ?1 ORDER BY name",
     [READ_LOCK_WAIT] = META_LOCK_WAIT_CONFLICT,
-    [READ_FILE_LOCK] = META_FILE_LOCK_CONFLICT,
+    /* As META_FILE_LOCK_CONFLICT, but a mount's own lock must not hide another
+     * mount's on the same byte: see client/fs_database.c. */
+    [READ_FILE_LOCK] =
+        "SELECT session, owner, type, first, last, pid FROM file_lock"
+        " WHERE ino = ?1 AND kind = ?2 AND first <= ?6 AND last >= ?5"
+        " AND (session <> ?3 OR owner <> ?4) AND (type = 2 OR ?7 = 2)"
+        " ORDER BY first, session = ?3 LIMIT 1",
     [READ_RANGE_LEASES] = META_RANGE_LEASES_OF_OTHERS,
     [READ_FILE_LOCK_LEASE] = "SELECT session FROM file_lock"
                              " WHERE ino = ?1 AND kind = 2 AND session <> ?2",
