@@ -101,9 +101,21 @@ bool leases_are_valid(const struct leases *leases);
  * change_lock must be held. */
 void leases_forget_locked(struct leases *leases, uint64_t ino);
 
+/* Open files with buffered data that a directory's lease no longer covers. */
+struct uncovered_files {
+    struct leases *leases; /* borrowed */
+    uint64_t *inos;        /* owned */
+    size_t n;
+};
+
 /* As leases_forget_locked(), for a lease that stays until the inode's own data
- * has been committed. */
-void leases_disown_locked(struct leases *leases, uint64_t ino);
+ * has been committed. Adds those of a directory's files to `files`. */
+void leases_disown_locked(struct uncovered_files *files, uint64_t ino);
+
+/* Call after their shard's flush has returned `flush_rc`, and before other
+ * clients can reach them. Each file whose data was left behind gets a range
+ * lease (W6); without one that data becomes late. Frees the list. */
+void leases_cover_left_behind(struct uncovered_files *files, int flush_rc);
 
 /* Wait for the local changes that are in progress on disowned inodes of the
  * shard, unless they wait for nodes (W4). Their data then becomes late:

@@ -240,6 +240,36 @@ START_TEST(appends_outlast_an_outage_of_the_nodes)
 }
 END_TEST
 
+/* The file loses the lease of its directory by a recall, or by a rename. */
+START_TEST(writes_to_a_new_file_outlast_an_outage_of_the_nodes)
+{
+    static const uint64_t record[32768] = { 7 };
+    const uint64_t last = 8;
+    struct rank ours;
+    struct rank theirs;
+    pthread_t thread;
+
+    pair_begin(1, 1);
+    OK(pair_put(writer, "new", 'n', 0));
+    open_as(&ours, writer, "new");
+    OK(pair_sync());
+    pair_set_nodes(3, FAKE_GONE);
+    OK(fs_append(CALLER(writer), ours.file, record, sizeof record));
+    OK(pthread_create(&thread, NULL, end_outage, NULL));
+    if (_i == 1) {
+        OK(mount_sim_rename(writer, "new", "/moved"));
+    }
+    open_as(&theirs, other, _i == 1 ? "/moved" : "/d/new");
+    ck_assert_uint_eq(get(&theirs, 0), 7);
+    OK(fs_append(CALLER(other), theirs.file, &last, sizeof last));
+    OK(pthread_join(thread, NULL));
+    ck_assert_uint_eq(get(&ours, sizeof record), last);
+    OK(fs_close(ours.file, NULL, NULL));
+    OK(fs_close(theirs.file, NULL, NULL));
+    pair_end();
+}
+END_TEST
+
 START_TEST(a_write_that_outlives_its_session_replaces_nothing)
 {
     begin(1);
@@ -351,6 +381,8 @@ int main(void)
     tcase_add_loop_test(tcase, simultaneous_cuts_remove_the_writes_of_all_ranks,
                         0, 4);
     tcase_add_loop_test(tcase, appends_outlast_an_outage_of_the_nodes, 0, 2);
+    tcase_add_loop_test(
+        tcase, writes_to_a_new_file_outlast_an_outage_of_the_nodes, 0, 2);
     tcase_add_test(tcase, a_write_that_outlives_its_session_replaces_nothing);
     tcase_add_test(tcase, a_lease_that_the_mount_does_not_know_is_returned);
     tcase_add_test(tcase, writes_follow_a_file_out_of_its_leased_directory);
