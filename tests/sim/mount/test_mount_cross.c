@@ -370,11 +370,17 @@ START_TEST(a_lost_session_neither_loses_nor_repeats_ops)
                                                    CALLS_SIM_PARTITION };
 
     begin(1);
+    for (uint32_t i = 0; i < 3 * N_SHARDS; i++) { /* lease all directories */
+        put(i / 3, 10 + i);
+    }
+    sync_mover();
+    thread_sim_sleep_ms(5000); /* for a heartbeat of each shard */
     put(0, 1);
     put(0, 2);
     sync_mover();
     move(0, 1, 1);
     ck_assert_int_eq(mount_sim_link(mover, path(0, 2), path(2, 2)), 0);
+    ck_assert_uint_eq(seen.n_crossing, 0); /* both are deferred */
     calls_sim_set_fault(client_of(mover)->meta, faults[_i]);
     thread_sim_sleep_ms(2000);
     calls_sim_set_fault(client_of(mover)->meta, CALLS_SIM_PARTITION);
