@@ -62,11 +62,15 @@ static int add_stripe(struct log_object *object, struct buf *buf)
 }
 
 /* Give the stripe `index`, the last one or the one to add, room for `length`
- * bytes in all. */
+ * bytes in all.
+ *
+ * Once a reservation has a buffer, `*force` lets it exceed the limit for the
+ * rest. Otherwise it would return that buffer, take this for memory that has
+ * become free, and try again without end. */
 static int reserve_stripe(struct log_object *object,
                           size_t index,
                           size_t length,
-                          bool force)
+                          bool *force)
 {
     const struct log_env *env = object->env;
     struct stripe *stripe = NULL;
@@ -79,11 +83,12 @@ static int reserve_stripe(struct log_object *object,
             return 0;
         }
     }
-    rc = write_memory_take(env->memory, choose_size(env, length, index), force,
+    rc = write_memory_take(env->memory, choose_size(env, length, index), *force,
                            &buf);
     if (rc != 0) {
         return rc;
     }
+    *force = true;
     if (stripe == NULL) {
         rc = add_stripe(object, buf);
         if (rc != 0) {
@@ -101,7 +106,7 @@ static int reserve_stripe(struct log_object *object,
     return 0;
 }
 
-static int reserve(struct log_object *object, size_t length, bool force)
+static int reserve(struct log_object *object, size_t length, bool *force)
 {
     size_t stripe_length = object->env->stripe_length;
     uint64_t end = object->size + length;
@@ -147,7 +152,8 @@ int log_object_append(struct log_object *object,
                       size_t length,
                       uint64_t *ret_offset)
 {
-    int rc = reserve(object, length, true);
+    bool force = true;
+    int rc = reserve(object, length, &force);
 
     if (rc == 0) {
         *ret_offset = object->size;
@@ -225,6 +231,7 @@ static int begin_object(struct stripe_log *log, struct log_object **ret_object)
 int stripe_log_reserve(struct stripe_log *log, size_t length)
 {
     const struct log_env *env = log->env;
+    bool force = false;
     uint64_t left;
     int rc = 0;
 
@@ -240,10 +247,10 @@ int stripe_log_reserve(struct stripe_log *log, size_t length)
         rc = begin_object(log, &log->next);
     }
     if (rc == 0) {
-        rc = reserve(log->current, MIN(length, left), false);
+        rc = reserve(log->current, MIN(length, left), &force);
     }
     if (rc == 0 && length > left) {
-        rc = reserve(log->next, length - (size_t)left, false);
+        rc = reserve(log->next, length - (size_t)left, &force);
     }
     if (rc != 0) {
         trim(log);

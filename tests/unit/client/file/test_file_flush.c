@@ -574,6 +574,31 @@ START_TEST(writes_fail_when_memory_is_full_of_what_cannot_be_stored)
 }
 END_TEST
 
+/* With copies, each of these writes needs four new stripes, and the last one
+ * finds memory for only some. */
+START_TEST(a_write_of_several_stripes_ends_when_memory_is_full)
+{
+    struct file *file = create_file(INO);
+    static uint8_t data[MIB];
+    uint64_t offset = PIECE;
+
+    file_set_policy(file, policy_pack(1, 2));
+    ck_assert_int_eq(write_at(file, 0, PIECE), 0);
+    file_fake_set_all(fake, FAKE_NOSPC);
+    for (unsigned i = 0; i < 100; i++) {
+        int rc = file_write(file, offset, sizeof data, data, false);
+
+        ck_assert(rc == 0 || rc == -ENOSPC);
+        offset += rc == 0 ? sizeof data : 0;
+    }
+    ck_assert_uint_le(offset, CACHE);
+    file_fake_set_all(fake, FAKE_OK);
+    (void)!file_flush(file); /* a stripe may have been in flight */
+    ck_assert_int_eq(file_flush(file), 0);
+    file_put(file);
+}
+END_TEST
+
 /* The file that fails is never read before, because read-ahead might cache it.
  */
 START_TEST(an_unreadable_range_is_an_error_never_zeros)
@@ -756,6 +781,7 @@ static void add_trouble(Suite *suite)
     tcase_add_test(tcase, an_error_of_the_background_is_told_once_by_a_write);
     tcase_add_test(tcase,
                    writes_fail_when_memory_is_full_of_what_cannot_be_stored);
+    tcase_add_test(tcase, a_write_of_several_stripes_ends_when_memory_is_full);
     tcase_add_loop_test(
         tcase, trouble_that_the_background_has_overcome_is_not_told, 0, 2);
     tcase_add_test(tcase, an_unreadable_range_is_an_error_never_zeros);
