@@ -315,6 +315,10 @@ static int write_piece(struct file *file,
         rc = try_write(file, request, append_to);
         if (rc == NEED_LAYOUT) {
             rc = file_load_layout_locked(file, 0, FILE_INLINE_MAX);
+        } else if (rc == -EAGAIN && file->put_error == -ENOSPC) {
+            /* Otherwise each waiting writer would retry that data in turn. */
+            file_set_conditional_locked(file);
+            rc = -ENOSPC;
         } else if (rc == -EAGAIN || rc == NEED_FLUSH) {
             (void)pthread_mutex_unlock(&file->lock);
             rc = rc == NEED_FLUSH ? file_flush_keep_errors(file)
