@@ -193,6 +193,8 @@ START_TEST(replies_wait_for_an_invalidation_and_recalls_do_not)
     wait_for(&replied);
     wait_for(&replied);
     learn(inode, shard_version);
+    ck_assert_int_eq(inode_export_attr(inode, &attr), 0); /* a new size */
+    inode_pages_export_size(inode, &attr);
     ck_assert_int_gt(inode_export_attr(inode, &attr), 0);
 }
 END_TEST

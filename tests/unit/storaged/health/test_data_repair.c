@@ -86,7 +86,7 @@ static void check_victim_votes(void)
 static const char *const damages[] = {
     "rm superblock",
     "truncate -s 20 superblock",
-    "sed -i '1y/6/7/' superblock", /* one bit of the format */
+    "sed -i '1y/0123456789/1032547698/' superblock", /* one bit of the format */
     "rm formation",
     OVERWRITE("formation", 7, "\\005"),
     OVERWRITE("map", 0, "x"),
