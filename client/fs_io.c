@@ -121,7 +121,8 @@ static int write_at(const struct fs_caller *caller,
     if (rc != 0) {
         return rc;
     }
-    rc = drop_privileges(caller, handle, io);
+    rc = file_drop_overtaken(handle->file, false);
+    rc = rc != 0 ? rc : drop_privileges(caller, handle, io);
     if (rc == 0) {
         rc = file_write(handle->file, io->offset, io->size, data, false);
     }

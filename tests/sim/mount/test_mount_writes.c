@@ -287,6 +287,31 @@ START_TEST(a_write_that_outlives_its_session_replaces_nothing)
 }
 END_TEST
 
+/* The first write is discarded. No later one may succeed and go with it. */
+START_TEST(a_write_does_not_join_data_that_was_overtaken)
+{
+    static const uint64_t record[32768] = { 7 };
+    const uint64_t last = 3;
+
+    begin(1);
+    pair_set_nodes(3, FAKE_GONE);
+    OK(fs_write(CALLER(writer), ranks[0].file, 0, record, sizeof record));
+    ck_assert_int_ne(fs_fsync(ranks[0].file), 0);
+    put(&ranks[1], 0, 2);
+    OK(fs_fsync(ranks[1].file));
+    pair_set_nodes(3, FAKE_OK);
+    ck_assert_int_eq(
+        _i == 0 ? fs_write(CALLER(writer), ranks[0].file, 8, &last, sizeof last)
+                : fs_append(CALLER(writer), ranks[0].file, &last, sizeof last),
+        -EIO);
+    ck_assert_int_eq(fs_fsync(ranks[0].file), -EIO);
+    put(&ranks[0], 8, last);
+    ck_assert_uint_eq(get(&ranks[1], 0), 2);
+    ck_assert_uint_eq(get(&ranks[1], 8), last);
+    end();
+}
+END_TEST
+
 START_TEST(a_lease_that_the_mount_does_not_know_is_returned)
 {
     Gabion__ByteSet bytes = byte_set_encode(BYTE_SET_ALL);
@@ -384,6 +409,8 @@ int main(void)
     tcase_add_loop_test(
         tcase, writes_to_a_new_file_outlast_an_outage_of_the_nodes, 0, 2);
     tcase_add_test(tcase, a_write_that_outlives_its_session_replaces_nothing);
+    tcase_add_loop_test(tcase, a_write_does_not_join_data_that_was_overtaken, 0,
+                        2);
     tcase_add_test(tcase, a_lease_that_the_mount_does_not_know_is_returned);
     tcase_add_test(tcase, writes_follow_a_file_out_of_its_leased_directory);
     tcase_add_test(tcase, a_file_without_a_name_is_still_buffered);
