@@ -126,7 +126,6 @@ static void load_members(struct pending *pending,
     pending->n_losses = saved->n_losses;
     pending->is_guarded = saved->is_guarded;
     pending->promised = saved->promised;
-    pending->is_exclusive = true; /* this process returns the leases */
 }
 
 /* Fill `active`, whose pieces end at `end_piece`. */

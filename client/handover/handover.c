@@ -402,6 +402,7 @@ static void resume_cache(struct client *client, const Gabion__SavedMount *saved)
 static int resume_session(struct client *client,
                           const Gabion__SavedMount *saved)
 {
+    leases_load_files(client->leases, saved);
     for (size_t i = 0; i < saved->n_lease; i++) {
         leases_load(client->leases, saved->lease[i],
                     file_locks_are_leased(client->locks, saved->lease[i]->ino));

@@ -46,6 +46,29 @@ void leases_load(struct leases *leases,
     }
 }
 
+static bool has_own_lease(const Gabion__SavedMount *saved, uint64_t ino)
+{
+    for (size_t i = 0; i < saved->n_lease; i++) {
+        if (saved->lease[i]->ino == ino) {
+            return !saved->lease[i]->is_of_locks_only;
+        }
+    }
+    return false;
+}
+
+void leases_load_files(struct leases *leases, const Gabion__SavedMount *saved)
+{
+    for (size_t i = 0; leases != NULL && i < saved->n_file; i++) {
+        const Gabion__SavedFile *file = saved->file[i];
+
+        if (file->is_closed || !leases_cover_writes(leases, file->ino)) {
+            file_store_disowned(leases->config.files, file->ino);
+        } else if (!has_own_lease(saved, file->ino)) {
+            leases_note_uncovered(leases, file->ino);
+        }
+    }
+}
+
 void leases_load_error_seq(struct leases *leases, uint64_t error_seq)
 {
     if (leases != NULL) {

@@ -15,5 +15,9 @@ void leases_load(struct leases *leases,
                  const Gabion__SavedLease *saved,
                  bool has_locks);
 
+/* Keep the buffered data of the saved files from other clients (W6). Call
+ * before leases_load(). `leases` may be NULL. */
+void leases_load_files(struct leases *leases, const Gabion__SavedMount *saved);
+
 /* Set the result of leases_error_seq(). `leases` may be NULL. */
 void leases_load_error_seq(struct leases *leases, uint64_t error_seq);

@@ -39,9 +39,7 @@ static int give(struct leases *leases,
 
 /* From now on, calls go to the shard or wait for the next turn. Errors: those
  * of leases_config.recalled */
-static int stop_using(struct leases *leases,
-                      const struct lease_batch *batch,
-                      struct uncovered_files *uncovered)
+static int stop_using(struct leases *leases, const struct lease_batch *batch)
 {
     const struct leases_config *config = &leases->config;
     int64_t until_ms;
@@ -62,7 +60,7 @@ static int stop_using(struct leases *leases,
         uint64_t ino = batch->leases[i]->ino;
 
         if (leases_cover_writes(leases, ino)) {
-            leases_disown_locked(uncovered, ino); /* see must_keep() */
+            leases_disown_locked(leases, ino); /* see must_keep() */
         } else {
             leases_forget_locked(leases, ino);
         }
@@ -143,8 +141,7 @@ static bool passes_locks(const struct lease_batch *batch)
  * recalled again. */
 static int release(struct leases *leases, const struct lease_batch *batch)
 {
-    struct uncovered_files uncovered = { .leases = leases };
-    int rc = stop_using(leases, batch, &uncovered);
+    int rc = stop_using(leases, batch);
 
     if (rc == 0 && passes_locks(batch)) {
         rc = file_store_hand_over(leases->config.files, 0);
@@ -152,7 +149,9 @@ static int release(struct leases *leases, const struct lease_batch *batch)
     if (rc == 0) {
         rc = leases_flush_shard(leases, batch->shard); /* L3 */
     }
-    leases_cover_left_behind(&uncovered, rc);
+    if (rc == 0) {
+        leases_cover_left_behind(leases, batch->shard);
+    }
     for (size_t i = 0; i < batch->n; i++) {
         uint64_t ino = batch->leases[i]->ino;
 

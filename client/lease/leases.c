@@ -6,7 +6,6 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "common/array.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
 
@@ -191,76 +190,6 @@ int leases_flush_inode(struct leases *leases, uint64_t ino)
 
 /* ------------------------------------------------------------------ lookup */
 
-static bool has_own_lease(const struct leases *leases, uint64_t ino)
-{
-    return name_cache_is_leased(leases->config.names, ino) ||
-           inode_info_of(leases->config.inodes, ino).has_file_lease;
-}
-
-static void disown_child(void *context, uint64_t ino)
-{
-    const struct leases *leases = context;
-
-    if (!has_own_lease(leases, ino) &&
-        inode_disown(leases->config.inodes, ino)) {
-        file_store_disowned(leases->config.files, ino);
-    }
-}
-
-/* Promised data is never left behind (W1). */
-static void uncover_child(void *context, uint64_t ino)
-{
-    struct uncovered_files *files = context;
-    const struct leases_config *config = &files->leases->config;
-
-    if (has_own_lease(files->leases, ino) ||
-        !inode_disown(config->inodes, ino)) {
-        return;
-    }
-    if (file_store_has_buffered(config->files, ino) &&
-        !file_store_has_promise(config->files, ino) &&
-        leases_cover_writes(files->leases, ino) &&
-        ARRAY_GROW(&files->inos, files->n) == 0) {
-        files->inos[files->n++] = ino;
-    } else {
-        file_store_disowned(config->files, ino);
-    }
-}
-
-void leases_disown_locked(struct uncovered_files *files, uint64_t ino)
-{
-    name_cache_release(files->leases->config.names, ino, uncover_child, files);
-    (void)inode_disown(files->leases->config.inodes, ino);
-}
-
-void leases_cover_left_behind(struct uncovered_files *files, int flush_rc)
-{
-    struct file_store *store = files->leases->config.files;
-
-    for (size_t i = 0; i < files->n; i++) {
-        const struct lease_wish wish = { .ino = files->inos[i],
-                                         .kind = LEASE_RANGES,
-                                         .bytes = BYTE_SET_ALL };
-        struct file *file = file_find(store, wish.ino);
-
-        if (file != NULL && file_store_has_buffered(store, wish.ino) &&
-            (flush_rc != 0 ||
-             lease_take_range(files->leases, &wish, false) != 0)) {
-            file_set_late(file);
-        }
-        file_put(file);
-    }
-    free(files->inos);
-}
-
-void leases_forget_locked(struct leases *leases, uint64_t ino)
-{
-    name_cache_release(leases->config.names, ino, disown_child, leases);
-    (void)inode_disown(leases->config.inodes, ino);
-    /* Also if the lease only covered its locks. */
-    file_store_disowned(leases->config.files, ino);
-}
-
 void leases_await_disowned(const struct leases *leases, uint32_t shard)
 {
     int64_t since_ms = clock_mono_ms();
@@ -344,7 +273,7 @@ void leases_note_name(struct leases *leases,
     LOCK_GUARD(&leases->change_lock);
     is_leased = name_cache_is_leased(leases->config.names, parent);
     if (!is_leased || !lease_is_same_shard(leases, parent, ino)) {
-        disown_child(leases, ino);
+        leases_uncover(leases, ino);
     }
     if (is_leased) {
         if (name_cache_put(leases->config.names, parent, name, what) != 0) {
@@ -359,13 +288,12 @@ void leases_invalidate(struct leases *leases, uint64_t directory, uint64_t ino)
     if (leases != NULL) {
         LOCK_GUARD(&leases->change_lock);
         leases_forget_locked(leases, directory);
-        disown_child(leases, ino);
+        leases_uncover(leases, ino);
     }
 }
 
 int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
 {
-    struct uncovered_files files = { .leases = leases };
     uint32_t shard;
     int rc;
 
@@ -375,7 +303,7 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
          lease_is_same_shard(leases, directory, ino))) {
         return 0;
     }
-    uncover_child(&files, ino);
+    leases_uncover(leases, ino);
     shard = meta_client_shard(leases->config.meta, ino);
     leases_await_disowned(leases, shard);
     rc = file_store_commit_closed(leases->config.files, ino);
@@ -383,7 +311,9 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
         file_store_has_buffered(leases->config.files, ino)) {
         rc = leases_flush_shard(leases, shard); /* W6 */
     }
-    leases_cover_left_behind(&files, rc);
+    if (rc == 0) {
+        leases_cover_left_behind(leases, shard);
+    }
     return rc;
 }
 
@@ -476,6 +406,7 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
     (void)pthread_mutex_init(&leases->lock, NULL);
     clock_cond_init(&leases->flush_state.done);
     (void)pthread_mutex_init(&leases->change_lock, NULL);
+    (void)pthread_mutex_init(&leases->uncovered.lock, NULL);
     rc = lease_table_new(config->root, config->ledger, &leases->table);
     if (rc == 0) {
         rc = worker_start(&leases->trimmer, "lease-trim", lease_trim_step,
@@ -522,6 +453,8 @@ void leases_free(struct leases *leases)
 {
     if (leases != NULL) {
         lease_table_free(leases->table);
+        free(leases->uncovered.inos);
+        (void)pthread_mutex_destroy(&leases->uncovered.lock);
         (void)pthread_mutex_destroy(&leases->change_lock);
         (void)pthread_cond_destroy(&leases->flush_state.done);
         (void)pthread_mutex_destroy(&leases->lock);

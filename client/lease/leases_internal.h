@@ -53,6 +53,14 @@ struct flush_state {
     uint32_t shard;   /* to flush in the next round; UINT32_MAX: all */
 };
 
+/* Files with buffered data that only a directory's lease covers, whose local
+ * state has ended. */
+struct uncovered_files {
+    pthread_mutex_t lock;
+    uint64_t *inos; /* owned */
+    size_t n;
+};
+
 struct leases {
     struct leases_config config;
     struct log_limit refusals;
@@ -66,6 +74,7 @@ struct leases {
     bool was_clean;         /* for `writeback`: its last step left nothing */
     struct worker fallback; /* flushes while `writeback` is blocked */
     struct worker trimmer;  /* releases surplus leases */
+    struct uncovered_files uncovered;
 
     pthread_mutex_t lock; /* guards what follows */
     bool is_stopping;
@@ -96,31 +105,33 @@ MUST_CHECK int leases_flush_shard(struct leases *leases, uint32_t shard);
  * NULL. */
 bool leases_are_valid(const struct leases *leases);
 
+/* Wait for the local changes that are in progress on disowned inodes of the
+ * shard, unless they wait for nodes (W4). Their data then becomes late:
+ * fs_end_owned(). */
+void leases_await_disowned(const struct leases *leases, uint32_t shard);
+
+/* lease_cover.c --------------------------------------------------------------
+ */
+
 /* Drop a directory's local state and disown its inodes. Subdirectories that are
  * themselves leased stay owned, because access to them recalls their own lease.
  * change_lock must be held. */
 void leases_forget_locked(struct leases *leases, uint64_t ino);
 
-/* Open files with buffered data that a directory's lease no longer covers. */
-struct uncovered_files {
-    struct leases *leases; /* borrowed */
-    uint64_t *inos;        /* owned */
-    size_t n;
-};
-
 /* As leases_forget_locked(), for a lease that stays until the inode's own data
- * has been committed. Adds those of a directory's files to `files`. */
-void leases_disown_locked(struct uncovered_files *files, uint64_t ino);
+ * has been committed. */
+void leases_disown_locked(struct leases *leases, uint64_t ino);
 
-/* Call after their shard's flush has returned `flush_rc`, and before other
- * clients can reach them. Each file whose data was left behind gets a range
- * lease (W6); without one that data becomes late. Frees the list. */
-void leases_cover_left_behind(struct uncovered_files *files, int flush_rc);
+/* Disown the inode, unless it has a lease of its own. */
+void leases_uncover(struct leases *leases, uint64_t ino);
 
-/* Wait for the local changes that are in progress on disowned inodes of the
- * shard, unless they wait for nodes (W4). Their data then becomes late:
- * fs_end_owned(). */
-void leases_await_disowned(const struct leases *leases, uint32_t shard);
+/* The file is not owned, and has no lease of its own. */
+void leases_note_uncovered(struct leases *leases, uint64_t ino);
+
+/* Call after the shard's flush, and before other clients can reach its
+ * uncovered files. Each one whose data was left behind gets a range lease (W6);
+ * without one that data becomes late. */
+void leases_cover_left_behind(struct leases *leases, uint32_t shard);
 
 /* lease_defer.c --------------------------------------------------------------
  *

@@ -2,6 +2,7 @@ client_sources += files(
   'lease_ahead.c',
   'lease_attrs.c',
   'lease_changes.c',
+  'lease_cover.c',
   'lease_create.c',
   'lease_defer.c',
   'lease_handover.c',
