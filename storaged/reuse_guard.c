@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/session_number.h"
 #include "common/mix64.h"
 #include "common/rpc/rpc_caller.h"
@@ -42,7 +43,7 @@ static uint32_t reuses_of(const struct cluster_map *map,
 {
     uint32_t realm = object_id_realm(id);
 
-    return realm <= MAP_CLIENTS_MAX ? map->n_reuses[realm] : 0;
+    return realm != 0 && realm <= MAP_CLIENTS_MAX ? map->n_reuses[realm] : 0;
 }
 
 static struct recorded *cache_slot(struct reuse_guard *guard,
@@ -61,12 +62,27 @@ static bool is_cached(struct reuse_guard *guard,
     return slot->reuses == reuses && object_id_compare(&slot->id, id) == 0;
 }
 
+/* Whether another volume may have had the realm's number when the object was
+ * made. A restore can lose the count of such a use, and the id of a shard's own
+ * object does not show its age. */
+static bool may_be_left_over(const struct cluster_map *map,
+                             const struct object_id *id)
+{
+    uint64_t session = object_id_session(id);
+
+    return (reuses_of(map, id) & REUSE_COUNT_MAX) != 0 ||
+           cluster_reuse_predates(map,
+                                  session != OBJECT_SESSION_SHARD ? session : 0,
+                                  object_id_realm(id));
+}
+
 /* Whether the caller is confined to a directory, and has not made the object.
  */
 static bool is_foreign(const struct cluster_map *map,
                        const struct rpc_request *request,
                        const struct object_id *id)
 {
+    uint64_t session = object_id_session(id);
     const struct cluster_client_entry *client;
     struct rpc_caller caller;
 
@@ -76,8 +92,8 @@ static bool is_foreign(const struct cluster_map *map,
     }
     client = cluster_map_client(map, caller.role.id);
     return client != NULL && client->confines.path[0] != '\0' &&
-           client->confines.number !=
-               session_number_client(object_id_session(id));
+           (client->confines.number != session_number_client(session) ||
+            cluster_reuse_predates(map, session, client->confines.number));
 }
 
 /* Return the next encoded object id from the key `*index` on that needs a
@@ -99,7 +115,7 @@ static uint8_t *next_doubtful(struct reuse_guard *guard,
             continue;
         }
         object_id_decode(key->object.data, &id);
-        if (reuses_of(map, &id) != 0 && is_foreign(map, request, &id) &&
+        if (may_be_left_over(map, &id) && is_foreign(map, request, &id) &&
             !is_cached(guard, &id, reuses_of(map, &id))) {
             return key->object.data;
         }

@@ -44,7 +44,7 @@ uint64_t cluster_reuse_id_prefix(const struct cluster_map *map)
 
 static uint32_t get_reuses(const struct cluster_map *map, uint32_t realm)
 {
-    return realm <= MAP_CLIENTS_MAX ? map->n_reuses[realm] : 0;
+    return realm != 0 && realm <= MAP_CLIENTS_MAX ? map->n_reuses[realm] : 0;
 }
 
 uint32_t cluster_reuse_generation_of(uint32_t reuses)
@@ -71,6 +71,14 @@ bool cluster_reuse_is_outdated(const struct cluster_map *map,
         is_outdated = generation != (n + i) % KEY_GENERATION_MAX + 1;
     }
     return is_outdated;
+}
+
+bool cluster_reuse_predates(const struct cluster_map *map,
+                            uint64_t session,
+                            uint32_t number)
+{
+    return get_reuses(map, number) > REUSE_COUNT_MAX &&
+           session >> REUSE_RESTORE_SHIFT < map->n_reuses[REUSE_RESTORE_INDEX];
 }
 
 uint64_t cluster_reuse_count(const struct cluster_map *map)
@@ -140,7 +148,7 @@ int cluster_reuse_validate(const Gabion__ClusterMap *message,
 void cluster_reuse_decode(const Gabion__ClusterMap *message,
                           struct cluster_map *map)
 {
-    for (size_t i = 1; i < message->n_reuses; i++) {
+    for (size_t i = 0; i < message->n_reuses; i++) {
         map->n_reuses[i] = message->reuses[i];
     }
     for (size_t i = 0; i < message->n_forgotten; i++) {

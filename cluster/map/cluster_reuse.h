@@ -6,9 +6,16 @@
 #include "cluster/map/cluster_map.h"
 
 /* An element of ClusterMap.reuses has its count in these bits. Above them is 0,
- * or 1 + the generation of a volume that a restore has brought back. */
+ * or a *mark*: 1 + the generation. A removed entry needs one if a restore has
+ * brought its volume back. Any other entry has one if it has been added since
+ * the latest restore. */
 #define REUSE_COUNT_BITS 20u
 #define REUSE_COUNT_MAX  ((1u << REUSE_COUNT_BITS) - 1)
+
+/* No entry has the number 0. From FEATURE_LEVEL_COHERENCE, that element is the
+ * first session number after the latest restore, shifted right, or else 0. */
+#define REUSE_RESTORE_INDEX 0u
+#define REUSE_RESTORE_SHIFT 16u
 
 static inline bool cluster_reuse_is_confined(uint64_t id)
 {
@@ -36,6 +43,13 @@ bool cluster_reuse_is_outdated(const struct cluster_map *map,
  * not been reused. */
 uint32_t cluster_reuse_generation(const struct cluster_map *map,
                                   uint32_t realm);
+
+/* Whether the entry with this number has been added since the latest restore,
+ * and the session is from before it. The session is then not that client's,
+ * even if it has the client's number. */
+bool cluster_reuse_predates(const struct cluster_map *map,
+                            uint64_t session,
+                            uint32_t number);
 
 /* How often any number has been freed. */
 uint64_t cluster_reuse_count(const struct cluster_map *map);

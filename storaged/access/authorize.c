@@ -107,6 +107,14 @@ static int check_object(const struct authorizer *authorizer,
                    id.session, id.serial, authorizer->confines->path);
         return -EACCES;
     }
+    /* A commit would record the object, and thus make it readable. */
+    if (is_new &&
+        cluster_reuse_predates(authorizer->map, object_id_session(&id),
+                               authorizer->confines->number)) {
+        errmsg_set(why, "session %" PRIx64 " belongs to an earlier client",
+                   object_id_session(&id));
+        return -EACCES;
+    }
     return is_new ? check_session(authorizer, object_id_session(&id), why) : 0;
 }
 

@@ -349,6 +349,11 @@ static int make_map(struct work *work, struct meta_db *db)
     }
     gabion__cluster_map__free_unpacked(saved, NULL);
     work->shards.map = work->map;
+    if (rc == 0) {
+        rc = client_numbers_restart(
+            work->map,
+            meta_restore_first_session(&work->shards, work->next_session));
+    }
     return rc == 0 ? edit_map(work) : rc;
 }
 

@@ -7,6 +7,7 @@
 
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
+#include "common/feature.h"
 
 static uint32_t number_of(const Gabion__Client *client)
 {
@@ -41,6 +42,12 @@ static int set_reuses(Gabion__ClusterMap *map, uint32_t number, uint32_t n)
     }
     all[number] = n;
     return 0;
+}
+
+static uint32_t mark_of(const Gabion__ClusterMap *map, uint32_t number)
+{
+    return (cluster_reuse_generation_of(get_reuses(map, number)) + 1)
+           << REUSE_COUNT_BITS;
 }
 
 /* Add the numbers that an entry has or refers to. */
@@ -84,6 +91,15 @@ uint32_t client_numbers_choose(const Gabion__ClusterMap *map,
         }
     }
     return best;
+}
+
+int client_numbers_take(Gabion__ClusterMap *map, uint32_t number)
+{
+    if (get_reuses(map, REUSE_RESTORE_INDEX) == 0) {
+        return 0;
+    }
+    return set_reuses(map, number,
+                      mark_of(map, number) | count_uses(map, number));
 }
 
 /* ------------------------------------------------------------------ freeing */
@@ -228,7 +244,6 @@ static int move_back(Gabion__ClusterMap *map,
 {
     Gabion__Client *client = old->client[index];
     uint32_t number = number_of(client);
-    uint32_t generation = cluster_reuse_generation_of(get_reuses(old, number));
     uint32_t n_uses = MAX(count_uses(map, number), count_uses(old, number));
     Gabion__Client **all =
         reallocarray(map->client, map->n_client + 1, sizeof(void *));
@@ -242,8 +257,7 @@ static int move_back(Gabion__ClusterMap *map,
     client->removed = true;
     gabion__s3_user__free_unpacked(client->s3, NULL);
     client->s3 = NULL;
-    return set_reuses(map, number,
-                      (generation + 1) << REUSE_COUNT_BITS | n_uses);
+    return set_reuses(map, number, mark_of(old, number) | n_uses);
 }
 
 int client_numbers_restore(Gabion__ClusterMap *map, Gabion__ClusterMap *old)
@@ -268,4 +282,22 @@ int client_numbers_restore(Gabion__ClusterMap *map, Gabion__ClusterMap *old)
         }
     }
     return rc;
+}
+
+/* The present clients lose their marks, because their mounts may survive with
+ * uncommitted objects. Their generations follow from their counts. */
+int client_numbers_restart(Gabion__ClusterMap *map, uint64_t first_session)
+{
+    if (map->feature_level < FEATURE_LEVEL_COHERENCE) {
+        return 0;
+    }
+    for (size_t i = 0; i < map->n_client; i++) {
+        uint32_t number = number_of(map->client[i]);
+
+        if (!map->client[i]->removed && number != 0 && number < map->n_reuses) {
+            map->reuses[number] = count_uses(map, number);
+        }
+    }
+    return set_reuses(map, REUSE_RESTORE_INDEX,
+                      (uint32_t)(first_session >> REUSE_RESTORE_SHIFT));
 }

@@ -13,6 +13,9 @@ bool client_numbers_has(const Gabion__ClusterMap *map, uint32_t number);
 uint32_t client_numbers_choose(const Gabion__ClusterMap *map,
                                const struct realm_set *resting);
 
+/* Record that a new entry takes this free number. Errors: -ENOMEM */
+MUST_CHECK int client_numbers_take(Gabion__ClusterMap *map, uint32_t number);
+
 /* Drop the entries of removed clients that have no number, or one that is
  * `unused` in all shards and that no remaining entry refers to. Increments the
  * map's version. Errors: -EALREADY there are none; -ENOMEM */
@@ -25,3 +28,9 @@ MUST_CHECK int client_numbers_free(Gabion__ClusterMap *map,
  * dropped. Errors: -ENOMEM */
 MUST_CHECK int client_numbers_restore(Gabion__ClusterMap *map,
                                       Gabion__ClusterMap *old);
+
+/* Record the session number from which a restore continues, for
+ * cluster_reuse_predates(). Does nothing below FEATURE_LEVEL_COHERENCE.
+ * Errors: -ENOMEM */
+MUST_CHECK int client_numbers_restart(Gabion__ClusterMap *map,
+                                      uint64_t first_session);

@@ -24,6 +24,24 @@ verify_files() {
     [ -s "$1/f100" ] && python3 "$here/content.py" verify "$1"
 }
 
+# restore BACKUP [FILE]: after the node has lost its metadata, and that file
+restore() {
+    cluster down
+    (cd "$work/cluster/node1/data" && rm -r meta "${@:2}")
+    "$build/ctl/gabion" restore --config "$work/cluster/node1/storaged.conf" "$work/$1" >/dev/null
+    up_and_mount
+}
+
+first_object() {
+    "${trespass[@]}" layout "$(stat -c %i "$mnt/$1")"
+}
+
+# expect_hidden CLIENT OBJECT
+expect_hidden() {
+    "${trespass[@]}" block "$2" >/dev/null || fail "the restore has not kept the block"
+    expect_error "No such file" env GABION_IDENTITY="$work/$1.pem" "${trespass[@]}" block "$2"
+}
+
 up_and_mount --tls
 be_admin
 mkdir "$work/other" "$mnt/top"
@@ -70,10 +88,7 @@ verify_files "$mnt/top/kept"
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
 
 echo "a volume that only a backup has"
-cluster down
-rm -r "$work/cluster/node1/data/meta"
-"$build/ctl/gabion" restore --config "$work/cluster/node1/storaged.conf" "$work/backup" >/dev/null
-up_and_mount
+restore backup
 gabion volume list | contains -x /former
 expect_error "it has been removed" mount_as former /former "$work/other"
 if is_long_form; then
@@ -82,19 +97,53 @@ fi
 
 echo "its tenant gets no block that a restore has left under the same number"
 trespass=("$build/tests/cluster/trespass" "127.0.0.1:$((port + 1))")
-MOUNT_OPTIONS=legacy_inode_numbers remount
+MOUNT_OPTIONS=legacy_inode_numbers
+remount
 write_files "$mnt/former"
 gabion backup "$work/second" >/dev/null
 dd if=/dev/urandom of="$mnt/former/unrecorded" bs=1M count=1 conv=fsync status=none
-object=$("${trespass[@]}" layout "$(stat -c %i "$mnt/former/unrecorded")")
-cluster down
-rm -r "$work/cluster/node1/data/meta"
-"$build/ctl/gabion" restore --config "$work/cluster/node1/storaged.conf" "$work/second" >/dev/null
-up_and_mount
+object=$(first_object former/unrecorded)
+restore second
 add_client heir --path /former
-"${trespass[@]}" block "$object" >/dev/null || fail "the restore has not kept the block"
-expect_error "No such file" env GABION_IDENTITY="$work/heir.pem" "${trespass[@]}" block "$object"
+expect_hidden heir "$object"
 mount_as heir /former "$work/other"
 verify_files "$work/other" || verified=false
 umount "$work/other"
 $verified || fail "the tenant cannot read the restored files"
+
+echo "nor one that an earlier client with its own number has written"
+gabion backup "$work/third" >/dev/null
+add_client lost --path /former
+mount_as lost /former "$work/other"
+dd if=/dev/urandom of="$work/other/lost" bs=1M count=1 conv=fsync status=none || verified=false
+umount "$work/other"
+$verified || fail "the tenant cannot write"
+object=$(first_object former/lost)
+gabion volume create /gone
+dd if=/dev/urandom of="$mnt/gone/file" bs=1M count=1 conv=fsync status=none
+gone=$(first_object gone/file)
+restore third map # without it, the next clients get the same numbers
+add_client successor --path /former
+expect_hidden successor "$object"
+add_client stranger --path /new
+expect_hidden stranger "$gone"
+
+echo "it reads its own data before the commit"
+mount_as successor /former "$work/other"
+python3 - "$work/other/own" <<'PYTHON' || verified=false
+import os, sys
+data = os.urandom(8 << 20)
+fd = os.open(sys.argv[1], os.O_RDWR | os.O_CREAT)
+os.write(fd, data)
+os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+assert os.pread(fd, len(data), 0) == data
+os.fsync(fd)
+PYTHON
+umount "$work/other"
+$verified || fail "the tenant cannot read its own data"
+own=$(first_object former/own)
+[ "${own:12:4}" = "${object:12:4}" ] || fail "the two clients have different numbers"
+
+echo "a client keeps its unrecorded objects across a restore, which its mounts may survive"
+restore third
+GABION_IDENTITY=$work/successor.pem "${trespass[@]}" block "$own" >/dev/null

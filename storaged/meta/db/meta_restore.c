@@ -62,6 +62,16 @@ static int draw_ids(const struct meta_counters *counters,
                : -EOVERFLOW;
 }
 
+uint64_t meta_restore_first_session(const struct meta_restore *restore,
+                                    uint64_t next_session)
+{
+    const struct meta_counters counters = { .next_session = next_session };
+    struct meta_ids ids;
+    int rc = draw_ids(&counters, &restore->previous, restore->seed, &ids);
+
+    return rc == 0 ? ids.session : 0;
+}
+
 /* Advance all counters but that of sessions. */
 static void advance(struct meta_counters *counters, const struct meta_ids *ids)
 {

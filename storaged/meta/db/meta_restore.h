@@ -42,6 +42,11 @@ struct meta_restore {
                                  which skip from there if they can; or zeros */
 };
 
+/* The value to which meta_restore() advances the session counter from
+ * `next_session`, or 0 if there is no room. */
+uint64_t meta_restore_first_session(const struct meta_restore *restore,
+                                    uint64_t next_session);
+
 /* Prepare the database of a backup for service. `db` has no open transaction
  * and no sessions. Each member of `*highest` is raised to the new value of its
  * counter. The session counter is the same in all shards of a restore.

@@ -218,6 +218,27 @@ START_TEST(a_restored_volume_has_neither_its_old_nor_a_later_client)
 }
 END_TEST
 
+START_TEST(only_clients_added_since_a_restore_disown_earlier_sessions)
+{
+    const uint64_t first = (UINT64_C(1) << 40) + 5;
+
+    ck_assert_int_eq(client_numbers_restart(message, first), 0);
+    ck_assert_uint_eq(message->n_reuses, 0);
+    message->feature_level = FEATURE_LEVEL_COHERENCE;
+    use_numbers(1, MAP_CLIENTS_MAX);
+    for (uint32_t i = 1; i <= 2; i++) {
+        ck_assert_int_eq(client_numbers_restart(message, i * first), 0);
+        ck_assert_uint_eq(add(0, 0), i);
+        commit();
+        ck_assert(cluster_reuse_predates(map, 77, i));
+        ck_assert(!cluster_reuse_predates(map, i * first, i));
+        ck_assert(!cluster_reuse_predates(map, 77, i - 1));
+        ck_assert_uint_eq(cluster_reuse_generation(map, 0), 0);
+        ck_assert_uint_eq(cluster_reuse_generation(map, 1), 1);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("client_numbers");
@@ -226,6 +247,8 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, a_reused_number_may_be_below_a_higher_one);
+    tcase_add_test(tcase,
+                   only_clients_added_since_a_restore_disown_earlier_sessions);
     tcase_add_test(tcase, entries_stay_while_others_refer_to_them);
     tcase_add_test(tcase, a_freed_realm_is_not_mirrored);
     tcase_add_test(tcase, a_removed_client_stays_refused);
