@@ -362,6 +362,58 @@ START_TEST(late_data_waits_until_the_shard_has_expired_the_lost_session)
 }
 END_TEST
 
+/* Its blocks are gone because it is garbage, not because a node lost them. */
+START_TEST(a_reaped_object_fails_no_fsync)
+{
+    struct file *file = create_file(INO);
+
+    file_fake_set_reaping(fake, true);
+    ck_assert_int_eq(write_at(file, 0, STRIPE), 0);
+    ck_assert_int_eq(file_flush(file), 0);
+    ck_assert_int_eq(write_at(file, 0, STRIPE), 0);
+    ck_assert_int_eq(file_flush(file), 0);
+    file_fake_restart_all(fake, false);
+    ck_assert_int_eq(file_fsync(file), 0);
+    ck_assert(reads_back(file, 0, STRIPE));
+    file_put(file);
+}
+END_TEST
+
+/* Nobody asked for the overwrite to be durable, but what it replaced was. */
+START_TEST(an_overwrite_puts_no_synced_byte_at_risk)
+{
+    struct file *file = create_file(INO);
+    uint64_t n_syncs;
+
+    ck_assert_int_eq(write_at(file, 0, 2 * STRIPE), 0);
+    ck_assert_int_eq(file_fsync(file), 0);
+    ck_assert_int_eq(write_at(file, STRIPE, STRIPE), 0);
+    ck_assert_int_eq(file_flush(file), 0);
+    file_fake_restart_all(fake, true);
+    ck_assert(reads_back(file, 0, STRIPE));
+    ck_assert(reads_back(file, STRIPE, STRIPE));
+    /* What comes after the end costs no sync. */
+    n_syncs = counts_now().n_block_syncs;
+    ck_assert_int_eq(write_at(file, 2 * STRIPE, STRIPE), 0);
+    ck_assert_int_eq(file_flush(file), 0);
+    ck_assert_uint_eq(counts_now().n_block_syncs, n_syncs);
+    file_put(file);
+}
+END_TEST
+
+START_TEST(fsync_tells_once_of_bytes_that_nodes_have_lost)
+{
+    struct file *file = create_file(INO);
+
+    ck_assert_int_eq(write_at(file, 0, STRIPE), 0);
+    ck_assert_int_eq(file_flush(file), 0);
+    file_fake_restart_all(fake, true);
+    ck_assert_int_eq(file_fsync(file), -EIO);
+    ck_assert_int_eq(file_fsync(file), 0);
+    file_put(file);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("file_durable");
@@ -398,5 +450,8 @@ int main(void)
         tcase, late_data_waits_until_the_shard_has_expired_the_lost_session);
     tcase = new_case(suite, "outage", setup);
     tcase_add_test(tcase, an_overwrite_waits_for_a_sync_that_fails_temporarily);
+    tcase_add_test(tcase, an_overwrite_puts_no_synced_byte_at_risk);
+    tcase_add_test(tcase, a_reaped_object_fails_no_fsync);
+    tcase_add_test(tcase, fsync_tells_once_of_bytes_that_nodes_have_lost);
     return run_suite(suite);
 }

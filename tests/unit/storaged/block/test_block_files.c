@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include <check.h>
@@ -253,6 +254,31 @@ START_TEST(a_read_that_a_deletion_overtakes_returns_no_zeros)
 }
 END_TEST
 
+START_TEST(two_segments_of_one_number_are_refused)
+{
+    struct block_store *store = fixture_open();
+    struct errmsg msg = { "" };
+
+    put(store, 1);
+    block_store_close(store);
+    shell("echo hello >segments/0000000000000001-000000000000000c.seg");
+    ck_assert_int_eq(block_store_open(&fixture_options, &store, &msg),
+                     -EBADMSG);
+    ck_assert_ptr_nonnull(strstr(msg.text, "0000000000000001"));
+}
+END_TEST
+
+START_TEST(directory_that_is_not_there_is_told)
+{
+    struct block_store *store;
+    struct errmsg msg = { "" };
+
+    fixture_options.dir = "/tmp/gabion-no-such-directory";
+    ck_assert_int_eq(block_store_open(&fixture_options, &store, &msg), -ENOENT);
+    ck_assert_ptr_nonnull(strstr(msg.text, fixture_options.dir));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("block_files");
@@ -270,6 +296,8 @@ int main(void)
     tcase_add_loop_test(tcase, a_block_that_is_being_deleted_is_not_damaged, 0,
                         2);
     tcase_add_test(tcase, a_read_that_a_deletion_overtakes_returns_no_zeros);
+    tcase_add_test(tcase, two_segments_of_one_number_are_refused);
+    tcase_add_test(tcase, directory_that_is_not_there_is_told);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

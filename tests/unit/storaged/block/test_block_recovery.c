@@ -747,34 +747,6 @@ START_TEST(foreign_files_are_left_alone)
 }
 END_TEST
 
-START_TEST(two_segments_of_one_number_are_refused)
-{
-    struct block_store *store = fixture_open();
-    struct errmsg msg = { "" };
-    char path[128];
-
-    put_many(store, 1, 3);
-    block_store_close(store);
-    (void)snprintf(path, sizeof path, "%s/segments/%016x-%016x.seg",
-                   fixture_dir, 1, 12);
-    write_file(path, "hello", 5);
-    ck_assert_int_eq(block_store_open(&fixture_options, &store, &msg),
-                     -EBADMSG);
-    ck_assert_ptr_nonnull(strstr(msg.text, "0000000000000001"));
-}
-END_TEST
-
-START_TEST(directory_that_is_not_there_is_told)
-{
-    struct block_store *store;
-    struct errmsg msg = { "" };
-
-    fixture_options.dir = "/tmp/gabion-no-such-directory";
-    ck_assert_int_eq(block_store_open(&fixture_options, &store, &msg), -ENOENT);
-    ck_assert_ptr_nonnull(strstr(msg.text, fixture_options.dir));
-}
-END_TEST
-
 static Suite *block_recovery_suite(void)
 {
     Suite *suite = suite_create("block_recovery");
@@ -809,8 +781,6 @@ static Suite *block_recovery_suite(void)
     tcase_add_loop_test(damage, lost_segment_loses_its_blocks_only, 0, 2);
     tcase_add_test(damage, cut_last_segment_is_not_written_to_again);
     tcase_add_test(damage, foreign_files_are_left_alone);
-    tcase_add_test(damage, two_segments_of_one_number_are_refused);
-    tcase_add_test(damage, directory_that_is_not_there_is_told);
     suite_add_tcase(suite, ends);
     suite_add_tcase(suite, damage);
     return suite;
