@@ -238,7 +238,8 @@ def start(workload):
 def main():
     workloads = [rsync, mv, git, names, edits, sqlite, sqlite_wal, shared_counter, leased_counter,
                  appends]
-    running = [start(work) for work in workloads if work.__name__ in sys.argv[6:] or not sys.argv[6:]]
+    chosen = sys.argv[6:]
+    running = [start(work) for work in workloads if work.__name__ in chosen or not chosen]
     random.seed(SEED)
     pid, n_kills = "", 0
     try:
