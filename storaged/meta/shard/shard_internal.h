@@ -86,15 +86,15 @@ struct shard {
     bool reported_leads;       /* role last passed to config.led */
     int64_t applying_since_ms; /* when this run of the task began */
 
+    /* Bytes of the entries applied since shard_shrink() last had the log
+     * trimmed. */
+    _Atomic uint64_t log_growth;
     /* atomic; set under store_lock: no new hold on the database is allowed */
     bool is_wanted;
     atomic_bool is_suspended; /* apply_task leaves the database alone */
     /* checkpoint_task only: pages have been released since the last checkpoint
      */
     bool has_released;
-    /* Bytes of the entries applied since shard_shrink() last had the log
-     * trimmed. */
-    _Atomic uint64_t log_growth;
     atomic_bool cancels; /* aborts the install */
     struct {
         uint64_t index; /* minimum applied index; 0: no copy is needed */
