@@ -105,9 +105,8 @@ START_TEST(damage_is_reported_or_changes_nothing)
     put_value(2); /* which leaves the first in free slots */
     ck_assert_int_eq(pread(fd, intact, sizeof intact, 0), sizeof intact);
     for (size_t at = 0; at < sizeof intact; at++) {
-        const uint8_t wrong[64] = { _i == 0
-                                        ? (uint8_t)(intact[at] ^ 1u << at % 8)
-                                        : 0 };
+        const uint8_t wrong[64] = { (
+            uint8_t)(_i == 0 ? (intact[at] ^ 1u << at % 8) : 0) };
         const Gabion__SavedMount *saved;
 
         ck_assert_int_gt(pwrite(fd, intact, sizeof intact, 0), 0);
