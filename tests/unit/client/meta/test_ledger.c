@@ -105,8 +105,8 @@ START_TEST(damage_is_reported_or_changes_nothing)
     put_value(2); /* which leaves the first in free slots */
     ck_assert_int_eq(pread(fd, intact, sizeof intact, 0), sizeof intact);
     for (size_t at = 0; at < sizeof intact; at++) {
-        const uint8_t wrong[64] = { (
-            uint8_t)(_i == 0 ? (intact[at] ^ 1u << at % 8) : 0) };
+        unsigned first = _i == 0 ? intact[at] ^ 1u << at % 8 : 0;
+        const uint8_t wrong[64] = { (uint8_t)first };
         const Gabion__SavedMount *saved;
 
         ck_assert_int_gt(pwrite(fd, intact, sizeof intact, 0), 0);
@@ -126,6 +126,7 @@ START_TEST(a_buffer_survives_until_it_is_sealed)
     const Gabion__SavedMount *saved;
 
     buffer->bytes[LARGE_SIZE - 1] = 7;
+    free(buffer); /* its description dies with the process */
     ck_assert_uint_eq(reopen()->n_request, 0);
     ledger_seal_buffer(ledger, ledger_inherit_buffer(ledger),
                        LEDGER_KEY(LEDGER_REQUESTS, 2, 0), LARGE_SIZE);

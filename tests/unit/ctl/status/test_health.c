@@ -63,6 +63,7 @@ static const struct {
 
 START_TEST(data_survives_only_with_its_key)
 {
+    free(map->keys);
     map->keys = calloc(1, sizeof *map->keys);
     ck_assert_ptr_nonnull(map->keys);
     map->keys[map->n_keys++] = (struct cluster_key){ .number = 3, .check = 1 };
