@@ -749,7 +749,6 @@ static void add_shards(Suite *suite)
     tcase_add_test(tcase, a_clone_between_shards_copies_only_short_ranges);
 }
 
-
 int main(void)
 {
     Suite *suite = suite_create("file_flush");
