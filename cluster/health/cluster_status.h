@@ -137,8 +137,9 @@ struct repair_status {
     uint64_t left_s;       /* estimated; 0: not known, or it waits */
     /* Shards that have no leader or have not finished checking their blocks. */
     size_t n_unchecked_shards;
-    size_t n_unverified; /* nodes with is_unverified */
-    size_t n_damaged;    /* the other nodes with has_damage */
+    size_t n_searching_shards; /* that still search for outdated codings */
+    size_t n_unverified;       /* nodes with is_unverified */
+    size_t n_damaged;          /* the other nodes with has_damage */
     /* The most assigned nodes of one stripe that are unreachable or have lost
      * all their blocks. */
     int n_absent;

@@ -127,7 +127,8 @@ struct cluster_map {
     size_t n_clients;
     uint64_t forgotten[MAP_CLIENTS_MAX]; /* ClusterMap.forgotten */
     size_t n_forgotten;
-    uint32_t n_reuses[MAP_CLIENTS_MAX + 1]; /* by realm */
+    uint32_t n_reuses[MAP_CLIENTS_MAX + 1];       /* by realm */
+    uint64_t first_sessions[MAP_CLIENTS_MAX + 1]; /* see Confines, by number */
     struct cluster_alias
         *aliases; /* owned; see cluster/map/cluster_aliases.h */
     size_t n_aliases;
