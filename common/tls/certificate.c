@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/x509v3.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -37,12 +38,21 @@ static void print_serial(const ASN1_INTEGER *number, char *text)
     }
 }
 
-static int parse(const char *pem, struct certificate *ret_certificate)
+/* The caller frees the result, which is NULL after an error. */
+static X509 *read_first(const char *pem)
 {
     BIO *text = BIO_new_mem_buf(pem, -1);
     X509 *parsed = text != NULL
                        ? PEM_read_bio_X509(text, NULL, pem_no_password, NULL)
                        : NULL;
+
+    (void)BIO_free(text);
+    return parsed;
+}
+
+static int parse(const char *pem, struct certificate *ret_certificate)
+{
+    X509 *parsed = read_first(pem);
     struct tm end = { 0 };
     int rc = -EINVAL;
 
@@ -53,7 +63,6 @@ static int parse(const char *pem, struct certificate *ret_certificate)
         rc = 0;
     }
     X509_free(parsed);
-    (void)BIO_free(text);
     ERR_clear_error();
     return rc;
 }
@@ -108,6 +117,21 @@ int certificate_read(const char *pem, struct certificate *ret_certificate)
         store(set, pem, ret_certificate);
     }
     return rc;
+}
+
+uint64_t certificate_authority_id(const char *pem)
+{
+    X509 *parsed = read_first(pem);
+    const ASN1_OCTET_STRING *hash =
+        parsed != NULL ? X509_get0_authority_key_id(parsed) : NULL;
+    uint64_t id = 0;
+
+    for (int i = 0; hash != NULL && i < ASN1_STRING_length(hash); i++) {
+        id = id << 8 | ASN1_STRING_get0_data(hash)[i];
+    }
+    X509_free(parsed);
+    ERR_clear_error();
+    return id;
 }
 
 bool certificate_is_serial(const char *text)

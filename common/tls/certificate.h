@@ -22,5 +22,9 @@ struct certificate {
 MUST_CHECK int certificate_read(const char *pem,
                                 struct certificate *ret_certificate);
 
+/* Identify the key that has signed the first certificate in a PEM text. Returns
+ * 0 if the certificate does not name it. */
+uint64_t certificate_authority_id(const char *pem);
+
 /* Whether `text` has the form of certificate.serial. */
 bool certificate_is_serial(const char *text);
