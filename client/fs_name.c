@@ -5,6 +5,7 @@
 #include "cluster/meta/ino.h"
 #include "cluster/meta/property_table.h"
 #include "cluster/meta/root_only.h"
+#include "cluster/meta/trash_series.h"
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/feature.h"
@@ -421,6 +422,10 @@ static int remove_name(struct client *client,
             FEATURE_LEVEL_TRASH_SERIES) {
         body.series_ns =
             removal_series_extend(&client->removals, pid, clock_real_ns());
+        if (session_feature_level(client->session, 0) <
+            FEATURE_LEVEL_COHERENCE) {
+            body.series_ns = trash_series_began_ns(body.series_ns);
+        }
     }
     if (!is_directory) {
         rename_guard_note_removal(client->renames, parent, name);

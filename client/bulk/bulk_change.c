@@ -3,9 +3,11 @@
 #include <errno.h>
 
 #include "cluster/meta/ino.h"
+#include "common/feature.h"
 #include "common/op_flags.h"
 #include "proto/wire.h"
 
+#include "client/bulk/bulk.h"
 #include "client/bulk/op_queue_impl.h"
 #include "client/meta/borrow.h"
 #include "client/whole/whole_impl.h"
@@ -232,6 +234,10 @@ int bulk_remove(struct op_queue *queue,
     body.parent = name.parent;
     body.name = wire_text(name.name);
     body.directory = (flags & BULK_DIRECTORY) != 0;
+    if (queue->series != 0 &&
+        bulk_has_level(queue->client, FEATURE_LEVEL_COHERENCE)) {
+        body.series_ns = queue->series;
+    }
     body.condition = ino != 0 ? &condition : NULL;
     return add(queue, name.parent, &body.base, flags);
 }

@@ -23,6 +23,7 @@ struct op_queue {
     op_queue_failed_cb *failed; /* NULL: an op's error is returned */
     void *context;              /* borrowed */
     const void *subject;        /* borrowed: of the ops that are added next */
+    int64_t series;             /* of its removals (trash_series.h), or 0 */
     /* A *group* only collects ops on one inode, for op_queue_add_group().
      * Adding more than a message takes fails with -E2BIG. */
     bool is_group;

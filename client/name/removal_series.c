@@ -4,28 +4,43 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/trash_series.h"
+#include "common/checksum.h"
 #include "common/thread/process.h"
 
-#define IDLE_NS     INT64_C(60000000000)
-#define PROCESS_KEY "Tgid:"
+#define IDLE_NS INT64_C(60000000000)
 
-/* Runtimes such as Go's move one task between threads. */
-static pid_t read_process(pid_t thread)
+/* The number in a line of /proc/THREAD/status that has this key, or -1. */
+static long parse_field(const char *line, const char *key)
 {
-    char text[128];
-    pid_t process = 0;
+    return strncmp(line, key, strlen(key)) == 0
+               ? strtol(line + strlen(key), NULL, 10)
+               : -1;
+}
+
+/* Runtimes such as Go's move one task between threads. Processes count as one
+ * program if they have the same name and parent, like those of `xargs rm`. */
+static pid_t read_process(pid_t thread, uint32_t *ret_program)
+{
+    char line[128];
+    long process = -1;
+    long parent = -1;
     FILE *file = process_open(thread, "status");
 
+    *ret_program = 0;
     if (file == NULL) {
         return thread;
     }
-    while (process == 0 && fgets(text, sizeof text, file) != NULL) {
-        if (strncmp(text, PROCESS_KEY, strlen(PROCESS_KEY)) == 0) {
-            process = (pid_t)strtol(text + strlen(PROCESS_KEY), NULL, 10);
-        }
+    if (fgets(line, sizeof line, file) != NULL) { /* the name */
+        *ret_program = checksum_crc32c(line, strlen(line));
+    }
+    while (parent < 0 && fgets(line, sizeof line, file) != NULL) {
+        process = process < 0 ? parse_field(line, "Tgid:") : process;
+        parent = parse_field(line, "PPid:");
     }
     (void)fclose(file);
-    return process > 0 ? process : thread;
+    *ret_program += (uint32_t)parent;
+    return process > 0 ? (pid_t)process : thread;
 }
 
 static size_t index_of(pid_t id)
@@ -52,17 +67,21 @@ int64_t removal_series_extend(struct removal_series *series,
         return 0;
     }
     if (process == 0) {
-        process = read_process(thread);
+        uint32_t program;
+
+        process = read_process(thread, &program);
+        series->programs[index_of(thread)] = program;
         series->threads[index_of(thread)] =
             (uint64_t)thread << 32 | (uint32_t)process;
     }
     slot = &series->slots[index_of(process)];
     if (slot->process != process || llabs(now_ns - slot->last_ns) > IDLE_NS) {
-        slot->first_ns = now_ns;
+        slot->series =
+            trash_series_of(now_ns, series->programs[index_of(thread)]);
         slot->process = process;
     }
     slot->last_ns = now_ns;
-    return slot->first_ns;
+    return slot->series;
 }
 
 void removal_series_end(struct removal_series *series, pid_t thread)

@@ -8,17 +8,18 @@
 
 #define REMOVAL_SERIES_SLOTS 256u
 
-/* Zero it. Both tables are indexed by the low bits of an id. A collision or a
+/* Zero it. The tables are indexed by the low bits of an id. A collision or a
  * race splits a series, or joins two that run at the same time. */
 struct removal_series {
     _Atomic uint64_t threads[REMOVAL_SERIES_SLOTS]; /* thread << 32 | process */
+    _Atomic uint32_t programs[REMOVAL_SERIES_SLOTS]; /* of those threads */
     struct removal_series_slot {
         _Atomic pid_t process; /* 0: none */
-        _Atomic int64_t first_ns, last_ns;
+        _Atomic int64_t series, last_ns;
     } slots[REMOVAL_SERIES_SLOTS];
 };
 
-/* Note a removal by `thread`, and return the time at which its series began.
+/* Note a removal by `thread`, and return its series (trash_series.h).
  * Returns 0 if `thread` is 0, which stands for an unknown one. */
 int64_t removal_series_extend(struct removal_series *series,
                               pid_t thread,

@@ -110,7 +110,8 @@ ROW(PUBLISH, publish, apply_publish, TRAITS(OP_UNCACHED | OP_FREES), \
     HOME(body->parent), SLOTS(check_owned(apply->db, body->parent)), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(check_publish(authorizer, body, why))) \
 ROW(REMOVE, remove, apply_remove, TRAITS(OP_UNCACHED | OP_FREES), \
-    LEVEL(FEATURE_LEVEL_WHOLE_FILES), VALIDATE(validate_remove(body, msg)), \
+    LEVEL(body->series_ns != 0 ? FEATURE_LEVEL_COHERENCE : FEATURE_LEVEL_WHOLE_FILES), \
+    VALIDATE(validate_remove(body, msg)), \
     SPACE(0), HISTORY(KEEPS_REMOVED), LOCKS(0), INODES(1, body->parent), REALM(true), \
     HOME(body->parent), SLOTS(check_owned(apply->db, body->parent)), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(0)) \

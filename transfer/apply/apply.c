@@ -6,7 +6,10 @@
 #include <stdlib.h>
 
 #include "cluster/meta/ino.h"
+#include "cluster/meta/trash_series.h"
 #include "common/array.h"
+#include "common/clock.h"
+#include "common/mix64.h"
 #include "common/object/policy.h"
 #include "common/terminal/path_print.h"
 #include "common/thread/parallel.h"
@@ -319,7 +322,10 @@ static int run_plan(struct plan *plan)
 int apply_diff(const struct apply_config *config,
                struct apply_totals *ret_totals)
 {
+    int64_t now_ns = clock_real_ns();
     struct apply apply = { .config = config,
+                           .series = trash_series_of(
+                               now_ns, (uint32_t)mix64((uint64_t)now_ns)),
                            .goal = &config->diff->trees[DIFF_GOAL],
                            .turn = PTHREAD_MUTEX_INITIALIZER,
                            .lock = PTHREAD_MUTEX_INITIALIZER };

@@ -18,6 +18,7 @@ struct apply {
     const struct apply_config *config; /* borrowed */
     const struct tree *goal;           /* borrowed */
     bool has_temporary_root;
+    int64_t series;       /* for the trash, each run is a program of its own */
     pthread_mutex_t turn; /* as in struct op_queue; taken before `lock` */
     pthread_mutex_t lock; /* guards the output, and what follows */
     struct apply_totals totals;

@@ -33,6 +33,7 @@ static int add_unlink(const struct apply *apply,
     if (apply->config->has_leftovers && inode->is_retained) {
         flags |= BULK_MANAGES_RETENTION;
     }
+    queue->series = apply->series;
     return bulk_remove(queue, inode->ino, place, flags);
 }
 

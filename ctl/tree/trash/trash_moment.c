@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "cluster/meta/trash_key.h"
+#include "cluster/meta/trash_series.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 
@@ -32,8 +33,9 @@ static bool is_directory(const struct trash_candidate *candidate)
 
 int64_t trash_began_ns(const Gabion__TrashEntry *entry)
 {
-    return entry->series_ns != 0 ? MIN(entry->series_ns, entry->removed_ns)
-                                 : entry->removed_ns;
+    return entry->series_ns != 0
+               ? MIN(trash_series_began_ns(entry->series_ns), entry->removed_ns)
+               : entry->removed_ns;
 }
 
 int64_t trash_earliest_ns(const Gabion__Attr *attr)
@@ -104,6 +106,20 @@ static bool is_newest(const struct trash_tree *tree,
            strcmp(candidate[-1].path, candidate->path) != 0;
 }
 
+/* The removed directory that contained the candidate, or NULL. */
+static struct trash_candidate *find_parent(const struct trash_tree *tree,
+                                           const struct trash_candidate *child)
+{
+    struct trash_candidate *parent = find(
+        tree, child->path, (size_t)(strrchr(child->path, '/') - child->path));
+
+    while (parent != NULL &&
+           parent->entry->ino != trash_key_parent(&child->entry->key)) {
+        parent = older(tree, parent);
+    }
+    return parent;
+}
+
 static struct trash_candidate *find_database(const struct trash_tree *tree,
                                              const char *journal)
 {
@@ -165,14 +181,20 @@ void trash_moment_prepare(struct trash_tree *tree)
 
 /* ---------------------------------------------------------------- removals */
 
+/* Besides the hashes in series, there are these two programs. */
+#define PROGRAM_UNKNOWN (-1)
+#define PROGRAM_GATEWAY (-2)
+
 /* It grows from its last entry into the past. */
 struct removal {
     struct trash_period period;
     int64_t written_ns;    /* the latest write to one of its files */
     int64_t top_series_ns; /* the series that removed the top; 0: none */
+    int64_t program;       /* that has removed its files */
     bool is_recursive;     /* that series has also removed a file */
     bool has_series;
     bool has_vacancy;
+    bool has_files;
 };
 
 /* Deleting the latest version of an S3 key puts the one before at its path. */
@@ -196,6 +218,36 @@ static bool is_superseded(const struct trash_tree *tree,
            !uncovers(candidate->entry, candidate[-1].entry);
 }
 
+/* A rename over a file has no series either, but leaves the name taken. */
+static int64_t program_of(const struct trash_candidate *candidate)
+{
+    int64_t series = candidate->entry->series_ns;
+
+    if (trash_series_has_program(series)) {
+        return series & TRASH_SERIES_PROGRAM;
+    }
+    return series == 0 && !candidate->is_taken ? PROGRAM_GATEWAY
+                                               : PROGRAM_UNKNOWN;
+}
+
+/* Removing only directories completes the work of the program that has emptied
+ * them, as when `rmdir` follows `rm`. */
+static bool is_of_other_program(const struct trash_tree *tree,
+                                const struct removal *removal,
+                                const struct trash_candidate *candidate)
+{
+    int64_t program = program_of(candidate);
+    const struct trash_candidate *parent;
+
+    if (program == removal->program || program == PROGRAM_UNKNOWN ||
+        removal->program == PROGRAM_UNKNOWN) {
+        return false;
+    }
+    parent = find_parent(tree, candidate);
+    return removal->has_files || parent == NULL ||
+           parent->entry->removed_ns > removal->period.last_ns;
+}
+
 static bool belongs(const struct trash_tree *tree,
                     const struct removal *removal,
                     const struct trash_candidate *candidate)
@@ -208,6 +260,7 @@ static bool belongs(const struct trash_tree *tree,
     }
     return !removal->is_recursive && entry->removed_ns > removal->written_ns &&
            !is_superseded(tree, removal, candidate) &&
+           !is_of_other_program(tree, removal, candidate) &&
            is_within(entry->removed_ns, removal->period.first_ns,
                      has_series ? PAUSE_NS : BLIND_PAUSE_NS);
 }
@@ -218,17 +271,26 @@ static void extend(const struct trash_tree *tree,
 {
     const Gabion__TrashEntry *entry = candidate->entry;
 
+    removal->has_vacancy |= !candidate->is_taken;
+    /* What another program has removed meanwhile existed before the removal,
+     * and returns. Its earlier work does not. */
+    if (is_of_other_program(tree, removal, candidate)) {
+        return;
+    }
+    if (program_of(candidate) != PROGRAM_UNKNOWN) {
+        removal->program = program_of(candidate);
+    }
     removal->period.first_ns =
         MIN(removal->period.first_ns, trash_began_ns(entry));
     removal->period.last_ns = MAX(removal->period.last_ns, entry->removed_ns);
     removal->has_series |= entry->series_ns != 0;
-    removal->has_vacancy |= !candidate->is_taken;
     if (is_directory(candidate)) {
         if (strcmp(candidate->path, tree->top) == 0) {
             removal->top_series_ns = entry->series_ns;
         }
         return;
     }
+    removal->has_files = true;
     removal->is_recursive |=
         entry->series_ns != 0 && entry->series_ns == removal->top_series_ns;
     if (entry->attr->mtime_ns <= entry->removed_ns) {
@@ -248,7 +310,8 @@ bool trash_moment_find(const struct trash_tree *tree,
                        struct trash_period *ret_period)
 {
     static const struct removal empty = { .period = { INT64_MAX, INT64_MIN },
-                                          .written_ns = INT64_MIN };
+                                          .written_ns = INT64_MIN,
+                                          .program = PROGRAM_UNKNOWN };
     size_t *order = ARENA_NEW(tree->arena, size_t, tree->n + 1);
     struct removal removal = empty;
     size_t n = 0;
@@ -391,13 +454,8 @@ static void drop_noncurrent(const struct trash_tree *tree)
 static void choose_parent(const struct trash_tree *tree,
                           const struct trash_candidate *child)
 {
-    struct trash_candidate *parent = find(
-        tree, child->path, (size_t)(strrchr(child->path, '/') - child->path));
+    struct trash_candidate *parent = find_parent(tree, child);
 
-    while (parent != NULL &&
-           parent->entry->ino != trash_key_parent(&child->entry->key)) {
-        parent = older(tree, parent);
-    }
     if (parent != NULL) {
         assert(parent < child);
         parent->verdict = TRASH_RETURNS;

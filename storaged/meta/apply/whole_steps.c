@@ -117,6 +117,7 @@ void whole_steps_of_remove(const Gabion__Remove *op,
     step->refuse = remove_error(op, entry, entry_type);
     if (step->refuse == 0) {
         step = add_step(ret_steps, TXN_STEP_DROP, entry, PLACE_INODE);
+        step->series_ns = op->series_ns;
         step->condition = op->condition;
         step->lost_parent = op->parent;
         step->lost_name = op->name;

@@ -4,6 +4,7 @@
 #include <check.h>
 
 #include "cluster/meta/trash_key.h"
+#include "cluster/meta/trash_series.h"
 #include "ctl/tree/trash/trash_moment.h"
 #include "proto/wire.h"
 #include "tests/run_suite.h"
@@ -14,7 +15,8 @@
 
 struct row {
     /* + returns, d directory, o S3 object, t taken, l its database is live; a
-     * leading digit is the number of an inode with several entries */
+     * leading digit is the number of an inode with several entries; A and B are
+     * programs */
     const char *flags;
     const char *path;
     int written_ms, series_ms, removed_ms;
@@ -31,6 +33,19 @@ static const struct {
     { "commands in a row are one removal, up to a pause",
       { { "", "/t/old", 1, 5, 5 }, { "+", "/t/a", 1, 4000, 4000 },
         { "+", "/t/b", 1, 5000, 5000 } } },
+    { "another program's removals are another moment",
+      { { "A", "/t/done", 1, 5, 5 }, { "+B", "/t/a", 1, 6, 6 },
+        { "+B", "/t/b", 1, 7, 7 } } },
+    { "also if that program is still at work",
+      { { "A", "/t/done", 1, 5, 5 }, { "+B", "/t/a", 1, 6, 6 },
+        { "+A", "/t/b", 1, 5, 7 }, { "+B", "/t/c", 1, 6, 8 } } },
+    { "or is a gateway",
+      { { "o", "/t/done", 1, 0, 5 }, { "+B", "/t/a", 1, 6, 6 } } },
+    { "rmdir completes the removal before it",
+      { { "B", "/t/done", 1, 4, 4 }, { "+A", "/t/a", 1, 5, 5 },
+        { "+dB", "/t", 1, 6, 6 } } },
+    { "but not one in another directory",
+      { { "A", "/t/a", 1, 5, 5 }, { "+dB", "/t/d", 1, 6, 6 } } },
     { "a write separates removals",
       { { "", "/t/a", 1, 5, 5 }, { "+", "/t/b", 6, 7, 7 } } },
     { "so does a replacement",
@@ -94,6 +109,13 @@ START_TEST(one_moment_returns)
                                   .removed_ns = row->removed_ms * MS_NS,
                                   .series_ns = row->series_ms * MS_NS,
                                   .attr = &attrs[i] };
+        if (has(row, 'A') || has(row, 'B')) {
+            entries[i].series_ns =
+                trash_series_of(entries[i].series_ns, has(row, 'A'));
+        }
+        if (strcmp(row->path, tree.top) == 0) {
+            entries[i].ino = trash_key_parent(&entries[i].key);
+        }
         candidates[i] =
             (struct trash_candidate){ .entry = &entries[i],
                                       .path = row->path,
