@@ -291,7 +291,8 @@ typedef bool fs_dirent_cb(void *context, const struct fs_dirent *dirent);
 /* Pass some of the entries after `offset` (0: the start) to `add`, "." and ".."
  * first. The listing is complete when a call passes no entry. Names that exist
  * throughout are listed exactly once, and those created after the start are
- * omitted. */
+ * omitted. Additional error, in place of the end: -ESTALE the directory has
+ * been replaced (docs/design/client.md) */
 MUST_CHECK int fs_readdir(struct fs_dir *dir,
                           uint64_t offset,
                           bool with_attr,

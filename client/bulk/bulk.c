@@ -32,6 +32,11 @@ void bulk_set_stamp(struct client *client, uint32_t stamp)
     client->meta->stamp = stamp;
 }
 
+uint64_t bulk_writer(const struct client *client)
+{
+    return session_writer(client->session);
+}
+
 void bulk_act_as_mirror(struct client *client)
 {
     client->meta->is_mirror = true;

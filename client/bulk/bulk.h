@@ -33,6 +33,9 @@ void bulk_set_undo(struct client *client, bool is_undo);
 /* Mark the following changes (cluster/snapshot/op_stamp.h). 0: no mark. */
 void bulk_set_stamp(struct client *client, uint32_t stamp);
 
+/* The Op.writer of the client's changes. */
+uint64_t bulk_writer(const struct client *client);
+
 /* From now on, the client may change the read-only target of a mirror. */
 void bulk_act_as_mirror(struct client *client);
 bool bulk_is_mirror(const struct client *client);

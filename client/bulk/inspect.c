@@ -37,6 +37,7 @@ static int inspect_some(struct meta_client *meta,
                 bodies[i].name = wire_text(inspection->names[i]);
             }
             bodies[i].n_extents = inspection->n_extents;
+            bodies[i].writer = inspection->writer;
             queries[request.n_query++] = &bodies[i];
         }
     }

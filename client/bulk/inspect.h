@@ -10,6 +10,7 @@ _Static_assert(PARALLEL_CHUNK_MAX <= INSPECT_QUERIES_MAX, "a chunk fits");
 
 struct inspection {
     uint64_t snapshot;  /* 0: the live inodes */
+    uint64_t writer;    /* as in InodeQuery */
     uint32_t n_extents; /* as in InodeQuery */
     size_t n;
     uint64_t inos[INSPECT_QUERIES_MAX];

@@ -638,6 +638,11 @@ bool session_is_current(struct session *session, uint64_t number)
            !session->is_evicted;
 }
 
+uint64_t session_writer(const struct session *session)
+{
+    return session->writer;
+}
+
 uint64_t session_number(struct session *session)
 {
     return session->number;

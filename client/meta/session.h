@@ -124,6 +124,9 @@ void session_free(struct session *session);
 /* The current session number. */
 uint64_t session_number(struct session *session);
 
+/* The Op.writer of all ops, which outlasts a lost session. */
+uint64_t session_writer(const struct session *session);
+
 /* Whether `number` is the current session and is not being replaced. If true,
  * session_config.lost has not been called for it, and will be called before it
  * is replaced. */

@@ -28,6 +28,9 @@
 /* The allowance for a delay between two steps of one call. */
 #define STALL_MS 5000
 
+/* The usual limit of that delay, for errors after which the kernel retries. */
+#define STEP_MS 1000
+
 /* A name that a thread has looked up. */
 struct resolved {
     uint64_t hash;     /* inode_name_hash() */
@@ -51,6 +54,7 @@ struct thread {
     struct hash_link link;
     TAILQ_ENTRY(thread) recent_link;
     struct resolved last;
+    int64_t last_ms;        /* when that has ended */
     struct resolved before; /* the latest with another name */
     bool repeats_alias;     /* if `last` is requested again at once */
     uint64_t getattr_sequence;
@@ -174,6 +178,7 @@ static void set_last_locked(struct rename_guard *guard,
     last->ino = 0;
     last->is_alias = false;
     last->began_ms = lookup->began_ms;
+    thread->last_ms = clock_mono_ms();
     last->sequence = ++guard->sequence;
     if (lookup->inode != NULL) {
         size_t size = strlen(lookup->name) + 1;
@@ -267,6 +272,17 @@ void rename_guard_note_getattr(struct rename_guard *guard,
     found->getattr_sequence = ++guard->sequence;
     found->getattr_ms = clock_mono_ms();
     note_use_locked(guard, found, ino);
+}
+
+bool rename_guard_has_just_found(struct rename_guard *guard,
+                                 uint32_t thread,
+                                 uint64_t ino)
+{
+    LOCK_GUARD(&guard->lock);
+    const struct thread *found = find_locked(guard, thread);
+
+    return found != NULL && found->last.ino == ino &&
+           clock_mono_ms() - found->last_ms < STEP_MS;
 }
 
 uint64_t rename_guard_find_moved(struct rename_guard *guard,

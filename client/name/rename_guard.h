@@ -69,6 +69,12 @@ void rename_guard_note_getattr(struct rename_guard *guard,
                                uint32_t thread,
                                uint64_t ino);
 
+/* Whether the thread's latest lookup has found the inode, and may belong to its
+ * present call. */
+bool rename_guard_has_just_found(struct rename_guard *guard,
+                                 uint32_t thread,
+                                 uint64_t ino);
+
 /* Record that this mount is removing or renaming the name. The kernel locks the
  * directory for that, so no earlier lookup of it belongs to a pending rename.
  */

@@ -94,8 +94,7 @@ static bool is_changed(const struct apply *apply,
                        const struct meta_change_mark *mark,
                        uint64_t seen)
 {
-    return seen < (mark->writer == writer_of(apply->op) ? mark->before
-                                                        : mark->version);
+    return seen < meta_inode_foreign_version(mark, writer_of(apply->op));
 }
 
 bool apply_is_late(const struct apply *apply)

@@ -446,6 +446,7 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     attr->policy = inode->policy;
     attr->loose_pin = meta_inode_loose_pin(inode);
     attr->is_sealed = meta_inode_is_sealed(inode);
+    attr->is_retired = (inode->flags & META_INODE_RETIRED) != 0;
     attr->is_retained = meta_inode_is_retained(inode) && attr->loose_pin == 0;
     return attr;
 }

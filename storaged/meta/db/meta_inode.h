@@ -31,6 +31,14 @@ struct meta_change_mark {
     uint64_t before;  /* the version of the last change by any other writer */
 };
 
+/* The version of the last change by another writer than this one, or 0. */
+static inline uint64_t meta_inode_foreign_version(
+    const struct meta_change_mark *mark,
+    uint64_t writer)
+{
+    return mark->writer == writer ? mark->before : mark->version;
+}
+
 /* Flags of an inode: see meta_retention.h. They are stored above the 32 bits of
  * the column `mode`, so other inodes pay nothing for them. */
 #define META_INODE_RETAINED      1u /* a retained file or a pinned directory */

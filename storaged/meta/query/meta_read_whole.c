@@ -152,6 +152,12 @@ static int inspect_inode(struct meta_reader *reader,
         rc = rc != 0 ? rc : meta_read_retention(reader, &inode, info);
     }
     (void)sqlite3_reset(row);
+    if (query->writer != 0) {
+        info->foreign_data_version =
+            meta_inode_foreign_version(&inode.last_write, query->writer);
+        info->foreign_attr_version =
+            meta_inode_foreign_version(&inode.last_set, query->writer);
+    }
     return rc == 0 && query->n_extents > 0 && S_ISREG(inode.mode) &&
                    is_complete(info)
                ? add_layout(reader, query, &inode, info)
