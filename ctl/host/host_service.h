@@ -20,6 +20,10 @@ MUST_CHECK int host_service_allow(uint32_t node,
 /* Whether systemd manages this machine. */
 bool host_service_has_systemd(void);
 
+/* If this process is a service with Type=notify, report that it has started.
+ * Further calls are harmless. */
+void host_service_report_ready(void);
+
 /* Enable the services of the `n` nodes from `first` on, and start them or start
  * them again. Returns when they are ready.
  *

@@ -1,4 +1,5 @@
 ctl_sources += files(
+  'host_container.c',
   'host_disks.c',
   'host_service.c',
 )
