@@ -10,7 +10,8 @@
     HEADING("On one machine") \
     GROUP(server) \
     HEADING("Monitoring") \
-    GROUP(status) GROUP(df) GROUP(du) GROUP(top) GROUP(dashboard) GROUP(mounts) \
+    GROUP(status) GROUP(df) GROUP(du) GROUP(top) GROUP(dashboard) GROUP(notify) \
+    GROUP(mounts) \
     HEADING("Configuration") \
     GROUP(config) GROUP(quota) GROUP(cluster) GROUP(node) GROUP(shards) \
     GROUP(disk) GROUP(client) GROUP(s3) GROUP(identity) GROUP(policy) \

@@ -25,6 +25,7 @@ subdir('tree')
 subdir('status')
 subdir('fsck')
 subdir('dashboard')
+subdir('notify')
 subdir('server')
 
 ctl_lib = static_library('ctl', ctl_sources, dependencies: [cli, jansson, microhttpd])

@@ -19,7 +19,7 @@ node=(storaged/{state,sql,access,block/segment,block,block/service}
     storaged/meta/db+storaged/meta/snapshot/rows+storaged/meta/usage/rows
     storaged/meta/{trash/rows,slots,apply,query,check,shard,session,txn,trash,jobs,usage,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
-tool=(cli ctl/{util,host,tree,tree/trash,status,fsck,dashboard} ctl ctl/server)
+tool=(cli ctl/{util,host,tree,tree/trash,status,fsck,dashboard,notify} ctl ctl/server)
 transfer=(transfer/{stream,diff,apply,convert,carry,send,receive,store,archive,extract,mirror} transfer)
 
 sources() {

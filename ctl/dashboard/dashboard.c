@@ -9,12 +9,10 @@
 #include <signal.h>
 #include <stdlib.h>
 
-#include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
-#include "common/tls/identity.h"
 #include "ctl/dashboard/events.h"
 #include "ctl/dashboard/view.h"
 #include "ctl/dashboard/web_server.h"
@@ -30,9 +28,8 @@ struct dashboard {
     const struct dashboard_options *options; /* borrowed */
     struct web_server *server;               /* owned */
     struct worker worker;
-    struct sampler sampler; /* its RPC client is owned */
-    struct sample *last;    /* owned; NULL: none yet */
-    struct identity_stamp identity_stamp;
+    struct sampler sampler;
+    struct sample *last; /* owned; NULL: none yet */
     struct history history;
     uint64_t history_cluster; /* id of the history's cluster; 0: none yet */
     int64_t save_due_ms;      /* clock_mono_ms() */
@@ -100,28 +97,6 @@ static int refresh(struct dashboard *dashboard, struct errmsg *msg)
     return 0;
 }
 
-/* The dashboard may run for longer than a certificate is valid. */
-static void reload_identity(struct dashboard *dashboard)
-{
-    const char *path = dashboard->options->identity;
-    struct identity *identity = NULL;
-    struct errmsg msg = { "out of memory" };
-    int rc = path != NULL
-                 ? identity_load_changed(path, &dashboard->identity_stamp,
-                                         &identity, &msg)
-                 : -ENOENT;
-
-    if (rc == 0) {
-        rc = rpc_client_set_identity(dashboard->sampler.rpc, identity);
-        identity_unref(identity);
-    }
-    if (rc != 0 && rc != -EALREADY && rc != -ENOENT) {
-        log_warn("cannot reload the identity file, keeping the current "
-                 "identity error=\"%s\"",
-                 msg.text);
-    }
-}
-
 /* A worker_step. Each request of a browser wakes the worker. */
 static int64_t step(void *context)
 {
@@ -133,7 +108,6 @@ static int64_t step(void *context)
         clock_mono_ms() < dashboard->last->mono_ms + WATCHED_PAUSE_MS / 2) {
         return 0;
     }
-    reload_identity(dashboard);
     if (refresh(dashboard, &msg) == 0 &&
         clock_mono_ms() >= dashboard->save_due_ms) {
         bool has_failed = save_history(dashboard, &msg) != 0;
@@ -201,10 +175,6 @@ static int start(struct dashboard *dashboard, struct errmsg *msg)
         rc = set_up_server(options, dashboard, msg);
     }
     if (rc == 0) {
-        rc =
-            cluster_client_new(options->identity, &dashboard->sampler.rpc, msg);
-    }
-    if (rc == 0) {
         rc = refresh(dashboard, msg);
     }
     if (rc == -EHOSTUNREACH || rc == -ETIMEDOUT) {
@@ -225,7 +195,9 @@ int dashboard_run(const struct dashboard_options *options,
 {
     struct dashboard dashboard = {
         .options = options,
-        .sampler = { .seeds = options->seeds, .n_seeds = options->n_seeds },
+        .sampler = { .seeds = options->seeds,
+                     .n_seeds = options->n_seeds,
+                     .identity = options->identity },
     };
     sigset_t signals;
     int signal_number;
@@ -248,7 +220,6 @@ int dashboard_run(const struct dashboard_options *options,
     web_server_stop(dashboard.server);
     sample_free(dashboard.last);
     sampler_close(&dashboard.sampler);
-    rpc_client_free(dashboard.sampler.rpc);
     history_close(&dashboard.history);
     return rc;
 }

@@ -7,6 +7,7 @@
 
 #include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
+#include "common/log.h"
 #include "ctl/dashboard/s3_view.h"
 #include "ctl/status/mount_list.h"
 #include "ctl/status/node_list.h"
@@ -21,6 +22,37 @@ void sampler_close(struct sampler *sampler)
 {
     cluster_map_unref(sampler->map);
     cluster_space_clear(&sampler->space);
+    rpc_client_free(sampler->rpc);
+}
+
+/* The sampler may run for longer than a certificate is valid. */
+static void reload_identity(struct sampler *sampler)
+{
+    struct identity *identity = NULL;
+    struct errmsg msg = { "out of memory" };
+    int rc = identity_load_changed(sampler->identity, &sampler->identity_stamp,
+                                   &identity, &msg);
+
+    if (rc == 0) {
+        rc = rpc_client_set_identity(sampler->rpc, identity);
+        identity_unref(identity);
+    }
+    if (rc != 0 && rc != -EALREADY && rc != -ENOENT) {
+        log_warn("cannot reload the identity file, keeping the current "
+                 "identity error=\"%s\"",
+                 msg.text);
+    }
+}
+
+static int update_client(struct sampler *sampler, struct errmsg *msg)
+{
+    if (sampler->rpc == NULL) {
+        return cluster_client_new(sampler->identity, &sampler->rpc, msg);
+    }
+    if (sampler->identity != NULL) {
+        reload_identity(sampler);
+    }
+    return 0;
 }
 
 /* ---------------------------------------------------------- the cluster map */
@@ -285,8 +317,11 @@ int sample_take(struct sampler *sampler,
                 struct errmsg *msg)
 {
     struct sample *sample;
-    int rc = update_map(sampler, before, msg);
+    int rc = update_client(sampler, msg);
 
+    if (rc == 0) {
+        rc = update_map(sampler, before, msg);
+    }
     if (rc != 0) {
         return rc;
     }

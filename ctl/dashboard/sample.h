@@ -13,6 +13,7 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc_address.h"
+#include "common/tls/identity.h"
 #include "ctl/dashboard/repair_progress.h"
 #include "ctl/status/space_use.h"
 #include "ctl/status/status.h"
@@ -56,10 +57,12 @@ struct sample {
 /* The source of samples. The caller zeroes it, sets the first three members,
  * and releases it with sampler_close(). */
 struct sampler {
-    struct rpc_client *rpc;   /* borrowed */
     const char *const *seeds; /* borrowed: addresses of nodes */
     size_t n_seeds;
+    const char *identity; /* borrowed: the file, or NULL */
 
+    struct rpc_client *rpc; /* owned; NULL: not created yet */
+    struct identity_stamp identity_stamp;
     struct cluster_map *map; /* counted; NULL: no node has ever replied */
     struct cluster_space space;
     int64_t space_due_ms; /* clock_mono_ms() of the next query of `space` */
@@ -71,8 +74,9 @@ void sampler_close(struct sampler *sampler);
 /* Query the cluster, which takes a few seconds if nodes hang. `before` is the
  * previous sample, or NULL. The caller frees `*ret_sample` with sample_free().
  *
- * Errors, described in `msg`: those of cluster_client_get_map(), until it has
- * succeeded once; those of status_collect() */
+ * Errors, described in `msg`: those of cluster_client_new() and
+ * cluster_client_get_map(), until they have succeeded once; those of
+ * status_collect() */
 MUST_CHECK int sample_take(struct sampler *sampler,
                            const struct sample *before,
                            struct sample **ret_sample,

@@ -1,0 +1,116 @@
+#include "ctl/notify/notify.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "ctl/notify/notifier.h"
+#include "ctl/notify/notify_shell.h"
+
+#define PAUSE_S_MAX 10u /* between samples */
+
+struct watch {
+    struct sampler sampler;
+    struct sample *last; /* owned; NULL: none yet */
+};
+
+static void watch_init(struct watch *watch,
+                       const struct notify_options *options)
+{
+    *watch = (struct watch){ .sampler = { .seeds = options->seeds,
+                                          .n_seeds = options->n_seeds,
+                                          .identity = options->identity } };
+    (void)signal(SIGCHLD, SIG_DFL);
+    (void)signal(SIGPIPE, SIG_IGN);
+}
+
+static void watch_close(struct watch *watch)
+{
+    sample_free(watch->last);
+    sampler_close(&watch->sampler);
+}
+
+static struct notice observe(struct watch *watch)
+{
+    struct errmsg why = { "out of memory" };
+    struct sample *now = NULL;
+
+    if (sample_take(&watch->sampler, watch->last, &now, &why) != 0) {
+        return notice_unreachable(why.text);
+    }
+    sample_free(watch->last);
+    watch->last = now;
+    return notice_of_sample(now);
+}
+
+int notify_check_shell(struct errmsg *msg)
+{
+    if (access(NOTIFY_SHELL, X_OK) != 0) {
+        errmsg_set(msg, "a notification command needs " NOTIFY_SHELL
+                        ": in a container, let the host read the output of "
+                        "'gabion notify' instead");
+        return -EINVAL;
+    }
+    return 0;
+}
+
+void notify_watch(const struct notify_options *options, FILE *file)
+{
+    const struct timespec pause = { .tv_sec =
+                                        MIN(options->delay_s, PAUSE_S_MAX) };
+    struct notifier notifier = { .command = options->command,
+                                 .state = options->state,
+                                 .file = file,
+                                 .delay_ms = options->delay_s * INT64_C(1000) };
+    struct watch watch;
+    sigset_t signals;
+
+    (void)sigemptyset(&signals);
+    (void)sigaddset(&signals, SIGINT);
+    (void)sigaddset(&signals, SIGTERM);
+    (void)pthread_sigmask(SIG_BLOCK, &signals, NULL);
+    watch_init(&watch, options);
+    notifier_init(&notifier, clock_mono_ms());
+    (void)fputs("watching the cluster\n", stderr);
+    do {
+        struct notice notice = observe(&watch);
+
+        notifier_update(&notifier, &notice, clock_mono_ms());
+        notice_close(&notice);
+    } while (sigtimedwait(&signals, NULL, &pause) < 0);
+    watch_close(&watch);
+}
+
+int notify_test(const struct notify_options *options,
+                FILE *file,
+                struct errmsg *msg)
+{
+    struct notice notice;
+    struct watch watch;
+    int rc = 0;
+
+    watch_init(&watch, options);
+    notice = observe(&watch);
+    if (options->command != NULL) {
+        rc = notify_shell_run(options->command, &notice,
+                              NOTIFY_SHELL_TIMEOUT_MS, msg);
+    }
+    if (rc == 0) {
+        (void)fprintf(file, "%s\n", notice.subject.text);
+    }
+    notice_close(&notice);
+    watch_close(&watch);
+    return rc;
+}
+
+void notify_failure(const char *command, const char *state, const char *reason)
+{
+    struct notifier notifier = { .command = command, .state = state };
+    struct notice notice = notice_unreachable(reason);
+
+    notifier_init(&notifier, clock_mono_ms());
+    notifier_update(&notifier, &notice, clock_mono_ms());
+    notice_close(&notice);
+}

@@ -1,0 +1,138 @@
+#include "ctl/notify/notify_shell.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <spawn.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/fd_io.h"
+#include "common/memory/arena.h"
+#include "common/thread/backoff.h"
+
+#define POLL_MS 20
+#define SUBJECT "GABION_SUBJECT="
+#define HEALTH  "GABION_HEALTH="
+
+static char **make_environment(struct arena *arena, const struct notice *notice)
+{
+    size_t n_inherited = 0;
+    size_t n = 0;
+    char **list;
+
+    while (environ[n_inherited] != NULL) {
+        n_inherited++;
+    }
+    list = ARENA_NEW(arena, char *, n_inherited + 3);
+    list[n++] = arena_printf(arena, SUBJECT "%s", notice->subject.text);
+    list[n++] = arena_printf(arena, HEALTH "%s", notice->health);
+    for (size_t i = 0; i < n_inherited; i++) {
+        if (strncmp(environ[i], SUBJECT, strlen(SUBJECT)) != 0 &&
+            strncmp(environ[i], HEALTH, strlen(HEALTH)) != 0) {
+            list[n++] = environ[i];
+        }
+    }
+    return list;
+}
+
+/* The process gets a group of its own, and none of the caller's signal settings
+ * or further descriptors. */
+static int spawn(char **argv, char **variables, int input, pid_t *ret_pid)
+{
+    posix_spawn_file_actions_t actions;
+    posix_spawnattr_t attributes;
+    sigset_t signals;
+    int rc;
+
+    (void)posix_spawnattr_init(&attributes);
+    (void)sigemptyset(&signals);
+    (void)posix_spawnattr_setsigmask(&attributes, &signals);
+    (void)sigaddset(&signals, SIGPIPE);
+    (void)posix_spawnattr_setsigdefault(&attributes, &signals);
+    (void)posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSID |
+                                                    POSIX_SPAWN_SETSIGMASK |
+                                                    POSIX_SPAWN_SETSIGDEF);
+    (void)posix_spawn_file_actions_init(&actions);
+    rc = -posix_spawn_file_actions_adddup2(&actions, input, STDIN_FILENO);
+    if (rc == 0) {
+        rc = -posix_spawn_file_actions_addclosefrom_np(&actions,
+                                                       STDERR_FILENO + 1);
+    }
+    if (rc == 0) {
+        rc = -posix_spawn(ret_pid, NOTIFY_SHELL, &actions, &attributes, argv,
+                          variables);
+    }
+    (void)posix_spawn_file_actions_destroy(&actions);
+    (void)posix_spawnattr_destroy(&attributes);
+    return rc;
+}
+
+/* The input is a file in memory: a pipe would block if the command did not read
+ * it, and the disks may be full or dead. */
+static int start(const char *command,
+                 const struct notice *notice,
+                 pid_t *ret_pid)
+{
+    struct arena arena = { 0 };
+    char *argv[] = { arena_strdup(&arena, "sh"), arena_strdup(&arena, "-c"),
+                     arena_strdup(&arena, command), NULL };
+    const char *text =
+        arena_printf(&arena, "%s\n\n%s", notice->subject.text,
+                     notice->details != NULL ? notice->details : "");
+    int input = memfd_create("notice", MFD_CLOEXEC);
+    int rc = input >= 0 ? fd_pwrite_all(input, text, strlen(text), 0) : -errno;
+
+    if (rc == 0) {
+        rc = spawn(argv, make_environment(&arena, notice), input, ret_pid);
+    }
+    if (input >= 0) {
+        (void)close(input);
+    }
+    arena_close(&arena);
+    return rc;
+}
+
+/* Returns whether the process has ended in time. */
+static bool reap(pid_t pid, int64_t timeout_ms, int *ret_status)
+{
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + timeout_ms, POLL_MS);
+
+    while (waitpid(pid, ret_status, WNOHANG) == 0) {
+        if (backoff_wait(&backoff) != 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+int notify_shell_run(const char *command,
+                     const struct notice *notice,
+                     int64_t timeout_ms,
+                     struct errmsg *msg)
+{
+    int status = 0;
+    pid_t pid = 0;
+    int rc = start(command, notice, &pid);
+
+    if (rc != 0) {
+        errmsg_set(msg, "cannot run " NOTIFY_SHELL ": %s", err_text(rc));
+        return rc;
+    }
+    if (!reap(pid, timeout_ms, &status)) {
+        (void)kill(-pid, SIGKILL);
+        (void)reap(pid, timeout_ms, &status); /* it may hang on a dead disk */
+        errmsg_set(msg, "the notification command has timed out");
+        return -EIO;
+    }
+    if (status != 0) {
+        errmsg_set(msg, "the notification command has ended with %s %d",
+                   WIFEXITED(status) ? "status" : "signal",
+                   WIFEXITED(status) ? WEXITSTATUS(status) : WTERMSIG(status));
+        return -EIO;
+    }
+    return 0;
+}

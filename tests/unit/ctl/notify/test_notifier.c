@@ -1,0 +1,205 @@
+/* When the owner's command runs, and what it gets. tests/mount/notify.sh has a
+ * real cluster. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include <check.h>
+
+#include "common/fd_io.h"
+#include "ctl/notify/notifier.h"
+#include "ctl/notify/notify.h"
+#include "ctl/notify/notify_shell.h"
+#include "tests/run_suite.h"
+
+#define DELAY_MS INT64_C(30000)
+#define COMMAND  "printf '%s,' \"$GABION_HEALTH\" >>sent"
+
+static const struct notice healthy = { .health = "healthy" };
+static const struct notice unknown = { .condition = 1,
+                                       .is_provisional = true,
+                                       .health = "unknown" };
+static const struct notice degraded = { .condition = 2,
+                                        .needs_reminder = true,
+                                        .health = "degraded" };
+static const struct notice at_risk = { .condition = UINT32_MAX,
+                                       .needs_reminder = true,
+                                       .health = "at risk" };
+
+static char dir[64];
+static struct notifier notifier;
+static int64_t now_ms;
+
+static void restart(void)
+{
+    notifier = (struct notifier){ .command = COMMAND,
+                                  .state = "state",
+                                  .delay_ms = DELAY_MS };
+    notifier_init(&notifier, now_ms);
+}
+
+static void set_up(void)
+{
+    (void)snprintf(dir, sizeof dir, "/tmp/gabion-test-notifier-XXXXXX");
+    ck_assert_ptr_nonnull(mkdtemp(dir));
+    ck_assert_int_eq(chdir(dir), 0);
+    now_ms = 0;
+    restart();
+}
+
+static void tear_down(void)
+{
+    (void)unlink("sent");
+    (void)unlink("state");
+    ck_assert_int_eq(rmdir(dir), 0);
+}
+
+/* The cluster is in this condition from now on, for `duration_ms`. */
+static void stay(const struct notice *notice, int64_t duration_ms)
+{
+    notifier_update(&notifier, notice, now_ms);
+    now_ms += duration_ms;
+    notifier_update(&notifier, notice, now_ms);
+}
+
+/* The text lasts until the next call. It is "" if the file is missing. */
+static const char *read_text(const char *name)
+{
+    static char text[1024];
+    int fd = open(name, O_RDONLY | O_CLOEXEC);
+
+    memset(text, 0, sizeof text);
+    if (fd >= 0) {
+        ck_assert_int_ge(fd_read_all(fd, text, sizeof text - 1), 0);
+        (void)close(fd);
+    }
+    return text;
+}
+
+START_TEST(each_lasting_change_is_sent_once)
+{
+    stay(&healthy, DELAY_MS);
+    stay(&degraded, DELAY_MS);
+    stay(&degraded, DELAY_MS);
+    stay(&at_risk, DELAY_MS);
+    stay(&healthy, DELAY_MS);
+    ck_assert_str_eq(read_text("sent"), "degraded,at risk,healthy,");
+}
+END_TEST
+
+START_TEST(restarts_of_a_node_send_nothing)
+{
+    for (int i = 0; i < 2; i++) {
+        stay(&degraded, DELAY_MS - 1);
+        stay(&unknown, 10 * DELAY_MS);
+        stay(&healthy, 0);
+    }
+    ck_assert_str_eq(read_text("sent"), "");
+    stay(&unknown, NOTIFIER_PROVISIONAL_MS);
+    ck_assert_str_eq(read_text("sent"), "unknown,");
+}
+END_TEST
+
+START_TEST(alternating_faults_do_not_hide_each_other)
+{
+    stay(&degraded, DELAY_MS / 2);
+    stay(&at_risk, DELAY_MS / 2);
+    ck_assert_str_eq(read_text("sent"), "at risk,");
+}
+END_TEST
+
+START_TEST(only_a_fault_is_repeated_daily)
+{
+    stay(&healthy, NOTIFIER_REMINDER_MS);
+    stay(&degraded, DELAY_MS);
+    stay(&degraded, NOTIFIER_REMINDER_MS - 1);
+    ck_assert_str_eq(read_text("sent"), "degraded,");
+    stay(&degraded, 1);
+    ck_assert_str_eq(read_text("sent"), "degraded,degraded,");
+}
+END_TEST
+
+START_TEST(a_failed_command_is_retried_after_a_pause)
+{
+    notifier.command = "exit 1";
+    stay(&degraded, DELAY_MS);
+    ck_assert_str_eq(read_text("state"), "");
+    notifier.command = COMMAND;
+    stay(&degraded, NOTIFIER_RETRY_MS_MIN - 1);
+    ck_assert_str_eq(read_text("sent"), "");
+    stay(&degraded, 1);
+    ck_assert_str_eq(read_text("sent"), "degraded,");
+}
+END_TEST
+
+START_TEST(a_restart_neither_repeats_nor_loses_a_change)
+{
+    stay(&at_risk, DELAY_MS);
+    restart();
+    stay(&at_risk, DELAY_MS);
+    restart();
+    stay(&healthy, DELAY_MS);
+    ck_assert_str_eq(read_text("sent"), "at risk,healthy,");
+}
+END_TEST
+
+START_TEST(a_foreign_state_file_is_kept_and_stops_nothing)
+{
+    ck_assert_int_eq(fd_replace_file(AT_FDCWD, "state", "key", 3), 0);
+    restart();
+    stay(&degraded, DELAY_MS);
+    ck_assert_str_eq(read_text("sent"), "degraded,");
+    ck_assert_str_eq(read_text("state"), "key");
+}
+END_TEST
+
+START_TEST(a_server_that_keeps_failing_reports_it_once)
+{
+    notify_failure(COMMAND, "state", "no disk");
+    notify_failure(COMMAND, "state", "still no disk");
+    restart();
+    stay(&healthy, DELAY_MS);
+    ck_assert_str_eq(read_text("sent"), "unreachable,healthy,");
+}
+END_TEST
+
+START_TEST(the_subject_is_one_line_of_literal_text)
+{
+    notify_failure("test \"$(cat)\" = \"$GABION_SUBJECT\" && "
+                   "echo \"${GABION_SUBJECT#*: }\" >sent",
+                   NULL, "/ann's $HOME\r\nfiles");
+    ck_assert_str_eq(read_text("sent"), "unreachable: /ann's $HOME??files\n");
+}
+END_TEST
+
+START_TEST(a_command_that_hangs_is_ended)
+{
+    struct errmsg msg;
+
+    ck_assert_int_eq(notify_shell_run("sleep 1000", &healthy, 50, &msg), -EIO);
+    ck_assert_ptr_nonnull(strstr(msg.text, "timed out"));
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("notifier");
+    TCase *tc = tcase_create("notifier");
+
+    tcase_set_timeout(tc, 120);
+    tcase_add_checked_fixture(tc, set_up, tear_down);
+    tcase_add_test(tc, each_lasting_change_is_sent_once);
+    tcase_add_test(tc, restarts_of_a_node_send_nothing);
+    tcase_add_test(tc, alternating_faults_do_not_hide_each_other);
+    tcase_add_test(tc, only_a_fault_is_repeated_daily);
+    tcase_add_test(tc, a_failed_command_is_retried_after_a_pause);
+    tcase_add_test(tc, a_restart_neither_repeats_nor_loses_a_change);
+    tcase_add_test(tc, a_foreign_state_file_is_kept_and_stops_nothing);
+    tcase_add_test(tc, a_server_that_keeps_failing_reports_it_once);
+    tcase_add_test(tc, the_subject_is_one_line_of_literal_text);
+    tcase_add_test(tc, a_command_that_hangs_is_ended);
+    suite_add_tcase(suite, tc);
+    return run_suite(suite);
+}
