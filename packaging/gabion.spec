@@ -38,8 +38,8 @@ Requires(pre):  shadow-utils
 Requires:       %{name}-common = %{version}-%{release}
 
 %description server
-The daemon of a storage node, as a service of systemd. None is started before it
-is configured.
+The daemon of a storage node, and services of systemd for a node and for a whole
+cluster on one machine. None is started before it is configured.
 
 %package s3
 Summary:        S3 gateway of the Gabion filesystem
@@ -68,10 +68,10 @@ getent passwd gabion >/dev/null ||
         --comment 'Gabion storage node' gabion
 
 %preun server
-%systemd_preun 'gabion-storaged@*.service'
+%systemd_preun 'gabion-storaged@*.service' gabion-server.service
 
 %postun server
-%systemd_postun_with_restart 'gabion-storaged@*.service'
+%systemd_postun_with_restart 'gabion-storaged@*.service' gabion-server.service
 
 %pre s3
 getent passwd gabion-s3 >/dev/null ||
@@ -88,10 +88,10 @@ getent passwd gabion-s3 >/dev/null ||
 [ "$1" -eq 1 ] || gabion-fusefs --upgrade || :
 
 %preun common
-%systemd_preun gabion-mirror.service
+%systemd_preun gabion-mirror.service gabion-notify.service
 
 %postun common
-%systemd_postun_with_restart gabion-mirror.service
+%systemd_postun_with_restart gabion-mirror.service gabion-notify.service
 
 %files common
 %license LICENSE
@@ -105,6 +105,7 @@ getent passwd gabion-s3 >/dev/null ||
 %{_bindir}/gabion
 %{_bindir}/gabion-transfer
 %{_unitdir}/gabion-mirror.service
+%{_unitdir}/gabion-notify.service
 %{_unitdir}/gabion-backup@.service
 %{_unitdir}/gabion-backup@.timer
 %{_unitdir}/gabion-verify@.service
@@ -132,6 +133,7 @@ getent passwd gabion-s3 >/dev/null ||
 
 %files server
 %{_bindir}/gabion-storaged
+%{_unitdir}/gabion-server.service
 %{_unitdir}/gabion-storaged@.service
 %{_sysusersdir}/gabion.conf
 %{_tmpfilesdir}/gabion.conf

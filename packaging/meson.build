@@ -4,12 +4,12 @@ systemd_dir = get_option('systemd_unit_dir')
 if systemd_dir == ''
   systemd_dir = get_option('prefix') / 'lib/systemd/system'
 endif
-units = ['gabion-mirror.service', 'gabion-backup@.service', 'gabion-verify@.service']
+units = ['gabion-mirror.service', 'gabion-notify.service', 'gabion-backup@.service', 'gabion-verify@.service']
 pages = ['gabion.1', 'mount.gabion.8', 'gabion-client.conf.5', 'gabion-cluster.conf.5']
 quoted_programs = [ctl_program, fusefs_program]
 setting_tables = [fusefs]
 if get_option('servers')
-  units += ['gabion-storaged@.service', 'gabion-s3.service']
+  units += ['gabion-storaged@.service', 'gabion-server.service', 'gabion-s3.service']
   pages += ['gabion-storaged.8', 'gabion-s3.8', 'gabion-storaged.conf.5']
   quoted_programs += [storaged_program, gateway_program]
   setting_tables += declare_dependency(dependencies: storaged, compile_args: '-DHAS_SERVERS')

@@ -61,7 +61,7 @@ if ! command -v systemd-analyze >/dev/null; then
 fi
 doc=/usr/share/doc/gabion/examples
 systemd-analyze verify --man=no "/usr/lib/systemd/system/gabion-storaged@1.service" /usr/lib/systemd/system/gabion-s3.service \
-    /usr/lib/systemd/system/gabion-mirror.service \
+    /usr/lib/systemd/system/gabion-{mirror,notify,server}.service \
     /usr/lib/systemd/system/gabion-{backup,verify}@.{service,timer} \
     $doc/gabion-dashboard.service $doc/mnt-gabion.mount $doc/mnt-gabion.automount >"$work/said" 2>&1 || fail "$(cat "$work/said")"
 ! grep -i gabion "$work/said" || fail "systemd-analyze verify complains"
