@@ -279,14 +279,20 @@ static int watch_map(struct client *client)
 }
 
 /* Record the session, so that the next client on this machine can close it if
- * this one crashes. */
+ * this one crashes. The successor of a crashed client only shares the marker
+ * that exists: the session would expire while it waited for a busy local disk.
+ */
 static void mark_session(struct client *client)
 {
-    int rc = session_marker_new(client->meta, client->map->id,
-                                session_number(client->session),
-                                client->config.session, &client->mark);
+    int rc = session_marker_new(client->map->id, &client->mark);
 
+    if (rc == 0 && client->config.session == 0) {
+        rc = session_marker_create(client->mark, client->meta,
+                                   session_number(client->session));
+    }
     if (rc != 0) {
+        session_marker_free(client->mark, true);
+        client->mark = NULL;
         log_info("cannot record the session: if this mount is killed, its "
                  "locks are held until the session times out error=\"%s\"",
                  err_text(rc));

@@ -10,6 +10,7 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/signalfd.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -133,6 +134,19 @@ int daemon_open_log(const char *path, struct errmsg *msg)
     return 0;
 }
 
+/* Truncating a file waits for a busy disk, and a successor that waits loses the
+ * session. The old pid is therefore overwritten unless it is longer. */
+static bool store_pid(int fd)
+{
+    char text[16];
+    int length = snprintf(text, sizeof text, "%d\n", (int)getpid());
+    struct stat old;
+
+    return fstat(fd, &old) == 0 &&
+           (old.st_size <= length || ftruncate(fd, 0) == 0) &&
+           dprintf(fd, "%s", text) == length;
+}
+
 int daemon_write_pid(struct daemon *daemon,
                      const char *path,
                      struct errmsg *msg)
@@ -143,8 +157,8 @@ int daemon_write_pid(struct daemon *daemon,
     if (path == NULL) {
         return 0;
     }
-    fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-    if (fd < 0 || dprintf(fd, "%d\n", (int)getpid()) < 0) {
+    fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0644);
+    if (fd < 0 || !store_pid(fd)) {
         rc = -errno;
         errmsg_set(msg, "cannot write pid file %s: %s", path, err_text(rc));
     }

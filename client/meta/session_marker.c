@@ -31,7 +31,7 @@
 struct session_marker {
     DIR *list;  /* owned */
     int folder; /* borrowed from `list` */
-    int file;   /* locked */
+    int file;   /* locked; -1: none */
     uint64_t cluster;
     char name[NAME_SIZE];
 };
@@ -61,18 +61,6 @@ static int lock_folder(int folder)
         }
     }
     return 0;
-}
-
-/* Open and lock it. */
-static int enter_folder(struct session_marker *mark)
-{
-    int rc = state_dir_open("sessions", &mark->list);
-
-    if (rc == 0) {
-        mark->folder = dirfd(mark->list);
-        rc = lock_folder(mark->folder);
-    }
-    return rc;
 }
 
 /* ---------------------------------------------------------------- the dead */
@@ -146,10 +134,7 @@ static bool parse_name(const char *name,
 }
 
 /* The lock of a marker is free once its mount has died. */
-static void close_dead(struct meta_client *meta,
-                       uint64_t cluster,
-                       uint64_t spared,
-                       DIR *list)
+static void close_dead(struct meta_client *meta, uint64_t cluster, DIR *list)
 {
     int64_t deadline_ms = clock_mono_ms() + CLOSE_MS;
     int folder = dirfd(list);
@@ -160,8 +145,7 @@ static void close_dead(struct meta_client *meta,
         uint64_t number;
         int file;
 
-        if (!parse_name(entry->d_name, &its_cluster, &number) ||
-            number == spared) {
+        if (!parse_name(entry->d_name, &its_cluster, &number)) {
             continue;
         }
         file = openat(folder, entry->d_name, O_RDONLY | O_CLOEXEC);
@@ -189,33 +173,35 @@ static int make_file(struct session_marker *mark)
                : -errno;
 }
 
-int session_marker_new(struct meta_client *meta,
-                       uint64_t cluster,
-                       uint64_t number,
-                       uint64_t spared,
-                       struct session_marker **ret_mark)
+int session_marker_new(uint64_t cluster, struct session_marker **ret_mark)
 {
     struct session_marker *mark = calloc(1, sizeof *mark);
-    int rc;
+    int rc = mark != NULL ? state_dir_open("sessions", &mark->list) : -ENOMEM;
 
-    if (mark == NULL) {
-        return -ENOMEM;
+    if (rc != 0) {
+        free(mark);
+        return rc;
     }
+    mark->folder = dirfd(mark->list);
     mark->file = -1;
     mark->cluster = cluster;
-    name_of(cluster, number, mark->name);
-    rc = enter_folder(mark);
-    if (mark->list != NULL && rc == 0) {
-        close_dead(meta, cluster, spared, mark->list);
+    *ret_mark = mark;
+    return 0;
+}
+
+int session_marker_create(struct session_marker *mark,
+                          struct meta_client *meta,
+                          uint64_t number)
+{
+    int rc = lock_folder(mark->folder);
+
+    if (rc == 0) {
+        name_of(mark->cluster, number, mark->name);
+        close_dead(meta, mark->cluster, mark->list);
         rc = make_file(mark);
         (void)flock(mark->folder, LOCK_UN);
     }
-    if (rc != 0) {
-        session_marker_free(mark, true);
-        return rc;
-    }
-    *ret_mark = mark;
-    return 0;
+    return rc;
 }
 
 int session_marker_fd(const struct session_marker *mark)
@@ -242,8 +228,10 @@ int session_marker_share(struct session_marker *mark, uint64_t number)
     if (mark == NULL) {
         return 0;
     }
-    (void)unlinkat(mark->folder, mark->name, 0);
-    (void)close(mark->file);
+    if (mark->file >= 0) {
+        (void)unlinkat(mark->folder, mark->name, 0);
+        (void)close(mark->file);
+    }
     name_of(mark->cluster, number, mark->name);
     mark->file = openat(mark->folder, mark->name, O_RDWR | O_CLOEXEC);
     if (mark->file < 0) {
@@ -263,8 +251,6 @@ void session_marker_free(struct session_marker *mark, bool is_closed)
     if (mark->file >= 0) {
         (void)close(mark->file);
     }
-    if (mark->list != NULL) {
-        (void)closedir(mark->list);
-    }
+    (void)closedir(mark->list);
     free(mark);
 }

@@ -19,21 +19,22 @@
 
 struct session_marker;
 
-/* Close the sessions of this cluster's dead mounts on this machine, except
- * `spared`, and create the marker for session `number`. `meta` is borrowed for
- * the call. Shards that do not reply within seconds are left to expire the
- * sessions. Errors: -ENOMEM; -ETIMEDOUT another mount has been running this
- * cleanup for too long; those of mkdir(2), open(2) and flock(2) */
-MUST_CHECK int session_marker_new(struct meta_client *meta,
-                                  uint64_t cluster,
-                                  uint64_t number,
-                                  uint64_t spared,
+/* A marker without a file. Errors: -ENOMEM; those of mkdir(2) and open(2) */
+MUST_CHECK int session_marker_new(uint64_t cluster,
                                   struct session_marker **ret_mark);
+
+/* Close the sessions of this cluster's dead mounts on this machine, and create
+ * the file for session `number`. Shards that do not reply within seconds are
+ * left to expire the sessions. Errors: -ETIMEDOUT another mount has been
+ * running this cleanup for too long; those of open(2) and flock(2) */
+MUST_CHECK int session_marker_create(struct session_marker *mark,
+                                     struct meta_client *meta,
+                                     uint64_t number);
 
 /* Close the session of a dead mount, as above. */
 void session_close_dead(struct meta_client *meta, uint64_t number);
 
-/* The locked file, or -1 if `mark` is NULL. The mount counts as alive while any
+/* The locked file, or -1 if there is none. The mount counts as alive while any
  * process has a copy of this descriptor. */
 int session_marker_fd(const struct session_marker *mark);
 

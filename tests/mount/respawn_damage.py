@@ -199,6 +199,14 @@ def neighbor():
     assert error_of(fcntl.flock, rival, fcntl.LOCK_EX | fcntl.LOCK_NB) == errno.EAGAIN
 
 
+def disk():
+    """A busy local disk must not delay the successor, so it changes no marker of a session."""
+    markers = PID_FILE.parents[1] / "state/gabion/sessions"
+    before = markers.stat().st_mtime_ns
+    crash()
+    assert markers.stat().st_mtime_ns == before
+
+
 def end():
     """The mount ends between the crash and the start of the successor."""
     pid = client()
@@ -220,7 +228,7 @@ def end():
 
 try:
     HERE.mkdir()
-    {"faults": faults, "expiry": expiry, "listing": listing, "handle": handle,
+    {"faults": faults, "expiry": expiry, "listing": listing, "handle": handle, "disk": disk,
      "neighbor": neighbor, "unmounted": end, "stopped": end}.get(CASE, damage)()
 except (AssertionError, OSError):
     sys.excepthook(*sys.exc_info())

@@ -37,6 +37,7 @@ note_parent
 ln -sf "$build/fusefs/gabion-fusefs" "$work/program"
 "$work/program" --upgrade "$mnt"
 check handle
+check disk
 check neighbor
 check listing
 cluster umount "$mnt"
