@@ -307,6 +307,25 @@ int fs_seek(struct fs_file *file,
                    : file_seek(file->file, offset, whence, ret_offset);
 }
 
+/* A copy that a crash has interrupted returns the length that it had reached.
+ */
+static int copy_once(const struct fs_file *source,
+                     uint64_t source_offset,
+                     const struct fs_file *target,
+                     uint64_t target_offset,
+                     uint64_t *length)
+{
+    int rc = call_step_begin(target->client->session, STEP_WRITE);
+
+    if (rc == STEP_WAS_DONE) {
+        *length = call_step_value();
+    } else if (rc == 0) {
+        rc = file_clone(source->file, source_offset, target->file,
+                        target_offset, *length, length);
+    }
+    return call_step_end(rc);
+}
+
 int fs_copy_range(const struct fs_caller *caller,
                   struct fs_file *source,
                   uint64_t source_offset,
@@ -346,8 +365,7 @@ int fs_copy_range(const struct fs_caller *caller,
     if (rc == 0) {
         /* A recall must not wait for the source, which may be leased too. */
         leases_end_write(target->client->leases, &write);
-        rc = file_clone(source->file, source_offset, target->file,
-                        target_offset, *length, length);
+        rc = copy_once(source, source_offset, target, target_offset, length);
         rc = rc != 0 ? rc : fs_commit_unleased(target, &write);
         rc = rc == 0 && target->client->config.sync_data
                  ? fs_sync_file(target)

@@ -10,7 +10,6 @@
 struct inherited_step {
     uint64_t call;
     enum call_step step;
-    uint64_t value;
     struct commit_ticket *ticket; /* counted */
 };
 
@@ -71,6 +70,7 @@ bool call_step_of_op(const Gabion__Op *op, struct call_step_record *ret_step)
         [STEP_REMOVE_XATTR] = GABION__OP__BODY_REMOVE_XATTR,
         [STEP_TRUNCATE] = GABION__OP__BODY_SET_ATTR,
         [STEP_ALLOCATE] = GABION__OP__BODY_ALLOCATE,
+        [STEP_WRITE] = GABION__OP__BODY_CLONE,
     };
 
     if (op->body_case != bodies[call.step]) {
@@ -106,7 +106,7 @@ void call_note_report(struct ledger *ledger, uint64_t ino)
 
 int call_step_load(struct session *session, const Gabion__SavedOutcome *saved)
 {
-    struct inherited_step step = { saved->id, saved->step, saved->value, NULL };
+    struct inherited_step step = { saved->id, saved->step, NULL };
     int rc = ARRAY_GROW(&session->steps, session->n_steps);
 
     if (rc == 0) {
@@ -153,15 +153,16 @@ static bool take_inherited(struct session *session,
 int call_step_begin(struct session *session, enum call_step step)
 {
     enum commit_outcome outcome = COMMIT_NOT_APPLIED;
-    struct inherited_step earlier = { .value = 0 };
+    struct inherited_step earlier;
     int rc = 0;
 
+    call.inherited = 0;
     if (call.id != 0 && session->n_steps > 0 &&
         take_inherited(session, step, &earlier)) {
         rc = commit_ticket_resolve(earlier.ticket, &outcome);
+        call.inherited = rc == 0 ? commit_ticket_value(earlier.ticket) : 0;
         commit_ticket_unref(earlier.ticket);
     }
-    call.inherited = earlier.value;
     call.n_written = 0;
     call_step_set(step);
     if (rc != 0 || outcome == COMMIT_NOT_APPLIED) {

@@ -34,7 +34,7 @@ enum call_step {
     STEP_REMOVE_XATTR,
     STEP_TRUNCATE,
     STEP_ALLOCATE,
-    STEP_WRITE,  /* its value is the number of bytes so far */
+    STEP_WRITE,  /* or a copy; its value is the number of bytes so far */
     STEP_REPORT, /* of a loss; its value is the inode */
     STEP_END
 };

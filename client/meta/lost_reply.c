@@ -49,6 +49,7 @@ int lost_reply_probe(struct session *session,
         probe->outcomes[i] =
             rc == 0 ? outcome_of(reply->result[i]) : COMMIT_FORGOTTEN;
     }
+    probe->length = rc == 0 && probe->n > 0 ? reply->result[0]->length : 0;
     gabion__submit_reply__free_unpacked(reply, NULL);
     free(ops);
     return rc == -ESTALE ? 0 : rc;
@@ -135,6 +136,12 @@ static void resolve_locked(struct commit_ticket *ticket,
     record_locked(ticket, 0);
 }
 
+uint64_t commit_ticket_value(const struct commit_ticket *ticket)
+{
+    assert(ticket->state == TICKET_RESOLVED);
+    return ticket->value;
+}
+
 struct commit_ticket *commit_ticket_ref(struct commit_ticket *ticket)
 {
     ticket->refs++;
@@ -165,7 +172,8 @@ void commit_ticket_unref(struct commit_ticket *ticket)
 /* The probe is sent under the commit's own session even if the mount has
  * replaced that: this shard may not have expired it yet. */
 static int query(const struct commit_ticket *ticket,
-                 enum commit_outcome *ret_outcome)
+                 enum commit_outcome *ret_outcome,
+                 uint64_t *ret_length)
 {
     struct probe probe = { .shard = ticket->shard,
                            .number = ticket->number,
@@ -174,6 +182,7 @@ static int query(const struct commit_ticket *ticket,
     int rc = lost_reply_probe(ticket->session, &probe, 0);
 
     *ret_outcome = probe.outcomes[0];
+    *ret_length = probe.length;
     /* The caller's next commit would fail under an expired session. */
     if (rc == 0) {
         rc = session_is_current(ticket->session, ticket->number)
@@ -193,18 +202,20 @@ int commit_ticket_resolve(struct commit_ticket *ticket,
                           enum commit_outcome *ret_outcome)
 {
     struct session *session = ticket->session;
+    uint64_t length = 0;
     int rc = 0;
 
     (void)pthread_mutex_lock(&session->lock);
     assert(ticket->state != TICKET_SENDING);
     if (ticket->state == TICKET_IN_DOUBT) {
         (void)pthread_mutex_unlock(&session->lock);
-        rc = query(ticket, ret_outcome);
+        rc = query(ticket, ret_outcome, &length);
         (void)pthread_mutex_lock(&session->lock);
     }
     /* Of concurrent queries only the first counts: once it has released the
      * mark, the shard may have dropped the result. */
     if (rc == 0 && ticket->state == TICKET_IN_DOUBT) {
+        ticket->value = length != 0 ? length : ticket->value;
         resolve_locked(ticket, *ret_outcome);
     }
     *ret_outcome = ticket->outcome;

@@ -71,5 +71,9 @@ void commit_ticket_set_in_doubt(struct commit_ticket *ticket,
 MUST_CHECK int commit_ticket_resolve(struct commit_ticket *ticket,
                                      enum commit_outcome *ret_outcome);
 
+/* The value of a loaded ticket, once it is resolved. For a clone, that is the
+ * length in its result. */
+uint64_t commit_ticket_value(const struct commit_ticket *ticket);
+
 struct commit_ticket *commit_ticket_ref(struct commit_ticket *ticket);
 void commit_ticket_unref(struct commit_ticket *ticket); /* NULL is allowed */

@@ -409,6 +409,7 @@ struct probe {
     size_t n;
     uint64_t sequences[SEQUENCE_WINDOW_SIZE];
     enum commit_outcome outcomes[SEQUENCE_WINDOW_SIZE];
+    uint64_t length; /* in the result of the first op */
 };
 
 /* Set the outcomes. Afterwards, the shard applies none of the ops any more.

@@ -95,6 +95,9 @@ void session_record_result(struct session *session,
     } else if (result->error != 0) {
         step.outcome.state = GABION__OUTCOME_STATE__OUTCOME_NOT_APPLIED;
     } else {
+        if (op->body_case == GABION__OP__BODY_CLONE) {
+            step.outcome.value = result->length;
+        }
         call_step_set(STEP_NONE);
     }
     ledger_put_all(session->ledger, &step.record, 1);

@@ -138,6 +138,22 @@ def edits(here, there):
             assert (there / str(limit)).read_bytes() == model
 
 
+def copies(here, there):
+    """A copy has changed exactly the bytes that it reports, be they shared or written."""
+    data = random.randbytes(3 << 20)
+    (here / "source").write_bytes(data)
+    source = os.open(here / "source", os.O_RDONLY)
+    target = os.open(here / "target", os.O_CREAT | os.O_RDWR)
+    for n in rounds():
+        os.ftruncate(target, 0)
+        os.pwrite(target, bytes(n % 2), 0)  # extents are not shared over data
+        start = random.randrange(len(data))
+        length = os.copy_file_range(source, target, len(data), start, 0)
+        assert 0 < length == os.fstat(target).st_size
+        if n % 5 == 0:
+            assert (there / "target").read_bytes() == data[start:start + length]
+
+
 def in_two_processes(work, first, second):
     """Run work(directory, index) for both, and return the numbers of their rounds."""
     count = processes.Value("q")
@@ -237,7 +253,7 @@ def start(workload):
 
 def main():
     workloads = [rsync, mv, git, names, edits, sqlite, sqlite_wal, shared_counter, leased_counter,
-                 appends]
+                 appends, copies]
     chosen = sys.argv[6:]
     running = [start(work) for work in workloads if work.__name__ in chosen or not chosen]
     random.seed(SEED)
