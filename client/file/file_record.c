@@ -5,6 +5,8 @@
  * `flushing` and `active`. A piece outside these ranges has no meaning, so one
  * put of that record ends a whole generation. */
 #include <assert.h>
+#include <limits.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "client/file/file_impl.h"
@@ -22,6 +24,12 @@
 
 /* What a piece takes beside its bytes. */
 #define PIECE_OVERHEAD 256u
+
+/* A file's record is packed for each write, so it is not measured first. It has
+ * one name, and its other fields are numbers. */
+#define RECORD_FIELDS_MAX 128u
+#define FIELD_SIZE_MAX    12u
+#define RECORD_SIZE_MAX   (RECORD_FIELDS_MAX * FIELD_SIZE_MAX + NAME_MAX)
 
 static void save_basis(const struct file_basis *basis,
                        Gabion__SavedBasis *saved)
@@ -111,6 +119,7 @@ static void put_locked(const struct file *file,
     Gabion__SavedBasis basis;
     struct generation active;
     struct generation flushing;
+    uint8_t packed[RECORD_SIZE_MAX];
 
     assert(file_is_dirty_locked(file));
     gabion__saved_file__init(&saved);
@@ -121,9 +130,12 @@ static void put_locked(const struct file *file,
     if (file_is_flushing_locked(file)) {
         saved.flushing = save_pending(&file->flushing, &flushing);
     }
+    assert(strlen(saved.name) <= NAME_MAX);
     records[n] =
         (struct ledger_record){ .key = LEDGER_KEY(LEDGER_FILES, file->ino, 0),
-                                .message = &saved.base };
+                                .bytes = packed,
+                                .size =
+                                    gabion__saved_file__pack(&saved, packed) };
     ledger_put_all(file_ledger(file), records, n + 1);
 }
 

@@ -19,6 +19,8 @@
 
 #define BUFFER_ZEROS 64u
 
+#define PAGE_SIZE_MIN 4096u
+
 /* While free slots have more memory, the ledger takes none without returning as
  * much. Otherwise each size class would keep its own peak. */
 #define SPARE_SIZE_MAX ((size_t)64 << 20)
@@ -101,7 +103,7 @@ static size_t spare_size_of(unsigned size_class)
 {
     size_t size = ledger_class_size(size_class);
 
-    return size > (size_t)getpagesize() ? size : 0;
+    return size > PAGE_SIZE_MIN && size > (size_t)getpagesize() ? size : 0;
 }
 
 /* Return the pages of the first free slot of the class. */
@@ -164,15 +166,16 @@ static struct slot_entry *take_slot(struct ledger *ledger, size_t size)
  * lacks it. */
 static void map_pages(struct slot_entry *entry, size_t size)
 {
-    size_t page_size = (size_t)getpagesize();
     uint8_t *bytes = entry->buffer.bytes;
-    size_t before = (uintptr_t)bytes % page_size;
 
-    if (size > entry->n_mapped && size > page_size &&
-        madvise(bytes - before, before + size, MADV_POPULATE_WRITE) != 0) {
-        memset(bytes, 0, size);
+    if (size > entry->n_mapped && size > PAGE_SIZE_MIN) {
+        size_t before = (uintptr_t)bytes % (size_t)getpagesize();
+
+        if (madvise(bytes - before, before + size, MADV_POPULATE_WRITE) != 0) {
+            memset(bytes, 0, size);
+        }
+        entry->n_mapped = size;
     }
-    entry->n_mapped = MAX(entry->n_mapped, size);
 }
 
 void ledger_free_locked(struct ledger *ledger, struct slot_entry *entry)
@@ -200,15 +203,21 @@ static struct slot_label label_of(struct ledger_key key, size_t size)
                                 .size = (uint32_t)size };
 }
 
+static size_t index_of(const struct slot_label *label)
+{
+    return label->table % LEDGER_N_INDEXES;
+}
+
 static uint64_t hash_of(const struct slot_label *label)
 {
-    return hash_u64(hash_u64(label->major) + label->table) + label->minor;
+    return hash_u64(label->major) + label->minor;
 }
 
 struct slot_entry *ledger_find_locked(const struct ledger *ledger,
                                       const struct slot_label *label)
 {
-    HASH_TABLE_FOR_EACH_MATCH (link, &ledger->live, hash_of(label)) {
+    HASH_TABLE_FOR_EACH_MATCH (link, &ledger->live[index_of(label)],
+                               hash_of(label)) {
         struct slot_entry *entry = HASH_ENTRY(link, struct slot_entry, link);
 
         if (entry->label.table == label->table &&
@@ -225,7 +234,7 @@ static void erase_locked(struct ledger *ledger, const struct slot_label *label)
     struct slot_entry *entry = ledger_find_locked(ledger, label);
 
     if (entry != NULL) {
-        hash_table_remove(&ledger->live, &entry->link);
+        hash_table_remove(&ledger->live[index_of(label)], &entry->link);
         ledger_free_locked(ledger, entry);
     }
 }
@@ -233,7 +242,8 @@ static void erase_locked(struct ledger *ledger, const struct slot_label *label)
 void ledger_index_locked(struct ledger *ledger, struct slot_entry *entry)
 {
     erase_locked(ledger, &entry->label);
-    hash_table_insert(&ledger->live, &entry->link, hash_of(&entry->label));
+    hash_table_insert(&ledger->live[index_of(&entry->label)], &entry->link,
+                      hash_of(&entry->label));
 }
 
 /* `checksum` is that of the bytes. */
@@ -312,7 +322,8 @@ void ledger_erase_range(struct ledger *ledger,
         return;
     }
     LOCK_GUARD(&ledger->lock);
-    for (; n > 0; n--, label.minor++) {
+    for (; n > 0 && ledger->live[index_of(&label)].n_entries > 0;
+         n--, label.minor++) {
         erase_locked(ledger, &label);
     }
 }
@@ -417,10 +428,12 @@ void ledger_close(struct ledger *ledger)
     if (ledger == NULL) {
         return;
     }
-    HASH_TABLE_FOR_EACH (link, &ledger->live) {
-        free(HASH_ENTRY(link, struct slot_entry, link));
+    for (size_t i = 0; i < LEDGER_N_INDEXES; i++) {
+        HASH_TABLE_FOR_EACH (link, &ledger->live[i]) {
+            free(HASH_ENTRY(link, struct slot_entry, link));
+        }
+        hash_table_close(&ledger->live[i]);
     }
-    hash_table_close(&ledger->live);
     for (size_t i = 0; i < LEDGER_N_CLASSES; i++) {
         free_entries(&ledger->free[i]);
         free_entries(&ledger->trimmed[i]);

@@ -34,6 +34,10 @@
 #define LEDGER_N_CLASSES 93u /* from 128 bytes to 1 GiB */
 #define LEDGER_ALIGNMENT 32u /* of slots */
 
+/* Each table has an index of its own, so that the small ones that every call
+ * uses stay in the processor's cache. */
+#define LEDGER_N_INDEXES 32u
+
 typedef _Atomic uint64_t ledger_word;
 
 struct ledger_header {
@@ -86,7 +90,7 @@ struct ledger {
     size_t file_size;
     size_t end;
     uint64_t version;
-    struct hash_table live;                     /* owned, by key */
+    struct hash_table live[LEDGER_N_INDEXES];   /* owned, by key */
     struct slot_list free[LEDGER_N_CLASSES];    /* owned */
     struct slot_list trimmed[LEDGER_N_CLASSES]; /* owned: free, without pages */
     size_t spare_size;          /* of the slots in `free` that can be trimmed */

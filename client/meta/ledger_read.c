@@ -213,12 +213,18 @@ Gabion__SavedMount *ledger_read(struct ledger *ledger, struct arena *arena)
 {
     Gabion__SavedMount *saved = SAVED_NEW(arena, saved_mount);
     LOCK_GUARD(&ledger->lock);
-    struct slot_entry **entries =
-        ARENA_NEW(arena, struct slot_entry *, ledger->live.n_entries);
+    struct slot_entry **entries;
+    size_t n_live = 0;
     size_t n = 0;
 
-    HASH_TABLE_FOR_EACH (link, &ledger->live) {
-        entries[n++] = HASH_ENTRY(link, struct slot_entry, link);
+    for (size_t i = 0; i < LEDGER_N_INDEXES; i++) {
+        n_live += ledger->live[i].n_entries;
+    }
+    entries = ARENA_NEW(arena, struct slot_entry *, n_live);
+    for (size_t i = 0; i < LEDGER_N_INDEXES; i++) {
+        HASH_TABLE_FOR_EACH (link, &ledger->live[i]) {
+            entries[n++] = HASH_ENTRY(link, struct slot_entry, link);
+        }
     }
     qsort(entries, n, sizeof(struct slot_entry *), compare_keys);
     for (size_t first = 0, end = 0; first < n; first = end) {

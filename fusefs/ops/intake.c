@@ -16,8 +16,8 @@
 /* A signal that comes just before read(2) has no effect, so it is repeated. */
 #define SIGNAL_PAUSE_NS 1000000
 
-/* A WRITE of this size stays in the buffer that it was read into. */
-#define LARGE_WRITE_SIZE (32u << 10)
+/* The data of a WRITE, which follows these, stays in the buffer of the ledger.
+ */
 #define WRITE_HEAD_SIZE \
     (sizeof(struct fuse_in_header) + sizeof(struct fuse_write_in))
 
@@ -168,7 +168,7 @@ ssize_t intake_receive(struct ledger *ledger, int fd, void *buf, size_t size)
     n = read(fd, buffer->bytes, size);
     error = errno;
     self.buffer = NULL;
-    if (n >= LARGE_WRITE_SIZE && header->opcode == FUSE_WRITE) {
+    if (n > (ssize_t)WRITE_HEAD_SIZE && header->opcode == FUSE_WRITE) {
         ledger_seal_buffer(ledger, buffer,
                            LEDGER_KEY(LEDGER_REQUESTS, header->unique, 0),
                            (size_t)n);
