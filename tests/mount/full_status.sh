@@ -15,10 +15,10 @@ write() {
     head -c 2M /dev/urandom | dd of="$mnt/$1" bs=1M conv=fsync status=none
 }
 
-cluster init --set-node reserve=32M
+cluster init --set-node reserve=96M
 for disk in disk5 disk6 ssd; do
     mkdir "$work/$disk"
-    mount -t tmpfs -o size=200m,mode=755 gabion-test "$work/$disk"
+    mount -t tmpfs -o size=400m,mode=755 gabion-test "$work/$disk"
 done
 for id in $(node_ids); do
     conf=$work/cluster/node$id/storaged.conf
@@ -52,13 +52,13 @@ gabion snapshot create / first
 gabion snapshot create / second
 damage blocks
 damage metadata
-leave 60 disk6
+leave 150 disk6
 await_status "code == 0 and 'less than 20 % free space for file data' in warnings"
-leave 30 disk6
+leave 94 disk6
 await_status "code == 1 and 'node 6 is full' in warnings and s['writes']['data'] == 'ok'"
 write one
 await_status "s['repair']['waiting_for'] == 'free space' and s['repair']['left_s'] == 0"
-leave 30 disk5
+leave 94 disk5
 await_status "code == 2 and s['writes'] == {'data': 'fail', 'metadata': 'ok', 'full_nodes': 2}"
 [[ $(gabion status) == "at risk: writes fail for lack of space, 2 nodes full"* ]] || fail "$(gabion status)"
 python3 "$here/metrics.py" $((port + 10005)) | grep 'gabion_space_full 1' || fail "no metric for blocks"
@@ -68,9 +68,12 @@ must_undo blocks
 gabion snapshot delete /@first
 rm "$work"/disk?/ballast "$mnt/two"
 
-leave 30 ssd
+leave 70 ssd
 await_status "code == 0 and 'less than 10 % free space for metadata' in warnings"
-leave 12 ssd
+# Nodes shorten their logs on a full disk. All that they could free must fit into their reserve of 48 MiB.
+leave 16 ssd
+du -sm --exclude=ballast "$work/ssd"
+[ "$(du -sm --exclude=ballast "$work/ssd" | cut -f1)" -lt 32 ] || fail "the logs are too large for this test"
 await_status "code == 2 and (s['writes']['data'], s['writes']['metadata']) == ('ok', 'fail')"
 python3 "$here/metrics.py" $((port + 10001)) | grep 'gabion_metadata_space_full 1' || fail "no metric for metadata"
 # A node measures its disk a few times a second.
