@@ -27,7 +27,7 @@ void intake_free(struct intake *intake);
 ssize_t intake_read(struct intake *intake, int fd, void *buf, size_t size);
 
 /* The bytes of the WRITE that this thread has just read, which libfuse expects
- * at `data`. Large ones are not copied there. Valid until the reply. */
+ * at `data`. With a ledger they are elsewhere. Valid until the reply. */
 const void *intake_write_data(const void *data);
 
 /* The request has its reply. */
