@@ -70,10 +70,9 @@ rm "$work"/disk?/ballast "$mnt/two"
 
 leave 70 ssd
 await_status "code == 0 and 'less than 10 % free space for metadata' in warnings"
-# Nodes shorten their logs on a full disk. All that they could free must fit into their reserve of 48 MiB.
+# Shards shorten their logs at any moment. All that they could free must fit into their reserve of 48 MiB.
 leave 16 ssd
-du -sm --exclude=ballast "$work/ssd"
-[ "$(du -sm --exclude=ballast "$work/ssd" | cut -f1)" -lt 32 ] || fail "the logs are too large for this test"
+[ "$(du -sm --exclude={ballast,"raft.db-*"} "$work/ssd" | cut -f1)" -lt 32 ] || fail "the logs are too large for this test"
 await_status "code == 2 and (s['writes']['data'], s['writes']['metadata']) == ('ok', 'fail')"
 python3 "$here/metrics.py" $((port + 10001)) | grep 'gabion_metadata_space_full 1' || fail "no metric for metadata"
 # A node measures its disk a few times a second.
