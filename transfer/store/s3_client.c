@@ -24,21 +24,28 @@
 #define REDIRECTIONS_MAX  5u
 #define ERROR_SIZE_MAX    65536u
 
-/* How long to retry. If no request has succeeded, the address is more likely
- * to be wrong. */
-#define FIRST_RETRY_MS 3000
+/* How long to retry. Until the server has replied as S3 does, the address is
+ * more likely to be wrong. Once a call has used up the longer time, the shorter
+ * one applies until the next success. */
+#define SHORT_RETRY_MS 3000
 #define RETRY_MS       180000
 #define PAUSE_MS       100
 #define PAUSE_MS_MAX   10000
 
 #define HASH_TEXT_SIZE ENCODING_HEX_SIZE(DIGEST_SHA256_SIZE)
 
+enum server_state {
+    SERVER_UNKNOWN,
+    SERVER_FOUND,
+    SERVER_FAILING
+};
+
 struct s3_client {
     struct s3_access access;
     CURL *curl; /* owned */
     char *url;  /* owned: of the bucket, without a final slash */
     bool (*is_interrupted)(void);
-    bool has_succeeded;
+    enum server_state server;
     int64_t skew_s; /* the server's clock minus ours, once it has objected */
 };
 
@@ -432,6 +439,7 @@ static int classify_error(long status, const char *code)
         { "InvalidAccessKeyId", -EKEYEXPIRED },
         { "InvalidObjectState", -ENOMEDIUM },
         { "InvalidToken", -EKEYEXPIRED },
+        { "KMS.ThrottlingException", -EAGAIN },
         { "NoSuchBucket", -EREMOTEIO },
         { "OperationAborted", -EAGAIN },
         { "RequestTimeout", -EAGAIN },
@@ -480,11 +488,15 @@ static int check_reply(struct exchange *exchange, struct errmsg *msg)
         return rc;
     }
     if (status / 100 == 2 && (rc != 0 || *code == '\0')) {
-        client->has_succeeded = true;
+        client->server = SERVER_FOUND;
         if (call->range != NULL) {
             call->range->offset = 0;
         }
         return call->reply->size > call->reply_size_max ? -EFBIG : 0;
+    }
+    if (client->server == SERVER_UNKNOWN &&
+        (*code != '\0' || status == 429 || status == 503)) {
+        client->server = SERVER_FOUND;
     }
     errmsg_set(msg, "%s replies %ld %s%s%s", exchange->host, status, code,
                exchange->message,
@@ -563,11 +575,19 @@ int s3_client_call(struct s3_client *client,
                                .pause_ms_max = PAUSE_MS_MAX,
                                .is_interrupted = client->is_interrupted };
     int rc = attempt(client, call, msg);
+    const int64_t failed_ms = clock_mono_ms();
 
-    backoff.deadline_ms =
-        clock_mono_ms() + (client->has_succeeded ? RETRY_MS : FIRST_RETRY_MS);
-    while ((rc == -EAGAIN || rc == -EHOSTUNREACH) &&
-           backoff_wait(&backoff) == 0) {
+    while (rc == -EAGAIN || rc == -EHOSTUNREACH) {
+        backoff.deadline_ms =
+            failed_ms +
+            (client->server == SERVER_FOUND ? RETRY_MS : SHORT_RETRY_MS);
+        if (backoff_wait(&backoff) != 0) {
+            client->server = SERVER_FAILING;
+            rc = client->is_interrupted != NULL && client->is_interrupted()
+                     ? -EINTR
+                     : rc;
+            break;
+        }
         rc = attempt(client, call, msg);
     }
     if (rc == -EINTR || rc == -EFBIG || rc == -ENOMEM) {
@@ -611,6 +631,11 @@ static int locate_bucket(struct s3_client *client,
 const char *s3_client_endpoint(const struct s3_client *client)
 {
     return client->access.values[S3_SETTING_ENDPOINT];
+}
+
+const char *s3_client_access_key(const struct s3_client *client)
+{
+    return client->access.values[S3_SETTING_ACCESS_KEY];
 }
 
 int s3_client_new(const struct store_config *config,

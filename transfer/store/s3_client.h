@@ -16,6 +16,9 @@ void s3_client_free(struct s3_client *client); /* NULL is allowed */
 /* The URL of the server, which is borrowed. */
 const char *s3_client_endpoint(const struct s3_client *client);
 
+/* The id of the access key, which is borrowed until the next call. */
+const char *s3_client_access_key(const struct s3_client *client);
+
 /* All pointers are borrowed. */
 struct s3_call {
     const char *method;
