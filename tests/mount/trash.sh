@@ -91,6 +91,26 @@ done
 gabion trash restore "$home/app" --all --merge
 [ "$(cd "$home/app" && echo *)" = "db old sub" ] || fail "$(ls "$home/app")"
 
+echo "another program, and another transfer, is another moment"
+mkdir "$home/spool"
+touch "$home"/spool/{finished,a,b}
+unlink "$home/spool/finished"
+rm "$home"/spool/*
+gabion trash restore "$home/spool"
+[ "$(cd "$home/spool" && echo *)" = "a b" ] || fail "$(ls "$home/spool")"
+since=
+for name in a b none; do
+    gabion snapshot create "$home/spool" $name
+    gabion send "$home/spool@$name" ${since:+--since "$since"} | gabion receive "$home/received"
+    rm -f "$home/spool/$name"
+    since=$name
+done
+gabion trash restore "$home/received"
+[ "$(ls "$home/received")" = b ] || fail "$(ls "$home/received")"
+for snapshot in "$home"/{spool,received}@{a,b,none}; do
+    gabion snapshot delete "$snapshot"
+done
+
 echo "a directory that exists again"
 chmod 700 "$home/app"
 rm -r "$home/app"
