@@ -2,6 +2,30 @@
 
 #include <sys/param.h>
 
+#include "common/mix64.h"
+
+static uint64_t add_text(uint64_t hash, const char *text)
+{
+    do {
+        hash = mix64(hash + (unsigned char)*text);
+    } while (*text++ != '\0');
+    return hash;
+}
+
+uint64_t backup_job_key(const char *path,
+                        const char *location,
+                        bool is_of_client)
+{
+    uint64_t seed = is_of_client ? UINT32_MAX : 1;
+
+    return add_text(add_text(seed, path), location) % INT64_MAX + 1;
+}
+
+bool backup_job_is_of_client(const Gabion__BackupJob *job)
+{
+    return job->key == backup_job_key(job->path, job->location, true);
+}
+
 const Gabion__BackupJob *backup_job_find(const Gabion__ListSnapshotsReply *list,
                                          uint64_t key)
 {

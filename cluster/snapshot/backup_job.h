@@ -5,6 +5,16 @@
 
 #include "proto/snapshot.pb-c.h"
 
+/* The holds of the jobs that run with a client's identity begin with this. */
+#define BACKUP_CLIENT_HOLD_PREFIX "backup-client-"
+
+/* BackupJob.key. Clients have keys of their own, and can change no other job.
+ */
+uint64_t backup_job_key(const char *path,
+                        const char *location,
+                        bool is_of_client);
+bool backup_job_is_of_client(const Gabion__BackupJob *job);
+
 /* The result is borrowed from the list, or NULL. */
 const Gabion__BackupJob *backup_job_find(const Gabion__ListSnapshotsReply *list,
                                          uint64_t key);

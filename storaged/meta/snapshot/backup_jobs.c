@@ -11,14 +11,22 @@
 #define LIST_SIZE_MAX (1u << 20) /* at which no job is added */
 #define JOB_SIZE_MAX  16384u
 
-static bool has_room(const Gabion__ListSnapshotsReply *list)
+/* Clients leave at least half of that room to administrators. */
+#define CLIENT_JOBS_MAX     64u
+#define CLIENT_JOB_SIZE_MAX 4096u
+
+static bool has_room(const Gabion__ListSnapshotsReply *list,
+                     const Gabion__BackupJob *job)
 {
+    size_t n_of_clients = 0;
     size_t size = 0;
 
     for (size_t i = 0; i < list->n_backup; i++) {
         size += gabion__backup_job__get_packed_size(list->backup[i]);
+        n_of_clients += backup_job_is_of_client(list->backup[i]);
     }
-    return list->n_backup < JOBS_MAX && size < LIST_SIZE_MAX;
+    return list->n_backup < JOBS_MAX && size < LIST_SIZE_MAX &&
+           (n_of_clients < CLIENT_JOBS_MAX || !backup_job_is_of_client(job));
 }
 
 static int report(struct catalog *catalog,
@@ -36,7 +44,7 @@ static int report(struct catalog *catalog,
     } else if (job.stored == NULL || job.verified == NULL) {
         errmsg_set(msg, "the location has been forgotten");
         return -ENOENT;
-    } else if (!has_room(catalog->list)) {
+    } else if (!has_room(catalog->list, &job)) {
         errmsg_set(msg,
                    "the cluster already records %zu locations of backups: "
                    "retire one with gabion send --forget",
@@ -44,6 +52,16 @@ static int report(struct catalog *catalog,
         return -EDQUOT;
     }
     return catalog_put_backup(catalog, job);
+}
+
+/* A client could construct names whose hash is another job's key. */
+static bool has_key_of_other(const Gabion__ListSnapshotsReply *list,
+                             const Gabion__BackupJob *job)
+{
+    const Gabion__BackupJob *old = backup_job_find(list, job->key);
+
+    return old != NULL && backup_job_is_of_client(job) &&
+           !backup_job_is_of_client(old);
 }
 
 int backup_jobs_change(struct catalog *catalog,
@@ -56,7 +74,10 @@ int backup_jobs_change(struct catalog *catalog,
         return -EOPNOTSUPP;
     }
     if (job == NULL || job->key == 0 || job->key > INT64_MAX ||
-        gabion__backup_job__get_packed_size(job) > JOB_SIZE_MAX) {
+        gabion__backup_job__get_packed_size(job) > (backup_job_is_of_client(job)
+                                                        ? CLIENT_JOB_SIZE_MAX
+                                                        : JOB_SIZE_MAX) ||
+        has_key_of_other(catalog->list, job)) {
         errmsg_set(msg, "the request specifies no valid backup job");
         return -EINVAL;
     }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cluster/meta/ino.h"
+#include "cluster/snapshot/backup_job.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/array.h"
@@ -327,6 +328,22 @@ static uint32_t distance_of(const Gabion__Snapshot *snapshot)
     return distance;
 }
 
+/* Move the jobs of clients to the front, and return their number. */
+static size_t select_client_jobs(Gabion__BackupJob **jobs, size_t n_jobs)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < n_jobs; i++) {
+        Gabion__BackupJob *job = jobs[i];
+
+        if (backup_job_is_of_client(job)) {
+            jobs[i] = jobs[n];
+            jobs[n++] = job;
+        }
+    }
+    return n;
+}
+
 /* Reply with what a client that is confined to `root` may see of the page. */
 static void reply_confined(const struct listing *listing,
                            const Gabion__ListSnapshotsReply *page,
@@ -337,7 +354,10 @@ static void reply_confined(const struct listing *listing,
     Gabion__Snapshot copies[PAGE_ROWS];
     Gabion__Snapshot *pointers[PAGE_ROWS];
 
-    reply.n_schedule = reply.n_snapshot = reply.n_backup = 0;
+    reply.n_schedule = reply.n_snapshot = 0;
+    reply.n_backup = root == META_ROOT_INO
+                         ? select_client_jobs(page->backup, page->n_backup)
+                         : 0;
     reply.next = page->n_schedule == 0 ? page->next : 0;
     reply.snapshot = pointers;
     for (size_t i = 0; i < page->n_snapshot; i++) {

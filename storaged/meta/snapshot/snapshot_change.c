@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/snapshot/backup_job.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/snapshot/snapshot_series.h"
 #include "common/clock.h"
@@ -71,16 +72,30 @@ int snapshot_delete(struct snapshotter *snapshotter,
     return catalog_remove(&snapshotter->catalog, false, snapshot->number);
 }
 
-/* How many other snapshots of its directory mirrors hold. */
-static size_t count_mirrored(const Gabion__ListSnapshotsReply *list,
-                             const Gabion__Snapshot *snapshot)
+const char *snapshot_open_hold_prefix(const char *name)
+{
+    static const char *const prefixes[] = { MIRROR_HOLD_PREFIX,
+                                            BACKUP_CLIENT_HOLD_PREFIX };
+
+    for (size_t i = 0; i < sizeof prefixes / sizeof *prefixes; i++) {
+        if (strncmp(name, prefixes[i], strlen(prefixes[i])) == 0) {
+            return prefixes[i];
+        }
+    }
+    return NULL;
+}
+
+/* How many other snapshots of its directory have a hold with this prefix. */
+static size_t count_held(const Gabion__ListSnapshotsReply *list,
+                         const Gabion__Snapshot *snapshot,
+                         const char *prefix)
 {
     size_t n = 0;
 
     for (size_t i = 0; i < list->n_snapshot; i++) {
         n += list->snapshot[i]->directory == snapshot->directory &&
              list->snapshot[i]->id != snapshot->id &&
-             snapshot_has_hold(list->snapshot[i], MIRROR_HOLD_PREFIX);
+             snapshot_has_hold(list->snapshot[i], prefix);
     }
     return n;
 }
@@ -91,6 +106,7 @@ static int set_hold(struct snapshotter *snapshotter,
                     bool holds,
                     struct errmsg *msg)
 {
+    const char *prefix = snapshot_open_hold_prefix(name);
     char *names[SNAPSHOT_HOLDS_MAX + 1];
     size_t n = 0;
     int rc = snapshot_check_name("hold", name, msg);
@@ -110,10 +126,12 @@ static int set_hold(struct snapshotter *snapshotter,
     }
     snapshot.hold = names;
     snapshot.n_hold = n;
-    if (holds && snapshot_has_hold(&snapshot, MIRROR_HOLD_PREFIX) &&
-        count_mirrored(snapshotter->catalog.list, &snapshot) >=
+    if (holds && prefix != NULL &&
+        count_held(snapshotter->catalog.list, &snapshot, prefix) >=
             MIRROR_HELD_MAX) {
-        errmsg_set(msg, "mirrors already hold %u snapshots of this directory",
+        errmsg_set(msg, "%s already hold %u snapshots of this directory",
+                   strcmp(prefix, MIRROR_HOLD_PREFIX) == 0 ? "mirrors"
+                                                           : "backups",
                    MIRROR_HELD_MAX);
         rc = -EDQUOT;
     }

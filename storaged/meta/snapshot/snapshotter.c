@@ -4,6 +4,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/snapshot/backup_job.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "common/feature.h"
@@ -118,19 +119,29 @@ static void run_request(struct snapshotter *snapshotter,
     }
 }
 
-/* A client may only set and release the holds of mirrors. */
+static bool is_open_to_clients(const Gabion__ChangeSnapshotRequest *request)
+{
+    switch (request->action) {
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD:
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE:
+        return snapshot_open_hold_prefix(request->name) != NULL;
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_REPORT_BACKUP:
+    case GABION__SNAPSHOT_ACTION__SNAPSHOT_FORGET_BACKUP:
+        return request->backup != NULL &&
+               backup_job_is_of_client(request->backup);
+    default:
+        return false;
+    }
+}
+
 static bool exceeds_role(struct rpc_request *rpc)
 {
-    const Gabion__ChangeSnapshotRequest *request =
-        (const Gabion__ChangeSnapshotRequest *)rpc_request_message(rpc);
-    bool is_hold = request->action == GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD ||
-                   request->action == GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE;
     struct rpc_caller caller;
 
     return rpc_request_caller(rpc, &caller) == 0 &&
            caller.role.kind == ROLE_CLIENT &&
-           (!is_hold || strncmp(request->name, MIRROR_HOLD_PREFIX,
-                                strlen(MIRROR_HOLD_PREFIX)) != 0);
+           !is_open_to_clients(
+               (const Gabion__ChangeSnapshotRequest *)rpc_request_message(rpc));
 }
 
 void snapshotter_serve(struct snapshotter *snapshotter, struct rpc_request *rpc)

@@ -52,6 +52,10 @@ MUST_CHECK int snapshot_change(struct snapshotter *snapshotter,
                                const Gabion__ChangeSnapshotRequest *request,
                                struct errmsg *msg);
 
+/* If clients may set and release a hold with this name, the prefix of its kind.
+ * Otherwise NULL. */
+const char *snapshot_open_hold_prefix(const char *name);
+
 /* snapshot_change.c: delete a snapshot that is neither held nor locked. */
 MUST_CHECK int snapshot_delete(struct snapshotter *snapshotter,
                                const Gabion__Snapshot *snapshot);
