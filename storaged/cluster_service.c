@@ -58,8 +58,8 @@ static void refuse(struct rpc_request *rpc, int error, struct errmsg *msg)
 }
 
 /* Remove the other clients from a client's copy of the map, because their
- * entries contain directory names, and the administrators. A mirror needs the
- * clients. */
+ * entries contain directory names, and the administrators. A client for mirrors
+ * and backups needs both. */
 static void hide_clients(struct rpc_request *rpc,
                          const struct cluster_map *map,
                          Gabion__ClusterMap *message)
@@ -85,7 +85,7 @@ static void hide_clients(struct rpc_request *rpc,
         }
     }
     message->n_client = n;
-    while (message->n_admin > 0) {
+    while (!is_mirror && message->n_admin > 0) {
         gabion__admin_identity__free_unpacked(
             message->admin[--message->n_admin], NULL);
     }

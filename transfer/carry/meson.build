@@ -1,4 +1,5 @@
 transfer_sources += files(
+  'carry_access.c',
   'carry_locks.c',
   'carry_rules.c',
   'carry_users.c',

@@ -34,6 +34,7 @@ struct send_config {
     void (*pace)(void *context, const struct meter *meter);
     uint64_t bytes_per_s; /* that `pace` allows; 0: no limit */
     bool is_stored;       /* the stream gets a spare */
+    uint64_t authority;   /* as in CarriedAccess; 0: the stream has none */
     /* Inodes whose contents the base's stream has lacked. Those that are files
      * of the tree are sent whole, and the others ignored. */
     const uint64_t *resent;

@@ -9,6 +9,7 @@
 
 #include "client/bulk/changes.h"
 #include "client/snapshot/snapshot_find.h"
+#include "transfer/carry/carry_access.h"
 #include "transfer/carry/carry_rules.h"
 #include "transfer/carry/carry_users.h"
 #include "transfer/diff/diff.h"
@@ -196,6 +197,9 @@ static int pack_root(const struct send_config *config,
 
     carried.is_of_root = true;
     carry_users_read(map, &arena, &carried);
+    if (config->authority != 0) {
+        carried.access = carry_access_read(map, config->authority, &arena);
+    }
     if (rc == 0) {
         rc = pack(&carried, bytes);
     } else if (rc == -EACCES || rc == -EPERM) {
