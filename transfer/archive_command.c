@@ -23,6 +23,21 @@ int command_connect_store(const struct command_run *run,
     return store_connect(&config, ret_store, run->msg);
 }
 
+char *command_store_address(const struct command_run *run,
+                            const char *location,
+                            const struct store *store)
+{
+    const struct store_config config = { .location = location,
+                                         .endpoint = tree_call_option(
+                                             run->call, "endpoint") };
+    char *address;
+
+    if (store != NULL) {
+        return strdup(store_address(store));
+    }
+    return store_find_address(&config, &address) == 0 ? address : NULL;
+}
+
 int command_archive_init(struct command_archive *source,
                          const struct command_run *run,
                          const char *location)
@@ -31,12 +46,13 @@ int command_archive_init(struct command_archive *source,
 
     *source = (struct command_archive){ .reader.is_interrupted =
                                             run->is_interrupted };
-    rc = command_read_key(run, &source->key, &source->reader.key);
-    if (rc != 0 || location == NULL) {
-        return rc;
+    rc = location != NULL ? command_connect_store(run, location, false,
+                                                  &source->reader.store)
+                          : 0;
+    if (rc == 0) {
+        rc = command_read_key(run, &source->key, &source->reader.key);
     }
-    rc = command_connect_store(run, location, false, &source->reader.store);
-    return rc != 0
+    return rc != 0 || location == NULL
                ? rc
                : archive_init(&source->archive, source->reader.store, run->msg);
 }

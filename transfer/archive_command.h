@@ -15,6 +15,12 @@ MUST_CHECK int command_connect_store(const struct command_run *run,
                                      bool creates,
                                      struct store **ret_store);
 
+/* The address of `store` or, if that is NULL, store_find_address() with the
+ * command's options. The caller frees it. NULL: it is unknown. */
+char *command_store_address(const struct command_run *run,
+                            const char *location,
+                            const struct store *store);
+
 /* An archive that a command reads. It must not be moved. */
 struct command_archive {
     struct archive archive;

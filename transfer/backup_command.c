@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/local_path.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/backup_job.h"
 #include "cluster/snapshot/snapshot_rules.h"
@@ -15,10 +16,12 @@
 
 #include "client/fs_whole.h"
 #include "transfer/apply/properties.h"
+#include "transfer/archive/archive_hold.h"
 #include "transfer/archive/archive_send.h"
 #include "transfer/archive/archive_source.h"
 #include "transfer/archive/part_writer.h"
 #include "transfer/archive_command.h"
+#include "transfer/backup_identity.h"
 #include "transfer/backup_snapshot.h"
 #include "transfer/read_hold.h"
 #include "transfer/stream_command.h"
@@ -35,7 +38,9 @@ struct backup_run {
     const char *name;              /* borrowed: that NAME, or NULL */
     struct tree_path directory;
     uint32_t max_age_s; /* 0: not given */
+    struct backup_identity identity;
     struct backup_record record;
+    bool is_displaced; /* another run has the mutex, and reports its result */
     struct fs_mutex *mutex; /* owned; may be NULL */
     struct command_sending sending;
     char *version;                     /* owned: DIR@NAME of `sending` */
@@ -75,6 +80,7 @@ static int read_options(const struct command_run *run,
     config->n_kept = n_kept;
     config->part_size = part_size;
     config->is_full = tree_call_option(call, "full") != NULL;
+    config->skips_grace = tree_call_option(call, "no-grace") != NULL;
     config->adopts = tree_call_option(call, "adopt") != NULL;
     return 0;
 }
@@ -94,7 +100,8 @@ static void print_json(const struct archive_send_config *config,
     json_put(&object, "sent_bytes", json_uint(result->sent_size));
     json_put(&object, "resumed", json_boolean(result->has_resumed));
     json_put(&object, "unreadable_files", json_uint(result->n_unreadable));
-    json_put(&object, "deleted_backups", json_uint(result->n_deleted));
+    json_put(&object, "deleted_backups", json_uint(result->pruning.n_deleted));
+    json_put(&object, "spared_backups", json_uint(result->pruning.n_spared));
     json_print(object, stdout);
 }
 
@@ -111,9 +118,24 @@ static void print_text(const struct archive_send_config *config,
                  *result->base != '\0' ? "incremental since " : "full");
     path_print(result->base, stdout);
     (void)putchar('\n');
-    if (result->n_deleted > 0) {
-        (void)printf("deleted %zu older backup%s\n", result->n_deleted,
-                     result->n_deleted == 1 ? "" : "s");
+    if (result->pruning.n_deleted > 0) {
+        (void)printf("deleted %zu older backup%s\n", result->pruning.n_deleted,
+                     result->pruning.n_deleted == 1 ? "" : "s");
+    }
+}
+
+static void warn_of_spared(const struct archive_send_result *result)
+{
+    const struct archive_pruning *pruning = &result->pruning;
+
+    if (pruning->n_spared > 0) {
+        (void)fprintf(stderr,
+                      "gabion: warning: --keep %zu is new for this location, "
+                      "and will delete %zu older backup%s after %s: raise it "
+                      "to prevent that, or add --no-grace to delete now\n",
+                      pruning->n_kept, pruning->n_spared,
+                      pruning->n_spared == 1 ? "" : "s",
+                      snapshot_time_text(result->spared_until_ms).text);
     }
 }
 
@@ -138,28 +160,45 @@ static int read_operand(struct backup_run *work)
     return rc == -ENOTDIR ? 0 : rc;
 }
 
+/* An administrator can also retire the job of a client. */
+static int open_record(struct backup_run *work, const char *address)
+{
+    struct backup_record *record = &work->record;
+    char *path = work->directory.path;
+    int rc = backup_record_init(record, work->run, path, address,
+                                work->identity.is_client);
+
+    if (rc == 0 && !record->is_recorded && option(work, "forget") != NULL &&
+        backup_job_find(record->schedules,
+                        backup_job_key(path, address, true)) != NULL) {
+        backup_record_close(record);
+        rc = backup_record_init(record, work->run, path, address, true);
+    }
+    return rc;
+}
+
 /* A folder is opened later, since the record decides whether to create it. To
  * forget a bucket, its address is enough. */
 static int find_record(struct backup_run *work)
 {
-    const char *address = option(work, "to");
-    char *folder = NULL;
+    const char *location = option(work, "to");
+    char *address;
     int rc = 0;
 
-    if (*address != '\0' && strstr(address, "://") == NULL) {
-        rc = store_folder_address(address, &folder);
-        address = folder;
-    } else if (option(work, "forget") == NULL ||
-               strstr(address, " at http") == NULL) {
-        rc = command_connect_store(work->run, address, false,
+    if (option(work, "forget") != NULL &&
+        strstr(location, " at http") != NULL) {
+        return open_record(work, location);
+    }
+    if (*location == '\0' || strstr(location, "://") != NULL) {
+        rc = command_connect_store(work->run, location, false,
                                    &work->config.store);
-        address = rc == 0 ? store_address(work->config.store) : NULL;
     }
-    if (rc == 0) {
-        rc = backup_record_init(&work->record, work->run, work->directory.path,
-                                address);
+    if (rc != 0) {
+        return rc;
     }
-    free(folder);
+    address = command_store_address(work->run, location, work->config.store);
+    rc = address != NULL ? open_record(work, address) : -ENOENT;
+    free(address);
     return rc;
 }
 
@@ -176,9 +215,75 @@ static int lock(struct backup_run *work)
                       &work->mutex) == -EBUSY) {
         errmsg_set(work->run->msg, "another gabion send is writing to %s",
                    work->record.location);
+        work->is_displaced = true;
         rc = -EBUSY;
     }
     return rc;
+}
+
+static bool is_own_gateway(const struct cluster_map *map,
+                           const struct store *bucket)
+{
+    for (size_t i = 0; i < map->n_clients; i++) {
+        if (strcmp(map->clients[i].s3.access_key, bucket->access_key) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_own_mount(const struct command_run *run, const char *folder)
+{
+    struct tree_path unused;
+    struct errmsg ignored;
+
+    return local_path_is_on_mount(folder) &&
+           tree_path_find(run->cluster.rpc, run->cluster.map, folder, &unused,
+                          &ignored) == 0;
+}
+
+/* A job that already stores there continues, since another tool may copy its
+ * backups out of the cluster. */
+static int check_location(const struct backup_run *work)
+{
+    const struct command_run *run = work->run;
+    const struct store *bucket = work->config.store;
+    const char *address = work->record.location;
+
+    if (bucket != NULL ? !is_own_gateway(run->cluster.map, bucket)
+                       : !is_own_mount(run, address)) {
+        return 0;
+    }
+    if (bucket == NULL && work->record.stored.backup == 0 &&
+        !work->config.adopts) {
+        errmsg_set(
+            run->msg,
+            "%s is on a mount of this cluster, so its backups would be lost "
+            "with the cluster: use another location, or add --adopt once",
+            address);
+        return -EXDEV;
+    }
+    (void)fprintf(stderr,
+                  "gabion: warning: %s is stored in this cluster, so its "
+                  "backups would be lost with the cluster\n",
+                  address);
+    return 0;
+}
+
+/* A client cannot set a read_hold. It keeps the snapshot with a second hold of
+ * its job, which the next run moves if this one is killed. NULL releases it.
+ * If holds are refused, archive_send() warns. */
+static void hold_for_client(const struct backup_record *record,
+                            const Gabion__Snapshot *snapshot)
+{
+    char name[sizeof record->name + sizeof "-run"];
+    struct errmsg ignored;
+
+    if (backup_job_is_of_client(&record->job)) {
+        (void)snprintf(name, sizeof name, "%s-run", record->name);
+        (void)!archive_hold_only(&record->run->cluster, name, snapshot, NULL,
+                                 &ignored);
+    }
 }
 
 static int open_folder(struct backup_run *work)
@@ -196,7 +301,7 @@ static void clean_up(struct backup_run *work)
 {
     struct errmsg why = { "" };
 
-    if (backup_snapshot_clean(&work->record, false, &why) != 0) {
+    if (backup_snapshot_clean(&work->record, &why) != 0) {
         (void)fprintf(stderr,
                       "gabion: warning: cannot delete the snapshots of earlier "
                       "backups: %s\n",
@@ -249,6 +354,14 @@ static int check_result(const struct backup_run *work)
     size_t n_unreadable = work->result.n_unreadable;
     struct errmsg *msg = work->run->msg;
 
+    if (work->result.was_set_back && !work->config.adopts) {
+        errmsg_set(
+            msg,
+            "the backup is stored, but the one before it is missing in %s, "
+            "which has lost files or was set back: see gabion verify",
+            record->location);
+        return -ENOENT;
+    }
     if (n_unreadable > 0) {
         errmsg_set(msg,
                    "the backup is stored, but lacks %zu unreadable file%s: see "
@@ -280,21 +393,25 @@ static int store(struct backup_run *work)
     const struct archive_send_result *result = &work->result;
     struct read_hold hold = { .run = run, .command = "send" };
     struct backup_record *record = &work->record;
-    int rc = select_snapshot(work);
+    int rc = check_location(work);
 
+    rc = rc != 0 ? rc : select_snapshot(work);
     if (rc == 0 && work->config.store == NULL) {
         rc = open_folder(work);
     }
     if (rc == 0) {
+        hold_for_client(record, work->sending.config.snapshot);
         rc = read_hold_add(&hold, work->sending.config.snapshot->number);
     }
     if (rc == 0) {
+        work->sending.config.authority = work->identity.authority;
         work->config.damaged = record->damaged;
         work->config.schedules = record->schedules;
         rc = archive_send(&work->config, &work->result, run->msg);
         progress_clear(run->progress);
     }
     read_hold_close(&hold, true);
+    hold_for_client(record, NULL);
     if (result->id.number != 0) {
         record->job.source = result->source;
         record->stored.time_ms = result->created_ms;
@@ -303,42 +420,87 @@ static int store(struct backup_run *work)
     }
     if (rc == 0) {
         (run->call->json ? print_json : print_text)(&work->config, result);
+        warn_of_spared(result);
         rc = check_result(work);
     }
     return rc;
 }
 
-/* A mistyped command leaves no record. With --max-age, a job is monitored even
- * if it never succeeds. */
+static int prepare(struct backup_run *work)
+{
+    const struct command_run *run = work->run;
+    int rc = backup_identity_read(run, &work->identity);
+
+    rc = rc != 0 ? rc : read_operand(work);
+    rc = rc != 0 ? rc : read_options(run, &work->config);
+    rc = rc != 0 ? rc
+                 : snapshot_option_seconds(run->call, "max-age",
+                                           SNAPSHOT_EVERY_S_MAX,
+                                           &work->max_age_s, run->msg);
+    rc = rc != 0 ? rc : find_record(work);
+    rc = rc != 0 ? rc : command_init_send(run, &work->sending);
+    return rc != 0 ? rc : lock(work);
+}
+
+/* With --max-age, a job is monitored even if its first run is killed. */
 static int back_up(struct backup_run *work)
 {
-    struct backup_record *record = &work->record;
-    struct errmsg *msg = work->run->msg;
     int rc;
 
     if (work->max_age_s != 0) {
-        record->stored.max_age_s = work->max_age_s;
-        backup_record_save(record);
+        work->record.stored.max_age_s = work->max_age_s;
+        backup_record_save(&work->record);
     }
     rc = store(work);
+    clean_up(work);
+    return rc;
+}
+
+/* Find an existing job after a failure that came before find_record()'s end. */
+static bool recover_record(struct backup_run *work)
+{
+    const struct errmsg failure = *work->run->msg;
+    char *address = command_store_address(work->run, option(work, "to"),
+                                          work->config.store);
+    int rc;
+
+    backup_record_close(&work->record);
+    rc = address != NULL ? open_record(work, address) : -ENOENT;
+    free(address);
+    *work->run->msg = failure;
+    return rc == 0 && work->record.is_recorded;
+}
+
+/* Every run ends here. A mistyped command leaves no new record, unless it has
+ * --max-age. */
+static void report(struct backup_run *work, int rc)
+{
+    struct backup_record *record = &work->record;
+    struct errmsg *msg = work->run->msg;
+
+    if (work->is_displaced ||
+        (record->location == NULL && !recover_record(work))) {
+        return;
+    }
     if (rc == 0 || *msg->text == '\0') {
         errmsg_set(msg, "%s", rc != 0 ? err_text(rc) : "");
     }
     record->stored.failure = msg->text;
     if (record->is_recorded || record->stored.backup != 0 ||
-        work->result.sent_size > 0) {
+        work->result.sent_size > 0 || work->max_age_s != 0) {
         backup_record_save(record);
     }
-    clean_up(work);
-    return rc;
 }
 
 static int forget(struct backup_run *work)
 {
     const struct command_run *run = work->run;
     struct backup_record *record = &work->record;
-    int rc = backup_snapshot_clean(record, true, run->msg);
+    int rc;
 
+    hold_for_client(record, NULL);
+    rc = archive_hold_only(&run->cluster, record->name, NULL, NULL, run->msg);
+    rc = rc != 0 ? rc : backup_snapshot_clean(record, run->msg);
     if (rc == 0 && !record->is_recorded &&
         run->cluster.map->feature_level >= FEATURE_LEVEL_BACKUP_JOBS) {
         errmsg_set(
@@ -369,18 +531,13 @@ int command_send_to(const struct command_run *run)
                                            .job = &work.record.job,
                                            .hold = work.record.name,
                                            .warnings = stderr } };
-    int rc = read_options(run, &work.config);
+    int rc = prepare(&work);
 
-    rc = rc != 0 ? rc
-                 : snapshot_option_seconds(run->call, "max-age",
-                                           SNAPSHOT_EVERY_S_MAX,
-                                           &work.max_age_s, run->msg);
-    rc = rc != 0 ? rc : command_init_send(run, &work.sending);
-    rc = rc != 0 ? rc : read_operand(&work);
-    rc = rc != 0 ? rc : find_record(&work);
-    rc = rc != 0 ? rc : lock(&work);
-    if (rc == 0) {
-        rc = option(&work, "forget") != NULL ? forget(&work) : back_up(&work);
+    if (option(&work, "forget") != NULL) {
+        rc = rc != 0 ? rc : forget(&work);
+    } else {
+        rc = rc != 0 ? rc : back_up(&work);
+        report(&work, rc);
     }
     fs_whole_unlock(work.mutex);
     store_disconnect(work.config.store);

@@ -1,6 +1,6 @@
 /* What a cluster records about a location of backups, for monitoring and to
- * notice that they have vanished. Below feature level 4, or without an
- * administrator's identity, nothing is recorded. Errors are as in command.h. */
+ * notice that they have vanished. Below feature level 4, nothing is recorded.
+ * Errors are as in command.h. */
 #pragma once
 
 #include "transfer/archive/archive.h"
@@ -19,26 +19,21 @@ struct backup_record {
 };
 
 /* Find the job for a directory, whose path is borrowed, and the address of a
- * store. The caller closes the record also after an error. */
+ * store. If that lacks its server, the job is the one that has waited longest
+ * for a backup. The caller closes the record also after an error. */
 MUST_CHECK int backup_record_init(struct backup_record *record,
                                   const struct command_run *run,
                                   char *path,
-                                  const char *location);
+                                  const char *address,
+                                  bool is_of_client);
 void backup_record_close(struct backup_record *record);
 
 /* Record `job` and `stored`. A failure is only printed as a warning. */
 void backup_record_save(struct backup_record *record);
 MUST_CHECK int backup_record_forget(struct backup_record *record);
 
-struct backup_findings {
-    struct errmsg failure; /* may be "" */
-    uint64_t damaged; /* manifest_rank() of the newest damaged backup, or 0 */
-};
-
-/* Report the verification of an archive to the command line's cluster, if there
- * is one and it has stored the newest backup. `max_age_s` may be 0. */
-void backup_record_verification(const struct command_run *run,
-                                const struct store *store,
-                                const struct manifest *newest,
-                                struct backup_findings findings,
-                                uint32_t max_age_s);
+/* Record the reports that `job` has, and return whether that has worked.
+ * Otherwise print a warning. */
+bool backup_record_report(const struct snapshot_client *cluster,
+                          Gabion__BackupJob *job);
+void backup_record_warn(const struct errmsg *why);

@@ -189,8 +189,7 @@ int backup_snapshot_choose(const struct backup_record *record,
     return rc;
 }
 
-int backup_snapshot_clean(struct backup_record *record,
-                          bool releases,
+int backup_snapshot_clean(const struct backup_record *record,
                           struct errmsg *msg)
 {
     const struct snapshot_client *cluster = &record->run->cluster;
@@ -200,17 +199,10 @@ int backup_snapshot_clean(struct backup_record *record,
     for (size_t i = 0; rc == 0 && i < list->n_snapshot; i++) {
         const Gabion__Snapshot *snapshot = list->snapshot[i];
         Gabion__ChangeSnapshotRequest request;
-        size_t n_holds = snapshot->n_hold;
 
         gabion__change_snapshot_request__init(&request);
         request.id = snapshot->id;
-        request.name = record->name;
-        if (releases && snapshot_has_hold(snapshot, record->name)) {
-            request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE;
-            rc = snapshot_client_change(cluster, &request, NULL, msg);
-            n_holds--;
-        }
-        if (rc == 0 && n_holds == 0 && snapshot->origin == 0 &&
+        if (snapshot->n_hold == 0 && snapshot->origin == 0 &&
             strncmp(snapshot->name, record->name, strlen(record->name)) == 0) {
             request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE;
             rc = snapshot_client_change(cluster, &request, NULL, msg);

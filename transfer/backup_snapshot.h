@@ -15,8 +15,6 @@ MUST_CHECK int backup_snapshot_check(const struct backup_record *record,
                                      const Gabion__Snapshot *snapshot,
                                      uint64_t root);
 
-/* Delete the snapshots that the job has taken and that nothing holds. If it
- * `releases`, end the job's holds first. */
-MUST_CHECK int backup_snapshot_clean(struct backup_record *record,
-                                     bool releases,
+/* Delete the snapshots that the job has taken and that nothing holds. */
+MUST_CHECK int backup_snapshot_clean(const struct backup_record *record,
                                      struct errmsg *msg);

@@ -13,6 +13,7 @@
 
 #include "transfer/archive/archive_rebuild.h"
 #include "transfer/archive_command.h"
+#include "transfer/backup_access.h"
 #include "transfer/extract/cluster_target.h"
 #include "transfer/extract/local_target.h"
 #include "transfer/receive/receive_lost.h"
@@ -339,6 +340,9 @@ int command_receive_from(const struct command_run *run)
 
     if (rc == 0 && !is_local) {
         rc = command_prepare_receive(run, &work.receiving);
+    }
+    if (rc == 0 && !is_local && work.backup != NULL) {
+        rc = backup_access_restore(run, &work.source, work.backup);
     }
     if (rc == 0) {
         rc = is_local || work.backup == NULL || option(&work, "path") != NULL

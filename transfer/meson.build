@@ -1,6 +1,8 @@
 transfer_sources = files(
   'archive_command.c',
+  'backup_access.c',
   'backup_command.c',
+  'backup_identity.c',
   'backup_record.c',
   'backup_snapshot.c',
   'command.c',
@@ -18,6 +20,7 @@ transfer_sources = files(
   'restore_command.c',
   'send_command.c',
   'verify_command.c',
+  'verify_record.c',
 )
 subdir('stream')
 subdir('diff')

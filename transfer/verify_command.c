@@ -9,8 +9,8 @@
 #include "ctl/util/size_text.h"
 
 #include "transfer/archive_command.h"
-#include "transfer/backup_record.h"
 #include "transfer/extract/extract.h"
+#include "transfer/verify_record.h"
 
 enum verdict {
     VERDICT_SKIPPED,
@@ -41,7 +41,10 @@ struct verification {
     const struct backup *newest; /* borrowed: of the selected ones */
     size_t n_finished;
     size_t n_failed;
-    struct backup_findings findings; /* with the first failure */
+    struct verify_record record;
+    struct verify_result findings; /* with the first failure */
+    bool lacks_newest;             /* that the cluster has recorded */
+    bool is_finished; /* all selected backups have their verdicts */
     size_t n_unavailable;
     struct errmsg first_refusal;
     uint64_t key_id; /* of --key-file, or 0 */
@@ -184,13 +187,13 @@ static int examine(struct verification *work,
     } else if (rc == 0 && reads) {
         rc = read_with_its_key(work, backup, msg);
     }
-    if (rc == -ENOMEDIUM || rc == -EACCES || rc == -EKEYEXPIRED ||
-        rc == -EREMOTEIO) {
-        *verdict = VERDICT_UNAVAILABLE;
-        return 0;
-    }
     if (rc == -EBADMSG || rc == -EIO || rc == -ENOKEY) {
         *verdict = rc == -ENOKEY ? VERDICT_WRONG_KEY : VERDICT_DAMAGED;
+        return 0;
+    }
+    if (rc == -EKEYEXPIRED ||
+        (store_is_file_error(rc) && rc != -EPROTONOSUPPORT)) {
+        *verdict = VERDICT_UNAVAILABLE;
         return 0;
     }
     return rc == 0 && work->merged == backup ? assess_losses(work, backup, msg)
@@ -291,7 +294,7 @@ static int verify_backup(struct verification *work, struct backup *backup)
     }
     if ((*verdict >= VERDICT_DAMAGED ||
          (*verdict == VERDICT_INCOMPLETE && backup == work->newest)) &&
-        work->n_failed++ == 0) {
+        work->n_failed++ == 0 && !work->lacks_newest) {
         work->findings.failure = why;
     }
     if (*verdict == VERDICT_DAMAGED || *verdict == VERDICT_SALVAGEABLE) {
@@ -320,7 +323,7 @@ static void select_backups(struct verification *work, const struct backup *only)
     for (size_t i = archive->n_backups; i-- > 0;) {
         const struct backup *backup = &archive->backups[i];
 
-        if (only != NULL ? backup != next : backup->state == BACKUP_LEFTOVER) {
+        if (only != NULL ? backup != next : backup->state == BACKUP_EXPIRED) {
             continue;
         }
         next = backup->base;
@@ -348,16 +351,21 @@ static int verify_selected(struct verification *work)
     for (size_t i = 0; rc == 0 && i < archive->n_backups; i++) {
         rc = verify_backup(work, &archive->backups[i]);
     }
+    work->is_finished = rc == 0;
     if (rc == 0 && is_json) {
         json_t *object = json_object();
 
         json_put(&object, "location", json_text(archive->store->location));
         json_put(&object, "ok",
-                 json_boolean(work->n_failed + work->n_unavailable == 0));
+                 json_boolean(work->n_failed + work->n_unavailable == 0 &&
+                              !work->lacks_newest));
         json_put(&object, "backups", json_incref(work->backups));
         json_print(object, stdout);
     }
-    if (rc == 0 && work->n_failed > 0) {
+    if (rc == 0 && work->lacks_newest) {
+        *work->run->msg = work->findings.failure;
+        rc = -ENOENT;
+    } else if (rc == 0 && work->n_failed > 0) {
         errmsg_set(
             work->run->msg, "%zu of %zu backups cannot be restored intact: %s",
             work->n_failed, work->n_finished, work->findings.failure.text);
@@ -371,53 +379,71 @@ static int verify_selected(struct verification *work)
     return rc;
 }
 
-/* Only a whole verification counts as a success. Older backups in cold storage
- * do not prevent it. */
-static void report(const struct verification *work,
-                   const struct backup *newest,
-                   uint32_t max_age_s)
+static int verify(struct verification *work)
 {
     const struct command_run *run = work->run;
-    bool is_whole = tree_call_option(run->call, "snapshot") == NULL;
+    const char *name = tree_call_option(run->call, "snapshot");
+    const char *location = run->call->operands[0];
+    struct archive *archive = &work->source.archive;
+    struct backup *newest = NULL;
+    int rc = snapshot_option_seconds(run->call, "max-age", SNAPSHOT_EVERY_S_MAX,
+                                     &work->findings.max_age_s, run->msg);
 
-    if (work->n_failed > 0 ||
-        (is_whole && *verdict_of(work, newest) == VERDICT_OK)) {
-        backup_record_verification(run, work->source.archive.store,
-                                   &newest->manifest, work->findings,
-                                   max_age_s);
+    if (rc == 0) {
+        rc = command_archive_init(&work->source, run, location);
     }
+    work->record.address =
+        command_store_address(run, location, work->source.reader.store);
+    if (rc == 0) {
+        rc = manifest_key_id(work->source.reader.key, &work->key_id);
+    }
+    if (rc == 0) {
+        work->lacks_newest =
+            name == NULL && verify_record_compare(&work->record, archive,
+                                                  &work->findings.failure) != 0;
+        rc = archive_find(archive, name, &newest, run->msg);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    work->verdicts = calloc(archive->n_backups, sizeof *work->verdicts);
+    if (work->verdicts == NULL) {
+        return -ENOMEM;
+    }
+    work->newest = newest;
+    select_backups(work, name != NULL ? newest : NULL);
+    return verify_selected(work);
+}
+
+/* Every run ends here. With --list or --snapshot, it reports only what it has
+ * found to be wrong. Older backups in cold storage do not prevent a success. */
+static void report(struct verification *work, int rc)
+{
+    const struct command_run *run = work->run;
+
+    if (work->n_failed == 0 && !work->lacks_newest) {
+        if (tree_call_has(run->call, "snapshot") ||
+            tree_call_has(run->call, "list")) {
+            return;
+        }
+        if (!work->is_finished ||
+            *verdict_of(work, work->newest) != VERDICT_OK) {
+            errmsg_set(&work->findings.failure, "%s",
+                       *run->msg->text != '\0' ? run->msg->text : err_text(rc));
+        }
+    }
+    verify_record_report(&work->record, &work->source.archive, work->findings);
 }
 
 int command_verify(const struct command_run *run)
 {
-    const struct tree_call *call = run->call;
-    const char *name = tree_call_option(call, "snapshot");
     struct verification work = { .run = run, .backups = json_array() };
-    struct backup *newest = NULL;
-    uint32_t max_age_s = 0;
-    int rc = snapshot_option_seconds(call, "max-age", SNAPSHOT_EVERY_S_MAX,
-                                     &max_age_s, run->msg);
+    int rc;
 
-    if (rc == 0) {
-        rc = command_archive_init(&work.source, run, call->operands[0]);
-    }
-    if (rc == 0) {
-        rc = manifest_key_id(work.source.reader.key, &work.key_id);
-    }
-    if (rc == 0) {
-        rc = archive_find(&work.source.archive, name, &newest, run->msg);
-    }
-    if (rc == 0) {
-        work.verdicts =
-            calloc(work.source.archive.n_backups, sizeof *work.verdicts);
-        rc = work.verdicts != NULL ? 0 : -ENOMEM;
-    }
-    if (rc == 0) {
-        work.newest = newest;
-        select_backups(&work, name != NULL ? newest : NULL);
-        rc = verify_selected(&work);
-        report(&work, newest, max_age_s);
-    }
+    verify_record_init(&work.record, run->call);
+    rc = verify(&work);
+    report(&work, rc);
+    verify_record_close(&work.record);
     json_decref(work.backups);
     free(work.verdicts);
     merged_tree_close(&work.tree);

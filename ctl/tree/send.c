@@ -32,11 +32,14 @@ static const char send_help[] =
     "                   run; of a mirror, store the recovery point\n"
     "  --full           store everything again\n"
     "  --keep N         delete the backups that the newest N do not need, and make\n"
-    "                   every Nth backup a full one (default: delete nothing)\n"
+    "                   every Nth backup a full one (default: delete nothing). A new\n"
+    "                   or lower N spares the existing backups for a day\n"
+    "  --no-grace       do not wait for that day\n"
     "  --max-age TIME   gabion status warns once the newest backup is older\n"
     "                   (default: as before, or 36h)\n"
     "  --adopt          use a location whose backups have vanished, or are those of\n"
-    "                   another cluster or directory; --keep then expires them too\n"
+    "                   another cluster or directory; --keep then expires them too.\n"
+    "                   Also accept a folder on a mount of this cluster\n"
     "  --forget         only retire the location: end its monitoring, and release its\n"
     "                   snapshots; the backups stay\n"
     "  --part-size SIZE\n"
@@ -101,6 +104,7 @@ static const struct option_rule {
         "region", "credentials" },
       { "resume" } },
     { &send_group, "forget", { NULL }, { "adopt", "full", "since" } },
+    { &send_group, "keep", { "no-grace" }, { NULL } },
     { &send_group, "full", { NULL }, { "since" } },
     { &receive_group,
       "from",
@@ -141,7 +145,8 @@ const struct tree_group send_group = {
     .flags = TREE_ON_PATHS,
     .command = { .required = { "the snapshot to send, as DIR@NAME" },
                  .options = { "since=", "resume=", "key-file=", "plaintext",
-                              "to=", "full", "keep=", "part-size=", "max-age=",
+                              "to=", "full",
+                              "keep=", "part-size=", "max-age=", "no-grace",
                               "adopt", "forget", STORE_OPTION_NAMES },
                  .check = check_options },
 };

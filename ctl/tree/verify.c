@@ -8,8 +8,9 @@ static const char help[] =
     "gabion verify FOLDER|s3://BUCKET/PREFIX [--list] [--snapshot NAME] [OPTIONS]\n"
     "\n"
     "Check the backups of gabion send --to without restoring them. This reads every\n"
-    "byte, and checks that each increment fits its base. It needs no cluster, but\n"
-    "reports the result to one that it knows, for gabion status.\n"
+    "byte, and checks that each increment fits its base. It needs no cluster. If it\n"
+    "knows one, it checks that the last backup of that cluster exists, and reports\n"
+    "the result for gabion status.\n"
     "\n"
     "  --list           only list the backups, and check that their parts exist\n"
     "  --snapshot NAME  check only what restoring this snapshot needs\n"
@@ -20,7 +21,7 @@ static const char help[] =
     STORE_OPTIONS
     CLUSTER_OPTIONS JSON_OPTION
     "\n"
-    "Exit status: 0 success; 1 there is no backup, or one cannot be restored;\n"
+    "Exit status: 0 success; 1 a backup is missing, or cannot be restored;\n"
     "2 server unreachable, or a backup cannot be read now; 3 usage error.\n";
 /* clang-format on */
 

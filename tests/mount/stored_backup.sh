@@ -176,10 +176,11 @@ offline receive --local "$work/copy6" --from "$store"
 same "$mnt/data" "$work/copy6"
 back_up s7 --keep 2
 expect_stored "full s0 inc s1 inc s2 inc s3 inc s4 inc s5 inc s6 full s7"
-back_up s8 --keep 2
+back_up s8 --keep 2 2>&1 | contains "will delete 7 older backups" || fail "a new retention has no grace"
+gabion send /data@s8 --to "$store" --keep 2 --no-grace
 expect_stored "full s7 inc s8"
 rm "$store"/00000008-*/*
-back_up s9 --keep 1
+back_up s9 --keep 1 --no-grace
 expect_stored "full s9"
 
 echo "a chain that repeats the names of its snapshots"

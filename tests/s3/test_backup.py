@@ -8,6 +8,7 @@ import pathlib
 import shutil
 import subprocess
 import threading
+import time
 import unittest
 
 import s3test
@@ -103,8 +104,10 @@ class Backup(s3test.TestCase):
         self.assertEqual(self.states(), {f"s{i}": "ok" for i in range(6)})
         self.check_restore(self.local, "--local")
         self.check_restore(self.new_volume())
-        self.assertEqual(self.command(*self.sending("last"), "--keep", "1")["deleted_backups"], 6)
-        self.assertEqual(len(self.keys()), 2)
+        last = *self.sending("last"), "--keep", "1"
+        self.assertEqual(self.command(*last)["spared_backups"], 6)
+        self.assertEqual(self.command(*last, "--no-grace")["deleted_backups"], 6)
+        self.assertEqual(len(self.keys()), 3)
         self.assertEqual(self.states(), {"last": "ok"})
 
     def test_a_killed_encrypted_backup_is_finished_by_the_next(self):
@@ -165,6 +168,37 @@ class Backup(s3test.TestCase):
         (self.source / "file").write_bytes(b"1")
         self.command(*self.sending("s"))
         self.check_restore(self.local, "--local")
+
+    def test_a_server_that_is_busy_from_the_start_is_awaited(self):
+        times = []
+
+        def serve(request):
+            times.append(time.monotonic())
+            return error(503, "SlowDown") if times[-1] < times[0] + 3.5 else None
+
+        self.use_relay(serve)
+        self.command(*self.sending("s"))
+
+    def test_a_foreign_key_that_xml_cannot_carry_is_ignored(self):
+        def serve(request):
+            key = b"%01" if "encoding-type=url" in request.path else b"&#1;"
+            entry = b"<Contents><Key>%s</Key></Contents>" % key
+            return 200, b"<ListBucketResult>%s</ListBucketResult>" % entry
+
+        self.use_relay(serve)
+        self.assertIn("no finished backup", self.command("verify", "s3://b", status=1))
+
+    def test_missing_keys_are_reported_although_they_name_the_server(self):
+        sending = self.sending("s")
+        self.assertIn("lost with the cluster",
+                      self.start(*sending).communicate(timeout=s3test.TIMEOUT)[1])
+        self.environment = {}
+        for command in sending, ("verify", self.location):
+            self.command(*command, "--credentials", self.local / "absent", status=1)
+        status = json.loads(self.start("status").communicate(timeout=s3test.TIMEOUT)[0])
+        [job] = [job for job in status["backups"] if job["location"].startswith(self.location)]
+        self.assertIn("absent", job["failure"])
+        self.assertIn("absent", job["verify_failure"])
 
     def test_amazons_signatures_redirections_and_failures(self):
         failures = [(400, "BadDigest"), (200, "InternalError")]
@@ -231,8 +265,14 @@ class Backup(s3test.TestCase):
         self.assertEqual(self.states("--credentials", file), {"s": "ok"})
 
     def test_cold_storage_affects_only_its_chain(self):
+        self.check_unavailable(error(403, "InvalidObjectState"))
+
+    def test_a_disabled_key_of_the_server_affects_only_its_chain(self):
+        self.check_unavailable(error(400, "KMS.DisabledException"))
+
+    def check_unavailable(self, refusal):
         cold = []
-        self.use_relay(lambda request: error(403, "InvalidObjectState")
+        self.use_relay(lambda request: refusal
                        if any(name in request.path for name in cold) else None)
         self.command(*self.sending("old"))
         cold.append("/prefix/00000001-")
@@ -263,7 +303,8 @@ class Backup(s3test.TestCase):
     def test_retention_during_a_verification_is_no_damage(self):
         def expire(request):
             if "/00000000-" in request.path:
-                self.command(*self.sending("new"), "--keep", "1", "--endpoint", s3test.ENDPOINT)
+                self.command(*self.sending("new"), "--keep", "1", "--no-grace",
+                             "--endpoint", s3test.ENDPOINT)
 
         self.command(*self.sending("old"))
         self.use_relay(expire)

@@ -38,6 +38,9 @@ static unsigned file_of(const char *suffix)
     if (strcmp(suffix, MANIFEST_PARTIAL) == 0) {
         return BACKUP_HAS_PARTIAL;
     }
+    if (strcmp(suffix, MANIFEST_EXPIRED) == 0) {
+        return BACKUP_HAS_EXPIRED;
+    }
     return *suffix == '\0' ? BACKUP_HAS_FOLDER : 0;
 }
 
@@ -60,8 +63,7 @@ static int note_file(void *context, const char *name, uint64_t size)
             return -ENOMEM;
         }
         backup = &archive->backups[archive->n_backups++];
-        *backup =
-            (struct backup){ .manifest.id = id, .state = BACKUP_LEFTOVER };
+        *backup = (struct backup){ .manifest.id = id, .state = BACKUP_DAMAGED };
     }
     backup->files |= file_of(suffix);
     return 0;
@@ -83,17 +85,15 @@ static int read_manifest(struct archive *archive,
         rc = manifest_load(&text, &backup->manifest, &backup->is_repaired);
     }
     free(text.data);
-    if (rc == -ENOMEDIUM || rc == -EACCES) {
-        backup->state = is_finished ? BACKUP_UNAVAILABLE : BACKUP_UNFINISHED;
-        archive->refusal = *msg;
-        return 0;
-    }
     if (rc == -EPROTONOSUPPORT) {
         errmsg_set(msg, "%s/%s has a newer format: upgrade Gabion",
                    store->location, name.text);
+        return rc;
     }
     if (rc != 0 && rc != -EBADMSG && rc != -EFBIG && rc != -ENOENT) {
-        return rc;
+        backup->state = is_finished ? BACKUP_UNAVAILABLE : BACKUP_UNFINISHED;
+        archive->refusal = *msg;
+        return store_is_file_error(rc) ? 0 : rc;
     }
     backup->state = is_finished ? BACKUP_COMPLETE : BACKUP_UNFINISHED;
     if (rc != 0 || manifest_rank(backup->manifest.id) != manifest_rank(id)) {
@@ -104,36 +104,25 @@ static int read_manifest(struct archive *archive,
     return 0;
 }
 
-/* A deletion needs a newer complete backup, and keeps bases. Any other folder
- * without a manifest has therefore lost it. */
+/* Only a finished backup becomes a base. If that appears to be unfinished, it
+ * has lost its manifest. */
 void archive_link_chains(struct archive *archive)
 {
-    size_t n_superseded = 0;
-
     for (size_t i = 0; i < archive->n_backups; i++) {
         struct backup *backup = &archive->backups[i];
         struct backup *base = find_id(archive, backup->manifest.base);
 
         backup->base = base;
-        if (backup->state == BACKUP_UNAVAILABLE) {
-            n_superseded = i;
+        if (base != NULL && !backup_is_finished(base)) {
+            base->state = BACKUP_DAMAGED;
         }
         if (backup->state != BACKUP_COMPLETE) {
             continue;
         }
-        n_superseded = i;
         if (backup->manifest.base.number == 0) {
             backup->chain_length = 1;
         } else if (base != NULL && base->chain_length > 0) {
             backup->chain_length = base->chain_length + 1;
-        } else if (base != NULL && base->state != BACKUP_COMPLETE &&
-                   base->state != BACKUP_UNAVAILABLE) {
-            base->state = BACKUP_DAMAGED;
-        }
-    }
-    for (size_t i = n_superseded; i < archive->n_backups; i++) {
-        if (archive->backups[i].state == BACKUP_LEFTOVER) {
-            archive->backups[i].state = BACKUP_DAMAGED;
         }
     }
 }
@@ -152,8 +141,13 @@ int archive_init(struct archive *archive,
     qsort(archive->backups, archive->n_backups, sizeof *archive->backups,
           compare_backups);
     for (size_t i = 0; rc == 0 && i < archive->n_backups; i++) {
-        if (archive->backups[i].files != BACKUP_HAS_FOLDER) {
-            rc = read_manifest(archive, &archive->backups[i], msg);
+        struct backup *backup = &archive->backups[i];
+
+        if ((backup->files & (BACKUP_HAS_EXPIRED | BACKUP_HAS_MANIFEST)) ==
+            BACKUP_HAS_EXPIRED) {
+            backup->state = BACKUP_EXPIRED;
+        } else if (backup->files != BACKUP_HAS_FOLDER) {
+            rc = read_manifest(archive, backup, msg);
         }
     }
     archive_link_chains(archive);
@@ -177,9 +171,7 @@ int archive_find(const struct archive *archive,
     for (size_t i = archive->n_backups; i-- > 0;) {
         struct backup *backup = &archive->backups[i];
 
-        if ((backup->state == BACKUP_COMPLETE ||
-             backup->state == BACKUP_DAMAGED ||
-             backup->state == BACKUP_UNAVAILABLE) &&
+        if (backup_is_finished(backup) &&
             (name == NULL || strcmp(name, backup->manifest.name) == 0 ||
              strcmp(name, manifest_name(backup->manifest.id, "").text) == 0)) {
             *ret_backup = backup;
@@ -199,6 +191,23 @@ int archive_find(const struct archive *archive,
                    archive->store->location);
     }
     return -ENOENT;
+}
+
+bool archive_expect(struct archive *archive, uint64_t rank)
+{
+    bool is_found = rank == 0;
+
+    for (size_t i = 0; i < archive->n_backups; i++) {
+        struct backup *backup = &archive->backups[i];
+        bool is_expected = manifest_rank(backup->manifest.id) == rank;
+
+        is_found |= backup_is_finished(backup) &&
+                    (is_expected || backup->manifest.id.number > rank >> 32);
+        if (is_expected && backup->state == BACKUP_UNFINISHED) {
+            backup->state = BACKUP_DAMAGED;
+        }
+    }
+    return is_found;
 }
 
 struct backup *archive_newest_complete(const struct archive *archive)
@@ -282,7 +291,7 @@ int archive_check_chain(const struct archive *archive,
 
         id = backup->manifest.base;
         if (rc != 0 || id.number == 0) {
-            return rc;
+            return rc != -EBADMSG && store_is_file_error(rc) ? -ENOMEDIUM : rc;
         }
         backup = backup->base;
     }

@@ -10,13 +10,14 @@
 #define BACKUP_HAS_FOLDER   1u
 #define BACKUP_HAS_PARTIAL  2u
 #define BACKUP_HAS_MANIFEST 4u
+#define BACKUP_HAS_EXPIRED  8u
 
 enum backup_state {
     BACKUP_COMPLETE,
     BACKUP_UNFINISHED,  /* being written, or interrupted */
     BACKUP_DAMAGED,     /* its manifest is unreadable or lost */
     BACKUP_UNAVAILABLE, /* its manifest cannot be read now */
-    BACKUP_LEFTOVER,    /* of an interrupted deletion */
+    BACKUP_EXPIRED,     /* its deletion is recorded, and has begun */
 };
 
 struct backup {
@@ -28,6 +29,12 @@ struct backup {
     bool has_all_parts;  /* archive_check_parts() has found them */
     bool is_repaired;    /* its manifest is known despite damage */
 };
+
+static inline bool backup_is_finished(const struct backup *backup)
+{
+    return backup->state != BACKUP_UNFINISHED &&
+           backup->state != BACKUP_EXPIRED;
+}
 
 struct archive {
     struct store *store;    /* borrowed */
@@ -53,6 +60,11 @@ MUST_CHECK int archive_find(const struct archive *archive,
                             struct backup **ret_backup,
                             struct errmsg *msg);
 
+/* Compare the archive with the manifest_rank() of the last backup that is known
+ * to have been finished, or 0. Returns whether it has that backup or a later
+ * one. If that backup appears to be unfinished, it becomes a damaged one. */
+bool archive_expect(struct archive *archive, uint64_t rank);
+
 /* The newest finished backup whose manifest is readable, or NULL. */
 struct backup *archive_newest_complete(const struct archive *archive);
 
@@ -61,7 +73,7 @@ struct backup *archive_chain_member(struct backup *last, size_t index);
 
 /* Check by a listing that the parts of a backup exist, with their total size.
  * archive_check_chain() does so for its whole chain.
- * Errors: also -EBADMSG; -ENOMEDIUM a manifest is unavailable */
+ * Errors: also -EBADMSG; -ENOMEDIUM a member of the chain is unavailable */
 MUST_CHECK int archive_check_parts(const struct archive *archive,
                                    struct backup *backup,
                                    struct errmsg *msg);
@@ -69,15 +81,23 @@ MUST_CHECK int archive_check_chain(const struct archive *archive,
                                    struct backup *backup,
                                    struct errmsg *msg);
 
-/* Delete what older commands have left unfinished. Unless `n_kept` is 0, also
- * delete and count the backups that the newest `n_kept` intact ones neither
- * precede nor need, except for the last copies of files that they lack.
- * Afterwards the archive can only be closed. */
+struct archive_pruning {
+    size_t n_kept;          /* 0: all */
+    uint32_t spared_number; /* backups up to this one are kept too */
+    /* Results. */
+    size_t n_deleted;
+    size_t n_spared; /* that only `spared_number` has kept */
+};
+
+/* Finish interrupted deletions, and delete the backups that the newest `n_kept`
+ * intact ones neither precede nor need, except for the last copies of files
+ * that they lack. After an error on one backup, this continues with those that
+ * it does not need. Afterwards the archive can only be closed. */
 MUST_CHECK int archive_prune(struct archive *archive,
-                             size_t n_kept,
-                             size_t *ret_n_deleted,
+                             struct archive_pruning *pruning,
                              struct errmsg *msg);
 
-/* Delete all unfinished backups, unless the store forbids deleting. */
+/* Delete the unfinished backups that follow all finished ones, as far as the
+ * store allows it. */
 MUST_CHECK int archive_abandon(const struct archive *archive,
                                struct errmsg *msg);

@@ -1,5 +1,8 @@
-/* Retention. Backups are deleted from the newest to the oldest, each beginning
- * with its manifest. Wherever this stops, no remaining chain has a gap. */
+/* Retention. Backups are deleted from the newest to the oldest, so wherever
+ * this stops, no remaining chain has a gap. A deletion is recorded in the store
+ * before it begins: a missing manifest alone is never a reason to delete parts.
+ */
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -32,7 +35,8 @@ static int sweep_file(void *context, const char *name, uint64_t size)
     return sweep->store->remove(sweep->store, path, sweep->msg);
 }
 
-/* Delete a backup or, if it `is_kept`, only the remains of its making. */
+/* Delete a backup's parts and its partial manifest or, if it `is_kept`, only
+ * the remains of its making. */
 static int sweep_backup(struct store *store,
                         const struct backup *backup,
                         bool is_kept,
@@ -42,22 +46,59 @@ static int sweep_backup(struct store *store,
         .store = store, .backup = backup, .keeps_parts = is_kept, .msg = msg
     };
     const struct backup_id id = backup->manifest.id;
-    int rc = 0;
+    int rc;
 
-    if (!is_kept && (backup->files & BACKUP_HAS_MANIFEST) != 0) {
-        rc = store->remove(store, manifest_name(id, MANIFEST_COMPLETE).text,
-                           msg);
-    }
-    if (rc == 0) {
-        rc = store->list(store, manifest_name(id, "").text, sweep_file, &sweep,
-                         msg);
-    }
+    assert(is_kept ? backup->state == BACKUP_COMPLETE
+                   : !backup_is_finished(backup));
+    rc =
+        store->list(store, manifest_name(id, "").text, sweep_file, &sweep, msg);
     if (rc == 0 && !sweep.has_other_files) {
         rc = store->remove(store, manifest_name(id, "").text, msg);
     }
     if (rc == 0 && (backup->files & BACKUP_HAS_PARTIAL) != 0) {
         rc =
             store->remove(store, manifest_name(id, MANIFEST_PARTIAL).text, msg);
+    }
+    return rc;
+}
+
+static int delete_backup(struct store *store,
+                         struct backup *backup,
+                         struct errmsg *msg)
+{
+    const struct backup_id id = backup->manifest.id;
+    const struct stored_name record = manifest_name(id, MANIFEST_EXPIRED);
+    int rc = 0;
+
+    if ((backup->files & BACKUP_HAS_EXPIRED) == 0) {
+        rc = store->put(store, record.text, "", 0, msg);
+    }
+    if (rc == 0 && (backup->files & BACKUP_HAS_MANIFEST) != 0) {
+        rc = store->remove(store, manifest_name(id, MANIFEST_COMPLETE).text,
+                           msg);
+    }
+    if (rc == 0) {
+        backup->state = BACKUP_EXPIRED;
+        rc = sweep_backup(store, backup, false, msg);
+    }
+    return rc != 0 ? rc : store->remove(store, record.text, msg);
+}
+
+/* A deletion that has not removed the manifest yet can be taken back. */
+static int tidy_backup(struct store *store,
+                       const struct backup *backup,
+                       struct errmsg *msg)
+{
+    int rc = 0;
+
+    if ((backup->files & BACKUP_HAS_EXPIRED) != 0) {
+        rc = store->remove(
+            store, manifest_name(backup->manifest.id, MANIFEST_EXPIRED).text,
+            msg);
+    }
+    if (rc == 0 && backup->state == BACKUP_COMPLETE &&
+        (backup->files & BACKUP_HAS_PARTIAL) != 0) {
+        rc = sweep_backup(store, backup, true, msg);
     }
     return rc;
 }
@@ -75,75 +116,107 @@ static bool may_have_more(const struct manifest *older,
     return newer->n_unreadable == MANIFEST_UNREADABLE_MAX;
 }
 
+/* Without its manifest, a backup may need any older one. */
+static void keep_base(const struct archive *archive, size_t index, bool *keeps)
+{
+    const struct backup *backup = &archive->backups[index];
+
+    if (backup->base != NULL) {
+        keeps[backup->base - archive->backups] = true;
+    } else if (backup_is_finished(backup) && backup->state != BACKUP_COMPLETE) {
+        for (size_t i = 0; i < index; i++) {
+            keeps[i] = archive->backups[i].state != BACKUP_EXPIRED;
+        }
+    }
+}
+
 static int choose_kept(struct archive *archive,
                        size_t n_kept,
                        bool *ret_keeps,
                        struct errmsg *msg)
 {
-    uint32_t newest = 0; /* number of a complete backup */
     size_t n_intact = 0;
     const struct manifest *oldest = NULL; /* of those, which are all kept */
 
     for (size_t i = archive->n_backups; i-- > 0;) {
         struct backup *backup = &archive->backups[i];
 
-        if (backup->state == BACKUP_UNFINISHED ||
-            backup->state == BACKUP_LEFTOVER) {
-            ret_keeps[i] = backup->manifest.id.number >= newest;
-        } else if (n_kept == 0) {
+        if (backup->state == BACKUP_EXPIRED) {
+            continue;
+        }
+        if (n_kept == 0) {
             ret_keeps[i] = true;
         } else if (n_intact < n_kept ||
                    may_have_more(&backup->manifest, oldest)) {
             int rc = archive_check_chain(archive, backup, msg);
 
-            if (rc != 0 && rc != -EBADMSG && rc != -ENOMEDIUM) {
+            if (rc != 0 && !store_is_file_error(rc)) {
                 return rc;
             }
             n_intact += rc == 0;
             oldest = rc == 0 ? &backup->manifest : oldest;
             ret_keeps[i] = true;
         }
-        if (newest == 0 && backup->state == BACKUP_COMPLETE) {
-            newest = backup->manifest.id.number;
-        }
-        if (ret_keeps[i] && backup->base != NULL) {
-            ret_keeps[backup->base - archive->backups] = true;
+        if (ret_keeps[i]) {
+            keep_base(archive, i, ret_keeps);
         }
     }
     return 0;
 }
 
+static int prune_backup(struct store *store,
+                        struct backup *backup,
+                        bool is_kept,
+                        struct archive_pruning *pruning,
+                        struct errmsg *msg)
+{
+    bool counts = backup_is_finished(backup);
+    int rc;
+
+    if (is_kept || (backup->state != BACKUP_EXPIRED &&
+                    backup->manifest.id.number <= pruning->spared_number)) {
+        pruning->n_spared += !is_kept && counts;
+        return tidy_backup(store, backup, msg);
+    }
+    rc = delete_backup(store, backup, msg);
+    pruning->n_deleted += rc == 0 && counts;
+    return rc;
+}
+
 int archive_prune(struct archive *archive,
-                  size_t n_kept,
-                  size_t *ret_n_deleted,
+                  struct archive_pruning *pruning,
                   struct errmsg *msg)
 {
     bool *keeps = calloc(archive->n_backups + 1, sizeof *keeps);
-    int rc = keeps != NULL ? choose_kept(archive, n_kept, keeps, msg) : -ENOMEM;
+    int rc = keeps != NULL ? choose_kept(archive, pruning->n_kept, keeps, msg)
+                           : -ENOMEM;
+    int failure = 0;
 
-    *ret_n_deleted = 0;
     for (size_t i = archive->n_backups; rc == 0 && i-- > 0;) {
-        const struct backup *backup = &archive->backups[i];
-        bool is_complete = backup->state == BACKUP_COMPLETE;
+        struct backup *backup = &archive->backups[i];
+        struct errmsg why = { "" };
 
-        if (!keeps[i] ||
-            (is_complete && (backup->files & BACKUP_HAS_PARTIAL) != 0)) {
-            rc = sweep_backup(archive->store, backup, keeps[i], msg);
-            *ret_n_deleted += rc == 0 && !keeps[i] && is_complete;
+        rc = prune_backup(archive->store, backup, keeps[i], pruning, &why);
+        if (rc != 0) {
+            failure = rc;
+            *msg = why;
         }
+        if (backup->state != BACKUP_EXPIRED && (rc != 0 || keeps[i])) {
+            keep_base(archive, i, keeps);
+        }
+        rc = store_is_file_error(rc) ? 0 : rc;
     }
     free(keeps);
-    return rc;
+    return rc != 0 ? rc : failure;
 }
 
 int archive_abandon(const struct archive *archive, struct errmsg *msg)
 {
     int rc = 0;
 
-    for (size_t i = 0; rc == 0 && i < archive->n_backups; i++) {
-        if (archive->backups[i].state == BACKUP_UNFINISHED) {
-            rc = sweep_backup(archive->store, &archive->backups[i], false, msg);
-        }
+    for (size_t i = archive->n_backups;
+         rc == 0 && i-- > 0 && !backup_is_finished(&archive->backups[i]);) {
+        rc = sweep_backup(archive->store, &archive->backups[i], false, msg);
     }
-    return rc == -EACCES ? 0 : rc;
+    return store_is_file_error(rc) ? 0 : rc;
 }

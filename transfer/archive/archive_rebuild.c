@@ -101,7 +101,7 @@ static int rebuild(const struct archive *archive,
     rc = part_reader_close(&reader, rc, msg);
     if (rc != 0) {
         manifest_close(&manifest);
-        return rc == -EBADMSG || rc == -ENOKEY || rc == -ENOMEDIUM ? 0 : rc;
+        return store_is_file_error(rc) && rc != -EPROTONOSUPPORT ? 0 : rc;
     }
     manifest_close(&backup->manifest);
     backup->manifest = manifest;
@@ -110,23 +110,15 @@ static int rebuild(const struct archive *archive,
     return 0;
 }
 
-/* A base passes for a leftover if its increment has lost its manifest too. */
 int archive_rebuild(struct archive *archive,
                     const struct part_reader *reader,
                     struct errmsg *msg)
 {
-    size_t end = archive->n_backups;
     int rc = 0;
 
-    while (end > 0 && archive->backups[end - 1].state != BACKUP_DAMAGED) {
-        end--;
-    }
-    for (size_t i = 0; rc == 0 && i < end; i++) {
-        struct backup *backup = &archive->backups[i];
-
-        if (backup->state == BACKUP_DAMAGED ||
-            backup->state == BACKUP_LEFTOVER) {
-            rc = rebuild(archive, *reader, backup, msg);
+    for (size_t i = 0; rc == 0 && i < archive->n_backups; i++) {
+        if (archive->backups[i].state == BACKUP_DAMAGED) {
+            rc = rebuild(archive, *reader, &archive->backups[i], msg);
         }
     }
     archive_link_chains(archive);

@@ -9,6 +9,8 @@
 #include "common/terminal/path_print.h"
 
 #include "client/bulk/bulk.h"
+#include "transfer/archive/archive_hold.h"
+#include "transfer/archive/archive_retention.h"
 #include "transfer/archive/archive_source.h"
 #include "transfer/archive/part_writer.h"
 #include "transfer/receive/receive_lost.h"
@@ -19,7 +21,8 @@ struct sender {
     Gabion__ListSnapshotsReply *list; /* owned */
     uint64_t key_id;
     uint64_t source;
-    char old_hold[32]; /* of release 0.3.0, which ignored the server */
+    uint32_t last_number; /* of the backups from before this run, or 0 */
+    char old_hold[32];    /* of release 0.3.0, which ignored the server */
     struct archive_send_result *result; /* borrowed */
     struct errmsg *msg;                 /* borrowed */
 };
@@ -49,66 +52,37 @@ static void warn(const struct sender *sender, const char *what, const char *why)
                   why);
 }
 
-static bool has_hold(const Gabion__Snapshot *snapshot, const char *name)
-{
-    for (size_t i = 0; i < snapshot->n_hold; i++) {
-        if (strcmp(snapshot->hold[i], name) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static int set_hold(const struct sender *sender,
-                    const Gabion__Snapshot *snapshot,
-                    const char *hold,
-                    bool is_wanted,
-                    struct errmsg *msg)
-{
-    Gabion__ChangeSnapshotRequest request;
-    char name[32];
-
-    if (is_wanted == has_hold(snapshot, hold)) {
-        return 0;
-    }
-    (void)snprintf(name, sizeof name, "%s", hold);
-    gabion__change_snapshot_request__init(&request);
-    request.action = is_wanted ? GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD
-                               : GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE;
-    request.id = snapshot->id;
-    request.name = name;
-    return snapshot_client_change(sender->config->cluster, &request, NULL, msg);
-}
-
 /* Hold these snapshots, which may be NULL, and release all others. Without the
  * hold, a schedule could delete the next backup's base. */
 static void hold_only(const struct sender *sender,
                       const Gabion__Snapshot *a,
                       const Gabion__Snapshot *b)
 {
-    Gabion__ListSnapshotsReply *list = NULL;
+    const struct archive_send_config *config = sender->config;
     struct errmsg why = { "" };
-    int rc = snapshot_client_list(sender->config->cluster, false, &list, &why);
+    int rc = archive_hold_only(config->cluster, config->hold, a, b, &why);
 
-    for (size_t i = 0; rc == 0 && i < list->n_snapshot; i++) {
-        const Gabion__Snapshot *snapshot = list->snapshot[i];
-
-        rc = set_hold(sender, snapshot, sender->config->hold,
-                      is_same(snapshot, a) || is_same(snapshot, b), &why);
-        if (rc == 0) {
-            rc = set_hold(sender, snapshot, sender->old_hold, false, &why);
-        }
+    if (rc == 0) {
+        rc = archive_hold_only(config->cluster, sender->old_hold, NULL, NULL,
+                               &why);
     }
     if (rc != 0) {
         warn(sender, "cannot hold the base of the next backup", why.text);
     }
-    snapshot_list_free(list);
 }
 
 static int reload(struct sender *sender)
 {
+    const struct archive_send_config *config = sender->config;
+    int rc;
+
     archive_close(&sender->archive);
-    return archive_init(&sender->archive, sender->config->store, sender->msg);
+    rc = archive_init(&sender->archive, config->store, sender->msg);
+    if (rc == 0 &&
+        !archive_expect(&sender->archive, config->job->stored->backup)) {
+        sender->result->was_set_back = true;
+    }
+    return rc;
 }
 
 static struct archive_source source_of(const struct sender *sender)
@@ -129,7 +103,7 @@ static int check_source(const struct sender *sender)
 
     for (size_t i = 0; i < sender->list->n_snapshot; i++) {
         if (sender->archive.n_backups == 0 &&
-            has_hold(sender->list->snapshot[i], sender->old_hold)) {
+            archive_hold_is_set(sender->list->snapshot[i], sender->old_hold)) {
             return archive_source_refuse_vanished(config->job, sender->msg);
         }
     }
@@ -514,6 +488,45 @@ static int store_snapshot(struct sender *sender)
     return add_backup(sender, base);
 }
 
+/* The grace begins now, however long the backup has taken. */
+static int find_spared(const struct sender *sender,
+                       struct archive_retention *ret_retention,
+                       struct errmsg *msg)
+{
+    const struct archive_send_config *config = sender->config;
+    Gabion__ListSnapshotsReply *list = NULL;
+    int rc = snapshot_client_list(config->cluster, true, &list, msg);
+
+    if (rc == 0) {
+        const struct archive_retention_request request = {
+            .source = sender->source,
+            .n_kept = config->n_kept,
+            .last_number = sender->last_number,
+            .now_ms = list->now_ms,
+            .skips_grace = config->skips_grace
+        };
+
+        rc = archive_retention_update(config->store, &request, ret_retention,
+                                      msg);
+    }
+    snapshot_list_free(list);
+    return rc;
+}
+
+static int prune(struct sender *sender, struct errmsg *msg)
+{
+    struct archive_send_result *result = sender->result;
+    struct archive_retention retention = { 0 };
+    int rc =
+        sender->config->n_kept > 0 ? find_spared(sender, &retention, msg) : 0;
+
+    result->pruning.n_kept = retention.n_kept;
+    result->pruning.spared_number = retention.spared_number;
+    result->spared_until_ms = retention.spared_until_ms;
+    return rc != 0 ? rc
+                   : archive_prune(&sender->archive, &result->pruning, msg);
+}
+
 static int update_archive(struct sender *sender)
 {
     const struct archive_send_config *config = sender->config;
@@ -534,14 +547,16 @@ static int update_archive(struct sender *sender)
         rc = check_succession(sender);
     }
     if (rc == 0) {
+        const struct backup *last = last_backup(sender);
+
+        sender->last_number = last != NULL ? last->manifest.id.number : 0;
         rc = store_snapshot(sender);
     }
     if (rc != 0) {
         return rc;
     }
     hold_only(sender, config->send->snapshot, NULL);
-    rc = archive_prune(&sender->archive, config->n_kept,
-                       &sender->result->n_deleted, &why);
+    rc = prune(sender, &why);
     if (rc == -EACCES && config->n_kept == 0) {
         return 0; /* the keys deliberately cannot delete */
     }

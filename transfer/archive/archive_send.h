@@ -19,7 +19,8 @@ struct archive_send_config {
     size_t part_size;
     size_t n_kept; /* as for archive_prune(); also the longest chain */
     bool is_full;
-    bool adopts; /* skip archive_source_check() */
+    bool skips_grace; /* a shorter retention applies at once */
+    bool adopts;      /* skip archive_source_check() */
     const Gabion__ListSnapshotsReply *schedules; /* for the mirrors */
     FILE *warnings;
 };
@@ -33,7 +34,9 @@ struct archive_send_result {
     uint64_t size;
     uint64_t sent_size; /* by this call; 0: it was already stored */
     bool has_resumed;
-    size_t n_deleted;
+    bool was_set_back; /* the archive has lacked the job's last backup */
+    struct archive_pruning pruning;
+    int64_t spared_until_ms;
 };
 
 /* The caller excludes other senders.

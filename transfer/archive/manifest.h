@@ -10,6 +10,7 @@
 
 #define MANIFEST_COMPLETE ".manifest"
 #define MANIFEST_PARTIAL  ".partial"
+#define MANIFEST_EXPIRED  ".expired" /* empty: retention deletes the backup */
 
 /* Names a backup in its archive. All zeros: none. */
 struct backup_id {

@@ -1,7 +1,9 @@
 transfer_sources += files(
   'archive.c',
+  'archive_hold.c',
   'archive_prune.c',
   'archive_rebuild.c',
+  'archive_retention.c',
   'archive_send.c',
   'archive_source.c',
   'manifest.c',

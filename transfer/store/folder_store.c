@@ -215,6 +215,12 @@ static const char *next_entry(DIR *dir, struct stat *ret_status)
                     AT_SYMLINK_NOFOLLOW) == 0) {
             return entry->d_name;
         }
+        if (errno == EIO || errno == EUCLEAN || errno == EBADMSG ||
+            errno == ENOTCONN || errno == ESTALE) {
+            ret_status->st_size =
+                0; /* one bad inode must not hide the others */
+            return entry->d_name;
+        }
         if (errno != ENOENT) {
             return NULL;
         }

@@ -157,17 +157,27 @@ struct listing {
     /* Of the current page, and of its current entry. */
     bool is_truncated;
     bool has_new_token;
-    char key[KEY_LENGTH_MAX + 1];
+    char key[ENCODING_PERCENT_SIZE(KEY_LENGTH_MAX)];
     uint64_t size;
 };
 
+/* XML cannot carry all keys, so the request has them encoded. Some servers
+ * ignore that, and others confirm it only after the keys, so the prefix
+ * decides. A key with a NUL cannot be decoded, and is not one of a backup. */
 static int pass_entry(struct listing *listing)
 {
     size_t length = strlen(listing->prefix);
-    char *name = listing->key + length;
+    char decoded[sizeof listing->key];
+    int rc =
+        encoding_from_percent(listing->key, strlen(listing->key), ' ', decoded);
+    char *name;
 
-    if (strncmp(listing->key, listing->prefix, length) != 0) {
-        return -EPROTO;
+    if (rc == 0 && strncmp(decoded, listing->prefix, length) == 0) {
+        name = decoded + length;
+    } else if (strncmp(listing->key, listing->prefix, length) == 0) {
+        name = listing->key + length;
+    } else {
+        return rc == 0 ? -EPROTO : 0;
     }
     *strchrnul(name, '/') = '\0';
     return *name != '\0' ? listing->visit(listing->context, name, listing->size)
@@ -211,7 +221,7 @@ static int list_page(struct store *store,
 {
     char prefix[ENCODING_PERCENT_SIZE(KEY_LENGTH_MAX)];
     char token[ENCODING_PERCENT_SIZE(TOKEN_LENGTH_MAX)];
-    char query[sizeof prefix + sizeof token + 64];
+    char query[sizeof prefix + sizeof token + 96];
     struct store_buffer page = { 0 };
     const struct s3_call call = { .method = "GET",
                                   .path = "",
@@ -223,10 +233,11 @@ static int list_page(struct store *store,
 
     encoding_to_percent(listing->prefix, false, prefix);
     encoding_to_percent(listing->token, false, token);
-    (void)snprintf(query, sizeof query,
-                   "%s%s%sdelimiter=%%2F&list-type=2&prefix=%s",
-                   *token != '\0' ? "continuation-token=" : "", token,
-                   *token != '\0' ? "&" : "", prefix);
+    (void)snprintf(
+        query, sizeof query,
+        "%s%s%sdelimiter=%%2F&encoding-type=url&list-type=2&prefix=%s",
+        *token != '\0' ? "continuation-token=" : "", token,
+        *token != '\0' ? "&" : "", prefix);
     listing->is_truncated = listing->has_new_token = false;
     rc = s3_client_call(s3_of(store)->client, &call, &why);
     if (rc == 0) {
@@ -269,37 +280,56 @@ static void destroy(struct store *store)
     free(s3_of(store));
 }
 
+static int trimmed_length(const char *path)
+{
+    size_t length = strlen(path);
+
+    while (length > 0 && path[length - 1] == '/') {
+        length--;
+    }
+    return (int)length;
+}
+
+int s3_store_address(const char *location,
+                     const char *endpoint,
+                     char **ret_address,
+                     struct errmsg *msg)
+{
+    const char *start = location + strlen(STORE_S3_SCHEME);
+    const char *end = start + strspn(start, BUCKET_CHARACTERS);
+    const char *prefix = end + strspn(end, "/");
+    int length = trimmed_length(prefix);
+    char *address;
+
+    if (end == start || (size_t)(end - start) > BUCKET_LENGTH_MAX ||
+        (*end != '\0' && *end != '/') || (size_t)length > PREFIX_LENGTH_MAX) {
+        errmsg_set(msg,
+                   "invalid location '%s': write s3://BUCKET/PREFIX, and give "
+                   "the server with --endpoint",
+                   location);
+        return -EINVAL;
+    }
+    if (asprintf(&address, STORE_S3_SCHEME "%.*s%s%.*s%s%.*s",
+                 (int)(end - start), start, length > 0 ? "/" : "", length,
+                 prefix, *endpoint != '\0' ? " at " : "",
+                 trimmed_length(endpoint), endpoint) < 0) {
+        return -ENOMEM;
+    }
+    *ret_address = address;
+    return 0;
+}
+
 int s3_store_new(const struct store_config *config,
                  struct store **ret_store,
                  struct errmsg *msg)
 {
-    const char *start = config->location + strlen(STORE_S3_SCHEME);
-    const char *end = start + strspn(start, BUCKET_CHARACTERS);
-    const char *prefix = end + strspn(end, "/");
-    size_t length = strlen(prefix);
+    struct s3_store *s3 = calloc(1, sizeof *s3);
     char bucket[BUCKET_LENGTH_MAX + 1];
-    struct s3_store *s3;
-    char *location;
-    char *address;
+    const char *start;
+    const char *end;
     int rc;
 
-    while (length > 0 && prefix[length - 1] == '/') {
-        length--;
-    }
-    if (end == start || (size_t)(end - start) > BUCKET_LENGTH_MAX ||
-        (*end != '\0' && *end != '/') || length > PREFIX_LENGTH_MAX) {
-        errmsg_set(msg,
-                   "invalid location '%s': write s3://BUCKET/PREFIX, and give "
-                   "the server with --endpoint",
-                   config->location);
-        return -EINVAL;
-    }
-    (void)snprintf(bucket, sizeof bucket, "%.*s", (int)(end - start), start);
-    s3 = calloc(1, sizeof *s3);
-    if (s3 == NULL ||
-        asprintf(&location, STORE_S3_SCHEME "%s%s%.*s", bucket,
-                 length > 0 ? "/" : "", (int)length, prefix) < 0) {
-        free(s3);
+    if (s3 == NULL) {
         return -ENOMEM;
     }
     s3->store = (struct store){ .put = put_object,
@@ -307,19 +337,26 @@ int s3_store_new(const struct store_config *config,
                                 .get_range = get_range,
                                 .list = list_objects,
                                 .remove = delete_object,
-                                .destroy = destroy,
-                                .location = location };
-    memcpy(s3->prefix, prefix, length);
-    s3->prefix[length] = length > 0 ? '/' : '\0';
+                                .destroy = destroy };
     *ret_store = &s3->store;
+    rc = s3_store_address(config->location, "", &s3->store.location, msg);
+    if (rc != 0) {
+        return rc;
+    }
+    start = s3->store.location + strlen(STORE_S3_SCHEME);
+    end = strchrnul(start, '/');
+    (void)snprintf(bucket, sizeof bucket, "%.*s", (int)(end - start), start);
+    if (*end != '\0') {
+        (void)snprintf(s3->prefix, sizeof s3->prefix, "%s/", end + 1);
+    }
     rc = s3_client_new(config, bucket, &s3->client, msg);
     if (rc != 0) {
         return rc;
     }
-    if (asprintf(&address, "%s at %s", location,
-                 s3_client_endpoint(s3->client)) < 0) {
+    s3->store.access_key = strdup(s3_client_access_key(s3->client));
+    if (s3->store.access_key == NULL) {
         return -ENOMEM;
     }
-    s3->store.address = address;
-    return 0;
+    return s3_store_address(config->location, s3_client_endpoint(s3->client),
+                            &s3->store.address, msg);
 }

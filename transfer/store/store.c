@@ -1,11 +1,15 @@
 #include <errno.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "common/array.h"
 
 #include "transfer/store/store_impl.h"
+
+#define LINKS_MAX 40u /* in one path, as in Linux */
 
 int store_buffer_add(struct store_buffer *buffer, const void *data, size_t size)
 {
@@ -26,6 +30,11 @@ const char *store_last_component(const char *name)
     return slash != NULL ? slash + 1 : name;
 }
 
+static bool is_bucket(const char *location)
+{
+    return strncasecmp(location, STORE_S3_SCHEME, strlen(STORE_S3_SCHEME)) == 0;
+}
+
 int store_connect(const struct store_config *config,
                   struct store **ret_store,
                   struct errmsg *msg)
@@ -34,7 +43,7 @@ int store_connect(const struct store_config *config,
     struct store *store = NULL;
     int rc = -EINVAL;
 
-    if (strncasecmp(location, STORE_S3_SCHEME, strlen(STORE_S3_SCHEME)) == 0) {
+    if (is_bucket(location)) {
         rc = s3_store_new(config, &store, msg);
     } else if (*location == '\0' || strstr(location, "://") != NULL) {
         errmsg_set(msg,
@@ -59,7 +68,7 @@ int store_connect(const struct store_config *config,
 }
 
 /* Resolve as much of the path as exists. */
-int store_folder_address(const char *path, char **ret_address)
+static int resolve_existing(const char *path, char **ret_address)
 {
     size_t end = strlen(path);
     char *known = NULL;
@@ -90,11 +99,82 @@ int store_folder_address(const char *path, char **ret_address)
     return rc >= 0 ? 0 : -ENOMEM;
 }
 
+/* Replace the first symbolic link in an absolute path by its target. Returns
+ * whether there is one, and the result fits. */
+static bool expand_link(const char *path, char ret_path[PATH_MAX])
+{
+    for (const char *name = path; *name != '\0';) {
+        const char *rest = strchrnul(++name, '/');
+        char target[PATH_MAX] = "";
+
+        (void)snprintf(ret_path, PATH_MAX, "%.*s", (int)(rest - path), path);
+        if (readlink(ret_path, target, sizeof target - 1) > 0) {
+            return snprintf(
+                       ret_path, PATH_MAX, "%.*s%s%s",
+                       *target == '/' ? 0 : (int)(name - path), path, target,
+                       rest + (*rest == '/' &&
+                               target[strlen(target) - 1] == '/')) < PATH_MAX;
+        }
+        name = rest;
+    }
+    return false;
+}
+
+/* A link to a disk keeps its address while that disk is not mounted. */
+static int find_folder_address(const char *path, char **ret_address)
+{
+    char expanded[PATH_MAX];
+    char *address = NULL;
+    int rc = resolve_existing(path, &address);
+
+    for (unsigned i = 0;
+         rc == 0 && i < LINKS_MAX && expand_link(address, expanded); i++) {
+        free(address);
+        rc = resolve_existing(expanded, &address);
+    }
+    if (rc == 0) {
+        *ret_address = address;
+    }
+    return rc;
+}
+
+int store_find_address(const struct store_config *config, char **ret_address)
+{
+    const char *location = config->location;
+
+    if (is_bucket(location)) {
+        return s3_store_address(
+            location, config->endpoint != NULL ? config->endpoint : "",
+            ret_address, NULL);
+    }
+    return *location != '\0' && strstr(location, "://") == NULL
+               ? find_folder_address(location, ret_address)
+               : -EINVAL;
+}
+
+bool store_address_matches(const char *address, const char *wanted)
+{
+    static const char server[] = " at http";
+    size_t length = strlen(wanted);
+
+    return strncmp(address, wanted, length) == 0 &&
+           (address[length] == '\0' ||
+            (is_bucket(address) &&
+             strncmp(address + length, server, strlen(server)) == 0));
+}
+
+bool store_is_file_error(int rc)
+{
+    return rc != 0 && rc != -EHOSTUNREACH && rc != -EKEYEXPIRED &&
+           rc != -EINTR && rc != -ENOMEM;
+}
+
 void store_disconnect(struct store *store)
 {
     if (store != NULL) {
         free(store->location);
         free(store->address);
+        free(store->access_key);
         store->destroy(store);
     }
 }

@@ -73,6 +73,7 @@ struct store {
     void (*destroy)(struct store *store);
     char *location; /* owned: in a canonical form */
     char *address;  /* owned: the location with its server; NULL for a folder */
+    char *access_key; /* owned: its id; NULL for a folder */
 };
 
 /* All pointers are borrowed. Those after `location` may be NULL. */
@@ -97,6 +98,14 @@ static inline const char *store_address(const struct store *store)
     return store->address != NULL ? store->address : store->location;
 }
 
-/* The address of a folder that may not exist, which the caller frees.
- * Errors: -ENOENT, -ENOMEM */
-MUST_CHECK int store_folder_address(const char *path, char **ret_address);
+/* The address of a store that may not exist, or whose keys are missing. It has
+ * a server only if `config` has an endpoint. The caller frees it.
+ * Errors: -EINVAL, -ENOENT, -ENOMEM */
+MUST_CHECK int store_find_address(const struct store_config *config,
+                                  char **ret_address);
+
+/* Whether `address` is `wanted`, or adds only the server to it. */
+bool store_address_matches(const char *address, const char *wanted);
+
+/* Whether an error may concern only the file or folder of its call. */
+bool store_is_file_error(int rc);

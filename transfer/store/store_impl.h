@@ -11,3 +11,9 @@ MUST_CHECK int folder_store_new(const struct store_config *config,
 MUST_CHECK int s3_store_new(const struct store_config *config,
                             struct store **ret_store,
                             struct errmsg *msg);
+
+/* store_find_address() for a bucket. `endpoint` may be "". */
+MUST_CHECK int s3_store_address(const char *location,
+                                const char *endpoint,
+                                char **ret_address,
+                                struct errmsg *msg);

@@ -5,9 +5,11 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cluster/meta/grace.h"
 #include "tests/lib/archive_fixture.h"
 #include "tests/run_suite.h"
 
+#include "transfer/archive/archive_retention.h"
 #include "transfer/archive/archive_source.h"
 #include "transfer/archive/part_reader.h"
 #include "transfer/archive/part_writer.h"
@@ -100,8 +102,8 @@ static void add(const char *kinds)
 
 static int prune(size_t n_kept)
 {
-    size_t n_deleted;
-    int rc = archive_prune(&archive, n_kept, &n_deleted, &msg);
+    struct archive_pruning pruning = { .n_kept = n_kept };
+    int rc = archive_prune(&archive, &pruning, &msg);
 
     archive_fixture_reload();
     return rc;
@@ -195,6 +197,94 @@ START_TEST(a_lost_manifest_is_damage_and_its_parts_are_kept)
     ck_assert_int_eq(archive_find(&archive, NULL, &newest, &msg), 0);
     ck_assert_int_eq(archive_check_chain(&archive, newest, &msg), -EBADMSG);
     ck_assert_ptr_nonnull(strstr(msg.text, ".manifest is missing"));
+}
+END_TEST
+
+/* The bits of the loop index are the backups that lose their manifests. */
+START_TEST(backups_without_manifests_expire_no_earlier_than_others)
+{
+    add("FiiF");
+    ck_assert_int_eq(prune(0), 0);
+    for (size_t i = 0; i < 3; i++) {
+        if ((_i >> i & 1) != 0) {
+            remove_file(manifest_name(archive.backups[i].manifest.id,
+                                      MANIFEST_COMPLETE));
+        }
+    }
+    ck_assert_int_eq(prune(0), 0);
+    ck_assert_int_eq(prune(2), 0);
+    ck_assert_uint_eq(archive.n_backups, 4);
+    ck_assert_int_eq(prune(1), 0);
+    ck_assert_uint_eq(archive.n_backups, 1);
+}
+END_TEST
+
+START_TEST(a_recorded_backup_does_not_pass_for_an_unfinished_one)
+{
+    struct backup_id id;
+
+    add("Fi");
+    id = archive.backups[1].manifest.id;
+    ck_assert(archive_expect(&archive, manifest_rank(id)));
+    remove_file(manifest_name(id, MANIFEST_COMPLETE));
+    ck_assert_int_eq(archive.backups[1].state, BACKUP_UNFINISHED);
+    ck_assert(!archive_expect(&archive, manifest_rank(id)));
+    ck_assert_int_eq(archive_abandon(&archive, &msg), 0);
+    add("F");
+    ck_assert_int_eq(archive_abandon(&archive, &msg), 0);
+    ck_assert_int_eq(prune(2), 0);
+    ck_assert_uint_eq(archive.n_backups, 3);
+}
+END_TEST
+
+/* A folder in the place of a manifest can be neither read nor removed. */
+START_TEST(an_error_on_one_backup_keeps_only_what_that_may_need)
+{
+    struct backup_id id;
+
+    add("FiFF");
+    ck_assert_int_eq(prune(0), 0);
+    id = archive.backups[1].manifest.id;
+    remove_file(manifest_name(id, MANIFEST_COMPLETE));
+    ck_assert_int_eq(
+        archive.store->put(archive.store,
+                           manifest_name(id, MANIFEST_COMPLETE "/x").text, "x",
+                           1, &msg),
+        0);
+    archive_fixture_reload();
+    ck_assert_int_eq(prune(1), -ENOTEMPTY);
+    ck_assert_uint_eq(archive.n_backups, 3);
+    ck_assert_int_eq(archive.backups[0].state, BACKUP_COMPLETE);
+}
+END_TEST
+
+START_TEST(a_shorter_or_unknown_retention_spares_backups_for_a_day)
+{
+    const int64_t day = RETENTION_GRACE_MS;
+    const struct {
+        struct archive_retention_request request;
+        uint32_t spared_number;
+    } runs[] = {
+        { { 1, 14, 5, day, false }, 5 }, /* an archive of release 0.4.0 */
+        { { 1, 14, 6, 2 * day, false }, 0 },
+        { { 1, 15, 7, 2 * day, false }, 0 },
+        { { 1, 2, 8, 2 * day, false }, 8 },
+        { { 1, 2, 9, 3 * day - 1, false }, 8 },
+        { { 1, 2, 10, 3 * day, false }, 0 },
+        { { 3, 2, 11, 999 * day, false }, 11 }, /* another source and clock */
+        { { 3, 2, 12, 4 * day, false }, 11 },
+        { { 3, 2, 13, 5 * day, false }, 0 },
+        { { 3, 1, 14, 5 * day, true }, 0 },
+    };
+
+    for (size_t i = 0; i < sizeof runs / sizeof *runs; i++) {
+        struct archive_retention retention;
+
+        ck_assert_int_eq(archive_retention_update(
+                             archive.store, &runs[i].request, &retention, &msg),
+                         0);
+        ck_assert_uint_eq(retention.spared_number, runs[i].spared_number);
+    }
 }
 END_TEST
 
@@ -351,6 +441,13 @@ int main(void)
                    a_failure_at_any_step_damages_nothing_and_is_cleaned_up);
     tcase_add_loop_test(tests, a_lost_manifest_is_damage_and_its_parts_are_kept,
                         0, 3);
+    tcase_add_loop_test(
+        tests, backups_without_manifests_expire_no_earlier_than_others, 1, 8);
+    tcase_add_test(tests,
+                   a_recorded_backup_does_not_pass_for_an_unfinished_one);
+    tcase_add_test(tests, an_error_on_one_backup_keeps_only_what_that_may_need);
+    tcase_add_test(tests,
+                   a_shorter_or_unknown_retention_spares_backups_for_a_day);
     tcase_add_test(tests, an_unreadable_manifest_damages_only_its_chain);
     tcase_add_test(tests, a_manifest_survives_any_name_and_no_change);
     tcase_add_loop_test(tests, a_stored_manifest_survives_any_one_damaged_byte,
