@@ -189,6 +189,7 @@ void fs_cache_getattr(struct fs_file *file, fs_attr_cb *done, void *context)
 }
 
 void fs_cache_stat(struct client *client,
+                   uint32_t thread,
                    uint64_t ino,
                    fs_attr_cb *done,
                    void *context)
@@ -201,7 +202,9 @@ void fs_cache_stat(struct client *client,
     if (rc == 0) {
         rc = fs_revalidate(client, result.inode, false, &result.attr);
     }
-    if (rc != 0) {
+    if (rc == -ENOENT && fs_cache_is_left_behind(client, thread, ino)) {
+        done(context, -ESTALE, NULL);
+    } else if (rc != 0) {
         done(context, fs_stale_unless_directory(client, ino, rc), NULL);
     } else if (S_ISDIR(result.attr.mode) &&
                inode_info(result.inode).n_open > 0) {

@@ -84,6 +84,16 @@ void fs_cache_bypass(struct fs_file *file);
 /* Free a file that was passed to fs_cache_open() but never used. */
 void fs_cache_cancel_open(struct fs_file *file);
 
+/* Whether the thread has reached a removed directory as its working directory,
+ * a bind mount or a descriptor, and another client has removed that. The call
+ * then fails with ESTALE (docs/design/client.md). `thread` may be 0. */
+bool fs_cache_is_left_behind(struct client *client,
+                             uint32_t thread,
+                             uint64_t ino);
+
+/* Whether the directory had been removed when it was opened. */
+bool fs_cache_is_removed(const struct fs_dir *dir);
+
 /* Call after fs_opendir(). */
 struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir);
 
@@ -99,6 +109,7 @@ void fs_cache_getattr(struct fs_file *file, fs_attr_cb *done, void *context);
 /* fs_getattr() for any other purpose, which may be to rewind a directory:
  * `done` is called once a stale listing is gone. */
 void fs_cache_stat(struct client *client,
+                   uint32_t thread,
                    uint64_t ino,
                    fs_attr_cb *done,
                    void *context);

@@ -41,6 +41,9 @@
 /* After this wait, a reader sends its own request, which signals can end. */
 #define AHEAD_PATIENCE_MS 2000
 
+/* A handle that is older has been kept, and not just opened for one listing. */
+#define KEPT_MS 10000
+
 /* The next page of a long listing, which another thread fetches. */
 struct page_ahead {
     struct pool_job job;      /* first, so that it can be cast */
@@ -63,6 +66,7 @@ struct fs_dir {
     bool is_cached;        /* the front end caches what it reads */
     bool shows_snapdir;    /* see fs_cache_show_snapdir() */
     bool is_small;         /* up to EXAMINED_MAX names */
+    bool is_removed;       /* when it was opened */
     pthread_mutex_t lock;
     /* Guarded by lock. */
     Gabion__ReadDirReply *page; /* owned; NULL: none yet */
@@ -73,6 +77,7 @@ struct fs_dir {
     uint64_t inherited_end;   /* `end` from an earlier process, or 0 */
     struct page_ahead *ahead; /* counted, or NULL */
     uint64_t n_lookups;       /* in the directory, when the listing began */
+    int64_t kept_from_ms;     /* see check_end_locked() */
 };
 
 static void release_ahead(struct page_ahead *ahead)
@@ -135,8 +140,23 @@ int fs_opendir(struct client *client, uint64_t ino, struct fs_dir **ret_dir)
     }
     dir->parent = ino != client->root && attr.parent != 0 ? attr.parent : ino;
     dir->is_small = attr.size <= EXAMINED_MAX;
+    dir->is_removed = attr.nlink == 0;
+    dir->kept_from_ms = clock_mono_ms() + KEPT_MS;
     *ret_dir = dir;
     return 0;
+}
+
+bool fs_cache_is_removed(const struct fs_dir *dir)
+{
+    return dir->is_removed;
+}
+
+bool fs_cache_is_left_behind(struct client *client,
+                             uint32_t thread,
+                             uint64_t ino)
+{
+    return !inode_info_of(client->inodes, ino).is_unlinked_here &&
+           !rename_guard_has_just_found(client->renames, thread, ino);
 }
 
 /* The front end may cache the listing of a directory that no other client can
@@ -494,6 +514,25 @@ static void invalidate_if_changed_locked(const struct fs_dir *dir)
     }
 }
 
+/* A program takes the end of a listing as proof that there are no other names,
+ * although they may be in a successor of the directory. Only a listing that has
+ * merely overlapped with rmdir(2) ends as usual. */
+static int check_end_locked(struct fs_dir *dir)
+{
+    bool is_kept = clock_mono_ms() >= dir->kept_from_ms;
+    Gabion__Attr attr;
+    int rc = fs_attr_get(dir->client, dir->inode, &attr);
+
+    if (rc == 0 && attr.is_retired) {
+        return -ESTALE;
+    }
+    if (rc == -ENOENT || (rc == 0 && attr.nlink == 0)) {
+        return is_kept ? -ESTALE : 0;
+    }
+    dir->kept_from_ms = 0;
+    return rc;
+}
+
 int fs_readdir(struct fs_dir *dir,
                uint64_t offset,
                bool with_attr,
@@ -514,6 +553,7 @@ int fs_readdir(struct fs_dir *dir,
     invalidate_if_changed_locked(dir);
     if (rc == 0 && !listing.has_entries) {
         drop_page(dir); /* the kernel may serve a rewind from its cache */
+        rc = check_end_locked(dir);
     }
     if (dir->number != 0 && end_cookie(dir) != recorded_end) {
         fs_dir_record(dir, dir->number, 0);

@@ -235,6 +235,13 @@ static bool find_lost_create(struct client *client,
     return true;
 }
 
+/* A name that a conversion has taken from the directory is in its successor.
+ * The kernel has just fetched the attributes, to check the permissions. */
+static bool is_retired(struct client *client, uint64_t directory)
+{
+    return inode_info_of(client->inodes, directory).is_retired;
+}
+
 int fs_cache_lookup(struct client *client,
                     const struct fs_cache_name *name,
                     struct fs_entry *ret_entry,
@@ -269,7 +276,7 @@ int fs_cache_lookup(struct client *client,
     verdict = rename_guard_check(client->renames, &checked);
     if (rc != 0) {
         ret_entry->cache_ms = client->config.negative_ms;
-        return rc;
+        return rc == -ENOENT && is_retired(client, name->parent) ? -ESTALE : rc;
     }
     if (verdict == RENAME_GUARD_MOVE) {
         inode_name_set(lookup.inode, name->parent, name->name);

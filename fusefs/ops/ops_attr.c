@@ -44,8 +44,10 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
         return;
     }
     if (fi == NULL) {
-        fs_cache_note_use(client, (uint32_t)fuse_req_ctx(req)->pid, ino);
-        fs_cache_stat(client, ino, reply, req);
+        uint32_t thread = (uint32_t)fuse_req_ctx(req)->pid;
+
+        fs_cache_note_use(client, thread, ino);
+        fs_cache_stat(client, thread, ino, reply, req);
     } else {
         fs_cache_getattr(ops_handle(fi), reply, req);
     }

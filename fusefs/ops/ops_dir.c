@@ -13,6 +13,23 @@ static bool is_search_for_name(const struct fuse_file_info *fi)
     return fi->flags == O_RDONLY;
 }
 
+static int open_dir(struct client *client,
+                    uint32_t thread,
+                    uint64_t ino,
+                    struct fs_dir **ret_dir)
+{
+    int rc = fs_opendir(client, ino, ret_dir);
+    bool is_removed = rc == 0 ? fs_cache_is_removed(*ret_dir) : rc == -ENOENT;
+
+    if (!is_removed || !fs_cache_is_left_behind(client, thread, ino)) {
+        return rc;
+    }
+    if (rc == 0) {
+        fs_closedir(*ret_dir);
+    }
+    return -ESTALE;
+}
+
 void ops_opendir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 {
     struct client *client = ops_begin(req);
@@ -24,7 +41,8 @@ void ops_opendir(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
         ops_snapshot_opendir(req, ops_ino(client, node), fi);
         return;
     }
-    rc = fs_opendir(client, ops_ino(client, node), &dir);
+    rc = open_dir(client, (uint32_t)fuse_req_ctx(req)->pid,
+                  ops_ino(client, node), &dir);
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;
