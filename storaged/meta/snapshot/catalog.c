@@ -11,6 +11,8 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/container.h"
+#include "common/rpc/rpc_caller.h"
+#include "storaged/access/access.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/shard/meta_reply.h"
@@ -344,6 +346,15 @@ static size_t select_client_jobs(Gabion__BackupJob **jobs, size_t n_jobs)
     return n;
 }
 
+static bool is_from_mirror(struct rpc_request *rpc,
+                           const struct cluster_map *map)
+{
+    struct rpc_caller caller;
+
+    return rpc_request_caller(rpc, &caller) == 0 &&
+           access_can_mirror(cluster_map_client(map, caller.role.id));
+}
+
 /* Reply with what a client that is confined to `root` may see of the page. */
 static void reply_confined(const struct listing *listing,
                            const Gabion__ListSnapshotsReply *page,
@@ -354,11 +365,14 @@ static void reply_confined(const struct listing *listing,
     Gabion__Snapshot copies[PAGE_ROWS];
     Gabion__Snapshot *pointers[PAGE_ROWS];
 
-    reply.n_schedule = reply.n_snapshot = 0;
+    reply.n_snapshot = 0;
     reply.n_backup = root == META_ROOT_INO
                          ? select_client_jobs(page->backup, page->n_backup)
                          : 0;
-    reply.next = page->n_schedule == 0 ? page->next : 0;
+    if (page->n_schedule > 0 && !is_from_mirror(listing->rpc, map)) {
+        reply.n_schedule = 0;
+        reply.next = 0;
+    }
     reply.snapshot = pointers;
     for (size_t i = 0; i < page->n_snapshot; i++) {
         const Gabion__Snapshot *snapshot = page->snapshot[i];
