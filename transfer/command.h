@@ -55,3 +55,10 @@ MUST_CHECK int command_take_snapshot(const struct command_run *run,
 MUST_CHECK int command_connect(const struct command_run *run,
                                bool is_read_only,
                                struct client **ret_client);
+
+/* Make an existing directory a volume, with its policy and rules, and update
+ * `directory`. Errors: -ENOTEMPTY, without `msg`, it stays a plain directory
+ * because it has entries or snapshots, or the feature level is too low; those
+ * of `gabion volume convert` */
+MUST_CHECK int command_convert_unused(const struct command_run *run,
+                                      struct tree_path *directory);

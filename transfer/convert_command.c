@@ -57,8 +57,8 @@ static int read_state(struct conversion *work)
     cluster_map_unref(work->call.map);
     fs_whole_refresh_map(work->client);
     work->call.map = fs_whole_map(work->client);
-    rc = tree_path_resolve(work->call.rpc, work->call.map,
-                           work->call.operands[0], &work->directory, work->msg);
+    rc = tree_path_resolve(work->call.rpc, work->call.map, work->operand,
+                           &work->directory, work->msg);
     if (rc != 0) {
         return rc;
     }
@@ -296,7 +296,7 @@ static int prepare(struct conversion *work)
     if (rc == 0 && !work->attr.is_sealed) {
         rc = convert_check_usage(work);
     }
-    if (rc == 0 && !work->attr.is_sealed) {
+    if (rc == 0 && !work->attr.is_sealed && !work->is_implied) {
         rc = consent_ask("the directory is read-only while it is copied. "
                          "Programs must then open its files again, and hard "
                          "links to files outside it are split",
@@ -313,7 +313,7 @@ static int convert(const struct command_run *run, struct conversion *work)
 {
     int rc = is_converted(work) ? 0 : convert_check_users(work);
 
-    if (rc != 0 || tree_call_option(&work->call, "abort") != NULL) {
+    if (rc != 0 || work->aborts) {
         return rc != 0 ? rc : undo(run, work);
     }
     if (!is_converted(work)) {
@@ -348,9 +348,9 @@ static void print(const struct conversion *work)
     }
 }
 
-int command_convert(const struct command_run *run)
+static int run_conversion(const struct command_run *run,
+                          struct conversion *work)
 {
-    struct conversion work = { .call = *run->call, .msg = run->msg };
     struct fs_mutex *mutex = NULL;
     int rc;
 
@@ -361,33 +361,83 @@ int command_convert(const struct command_run *run)
             FEATURE_LEVEL_UNPINNING);
         return -EOPNOTSUPP;
     }
-    work.call.rpc = run->cluster.rpc;
-    rc = command_connect(run, false, &work.client);
+    work->call.rpc = run->cluster.rpc;
+    rc = command_connect(run, false, &work->client);
     if (rc == 0) {
         /* All but sealing and copying must work on a full cluster. */
-        bulk_set_undo(work.client, true);
-        rc = fs_whole_lock(work.client, FILESYSTEM_ROOT, MUTEX_SLOT, true,
+        bulk_set_undo(work->client, true);
+        rc = fs_whole_lock(work->client, FILESYSTEM_ROOT, MUTEX_SLOT, true,
                            &mutex);
         errmsg_set(run->msg, "%s",
                    rc == -ETIMEDOUT ? "another conversion is running" : "");
         rc = rc == -ETIMEDOUT ? -EBUSY : rc;
     }
     if (rc == 0) {
-        rc = read_state(&work);
+        rc = read_state(work);
     }
     if (rc == 0) {
-        rc = convert(run, &work);
+        rc = convert(run, work);
     }
-    if (rc == 0) {
-        print(&work);
-    } else {
+    if (rc != 0) {
         const struct errmsg why = *run->msg;
 
-        errmsg_set(run->msg, "cannot convert %s: %s", work.call.operands[0],
+        errmsg_set(run->msg, "cannot convert %s: %s", work->operand,
                    why.text[0] != '\0' ? why.text : diff_error_text(rc));
     }
     fs_whole_unlock(mutex);
-    cluster_map_unref(work.call.map);
-    (void)fs_disconnect(work.client);
+    cluster_map_unref(work->call.map);
+    (void)fs_disconnect(work->client);
+    return rc;
+}
+
+int command_convert(const struct command_run *run)
+{
+    struct conversion work = { .call = *run->call,
+                               .msg = run->msg,
+                               .operand = run->call->operands[0],
+                               .aborts = tree_call_has(run->call, "abort") };
+    int rc = run_conversion(run, &work);
+
+    if (rc == 0) {
+        print(&work);
+    }
+    return rc;
+}
+
+/* Snapshots of the directory may be the base of a transfer. */
+static int check_no_snapshots(const struct command_run *run, uint64_t directory)
+{
+    Gabion__ListSnapshotsReply *list = NULL;
+    int rc = snapshot_client_list(&run->cluster, false, &list, run->msg);
+
+    for (size_t i = 0; rc == 0 && i < list->n_snapshot; i++) {
+        rc = list->snapshot[i]->directory == directory ? -ENOTEMPTY : 0;
+    }
+    snapshot_list_free(list);
+    return rc;
+}
+
+int command_convert_unused(const struct command_run *run,
+                           struct tree_path *directory)
+{
+    struct conversion work = { .call = *run->call,
+                               .msg = run->msg,
+                               .operand = directory->path,
+                               .is_implied = true };
+    int rc = bulk_get_attr(run->meta, directory->ino, &work.attr);
+
+    if (rc != 0 || is_converted(&work)) {
+        return rc;
+    }
+    if (work.attr.size > 0 ||
+        run->cluster.map->feature_level < FEATURE_LEVEL_UNPINNING) {
+        return -ENOTEMPTY;
+    }
+    /* A sealed directory has the snapshot of an interrupted conversion. */
+    rc = work.attr.is_sealed ? 0 : check_no_snapshots(run, directory->ino);
+    rc = rc != 0 ? rc : run_conversion(run, &work);
+    if (rc == 0) {
+        *directory = work.directory;
+    }
     return rc;
 }

@@ -198,6 +198,24 @@ static int delete_snapshot(const struct command_run *run, uint64_t id)
     return snapshot_client_change(&run->cluster, &request, NULL, run->msg);
 }
 
+/* A full backup of release 0.4.0 does not record that its top is a volume, but
+ * its later increments do. Damage is reported when their turn comes. */
+static bool ends_as_volume(const struct retrieval *work)
+{
+    const struct part_reader *source = &work->source.reader;
+    struct part_reader reader = { .store = source->store,
+                                  .key = source->key,
+                                  .is_selective = true,
+                                  .is_interrupted = source->is_interrupted };
+    const struct stream_plan *plan;
+    struct errmsg unused;
+    bool is_volume = part_reader_open(&reader, work->backup, &unused) == 0 &&
+                     stream_reader_plan(reader.stream, &plan) == 0 &&
+                     plan->nodes[0].is_volume;
+
+    return part_reader_close(&reader, 0, &unused) == 0 && is_volume;
+}
+
 /* A backup whose start is refused leaves no directory behind. */
 static int receive_backup(struct retrieval *work, const struct backup *backup)
 {
@@ -205,13 +223,16 @@ static int receive_backup(struct retrieval *work, const struct backup *backup)
     struct errmsg *msg = work->run->msg;
     struct receive_totals totals = { 0 };
     const struct stream_plan *plan;
+    bool is_full = backup->chain_length == 1;
+    bool is_volume = is_full && backup != work->backup && ends_as_volume(work);
     int rc = part_reader_open(reader, backup, msg);
 
     if (rc == 0) {
         rc = stream_reader_plan(reader->stream, &plan);
     }
-    if (rc == 0) {
-        rc = command_create_target(work->run, &work->receiving);
+    if (rc == 0 && is_full) {
+        rc = command_create_target(work->run, &work->receiving,
+                                   is_volume || plan->nodes[0].is_volume);
     }
     if (rc == 0) {
         rc = receive_named(work, backup, &totals);

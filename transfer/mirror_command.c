@@ -15,8 +15,8 @@
 #include "ctl/util/json.h"
 #include "ctl/util/mirror_hold.h"
 
-#include "transfer/apply/properties.h"
 #include "transfer/mirror/mirror_plan.h"
+#include "transfer/mirror/mirror_schedules.h"
 #include "transfer/mirror/mirror_service.h"
 #include "transfer/mirror_work.h"
 #include "transfer/stream_command.h"
@@ -32,6 +32,7 @@ struct settings {
     char source[PATH_MAX];
     char identity[PATH_MAX];
     struct mirror_hold hold;
+    bool has_retention; /* from the options */
 };
 
 static int parse_source(const struct tree_call *call,
@@ -84,6 +85,7 @@ static int parse(const struct mirror_work *work,
             rate);
         return -EINVAL;
     }
+    settings->has_retention = mirror_work_has_retention(schedule);
     mirror_work_inherit(work, schedule);
     mirror->max_age_s = mirror->max_age_s != 0 ? mirror->max_age_s : MAX_AGE_S;
     mirror->allows_plaintext = tree_call_option(call, "plaintext") != NULL;
@@ -127,63 +129,35 @@ static int check_source(struct mirror_work *work)
     return site_list(&work->source, msg);
 }
 
-static bool has_history(const struct mirror_work *work)
+/* By default, the mirror also keeps as many snapshots as its source. */
+static int follow_retention(const struct mirror_work *work,
+                            Gabion__SnapshotSchedule *schedule)
 {
-    for (size_t i = 0; i < work->target.list->n_snapshot; i++) {
-        if (work->target.list->snapshot[i]->directory == work->directory.ino) {
-            return true;
-        }
+    Gabion__ListSnapshotsReply *list = NULL;
+    int rc = snapshot_client_list(&work->source.cluster, true, &list,
+                                  work->run->msg);
+    const Gabion__SnapshotSchedule *original =
+        rc == 0 ? mirror_schedules_find(list, work->source.root) : NULL;
+
+    if (original != NULL && !mirror_schedules_extend(schedule, original)) {
+        (void)fprintf(stderr,
+                      "gabion: warning: the mirror keeps fewer snapshots than "
+                      "its source, which has %s\n",
+                      snapshot_schedule_options(*original).text);
     }
-    return mirror_work_schedule(work) != NULL;
-}
-
-static int remove_directory(struct mirror_work *work, uint64_t parent)
-{
-    struct tree_path old = work->directory;
-    int rc = site_connect(&work->target, work->run->msg);
-
-    if (rc == 0) {
-        rc = fs_rmdir(work->target.client, parent, strrchr(old.path, '/') + 1);
-    }
-    site_disconnect(&work->target);
-    return rc != 0 ? rc
-                   : tree_path_find(work->target.cluster.rpc, work->target.map,
-                                    old.path, &work->directory, work->run->msg);
-}
-
-/* Only a volume can refuse writers, so an empty directory makes way for one.
- * Its storage policy is returned in `*ret_policy`, which is otherwise kept. */
-static int remove_if_unused(struct mirror_work *work, uint32_t *ret_policy)
-{
-    uint64_t ino = work->directory.ino;
-    Gabion__Attr attr;
-    int rc;
-
-    if (ino <= FILESYSTEM_ROOT || !S_ISDIR(work->directory.type) ||
-        site_is_volume(&work->target) || has_history(work)) {
-        return 0;
-    }
-    rc = bulk_get_attr(work->run->meta, ino, &attr);
-    if (rc != 0 || attr.size > 0) {
-        return rc;
-    }
-    *ret_policy = attr.policy;
-    return remove_directory(work, attr.parent);
-}
-
-static int set_policy(struct mirror_work *work, uint32_t policy)
-{
-    int rc = site_connect(&work->target, work->run->msg);
-    struct op_queue queue = { .client = work->target.client };
-
-    if (rc == 0) {
-        rc = properties_set_attr(&queue, work->directory.ino,
-                                 &(struct stream_inode){ .policy = policy },
-                                 BULK_SET_POLICY);
-    }
-    rc = op_queue_finish(&queue, rc);
-    site_disconnect(&work->target);
+    snapshot_list_free(list);
     return rc;
+}
+
+/* Only a volume can refuse writers, so an unused directory becomes one. */
+static int convert_if_unused(struct mirror_work *work)
+{
+    int rc = work->directory.ino != 0 && S_ISDIR(work->directory.type) &&
+                     work->existing == NULL
+                 ? command_convert_unused(work->run, &work->directory)
+                 : 0;
+
+    return rc == -ENOTEMPTY ? 0 : rc;
 }
 
 /* Changes after a received snapshot are those of a promoted mirror. In a
@@ -313,7 +287,8 @@ static void print_added(const struct mirror_work *work, bool is_read_only)
                    stdout);
     } else {
         (void)printf("%s mirrors %s\nto pull its snapshots: systemctl enable "
-                     "--now gabion-mirror\n",
+                     "--now gabion-mirror\nto list what differs between the "
+                     "sites: gabion mirror check\n",
                      path, call->operands[0]);
     }
 }
@@ -360,7 +335,6 @@ static int confirm_retention(const struct mirror_work *work,
 static int add(struct mirror_work *work)
 {
     const struct command_run *run = work->run;
-    uint32_t policy = 0;
     bool is_read_only;
     struct settings settings = { .identity = "" };
     int rc = parse(work, &settings, run->msg);
@@ -376,16 +350,18 @@ static int add(struct mirror_work *work)
         settings.mirror.cluster = work->source.map->id;
         rc = check_source(work);
     }
-    if (rc == 0) {
-        rc = remove_if_unused(work, &policy);
+    if (rc == 0 && !settings.has_retention) {
+        rc = follow_retention(work, &settings.schedule);
     }
-    is_read_only = work->directory.ino == 0 || site_is_volume(&work->target);
+    if (rc == 0) {
+        rc = convert_if_unused(work);
+    }
+    is_read_only = work->directory.ino == 0 ||
+                   work->directory.ino != work->target.root ||
+                   site_is_volume(&work->target);
     if (rc == 0) {
         rc = prepare_target(work);
         work->target.root = work->directory.ino;
-    }
-    if (rc == 0 && policy != 0) {
-        rc = set_policy(work, policy);
     }
     /* A directory with snapshots has only been checked so far. */
     if (rc == 0) {

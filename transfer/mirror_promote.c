@@ -5,6 +5,7 @@
 #include "cluster/meta/ino.h"
 #include "cluster/meta/property_table.h"
 #include "cluster/snapshot/snapshot_rules.h"
+#include "ctl/tree/snapshot.h"
 #include "ctl/util/json.h"
 
 #include "transfer/carry/carry_locks.h"
@@ -173,23 +174,14 @@ static void print_warnings(const struct mirror_work *work,
 }
 
 /* Suggest a schedule that deletes none of the snapshots. */
-static void print_schedule(const char *path,
-                           const Gabion__SnapshotSchedule *kept)
+static void print_schedule(const char *path, Gabion__SnapshotSchedule kept)
 {
-    static const char *const names[] = { "last", "hourly", "daily", "weekly",
-                                         "monthly" };
-    const uint32_t counts[] = { kept->last, kept->hourly, kept->daily,
-                                kept->weekly, kept->monthly };
-
-    (void)printf("it has no schedule; this one keeps its history: gabion "
-                 "snapshot schedule %s --every %us",
-                 path, kept->every_s != 0 ? kept->every_s : 60);
-    for (size_t i = 0; i < sizeof counts / sizeof *counts; i++) {
-        if (counts[i] != 0) {
-            (void)printf(" --%s %u", names[i], counts[i]);
-        }
+    if (kept.every_s == 0 && kept.lock_s == 0) {
+        kept.every_s = 60;
     }
-    (void)putchar('\n');
+    (void)printf("it has no schedule; this one keeps its history: gabion "
+                 "snapshot schedule %s %s\n",
+                 path, snapshot_schedule_options(kept).text);
 }
 
 static void print_ended(const struct mirror_work *work,
@@ -215,7 +207,7 @@ static void print_ended(const struct mirror_work *work,
                      "lacks all later changes of the source\n",
                      path, point->name,
                      snapshot_time_text(mirror_plan_taken_ms(point)).text);
-        print_schedule(path, work->existing);
+        print_schedule(path, *work->existing);
     } else {
         (void)printf("%s is no longer a mirror\n", path);
     }

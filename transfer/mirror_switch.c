@@ -11,9 +11,14 @@
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/feature.h"
+#include "common/terminal/path_print.h"
+#include "ctl/tree/snapshot.h"
 #include "ctl/util/json.h"
 
+#include "transfer/carry/carry_locks.h"
+#include "transfer/mirror/mirror_compare.h"
 #include "transfer/mirror/mirror_freeze.h"
+#include "transfer/mirror/mirror_schedules.h"
 #include "transfer/mirror/mirror_service.h"
 #include "transfer/mirror_work.h"
 #include "transfer/stream_command.h"
@@ -69,7 +74,9 @@ static int open_other(struct exchange *exchange)
     address.identity = option(own, "source-admin");
     other->directory.ino = own->source.root;
     memcpy(other->directory.path, own->source.path, PATH_MAX);
-    return rc != 0 ? rc : mirror_work_open(other, &address);
+    rc = rc != 0 ? rc : mirror_work_open(other, &address);
+    memcpy(other->target.path, own->source.path, PATH_MAX);
+    return rc;
 }
 
 static int check_sites(const struct exchange *exchange)
@@ -246,22 +253,89 @@ static int reverse(struct exchange *exchange)
                                 &schedule, exchange->msg);
 }
 
-/* This site keeps its retention. It takes snapshots as it did before it became
- * a mirror, or else as the source did. */
+/* From now on, the users of this site decide when a lock ends. */
+static int yield_locks(struct exchange *exchange)
+{
+    uint32_t lock_cap = exchange->own->existing->mirror->lock_cap;
+    struct site *site = &exchange->other.target;
+    const Gabion__Snapshot *point;
+    int rc = site_list(site, exchange->msg);
+
+    if (rc != 0 || lock_cap == RECEIVE_NO_LOCKS) {
+        return rc;
+    }
+    point = mirror_plan_recovery_point(site->list, site->root);
+    if (point != NULL && (rc = site_connect(site, exchange->msg)) == 0) {
+        const struct carry_yield yield = { .root = site->root,
+                                           .snapshot = point->number,
+                                           .now_ms = site->list->now_ms,
+                                           .has_whole_periods = lock_cap == 0 };
+
+        bulk_act_as_mirror(site->client); /* its map may not show that yet */
+        rc = carry_locks_yield(site->client, &yield);
+        errmsg_set(exchange->msg, "%s", diff_error_text(rc));
+    }
+    site_disconnect(site);
+    return rc;
+}
+
+/* Neither site is writable now, so a failure does not stop the switch. */
+static void pass_on_protections(struct exchange *exchange)
+{
+    const struct mirror_work *own = exchange->own;
+
+    if (yield_locks(exchange) != 0) {
+        (void)fprintf(stderr,
+                      "gabion: warning: the other site may keep locked "
+                      "versions that are deleted here: %s\n",
+                      exchange->msg->text);
+    }
+    if (mirror_schedules_copy(&exchange->other.target, &own->target,
+                              own->directory.path, exchange->msg) != 0) {
+        (void)fprintf(stderr,
+                      "gabion: warning: cannot copy the schedules: %s\n",
+                      exchange->msg->text);
+    }
+}
+
+/* The schedule of this site protects as much as those of both sites did. */
 static int take_over(const struct exchange *exchange)
 {
     const Gabion__SnapshotSchedule *source =
         mirror_work_schedule(&exchange->other);
-    Gabion__SnapshotSchedule schedule = *exchange->own->existing;
+    Gabion__SnapshotSchedule *own = exchange->own->existing;
+    Gabion__SnapshotSchedule schedule;
     struct mirror_ending ending = { .keeps_hold = true,
                                     .successor = &schedule };
 
+    if (source != NULL && !mirror_schedules_merge(own, source)) {
+        (void)mirror_schedules_extend(own, source);
+        (void)fprintf(
+            stderr,
+            "gabion: warning: the schedules of both sites together would keep "
+            "or lock too many snapshots; the source had %s\n",
+            snapshot_schedule_options(*source).text);
+    }
+    schedule = *own;
     schedule.mirror = NULL;
     if (schedule.every_s == 0 && schedule.lock_s == 0) {
         schedule.every_s =
             source != NULL && source->every_s != 0 ? source->every_s : EVERY_S;
     }
     return mirror_promote_end(exchange->own, &ending);
+}
+
+/* mirror_comparison.report */
+static void warn(void *context,
+                 enum mirror_finding finding,
+                 const char *kind,
+                 const char *text)
+{
+    (void)context;
+    (void)finding;
+    (void)fprintf(stderr, "gabion: warning: %s: ", kind);
+    path_print(text, stderr);
+    (void)fputc('\n', stderr);
 }
 
 static int run_steps(struct exchange *exchange)
@@ -281,8 +355,19 @@ static int run_steps(struct exchange *exchange)
     if (rc == 0 && !exchange->own->existing->mirror->is_ending) {
         rc = hand_over(exchange);
         rc = rc != 0 ? rc : reverse(exchange);
+        if (rc == 0) {
+            pass_on_protections(exchange);
+        }
     }
-    return rc != 0 ? rc : take_over(exchange);
+    rc = rc != 0 ? rc : take_over(exchange);
+    if (rc == 0) {
+        struct mirror_work *own = exchange->own;
+
+        mirror_compare_sites(&(struct mirror_comparison){
+            own->existing->mirror, &exchange->other.target, &own->target,
+            own->directory.path, warn, NULL });
+    }
+    return rc;
 }
 
 /* Whether a switch has made the directory writable. */

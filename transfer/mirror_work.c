@@ -7,6 +7,8 @@
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/text/path.h"
 
+#include "transfer/mirror/mirror_schedules.h"
+
 /* A mirror whose directory has been removed is found by its last path. */
 static void find_existing(struct mirror_work *work)
 {
@@ -78,12 +80,13 @@ int mirror_work_run(const struct command_run *run,
 const Gabion__SnapshotSchedule *mirror_work_schedule(
     const struct mirror_work *work)
 {
-    for (size_t i = 0; i < work->schedules->n_schedule; i++) {
-        if (work->schedules->schedule[i]->directory == work->directory.ino) {
-            return work->schedules->schedule[i];
-        }
-    }
-    return NULL;
+    return mirror_schedules_find(work->schedules, work->directory.ino);
+}
+
+bool mirror_work_has_retention(const Gabion__SnapshotSchedule *schedule)
+{
+    return (schedule->last | schedule->hourly | schedule->daily |
+            schedule->weekly | schedule->monthly) != 0;
 }
 
 /* The interval and the lock take effect again after a switch. */
@@ -94,9 +97,7 @@ void mirror_work_inherit(const struct mirror_work *work,
     const Gabion__SnapshotSchedule old =
         found != NULL ? *found : (Gabion__SnapshotSchedule){ .last = 0 };
 
-    if (schedule->last + schedule->hourly + schedule->daily + schedule->weekly +
-            schedule->monthly ==
-        0) {
+    if (!mirror_work_has_retention(schedule)) {
         schedule->last = MAX(old.last, 12);
         schedule->hourly = MAX(old.hourly, 24);
         schedule->daily = MAX(old.daily, 30);

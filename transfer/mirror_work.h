@@ -30,6 +30,9 @@ void mirror_work_close(struct mirror_work *work);
 const Gabion__SnapshotSchedule *mirror_work_schedule(
     const struct mirror_work *work);
 
+/* Whether any count of the schedule is set. */
+bool mirror_work_has_retention(const Gabion__SnapshotSchedule *schedule);
+
 /* Complete a mirror's row from the schedule that it replaces. Without a
  * retention of its own, it keeps at least what that schedule has kept. */
 void mirror_work_inherit(const struct mirror_work *work,

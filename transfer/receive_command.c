@@ -7,6 +7,7 @@
 #include "common/config.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
+#include "ctl/tree/volume.h"
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 
@@ -82,8 +83,8 @@ void command_close_receive(struct command_receiving *receiving)
     explicit_bzero(&receiving->key_storage, sizeof receiving->key_storage);
 }
 
-int command_create_target(const struct command_run *run,
-                          struct command_receiving *receiving)
+static int create_directory(const struct command_run *run,
+                            struct command_receiving *receiving)
 {
     struct tree_path path = receiving->directory;
     char *rest = path.path + path.directory_length + 1;
@@ -104,6 +105,52 @@ int command_create_target(const struct command_run *run,
         receiving->config.root = rest == NULL ? info.ino : 0;
     }
     return 0;
+}
+
+static int create_volume(const struct command_run *run,
+                         struct client *client,
+                         struct tree_path *directory)
+{
+    struct realm_place place = { .parent = directory->directory,
+                                 .name = directory->path +
+                                         directory->directory_length + 1 };
+    struct cluster_map *map = fs_whole_map(client);
+    const struct tree_call call = { .rpc = run->cluster.rpc, .map = map };
+    int rc = volume_create_at(&call, directory->path, 0700, &place, run->msg);
+
+    directory->ino = rc == 0 ? place.ino : 0;
+    cluster_map_unref(map);
+    return rc;
+}
+
+/* As for the volumes in the tree, a plain directory will do if it must. */
+static int make_volume(const struct command_run *run,
+                       struct command_receiving *receiving)
+{
+    struct tree_path *directory = &receiving->directory;
+    int rc = directory->ino != 0
+                 ? command_convert_unused(run, directory)
+                 : create_volume(run, receiving->config.client, directory);
+
+    PROPERTY_ASSERT(VOLUME, SEND, COPY);
+    receiving->config.root = directory->ino;
+    fs_whole_refresh_map(receiving->config.client);
+    if (rc != -ENOTEMPTY && rc != -EUSERS && rc != -EINVAL) {
+        return rc;
+    }
+    (void)fputs("gabion: warning: unlike its original, ", stderr);
+    path_print(directory->path, stderr);
+    (void)fputs(" is not a volume: see gabion volume convert\n", stderr);
+    return 0;
+}
+
+int command_create_target(const struct command_run *run,
+                          struct command_receiving *receiving,
+                          bool is_volume)
+{
+    int rc = is_volume ? make_volume(run, receiving) : 0;
+
+    return rc != 0 ? rc : create_directory(run, receiving);
 }
 
 /* ---------------------------------------------------------------- a stream */
@@ -186,7 +233,9 @@ static int create_for(const struct command_run *run,
         return -ENOENT;
     }
     rc = stream_reader_plan(reader, &plan);
-    return rc != 0 ? rc : command_create_target(run, receiving);
+    return rc != 0 ? rc
+                   : command_create_target(run, receiving,
+                                           plan->nodes[0].is_volume);
 }
 
 static int receive_input(const struct command_run *run,
@@ -204,7 +253,8 @@ static int receive_input(const struct command_run *run,
     }
     rc = stream_reader_new(stream_file_source(&input), receiving->key, &reader,
                            run->msg);
-    if (rc == 0 && receiving->config.root == 0) {
+    if (rc == 0 && (receiving->config.root == 0 ||
+                    stream_reader_header(reader)->base_origin == 0)) {
         rc = create_for(run, receiving, reader);
     }
     if (rc == 0) {

@@ -43,9 +43,11 @@ MUST_CHECK int command_prepare_receive(const struct command_run *run,
                                        struct command_receiving *ret_receiving);
 void command_close_receive(struct command_receiving *receiving);
 
-/* Create the directory and its ancestors, unless it exists. */
+/* Create the directory and its ancestors, unless it exists. With `is_volume`,
+ * which is for a full stream, a new or unused directory becomes a volume. */
 MUST_CHECK int command_create_target(const struct command_run *run,
-                                     struct command_receiving *receiving);
+                                     struct command_receiving *receiving,
+                                     bool is_volume);
 
 /* Print to standard error what the user must know about a transfer. */
 void command_print_notes(const struct receive_totals *totals);

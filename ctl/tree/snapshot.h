@@ -77,3 +77,11 @@ void snapshot_print_name(const Gabion__Snapshot *snapshot,
 MUST_CHECK int snapshot_parse_schedule(const struct tree_call *call,
                                        Gabion__SnapshotSchedule *ret_schedule,
                                        struct errmsg *msg);
+
+struct snapshot_options {
+    char text[256];
+};
+
+/* The options that give this schedule, such as "--daily 7 --lock 1d". */
+struct snapshot_options snapshot_schedule_options(
+    Gabion__SnapshotSchedule schedule);

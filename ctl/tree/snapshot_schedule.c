@@ -57,26 +57,48 @@ static json_t *to_json(Gabion__SnapshotSchedule *schedule,
     return object;
 }
 
+static void add_option(struct snapshot_options *options,
+                       const char *name,
+                       const char *value)
+{
+    size_t length = strlen(options->text);
+
+    (void)snprintf(options->text + length, sizeof options->text - length,
+                   "%s--%s %s", length > 0 ? " " : "", name, value);
+}
+
+struct snapshot_options snapshot_schedule_options(
+    Gabion__SnapshotSchedule schedule)
+{
+    struct snapshot_options options = { "" };
+
+    if (schedule.every_s != 0) {
+        add_option(&options, "every",
+                   config_print_seconds(schedule.every_s).text);
+    }
+    for (size_t i = 0; i < N_COUNTS; i++) {
+        if (*count_at(&schedule, i) != 0) {
+            char count[16];
+
+            (void)snprintf(count, sizeof count, "%" PRIu32,
+                           *count_at(&schedule, i));
+            add_option(&options, count_names[i], count);
+        }
+    }
+    if (schedule.lock_s != 0) {
+        add_option(&options, "lock",
+                   config_print_seconds(schedule.lock_s).text);
+    }
+    return options;
+}
+
 static void print(Gabion__SnapshotSchedule *schedule,
                   const char *path,
                   bool is_missed,
                   FILE *file)
 {
     path_print(path, file);
-    if (schedule->every_s != 0) {
-        (void)fprintf(file, " --every %s",
-                      config_print_seconds(schedule->every_s).text);
-    }
-    for (size_t i = 0; i < N_COUNTS; i++) {
-        if (*count_at(schedule, i) != 0) {
-            (void)fprintf(file, " --%s %" PRIu32, count_names[i],
-                          *count_at(schedule, i));
-        }
-    }
-    if (schedule->lock_s != 0) {
-        (void)fprintf(file, " --lock %s",
-                      config_print_seconds(schedule->lock_s).text);
-    }
+    (void)fprintf(file, " %s", snapshot_schedule_options(*schedule).text);
     (void)fprintf(file, "\n  %s %s%s%s\n",
                   is_missed ? "missed since" : "next at",
                   snapshot_time_text(schedule->due_ms).text,

@@ -40,16 +40,25 @@ class Site:
         return s3test.client(s3test.User(name, keys["access_key"], keys["secret_key"]),
                              self.gateway.endpoint)
 
+    def await_writable(self):
+        s3test.wait_until(lambda: subprocess.run(["touch", self.root], capture_output=True)
+                          .returncode == 0, "the volume is writable")
+
     def pull(self, source):
         source("snapshot", "create", ROOT, s3test.unique("at"))
         self("mirror", "run", "--once")
 
-    def put(self, key, **arguments):
-        version = self.ann.put_object(**DOCS, Key=key, Body=key.encode(), **arguments)["VersionId"]
+    def put(self, key, body=None, **arguments):
+        body = key.encode() if body is None else body
+        version = self.ann.put_object(**DOCS, Key=key, Body=body, **arguments)["VersionId"]
         return dict(DOCS, Key=key, VersionId=version)
 
     def hold(self, version, status):
         self.ann.put_object_legal_hold(**version, LegalHold={"Status": status})
+
+    def erase(self, version):
+        self.hold(version, "OFF")
+        self.ann.delete_object(**version, BypassGovernanceRetention=True)
 
     def retain(self, version, mode, days):
         self.ann.put_object_retention(**version, BypassGovernanceRetention=True, Retention={
@@ -148,8 +157,7 @@ class Carried(unittest.TestCase):
 
     def use(self, site):
         site("mirror", "promote", ROOT)
-        s3test.wait_until(lambda: subprocess.run(["touch", site.root], capture_output=True)
-                          .returncode == 0, "the volume is writable")
+        site.await_writable()
         self.assertEqual([entry["Name"] for entry in site.ann.list_buckets()["Buckets"]], ["docs"])
         self.assertEqual(site.bob.get_object(**self.held)["Body"].read(), b"a/b/held")
         self.assertDenied(site.bob.get_object, **self.strict)
@@ -158,25 +166,45 @@ class Carried(unittest.TestCase):
         for path in site.root / "docs/far", site.root.parent:
             self.assertPinned(path)
 
+    def erase_between_switches(self):
+        versions = [A.put("private", **HOLD), A.put("private", **period("GOVERNANCE", 3))]
+        B("mirror", "add", f"{A.cluster}:{ROOT}", ROOT, "--force")
+        B("mirror", "switch", ROOT)
+        self.assertEqual([A.lock(version) for version in versions], [HOLD, period("GOVERNANCE", 3)])
+        B.await_writable()
+        for version in versions:
+            B.erase(version)
+        A("mirror", "switch", ROOT)
+        self.assertNotIn("private", [entry[0] for entry in A.state()])
+
     def test_failover_and_failback(self):
         self.begin_without_locks()
         self.change_locks_and_rules()
         self.abort_a_pipe()
+        erased = A.put("erased", b"", **HOLD)  # without data, which the shard might pack
+        renewed = A.put("renewed", b"", **HOLD)
         B.pull(A)
         self.assertEqual((B.lock(self.long)["ObjectLockRetainUntilDate"] - NOW).days, 30)
         self.use(B)
         new = B.put("mild", GrantRead="id=bob", **HOLD)
         B.hold(self.late, "OFF")
+        B.erase(erased)
+        B.erase(renewed)
+        A.hold(renewed, "OFF")
+        A.hold(renewed, "ON")
         B.retain(self.strict, "COMPLIANCE", 9)
         A("mirror", "add", f"{B.cluster}:{ROOT}", ROOT)
         A.pull(B)
         self.use(A)
+        self.assertEqual(A.lock(renewed), HOLD)
+        A.erase(renewed)
         self.assertEqual(A.lock(self.long), period("COMPLIANCE", 700))
         B.retain(self.long, "COMPLIANCE", 700)
         self.assertEqual(A.state(), B.state())
         A.bob.head_object(**new)
         A("s3", "user", "remove", "bob")
         self.assertDenied(A.user("bob").get_object, **new)
+        self.erase_between_switches()
 
 
 if __name__ == "__main__":

@@ -6,6 +6,7 @@
 #include "cluster/meta/property_table.h"
 #include "common/array.h"
 #include "common/feature.h"
+#include "common/sorted.h"
 
 #include "client/bulk/bulk_change.h"
 #include "client/bulk/changes.h"
@@ -213,14 +214,112 @@ int carry_locks_make_way(struct client *client,
     return rc;
 }
 
-/* ---------------------------------------------------------------- adopting */
+/* ------------------------------------------- passing locks between the sites
+ */
 
-struct adoption {
-    struct client *client; /* borrowed */
-    struct tree tree;
-    uint64_t *files; /* owned: all of the cluster that have a lock */
+struct locked_files {
+    uint64_t *inos; /* owned; ascending */
     size_t n;
 };
+
+/* A change of each lock in a tree. */
+struct sweep {
+    struct client *client; /* borrowed */
+    int (*change)(const struct sweep *sweep,
+                  struct op_queue *queue,
+                  const Gabion__InodeInfo *live);
+    op_queue_failed_cb *failed;
+    unsigned n_threads;
+    const struct carry_yield *yield; /* borrowed, or NULL */
+    struct tree tree;
+    struct locked_files files; /* all of the cluster that have a lock */
+    struct locked_files skipped;
+};
+
+static int list_locks(struct client *client,
+                      uint64_t older,
+                      uint64_t newer,
+                      struct locked_files *files)
+{
+    struct changes locks = { 0 };
+    int rc = changes_fetch(bulk_meta(client), older, newer,
+                           older == newer
+                               ? GABION__CHANGE_SCOPE__SCOPE_ALL_LOCKS
+                               : GABION__CHANGE_SCOPE__SCOPE_CHANGED_LOCKS,
+                           &locks);
+
+    for (size_t i = 0; i < locks.n_pages; i++) {
+        for (size_t j = 0; rc == 0 && j < locks.pages[i]->n_inode; j++) {
+            rc = ARRAY_GROW(&files->inos, files->n);
+            if (rc == 0) {
+                files->inos[files->n++] = locks.pages[i]->inode[j]->ino;
+            }
+        }
+    }
+    changes_clear(&locks);
+    if (files->n > 0) {
+        qsort(files->inos, files->n, sizeof *files->inos, sorted_compare_u64);
+    }
+    return rc;
+}
+
+static bool is_listed(const struct locked_files *files, uint64_t ino)
+{
+    return files->n > 0 && bsearch(&ino, files->inos, files->n, sizeof ino,
+                                   sorted_compare_u64) != NULL;
+}
+
+static int sweep_chunk(void *context, size_t first, size_t n)
+{
+    const struct sweep *sweep = context;
+    struct op_queue queue = { .client = sweep->client,
+                              .failed = sweep->failed };
+    struct inspection live = { .n = 0 };
+    int rc;
+
+    for (size_t i = first; i < first + n; i++) {
+        uint64_t ino = sweep->files.inos[i];
+
+        if (tree_find(&sweep->tree, ino) != NULL &&
+            !is_listed(&sweep->skipped, ino)) {
+            live.inos[live.n++] = ino;
+        }
+    }
+    rc = inspect_all(bulk_meta(sweep->client), &live);
+    for (size_t i = 0; rc == 0 && i < live.n; i++) {
+        rc = sweep->change(sweep, &queue, live.infos[i]);
+    }
+    inspect_clear(&live);
+    return op_queue_finish(&queue, rc);
+}
+
+/* Change the locks of the files that the snapshot has below `root`. */
+static int run_sweep(struct sweep sweep, uint64_t snapshot, uint64_t root)
+{
+    struct tree_node *unused;
+    int rc = tree_init(&sweep.tree, bulk_meta(sweep.client), snapshot, root);
+
+    if (rc == 0 && bulk_has_level(sweep.client, FEATURE_LEVEL_CARRYING)) {
+        rc = list_locks(sweep.client, snapshot, snapshot, &sweep.files);
+    }
+    if (rc == 0 && sweep.files.n > 0 && sweep.yield != NULL &&
+        sweep.yield->present != 0) {
+        rc = list_locks(sweep.client, snapshot, sweep.yield->present,
+                        &sweep.skipped);
+    }
+    for (size_t i = 0; rc == 0 && i < sweep.files.n; i++) {
+        rc = tree_want(&sweep.tree, sweep.files.inos[i], &unused);
+    }
+    rc = rc != 0 ? rc : tree_locate(&sweep.tree);
+    if (rc == 0) {
+        rc = parallel_for_chunks(sweep.n_threads, sweep.files.n, sweep_chunk,
+                                 &sweep);
+    }
+    tree_close(&sweep.tree);
+    free(sweep.files.inos);
+    free(sweep.skipped.inos);
+    return rc;
+}
 
 /* A native hold that is off would, in a failback, end one that the source has
  * set again after its last transfer. */
@@ -232,65 +331,79 @@ static bool must_adopt(const Gabion__InodeInfo *live)
            live->retention->hold != GABION__LEGAL_HOLD__LEGAL_HOLD_OFF;
 }
 
-static int adopt_chunk(void *context, size_t first, size_t n)
+static int adopt(const struct sweep *sweep,
+                 struct op_queue *queue,
+                 const Gabion__InodeInfo *live)
 {
-    const struct adoption *work = context;
-    struct op_queue queue = { .client = work->client };
-    struct inspection live = { .n = 0 };
-    int rc;
+    Gabion__Retention lock;
 
-    for (size_t i = first; i < first + n; i++) {
-        if (tree_find(&work->tree, work->files[i]) != NULL) {
-            live.inos[live.n++] = work->files[i];
-        }
+    (void)sweep;
+    if (!must_adopt(live)) {
+        return 0;
     }
-    rc = inspect_all(bulk_meta(work->client), &live);
-    for (size_t i = 0; rc == 0 && i < live.n; i++) {
-        if (must_adopt(live.infos[i])) {
-            Gabion__Retention lock = *live.infos[i]->retention;
-
-            lock.is_copy = false;
-            rc = bulk_set_retention(&queue, live.inos[i], lock, 0);
-        }
-    }
-    inspect_clear(&live);
-    return op_queue_finish(&queue, rc);
-}
-
-static int want_files(struct adoption *work, const Gabion__ChangesReply *page)
-{
-    struct tree_node *unused;
-    int rc = 0;
-
-    for (size_t i = 0; rc == 0 && i < page->n_inode; i++) {
-        rc = ARRAY_GROW(&work->files, work->n);
-        if (rc == 0) {
-            work->files[work->n++] = page->inode[i]->ino;
-            rc = tree_want(&work->tree, page->inode[i]->ino, &unused);
-        }
-    }
-    return rc;
+    lock = *live->retention;
+    lock.is_copy = false;
+    return bulk_set_retention(queue, live->attr->ino, lock, 0);
 }
 
 int carry_locks_adopt(struct client *client, uint64_t snapshot, uint64_t root)
 {
-    struct adoption work = { .client = client };
-    struct changes locks = { 0 };
-    int rc = tree_init(&work.tree, bulk_meta(client), snapshot, root);
+    const struct sweep sweep = { .client = client,
+                                 .change = adopt,
+                                 .n_threads = PARALLEL_THREADS };
 
-    if (rc == 0 && bulk_has_level(client, FEATURE_LEVEL_CARRYING)) {
-        rc = changes_fetch(bulk_meta(client), snapshot, snapshot,
-                           GABION__CHANGE_SCOPE__SCOPE_ALL_LOCKS, &locks);
+    return run_sweep(sweep, snapshot, root);
+}
+
+static bool can_yield(const struct carry_yield *yield,
+                      const Gabion__InodeInfo *live)
+{
+    const Gabion__Retention *lock = live->retention;
+
+    return live->error == 0 && live->attr->is_retained && lock != NULL &&
+           !lock->is_copy &&
+           (lock->until_ms <= yield->now_ms ||
+            (yield->has_whole_periods &&
+             lock->mode == GABION__RETENTION_MODE__RETENTION_GOVERNANCE));
+}
+
+/* No copy replaces a native lock (R7), so that ends first. Both ops are in one
+ * log entry, because a chunk fits a message and no other one is in flight. */
+static int yield_lock(const struct sweep *sweep,
+                      struct op_queue *queue,
+                      const Gabion__InodeInfo *live)
+{
+    Gabion__Retention lock = GABION__RETENTION__INIT;
+    int rc;
+
+    _Static_assert(2 * PARALLEL_CHUNK_MAX <= OP_QUEUE_MAX, "a chunk fits");
+    if (!can_yield(sweep->yield, live)) {
+        return 0;
     }
-    for (size_t i = 0; rc == 0 && i < locks.n_pages; i++) {
-        rc = want_files(&work, locks.pages[i]);
-    }
-    changes_clear(&locks);
-    rc = rc != 0 ? rc : tree_locate(&work.tree);
-    if (rc == 0) {
-        rc = parallel_for_chunks(PARALLEL_THREADS, work.n, adopt_chunk, &work);
-    }
-    tree_close(&work.tree);
-    free(work.files);
-    return rc;
+    lock.hold = GABION__LEGAL_HOLD__LEGAL_HOLD_OFF;
+    rc = bulk_set_retention(queue, live->attr->ino, lock,
+                            BULK_SETS_PERIOD | BULK_BYPASSES_GOVERNANCE);
+    lock = *live->retention;
+    lock.is_copy = true;
+    return rc != 0 ? rc : bulk_set_retention(queue, live->attr->ino, lock, 0);
+}
+
+/* An op_queue_failed_cb. By the agreed time, a compliance period may still run.
+ */
+static int keep_running(void *context, const void *subject, int rc)
+{
+    (void)context;
+    (void)subject;
+    return rc == -EPERM ? 0 : rc;
+}
+
+int carry_locks_yield(struct client *client, const struct carry_yield *yield)
+{
+    const struct sweep sweep = { .client = client,
+                                 .change = yield_lock,
+                                 .failed = keep_running,
+                                 .n_threads = 1,
+                                 .yield = yield };
+
+    return run_sweep(sweep, yield->snapshot, yield->root);
 }

@@ -35,3 +35,18 @@ MUST_CHECK int carry_locks_make_way(struct client *client,
 MUST_CHECK int carry_locks_adopt(struct client *client,
                                  uint64_t snapshot,
                                  uint64_t root);
+
+/* A tree that follows the site to which it has sent a snapshot with its locks.
+ */
+struct carry_yield {
+    uint64_t root;
+    uint64_t snapshot;
+    uint64_t present; /* a new snapshot; 0: no lock has changed since */
+    int64_t now_ms;
+    bool has_whole_periods; /* the other site has not shortened its copies */
+};
+
+/* Turn the native locks that the other site has got into copies, so that they
+ * end when its users end them. A running compliance period stays native. */
+MUST_CHECK int carry_locks_yield(struct client *client,
+                                 const struct carry_yield *yield);

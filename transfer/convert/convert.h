@@ -18,6 +18,9 @@ struct conversion {
     struct tree_call call;
     struct client *client; /* without leases */
     struct errmsg *msg;    /* borrowed */
+    const char *operand;   /* borrowed */
+    bool is_implied;       /* by another command, for an empty directory */
+    bool aborts;
     struct tree_path directory;
     const char *name; /* borrowed: the last one of its path */
     Gabion__Attr attr;

@@ -1,5 +1,6 @@
 #include "transfer/mirror/site.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +10,7 @@
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "common/config.h"
+#include "common/text/path.h"
 #include "ctl/tree/tree_path.h"
 #include "ctl/util/map_change.h"
 #include "proto/services.pb-c.h"
@@ -164,6 +166,19 @@ int site_hold(const struct site *site,
         rc = snapshot_client_change(&site->cluster, &request, NULL, msg);
     }
     return rc;
+}
+
+void site_translate(const char *path,
+                    const char *from,
+                    const char *to,
+                    char ret_path[2 * PATH_MAX])
+{
+    const char *rest = path + strlen(from);
+
+    assert(path_is_within(path, from));
+    rest += *rest == '/';
+    (void)snprintf(ret_path, (size_t)2 * PATH_MAX, "%s%s%s", to,
+                   to[1] != '\0' && *rest != '\0' ? "/" : "", rest);
 }
 
 bool site_is_volume(const struct site *site)

@@ -58,6 +58,12 @@ MUST_CHECK int site_hold(const struct site *site,
                          const Gabion__Snapshot *second,
                          struct errmsg *msg);
 
+/* The path below `to` that corresponds to `path`, which is within `from`. */
+void site_translate(const char *path,
+                    const char *from,
+                    const char *to,
+                    char ret_path[2 * PATH_MAX]);
+
 /* Whether the directory is the root of a volume. */
 bool site_is_volume(const struct site *site);
 

@@ -10,6 +10,7 @@ transfer_sources += files(
   'receive_lost.c',
   'receive_names.c',
   'receive_replace.c',
+  'receive_tally.c',
   'receive_token.c',
   'receive_volumes.c',
 )

@@ -8,6 +8,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/feature.h"
+
 #include "client/fs_whole.h"
 #include "transfer/receive/receive_impl.h"
 #include "transfer/send/send.h"
@@ -39,6 +41,7 @@ static int close_receiver(struct receiver *receiver, int rc)
     fs_whole_unlock(receiver->mutex);
     snapshot_list_free(receiver->list);
     free(receiver->inodes);
+    free(receiver->earlier.files);
     diff_close(&receiver->listing);
     free(receiver->foreign);
     return rc == -EINVAL ? -EIO : rc;
@@ -65,6 +68,10 @@ static int take_over(struct receiver *receiver)
     const struct receive_config *config = receiver->config;
     int rc = lock_directory(receiver);
 
+    if (!receive_is_exclusive(receiver) &&
+        bulk_has_level(config->client, FEATURE_LEVEL_COHERENCE)) {
+        receiver->writer = bulk_writer(config->client);
+    }
     if (rc == 0 && config->admit != NULL) {
         rc = config->admit(config, receiver->msg);
     }
@@ -167,6 +174,15 @@ static int check_encryption(struct receiver *receiver)
 
 /* ------------------------------------------------------------------- names */
 
+/* Store a token from which on the writes of other clients count. */
+static int store_with_tally(struct receiver *receiver,
+                            struct stream_token token)
+{
+    int rc = receive_tally_begin(receiver);
+
+    return rc != 0 ? rc : receive_store_token(receiver, token);
+}
+
 static bool is_after(struct stream_position a, struct stream_position b)
 {
     return a.node != b.node ? a.node > b.node : a.offset > b.offset;
@@ -188,7 +204,7 @@ static int resume(struct receiver *receiver, const struct stream_header *header)
     rc = receiver->foreign == NULL ? receive_find(receiver, STREAM_GOAL)
                                    : -EUCLEAN;
     if (rc != -EUCLEAN) {
-        return rc;
+        return rc != 0 ? rc : store_with_tally(receiver, token);
     }
     receiver->msg->text[0] = '\0';
     token.numbering = 0;
@@ -214,7 +230,10 @@ static int begin(struct receiver *receiver, const struct stream_header *header)
     }
     rc = differs ? receive_keep_state(receiver) : 0;
     if (rc == 0) {
-        rc = receive_store_token(receiver, token);
+        rc = store_with_tally(receiver, token);
+    }
+    if (rc == 0 && receiver->config->yields_locks) {
+        rc = receive_yield_locks(receiver);
     }
     if (rc == 0 && must_roll_back) {
         rc = receive_roll_back(receiver);
@@ -226,7 +245,7 @@ static int begin(struct receiver *receiver, const struct stream_header *header)
         rc = receive_names(receiver);
     }
     token.numbering = receiver->feed.plan->numbering;
-    return rc != 0 ? rc : receive_store_token(receiver, token);
+    return rc != 0 ? rc : store_with_tally(receiver, token);
 }
 
 /* --------------------------------------------------------------- transfers */
@@ -258,12 +277,14 @@ int receive_stream(const struct receive_config *config,
     if (rc == 0) {
         rc = check_snapshots(&receiver, header);
     }
+    /* The plan may take long to arrive, so the directory is checked after it.
+     */
+    if (rc == 0) {
+        rc = stream_reader_plan(reader, &receiver.feed.plan);
+    }
     if (rc == 0) {
         receive_stamp(&receiver, header->base_origin, RECEIVE_TRANSFER);
         rc = check_unchanged(&receiver, header->base_origin);
-    }
-    if (rc == 0) {
-        rc = stream_reader_plan(reader, &receiver.feed.plan);
     }
     if (rc == 0) {
         rc = check_encryption(&receiver);
@@ -348,7 +369,7 @@ static int discard(struct receiver *receiver)
     }
     if (rc == 0) {
         receive_stamp(receiver, token.base_origin, RECEIVE_ABORT);
-        rc = receive_store_token(receiver, token);
+        rc = store_with_tally(receiver, token);
     }
     if (rc == 0) {
         rc = receive_roll_back(receiver);

@@ -3,8 +3,7 @@
  * A receiver stamps its changes, so an inode that differs from the base and
  * lacks the stamp has been changed by another client. A removal shows in the
  * ctime of its directory or, once the receiver has changed that too, in the
- * number of names. A write to a file is missed only if a receiver that is
- * already running changes the same file afterwards. */
+ * number of names. receive_tally.c finds what a later stamp has covered. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -128,9 +127,9 @@ static bool has_planned_names(const struct diff *diff,
 }
 
 /* An inode whose names are the same has been located only in the base. */
-static int note_foreign(struct receiver *receiver,
-                        const struct diff *diff,
-                        uint64_t ino)
+int receive_note_foreign(struct receiver *receiver,
+                         const struct diff *diff,
+                         uint64_t ino)
 {
     const struct tree_node *node = tree_find(&diff->trees[DIFF_SOURCE], ino);
 
@@ -167,5 +166,7 @@ int receive_audit(struct receiver *receiver,
         rc = -ENOTEMPTY;
     }
     free(audit.inos);
-    return rc == -ENOTEMPTY ? note_foreign(receiver, diff, audit.foreign) : rc;
+    return rc == -ENOTEMPTY
+               ? receive_note_foreign(receiver, diff, audit.foreign)
+               : rc;
 }

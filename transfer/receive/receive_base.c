@@ -8,6 +8,7 @@
 #include "cluster/snapshot/snapshot_rules.h"
 
 #include "transfer/apply/apply.h"
+#include "transfer/carry/carry_locks.h"
 #include "transfer/receive/receive_impl.h"
 #include "transfer/send/send.h"
 
@@ -238,7 +239,12 @@ int receive_compare(struct receiver *receiver, uint64_t base_origin)
     int rc;
 
     if (receiver->base == NULL && receiver->totals->token.origin == 0) {
-        return compare_with_nothing(receiver);
+        rc = compare_with_nothing(receiver);
+        /* The tally needs the locked files that a forced transfer leaves. */
+        if (rc != 0 || receiver->foreign == NULL || receiver->writer == 0 ||
+            !receiver->config->is_forced) {
+            return rc;
+        }
     }
     rc = begin_comparison(receiver, &comparison);
     if (rc == 0) {
@@ -246,6 +252,13 @@ int receive_compare(struct receiver *receiver, uint64_t base_origin)
     }
     if (rc == 0) {
         rc = excuse_kept(receiver, comparison.present);
+    }
+    if (rc == 0) {
+        rc = receive_tally_check(receiver, &comparison.diff);
+    }
+    if (rc == 0) {
+        rc = receive_tally_survey(receiver, comparison.present,
+                                  &comparison.diff);
     }
     return end_comparison(receiver, &comparison, rc);
 }
@@ -303,10 +316,12 @@ int receive_confirm(struct receiver *receiver, const Gabion__Snapshot *snapshot)
         rc = receive_audit(receiver, &diff, receiver->totals->token.base_origin,
                            has_locks ? NULL : receiver->feed.plan);
     }
-    diff_close(&diff);
     if (rc == 0 && has_locks) {
         rc = excuse_kept(receiver, snapshot);
     }
+    rc = rc != 0 ? rc : receive_tally_check(receiver, &diff);
+    rc = rc != 0 ? rc : receive_tally_check_nodes(receiver, &diff);
+    diff_close(&diff);
     if (rc == 0 && receiver->foreign != NULL) {
         errmsg_set(receiver->msg,
                    "another client has changed %s during the transfer: stop "
@@ -350,6 +365,25 @@ int receive_apply_diff(const struct receiver *receiver,
     }
     receiver->totals->n_leftovers += totals.n_leftovers;
     return rc == 0 && plan != NULL ? receive_store_leftovers(receiver) : rc;
+}
+
+int receive_yield_locks(const struct receiver *receiver)
+{
+    struct comparison comparison = { 0 };
+    bool has_locks = false;
+    int rc = receive_has_locks(receiver, &has_locks);
+
+    assert(receiver->base != NULL);
+    if (has_locks && (rc = begin_comparison(receiver, &comparison)) == 0) {
+        const struct carry_yield yield = { .root = receiver->config->root,
+                                           .snapshot = receiver->base->number,
+                                           .present =
+                                               comparison.present->number,
+                                           .now_ms = receiver->list->now_ms };
+
+        rc = carry_locks_yield(receiver->config->client, &yield);
+    }
+    return end_comparison(receiver, &comparison, rc);
 }
 
 int receive_roll_back(const struct receiver *receiver)

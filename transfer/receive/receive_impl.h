@@ -12,7 +12,8 @@
 struct receive_inode {
     uint64_t ino; /* 0: it has not been found or created */
     uint64_t size;
-    uint32_t mode; /* permissions only */
+    uint64_t attr_version; /* when it was found; UINT64_MAX: unknown */
+    uint32_t mode;         /* permissions only */
     uint32_t uid;
     uint32_t gid;
     uint32_t policy;
@@ -22,6 +23,18 @@ struct receive_inode {
     bool is_fresh;    /* as this receiver has created it */
     bool has_extras;  /* it may have xattrs or an annotation */
     bool has_acl;     /* a directory: it has a default ACL */
+};
+
+/* See receive_tally.c. */
+struct receive_tally {
+    uint64_t writer; /* Op.writer of a receiver; 0: there is no tally */
+    uint64_t limit;  /* a sum that reaches this includes a further write */
+};
+
+/* The files that add to a tally. */
+struct receive_writes {
+    struct receive_write *files; /* owned */
+    size_t n;
 };
 
 struct receiver {
@@ -37,6 +50,9 @@ struct receiver {
     const char *name;    /* borrowed: of the new snapshot, or NULL */
     struct diff listing; /* of the live tree, if receive_replace() needs it */
     char *foreign; /* owned: a path that another client has changed, or NULL */
+    uint64_t writer;               /* its own Op.writer; 0: it keeps no tally */
+    struct receive_tally tally;    /* stored with the token */
+    struct receive_writes earlier; /* before this receiver began */
     bool can_encrypt;
 };
 
@@ -84,6 +100,9 @@ MUST_CHECK int receive_confirm(struct receiver *receiver,
 /* Take the snapshot of receive_config.is_forced. */
 MUST_CHECK int receive_keep_state(const struct receiver *receiver);
 
+/* carry_locks_yield() for the base. */
+MUST_CHECK int receive_yield_locks(const struct receiver *receiver);
+
 /* Make the directory equal to the base. Its token stays. */
 MUST_CHECK int receive_roll_back(const struct receiver *receiver);
 
@@ -117,6 +136,31 @@ MUST_CHECK int receive_audit(struct receiver *receiver,
                              const struct diff *diff,
                              uint64_t base_origin,
                              const struct stream_plan *plan);
+
+/* Set `foreign` to the path of an inode of the diff. */
+MUST_CHECK int receive_note_foreign(struct receiver *receiver,
+                                    const struct diff *diff,
+                                    uint64_t ino);
+
+/* --------------------------------------------------------- receive_tally.c */
+
+/* Set `earlier` from the diff that leads from `present` to the base. */
+MUST_CHECK int receive_tally_survey(struct receiver *receiver,
+                                    const Gabion__Snapshot *present,
+                                    const struct diff *diff);
+
+/* Replace `tally` with this receiver's own, for the next token. Call it before
+ * the first change, and again after removing files. */
+MUST_CHECK int receive_tally_begin(struct receiver *receiver);
+
+/* Set `foreign` if another client has written since `tally` began. */
+MUST_CHECK int receive_tally_check(struct receiver *receiver,
+                                   const struct diff *diff);
+
+/* Set `foreign` if another client has set attributes or xattrs of a node since
+ * it was found. All later checks of `tally` then fail too. */
+MUST_CHECK int receive_tally_check_nodes(struct receiver *receiver,
+                                         const struct diff *diff);
 
 /* ---------------------------------------------------------- receive_find.c */
 

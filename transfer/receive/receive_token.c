@@ -1,16 +1,22 @@
 /* The token is an xattr of the directory, so it ends with a rollback or removal
  * of that. It must not be in the stream's snapshot, but must exist until that
  * does. For that moment it is *parked* in an xattr of the cluster's root, where
- * it counts only while the snapshot is missing. */
+ * it counts only while the snapshot is missing.
+ *
+ * From feature level 5, a blank and the tally (receive_tally.c) may follow it.
+ */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "cluster/meta/ino.h"
 #include "proto/wire.h"
 
 #include "transfer/receive/receive_impl.h"
 #include "transfer/send/send.h"
+
+#define VALUE_SIZE (sizeof(struct stream_token_text) + 40)
 
 struct place {
     uint64_t ino;
@@ -34,9 +40,11 @@ static struct place parking_place(const struct receiver *receiver)
 /* A malformed token counts as none. Errors: also -ENODATA */
 static int get(const struct receiver *receiver,
                struct place place,
-               struct stream_token *ret_token)
+               struct stream_token *ret_token,
+               struct receive_tally *ret_tally)
 {
-    struct stream_token_text text = { "" };
+    char text[VALUE_SIZE] = "";
+    char *rest = text;
     ProtobufCBinaryData value = { 0 };
     int rc = bulk_get_xattr(bulk_meta(receiver->config->client), 0, place.ino,
                             place.name, &value);
@@ -44,11 +52,19 @@ static int get(const struct receiver *receiver,
     if (rc != 0) {
         return rc;
     }
-    if (value.len > 0 && value.len < sizeof text.text) {
-        memcpy(text.text, value.data, value.len);
+    if (value.len > 0 && value.len < sizeof text) {
+        memcpy(text, value.data, value.len);
     }
     free(value.data);
-    return stream_token_parse(text.text, ret_token) == 0 ? 0 : -ENODATA;
+    if (stream_token_parse(strsep(&rest, " "), ret_token) != 0) {
+        return -ENODATA;
+    }
+    *ret_tally = (struct receive_tally){ 0 };
+    if (rest != NULL) {
+        ret_tally->writer = strtoull(rest, &rest, 16);
+        ret_tally->limit = strtoull(rest, NULL, 16);
+    }
+    return 0;
 }
 
 /* With NULL, remove the token if there is one. */
@@ -61,9 +77,17 @@ static int put(const struct receiver *receiver,
     int rc;
 
     if (token != NULL) {
-        const struct stream_token_text text = stream_token_print(token);
+        const struct receive_tally *tally = &receiver->tally;
+        char text[VALUE_SIZE];
+        int length =
+            snprintf(text, sizeof text, "%s", stream_token_print(token).text);
 
-        xattr.value = wire_text(text.text);
+        if (tally->writer != 0) {
+            (void)snprintf(text + length, sizeof text - (size_t)length,
+                           " %" PRIx64 " %" PRIx64, tally->writer,
+                           tally->limit);
+        }
+        xattr.value = wire_text(text);
         rc = bulk_set_xattr(&queue, place.ino, xattr.name, xattr.value);
     } else {
         rc = bulk_remove_xattr(&queue, place.ino, xattr.name);
@@ -91,16 +115,17 @@ const Gabion__Snapshot *receive_find_origin(const struct receiver *receiver,
 int receive_load(struct receiver *receiver)
 {
     struct stream_token *token = &receiver->totals->token;
+    struct receive_tally parked_tally;
     struct stream_token parked;
     int rc = snapshot_client_list(receiver->config->cluster, false,
                                   &receiver->list, receiver->msg);
 
     if (rc == 0) {
         receiver->msg->text[0] = '\0';
-        rc = get(receiver, own_place(receiver), token);
+        rc = get(receiver, own_place(receiver), token, &receiver->tally);
     }
     if (rc == 0 || rc == -ENODATA) {
-        rc = get(receiver, parking_place(receiver), &parked);
+        rc = get(receiver, parking_place(receiver), &parked, &parked_tally);
     }
     if (rc != 0) {
         return rc == -ENODATA ? 0 : rc;
@@ -108,6 +133,7 @@ int receive_load(struct receiver *receiver)
     if (token->origin == 0 &&
         receive_find_origin(receiver, parked.origin) == NULL) {
         *token = parked;
+        receiver->tally = parked_tally;
         receive_stamp(receiver, parked.base_origin, RECEIVE_TRANSFER);
         rc =
             receiver->mutex != NULL ? receive_store_token(receiver, parked) : 0;

@@ -58,7 +58,7 @@ static int note_attr_locked(struct survey *survey,
 
     inode->size = attr->size;
     node->rdev = attr->rdev;
-    node->is_volume = node->is_new && S_ISDIR(node->type) &&
+    node->is_volume = (node->is_new || index == 0) && S_ISDIR(node->type) &&
                       ino_realm(attr->parent) != ino_realm(attr->ino) &&
                       send_is_carrying(sender);
     node->is_encrypted = (attr->policy & POLICY_ENCRYPTED) != 0;

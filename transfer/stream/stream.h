@@ -80,7 +80,7 @@ struct stream_node {
     uint32_t n_names;
     uint16_t depth[STREAM_SIDES]; /* of a directory */
     uint16_t slot;  /* of a new directory at the sender: a hint for its shard */
-    bool is_volume; /* a new directory that is one at the sender */
+    bool is_volume; /* at the sender; only for the root and new directories */
     bool is_new;
     bool has_contents;
     bool is_whole; /* it is not new, but its ranges replace all of the file */
