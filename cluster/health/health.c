@@ -86,10 +86,12 @@ static void assess_shard(struct shard_status *shard,
         shard->n_up += replica->up;
     }
     if (shard->leader != NULL && shard->n_up == shard->n_replicas) {
-        shard->health = health_count_losable_replicas(shard) <
-                                (int)(shard->n_replicas - majority)
-                            ? HEALTH_DEGRADED
-                            : HEALTH_GOOD;
+        size_t n_voters = shard->leader->n_voters; /* 0: not reported */
+        bool is_changing = (n_voters > 0 && n_voters < shard->n_replicas) ||
+                           health_count_losable_replicas(shard) <
+                               (int)(shard->n_replicas - majority);
+
+        shard->health = is_changing ? HEALTH_DEGRADED : HEALTH_GOOD;
     } else if (shard->leader != NULL && shard->n_up > majority) {
         shard->health = HEALTH_DEGRADED;
     } else {

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "cluster/map/failure_domain.h"
+#include "common/feature.h"
 #include "storaged/membership/map_edit.h"
 
 /* A node and its replica counts. */
@@ -180,13 +181,24 @@ static int replace_leaving(struct spread *spread, Gabion__Shard *shard)
     return rc;
 }
 
+/* How many of `n` possible replicas are useful. An even number keeps its quorum
+ * through no more failures than one fewer. But two replicas, unlike one, keep
+ * the metadata through the loss of a disk. */
+static size_t count_useful(const Gabion__ClusterMap *map, size_t n)
+{
+    if (n == 2 && map->feature_level >= FEATURE_LEVEL_COHERENCE) {
+        return n;
+    }
+    return n - (n > 0 && n % 2 == 0);
+}
+
 /* How many replicas a shard shall have. */
 static size_t target(const struct spread *spread, const Gabion__Shard *shard)
 {
     size_t n = spread->map->replicas < spread->n_usable ? spread->map->replicas
                                                         : spread->n_usable;
 
-    n -= n > 0 && n % 2 == 0;
+    n = count_useful(spread->map, n);
     return n > shard->n_replica ? n : shard->n_replica;
 }
 
@@ -353,6 +365,15 @@ static size_t choose_surplus(struct spread *spread, const Gabion__Shard *shard)
     return worst;
 }
 
+/* A pair may go back to one node once its policy has no redundancy. */
+static bool may_shrink(const Gabion__ClusterMap *map,
+                       const Gabion__Shard *shard,
+                       size_t n)
+{
+    return (map->min_replicas != 0 && n >= map->min_replicas) ||
+           (n == 1 && shard->n_replica == 2 && map->policy->m == 0);
+}
+
 int map_spread_trim(Gabion__ClusterMap *map)
 {
     struct spread spread = { 0 };
@@ -363,8 +384,7 @@ int map_spread_trim(Gabion__ClusterMap *map)
     for (size_t i = 0; i < map->n_shard && rc == 0; i++) {
         Gabion__Shard *shard = map->shard[i];
 
-        while (map->min_replicas != 0 && n >= map->min_replicas &&
-               shard->n_replica_id > n) {
+        while (shard->n_replica_id > n && may_shrink(map, shard, n)) {
             size_t place = choose_surplus(&spread, shard);
 
             find(&spread, shard->replica[place])->n_replicas--;
@@ -408,7 +428,7 @@ static int add_shard(struct spread *spread)
     Gabion__Shard *shard = n > 0 ? new_shard(spread->map, n) : NULL;
     int rc = shard != NULL ? 0 : n > 0 ? -ENOMEM : -ENOSPC;
 
-    n -= n > 0 && n % 2 == 0;
+    n = count_useful(spread->map, n);
     for (size_t i = 0; i < n && rc == 0; i++) {
         struct holder *holder;
 

@@ -406,6 +406,29 @@ START_TEST(a_new_node_gets_an_id_that_no_node_had)
 }
 END_TEST
 
+START_TEST(two_nodes_get_two_replicas_from_their_feature_level)
+{
+    make_map("000", "replicas=1");
+    ck_assert_int_eq(map_edit_drain(map, 3, true), 0);
+    map->replicas = 3;
+    map->feature_level = FEATURE_LEVEL_COHERENCE - 1;
+    ck_assert_int_eq(map_spread(map), 0);
+    ck_assert_uint_eq(count(1) + count(2), N_SHARDS);
+    map->feature_level++;
+    ck_assert_int_eq(map_spread(map), 0);
+    ck_assert_uint_eq(count(1), N_SHARDS);
+    ck_assert_uint_eq(count(2), N_SHARDS);
+
+    ck_assert_int_eq(map_edit_drain(map, 2, true), 0);
+    ck_assert_int_eq(map_spread_trim(map), 0);
+    ck_assert_uint_eq(count(2), N_SHARDS);
+    map->policy->m = 0;
+    map->policy->min_write = 1;
+    ck_assert_int_eq(map_spread_trim(map), 0);
+    ck_assert_uint_eq(count(2), 0);
+}
+END_TEST
+
 START_TEST(what_is_spread_is_left_alone)
 {
     make_map("000000", "");
@@ -774,6 +797,7 @@ int main(void)
     tcase_add_loop_test(tcase, a_limit_leaves_a_mount_alive, 0, 3);
     tcase_add_test(tcase, another_address_is_the_same_replicas);
     tcase_add_test(tcase, a_new_node_gets_an_id_that_no_node_had);
+    tcase_add_test(tcase, two_nodes_get_two_replicas_from_their_feature_level);
     tcase_add_test(tcase, what_is_spread_is_left_alone);
     tcase_add_test(tcase, only_the_replicas_of_a_dead_node_move);
     tcase_add_test(tcase, without_another_node_a_replica_stays);
