@@ -24,6 +24,7 @@ int daemon_command_parse(int argc,
         { "config", required_argument, NULL, 'c' },
         { "recover", no_argument, NULL, 'r' },
         { "shards", required_argument, NULL, 's' },
+        { "local-nodes", required_argument, NULL, 'l' },
         { "help", no_argument, NULL, 'h' },
         { "version", no_argument, NULL, 'v' },
         { 0 },
@@ -43,6 +44,9 @@ int daemon_command_parse(int argc,
             break;
         case 's':
             ret_command->shards = line.value;
+            break;
+        case 'l':
+            ret_command->local_nodes = line.value;
             break;
         case 'h':
             ret_command->action = ret_command->action == DAEMON_RECOVER
@@ -91,6 +95,8 @@ void daemon_print_usage(FILE *file)
 "                 see gabion extract --help\n"
 "  --restore ...  restore lost metadata from a backup:\n"
 "                 see gabion restore --help\n"
+"  --local-nodes IDS, --server-step ...\n"
+"                 for use by gabion server\n"
 "  --help         show this help\n"
 "  --version      show the version\n"
 "\n"

@@ -23,6 +23,7 @@ struct daemon_command {
     /* RECOVER: the shards to recover; NULL: only list them. Borrowed from
      * argv. */
     const char *shards;
+    const char *local_nodes; /* RUN: as in struct node_config */
 };
 
 /* Parse the command line. Errors: -EINVAL, described in `msg`. */

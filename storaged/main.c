@@ -29,6 +29,7 @@
 #include "storaged/node.h"
 #include "storaged/notify.h"
 #include "storaged/offline.h"
+#include "storaged/server_step.h"
 #include "storaged/state/data_dir.h"
 
 /* Exit statuses, as listed in --help. */
@@ -48,6 +49,7 @@ struct process {
     char *const *argv; /* borrowed */
     sigset_t ending;   /* the signals that stop it */
     struct restart restart;
+    const char *local_nodes; /* borrowed; may be NULL */
 };
 
 static int fail(int status, const char *reason)
@@ -414,6 +416,7 @@ static int run_node(const struct process *process,
                                   .identity_path = options->identity,
                                   .authority = options->authority,
                                   .conf = options->cluster,
+                                  .local_nodes = process->local_nodes,
                                   .keys = options->keys };
     struct node *node = NULL;
     struct errmsg msg = { "" };
@@ -540,6 +543,9 @@ int main(int argc, char **argv)
     if (argc > 1 && strcmp(argv[1], "--restore") == 0) {
         return restore_main(argc - 1, argv + 1);
     }
+    if (argc > 1 && strcmp(argv[1], "--server-step") == 0) {
+        return server_step_main(argc - 1, argv + 1);
+    }
     if (daemon_command_parse(argc, argv, &command, &msg) != 0) {
         return fail(EXIT_CONFIG, msg.text);
     }
@@ -554,6 +560,7 @@ int main(int argc, char **argv)
         (void)puts("gabion-storaged " GABION_VERSION);
         return EXIT_STOPPED;
     default:
+        process.local_nodes = command.local_nodes;
         log_use_journal(journal_send);
         block_signals(&process.ending);
         return run(&process, &command);

@@ -7,6 +7,7 @@ storaged_sources = files(
   'feature_service.c',
   'index_move.c',
   'journal.c',
+  'local_nodes.c',
   'machine_id.c',
   'memory_budget.c',
   'node.c',
@@ -16,6 +17,7 @@ storaged_sources = files(
   'notify.c',
   'offline.c',
   'reuse_guard.c',
+  'server_step.c',
 )
 subdir('sql')
 subdir('state')

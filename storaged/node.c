@@ -44,6 +44,7 @@
 #include "storaged/join/formation.h"
 #include "storaged/join/metadata_lost.h"
 #include "storaged/join/registrar.h"
+#include "storaged/local_nodes.h"
 #include "storaged/machine_id.h"
 #include "storaged/node_dirs.h"
 #include "storaged/node_metrics.h"
@@ -272,6 +273,7 @@ static int make_maps(struct node *node,
 
     if (rc == 0) {
         map_tracker_listen(node->maps, apply_map, node);
+        rc = local_nodes_pin(config, node->maps, node->rpc);
     }
     return rc;
 }

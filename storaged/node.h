@@ -43,6 +43,8 @@ struct node_config {
     /* borrowed by node_new(): the file with the cluster's data encryption keys;
      * NULL: none */
     const char *keys;
+    /* borrowed by node_new(): comma-separated ids (local_nodes.h); or NULL */
+    const char *local_nodes;
 };
 
 struct node;

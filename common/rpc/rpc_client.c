@@ -15,6 +15,7 @@
 #include "common/rpc/rpc_client_internal.h"
 #include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_peer.h"
+#include "common/rpc/rpc_pin.h"
 #include "common/rpc/rpc_timers.h"
 #include "common/thread/job_local.h"
 #include "common/thread/worker.h"
@@ -285,6 +286,20 @@ void rpc_client_free(struct rpc_client *client)
 
 /* -------------------------------------------------------- peers and queues */
 
+static struct rpc_peer *find_peer_locked(const struct rpc_client *client,
+                                         uint32_t node,
+                                         const char *address)
+{
+    for (struct rpc_peer *peer = client->peers; peer != NULL;
+         peer = peer->next) {
+        if (peer->node == node &&
+            (peer->is_pinned || strcmp(peer->address, address) == 0)) {
+            return peer;
+        }
+    }
+    return NULL;
+}
+
 int rpc_client_node(struct rpc_client *client,
                     uint32_t node,
                     const char *address,
@@ -294,11 +309,7 @@ int rpc_client_node(struct rpc_client *client,
     int rc = 0;
 
     (void)pthread_mutex_lock(&client->lock);
-    for (peer = client->peers; peer != NULL; peer = peer->next) {
-        if (peer->node == node && strcmp(peer->address, address) == 0) {
-            break;
-        }
-    }
+    peer = find_peer_locked(client, node, address);
     if (peer == NULL) {
         rc = rpc_peer_new(client->timers, client->identity, node, address,
                           &peer);
@@ -310,6 +321,22 @@ int rpc_client_node(struct rpc_client *client,
     (void)pthread_mutex_unlock(&client->lock);
     if (rc == 0) {
         *ret_peer = peer;
+    }
+    return rc;
+}
+
+int rpc_client_pin(struct rpc_client *client,
+                   uint32_t node,
+                   const char *address)
+{
+    struct rpc_peer *peer;
+    int rc = rpc_client_node(client, node, address, &peer);
+
+    assert(node != RPC_ANY_NODE);
+    if (rc == 0) {
+        (void)pthread_mutex_lock(&client->lock);
+        peer->is_pinned = true;
+        (void)pthread_mutex_unlock(&client->lock);
     }
     return rc;
 }

@@ -24,6 +24,7 @@ struct identity;
 struct rpc_peer {
     struct rpc_peer *next; /* in the client's list; owned by the list */
     uint32_t node;         /* or RPC_ANY_NODE */
+    bool is_pinned;        /* see rpc_pin.h; guarded by the client's lock */
     char *address;         /* owned: as given */
     int64_t down_since_ms; /* atomic, clock_mono_ms(); 0: up */
 

@@ -313,3 +313,85 @@ int recover_run(const struct recover *recover, struct errmsg *msg)
     }
     return rc;
 }
+
+/* --------------------------------------------------- recovery without a loss
+ */
+
+/* The newest membership in the log. Errors: -EBADMSG */
+static int read_members(const struct raft_saved *saved,
+                        struct raft_members *ret_members)
+{
+    for (size_t i = saved->n_entries; i > 0; i--) {
+        const struct log_entry *entry = &saved->entries[i - 1];
+
+        if (entry->kind == ENTRY_CHANGE) {
+            return raft_members_decode(entry->data->data, entry->data->size,
+                                       ret_members);
+        }
+    }
+    *ret_members = saved->snapshot.members;
+    return 0;
+}
+
+/* The other member needs no vote of this replica to promote a third one, or to
+ * remove this one once the map does not list it. */
+static bool is_in_every_quorum(const struct raft_members *members,
+                               uint64_t replica,
+                               bool is_listed)
+{
+    const struct raft_member *self = raft_members_find(members, replica);
+
+    return self != NULL && self->role == MEMBER_VOTER && members->n <= 2 &&
+           (is_listed || raft_members_voters(members) == 1);
+}
+
+/* Errors: -ENOENT there is no replica; -ENODATA; those of raft_log_load() */
+static int check_replica(struct raft_log *log,
+                         const struct cluster_shard *shard,
+                         uint32_t node,
+                         struct errmsg *msg)
+{
+    struct raft_saved saved = { 0 };
+    struct raft_members members;
+    int rc = raft_log_load_outline(log, shard->id, &saved, msg);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = read_members(&saved, &members);
+    if (rc == 0 && !is_in_every_quorum(&members, saved.replica,
+                                       cluster_shard_replica_on(shard, node) ==
+                                           saved.replica)) {
+        rc = -ENODATA;
+    }
+    raft_saved_close(&saved);
+    return rc;
+}
+
+int recover_check_lossless(const struct recover *recover,
+                           const struct cluster_map *map,
+                           struct errmsg *msg)
+{
+    struct raft_log *log = NULL;
+    char *path = metadata_log_path(recover->dir);
+    int rc = path != NULL ? 0 : -ENOMEM;
+
+    /* Opening would create a missing log, and hide its loss from the node. */
+    if (rc == 0) {
+        rc = access(path, F_OK) == 0
+                 ? raft_log_open(path, recover->cluster, &log, msg)
+                 : -errno;
+    }
+    for (size_t i = 0; i < map->n_shards && rc == 0; i++) {
+        rc = check_replica(log, &map->shards[i], recover->node, msg);
+    }
+    if (rc == -ENOENT || rc == -ENODATA) {
+        errmsg_set(msg,
+                   "node %" PRIu32 " lacks a complete copy of the metadata",
+                   recover->node);
+        rc = -ENODATA;
+    }
+    raft_log_close(log);
+    free(path);
+    return rc;
+}

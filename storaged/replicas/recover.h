@@ -16,6 +16,7 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cluster/map/cluster_map.h"
 #include "common/err.h"
 
 struct recover {
@@ -32,6 +33,15 @@ struct recover {
  * shard without a replica here, and nothing was changed; those of
  * raft_log_open(), raft_log_load() and raft_log_write() */
 MUST_CHECK int recover_run(const struct recover *recover, struct errmsg *msg);
+
+/* Check that a recovery of all shards of `map` would lose nothing, because no
+ * entry can have been committed without this node: it is a voter of each group,
+ * and none has more than two members. A recovery on another node goes
+ * unnoticed. Errors, described in `msg`: -ENODATA the node may lack committed
+ * entries; those of raft_log_open() and raft_log_load() */
+MUST_CHECK int recover_check_lossless(const struct recover *recover,
+                                      const struct cluster_map *map,
+                                      struct errmsg *msg);
 
 /* Return the id that recovery gave the shard's replica, while the cluster map
  * does not list it yet; 0: the replica was not recovered. */

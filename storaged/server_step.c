@@ -1,0 +1,184 @@
+#include "storaged/server_step.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "common/fd_io.h"
+#include "common/memory/arena.h"
+#include "common/object/policy.h"
+#include "storaged/daemon_options.h"
+#include "storaged/replicas/recover.h"
+#include "storaged/state/state_file.h"
+#include "storaged/state/superblock.h"
+
+static int load_map(const char *data,
+                    struct cluster_map **ret_map,
+                    struct errmsg *msg)
+{
+    ProtobufCMessage *message = NULL;
+    struct errmsg why = { "" };
+    int rc = state_file_load_in(data, "map", &gabion__cluster_map__descriptor,
+                                &message, &why);
+
+    if (rc == 0) {
+        rc = cluster_map_decode((Gabion__ClusterMap *)message, ret_map, &why);
+        protobuf_c_message_free_unpacked(message, NULL);
+    }
+    if (rc != 0) {
+        errmsg_set(msg, "%s/map: %s", data,
+                   why.text[0] != '\0' ? why.text : err_text(rc));
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------ cluster.conf */
+
+/* Prefer the cluster's first policy, because nodes take any other for an edit
+ * of the file (conf_watch.h). */
+static void choose_policy(const char *data,
+                          const struct cluster_map *map,
+                          char ret_text[POLICY_TEXT_SIZE])
+{
+    ProtobufCMessage *message = NULL;
+
+    policy_print(map->policy.k, map->policy.m, ret_text);
+    if (state_file_load_in(data, "formation", &gabion__formation__descriptor,
+                           &message, &(struct errmsg){ "" }) == 0) {
+        const Gabion__ClusterMap *first = ((Gabion__Formation *)message)->map;
+
+        if (first != NULL && first->policy != NULL &&
+            first->policy->k + first->policy->m <= map->n_nodes) {
+            policy_print(first->policy->k, first->policy->m, ret_text);
+        }
+        protobuf_c_message_free_unpacked(message, NULL);
+    }
+}
+
+static int print_cluster(char *const *dirs, struct errmsg *msg)
+{
+    struct cluster_map *newest = NULL;
+    char policy[POLICY_TEXT_SIZE];
+    int rc = 0;
+
+    for (; *dirs != NULL && rc == 0; dirs++) {
+        struct cluster_map *map = NULL;
+
+        if (load_map(*dirs, &map, msg) != 0) {
+            continue;
+        }
+        if (newest != NULL && map->id != newest->id) {
+            errmsg_set(msg,
+                       "%s belongs to another cluster than the disks before it",
+                       *dirs);
+            rc = -EEXIST;
+        } else if (newest == NULL || map->version > newest->version) {
+            cluster_map_unref(newest);
+            newest = cluster_map_ref(map);
+            choose_policy(*dirs, map, policy);
+        }
+        cluster_map_unref(map);
+    }
+    if (newest == NULL) {
+        return -ENOENT;
+    }
+    (void)printf("[cluster]\nid = %016" PRIx64 "\npolicy = %s\n", newest->id,
+                 policy);
+    for (size_t i = 0; i < newest->n_nodes; i++) {
+        (void)printf("\n[node %" PRIu32 "]\naddress = %s\n",
+                     newest->nodes[i].id, newest->nodes[i].address);
+    }
+    cluster_map_unref(newest);
+    return fflush(stdout) == 0 ? rc : -EIO;
+}
+
+/* ---------------------------------------------------------------- replicas */
+
+typedef int step_fn(const struct daemon_options *options,
+                    struct arena *arena,
+                    struct errmsg *msg);
+
+static int check_complete(const struct daemon_options *options,
+                          struct arena *arena,
+                          struct errmsg *msg)
+{
+    struct cluster_map *map = NULL;
+    int rc = load_map(options->data, &map, msg);
+
+    if (rc == 0) {
+        const struct recover recover = {
+            .dir = arena_printf(arena, "%s/meta", options->data),
+            .cluster = map->id,
+            .node = options->id,
+        };
+
+        rc = recover_check_lossless(&recover, map, msg);
+    }
+    cluster_map_unref(map);
+    return rc;
+}
+
+static int retire_metadata(const struct daemon_options *options,
+                           struct arena *arena,
+                           struct errmsg *msg)
+{
+    const char *meta = arena_printf(arena, "%s/meta", options->data);
+    const char *aside =
+        arena_printf(arena, "%s-outdated-%" PRId64, meta, clock_real_ns());
+    int rc = rename(meta, aside) == 0 || errno == ENOENT ? fd_sync_parent(meta)
+                                                         : -errno;
+
+    if (rc != 0) {
+        errmsg_set(msg, "cannot move %s aside: %s", meta, err_text(rc));
+    }
+    return rc;
+}
+
+/* The superblock keeps out a running node, and the disk of another cluster. */
+static int run_on_node(step_fn *step, const char *config, struct errmsg *msg)
+{
+    struct superblock *superblock = NULL;
+    struct cluster_map *conf = NULL;
+    struct daemon_options options;
+    struct arena arena = { 0 };
+    int rc = daemon_options_read(config, &options, msg);
+
+    if (rc == 0) {
+        rc = cluster_map_load(options.cluster, &conf, msg);
+    }
+    if (rc == 0) {
+        rc = superblock_open(options.data, conf->id, options.id, &superblock,
+                             msg);
+    }
+    if (rc == 0) {
+        rc = step(&options, &arena, msg);
+    }
+    arena_close(&arena);
+    superblock_close(superblock);
+    cluster_map_unref(conf);
+    daemon_options_clear(&options);
+    return rc;
+}
+
+int server_step_main(int argc, char *const *argv)
+{
+    struct errmsg msg = { "" };
+    int rc = -EINVAL;
+
+    if (argc >= 3 && strcmp(argv[1], "print-cluster") == 0) {
+        rc = print_cluster(argv + 2, &msg);
+    } else if (argc == 3 && strcmp(argv[1], "check-complete") == 0) {
+        rc = run_on_node(check_complete, argv[2], &msg);
+    } else if (argc == 3 && strcmp(argv[1], "retire-metadata") == 0) {
+        rc = run_on_node(retire_metadata, argv[2], &msg);
+    } else {
+        errmsg_set(&msg, "--server-step is for use by gabion server");
+    }
+    if (rc != 0) {
+        (void)fprintf(stderr, "%s\n",
+                      msg.text[0] != '\0' ? msg.text : err_text(rc));
+    }
+    return rc == 0 ? EXIT_SUCCESS : EXIT_FAILURE;
+}

@@ -1,0 +1,14 @@
+/* `gabion-storaged --server-step`: what `gabion server` needs from the data
+ * directories of stopped nodes.
+ *
+ *   print-cluster DATA...  print a cluster.conf for the newest saved map
+ *   check-complete CONF    fail unless the node has all committed metadata
+ *   retire-metadata CONF   move the node's replicas aside, so that it gets new
+ *                          ones. Its blocks stay.
+ *
+ * CONF is a storaged.conf. */
+#pragma once
+
+/* `argv[0]` is "--server-step". Returns the exit status, and prints the reason
+ * for a failure as the last line on stderr. */
+int server_step_main(int argc, char *const *argv);
