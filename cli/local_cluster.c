@@ -29,10 +29,61 @@ static const char *config_dir(void)
     return dir != NULL && *dir != '\0' ? dir : NODE_FILES_DIR;
 }
 
+/* The running server that stands in for the directory, or NULL. access(2) could
+ * succeed on a dead disk. */
+static const struct local_server *find_server(struct arena *arena)
+{
+    struct local_server_query query = { .is_running = true };
+    const char *dir = config_dir();
+    const char *name = strrchr(dir, '/');
+    FILE *conf = fopen(arena_printf(arena, "%s/cluster.conf", dir), "re");
+
+    if (conf != NULL) {
+        bool is_readable = fgetc(conf) != EOF;
+
+        (void)fclose(conf);
+        if (is_readable) {
+            return NULL;
+        }
+    }
+    if (name != NULL && strcmp(name, "/config") == 0) {
+        query.path = arena_copy(arena, dir, (size_t)(name - dir));
+    } else if (strcmp(dir, NODE_FILES_DIR) != 0) {
+        return NULL;
+    }
+    return local_server_find(query, arena);
+}
+
+const char *local_cluster_dir(struct arena *arena)
+{
+    const struct local_server *server = find_server(arena);
+
+    return server != NULL ? server->dir : config_dir();
+}
+
+const struct local_server *local_cluster_find_server(const char *dir,
+                                                     struct arena *arena)
+{
+    const struct local_server *server = NULL;
+    struct cluster_map *conf = NULL;
+
+    if (cluster_map_load(
+            arena_printf(arena, "%s/cluster.conf",
+                         dir != NULL ? dir : local_cluster_dir(arena)),
+            &conf, &(struct errmsg){ "" }) == 0) {
+        server =
+            local_server_find((struct local_server_query){ .cluster = conf->id,
+                                                           .is_running = true },
+                              arena);
+    }
+    cluster_map_unref(conf);
+    return server;
+}
+
 /* The path of a readable file in the directory, or NULL. */
 static char *find_file(struct arena *arena, const char *name)
 {
-    char *path = arena_printf(arena, "%s/%s", config_dir(), name);
+    char *path = arena_printf(arena, "%s/%s", local_cluster_dir(arena), name);
 
     return access(path, R_OK) == 0 ? path : NULL;
 }
@@ -117,7 +168,9 @@ static int add_address(const struct setting_input *input)
                                   input->msg);
 }
 
-static int read_addresses(struct addresses *addresses, struct errmsg *msg)
+static int read_addresses(const char *dir,
+                          struct addresses *addresses,
+                          struct errmsg *msg)
 {
     static const struct setting rows[] = {
         SETTING_OTHER("address", add_address, "HOST[:PORT]", NULL, NULL),
@@ -127,7 +180,7 @@ static int read_addresses(struct addresses *addresses, struct errmsg *msg)
     static const struct config_format format = { .tables = { &table },
                                                  .ignores_unknown = true };
     char path[NODE_FILES_PATH_SIZE];
-    int rc = node_files_path(config_dir(), "cluster.conf", path, msg);
+    int rc = node_files_path(dir, "cluster.conf", path, msg);
 
     if (rc == 0) {
         rc = config_read(path, &format, addresses, msg);
@@ -157,7 +210,8 @@ static int complete_from_files(struct tree_call *call, struct errmsg *msg)
 {
     struct addresses addresses = { 0 };
     bool has_seeds = call->n_seeds > 0;
-    int rc = read_addresses(&addresses, has_seeds ? NULL : msg);
+    int rc = read_addresses(local_cluster_dir(&call->arena), &addresses,
+                            has_seeds ? NULL : msg);
 
     if (rc == 0 && call->identity == NULL &&
         (!has_seeds || has_seed(call, &addresses))) {
@@ -214,9 +268,12 @@ int local_cluster_require_authority(struct tree_call *call, struct errmsg *msg)
 uint32_t local_cluster_find_issuer(void)
 {
     struct node_files_list list = { 0 };
-    uint32_t id = 0;
+    struct arena arena = { 0 };
+    const struct local_server *server = local_cluster_find_server(NULL, &arena);
+    uint32_t id = server != NULL ? server->issuer : 0;
 
-    if (node_files_list(config_dir(), &list, NULL) == 0) {
+    arena_close(&arena);
+    if (id == 0 && node_files_list(config_dir(), &list, NULL) == 0) {
         for (size_t i = 0; i < list.n && id == 0; i++) {
             id = list.confs[i].has_authority ? list.confs[i].id : 0;
         }

@@ -2,8 +2,18 @@
  * /etc/gabion, or in $GABION_CONFIG_DIR. Only root can read the secret ones. */
 #pragma once
 
+#include "cli/local_server.h"
 #include "cli/tree_command.h"
 #include "common/err.h"
+
+/* The directory of these files: that of a running `gabion server` if the
+ * machine has no other cluster, or if the variable names a dead disk of it. */
+const char *local_cluster_dir(struct arena *arena);
+
+/* The running server of the cluster in `dir`, or NULL. If `dir` is NULL, it is
+ * local_cluster_dir(). */
+const struct local_server *local_cluster_find_server(const char *dir,
+                                                     struct arena *arena);
 
 /* Take missing seeds and a missing identity from $GABION_CLUSTER and
  * $GABION_IDENTITY. Failing that, the seeds are the nodes of the local

@@ -3,6 +3,7 @@ cli_sources = files(
   'consent.c',
   'local_cluster.c',
   'local_path.c',
+  'local_server.c',
   'node_files.c',
   'tree_arguments.c',
   'tree_command.c',

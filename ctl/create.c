@@ -240,8 +240,7 @@ static int write_files(const struct host_setup *setup,
 
 /* ------------------------------------------------------------------ report */
 
-/* Measure the filesystem of `path`, or that of its nearest existing parent. */
-static struct node_space measure(const char *path)
+struct node_space create_measure(const char *path)
 {
     char parent[NODE_FILES_PATH_SIZE];
     struct statvfs space;
@@ -263,7 +262,8 @@ static struct node_space measure(const char *path)
     };
 }
 
-int create_print_forecast(const struct host_setup *setup,
+/* The first `n_local` nodes are on the disks of `setup`. */
+static int print_forecast(const struct host_setup *setup,
                           const struct cluster_map *map,
                           uint32_t n_local)
 {
@@ -273,7 +273,8 @@ int create_print_forecast(const struct host_setup *setup,
         char path[64];
 
         (void)snprintf(path, sizeof path, NODE_FILES_DATA "/%" PRIu32, i + 1);
-        disks[i] = measure(setup->disks->n > 0 ? setup->disks->data[i] : path);
+        disks[i] =
+            create_measure(setup->disks->n > 0 ? setup->disks->data[i] : path);
     }
     return forecast_print(map, disks, n_local, setup->disks->metadata,
                           setup->file);
@@ -320,7 +321,7 @@ static int report_and_start(const char *authority,
     int rc;
 
     (void)fprintf(setup->file, "Created a cluster in %s.\n\n", setup->dir);
-    rc = create_print_forecast(setup, map, plan->hosts[0].n_disks);
+    rc = print_forecast(setup, map, plan->hosts[0].n_disks);
     if (rc == 0) {
         rc = print_joins(authority, plan, setup, msg);
     }

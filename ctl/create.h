@@ -6,6 +6,7 @@
 #include <stddef.h>
 #include <stdio.h>
 
+#include "cluster/map/cluster_space.h"
 #include "cluster/map/zone.h"
 #include "common/err.h"
 #include "common/tls/role.h"
@@ -44,11 +45,8 @@ MUST_CHECK int create_conf(const char *path,
                            struct cluster_map **ret_map,
                            struct errmsg *msg);
 
-/* Print what a new cluster stores and survives. Its first `n_local` nodes are
- * on the disks of `setup`. Errors: -ENOMEM */
-MUST_CHECK int create_print_forecast(const struct host_setup *setup,
-                                     const struct cluster_map *map,
-                                     uint32_t n_local);
+/* Measure the filesystem of `path`, or that of its nearest existing parent. */
+struct node_space create_measure(const char *path);
 
 /* Issue an identity for `role` to the new file `path`, signed by the authority
  * in the file `authority`.

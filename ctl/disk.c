@@ -1,5 +1,6 @@
 /* `gabion disk`: adding and replacing the disks of this machine, which already
- * has a node. The commands authenticate as one of its nodes. */
+ * has a node. The commands authenticate as one of its nodes, or leave the work
+ * to the `gabion server` that runs them. */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -8,12 +9,15 @@
 
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cli/local_cluster.h"
 #include "cli/node_files.h"
 #include "cluster/calls/cluster_client.h"
 #include "cluster/identity/renewal.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/rpc_address.h"
+#include "ctl/host/host_control.h"
+#include "ctl/host/host_mounts.h"
 #include "ctl/host_setup.h"
 #include "ctl/node.h"
 #include "ctl/status/status.h"
@@ -51,7 +55,7 @@ static int machine_open(struct machine *machine, struct errmsg *msg)
     if (rc == 0 && machine->nodes.n == 0) {
         errmsg_set(msg,
                    "%s has no storaged-ID.conf, so this machine has no node: "
-                   "see 'gabion node add'",
+                   "see 'gabion node add', or start gabion server as this user",
                    dir);
         rc = -ENOENT;
     }
@@ -482,6 +486,64 @@ static int disk_replace(const struct host_setup *setup,
     return rc;
 }
 
+/* --------------------------------------------------- the disks of a server */
+
+/* `old` and `new` may be NULL. */
+static int request_change(const struct local_server *server,
+                          enum host_change change,
+                          const char *old,
+                          const char *new,
+                          FILE *file,
+                          struct errmsg *msg)
+{
+    struct host_request request = { .change = change };
+    struct arena arena = { 0 };
+    uint64_t id;
+    int rc;
+
+    if (old != NULL && config_parse_uint(old, 1, UINT16_MAX, &id) == 0) {
+        request.node = (uint32_t)id;
+    } else if (old != NULL) {
+        (void)snprintf(request.old_path, sizeof request.old_path, "%s",
+                       host_mounts_canonical(old, &arena));
+    }
+    if (new != NULL) {
+        (void)snprintf(request.new_path, sizeof request.new_path, "%s",
+                       host_mounts_canonical(new, &arena));
+    }
+    arena_close(&arena);
+    rc = host_control_call(server->dir, &request, msg);
+    if (rc == 0) {
+        (void)fprintf(file, "%s\n", msg->text);
+    }
+    return rc;
+}
+
+static int change_server(const struct tree_call *call,
+                         const struct local_server *server,
+                         struct errmsg *msg)
+{
+    const struct host_disks *disks = call->request;
+    int rc = 0;
+
+    if (tree_call_has(call, "metadata") || tree_call_has(call, "no-start")) {
+        errmsg_set(msg, "--metadata and --no-start do not apply to the disks "
+                        "of gabion server");
+        return -EINVAL;
+    }
+    if (!tree_call_is(call, "add")) {
+        return request_change(
+            server, tree_call_is(call, "detach") ? HOST_DETACH : HOST_REPLACE,
+            call->operands[0], disks->n > 0 ? disks->data[0] : NULL, call->file,
+            msg);
+    }
+    for (size_t i = 0; i < disks->n && rc == 0; i++) {
+        rc = request_change(server, HOST_ADD, NULL, disks->data[i], call->file,
+                            msg);
+    }
+    return rc;
+}
+
 /* --------------------------------------------------------- the command line */
 
 static int parse_disk(struct tree_call *call,
@@ -493,30 +555,47 @@ static int parse_disk(struct tree_call *call,
     return is_old ? 0 : host_setup_add_disks(call, call->request, text, msg);
 }
 
-static int run_add(const struct tree_call *call, struct errmsg *msg)
+static int change_services(const struct tree_call *call, struct errmsg *msg)
 {
     struct host_setup setup;
-    int rc = host_setup_parse(call, call->request, &setup, msg);
+    int rc;
 
-    return rc == 0 ? disk_add(&setup, msg) : rc;
+    if (tree_call_is(call, "detach")) {
+        errmsg_set(msg, "no gabion server of this user is running: start it, "
+                        "even if it then waits for the disk");
+        return -ENOENT;
+    }
+    rc = host_setup_parse(call, call->request, &setup, msg);
+    if (rc != 0) {
+        return rc;
+    }
+    return tree_call_is(call, "add")
+               ? disk_add(&setup, msg)
+               : disk_replace(&setup, call->operands[0], msg);
 }
 
-static int run_replace(const struct tree_call *call, struct errmsg *msg)
+static int run(const struct tree_call *call, struct errmsg *msg)
 {
-    struct host_setup setup;
-    int rc = host_setup_parse(call, call->request, &setup, msg);
+    struct arena arena = { 0 };
+    const struct local_server *server =
+        local_cluster_find_server(tree_call_option(call, "dir"), &arena);
+    int rc = server != NULL ? change_server(call, server, msg)
+                            : change_services(call, msg);
 
-    return rc == 0 ? disk_replace(&setup, call->operands[0], msg) : rc;
+    arena_close(&arena);
+    return rc;
 }
 
 /* clang-format off */
 static const char help[] =
     "gabion disk add DIR... [--metadata DIR] [--no-start] [--dir DIR]\n"
     "gabion disk replace ID|OLD [NEW] [--no-start] [--dir DIR]\n"
+    "gabion disk detach ID|OLD [--dir DIR]\n"
     "\n"
     "Change the disks of this machine, as root, while the cluster stays online. The\n"
     "machine must already have a node, whose identity the commands use. Mount the new\n"
-    "disk first, and list it in /etc/fstab.\n"
+    "disk first, and list it in /etc/fstab. For the disks of gabion server, run them\n"
+    "as the server's user, while it runs or waits for a disk.\n"
     "\n"
     "Commands:\n"
     "  add      make a node for each empty directory, in the zone of this host and on\n"
@@ -525,6 +604,8 @@ static const char help[] =
     "  replace  restart the node ID, or the one whose data directory is OLD, on the\n"
     "           empty directory NEW, by default the same path. The cluster rebuilds\n"
     "           its data. Refused if the node is up and no disk may fail now\n"
+    "  detach   let a gabion server with two disks continue without the failed one.\n"
+    "           Files are then readable, and writing their data needs a second disk\n"
     "\n"
     "Options:\n"
     METADATA_OPTION
@@ -543,10 +624,12 @@ static const struct tree_command subcommands[] = {
     { "add", .required = { "the data directory on the new disk" },
       .n_optional = TREE_ANY_NUMBER,
       .options = { "metadata=", "no-start", "dir=" },
-      .parse_operand = parse_disk, .run = run_add },
+      .parse_operand = parse_disk, .run = run },
     { "replace", .required = { "the id or the data directory of the node" },
       .n_optional = 1, .options = { "no-start", "dir=" },
-      .parse_operand = parse_disk, .run = run_replace },
+      .parse_operand = parse_disk, .run = run },
+    { "detach", .required = { "the id or the directory of the failed disk" },
+      .options = { "dir=" }, .run = run },
     { 0 },
 };
 

@@ -2,10 +2,11 @@ common_sources += files(
   'authority.c',
   'certificate.c',
   'expiry.c',
-  'trust_bootstrap.c',
+  'https_pair.c',
   'identity.c',
   'join_token.c',
   'key_request.c',
   'pem_file.c',
   'role.c',
+  'trust_bootstrap.c',
 )

@@ -7,7 +7,9 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/local_server.h"
 #include "cluster/health/node_set.h"
+#include "ctl/status/status_disks.h"
 #include "ctl/status/status_space.h"
 
 /* Warn if the cluster will be full within this time. */
@@ -126,14 +128,30 @@ static struct node_set find_nodes(const struct sample *sample,
 
 /* -------------------------------------------------------------------- nodes */
 
+static void add_server_log(struct advice *advice)
+{
+    add_command(advice, "find the cause, if the server runs as a service",
+                "journalctl -n 50 -u gabion-server");
+}
+
 static void advise_unreachable(struct advice *advice, const char *reason)
 {
+    struct arena arena = { 0 };
+    bool has_server =
+        local_server_find((struct local_server_query){ .is_running = true },
+                          &arena) != NULL;
+
+    arena_close(&arena);
     add_problem(advice, SEVERITY_CRITICAL, "no node replies to the dashboard");
     set_action(advice,
                "check that the nodes are running, and that this machine can "
                "reach them. The last error was: %s.",
                reason);
-    add_command(advice, "on each host", "systemctl status '" UNIT "*'");
+    if (has_server) {
+        add_server_log(advice);
+    } else {
+        add_command(advice, "on each host", "systemctl status '" UNIT "*'");
+    }
 }
 
 /* Whether the blocks of a failed node can be rebuilt on the remaining ones. */
@@ -219,7 +237,30 @@ static void advise_host(struct advice *advice,
     }
 }
 
-/* One item for each host that has nodes down. */
+static void advise_disk(struct advice *advice,
+                        size_t index,
+                        const struct served_disk *disk)
+{
+    const struct sample *sample = advice->sample;
+    const struct cluster_status *status = &sample->status;
+
+    add_problem(advice,
+                status->health == HEALTH_AT_RISK ? SEVERITY_CRITICAL
+                                                 : SEVERITY_WARNING,
+                "the disk %s%sof node %" PRIu32 " is down", disk->path.text,
+                disk->path.text[0] != '\0' ? " " : "", status->nodes[index].id);
+    set_action(advice, "mount the disk again, or replace it. %s",
+               describe_outlook(sample, &sample->nodes[index]).text);
+    add_server_log(advice);
+    add_command(advice, "after mounting an empty disk in its place",
+                "gabion disk replace %s", disk->name.text);
+    if (status_disks_is_pair(status->map) && status->shards[0].leader == NULL) {
+        add_command(advice, "to read the files until then",
+                    "gabion disk detach %s", disk->name.text);
+    }
+}
+
+/* One item for each host that has nodes down, or each disk of a server. */
 static void advise_down(struct advice *advice)
 {
     const struct sample *sample = advice->sample;
@@ -229,8 +270,12 @@ static void advise_down(struct advice *advice)
 
         if (strcmp(node->state, "down") == 0) {
             struct node_set down = find_nodes(sample, "down", node->host);
+            struct served_disk disk = status_disks_find(
+                sample->status.map, sample->status.nodes[i].id);
 
-            if (down.ids[0] == sample->status.nodes[i].id) {
+            if (disk.is_served) {
+                advise_disk(advice, i, &disk);
+            } else if (down.ids[0] == sample->status.nodes[i].id) {
                 advise_host(advice, node, &down);
             }
         }
@@ -266,7 +311,8 @@ static void advise_dead(struct advice *advice)
                    node_set_choose(&dead, "the node", "the nodes"));
     }
     add_command(advice, "on its host, after mounting a new disk",
-                "gabion disk replace %" PRIu32, dead.ids[0]);
+                "gabion disk replace %s",
+                status_disks_find(sample->status.map, dead.ids[0]).name.text);
     if (is_rebuilt) {
         add_command(advice, "or retire it", "gabion node remove %" PRIu32,
                     dead.ids[0]);
@@ -342,8 +388,11 @@ static void advise_shards(struct advice *advice)
                     n_without_quorum, status->n_shards);
         set_action(advice, "bring the nodes back. Nothing is lost if they "
                            "return with their disks.");
-        add_command(advice, "only if their disks are destroyed",
-                    "gabion recover --help");
+        if (!status_disks_is_pair(status->map) ||
+            !status_disks_find(status->map, status->nodes[0].id).is_served) {
+            add_command(advice, "only if their disks are destroyed",
+                        "gabion recover --help");
+        }
     }
     if (n_electing > 0) {
         add_problem(advice, SEVERITY_CRITICAL,

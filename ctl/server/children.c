@@ -19,17 +19,13 @@
 
 int children_init(struct children *children, bool is_verbose)
 {
-    struct sigaction hangup;
     sigset_t set;
 
     (void)sigemptyset(&set);
     (void)sigaddset(&set, SIGCHLD);
     (void)sigaddset(&set, SIGINT);
     (void)sigaddset(&set, SIGTERM);
-    /* A blocked signal is delivered even under nohup(1). */
-    if (sigaction(SIGHUP, NULL, &hangup) == 0 && hangup.sa_handler != SIG_IGN) {
-        (void)sigaddset(&set, SIGHUP);
-    }
+    (void)sigaddset(&set, SIGHUP);
     (void)signal(SIGCHLD, SIG_DFL);
     (void)signal(SIGPIPE, SIG_IGN);
     (void)pthread_sigmask(SIG_BLOCK, &set, NULL);
@@ -42,7 +38,7 @@ int children_init(struct children *children, bool is_verbose)
 
 void children_close(struct children *children)
 {
-    children_stop(children, 0);
+    children_stop(children, children->list, children->n);
     (void)close(children->signals);
 }
 
@@ -62,11 +58,18 @@ static void relay_line(const struct children *children, struct child *child)
 
     child->line[child->line_size] = '\0';
     child->line_size = 0;
-    is_routine = strstr(line, "Z info ") != NULL &&
-                 strstr(line, "Z info audit ") == NULL;
-    if (!child->is_ready && strstr(line, child->ready_text) != NULL) {
+    is_routine =
+        strstr(line, "Z info audit ") != NULL || strstr(line, "Z warn ") != NULL
+            ? children->is_quiet
+            : strstr(line, "Z info ") != NULL;
+    if ((!child->is_ready || child->is_down) &&
+        strstr(line, child->ready_text) != NULL) {
         child->is_ready = true;
+        child->is_down = false;
         is_routine = true;
+    } else if (child->down_text != NULL &&
+               strstr(line, child->down_text) != NULL) {
+        child->is_down = true;
     }
     if (children->is_verbose || !is_routine) {
         (void)fprintf(stderr, "[%s] %s\n", child->name, line);
@@ -134,8 +137,13 @@ static void handle_end(struct child *child, int status)
     child->pid = 0;
     child->status = status;
     child->n_ends++;
+    child->is_down = true;
     if (child->name == NULL || child->start_ms == INT64_MAX) {
         child->start_ms = INT64_MAX;
+        return;
+    }
+    if (child->is_restarting) {
+        child->is_restarting = false;
         return;
     }
     if (child->pause_ms == 0 || now_ms - child->start_ms > PAUSE_MS_MAX) {
@@ -196,7 +204,6 @@ static int handle_event(struct children *children)
 {
     struct pollfd fds[CHILDREN_MAX + 1] = { { children->signals, POLLIN, 0 } };
     struct signalfd_siginfo info;
-    int timeout_ms = -1;
     int rc = 0;
 
     for (size_t i = 0; i < children->n; i++) {
@@ -205,19 +212,20 @@ static int handle_event(struct children *children)
         if (child->pid == 0 && child->start_ms <= clock_mono_ms()) {
             start(child);
         }
-        if (child->pid == 0) {
-            timeout_ms = PAUSE_MS_MIN;
-        }
         fds[i + 1] = (struct pollfd){ child->output, POLLIN, 0 };
     }
-    (void)poll(fds, children->n + 1, timeout_ms);
+    (void)poll(fds, children->n + 1, PAUSE_MS_MIN);
     for (size_t i = 0; i < children->n; i++) {
         if (fds[i + 1].revents != 0) {
             (void)relay(children, children->list[i]);
         }
     }
     while (read(children->signals, &info, sizeof info) > 0) {
-        rc = info.ssi_signo != SIGCHLD ? -EINTR : rc;
+        if (info.ssi_signo == SIGHUP) {
+            children->has_hangup = true;
+        } else if (info.ssi_signo != SIGCHLD) {
+            rc = -EINTR;
+        }
     }
     reap(children);
     children->is_ending |= rc != 0;
@@ -230,27 +238,52 @@ int children_poll(struct children *children)
 }
 
 /* Returns whether any of the children is running. */
-static bool signal_from(struct children *children, size_t first, int signo)
+static bool signal_all(struct child *const *list, size_t n, int signo)
 {
     bool is_running = false;
 
-    for (size_t i = first; i < children->n; i++) {
-        children->list[i]->start_ms = INT64_MAX;
-        if (children->list[i]->pid > 0) {
-            (void)kill(children->list[i]->pid, signo);
+    for (size_t i = 0; i < n; i++) {
+        list[i]->start_ms = INT64_MAX;
+        if (list[i]->pid > 0) {
+            (void)kill(list[i]->pid, signo);
             is_running = true;
         }
     }
     return is_running;
 }
 
-void children_stop(struct children *children, size_t first)
+void children_stop(struct children *children,
+                   struct child *const *list,
+                   size_t n)
 {
     int signo = SIGTERM;
 
-    assert(first <= children->n);
-    while (signal_from(children, first, signo)) {
+    while (signal_all(list, n, signo)) {
         signo = handle_event(children) != 0 ? SIGKILL : 0;
     }
-    children->n = first;
+    /* From the end, because `list` may be the one that shrinks. */
+    for (; n > 0; n--) {
+        children_abandon(children, list[n - 1]);
+    }
+}
+
+void children_abandon(struct children *children, struct child *child)
+{
+    for (size_t i = 0; i < children->n; i++) {
+        if (children->list[i] == child) {
+            (void)signal_all(&child, 1, SIGKILL);
+            close_output(child);
+            child->pid = 0;
+            children->list[i] = children->list[--children->n];
+            return;
+        }
+    }
+}
+
+void children_restart(struct child *child)
+{
+    if (child->pid > 0 && !child->is_restarting) {
+        child->is_restarting = true;
+        (void)kill(child->pid, SIGTERM);
+    }
 }

@@ -9,7 +9,7 @@
 
 #include "ctl/host/host_disks.h"
 
-#define CHILDREN_MAX (HOST_DISKS_MAX + 3)
+#define CHILDREN_MAX (2 * HOST_DISKS_MAX + 8)
 
 struct child;
 
@@ -17,16 +17,19 @@ struct child;
  * program. */
 typedef int child_main_fn(const struct child *child);
 
-/* The caller zeroes it and sets the first four members, which are borrowed. */
+/* The caller zeroes it and sets the first five members, which are borrowed. */
 struct child {
     const char *name; /* NULL: a task, which runs once and prints directly */
     child_main_fn *main;
     void *context;
     const char *ready_text; /* part of the line that reports readiness */
+    const char *down_text;  /* of one that reports an outage; may be NULL */
 
     pid_t pid;     /* 0: not running */
     int status;    /* of waitpid(2), once it has ended */
     bool is_ready; /* it has printed `ready_text` */
+    bool is_down;  /* it has ended or printed `down_text` since it was ready */
+    bool is_restarting; /* children_restart() has requested its end */
     unsigned n_ends;
     int output;       /* owned; -1: closed */
     int64_t start_ms; /* of the current or the next run; INT64_MAX: none */
@@ -40,6 +43,8 @@ struct children {
     size_t n;
     int signals;     /* owned: a signalfd */
     bool is_ending;  /* a signal has requested the end */
+    bool has_hangup; /* SIGHUP has arrived; the caller resets this */
+    bool is_quiet;   /* relay no warnings or audit events, unless verbose */
     bool is_verbose; /* also relay the info lines that are not audit events */
 };
 
@@ -53,10 +58,21 @@ void children_close(struct children *children);
 /* Have the next children_poll() start the child. */
 void children_add(struct children *children, struct child *child);
 
-/* Start the children that are due, then wait for an event and handle it.
- * Errors: -EINTR a signal has requested the end, now or earlier */
+/* Start the children that are due, then handle an event, if one comes within
+ * half a second. Errors: -EINTR a signal has requested the end, now or earlier
+ */
 MUST_CHECK int children_poll(struct children *children);
 
-/* End the children from index `first` on, wait for them and remove them. They
- * get SIGTERM, and SIGKILL if another signal requests the end meanwhile. */
-void children_stop(struct children *children, size_t first);
+/* End the `n` children of `list`, wait for them and remove them. They get
+ * SIGTERM, and SIGKILL if another signal requests the end meanwhile. Zeroed and
+ * removed ones are allowed. */
+void children_stop(struct children *children,
+                   struct child *const *list,
+                   size_t n);
+
+/* Kill and remove a child, if it was added. This does not wait, because the
+ * process may hang on a disk. */
+void children_abandon(struct children *children, struct child *child);
+
+/* Send a running child SIGTERM, and start it again as soon as it has ended. */
+void children_restart(struct child *child);

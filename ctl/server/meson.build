@@ -1,8 +1,18 @@
 ctl_sources += files(
   'children.c',
   'server.c',
+  'server_address.c',
+  'server_changes.c',
   'server_command.c',
   'server_copies.c',
+  'server_create.c',
   'server_disks.c',
+  'server_files.c',
+  'server_history.c',
+  'server_https.c',
+  'server_nodes.c',
+  'server_programs.c',
+  'server_state.c',
   'server_tasks.c',
+  'server_welcome.c',
 )

@@ -1,276 +1,118 @@
 #include "ctl/server/server.h"
 
-#include <assert.h>
 #include <errno.h>
-#include <inttypes.h>
+#include <signal.h>
 #include <stdlib.h>
-#include <sys/resource.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
-#include "ctl/server/server_copies.h"
-#include "ctl/server/server_disks.h"
-#include "ctl/server/server_tasks.h"
-#include "ctl/util/program.h"
+#include "common/clock.h"
+#include "ctl/host/host_service.h"
+#include "ctl/notify/notify.h"
+#include "ctl/server/server_address.h"
+#include "ctl/server/server_changes.h"
+#include "ctl/server/server_https.h"
+#include "ctl/server/server_programs.h"
+#include "ctl/server/server_state.h"
+#include "ctl/server/server_welcome.h"
 
-#define DESCRIPTORS_MAX 65536u /* as in gabion-storaged@.service */
-#define WORDS_MAX       16u
-#define SEEDS_MAX       3u /* in the printed mount command */
+/* After this, a start shows all warnings, and no longer holds up the boot. */
+#define START_MS 60000
 
 struct server {
-    struct server_disks disks;
-    /* The nodes come first, because the others need them until they end. */
-    struct children children;
-    size_t n_nodes;
-    struct child nodes[HOST_DISKS_MAX]; /* by the index of the disk */
-    struct child gateway, dashboard;
+    struct server_nodes nodes;
+    struct child gateway, dashboard, notifier;
+    struct server_https https;
+    int control;       /* owned: see host_control.h; or negative */
+    bool has_terminal; /* whose hangup ends the server */
+    int64_t late_ms;   /* when the start is late; INT64_MAX: it is over */
 };
 
-/* ---------------------------------------------------------------- programs */
+/* ------------------------------------------------------------------ events */
 
-struct command {
-    struct arena arena;
-    char *words[WORDS_MAX]; /* in the arena */
-    size_t n;
-};
-
-/* Append `prefix` and `value` as one word, unless `value` is NULL. */
-static void add_word(struct command *command,
-                     const char *prefix,
-                     const char *value)
+static void handle_request(struct server *server)
 {
-    assert(command->n < WORDS_MAX - 1);
-    if (value != NULL) {
-        command->words[command->n++] =
-            arena_printf(&command->arena, "%s%s", prefix, value);
+    struct host_request request;
+    struct errmsg msg = { "" };
+    int connection = server->control >= 0
+                         ? host_control_accept(server->control, &request)
+                         : -EAGAIN;
+
+    if (connection >= 0) {
+        int rc = server_changes_apply(&server->nodes, &request, &msg);
+
+        (void)fprintf(stderr, "gabion disk: %s\n", msg.text);
+        host_control_reply(connection, rc, &msg);
     }
 }
 
-static int execute(struct command *command, const char *folder)
+static void handle_hangup(struct server *server)
 {
-    static const char *const withheld[] = { "GABION_S3_SECRET_KEY",
-                                            "GABION_MOUNT_RECORD",
-                                            "NOTIFY_SOCKET" };
-    struct rlimit limit;
+    const struct child *gateway = &server->gateway;
 
-    for (size_t i = 0; i < sizeof withheld / sizeof *withheld; i++) {
-        (void)unsetenv(withheld[i]); /* NOLINT: one thread */
+    server->nodes.children.has_hangup = false;
+    if (server->has_terminal && !isatty(STDERR_FILENO)) {
+        server->nodes.children.is_ending = true;
+        return;
     }
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
-        limit.rlim_cur =
-            limit.rlim_max < DESCRIPTORS_MAX ? limit.rlim_max : DESCRIPTORS_MAX;
-        (void)setrlimit(RLIMIT_NOFILE, &limit);
+    server_state_publish(&server->nodes.disks);
+    server_nodes_retry(&server->nodes);
+    if (gateway->pid > 0 && gateway->is_ready && !gateway->is_down) {
+        (void)kill(gateway->pid, SIGHUP);
     }
-    program_exec(folder, command->words[0], command->words);
-    (void)fprintf(
-        stderr, "cannot run %s: install it beside gabion, or add it to PATH\n",
-        command->words[0]);
-    arena_close(&command->arena);
-    return EXIT_FAILURE;
 }
 
-static const char *list_seeds(struct server_disks *disks, size_t n_max)
+static void end_start(struct server *server)
 {
-    const char *list = NULL;
+    server->late_ms = INT64_MAX;
+    server->nodes.children.is_quiet = false;
+    host_service_report_ready();
+}
 
-    for (size_t i = 0; i < disks->n && n_max > 0; i++) {
-        const char *address = disks->list[i].address;
+/* Errors: -EINTR */
+static int step(struct server *server)
+{
+    int rc = server_nodes_poll(&server->nodes);
 
-        if (address != NULL) {
-            list = list == NULL
-                       ? address
-                       : arena_printf(&disks->arena, "%s,%s", list, address);
-            n_max--;
-        }
+    if (rc != 0) {
+        return rc;
     }
-    assert(list != NULL);
-    return list;
-}
-
-static void add_service_words(struct command *command,
-                              struct server_disks *disks,
-                              const char *listen)
-{
-    const struct dashboard_options *web = &disks->options->dashboard;
-
-    add_word(command, "--listen=", listen);
-    add_word(command, "--cluster=", list_seeds(disks, HOST_DISKS_MAX));
-    add_word(command, "--identity=",
-             arena_printf(&command->arena, "%s/admin.pem",
-                          server_copies_dir(disks)));
-    add_word(command, "--tls-certificate=", web->tls_certificate);
-    add_word(command, "--tls-key=", web->tls_key);
-}
-
-static int run_node(const struct child *child)
-{
-    const struct server_disk *disk = child->context;
-    struct command command = { 0 };
-
-    add_word(&command, "", "gabion-storaged");
-    add_word(&command, "--config=",
-             arena_printf(&command.arena, "%s/storaged-%" PRIu32 ".conf",
-                          disk->config, disk->node));
-    return execute(&command, "storaged");
-}
-
-static int run_gateway(const struct child *child)
-{
-    struct server_disks *disks = child->context;
-    struct command command = { 0 };
-
-    add_word(&command, "", "gabion-s3");
-    add_service_words(&command, disks, disks->options->s3);
-    add_word(&command, "--config=", disks->options->s3_config);
-    add_word(&command, "--log-level=", "info"); /* for the ready_text */
-    return execute(&command, "gateway");
-}
-
-static int run_dashboard(const struct child *child)
-{
-    struct server_disks *disks = child->context;
-    struct command command = { 0 };
-
-    add_word(&command, "", "gabion");
-    add_word(&command, "", "dashboard");
-    add_service_words(&command, disks, disks->options->dashboard.listen);
-    add_word(&command, "--login=", disks->options->dashboard.login);
-    return execute(&command, "ctl");
+    if (server->nodes.children.has_hangup) {
+        handle_hangup(server);
+    }
+    if (server_https_is_renewed(&server->https)) {
+        (void)fputs(
+            "restarting S3 and the dashboard with the new HTTPS certificate\n",
+            stderr);
+        children_restart(&server->gateway);
+        children_restart(&server->dashboard);
+    }
+    if (clock_mono_ms() >= server->late_ms) {
+        end_start(server);
+    }
+    handle_request(server);
+    return 0;
 }
 
 /* ---------------------------------------------------------------- starting */
 
-/* Errors: -EADDRINUSE */
-static int add_nodes(struct server *server, struct errmsg *msg)
+/* server_step_fn. Errors: -EINTR, -ECHILD */
+static int step_starting(struct server_nodes *nodes, void *server)
 {
-    struct server_disks *disks = &server->disks;
-    int rc = 0;
-
-    assert(server->children.n == 0 && server->n_nodes == 0);
-    for (size_t i = 0; i < disks->n && rc == 0; i++) {
-        struct server_disk *disk = &disks->list[i];
-
-        if (disk->address != NULL) {
-            server->nodes[i] = (struct child){
-                .name = arena_printf(&disks->arena, "node %" PRIu32 " %s",
-                                     disk->node, disk->dir.path),
-                .main = run_node,
-                .context = disk,
-                .ready_text = " ready node=",
-            };
-            children_add(&server->children, &server->nodes[i]);
-            server->n_nodes++;
-            rc = server_disks_check_port(disks, disk->address, msg);
-        }
-    }
-    return rc;
+    return server_nodes_have_failed(nodes) ? -ECHILD : step(server);
 }
 
-static bool have_nodes_failed(const struct server *server)
-{
-    for (size_t i = 0; i < server->n_nodes; i++) {
-        if (server->children.list[i]->n_ends == 0 ||
-            server->children.list[i]->is_ready) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* Wait until any node listens or has ended. Errors: -EINTR */
-static int await_first_node(struct server *server)
+/* Add a child, and wait until it is ready. Errors: -EINTR, -ECHILD */
+static int await(struct server *server, struct child *child)
 {
     int rc = 0;
 
-    while (rc == 0) {
-        for (size_t i = 0; i < server->n_nodes; i++) {
-            const struct child *node = server->children.list[i];
-
-            if (node->is_ready || node->n_ends > 0) {
-                return 0;
-            }
-        }
-        rc = children_poll(&server->children);
+    children_add(&server->nodes.children, child);
+    while (rc == 0 && !child->is_ready) {
+        rc =
+            child->n_ends > 0 ? -ECHILD : step_starting(&server->nodes, server);
     }
     return rc;
-}
-
-/* Add a child, and wait until it is ready or, if it is a task, has succeeded.
- * Errors: -EINTR, -ECHILD */
-static int await(struct server *server, struct child *child, struct errmsg *msg)
-{
-    int rc = 0;
-
-    child->context = &server->disks;
-    children_add(&server->children, child);
-    while (rc == 0 && !child->is_ready && child->n_ends == 0) {
-        rc = have_nodes_failed(server) ? -ECHILD
-                                       : children_poll(&server->children);
-    }
-    if (rc == -ECHILD || (rc == 0 && child->status != 0)) {
-        errmsg_set(msg, "the server cannot start: see the messages above");
-        return -ECHILD;
-    }
-    return rc;
-}
-
-static int run_task(struct server *server,
-                    child_main_fn *function,
-                    struct errmsg *msg)
-{
-    struct child task = { .main = function };
-    int rc = await(server, &task, msg);
-
-    children_stop(&server->children, server->children.n - 1);
-    return rc;
-}
-
-static int start_nodes(struct server *server, struct errmsg *msg)
-{
-    struct server_disks *disks = &server->disks;
-    bool has_new = false;
-    int rc = add_nodes(server, msg);
-
-    for (size_t i = 0; i < disks->n; i++) {
-        has_new |=
-            disks->list[i].node == 0 && disks->list[i].dir.use != SERVER_IGNORE;
-    }
-    if (rc != 0 || !has_new) {
-        return rc;
-    }
-    rc = run_task(server, server_tasks_change_disks, msg);
-    if (rc != 0) {
-        return rc;
-    }
-    /* Start over, because a replaced node may be the issuer. */
-    children_stop(&server->children, 0);
-    server->n_nodes = 0;
-    server_disks_close(disks);
-    *disks = (struct server_disks){ .options = disks->options };
-    rc = server_disks_open(disks, msg);
-    return rc == 0 ? add_nodes(server, msg) : rc;
-}
-
-static void print_ready(struct server_disks *disks)
-{
-    const struct server_options *options = disks->options;
-    const char *scheme = options->dashboard.tls_key != NULL ? "https" : "http";
-    const char *config = server_copies_dir(disks);
-
-    (void)printf(
-        "\nGabion is ready.\n\n"
-        "mount:     gabion-fusefs %s:/ MOUNTPOINT -o identity=%s/admin.pem\n"
-        "commands:  export GABION_CONFIG_DIR=%s; gabion status\n",
-        list_seeds(disks, SEEDS_MAX), config, config);
-    if (options->s3 != NULL) {
-        (void)printf("S3:        %s://%s\n"
-                     "S3 keys:   gabion s3 user show " SERVER_S3_USER "\n",
-                     scheme, options->s3);
-    }
-    if (options->dashboard.listen != NULL) {
-        (void)printf("dashboard: %s://%s/\n", scheme,
-                     options->dashboard.listen);
-    }
-    (void)fflush(stdout);
 }
 
 /* `address` may be NULL. Errors: -EADDRINUSE */
@@ -288,43 +130,121 @@ static int check_service_port(const char *option,
     return 0;
 }
 
-/* The dashboard starts early, to show why a cluster does not become ready. */
-static int serve(struct server *server, struct errmsg *msg)
+static int check_ports(const struct server_disks *disks, struct errmsg *msg)
 {
-    const struct server_options *options = server->disks.options;
+    const struct server_options *options = disks->options;
     int rc = check_service_port("--s3", options->s3, msg);
 
     if (rc == 0) {
         rc = check_service_port("--dashboard", options->dashboard.listen, msg);
     }
-    if (rc == 0) {
-        rc = start_nodes(server, msg);
+    for (size_t i = 0; i < disks->n && rc == 0; i++) {
+        if (disks->list[i].state == DISK_ACTIVE) {
+            rc = server_address_check_port(disks, disks->list[i].address, msg);
+        }
     }
-    if (rc == 0) {
-        rc = await_first_node(server);
+    return rc;
+}
+
+static void open_control(struct server *server)
+{
+    const struct server_disks *disks = &server->nodes.disks;
+
+    server->control = disks->record_lock >= 0
+                          ? host_control_listen(disks->record->dir)
+                          : -EACCES;
+    if (server->control < 0) {
+        (void)fprintf(stderr,
+                      "warning: 'gabion disk' cannot reach this server: %s\n",
+                      err_text(server->control));
     }
-    server->dashboard = (struct child){ .name = "dashboard",
-                                        .main = run_dashboard,
-                                        .ready_text = "dashboard at " };
-    server->gateway = (struct child){ .name = "s3",
-                                      .main = run_gateway,
-                                      .ready_text = " ready buckets=" };
+}
+
+static int finish(struct server *server, struct errmsg *msg)
+{
+    struct server_nodes *nodes = &server->nodes;
+    struct server_task task = { .kind = TASK_FINISH, .deadline_ms = INT64_MAX };
+    int rc = server_nodes_run_task(nodes, &task, step_starting, server, msg);
+
+    for (size_t i = 0; i < task.n_removed; i++) {
+        struct server_disk *disk =
+            server_disks_find(&nodes->disks, task.removed[i]);
+
+        if (disk != NULL) {
+            (void)fprintf(stderr, "note: %s is no longer part of the cluster\n",
+                          disk->path);
+            server_nodes_stop(nodes, disk);
+            disk->is_refused = true;
+        }
+        server_state_forget_node(&nodes->disks, task.removed[i]);
+    }
+    return rc;
+}
+
+/* The notifier and the dashboard start early, to show why a cluster does not
+ * become ready. */
+static int start(struct server *server, struct errmsg *msg)
+{
+    struct server_nodes *nodes = &server->nodes;
+    const struct server_options *options = nodes->disks.options;
+    int rc = 0;
+
+    server_nodes_sync(nodes);
+    if (options->notify != NULL) {
+        children_add(&nodes->children, &server->notifier);
+    }
+    while (rc == 0 && !server_nodes_have_started(nodes)) {
+        rc = step_starting(nodes, server);
+    }
     if (rc == 0 && options->dashboard.listen != NULL) {
-        rc = await(server, &server->dashboard, msg);
+        rc = await(server, &server->dashboard);
     }
     if (rc == 0) {
-        rc = run_task(server, server_tasks_finish, msg);
+        rc = server_changes_apply_options(nodes, msg);
+        if (rc != 0) {
+            return rc;
+        }
+        rc = finish(server, msg);
     }
     if (rc == 0 && options->s3 != NULL) {
-        rc = await(server, &server->gateway, msg);
+        rc = await(server, &server->gateway);
     }
+    if (rc == -ECHILD) {
+        errmsg_set(msg, "the server cannot start: see the messages above");
+    }
+    return rc;
+}
+
+static int serve(struct server *server, struct errmsg *msg)
+{
+    struct server_disks *disks = &server->nodes.disks;
+    const struct dashboard_options *web = &disks->options->dashboard;
+    struct child *const services[] = { &server->gateway, &server->dashboard,
+                                       &server->notifier };
+    int rc;
+
+    server->gateway = server_programs_gateway(disks);
+    server->dashboard = server_programs_dashboard(disks);
+    server->notifier = server_programs_notifier(disks);
+    server->has_terminal = isatty(STDERR_FILENO);
+    server->late_ms = clock_mono_ms() + START_MS;
+    server->nodes.children.is_quiet = disks->is_new;
+    server_https_init(&server->https, web->tls_certificate, web->tls_key);
+    open_control(server);
+    rc = start(server, msg);
     if (rc == 0) {
-        print_ready(&server->disks);
+        server_welcome_print_ready(disks);
+        end_start(server);
     }
     while (rc == 0) {
-        rc = children_poll(&server->children);
+        rc = step(server);
     }
-    children_stop(&server->children, server->n_nodes);
+    if (server->control >= 0) {
+        (void)close(server->control);
+    }
+    /* They need the nodes until they have ended. */
+    children_stop(&server->nodes.children, services,
+                  sizeof services / sizeof(struct child *));
     return rc == -EINTR ? 0 : rc;
 }
 
@@ -332,18 +252,26 @@ int server_run(const struct server_options *options, struct errmsg *msg)
 {
     struct server *server = calloc(1, sizeof *server);
     int rc = server != NULL
-                 ? children_init(&server->children, options->is_verbose)
+                 ? children_init(&server->nodes.children, options->is_verbose)
                  : -ENOMEM;
 
     if (rc == 0) {
+        struct server_disks *disks = &server->nodes.disks;
+
         (void)umask(S_IRWXG | S_IRWXO); /* the copies of keys rely on it */
-        server->disks.options = options;
-        rc = server_disks_open(&server->disks, msg);
+        rc = server_disks_open(disks, options, msg);
+        if (rc == 0) {
+            rc = check_ports(disks, msg);
+        }
         if (rc == 0) {
             rc = serve(server, msg);
         }
-        children_close(&server->children);
-        server_disks_close(&server->disks);
+        children_close(&server->nodes.children);
+        if (rc != 0 && rc != -EBUSY && options->notify != NULL) {
+            notify_failure(options->notify, server_state_notified(disks),
+                           msg->text);
+        }
+        server_disks_close(disks);
     }
     free(server);
     return rc;

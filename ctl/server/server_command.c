@@ -1,12 +1,15 @@
 /* The command line of `gabion server`. */
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "cli/argument_values.h"
 #include "cli/command_list.h"
 #include "common/config.h"
 #include "common/rpc_address.h"
+#include "ctl/notify/notify.h"
 #include "ctl/s3_user.h"
 #include "ctl/server/server.h"
 
@@ -20,6 +23,8 @@ static const char help[] =
     "and the dashboard, until it is interrupted. Each DIR should be a disk of its\n"
     "own. If all are empty, the cluster is created. Otherwise their order does not\n"
     "matter, and an empty one is left alone, because its disk may not be mounted.\n"
+    "Disks that are mounted later are taken into use, and 'gabion disk' replaces or\n"
+    "adds one without a restart.\n"
     "\n"
     "The first start adds the S3 user admin, with a generated key pair or the one in\n"
     "GABION_S3_ACCESS_KEY and GABION_S3_SECRET_KEY. Later starts change no user.\n"
@@ -48,6 +53,8 @@ static const char help[] =
     "  --replace [ID=]DIR\n"
     "                   rebuild the node whose disk is missing on this empty one\n"
     "  --add DIR        add this empty disk to the cluster\n"
+    "  --notify COMMAND run this shell command when the health changes or a backup\n"
+    "                   fails: see gabion notify --help\n"
     "  --verbose        also log routine events\n"
     "\n"
     "Exit status: 0 stopped by a signal; 1 failure; 3 usage error.\n"
@@ -79,10 +86,34 @@ static int add_dirs(struct tree_call *call,
     return rc;
 }
 
+/* Whether an operand is one of `words`, and no directory of that name exists.
+ */
+static bool is_word(const char *text, const char *words)
+{
+    return fnmatch(words, text, FNM_EXTMATCH) == 0 && access(text, F_OK) != 0;
+}
+
 static int parse_dir(struct tree_call *call,
                      const char *text,
                      struct errmsg *msg)
 {
+    struct server_options *options = call->request;
+
+    /* The image's entry point has the words "gabion server" already. */
+    if (is_word(text, "server") &&
+        (options->n_dirs == 0 ||
+         (options->n_dirs == 1 && is_word(options->dirs[0].path, "gabion")))) {
+        options->n_dirs = 0;
+        return 0;
+    }
+    if (is_word(text, "@(version|status|start|stop|restart|reload|run|"
+                      "init|create|add|replace)")) {
+        errmsg_set(msg,
+                   "gabion server has no subcommand '%s': see gabion server "
+                   "--help, or write ./%s for a directory",
+                   text, text);
+        return -EINVAL;
+    }
     if (strpbrk(text, "{*") != NULL) {
         errmsg_set(msg,
                    "the shell has not expanded '%s': list the directories, in "
@@ -168,6 +199,14 @@ static int check(struct tree_call *call, struct errmsg *msg)
     web->tls_certificate = tree_call_option(call, "tls-certificate");
     web->tls_key = tree_call_option(call, "tls-key");
     web->login = tree_call_option(call, "login");
+    options->notify = tree_call_option(call, "notify");
+    if (rc == 0 && options->n_dirs == 0) {
+        rc = argument_refuse(
+            "missing a directory for the data: see gabion server --help", msg);
+    }
+    if (rc == 0 && options->notify != NULL) {
+        rc = notify_check_shell(msg);
+    }
     if (rc == 0) {
         rc = read_listen(call, "dashboard", DASHBOARD_PORT, &web->listen, msg);
     }
@@ -179,6 +218,12 @@ static int check(struct tree_call *call, struct errmsg *msg)
 
 static int run(const struct tree_call *call, struct errmsg *msg)
 {
+    for (size_t i = 0; i < call->n_operands; i++) {
+        if (is_word(call->operands[i], "help")) {
+            (void)fputs(help, call->file);
+            return 0;
+        }
+    }
     return server_run(call->request, msg);
 }
 
@@ -201,7 +246,7 @@ const struct tree_group server_group = {
                  .options = { "address=", "s3=", "s3-config=", "dashboard=",
                               "tls-certificate=", "tls-key=", "login=",
                               "policy=", "metadata=", "dir=", "replace=",
-                              "add=", "verbose" },
+                              "add=", "notify=", "verbose" },
                  .parse_operand = parse_dir,
                  .check = check,
                  .run = run },

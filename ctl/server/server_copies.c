@@ -1,6 +1,7 @@
 #include "ctl/server/server_copies.h"
 
 #include <errno.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -8,6 +9,8 @@
 #include "common/crypto/key_file.h"
 #include "common/tls/authority.h"
 #include "common/tls/identity.h"
+#include "ctl/server/server_files.h"
+#include "ctl/server/server_programs.h"
 
 struct cluster_file {
     const char *name;
@@ -62,10 +65,14 @@ static const char *find_newest(struct server_disks *disks,
     time_t time = 0;
 
     for (size_t i = 0; i < disks->n; i++) {
-        const char *path = arena_printf(&disks->arena, "%s/%s",
-                                        disks->list[i].config, file->name);
+        const struct server_disk *disk = &disks->list[i];
         struct stat status;
+        const char *path;
 
+        if (disk->state != DISK_OPEN && disk->state != DISK_ACTIVE) {
+            continue;
+        }
+        path = server_files_path(disks, disk->config, file->name);
         if (stat(path, &status) == 0 &&
             (newest == NULL || status.st_mtime > time) &&
             file->check(path, &(struct errmsg){ "" }) == 0) {
@@ -110,7 +117,7 @@ int server_copies_restore(struct server_disks *disks,
         { "authority.pem", check_authority },
         { "admin.pem", check_identity },
     };
-    int rc = 0;
+    int rc = server_files_make_dir(config, msg);
 
     for (size_t i = 0; i < sizeof files / sizeof *files && rc == 0; i++) {
         rc = restore(disks, config, &files[i], msg);
@@ -120,15 +127,100 @@ int server_copies_restore(struct server_disks *disks,
 
 const char *server_copies_dir(struct server_disks *disks)
 {
-    for (size_t i = 0; i < disks->n; i++) {
-        const struct server_disk *disk = &disks->list[i];
-        const char *path =
-            arena_printf(&disks->arena, "%s/admin.pem", disk->config);
+    const char *dir = NULL;
 
-        if (disk->address != NULL &&
-            check_identity(path, &(struct errmsg){ "" }) == 0) {
-            return disk->config;
+    for (size_t i = 0; i < disks->n; i++) {
+        if (disks->list[i].state != DISK_ACTIVE) {
+            continue;
+        }
+        dir = disks->list[i].config;
+        if (check_identity(server_files_path(disks, dir, "admin.pem"),
+                           &(struct errmsg){ "" }) == 0) {
+            break;
         }
     }
-    return disks->list[disks->n - 1].config;
+    return dir;
+}
+
+/* --------------------------------------------------- the nodes' saved maps */
+
+/* Call `use` with the path of a cluster.conf that matches the saved maps. */
+static int with_saved(struct server_disks *disks,
+                      int (*use)(const char *path,
+                                 void *context,
+                                 struct errmsg *msg),
+                      void *context,
+                      struct errmsg *msg)
+{
+    const char *words[HOST_DISKS_MAX + 3] = { "--server-step",
+                                              "print-cluster" };
+    int output = memfd_create(SERVER_CONF, MFD_CLOEXEC);
+    size_t n = 2;
+    int rc;
+
+    if (output < 0) {
+        return server_files_describe(-errno, "memfd_create", msg);
+    }
+    for (size_t i = 0; i < disks->n; i++) {
+        if (disks->list[i].node != 0) {
+            words[n++] = server_files_data(disks, &disks->list[i]);
+        }
+    }
+    rc = server_programs_run_tool(words, output, msg);
+    if (rc == 0) {
+        rc = use(arena_printf(&disks->arena, "/proc/self/fd/%d", output),
+                 context, msg);
+    }
+    (void)close(output);
+    return rc;
+}
+
+static int load_conf(const char *path, void *ret_conf, struct errmsg *msg)
+{
+    return cluster_map_load(path, ret_conf, msg);
+}
+
+int server_copies_load_saved(struct server_disks *disks,
+                             struct cluster_map **ret_conf,
+                             struct errmsg *msg)
+{
+    return with_saved(disks, load_conf, ret_conf, msg);
+}
+
+static int copy_conf(const char *path, void *target, struct errmsg *msg)
+{
+    return node_files_copy(path, target, msg);
+}
+
+int server_copies_rebuild_conf(struct server_disks *disks, struct errmsg *msg)
+{
+    const char *authority = NULL;
+    char *target = NULL;
+
+    for (size_t i = 0; i < disks->n; i++) {
+        const struct server_disk *disk = &disks->list[i];
+        char *path;
+
+        if (disk->node == 0) {
+            continue;
+        }
+        path = server_files_path(disks, disk->config, SERVER_CONF);
+        authority = server_files_path(disks, disk->config, "authority.pem");
+        if (!server_files_is_missing(path)) {
+            return 0;
+        }
+        target = server_files_is_missing(authority) ? target : path;
+    }
+    if (authority == NULL) {
+        return 0;
+    }
+    if (target == NULL) {
+        errmsg_set(msg,
+                   "%s is missing: give --dir as at the last start, or restore "
+                   "authority.pem, admin.pem and " NODE_FILES_KEYS " there",
+                   authority);
+        return -ENOKEY;
+    }
+    (void)fprintf(stderr, "note: rebuilding %s from the disks\n", target);
+    return with_saved(disks, copy_conf, target, msg);
 }

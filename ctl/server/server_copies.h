@@ -14,6 +14,19 @@ MUST_CHECK int server_copies_restore(struct server_disks *disks,
                                      const char *config,
                                      struct errmsg *msg);
 
-/* The directory of the cluster's files, on a disk that works now if any does.
+/* The directory of the cluster's files on an ACTIVE disk; NULL: there is none.
  */
 const char *server_copies_dir(struct server_disks *disks);
+
+/* If no disk has a cluster.conf, write one from the maps that their nodes have
+ * saved. Errors, described in `msg`: -ENOKEY the keys are missing too; those of
+ * server_programs_run_tool() and of the filesystem */
+MUST_CHECK int server_copies_rebuild_conf(struct server_disks *disks,
+                                          struct errmsg *msg);
+
+/* Load the file that server_copies_rebuild_conf() would write. Unlike the real
+ * one, it lists the nodes of all hosts. Errors, described in `msg`: those of
+ * server_programs_run_tool() and cluster_map_load() */
+MUST_CHECK int server_copies_load_saved(struct server_disks *disks,
+                                        struct cluster_map **ret_conf,
+                                        struct errmsg *msg);

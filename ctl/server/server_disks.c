@@ -1,145 +1,28 @@
 #include "ctl/server/server_disks.h"
 
 #include <assert.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "cli/node_files.h"
-#include "common/config.h"
-#include "common/crypto/key_file.h"
-#include "common/fd_io.h"
-#include "common/tls/authority.h"
-#include "ctl/create.h"
+#include "ctl/host/host_container.h"
+#include "ctl/host/host_mounts.h"
+#include "ctl/server/server_address.h"
 #include "ctl/server/server_copies.h"
+#include "ctl/server/server_create.h"
+#include "ctl/server/server_files.h"
+#include "ctl/server/server_history.h"
+#include "ctl/server/server_state.h"
 
-#define DEFAULT_ADDRESS "127.0.0.1:7700"
-#define NODE_PREFIX     "node-"
-#define CONFIG          "config"
-#define CONF            "cluster.conf"
-#define MARKER          "creating"
+/* ---------------------------------------------------------------- the list */
 
-/* ------------------------------------------------------------------- files */
-
-static char *join(struct server_disks *disks, const char *dir, const char *name)
+struct server_disk *server_disks_find(struct server_disks *disks, uint32_t node)
 {
-    return arena_printf(&disks->arena, "%s/%s", dir, name);
-}
-
-static bool is_missing(const char *path)
-{
-    return access(path, F_OK) != 0 && errno == ENOENT;
-}
-
-/* Whether a file is yet to be created. Removes the empty one that a crash
- * during its creation leaves. */
-static bool needs_creation(const char *path)
-{
-    struct stat status;
-
-    if (stat(path, &status) == 0 && status.st_size == 0) {
-        (void)unlink(path);
-    }
-    return is_missing(path);
-}
-
-static int describe(int rc, const char *path, struct errmsg *msg)
-{
-    if (rc != 0) {
-        errmsg_set(msg, "%s: %s", path, err_text(rc));
-    }
-    return rc;
-}
-
-static int make_dir(const char *path, struct errmsg *msg)
-{
-    if (!is_missing(path)) {
-        return 0;
-    }
-    return describe(mkdir(path, 0700) == 0 ? fd_sync_parent(path) : -errno,
-                    path, msg);
-}
-
-/* Make `*path` canonical, unless it is NULL. */
-static int resolve(struct server_disks *disks,
-                   const char **path,
-                   struct errmsg *msg)
-{
-    char real[PATH_MAX];
-
-    if (*path == NULL) {
-        return 0;
-    }
-    if (realpath(*path, real) == NULL) {
-        return describe(-errno, *path, msg);
-    }
-    *path = arena_strdup(&disks->arena, real);
-    return host_disks_check_plain(*path, msg);
-}
-
-static int copy_files(struct server_disks *disks,
-                      const char *config,
-                      struct errmsg *msg)
-{
-    int rc = make_dir(config, msg);
-
-    return rc == 0 ? server_copies_restore(disks, config, msg) : rc;
-}
-
-/* Issue the identity `path` unless it exists. */
-static int issue(struct server_disks *disks,
-                 const char *config,
-                 struct role role,
-                 const char *path,
-                 struct errmsg *msg)
-{
-    return needs_creation(path)
-               ? create_identity(join(disks, config, "authority.pem"), &role,
-                                 path, msg)
-               : 0;
-}
-
-/* ---------------------------------------------------------------- scanning */
-
-/* Errors: -ENOTEMPTY it has other files, but no node; -EEXIST it has two */
-static int read_node(struct server_disk *disk, struct errmsg *msg)
-{
-    const char *path = disk->dir.path;
-    struct dirent **entries = NULL;
-    int n = scandir(path, &entries, NULL, NULL);
-    int rc = n < 0 ? describe(-errno, path, msg) : 0;
-
-    assert(disk->node == 0);
-    for (int i = 0; i < n; i++) {
-        const char *name = entries[i]->d_name;
-        uint64_t id;
-
-        if (strncmp(name, NODE_PREFIX, strlen(NODE_PREFIX)) == 0 &&
-            config_parse_uint(name + strlen(NODE_PREFIX), 1, UINT16_MAX, &id) ==
-                0) {
-            if (disk->node != 0) {
-                errmsg_set(msg, "%s has the directories of several nodes",
-                           path);
-                rc = -EEXIST;
-            }
-            disk->node = (uint32_t)id;
-        }
-        free(entries[i]);
-    }
-    free(entries);
-    return rc == 0 && disk->node == 0 ? host_disks_check_only(path, CONFIG, msg)
-                                      : rc;
-}
-
-const struct server_disk *server_disks_find(const struct server_disks *disks,
-                                            uint32_t node)
-{
+    assert(node != 0);
     for (size_t i = 0; i < disks->n; i++) {
         if (disks->list[i].node == node) {
             return &disks->list[i];
@@ -148,338 +31,160 @@ const struct server_disk *server_disks_find(const struct server_disks *disks,
     return NULL;
 }
 
+int server_disks_get(struct server_disks *disks,
+                     const char *path,
+                     struct server_disk **ret_disk,
+                     struct errmsg *msg)
+{
+    int rc = host_disks_check_plain(path, msg);
+
+    for (size_t i = 0; i < disks->n && rc == 0; i++) {
+        const struct server_disk *other = &disks->list[i];
+
+        if (strcmp(other->path, path) == 0) {
+            *ret_disk = &disks->list[i];
+            return 0;
+        }
+        /* An added one that is absent may be left from a refused request. */
+        if (!other->is_added || other->state != DISK_ABSENT) {
+            rc = host_disks_check_apart(other->path, path, msg);
+        }
+    }
+    if (rc == 0 && disks->n == HOST_DISKS_MAX) {
+        errmsg_set(msg, "a server has at most %u disks", HOST_DISKS_MAX);
+        rc = -EINVAL;
+    }
+    if (rc == 0) {
+        disks->list[disks->n] =
+            (struct server_disk){ .path = arena_strdup(&disks->arena, path),
+                                  .is_added = true,
+                                  .lock = -1 };
+        *ret_disk = &disks->list[disks->n++];
+    }
+    return rc;
+}
+
+const char *server_disks_list_seeds(struct server_disks *disks, size_t n_max)
+{
+    const char *list = NULL;
+
+    for (size_t i = 0; i < disks->n && n_max > 0; i++) {
+        const char *address = disks->list[i].address;
+
+        if (disks->list[i].state == DISK_ACTIVE) {
+            list = list == NULL
+                       ? address
+                       : arena_printf(&disks->arena, "%s,%s", list, address);
+            n_max--;
+        }
+    }
+    return list;
+}
+
+int server_disks_check_volumes(const struct server_disks *disks,
+                               struct errmsg *msg)
+{
+    const char *dirs[HOST_DISKS_MAX + 2];
+    size_t n = 0;
+
+    for (size_t i = 0; i < disks->n; i++) {
+        if (disks->cluster == 0 || disks->list[i].lock >= 0) {
+            dirs[n++] = disks->list[i].path;
+        }
+    }
+    if (disks->config != NULL) {
+        dirs[n++] = disks->config;
+    }
+    if (disks->metadata != NULL) {
+        dirs[n++] = disks->metadata;
+    }
+    return host_container_check(dirs, n, stderr, msg);
+}
+
+/* ------------------------------------------------------------------ states */
+
+static void unlock(struct server_disk *disk)
+{
+    if (disk->lock >= 0) {
+        (void)close(disk->lock);
+        disk->lock = -1;
+    }
+}
+
 static int lock(struct server_disk *disk, struct errmsg *msg)
 {
-    disk->lock = open(disk->dir.path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    disk->lock = open(disk->path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     if (disk->lock < 0) {
-        return describe(-errno, disk->dir.path, msg);
+        return server_files_describe(-errno, disk->path, msg);
     }
     if (flock(disk->lock, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
-        errmsg_set(msg, "%s is in use by another gabion server",
-                   disk->dir.path);
-        (void)close(disk->lock);
+        errmsg_set(msg, "%s is in use by another gabion server", disk->path);
+        unlock(disk);
         return -EBUSY;
     }
     return 0;
 }
 
-/* Append a disk. --add and --replace may repeat an operand. */
-static int scan(struct server_disks *disks,
-                const struct server_dir *dir,
-                const char *config,
-                struct errmsg *msg)
+void server_disks_suspect(struct server_disk *disk, bool is_suspect)
 {
-    struct server_disk disk = { .dir = *dir };
-    int rc = resolve(disks, &disk.dir.path, msg);
-
-    for (size_t i = 0; i < disks->n && rc == 0; i++) {
-        struct server_dir *other = &disks->list[i].dir;
-
-        if (strcmp(other->path, disk.dir.path) == 0 &&
-            (other->use == SERVER_IGNORE) != (dir->use == SERVER_IGNORE)) {
-            *other = dir->use != SERVER_IGNORE ? disk.dir : *other;
-            return 0;
-        }
-        rc = host_disks_check_apart(other->path, disk.dir.path, msg);
-    }
-    if (rc == 0) {
-        rc = read_node(&disk, msg);
-    }
-    if (rc == 0 && disk.node != 0 &&
-        server_disks_find(disks, disk.node) != NULL) {
-        errmsg_set(
-            msg,
-            "%s and %s both have node %" PRIu32
-            ": leave out the one that was replaced, or is of another cluster",
-            server_disks_find(disks, disk.node)->dir.path, disk.dir.path,
-            disk.node);
-        rc = -EEXIST;
-    }
-    if (rc == 0) {
-        rc = lock(&disk, msg);
-    }
-    if (rc == 0) {
-        disk.config =
-            config != NULL ? config : join(disks, disk.dir.path, CONFIG);
-        disks->list[disks->n++] = disk;
-    }
-    return rc;
+    assert(disk->state == (is_suspect ? DISK_ACTIVE : DISK_SUSPECT));
+    unlock(disk);
+    disk->state =
+        !is_suspect && lock(disk, NULL) == 0 ? DISK_ACTIVE : DISK_SUSPECT;
 }
 
-static void leave_out(const struct errmsg *why)
+void server_disks_release(struct server_disks *disks, struct server_disk *disk)
 {
+    unlock(disk);
+    if (disks->issuer == disk->node) {
+        disks->issuer = 0;
+    }
+    *disk = (struct server_disk){ .path = disk->path,
+                                  .is_added = disk->is_added,
+                                  .lock = -1 };
+}
+
+void server_disks_leave_out(struct server_disks *disks,
+                            struct server_disk *disk,
+                            const struct errmsg *why)
+{
+    bool has_node = disk->node != 0;
+
     (void)fprintf(stderr, "warning: a disk is left out: %s\n", why->text);
+    server_disks_release(disks, disk);
+    disk->is_refused = has_node;
 }
 
-/* Check the directories that would be filled if they were empty. */
-static int check_mounts(const struct server_options *options,
-                        bool is_new,
-                        struct errmsg *msg)
-{
-    int rc = options->config != NULL
-                 ? host_disks_check_mounted(options->config, msg)
-                 : 0;
-
-    if (rc == 0 && options->metadata != NULL) {
-        rc = host_disks_check_mounted(options->metadata, msg);
-    }
-    for (size_t i = 0; i < options->n_dirs && rc == 0; i++) {
-        if (is_new || options->dirs[i].use != SERVER_IGNORE) {
-            rc = host_disks_check_mounted(options->dirs[i].path, msg);
-        }
-    }
-    return rc;
-}
-
-/* A new cluster needs all its disks, and an existing one runs without some. */
-static int scan_all(struct server_disks *disks, bool is_new, struct errmsg *msg)
-{
-    const struct server_options *options = disks->options;
-    const char *config = options->config;
-    int rc = is_new && config != NULL ? make_dir(config, msg) : 0;
-
-    disks->metadata = options->metadata;
-    if (rc == 0) {
-        rc = resolve(disks, &config, msg);
-    }
-    if (rc == 0) {
-        rc = resolve(disks, &disks->metadata, msg);
-    }
-    for (size_t i = 0; i < options->n_dirs && rc == 0; i++) {
-        const struct server_dir *dir = &options->dirs[i];
-        bool is_needed = is_new || dir->use != SERVER_IGNORE;
-
-        if (is_new && dir->use != SERVER_IGNORE) {
-            errmsg_set(msg, "--add and --replace need the other disks of the "
-                            "cluster: check that they are listed and mounted");
-            return -ENOENT;
-        }
-        rc = is_needed ? make_dir(dir->path, msg) : 0;
-        if (rc == 0) {
-            rc = scan(disks, dir, config, msg);
-        }
-        if (rc != 0 && !is_needed && rc != -EBUSY && rc != -EEXIST &&
-            rc != -EINVAL) {
-            leave_out(msg);
-            rc = 0;
-        }
-    }
-    return rc;
-}
-
-/* Whether the cluster is yet to be created, or its creation to be resumed. */
-static bool is_new_cluster(struct server_disks *disks)
-{
-    const struct server_options *options = disks->options;
-    bool is_new = true;
-
-    for (size_t i = 0; i < options->n_dirs; i++) {
-        struct server_disk disk = { .dir = options->dirs[i] };
-        const char *config = options->config != NULL
-                                 ? options->config
-                                 : join(disks, disk.dir.path, CONFIG);
-
-        if (i == 0 && access(join(disks, config, MARKER), F_OK) == 0) {
-            return true;
-        }
-        if (access(join(disks, config, CONF), F_OK) == 0 ||
-            (read_node(&disk, NULL) == 0 && disk.node != 0)) {
-            is_new = false;
-        }
-    }
-    return is_new;
-}
-
-/* --------------------------------------------------------------- addresses */
-
-/* Read the node's address from the disk's cluster.conf. `*cluster` is the id
- * that the file must have, or 0, and is then set.
- * Errors: -EEXIST another cluster; -ENOENT the node is not listed */
-static int read_address(struct server_disks *disks,
-                        const struct server_disk *disk,
-                        uint64_t *cluster,
-                        char **ret_address,
-                        struct errmsg *msg)
-{
-    const char *path = join(disks, disk->config, CONF);
-    const struct cluster_node *node;
-    struct cluster_map *conf = NULL;
-    int rc = cluster_map_load(path, &conf, msg);
-
-    if (rc != 0) {
-        return rc;
-    }
-    node = cluster_map_node(conf, disk->node);
-    if (*cluster != 0 && *cluster != conf->id) {
-        errmsg_set(msg,
-                   "%s belongs to another cluster than the disks before it",
-                   disk->dir.path);
-        rc = -EEXIST;
-    } else if (node == NULL) {
-        errmsg_set(msg, "%s has no node %" PRIu32, path, disk->node);
-        rc = -ENOENT;
-    } else {
-        *ret_address = arena_strdup(&disks->arena, node->address);
-    }
-    *cluster = conf->id;
-    cluster_map_unref(conf);
-    return rc;
-}
-
-static bool is_local(struct server_disks *disks, const char *address)
-{
-    char host[RPC_TARGET_SIZE_MAX];
-
-    rpc_address_host(address, host);
-    return rpc_address_is_loopback(address) ||
-           rpc_address_diagnose(arena_printf(&disks->arena, "%s:0", host),
-                                &(struct errmsg){ "" }) == -EIO;
-}
-
-/* Nodes that do not reach each other at a new address cannot take it back. */
-static int check_local(struct server_disks *disks,
-                       const char *address,
-                       struct errmsg *msg)
-{
-    rpc_address_host(address, disks->host);
-    if (!is_local(disks, address) || strcmp(disks->host, "0.0.0.0") == 0 ||
-        strcmp(disks->host, "[::]") == 0) {
-        errmsg_set(msg,
-                   "--address: %s is not a name or an address of this machine",
-                   disks->host);
-        return -EINVAL;
-    }
-    return 0;
-}
-
-/* Check that the disks are of one cluster, and choose its host. A disk that was
- * absent when the cluster left loopback follows the others. */
-static int choose_host(struct server_disks *disks, struct errmsg *msg)
-{
-    const char *wanted = disks->options->address;
-    const char *current = NULL;
-    uint64_t cluster = 0;
-
-    for (size_t i = 0; i < disks->n; i++) {
-        char *address = NULL;
-        int rc = read_address(disks, &disks->list[i], &cluster, &address, msg);
-
-        if (rc == -EEXIST) {
-            return rc;
-        }
-        if (rc == 0 && (current == NULL || rpc_address_is_loopback(current))) {
-            current = address;
-        }
-    }
-    if (current == NULL) {
-        errmsg_set(msg, "no disk has a node with a readable " CONF
-                        ": check that the disks are mounted, and that --dir is "
-                        "as at the last start");
-        return -ENOENT;
-    }
-    rpc_address_host(current, disks->host);
-    if (!is_local(disks, current)) {
-        (void)fprintf(stderr,
-                      "warning: the nodes contact each other at %s, which is "
-                      "not a name or an address of this machine now: restore "
-                      "it until the server is ready with another --address\n",
-                      disks->host);
-    }
-    if (wanted == NULL ||
-        rpc_address_host_key(wanted) == rpc_address_host_key(current)) {
-        return 0;
-    }
-    if (rpc_address_is_loopback(wanted)) {
-        errmsg_set(msg,
-                   "--address: the cluster is at %s, and cannot move to a "
-                   "loopback address",
-                   disks->host);
-        return -EINVAL;
-    }
-    return check_local(disks, wanted, msg);
-}
-
-/* ------------------------------------------------------------------- nodes */
-
-static char *data_path(struct server_disks *disks,
-                       const struct server_disk *disk)
-{
-    return arena_printf(&disks->arena, "%s/" NODE_PREFIX "%" PRIu32,
-                        disk->dir.path, disk->node);
-}
-
-/* Point storaged-ID.conf to where the disk is now. Its other keys are the
- * administrator's. Off loopback the node listens on all interfaces, because the
- * cluster needs the old address to record a new one. */
-static int write_conf(struct server_disks *disks,
-                      const struct server_disk *disk,
-                      const char *address,
+int server_disks_scan(struct server_disks *disks,
+                      struct server_disk *disk,
                       struct errmsg *msg)
 {
-    const char *dir = disk->config;
-    const struct role role = { .kind = ROLE_NODE, .id = disk->node };
-    const struct node_files_conf conf = { .id = disk->node,
-                                          .data = data_path(disks, disk) };
-    const char *listen = arena_printf(&disks->arena, "%s:%u",
-                                      address[0] == '[' ? "[::]" : "0.0.0.0",
-                                      rpc_address_port(address));
-    char identity[NODE_FILES_PATH_SIZE] = "";
-    const char *const keys[][2] = {
-        { "data", conf.data },
-        { "cluster", join(disks, dir, CONF) },
-        { "identity", identity },
-        { "keys", join(disks, dir, NODE_FILES_KEYS) },
-        { "authority",
-          disks->issuer == 0 ? join(disks, dir, "authority.pem") : NULL },
-        { "listen", rpc_address_is_loopback(address) ? NULL : listen },
-    };
-    int rc = node_files_identity(dir, disk->node, identity, msg);
+    uint32_t node;
+    int rc = server_files_read_node(disk->path, &node, msg);
 
-    if (rc == 0) {
-        rc = issue(disks, dir, role, identity, msg);
+    assert(disk->state == DISK_ABSENT);
+    if (rc == 0 && node != 0) {
+        rc = server_files_check_data(disk->path, node, msg);
     }
-    if (rc == 0) {
-        rc = node_files_put_conf(dir, &conf, msg);
-    }
-    for (size_t i = 0; i < sizeof keys / sizeof *keys && rc == 0; i++) {
-        rc = node_files_set(dir, disk->node, keys[i][0], keys[i][1], msg);
-    }
-    if (rc == 0 && disks->metadata != NULL) {
-        rc = node_files_set(dir, disk->node, "metadata", disks->metadata, msg);
-    }
-    return rc;
-}
+    if (rc == 0 && node != 0) {
+        const struct server_disk *twin = server_disks_find(disks, node);
 
-/* Make the disk's node ready to run. The first one becomes the issuer. */
-static int prepare(struct server_disks *disks,
-                   struct server_disk *disk,
-                   struct errmsg *msg)
-{
-    char *address = NULL;
-    const char *data = data_path(disks, disk);
-    /* The kernel makes a filesystem read-only after an error. */
-    int rc =
-        describe(faccessat(AT_FDCWD, data, W_OK, AT_EACCESS) == 0 ? 0 : -errno,
-                 data, msg);
-
-    assert(disk->node != 0 && disk->address == NULL);
-    if (rc == 0) {
-        rc = copy_files(disks, disk->config, msg);
+        if (twin != NULL) {
+            errmsg_set(msg,
+                       "%s and %s both have node %" PRIu32
+                       ": leave out the one that was replaced, or is of "
+                       "another cluster",
+                       twin->path, disk->path, node);
+            rc = -EEXIST;
+        }
     }
     if (rc == 0) {
-        rc = read_address(disks, disk, &(uint64_t){ 0 }, &address, msg);
+        rc = lock(disk, msg);
     }
     if (rc == 0) {
-        rc = node_files_move_host(disk->config, address, disks->host, msg);
-    }
-    if (rc == 0) {
-        address = arena_printf(&disks->arena, "%s:%u", disks->host,
-                               rpc_address_port(address));
-        rc = write_conf(disks, disk, address, msg);
-    }
-    if (rc == 0) {
-        disk->address = address;
-        disks->issuer = disks->issuer != 0 ? disks->issuer : disk->node;
+        disk->state = DISK_OPEN;
+        disk->node = node;
+        disk->config = server_files_config(disks, disk);
     }
     return rc;
 }
@@ -490,249 +195,306 @@ int server_disks_assign(struct server_disks *disks,
                         const char *address,
                         struct errmsg *msg)
 {
-    int rc = copy_files(disks, disk->config, msg);
+    int rc = server_copies_restore(disks, disk->config, msg);
 
-    assert(disk->node == 0 && server_disks_find(disks, node) == NULL);
+    assert(disk->state == DISK_OPEN && disk->node == 0);
+    assert(server_disks_find(disks, node) == NULL);
     disk->node = node;
     for (size_t i = 0; i < disks->n && rc == 0; i++) {
         const struct server_disk *other = &disks->list[i];
 
-        /* New nodes compare their files with each other. */
-        if (other == disk || other->address != NULL ||
-            (other->node != 0 && other->dir.use != SERVER_IGNORE)) {
+        if (other->node != 0 && other->state != DISK_SUSPECT) {
             rc = node_files_add_node(other->config, node, address, msg);
         }
     }
-    return rc == 0 ? make_dir(data_path(disks, disk), msg) : rc;
-}
-
-static int compare_nodes(const void *a, const void *b)
-{
-    const struct server_disk *x = a;
-    const struct server_disk *y = b;
-
-    return x->node != y->node ? (int)x->node - (int)y->node
-                              : strverscmp(x->dir.path, y->dir.path);
-}
-
-static int prepare_all(struct server_disks *disks, struct errmsg *msg)
-{
-    qsort(disks->list, disks->n, sizeof *disks->list, compare_nodes);
-    for (size_t i = 0; i < disks->n; i++) {
-        struct server_disk *disk = &disks->list[i];
-        const char *path = disk->dir.path;
-
-        if (disk->node != 0 && prepare(disks, disk, msg) != 0) {
-            leave_out(msg);
-        } else if (disk->node == 0 && disk->dir.use == SERVER_IGNORE) {
-            errmsg_set(msg,
-                       "%s is empty: mount its disk or, if it is a new one, "
-                       "start once with --replace %s or --add %s",
-                       path, path, path);
-            leave_out(msg);
-        } else if (disk->node != 0 && disk->dir.use != SERVER_IGNORE) {
-            (void)fprintf(stderr,
-                          "note: %s has node %" PRIu32
-                          ": from now on, list it without --add or --replace\n",
-                          path, disk->node);
-        }
-    }
-    errmsg_set(msg, "none of the disks can be used");
-    return disks->issuer != 0 ? 0 : -ENOENT;
-}
-
-/* ---------------------------------------------------------------- creation */
-
-static int create_secrets(struct server_disks *disks,
-                          const char *config,
-                          struct errmsg *msg)
-{
-    const struct role admin = { .kind = ROLE_ADMIN, .name = "root" };
-    const char *keys = join(disks, config, NODE_FILES_KEYS);
-    const char *authority = join(disks, config, "authority.pem");
-    int rc = needs_creation(keys) ? key_file_create(keys, msg) : 0;
-
-    if (rc == 0 && needs_creation(authority)) {
-        rc = authority_create(authority, msg);
-    }
-    return rc == 0 ? issue(disks, config, admin,
-                           join(disks, config, "admin.pem"), msg)
+    return rc == 0 ? server_files_make_dir(server_files_data(disks, disk), msg)
                    : rc;
 }
 
-/* Write cluster.conf on the first disk, or load that of an earlier attempt. */
-static int begin_cluster(struct server_disks *disks,
-                         struct cluster_map **ret_conf,
-                         struct errmsg *msg)
+/* -------------------------------------------------------------- activation */
+
+static bool is_pending(const struct server_disk *disk)
 {
-    const struct server_options *options = disks->options;
-    const struct create_host host = {
-        .address =
-            options->address != NULL ? options->address : DEFAULT_ADDRESS,
-        .n_disks = (uint32_t)disks->n,
-    };
-    const struct create_plan plan = { &host, 1, options->policy };
-    const char *config = disks->list[0].config;
-    const char *marker = join(disks, config, MARKER);
-    const char *path = join(disks, config, CONF);
+    return disk->state == DISK_OPEN && disk->node != 0;
+}
+
+/* Bring the files of the disk's node up to date. */
+static int prepare(struct server_disks *disks,
+                   struct server_disk *disk,
+                   struct errmsg *msg)
+{
+    char *address = NULL;
+    /* The disk of another cluster must get none of this one's keys. */
+    int rc = server_address_read(disks, disk, &address, msg);
+
+    if (rc != -EEXIST) {
+        rc = server_copies_restore(disks, disk->config, msg);
+    }
+    if (rc == 0) {
+        rc = server_address_read(disks, disk, &address, msg);
+    }
+    if (rc == 0) {
+        rc = node_files_move_host(disk->config, address, disks->host, msg);
+    }
+    if (rc == 0) {
+        disk->address = arena_printf(&disks->arena, "%s:%u", disks->host,
+                                     rpc_address_port(address));
+        rc = server_files_write_conf(disks, disk, disk->address, msg);
+    }
+    return rc;
+}
+
+/* The pending disk with the lowest node, or NULL. */
+static struct server_disk *next_pending(struct server_disks *disks)
+{
+    struct server_disk *next = NULL;
+
+    for (size_t i = 0; i < disks->n; i++) {
+        struct server_disk *disk = &disks->list[i];
+
+        if (is_pending(disk) && (next == NULL || disk->node < next->node)) {
+            next = disk;
+        }
+    }
+    return next;
+}
+
+/* The node becomes the issuer if there is none. */
+static int enable(struct server_disks *disks,
+                  struct server_disk *disk,
+                  struct errmsg *msg)
+{
+    const char *authority =
+        server_files_path(disks, disk->config, "authority.pem");
+    int rc = node_files_set(disk->config, disk->node, "authority",
+                            disks->issuer == 0 ? authority : NULL, msg);
+
+    assert(strcmp(disk->history, disks->history) == 0); /* P1 */
+    if (rc == 0) {
+        disk->state = DISK_ACTIVE;
+        disks->issuer = disks->issuer != 0 ? disks->issuer : disk->node;
+    }
+    return rc;
+}
+
+int server_disks_activate(struct server_disks *disks, struct errmsg *msg)
+{
+    struct server_disk *disk;
     int rc;
 
-    if (!needs_creation(path)) {
-        return cluster_map_load(path, ret_conf, msg);
+    for (size_t i = 0; i < disks->n; i++) {
+        disk = &disks->list[i];
+        if (is_pending(disk) && prepare(disks, disk, msg) != 0) {
+            server_disks_leave_out(disks, disk, msg);
+        }
     }
-    rc = check_local(disks, host.address, msg);
-    for (uint32_t i = 0; i < host.n_disks && rc == 0; i++) {
-        rc = server_disks_check_port(
-            disks,
-            arena_printf(&disks->arena, "%s:%u", disks->host,
-                         rpc_address_port(host.address) + i),
-            msg);
+    rc = server_history_admit(disks, msg);
+    while ((disk = next_pending(disks)) != NULL) {
+        if (rc != 0) {
+            server_disks_release(disks, disk);
+        } else if (enable(disks, disk, msg) != 0) {
+            server_disks_leave_out(disks, disk, msg);
+        }
     }
-    if (rc == -EADDRINUSE) {
-        errmsg_set(msg, "%s: choose the nodes' ports with --address %s:PORT",
-                   arena_strdup(&disks->arena, msg->text), disks->host);
-    }
-    if (rc == 0) {
-        rc = make_dir(config, msg);
-    }
-    if (rc == 0) {
-        rc = node_files_put(marker, "", msg);
-    }
-    if (rc == 0) {
-        rc = create_conf(path, &plan, ret_conf, msg);
-    }
-    if (rc != 0) {
-        (void)unlink(marker);
-    }
+    server_state_publish(disks);
     return rc;
 }
 
-/* Check the layout as `gabion cluster create` does. */
-static int list_paths(const struct server_disks *disks,
-                      struct host_disks *paths,
-                      struct errmsg *msg)
-{
-    int rc = 0;
+/* --------------------------------------------------------------- the start */
 
-    if (disks->metadata != NULL) {
-        paths->metadata = strdup(disks->metadata);
-        rc = paths->metadata != NULL ? 0 : -ENOMEM;
+/* Resolve --dir or --metadata. `path` may be NULL. */
+static int resolve(struct server_disks *disks,
+                   const char *path,
+                   const char **ret_path,
+                   struct errmsg *msg)
+{
+    int rc;
+
+    if (path == NULL) {
+        return 0;
     }
-    for (size_t i = 0; i < disks->n && rc == 0; i++) {
-        rc = host_disks_add(paths, disks->list[i].dir.path, msg);
-    }
-    return rc == 0 ? host_disks_resolve(paths, stderr, msg) : rc;
+    *ret_path = host_mounts_canonical(path, &disks->arena);
+    rc = host_disks_check_mounted(path, msg);
+    return rc == 0 ? host_disks_check_plain(*ret_path, msg) : rc;
 }
 
-static int assign_all(struct server_disks *disks,
-                      const struct cluster_map *conf,
-                      struct errmsg *msg)
+/* --add and --replace may repeat an operand. Their directories get `is_named`,
+ * by the index of the disk. */
+static int list_dirs(struct server_disks *disks,
+                     bool *is_named,
+                     struct errmsg *msg)
 {
-    bool is_same = conf->n_nodes == disks->n;
-    int rc = 0;
+    const struct server_options *options = disks->options;
+    int rc = resolve(disks, options->config, &disks->config, msg);
 
-    for (size_t i = 0; i < disks->n && is_same; i++) {
-        is_same = disks->list[i].node == 0 ||
-                  disks->list[i].node == conf->nodes[i].id;
+    if (rc == 0) {
+        rc = resolve(disks, options->metadata, &disks->metadata, msg);
     }
-    if (!is_same) {
-        errmsg_set(msg,
-                   "the creation of a cluster on %zu disks was interrupted: "
-                   "list them as before",
-                   conf->n_nodes);
-        return -EINVAL;
+    if (rc == 0 && disks->metadata != NULL &&
+        access(disks->metadata, X_OK) != 0) {
+        rc = server_files_describe(-errno, disks->metadata, msg);
     }
-    for (size_t i = 0; i < disks->n && rc == 0; i++) {
-        if (disks->list[i].node == 0) {
-            rc = server_disks_assign(disks, &disks->list[i], conf->nodes[i].id,
-                                     conf->nodes[i].address, msg);
+    for (size_t i = 0; i < options->n_dirs && rc == 0; i++) {
+        const char *path =
+            host_mounts_canonical(options->dirs[i].path, &disks->arena);
+        struct server_disk *disk;
+
+        rc = server_disks_get(disks, path, &disk, msg);
+        if (rc == 0) {
+            bool is_option = options->dirs[i].use != SERVER_IGNORE;
+
+            if (!disk->is_added && is_named[disk - disks->list] == is_option) {
+                rc = host_disks_check_apart(path, path, msg);
+            }
+            is_named[disk - disks->list] |= is_option;
+            disk->is_added = false;
         }
     }
     return rc;
 }
 
-static int create(struct server_disks *disks, struct errmsg *msg)
+/* Open the disks from index `first` on that have nodes. */
+static int scan_from(struct server_disks *disks,
+                     size_t first,
+                     const bool *is_named,
+                     struct errmsg *msg)
 {
-    const char *config = disks->list[0].config;
-    const char *marker = join(disks, config, MARKER);
-    struct host_disks paths = { 0 };
-    const struct host_setup setup = { .disks = &paths, .file = stdout };
-    struct cluster_map *conf = NULL;
-    int rc = list_paths(disks, &paths, msg);
+    for (size_t i = first; i < disks->n; i++) {
+        struct server_disk *disk = &disks->list[i];
+        int rc = server_disks_scan(disks, disk, msg);
 
-    if (rc == 0) {
-        rc = begin_cluster(disks, &conf, msg);
-    }
-    if (rc == 0) {
-        rc = create_secrets(disks, config, msg);
-    }
-    if (rc == 0) {
-        rc = assign_all(disks, conf, msg);
-    }
-    if (rc == 0) {
-        rc = describe(unlink(marker) == 0 ? fd_sync_parent(marker) : -errno,
-                      marker, msg);
-    }
-    if (rc == 0) {
-        (void)printf("Created a NEW, EMPTY cluster. Back up its keys in %s.\n"
-                     "If you expected existing files, stop the server and "
-                     "mount their disks.\n\n",
-                     config);
-        rc = create_print_forecast(&setup, conf, (uint32_t)disks->n);
-    }
-    cluster_map_unref(conf);
-    host_disks_clear(&paths);
-    return rc;
-}
-
-int server_disks_open(struct server_disks *disks, struct errmsg *msg)
-{
-    bool is_new = is_new_cluster(disks);
-    int rc = check_mounts(disks->options, is_new, msg);
-
-    if (rc == 0) {
-        rc = scan_all(disks, is_new, msg);
-    }
-    if (rc == 0 && is_new) {
-        rc = create(disks, msg);
-    }
-    for (size_t i = 0; i < disks->n && rc == 0; i++) {
-        if (access(join(disks, disks->list[i].config, MARKER), F_OK) == 0) {
+        if (rc == -EBUSY || rc == -EEXIST) {
+            return rc;
+        }
+        if (rc == 0 &&
+            access(server_files_path(disks, disk->config, SERVER_CREATING),
+                   F_OK) == 0) {
             errmsg_set(msg, "the creation of the cluster was interrupted: list "
                             "the disks as before");
-            rc = -EINVAL;
+            return -EINVAL;
+        }
+        if (rc == 0 && disk->node == 0) {
+            errmsg_set(msg,
+                       "%s is empty: mount its disk or, if it is a new one, "
+                       "run 'gabion disk replace %s' or 'gabion disk add %s'",
+                       disk->path, disk->path, disk->path);
+        }
+        if (disk->node == 0 && is_named[i]) {
+            server_disks_release(disks, disk);
+        } else if (disk->node == 0) {
+            server_disks_leave_out(disks, disk, msg);
         }
     }
-    if (rc == 0) {
-        rc = choose_host(disks, msg);
+    return 0;
+}
+
+/* Find the machine's record: that of the disks' cluster or, if they are all
+ * missing, the one with their paths. */
+static struct local_server *find_record(struct server_disks *disks)
+{
+    for (size_t i = 0; i < disks->n; i++) {
+        char *address;
+
+        if (disks->list[i].node != 0 &&
+            server_address_read(disks, &disks->list[i], &address,
+                                &(struct errmsg){ "" }) == 0) {
+            return local_server_find(
+                (struct local_server_query){ .cluster = disks->cluster },
+                &disks->arena);
+        }
     }
-    return rc == 0 ? prepare_all(disks, msg) : rc;
+    return server_state_find_expected(disks);
+}
+
+/* Open the disks that `gabion disk` has added. */
+static int scan_added(struct server_disks *disks,
+                      const bool *is_named,
+                      struct errmsg *msg)
+{
+    const struct local_server *record = disks->record;
+    size_t n_listed = disks->n;
+    int rc = 0;
+
+    disks->cluster = record->cluster;
+    for (size_t i = 0; i < record->n_disks && rc == 0; i++) {
+        struct server_disk *disk;
+
+        if (record->disks[i].is_added) {
+            rc = server_disks_get(disks, record->disks[i].path, &disk, msg);
+        }
+    }
+    return rc == 0 ? scan_from(disks, n_listed, is_named, msg) : rc;
+}
+
+static int open_existing(struct server_disks *disks,
+                         const bool *is_named,
+                         struct errmsg *msg)
+{
+    int rc = scan_from(disks, 0, is_named, msg);
+
+    if (rc == 0) {
+        rc = server_copies_rebuild_conf(disks, msg);
+    }
+    disks->record = find_record(disks);
+    if (rc == 0 && disks->record != NULL) {
+        rc = scan_added(disks, is_named, msg);
+    }
+    if (rc != 0 || next_pending(disks) != NULL) {
+        return rc;
+    }
+    if (disks->record != NULL) {
+        errmsg_set(msg,
+                   "this machine has served a cluster from these directories, "
+                   "but none of its disks can be used: mount them. To create a "
+                   "new, empty cluster instead, first run 'rm -r %s'",
+                   disks->record->dir);
+    } else {
+        errmsg_set(
+            msg, "none of the disks can be used: check that they are mounted");
+    }
+    return -ENOENT;
+}
+
+int server_disks_open(struct server_disks *disks,
+                      const struct server_options *options,
+                      struct errmsg *msg)
+{
+    bool is_named[HOST_DISKS_MAX] = { false };
+    int rc;
+
+    *disks = (struct server_disks){ .options = options, .record_lock = -1 };
+    rc = list_dirs(disks, is_named, msg);
+    if (rc == 0) {
+        rc = server_create_is_due(disks) ? server_create_run(disks, msg)
+                                         : open_existing(disks, is_named, msg);
+    }
+    if (rc == 0) {
+        rc = server_address_choose(disks, msg);
+    }
+    if (rc == 0) {
+        rc = server_state_open(disks, msg);
+    }
+    if (rc == 0) {
+        rc = server_history_open(disks, msg);
+    }
+    if (rc == 0) {
+        rc = server_disks_activate(disks, msg);
+    }
+    if (rc == 0 && disks->issuer == 0) {
+        errmsg_set(msg, "none of the disks can be used: %s",
+                   arena_strdup(&disks->arena, msg->text));
+        rc = -ENOENT;
+    }
+    return rc;
 }
 
 void server_disks_close(struct server_disks *disks)
 {
     for (size_t i = 0; i < disks->n; i++) {
-        (void)close(disks->list[i].lock);
+        unlock(&disks->list[i]);
+    }
+    if (disks->record_lock >= 0) {
+        (void)close(disks->record_lock);
     }
     arena_close(&disks->arena);
-}
-
-static bool has_port_of(const char *service, const char *address)
-{
-    return service != NULL &&
-           rpc_address_port(service) == rpc_address_port(address);
-}
-
-int server_disks_check_port(const struct server_disks *disks,
-                            const char *address,
-                            struct errmsg *msg)
-{
-    bool is_s3 = has_port_of(disks->options->s3, address);
-
-    if (is_s3 || has_port_of(disks->options->dashboard.listen, address)) {
-        errmsg_set(msg, "a node and %s cannot both have port %u",
-                   is_s3 ? "--s3" : "--dashboard", rpc_address_port(address));
-        return -EADDRINUSE;
-    }
-    return rpc_address_diagnose(address, msg) == -EADDRINUSE ? -EADDRINUSE : 0;
 }

@@ -3,21 +3,23 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/argument_values.h"
 #include "cli/node_files.h"
+#include "cluster/calls/cluster_client.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
-#include "common/fd_io.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "common/op_flags.h"
 #include "common/thread/backoff.h"
 #include "ctl/node.h"
 #include "ctl/s3_user.h"
+#include "ctl/server/server_address.h"
 #include "ctl/server/server_copies.h"
-#include "ctl/server/server_disks.h"
-#include "ctl/util/newest_map.h"
+#include "ctl/server/server_files.h"
+#include "ctl/status/status_disks.h"
 #include "ctl/util/shard_session.h"
 
 #define PAUSE_MS  200
@@ -26,255 +28,312 @@
 #define PATIENCE_MS 20000
 
 struct task {
-    struct server_disks *disks; /* borrowed */
-    struct tree_call call;      /* owns its client and its map */
-    uint64_t n_inodes;
+    struct server_disks *disks;   /* borrowed */
+    struct server_task *shared;   /* borrowed */
+    struct tree_call call;        /* owned, with its client and its map */
+    struct cluster_status status; /* owned: of that map */
+    struct cluster_map *conf;     /* counted: cluster.conf */
 };
+
+/* `is_patient` is false after PATIENCE_MS. */
+typedef bool condition_fn(const struct task *task, bool is_patient);
+
+/* ------------------------------------------------------------------- nodes */
+
+static bool is_on_host(const struct task *task, const struct cluster_node *node)
+{
+    char host[RPC_TARGET_SIZE_MAX];
+
+    if (node == NULL) {
+        return false;
+    }
+    rpc_address_host(node->address, host);
+    return strcasecmp(host, task->disks->host) == 0 ||
+           rpc_address_is_loopback(node->address);
+}
+
+/* The map has the former address of a node that was down during a move. */
+static bool is_here(const struct task *task, const struct cluster_node *node)
+{
+    return is_on_host(task, node) ||
+           is_on_host(task, cluster_map_node(task->conf, node->id));
+}
+
+static bool lacks_disk(const struct task *task, const struct cluster_node *node)
+{
+    return is_here(task, node) &&
+           server_disks_find(task->disks, node->id) == NULL;
+}
+
+/* Whether the cluster is two disks of this server, each of which needs the
+ * other.
+ */
+static bool is_pair(const struct task *task)
+{
+    const struct cluster_map *map = task->call.map;
+    size_t n = 0;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        if (map->nodes[i].incarnation == 0 && map->n_nodes > 2) {
+            continue;
+        }
+        if (!is_here(task, &map->nodes[i])) {
+            return false;
+        }
+        n++;
+    }
+    return n == 2;
+}
 
 /* ----------------------------------------------------------------- waiting */
 
 /* Whether the map has the disk and the address of each node that runs here. */
-static bool are_registered(const struct server_disks *disks,
-                           const struct cluster_status *status)
+static bool are_registered(const struct task *task)
 {
-    for (size_t i = 0; i < status->map->n_nodes; i++) {
-        const struct cluster_node *node = &status->map->nodes[i];
-        const struct server_disk *disk = server_disks_find(disks, node->id);
+    const struct cluster_map *map = task->call.map;
 
-        if (disk != NULL && disk->address != NULL &&
-            (!status->nodes[i].up || status->nodes[i].is_new ||
-             node->incarnation == 0 ||
+    for (size_t i = 0; i < task->disks->n; i++) {
+        const struct server_disk *disk = &task->disks->list[i];
+        const struct cluster_node *node = cluster_map_node(map, disk->node);
+
+        if (disk->state == DISK_ACTIVE &&
+            (node == NULL || node->incarnation == 0 ||
+             !task->status.nodes[node - map->nodes].up ||
+             task->status.nodes[node - map->nodes].is_new ||
              strcmp(node->address, disk->address) != 0)) {
-            return false;
-        }
-    }
-    for (size_t i = 0; i < disks->n; i++) {
-        if (disks->list[i].address != NULL &&
-            cluster_map_node(status->map, disks->list[i].node) == NULL) {
             return false;
         }
     }
     return true;
 }
 
-static bool is_serving(struct task *task, bool needs_all, struct errmsg *why)
+/* Whether the cluster has the feature level of this release, and a pair its
+ * second replicas. That is certain to come only while all nodes run here. */
+static bool is_complete(const struct task *task)
 {
-    struct tree_call *call = &task->call;
-    struct cluster_status status;
-    bool is_ready;
+    const struct cluster_map *map = task->call.map;
+    size_t n_voters = map->n_nodes == 2 && map->n_replicas > 1 ? 2 : 1;
 
-    if (call->map == NULL) {
-        rpc_client_free(call->rpc);
-        call->rpc = NULL;
-        if (tree_call_connect(call, &call->rpc, &call->map, why) != 0) {
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        if (server_disks_find(task->disks, map->nodes[i].id) == NULL) {
+            return true;
+        }
+    }
+    for (size_t i = 0; i < map->n_shards; i++) {
+        const Gabion__ShardStatsReply *reply =
+            task->status.shards[i].leader->reply;
+
+        if (task->status.shards[i].leader->n_voters < n_voters ||
+            !reply->settled) {
             return false;
         }
     }
-    if (newest_map(call->rpc, &call->map) != 0 ||
-        status_collect(call->rpc, call->map, clock_mono_ms() + STATUS_MS,
-                       &status) != 0) {
-        return false;
-    }
-    is_ready = call->map->version > 1 &&
-               (!needs_all || are_registered(task->disks, &status));
-    task->n_inodes = 0;
-    for (size_t i = 0; i < status.n_shards && is_ready; i++) {
-        is_ready = status.shards[i].leader != NULL;
-        task->n_inodes += is_ready ? status.shards[i].leader->n_inodes : 0;
-    }
-    status_describe_health(&status, why);
-    status_clear(&status);
-    return is_ready;
+    return map->feature_level == FEATURE_LEVEL_MAX;
 }
 
-static void await_cluster(struct task *task)
+/* condition_fn */
+static bool has_quorum(const struct task *task, bool is_patient)
+{
+    (void)is_patient;
+    for (size_t i = 0; i < task->status.n_shards; i++) {
+        if (task->status.shards[i].leader == NULL) {
+            return false;
+        }
+    }
+    return task->call.map->version > 1;
+}
+
+/* condition_fn. A new cluster accepts no data before it is complete. */
+static bool is_serving(const struct task *task, bool is_patient)
+{
+    bool is_first = task->disks->is_new && task->shared->kind == TASK_FINISH;
+
+    return has_quorum(task, is_patient) &&
+           ((!is_patient && !is_first) ||
+            (are_registered(task) && is_complete(task)));
+}
+
+/* condition_fn */
+static bool can_decide(const struct task *task, bool is_patient)
+{
+    return is_pair(task) || has_quorum(task, is_patient);
+}
+
+/* The map comes from the seeds, because its own addresses may be former ones.
+ */
+static bool refresh(struct task *task, struct errmsg *why)
+{
+    struct tree_call *call = &task->call;
+    const struct cluster_query query = { .seeds =
+                                             (const char *const *)call->seeds,
+                                         .n_seeds = call->n_seeds,
+                                         .cluster = task->disks->cluster,
+                                         .deadline_ms =
+                                             clock_mono_ms() + STATUS_MS };
+
+    status_clear(&task->status);
+    cluster_map_unref(call->map);
+    call->map = NULL;
+    if (call->rpc == NULL &&
+        cluster_client_new(call->identity, &call->rpc, why) != 0) {
+        return false;
+    }
+    if (cluster_client_get_map(call->rpc, &query, &call->map, why) != 0 ||
+        status_collect(call->rpc, call->map, clock_mono_ms() + STATUS_MS,
+                       &task->status) != 0) {
+        return false;
+    }
+    status_describe_health(&task->status, why);
+    return true;
+}
+
+/* status_warning_cb */
+static void print_warning(const char *warning, void *file)
+{
+    (void)fprintf(file, "warning: %s\n", warning);
+}
+
+/* Errors: -ETIMEDOUT */
+static int await(struct task *task, condition_fn *is_met, struct errmsg *msg)
 {
     struct backoff backoff =
         backoff_until(clock_mono_ms() + PATIENCE_MS, PAUSE_MS);
     struct errmsg why = { "" };
-    bool needs_all = true;
+    bool is_patient = true;
 
-    while (!is_serving(task, needs_all, &why)) {
-        if (backoff_wait(&backoff) != 0) {
-            (void)fprintf(stderr, "waiting for the cluster: %s\n", why.text);
-            backoff = backoff_until(clock_mono_ms() + PATIENCE_MS, PAUSE_MS);
-            needs_all = false;
+    while (!refresh(task, &why) || !is_met(task, is_patient)) {
+        if (clock_mono_ms() > task->shared->deadline_ms) {
+            errmsg_set(msg, "the cluster is not serving: %s", why.text);
+            return -ETIMEDOUT;
         }
-    }
-}
-
-static int run(struct server_disks *disks,
-               int (*step)(struct task *task, struct errmsg *msg))
-{
-    char *seeds[HOST_DISKS_MAX];
-    struct task task = { .disks = disks, .call.seeds = seeds };
-    struct errmsg msg = { "" };
-    int rc;
-
-    log_set_level(LOG_ERROR);
-    for (size_t i = 0; i < disks->n; i++) {
-        if (disks->list[i].address != NULL) {
-            seeds[task.call.n_seeds++] = disks->list[i].address;
+        if (backoff_wait(&backoff) == 0) {
+            continue;
         }
+        (void)fprintf(stderr, "waiting for the cluster: %s\n", why.text);
+        if (is_patient && task->status.map != NULL) {
+            status_disks_warn_down(&task->status, print_warning, stderr);
+        }
+        backoff = backoff_until(clock_mono_ms() + PATIENCE_MS, PAUSE_MS);
+        is_patient = false;
     }
-    task.call.identity =
-        arena_printf(&disks->arena, "%s/admin.pem", server_copies_dir(disks));
-    await_cluster(&task);
-    rc = step(&task, &msg);
-    cluster_map_unref(task.call.map);
-    rpc_client_free(task.call.rpc);
-    return rc == 0 ? 0 : tree_call_fail(&task.call, rc, &msg);
+    return 0;
 }
 
 /* ------------------------------------------------------------------- disks */
 
-/* A node that was down when the cluster left loopback still has that address.
- */
-static bool is_here(const struct server_disks *disks,
-                    const struct cluster_node *node)
-{
-    char host[RPC_TARGET_SIZE_MAX];
-
-    rpc_address_host(node->address, host);
-    return strcasecmp(host, disks->host) == 0 ||
-           rpc_address_is_loopback(node->address);
-}
-
-static bool lacks_disk(const struct server_disks *disks,
-                       const struct cluster_node *node)
-{
-    return is_here(disks, node) && server_disks_find(disks, node->id) == NULL;
-}
-
-static int replace_disk(struct task *task,
-                        struct server_disk *disk,
+static int find_missing(const struct task *task,
+                        uint32_t *ret_node,
                         struct errmsg *msg)
 {
     const struct cluster_map *map = task->call.map;
-    const struct cluster_node *found = NULL;
+    uint32_t found = 0;
 
     for (size_t i = 0; i < map->n_nodes; i++) {
-        const struct cluster_node *node = &map->nodes[i];
-
-        if (!lacks_disk(task->disks, node) ||
-            (disk->dir.replaced != 0 && disk->dir.replaced != node->id)) {
+        if (!lacks_disk(task, &map->nodes[i])) {
             continue;
         }
-        if (found != NULL) {
-            errmsg_set(
-                msg,
-                "nodes %" PRIu32 " and %" PRIu32
-                " both lack their disks: choose one with --replace ID=%s",
-                found->id, node->id, disk->dir.path);
+        if (found != 0) {
+            errmsg_set(msg,
+                       "nodes %" PRIu32 " and %" PRIu32
+                       " both lack their disks: choose one with 'gabion disk "
+                       "replace ID DIR' or --replace ID=DIR",
+                       found, map->nodes[i].id);
             return -EINVAL;
         }
-        found = node;
+        found = map->nodes[i].id;
     }
-    if (found == NULL) {
-        errmsg_set(msg,
-                   "%s has no missing disk to replace: leave out the old disk, "
-                   "or use --add",
-                   disk->dir.path);
+    if (found == 0) {
+        errmsg_set(msg, "there is no missing disk to replace: name the old "
+                        "one, or use 'gabion disk add'");
         return -ENOENT;
     }
-    return server_disks_assign(task->disks, disk, found->id, found->address,
-                               msg);
+    *ret_node = found;
+    return 0;
 }
 
-/* A node that has never started is left from an interrupted attempt. `*port` is
- * the highest that this task has given out. */
-static int add_disk(struct task *task,
-                    struct server_disk *disk,
-                    uint32_t *port,
-                    struct errmsg *msg)
+/* The other node of a pair, if its disk is present; otherwise 0. */
+static uint32_t find_partner(const struct task *task, uint32_t node)
+{
+    const struct cluster_map *map = task->call.map;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        if (map->nodes[i].id != node && !lacks_disk(task, &map->nodes[i])) {
+            return map->nodes[i].id;
+        }
+    }
+    return 0;
+}
+
+/* A node that still serves may have the last blocks that some stripes need. */
+static int give_up_disk(struct task *task, struct errmsg *msg)
+{
+    const struct cluster_status *status = &task->status;
+    struct server_task *shared = task->shared;
+    const struct server_disk *disk;
+    const struct cluster_node *node;
+    int rc = shared->node == 0 ? find_missing(task, &shared->node, msg) : 0;
+
+    if (rc != 0) {
+        return rc;
+    }
+    node = cluster_map_node(status->map, shared->node);
+    if (node == NULL || !is_here(task, node)) {
+        errmsg_set(msg,
+                   "this server has no node %" PRIu32
+                   ": see 'gabion status', or use 'gabion disk add'",
+                   shared->node);
+        return -ENOENT;
+    }
+    disk = server_disks_find(task->disks, node->id);
+    shared->port = rpc_address_port(node->address);
+    shared->is_up = status->nodes[node - status->map->nodes].up ||
+                    (disk != NULL && disk->state == DISK_ACTIVE);
+    shared->survivor = is_pair(task) ? find_partner(task, node->id) : 0;
+    if ((is_pair(task) && shared->survivor == 0) ||
+        (shared->is_up && !status_disks_is_mirrored(status) &&
+         (status->n_losable < 1 || status->redundancy == HEALTH_AT_RISK))) {
+        errmsg_set(msg,
+                   "the cluster cannot do without the disk of node %" PRIu32
+                   " now: wait for 'gabion repair', or add the new disk and "
+                   "drain this one",
+                   node->id);
+        return -EBUSY;
+    }
+    return 0;
+}
+
+/* A node that has never started is left from an interrupted attempt. */
+static int add_node(struct task *task, struct errmsg *msg)
 {
     const struct cluster_map *map = task->call.map;
     struct server_disks *disks = task->disks;
+    struct server_task *shared = task->shared;
     struct node_new new = { 0 };
-    uint32_t id;
+    uint16_t port = 0;
     int rc;
 
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
+        uint16_t used = rpc_address_port(node->address);
 
-        if (lacks_disk(disks, node) && node->incarnation == 0) {
-            return server_disks_assign(disks, disk, node->id, node->address,
-                                       msg);
+        if (lacks_disk(task, node) && node->incarnation == 0) {
+            shared->node = node->id;
+            shared->port = used;
+            return 0;
         }
-        if (is_here(disks, node)) {
-            uint32_t used = rpc_address_port(node->address);
-
-            *port = used > *port ? used : *port;
+        if (is_here(task, node)) {
+            port = used > port ? used : port;
             new.zone.number = node->zone;
             memcpy(new.zone.name, node->zone_name, sizeof new.zone.name);
         }
     }
     do {
-        new.address =
-            arena_printf(&disks->arena, "%s:%" PRIu32, disks->host, ++*port);
-        rc = server_disks_check_port(disks, new.address, msg);
-    } while (rc != 0 && *port < UINT16_MAX);
-    if (rc == 0) {
-        rc = node_add_one(task->call.rpc, map, &new, &id, msg);
-    }
-    return rc == 0 ? server_disks_assign(disks, disk, id, new.address, msg)
+        new.address = arena_printf(&disks->arena, "%s:%u", disks->host, ++port);
+        rc = server_address_check_port(disks, new.address, msg);
+    } while (rc != 0 && port < UINT16_MAX);
+    shared->port = port;
+    return rc == 0 ? node_add_one(task->call.rpc, map, &new, &shared->node, msg)
                    : rc;
-}
-
-static bool is_on_root(const struct server_disk *disk)
-{
-    struct stat root;
-    struct stat own;
-
-    return stat("/", &root) == 0 && stat(disk->dir.path, &own) == 0 &&
-           root.st_dev == own.st_dev;
-}
-
-static int check_mounted(const struct server_disks *disks,
-                         const struct server_disk *disk,
-                         struct errmsg *msg)
-{
-    for (size_t i = 0; i < disks->n; i++) {
-        if (!is_on_root(disk) ||
-            (disks->list[i].node != 0 && is_on_root(&disks->list[i]))) {
-            return 0;
-        }
-    }
-    errmsg_set(
-        msg,
-        "%s is on the root filesystem, unlike the other disks: mount its disk",
-        disk->dir.path);
-    return -ENODEV;
-}
-
-static int change_disks(struct task *task, struct errmsg *msg)
-{
-    uint32_t port = 0;
-    int rc = 0;
-
-    for (size_t i = 0; i < task->disks->n && rc == 0; i++) {
-        struct server_disk *disk = &task->disks->list[i];
-
-        if (disk->node != 0 || disk->dir.use == SERVER_IGNORE) {
-            continue;
-        }
-        rc = check_mounted(task->disks, disk, msg);
-        if (rc == 0) {
-            rc = disk->dir.use == SERVER_ADD ? add_disk(task, disk, &port, msg)
-                                             : replace_disk(task, disk, msg);
-        }
-        if (rc == 0) {
-            (void)printf("%s is now node %" PRIu32
-                         ". 'gabion repair' waits until it has its data.\n",
-                         disk->dir.path, disk->node);
-        }
-    }
-    return rc;
-}
-
-int server_tasks_change_disks(const struct child *child)
-{
-    return run(child->context, change_disks);
 }
 
 /* ------------------------------------------------------------------ access */
@@ -327,14 +386,7 @@ static int add_s3_user(struct task *task,
     if (rc == 0) {
         rc = s3_user_ensure(&task->call, &user, msg);
     }
-    if (rc != 0) {
-        return rc;
-    }
-    rc = unlink(marker) == 0 ? fd_sync_parent(marker) : -errno;
-    if (rc != 0) {
-        errmsg_set(msg, "cannot remove %s: %s", marker, err_text(rc));
-    }
-    return rc;
+    return rc == 0 ? server_files_remove(marker, msg) : rc;
 }
 
 /* Only the first S3 user is added here, so that a start never undoes a removal
@@ -342,8 +394,9 @@ static int add_s3_user(struct task *task,
 static int set_up_s3(struct task *task, struct errmsg *msg)
 {
     struct server_disks *disks = task->disks;
-    const char *marker = arena_printf(&disks->arena, "%s/adding-s3-user",
-                                      server_copies_dir(disks));
+    const char *dir = server_copies_dir(disks);
+    const char *marker = server_files_path(
+        disks, dir != NULL ? dir : disks->files, "adding-s3-user");
     int rc = s3_user_check_pair(&task->call, disks->options->pair, msg);
 
     if (rc == -ENOKEY || access(marker, F_OK) == 0) {
@@ -364,37 +417,97 @@ static int set_up_s3(struct task *task, struct errmsg *msg)
 /* This can be repeated after a failure at any point. */
 static int set_up_access(struct task *task, struct errmsg *msg)
 {
+    uint64_t n_inodes = 0;
     int rc = 0;
 
-    if (geteuid() != 0 && task->call.map->n_clients == 0 &&
-        task->n_inodes <= 1) {
+    for (size_t i = 0; i < task->status.n_shards; i++) {
+        n_inodes += task->status.shards[i].leader->n_inodes;
+    }
+    if (geteuid() != 0 && task->call.map->n_clients == 0 && n_inodes <= 1) {
         rc = take_root(&task->call, msg);
     }
     return rc == 0 && task->disks->options->s3 != NULL ? set_up_s3(task, msg)
                                                        : rc;
 }
 
-static int finish(struct task *task, struct errmsg *msg)
+static void report_disks(struct task *task)
 {
+    const struct local_server *record = task->disks->record;
     const struct cluster_map *map = task->call.map;
-    int rc = 0;
 
     for (size_t i = 0; i < map->n_nodes; i++) {
-        if (lacks_disk(task->disks, &map->nodes[i])) {
+        if (lacks_disk(task, &map->nodes[i])) {
             (void)fprintf(stderr,
                           "warning: the disk of node %" PRIu32 " is missing\n",
                           map->nodes[i].id);
         }
     }
-    /* On a busy machine, a new cluster can lose its first leaders. */
-    while ((rc = set_up_access(task, msg)) == -EHOSTUNREACH) {
-        (void)fprintf(stderr, "waiting for the cluster: %s\n", msg->text);
-        await_cluster(task);
+    for (size_t i = 0; i < record->n_disks; i++) {
+        uint32_t node = record->disks[i].node;
+
+        if (node <= map->last_node && cluster_map_node(map, node) == NULL) {
+            task->shared->removed[task->shared->n_removed++] = node;
+        }
+    }
+}
+
+/* On a busy machine, a new cluster can lose its first leaders. Its shards also
+ * reach the feature level later than its map. */
+static int finish(struct task *task, struct errmsg *msg)
+{
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + PATIENCE_MS, PAUSE_MS);
+    int rc;
+
+    report_disks(task);
+    while ((rc = set_up_access(task, msg)) == -EHOSTUNREACH ||
+           rc == -ETIMEDOUT || rc == -EOPNOTSUPP) {
+        if (backoff_wait(&backoff) != 0) {
+            (void)fprintf(stderr, "waiting for the cluster: %s\n", msg->text);
+            backoff = backoff_until(clock_mono_ms() + PATIENCE_MS, PAUSE_MS);
+        }
+        rc = await(task, has_quorum, msg);
+        if (rc != 0) {
+            break;
+        }
     }
     return rc;
 }
 
-int server_tasks_finish(const struct child *child)
+/* ------------------------------------------------------------- entry point */
+
+void server_tasks_run(struct server_disks *disks, struct server_task *shared)
 {
-    return run(child->context, finish);
+    static const struct {
+        condition_fn *condition;
+        int (*step)(struct task *task, struct errmsg *msg);
+    } kinds[] = {
+        [TASK_AWAIT] = { is_serving, NULL },
+        [TASK_FINISH] = { is_serving, finish },
+        [TASK_ADD] = { is_serving, add_node },
+        [TASK_GIVE_UP] = { can_decide, give_up_disk },
+    };
+    struct task task = { .disks = disks, .shared = shared };
+    struct errmsg *msg = &shared->msg;
+    int rc = argument_add_seeds(&task.call, "--address", disks->seeds, msg);
+
+    log_set_level(LOG_ERROR);
+    task.call.identity = server_files_path(disks, disks->files, "admin.pem");
+    if (rc == 0) {
+        rc = cluster_map_load(
+            server_files_path(disks, disks->files, SERVER_CONF), &task.conf,
+            msg);
+    }
+    if (rc == 0) {
+        rc = await(&task, kinds[shared->kind].condition, msg);
+    }
+    if (rc == 0 && kinds[shared->kind].step != NULL) {
+        rc = kinds[shared->kind].step(&task, msg);
+    }
+    shared->rc = rc;
+    status_clear(&task.status);
+    cluster_map_unref(task.call.map);
+    rpc_client_free(task.call.rpc);
+    cluster_map_unref(task.conf);
+    tree_call_close(&task.call);
 }

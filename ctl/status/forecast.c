@@ -58,10 +58,10 @@ static int assume_healthy(struct cluster_status *status)
 
 /* Weights will even out disks of different sizes, as far as stripes allow. What
  * the number of disks on each host allows shows with disks of the mean size. */
-static void print_capacity(const struct cluster_map *map,
-                           const struct node_space *disks,
-                           size_t n_disks,
-                           FILE *file)
+void forecast_print_capacity(const struct cluster_map *map,
+                             const struct node_space *disks,
+                             size_t n_disks,
+                             FILE *file)
 {
     struct node_space nodes[PLACEMENT_NODES_MAX];
     struct cluster_space space = { nodes, map->n_nodes };
@@ -103,6 +103,12 @@ static void print_failures(int n_nodes, int n_hosts, int n_zones, FILE *file)
     }
 }
 
+/* Two nodes add their second metadata replica once they have started. */
+static bool is_pair(const struct cluster_map *conf)
+{
+    return conf->n_nodes == 2 && conf->n_replicas > 1;
+}
+
 static void print_tolerance(const struct cluster_status *status, FILE *file)
 {
     const struct cluster_map *map = status->map;
@@ -111,6 +117,14 @@ static void print_tolerance(const struct cluster_status *status, FILE *file)
     int n_nodes = status->n_losable;
     int n_writable = MIN(n_nodes, (int)(map->n_nodes - map->policy.min_write));
 
+    if (is_pair(map) && map->policy.m > 0) {
+        (void)fputs("survives: the loss of either disk, but only after 'gabion "
+                    "recover': the\n"
+                    "          cluster stops while one is down. Three disks "
+                    "avoid that\n",
+                    file);
+        return;
+    }
     if (n_nodes == 0) {
         (void)fputs(
             "survives: NO failure: the loss of any disk loses data. Use "
@@ -169,6 +183,7 @@ int forecast_print(const struct cluster_map *conf,
     }
     if (rc == 0) {
         size_t n_hosts = host_tolerance_get(&status).n_hosts;
+        size_t n_replicas = is_pair(conf) ? 2 : conf->shards[0].n_replicas;
 
         policy_print(policy->k, policy->m, text);
         (void)fprintf(file, "layout:   %zu disk%s on %zu host%s\n",
@@ -178,10 +193,9 @@ int forecast_print(const struct cluster_map *conf,
             file,
             "policy:   %s, which takes %.3g times the size of a file; "
             "%zu metadata replica%s\n",
-            text, (double)(policy->k + policy->m) / policy->k,
-            conf->shards[0].n_replicas,
-            conf->shards[0].n_replicas > 1 ? "s" : "");
-        print_capacity(status.map, disks, n_disks, file);
+            text, (double)(policy->k + policy->m) / policy->k, n_replicas,
+            n_replicas > 1 ? "s" : "");
+        forecast_print_capacity(status.map, disks, n_disks, file);
         print_tolerance(&status, file);
     }
     if (rc == 0 && metadata != NULL && n_disks > 1 &&

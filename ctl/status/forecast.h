@@ -19,3 +19,9 @@ MUST_CHECK int forecast_print(const struct cluster_map *conf,
                               size_t n_disks,
                               const char *metadata,
                               FILE *file);
+
+/* Print only the line of the capacity. */
+void forecast_print_capacity(const struct cluster_map *map,
+                             const struct node_space *disks,
+                             size_t n_disks,
+                             FILE *file);

@@ -1,11 +1,32 @@
-/* The errors of disks in `gabion status`. Repaired ones do not affect the
- * health. */
+/* The disks in `gabion status`: their paths and their errors. Repaired errors
+ * do not affect the health. */
 #pragma once
 
 #include "ctl/status/status.h"
 
 /* A path that a node has reported, without control characters. */
 struct errmsg status_disks_path(ProtobufCBinaryData bytes);
+
+/* A node's disk, as the `gabion server` of this machine knows it. */
+struct served_disk {
+    bool is_served;     /* by that server */
+    struct errmsg path; /* "": not known */
+    struct errmsg name; /* for `gabion disk`: the path, or else the node's id */
+};
+
+struct served_disk status_disks_find(const struct cluster_map *map,
+                                     uint32_t node);
+
+/* Whether the metadata has two replicas, so that it needs both nodes. */
+bool status_disks_is_pair(const struct cluster_map *map);
+
+/* Whether either node of a pair has all data and metadata. */
+bool status_disks_is_mirrored(const struct cluster_status *status);
+
+/* Call `report` for each disk of this machine's server that is down. */
+void status_disks_warn_down(const struct cluster_status *status,
+                            status_warning_cb *report,
+                            void *context);
 
 /* Call `report` for each disk whose errors accumulate. */
 void status_disks_warn(const struct cluster_status *status,

@@ -206,6 +206,8 @@ static void describe_good(const struct cluster_status *status,
                    repair->margin_max == 0
                        ? "no redundancy"
                        : "less redundancy than the default");
+    } else if (status_disks_is_mirrored(status)) {
+        errmsg_set(ret_text, "both nodes have all data and metadata");
     } else if (status->n_losable == 0) {
         errmsg_set(ret_text,
                    "nothing is missing, but the cluster survives no failure");
@@ -346,15 +348,19 @@ static void print_node(const struct cluster_status *status,
                        FILE *file)
 {
     const struct node_status *node = &status->nodes[i];
+    const struct errmsg path = status_disks_find(status->map, node->id).path;
+    bool has_path = path.text[0] != '\0';
 
     (void)fprintf(file, "%-5" PRIu32 " %-*s %-*s ", node->id, address_width,
                   node->address, state_width(status), node_state(status, i));
     if (!node->up) {
-        (void)fprintf(file, "%s\n", node->failure.text);
+        (void)fprintf(file, "%s%s%s\n", path.text, has_path ? ": " : "",
+                      node->failure.text);
         return;
     }
-    (void)fprintf(file, "%10s %10s %9" PRIu64 "\n", size_text(node->used).text,
-                  size_text(node->available).text, node->n_blocks);
+    (void)fprintf(file, "%10s %10s %9" PRIu64 "%s%s\n",
+                  size_text(node->used).text, size_text(node->available).text,
+                  node->n_blocks, has_path ? "  " : "", path.text);
 }
 
 static void print_nodes(const struct cluster_status *status, FILE *file)
@@ -454,6 +460,7 @@ void status_print(const struct cluster_status *status, bool verbose, FILE *file)
     status_space_warn(&space, print_warning, file);
     mirror_figures_print(status_mirrors(status), file);
     backup_figures_print(status->schedules, file);
+    status_disks_warn_down(status, print_warning, file);
     status_find_warnings(status, print_warning, file);
     print_summary(status, file);
     print_nodes(status, file);
@@ -475,10 +482,14 @@ void status_print(const struct cluster_status *status, bool verbose, FILE *file)
 static json_t *node_json(const struct cluster_status *status, size_t i)
 {
     const struct node_status *node = &status->nodes[i];
+    const struct errmsg path = status_disks_find(status->map, node->id).path;
     json_t *object = json_object();
 
     json_put(&object, "id", json_uint(node->id));
     json_put(&object, "address", json_text(node->address));
+    if (path.text[0] != '\0') {
+        json_put(&object, "disk", json_text(path.text));
+    }
     node_list_put_place(&status->map->nodes[i], "zone", &object);
     json_put(&object, "state", json_text(node_state(status, i)));
     maintenance_status_put(&status->map->nodes[i], &object);

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 
 #include "ctl/status/status.h"
+#include "ctl/status/status_disks.h"
 #include "ctl/util/size_text.h"
 
 /* Subtract the lost objects. The counts come from peers and may disagree. */
@@ -78,6 +79,10 @@ static void print_redundancy(const struct cluster_status *status, FILE *file)
         (void)fputs(
             "unverified, no node may fail until the blocks have been checked\n",
             file);
+    } else if (status_disks_is_mirrored(status)) {
+        (void)fputs("either node may fail without data loss, but the other "
+                    "then waits for it\n",
+                    file);
     } else if (status->n_losable == 0) {
         (void)fputs("none, no further node may fail\n", file);
     } else {

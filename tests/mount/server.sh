@@ -1,68 +1,16 @@
 #!/bin/bash
 # `gabion server` as a user other than root: S3 with existing keys, and disks that are swapped,
 # unmounted, replaced and added. Then the cluster leaves loopback and gets a second host.
-if [ -z "${GABION_OWN_NETWORK:-}" ]; then
-    unshare --net true 2>/dev/null || {
-        echo "SKIP: needs a network namespace"
-        exit 77
-    }
-    GABION_OWN_NETWORK=1 exec unshare --net --mount "$0" "$@"
-fi
-ip link set lo up
-ip address add 192.0.2.1/24 dev lo
-# shellcheck source=tests/mount/lib.sh
-. "$(dirname "$0")/lib.sh" "$@"
-log=$work/cluster/node0/log
-mkdir -p "${log%/*}" "$work/bin"
-# The user may have no access to the build directory.
-cp "$build"/{ctl/gabion,storaged/gabion-storaged,gateway/gabion-s3} "$work/bin/"
-server=(setpriv --reuid 65534 --regid 65534 --clear-groups "$work/bin/gabion" server)
-install -d -o 65534 "$work/disks"
-cd "$work/disks"
-export GABION_S3_ACCESS_KEY=old-admin GABION_S3_SECRET_KEY='old/secret+key'
+# shellcheck source=tests/mount/server_lib.sh
+. "$(dirname "$0")/server_lib.sh" "$@"
 
 gabion() {
     GABION_CONFIG_DIR=$work/disks/c/config "$build/ctl/gabion" "$@"
 }
 
-is_ready() {
-    ! has_ended "${loads[0]}" || fail "the server has ended"
-    grep -qx 'Gabion is ready.' "$log"
-}
-
-start() {
-    : >"$log"
-    "${server[@]}" "$@" >>"$log" 2>&1 &
-    loads[0]=$!
-    wait_until 120 is_ready || fail "the server does not become ready"
-}
-
-no_port_is_open() {
-    [ -z "$(ss -Hltn)" ]
-}
-
-stop() {
-    kill "${loads[0]}"
-    wait "${loads[0]}" || fail "the server stops with status $?"
-    no_port_is_open || fail "a child has outlived the server"
-}
-
-# refuses TEXT ARGUMENT...
-refuses() {
-    ! timeout 120 "${server[@]}" "${@:2}" >"$work/said" 2>&1 && grep -qF -- "$1" "$work/said" ||
-        fail "server ${*:2} did not say '$1': $(cat "$work/said")"
-}
-
-# s3 PATH [CURL-OPTION...]
-s3() {
-    curl -fsS --noproxy '*' --aws-sigv4 aws:amz:us-east-1:s3 -u "$GABION_S3_ACCESS_KEY:$GABION_S3_SECRET_KEY" \
-        -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "${@:2}" "http://127.0.0.1:9000/$1"
-}
-
-has_object() {
-    s3 photos/cat | cmp - "$work/cat"
-}
-
+"${server[@]}" help | contains '^Options:' && [ ! -e help ] || fail "'help' is taken for a directory"
+refuses 'no subcommand' status
+refuses 'missing a directory' gabion server
 GABION_S3_SECRET_KEY=short refuses GABION_S3_SECRET_KEY a
 refuses 'is not empty' "$work/bin"
 refuses 'overlap' a ./a
@@ -89,6 +37,9 @@ chmod 700 c
 refuses 'was interrupted' a b
 start a b c
 must_log 'Created a NEW, EMPTY cluster'
+must_log 'share one disk'
+must_log 'policy ec:2\+1. gives 100 % more space'
+! is_logged '^survives' || fail "one disk is said to survive a failure"
 refuses 'in use by another gabion server' c
 refuses 'ports with --address' second
 refuses 'choose another with --s3' second --address 127.0.0.1:7900

@@ -1,0 +1,41 @@
+/* Requests from `gabion disk` to a running `gabion server`. They use a Unix
+ * socket in the server's directory (cli/local_server.h), which only its user
+ * can enter. A connection carries one request and one reply. */
+#pragma once
+
+#include <limits.h>
+#include <stdint.h>
+
+#include "common/err.h"
+
+enum host_change {
+    HOST_ADD = 1,
+    HOST_REPLACE,
+    HOST_DETACH
+};
+
+/* The paths are canonical, or empty. */
+struct host_request {
+    uint32_t change; /* enum host_change */
+    /* The old disk. If neither names a node, it is the only missing one. */
+    uint32_t node;
+    char old_path[PATH_MAX];
+    char new_path[PATH_MAX]; /* HOST_REPLACE: by default that of the old disk */
+};
+
+/* Send a request to the server of `dir`, and wait for its result. `msg`
+ * describes a success too.
+ * Errors: -EHOSTUNREACH the server has not replied; those of the change */
+MUST_CHECK int host_control_call(const char *dir,
+                                 const struct host_request *request,
+                                 struct errmsg *msg);
+
+/* Returns a listening socket, or the error of a system call. */
+MUST_CHECK int host_control_listen(const char *dir);
+
+/* Returns the connection of a pending request. Errors: -EAGAIN there is none */
+MUST_CHECK int host_control_accept(int listener,
+                                   struct host_request *ret_request);
+
+/* Send the result, and close the connection. */
+void host_control_reply(int connection, int rc, const struct errmsg *msg);

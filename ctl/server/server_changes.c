@@ -1,0 +1,371 @@
+#include "ctl/server/server_changes.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "common/fd_io.h"
+#include "ctl/host/host_mounts.h"
+#include "ctl/server/server_files.h"
+#include "ctl/server/server_history.h"
+
+#define WAIT_MS 120000
+
+/* server_step_fn */
+static int step(struct server_nodes *nodes, void *context)
+{
+    (void)context;
+    return server_nodes_have_failed(nodes) ? -ECHILD : server_nodes_poll(nodes);
+}
+
+static int run_task(struct server_nodes *nodes,
+                    struct server_task *task,
+                    struct errmsg *msg)
+{
+    if (server_nodes_have_failed(nodes)) {
+        errmsg_set(msg, "no disk of the cluster works: mount one, or restart "
+                        "the server on empty disks and restore a backup");
+        return -ENOENT;
+    }
+    task->deadline_ms = clock_mono_ms() + WAIT_MS;
+    return server_nodes_run_task(nodes, task, step, NULL, msg);
+}
+
+/* ------------------------------------------------------------ the new disk */
+
+static bool is_on_root(const struct server_disk *disk)
+{
+    struct stat root;
+    struct stat own;
+
+    return stat("/", &root) == 0 && stat(disk->path, &own) == 0 &&
+           root.st_dev == own.st_dev;
+}
+
+static int check_mounted(const struct server_disks *disks,
+                         const struct server_disk *disk,
+                         struct errmsg *msg)
+{
+    for (size_t i = 0; i < disks->n; i++) {
+        if (!is_on_root(disk) || (disks->list[i].state == DISK_ACTIVE &&
+                                  is_on_root(&disks->list[i]))) {
+            return 0;
+        }
+    }
+    errmsg_set(
+        msg,
+        "%s is on the root filesystem, unlike the other disks: mount its disk",
+        disk->path);
+    return -ENODEV;
+}
+
+/* Errors: -ENOTEMPTY, -ENODEV; those of the filesystem */
+static int check_empty(const struct server_disks *disks,
+                       const char *path,
+                       struct errmsg *msg)
+{
+    uint32_t node = 0;
+    int rc = host_disks_check_mounted(path, msg);
+
+    if (rc == 0 && disks->metadata != NULL) {
+        rc = host_disks_check_apart(path, disks->metadata, msg);
+    }
+    if (rc == 0 && !server_files_is_missing(path)) {
+        rc = server_files_read_node(path, &node, msg);
+    }
+    if (rc == 0 && node != 0) {
+        errmsg_set(msg,
+                   "%s is not empty, it has node %" PRIu32
+                   ": mount the new disk there, or give its directory too",
+                   path, node);
+        rc = -ENOTEMPTY;
+    }
+    return rc;
+}
+
+/* Make the empty disk at `path` OPEN. The caller releases `*ret_disk` after an
+ * error, if it is set. */
+static int open_new(struct server_nodes *nodes,
+                    const char *path,
+                    struct server_disk **ret_disk,
+                    struct errmsg *msg)
+{
+    struct server_disks *disks = &nodes->disks;
+    int rc = check_empty(disks, path, msg);
+
+    if (rc == 0) {
+        rc = server_disks_get(disks, path, ret_disk, msg);
+    }
+    if (rc == 0) {
+        /* The server may not have noticed yet that the old one is gone. */
+        server_disks_release(disks, *ret_disk);
+        server_nodes_sync(nodes);
+        rc = server_files_make_dir(path, msg);
+    }
+    if (rc == 0 && access(path, W_OK) != 0) {
+        rc = server_files_describe(-errno, path, msg);
+    }
+    if (rc == 0) {
+        rc = server_disks_scan(disks, *ret_disk, msg);
+    }
+    if (rc == 0 && (*ret_disk)->node != 0) {
+        rc = server_files_describe(-ENOTEMPTY, path, msg);
+    }
+    if (rc == 0) {
+        rc = check_mounted(disks, *ret_disk, msg);
+    }
+    return rc == 0 ? server_disks_check_volumes(disks, msg) : rc;
+}
+
+/* Errors: -EIO `disk` is left out; those of server_disks_activate() */
+static int activate(struct server_nodes *nodes,
+                    const struct server_disk *disk,
+                    struct errmsg *msg)
+{
+    int rc = server_disks_activate(&nodes->disks, msg);
+
+    server_nodes_sync(nodes);
+    return rc == 0 && disk->state != DISK_ACTIVE ? -EIO : rc;
+}
+
+static int fill(struct server_nodes *nodes,
+                struct server_disk *disk,
+                const struct server_task *plan,
+                struct errmsg *msg)
+{
+    struct server_disks *disks = &nodes->disks;
+    const char *address =
+        arena_printf(&disks->arena, "%s:%u", disks->host, plan->port);
+    int rc = server_disks_assign(disks, disk, plan->node, address, msg);
+
+    return rc == 0 ? activate(nodes, disk, msg) : rc;
+}
+
+/* ------------------------------------------------------------ the old disk */
+
+static int take_over(struct server_nodes *nodes,
+                     uint32_t survivor,
+                     struct errmsg *msg)
+{
+    struct server_disk *disk = server_disks_find(&nodes->disks, survivor);
+    struct errmsg why = { "" };
+    int decided;
+    int rc;
+
+    if (disk == NULL || disk->state != DISK_ACTIVE) {
+        errmsg_set(msg, "node %" PRIu32 " is down too: bring it back first",
+                   survivor);
+        return -EBUSY;
+    }
+    server_nodes_stop(nodes, disk);
+    rc = server_disks_scan(&nodes->disks, disk, msg);
+    if (rc == 0 && disk->node != survivor) {
+        server_disks_release(&nodes->disks, disk);
+        rc = server_files_describe(-ENODEV, disk->path, msg);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    decided = server_history_begin_takeover(&nodes->disks, disk, msg);
+    /* After a refusal the node runs as before. */
+    rc = activate(nodes, disk, decided == 0 ? msg : &why);
+    return decided != 0 ? decided : rc;
+}
+
+/* Keep a replaced disk that still works from being taken for its node. */
+static void disown(struct server_disks *disks, const struct server_disk *old)
+{
+    const char *data = server_files_data(disks, old);
+
+    if (rename(data, server_files_path(disks, old->path, "replaced")) != 0 ||
+        fd_sync_parent(data) != 0) {
+        (void)fprintf(
+            stderr,
+            "warning: take %s off the list of disks before the next start\n",
+            old->path);
+    }
+}
+
+/* `new` is NULL to detach the old disk. */
+static int give_up(struct server_nodes *nodes,
+                   const struct server_task *plan,
+                   struct server_disk *new,
+                   struct errmsg *msg)
+{
+    struct server_disk *old = server_disks_find(&nodes->disks, plan->node);
+    struct server_disk before = { .state = DISK_ABSENT };
+    int rc = 0;
+
+    if (new == NULL && (plan->survivor == 0 || plan->is_up)) {
+        errmsg_set(msg, "only a failed disk of a server with two needs to be "
+                        "detached: see 'gabion status'");
+        return -EINVAL;
+    }
+    if (old != NULL) {
+        before = *old;
+        server_nodes_stop(nodes, old);
+    }
+    if (plan->survivor != 0) {
+        rc = take_over(nodes, plan->survivor, msg);
+    }
+    if (rc != 0 || new == NULL) {
+        return rc;
+    }
+    rc = fill(nodes, new, plan, msg);
+    if (rc == 0 && before.state == DISK_ACTIVE) {
+        disown(&nodes->disks, &before);
+    }
+    return rc;
+}
+
+/* ---------------------------------------------------------------- requests */
+
+/* Complete a request from the machine's record. `*ret_path` is that of the new
+ * disk, or NULL. Errors: -ENOENT */
+static int interpret(const struct server_disks *disks,
+                     const struct host_request *request,
+                     uint32_t *ret_node,
+                     const char **ret_path,
+                     struct errmsg *msg)
+{
+    const struct local_disk *old =
+        request->node != 0
+            ? local_server_disk(disks->record, request->node)
+            : local_server_disk_at(disks->record, request->old_path);
+    bool is_known = old != NULL || request->old_path[0] == '\0';
+
+    for (size_t i = 0; i < disks->n; i++) {
+        is_known |= strcmp(disks->list[i].path, request->old_path) == 0;
+    }
+    if (!is_known) {
+        errmsg_set(msg, "%s is not a disk of the server: see 'gabion status'",
+                   request->old_path);
+        return -ENOENT;
+    }
+    *ret_node = old != NULL ? old->node : request->node;
+    if (request->change == HOST_DETACH) {
+        *ret_path = NULL;
+    } else if (request->new_path[0] != '\0') {
+        *ret_path = request->new_path;
+    } else if (old != NULL || request->old_path[0] != '\0') {
+        *ret_path = old != NULL ? old->path : request->old_path;
+    } else {
+        errmsg_set(msg,
+                   "the path of node %" PRIu32
+                   " is not known: give the directory of the new disk too",
+                   request->node);
+        return -ENOENT;
+    }
+    return 0;
+}
+
+int server_changes_apply(struct server_nodes *nodes,
+                         const struct host_request *request,
+                         struct errmsg *msg)
+{
+    bool adds = request->change == HOST_ADD;
+    struct server_task plan = { .kind = adds ? TASK_ADD : TASK_GIVE_UP };
+    struct server_disk *new = NULL;
+    const char *path = NULL;
+    int rc = interpret(&nodes->disks, request, &plan.node, &path, msg);
+
+    if (rc == 0 && path != NULL) {
+        rc = open_new(nodes, path, &new, msg);
+    }
+    if (rc == 0) {
+        rc = run_task(nodes, &plan, msg);
+    }
+    if (rc == 0) {
+        rc = adds && new != NULL ? fill(nodes, new, &plan, msg)
+                                 : give_up(nodes, &plan, new, msg);
+    }
+    if (rc != 0) {
+        if (new != NULL) {
+            server_disks_release(&nodes->disks, new);
+        }
+        return rc;
+    }
+    rc = run_task(nodes, &(struct server_task){ .kind = TASK_AWAIT }, msg);
+    if (rc == 0 && new != NULL) {
+        errmsg_set(msg,
+                   "%s is now node %" PRIu32
+                   ". 'gabion repair' waits until it has its data.",
+                   new->path, plan.node);
+    } else if (rc == 0) {
+        errmsg_set(msg,
+                   "The server continues without node %" PRIu32
+                   ". File data can be written again once its disk is back or "
+                   "replaced.",
+                   plan.node);
+    }
+    return rc;
+}
+
+/* Hosts join at the lowest node unless they are given a port, so a start makes
+ * that one the issuer, even if its disk is new. */
+static int restore_issuer(struct server_nodes *nodes, struct errmsg *msg)
+{
+    struct server_disks *disks = &nodes->disks;
+    uint32_t issuer = disks->issuer;
+    bool has_lower = false;
+    int rc = 0;
+
+    for (uint32_t node = 1; node <= issuer && rc == 0; node++) {
+        struct server_disk *disk = server_disks_find(disks, node);
+
+        if (disk != NULL && disk->state == DISK_ACTIVE &&
+            (node < issuer || has_lower)) {
+            has_lower = true;
+            server_nodes_stop(nodes, disk);
+            rc = server_disks_scan(disks, disk, msg);
+        }
+    }
+    if (rc == 0 && has_lower) {
+        rc = server_disks_activate(disks, msg);
+        server_nodes_sync(nodes);
+    }
+    return rc;
+}
+
+int server_changes_apply_options(struct server_nodes *nodes, struct errmsg *msg)
+{
+    const struct server_options *options = nodes->disks.options;
+    int rc = 0;
+
+    for (size_t i = 0; i < options->n_dirs && rc == 0; i++) {
+        const struct server_dir *dir = &options->dirs[i];
+        struct host_request request = { .change = dir->use == SERVER_ADD
+                                                      ? HOST_ADD
+                                                      : HOST_REPLACE,
+                                        .node = dir->replaced };
+        uint32_t node;
+
+        if (dir->use == SERVER_IGNORE) {
+            continue;
+        }
+        (void)snprintf(request.new_path, sizeof request.new_path, "%s",
+                       host_mounts_canonical(dir->path, &nodes->disks.arena));
+        if (server_files_read_node(dir->path, &node, NULL) == 0 && node != 0) {
+            (void)fprintf(stderr,
+                          "note: %s has node %" PRIu32
+                          ": from now on, list it without --add or --replace\n",
+                          request.new_path, node);
+        } else if (dir->replaced != 0 &&
+                   server_disks_find(&nodes->disks, dir->replaced) != NULL) {
+            errmsg_set(msg,
+                       "%s has no missing disk to replace: leave out the old "
+                       "disk, or use --add",
+                       request.new_path);
+            rc = -ENOENT;
+        } else {
+            rc = server_changes_apply(nodes, &request, msg);
+            if (rc == 0) {
+                (void)puts(msg->text);
+            }
+        }
+    }
+    return rc == 0 ? restore_issuer(nodes, msg) : rc;
+}

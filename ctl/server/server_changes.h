@@ -1,0 +1,21 @@
+/* Adding, replacing and detaching the disks of a running `gabion server`. */
+#pragma once
+
+#include "ctl/host/host_control.h"
+#include "ctl/server/server_nodes.h"
+
+/* Make the change, and wait a while for the cluster to take it in. `msg`
+ * describes a success too. A change that has failed can be requested again.
+ *
+ * Errors: -ENOTEMPTY, -ENODEV the new disk is not empty, or not mounted;
+ * -ENOENT there is no such old disk; -EBUSY the cluster needs it; -ETIMEDOUT
+ * the cluster has no quorum; -EINTR; -EINVAL; those of
+ * server_history_begin_takeover() */
+MUST_CHECK int server_changes_apply(struct server_nodes *nodes,
+                                    const struct host_request *request,
+                                    struct errmsg *msg);
+
+/* Make the changes of --add and --replace, and print their results.
+ * Errors: those of server_changes_apply() */
+MUST_CHECK int server_changes_apply_options(struct server_nodes *nodes,
+                                            struct errmsg *msg);

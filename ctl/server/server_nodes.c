@@ -1,0 +1,264 @@
+#include "ctl/server/server_nodes.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+
+#include "common/clock.h"
+#include "ctl/server/server_files.h"
+#include "ctl/server/server_programs.h"
+
+#define PROBE_MS 2000
+
+/* ------------------------------------------------------------------- nodes */
+
+static bool is_added(const struct child *child)
+{
+    return child->main != NULL;
+}
+
+static void drop(struct server_nodes *nodes, struct child *child)
+{
+    children_abandon(&nodes->children, child);
+    *child = (struct child){ 0 };
+}
+
+/* child_main_fn */
+static int run_node(const struct child *child)
+{
+    const struct server_node *node = child->context;
+
+    return server_programs_exec_node(node->disks, node->disk);
+}
+
+void server_nodes_sync(struct server_nodes *nodes)
+{
+    for (size_t i = 0; i < nodes->disks.n; i++) {
+        struct server_disk *disk = &nodes->disks.list[i];
+        struct server_node *node = &nodes->list[i];
+        bool is_wanted =
+            disk->state == DISK_ACTIVE || disk->state == DISK_SUSPECT;
+
+        node->disks = &nodes->disks;
+        node->disk = disk;
+        if (is_wanted == is_added(&node->daemon)) {
+            continue;
+        }
+        nodes->n_changes++;
+        drop(nodes, &node->probe);
+        drop(nodes, &node->daemon);
+        node->probe_ms = clock_mono_ms() + PROBE_MS;
+        if (is_wanted) {
+            node->daemon = (struct child){
+                .name = arena_printf(&nodes->disks.arena, "node %" PRIu32 " %s",
+                                     disk->node, disk->path),
+                .main = run_node,
+                .context = node,
+                .ready_text = " ready node=",
+                .down_text = " delay_ms=", /* before a restart in place */
+            };
+            children_add(&nodes->children, &node->daemon);
+        }
+    }
+}
+
+void server_nodes_stop(struct server_nodes *nodes, struct server_disk *disk)
+{
+    struct child *daemon = &nodes->list[disk - nodes->disks.list].daemon;
+
+    if (disk->state == DISK_ACTIVE) {
+        children_stop(&nodes->children, &daemon, 1);
+    }
+    server_disks_release(&nodes->disks, disk);
+    server_nodes_sync(nodes);
+}
+
+bool server_nodes_have_started(const struct server_nodes *nodes)
+{
+    for (size_t i = 0; i < nodes->disks.n; i++) {
+        if (nodes->list[i].daemon.is_ready) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool server_nodes_have_failed(const struct server_nodes *nodes)
+{
+    for (size_t i = 0; i < nodes->disks.n; i++) {
+        const struct child *daemon = &nodes->list[i].daemon;
+
+        if (is_added(daemon) && (daemon->n_ends == 0 || daemon->is_ready)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* ------------------------------------------------------------------- disks */
+
+/* child_main_fn. It succeeds if the disk has a usable node: the same as before,
+ * unless the disk is ABSENT. */
+static int run_probe(const struct child *child)
+{
+    const struct server_disk *disk = child->context;
+    uint32_t node;
+
+    return server_files_read_node(disk->path, &node, NULL) == 0 && node != 0 &&
+                   (disk->node == 0 || disk->node == node) &&
+                   server_files_check_data(disk->path, node, NULL) == 0
+               ? EXIT_SUCCESS
+               : EXIT_FAILURE;
+}
+
+void server_nodes_retry(struct server_nodes *nodes)
+{
+    for (size_t i = 0; i < nodes->disks.n; i++) {
+        nodes->disks.list[i].is_refused = false;
+    }
+}
+
+static void attach(struct server_nodes *nodes, struct server_disk *disk)
+{
+    struct errmsg why = { "" };
+
+    if (server_disks_scan(&nodes->disks, disk, &why) != 0 ||
+        server_disks_activate(&nodes->disks, &why) != 0) {
+        server_disks_leave_out(&nodes->disks, disk, &why);
+    }
+    if (disk->state == DISK_ACTIVE) {
+        (void)fprintf(stderr, "%s has arrived, with node %" PRIu32 "\n",
+                      disk->path, disk->node);
+        server_nodes_retry(nodes);
+    } else {
+        server_disks_release(&nodes->disks, disk);
+        disk->is_refused = true;
+    }
+}
+
+static void handle_probe(struct server_nodes *nodes,
+                         struct server_disk *disk,
+                         bool is_usable)
+{
+    if (disk->state == DISK_SUSPECT && !is_usable) {
+        (void)fprintf(
+            stderr,
+            "warning: the disk %s of node %" PRIu32
+            " has failed, and can be unmounted: see 'gabion status'\n",
+            disk->path, disk->node);
+        server_disks_release(&nodes->disks, disk);
+        server_nodes_retry(nodes);
+    } else if (!is_usable) {
+        disk->is_refused = false;
+    } else if (disk->state == DISK_ABSENT && !disk->is_refused) {
+        attach(nodes, disk);
+    }
+    server_nodes_sync(nodes);
+}
+
+static void follow(struct server_nodes *nodes, struct server_node *node)
+{
+    struct server_disk *disk = node->disk;
+    bool is_down = node->daemon.is_down;
+
+    if (disk->state == (is_down ? DISK_ACTIVE : DISK_SUSPECT)) {
+        server_disks_suspect(disk, is_down);
+        if (disk->state == DISK_ACTIVE) {
+            server_nodes_retry(nodes);
+        }
+    }
+    if (node->probe.n_ends > 0) {
+        bool is_usable = node->probe.status == 0;
+
+        drop(nodes, &node->probe);
+        node->probe_ms = clock_mono_ms() + PROBE_MS;
+        handle_probe(nodes, disk, is_usable);
+    } else if (disk->lock < 0 && !is_added(&node->probe) &&
+               clock_mono_ms() >= node->probe_ms) {
+        node->probe = (struct child){ .main = run_probe, .context = disk };
+        children_add(&nodes->children, &node->probe);
+    }
+}
+
+int server_nodes_poll(struct server_nodes *nodes)
+{
+    int rc;
+
+    server_nodes_sync(nodes);
+    rc = children_poll(&nodes->children);
+    for (size_t i = 0; i < nodes->disks.n && rc == 0; i++) {
+        follow(nodes, &nodes->list[i]);
+    }
+    return rc;
+}
+
+/* ------------------------------------------------------------------- tasks */
+
+/* In memory that is shared with the child. */
+struct shared_task {
+    struct server_disks *disks; /* borrowed; the child has its own copy */
+    struct server_task task;
+};
+
+/* child_main_fn */
+static int run_shared(const struct child *child)
+{
+    struct shared_task *shared = child->context;
+
+    server_tasks_run(shared->disks, &shared->task);
+    return EXIT_SUCCESS;
+}
+
+/* Errors: -ERESTART the set of nodes has changed; -ECHILD; those of `step` */
+static int attempt(struct server_nodes *nodes,
+                   struct server_task *task,
+                   server_step_fn *step,
+                   void *context)
+{
+    struct shared_task *shared =
+        mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE,
+             MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+    struct child child = { .main = run_shared, .context = shared };
+    unsigned n_changes = nodes->n_changes;
+    int rc = 0;
+
+    if (shared == MAP_FAILED) {
+        return -ECHILD;
+    }
+    *shared = (struct shared_task){ &nodes->disks, *task };
+    children_add(&nodes->children, &child);
+    while (rc == 0 && child.n_ends == 0) {
+        rc = step(nodes, context);
+        rc = rc == 0 && nodes->n_changes != n_changes ? -ERESTART : rc;
+    }
+    children_abandon(&nodes->children, &child);
+    if (rc == 0) {
+        *task = shared->task;
+        rc = child.status == 0 ? 0 : -ECHILD;
+    }
+    (void)munmap(shared, sizeof *shared);
+    return rc;
+}
+
+int server_nodes_run_task(struct server_nodes *nodes,
+                          struct server_task *task,
+                          server_step_fn *step,
+                          void *context,
+                          struct errmsg *msg)
+{
+    int rc;
+
+    do {
+        rc = attempt(nodes, task, step, context);
+    } while (rc == -ERESTART);
+    if (rc != 0) {
+        errmsg_set(msg, "%s",
+                   rc == -EINTR
+                       ? "the server is stopping"
+                       : "a process of the server has failed: see its log");
+        return rc;
+    }
+    *msg = task->msg;
+    return task->rc;
+}

@@ -1,0 +1,257 @@
+#include "ctl/server/server_state.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <ftw.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "cli/node_files.h"
+#include "ctl/host/host_mounts.h"
+#include "ctl/server/server_copies.h"
+#include "ctl/server/server_files.h"
+
+static_assert(LOCAL_SERVER_DISKS_MAX >= HOST_DISKS_MAX,
+              "each disk needs a line");
+
+/* Remove the entries that have `node` or `path`. */
+static void drop(struct local_server *record, uint32_t node, const char *path)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < record->n_disks; i++) {
+        if (record->disks[i].node != node &&
+            strcmp(record->disks[i].path, path) != 0) {
+            record->disks[n++] = record->disks[i];
+        }
+    }
+    record->n_disks = n;
+}
+
+static void warn(const struct errmsg *why)
+{
+    (void)fprintf(stderr,
+                  "warning: cannot record the server on this machine: %s\n",
+                  why->text);
+}
+
+static void save(const struct local_server *record)
+{
+    struct errmsg why = { "" };
+
+    if (record->dir != NULL && local_server_save(record, &why) != 0) {
+        warn(&why);
+    }
+}
+
+/* --------------------------------------------------------- former clusters */
+
+static struct local_server *find_at(struct server_disks *disks,
+                                    const char *path)
+{
+    return local_server_find((struct local_server_query){ .path = path },
+                             &disks->arena);
+}
+
+/* Whether the owner has removed the directory, or has mounted an empty
+ * filesystem there. An empty bind mount may show a mount point without its
+ * disk. */
+static bool is_discarded(const struct local_disk *disk, struct arena *arena)
+{
+    struct host_mount mount = host_mounts_find(disk->path, arena);
+    uint32_t node;
+
+    if (strcmp(mount.point, disk->mount_point) != 0) {
+        return false;
+    }
+    if (server_files_is_missing(disk->path)) {
+        return mount.is_whole || strcmp(mount.point, "/") == 0;
+    }
+    return mount.is_whole && strcmp(mount.point, disk->path) == 0 &&
+           server_files_read_node(disk->path, &node, NULL) == 0 && node == 0;
+}
+
+struct local_server *server_state_find_expected(struct server_disks *disks)
+{
+    for (size_t i = 0; i < disks->n; i++) {
+        const char *path = disks->list[i].path;
+        struct local_server *record = find_at(disks, path);
+
+        for (size_t j = 0; record != NULL && j < record->n_disks; j++) {
+            const struct local_disk *disk = &record->disks[j];
+
+            if ((disk->is_added || strcmp(disk->path, path) == 0) &&
+                !is_discarded(disk, &disks->arena)) {
+                return record;
+            }
+        }
+    }
+    return NULL;
+}
+
+static int remove_entry(const char *path,
+                        const struct stat *status,
+                        int type,
+                        struct FTW *walk)
+{
+    (void)status;
+    (void)type;
+    (void)walk;
+    return remove(path);
+}
+
+void server_state_forget_former(struct server_disks *disks)
+{
+    for (size_t i = 0; i < disks->n; i++) {
+        struct local_server *record = find_at(disks, disks->list[i].path);
+
+        if (record == NULL ||
+            local_server_is_running(record->dir, &disks->arena)) {
+            continue;
+        }
+        drop(record, 0, disks->list[i].path);
+        if (record->n_disks > 0) {
+            save(record);
+        } else {
+            /* NOLINTNEXTLINE(concurrency-mt-unsafe): one thread */
+            (void)nftw(record->dir, remove_entry, 1, FTW_DEPTH | FTW_PHYS);
+        }
+    }
+}
+
+/* ------------------------------------------------------------ this cluster */
+
+const char *server_state_path(struct server_disks *disks, const char *name)
+{
+    return disks->record != NULL && disks->record->dir != NULL
+               ? server_files_path(disks, disks->record->dir, name)
+               : NULL;
+}
+
+const char *server_state_notified(struct server_disks *disks)
+{
+    const char *home = local_server_home(&disks->arena);
+
+    return home != NULL ? server_files_path(disks, home, "notified") : NULL;
+}
+
+int server_state_open(struct server_disks *disks, struct errmsg *msg)
+{
+    int fd;
+
+    assert(disks->cluster != 0 && disks->record_lock < 0);
+    if (disks->record == NULL) {
+        disks->record = ARENA_NEW(&disks->arena, struct local_server, 1);
+        disks->record->cluster = disks->cluster;
+    }
+    disks->record->host = disks->host;
+    fd = local_server_lock(disks->record, &disks->arena);
+    if (fd == -EBUSY) {
+        errmsg_set(
+            msg,
+            "other disks of this cluster are in use by another gabion server");
+        return fd;
+    }
+    if (fd < 0) {
+        warn(&(struct errmsg){ "set XDG_STATE_HOME to a writable directory" });
+    } else {
+        disks->record_lock = fd;
+    }
+    return 0;
+}
+
+static int put_link(struct server_disks *disks,
+                    const char *target,
+                    const char *path,
+                    struct errmsg *msg)
+{
+    const char *draft = arena_printf(&disks->arena, "%s.%d", path, getpid());
+
+    (void)unlink(draft);
+    return server_files_describe(
+        symlink(target, draft) == 0 && rename(draft, path) == 0 ? 0 : -errno,
+        path, msg);
+}
+
+/* With --dir, the owner has chosen the only place of the keys. */
+static int copy_files(struct server_disks *disks,
+                      const char *config,
+                      struct errmsg *msg)
+{
+    static const char *const names[] = { SERVER_CONF, "admin.pem",
+                                         "authority.pem" };
+    int rc = 0;
+
+    for (size_t i = 0; i < sizeof names / sizeof *names && rc == 0; i++) {
+        const char *from = server_files_path(disks, config, names[i]);
+        const char *to = server_state_path(disks, names[i]);
+
+        if (disks->config == NULL) {
+            rc = node_files_copy(from, to, msg);
+        } else if (strcmp(config, host_mounts_canonical(disks->record->dir,
+                                                        &disks->arena)) != 0) {
+            rc = put_link(disks, from, to, msg);
+        }
+    }
+    return rc;
+}
+
+/* Become the server that commands prefer, unless that one is running. */
+static int claim_current(struct server_disks *disks, struct errmsg *msg)
+{
+    const char *link = server_state_path(disks, "../" LOCAL_SERVER_CURRENT);
+
+    return local_server_is_running(link, &disks->arena)
+               ? 0
+               : put_link(disks, disks->record->dir, link, msg);
+}
+
+static void record_disk(struct server_disks *disks,
+                        const struct server_disk *disk)
+{
+    struct local_server *record = disks->record;
+
+    drop(record, disk->node, disk->path);
+    if (record->n_disks < LOCAL_SERVER_DISKS_MAX) {
+        record->disks[record->n_disks++] = (struct local_disk){
+            .node = disk->node,
+            .is_added = disk->is_added,
+            .path = disk->path,
+            .mount_point = host_mounts_find(disk->path, &disks->arena).point,
+        };
+    }
+}
+
+void server_state_publish(struct server_disks *disks)
+{
+    const char *config = server_copies_dir(disks);
+    struct errmsg why = { "" };
+
+    if (config == NULL) {
+        return;
+    }
+    disks->files = config;
+    disks->seeds = server_disks_list_seeds(disks, HOST_DISKS_MAX);
+    disks->record->issuer = disks->issuer;
+    for (size_t i = 0; i < disks->n; i++) {
+        if (disks->list[i].state == DISK_ACTIVE) {
+            record_disk(disks, &disks->list[i]);
+        }
+    }
+    if (disks->record_lock < 0) {
+        return;
+    }
+    if (copy_files(disks, config, &why) != 0 ||
+        claim_current(disks, &why) != 0) {
+        warn(&why);
+    } else if (disks->config == NULL) {
+        disks->files = disks->record->dir;
+    }
+    save(disks->record);
+}
+
+void server_state_forget_node(struct server_disks *disks, uint32_t node)
+{
+    drop(disks->record, node, "");
+    save(disks->record);
+}

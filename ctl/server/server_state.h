@@ -1,0 +1,32 @@
+/* Keeps the server's directory on the system disk (cli/local_server.h) up to
+ * date. The cluster needs none of it, so the server runs with a warning if the
+ * directory cannot be written. */
+#pragma once
+
+#include "ctl/server/server_disks.h"
+
+/* The record of a cluster whose disks belong at the listed paths and may only
+ * be unmounted, or NULL. */
+struct local_server *server_state_find_expected(struct server_disks *disks);
+
+/* Remove the listed paths from the records of former clusters. */
+void server_state_forget_former(struct server_disks *disks);
+
+/* Create `disks->record` if it is NULL, and lock it.
+ * Errors, described in `msg`: -EBUSY another server runs this cluster */
+MUST_CHECK int server_state_open(struct server_disks *disks,
+                                 struct errmsg *msg);
+
+/* Record the ACTIVE disks, copy the files that commands need, and set
+ * `disks->files` and `disks->seeds`. Does nothing if no disk is ACTIVE. */
+void server_state_publish(struct server_disks *disks);
+
+/* Remove the disk of a node from the record. */
+void server_state_forget_node(struct server_disks *disks, uint32_t node);
+
+/* The path of a file in the directory, or NULL if there is no directory. */
+const char *server_state_path(struct server_disks *disks, const char *name);
+
+/* The state file of `gabion notify`, or NULL. It is in the home, because a
+ * start can fail before the cluster is known. */
+const char *server_state_notified(struct server_disks *disks);

@@ -1,0 +1,148 @@
+#include "ctl/server/server_welcome.h"
+
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "cli/local_cluster.h"
+#include "common/object/ec.h"
+#include "common/object/policy.h"
+#include "ctl/create.h"
+#include "ctl/host/host_mounts.h"
+#include "ctl/server/server_tasks.h"
+#include "ctl/status/forecast.h"
+
+#define SEEDS_MAX 3u /* in the printed mount command */
+
+/* Returns whether two of the directories share a disk. */
+static bool warn_of_sharing(const struct server_disks *disks)
+{
+    for (size_t i = 0; i < disks->n; i++) {
+        for (size_t j = 0; j < i; j++) {
+            const struct server_disk *a = &disks->list[j];
+            const struct server_disk *b = &disks->list[i];
+
+            if (a->lock >= 0 && b->lock >= 0 &&
+                host_mounts_share_disk(a->path, b->path)) {
+                (void)printf("warning:  %s and %s share one disk, so they fail "
+                             "together\n",
+                             a->path, b->path);
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* The number of disks that may be lost. */
+static uint32_t count_losable(const struct cluster_map *conf)
+{
+    return MIN(conf->policy.m, conf->n_nodes == 2
+                                   ? 1
+                                   : (uint32_t)conf->shards[0].n_replicas / 2);
+}
+
+static void print_tolerance(const struct cluster_map *conf)
+{
+    uint32_t n = count_losable(conf);
+
+    if (n == 0) {
+        (void)puts("survives: NO failure: the loss of a disk loses data");
+    } else if (conf->n_nodes == 2) {
+        (void)puts("survives: the loss of either disk; the server then waits "
+                   "for 'gabion disk replace'");
+    } else {
+        (void)printf("survives: the loss of any %" PRIu32 " disk%s%s\n", n,
+                     n > 1 ? "s" : "",
+                     conf->policy.min_write == conf->n_nodes
+                         ? ", but writes stop while it is down"
+                         : "");
+    }
+}
+
+/* Suggest the widest code that survives as much. With one parity block it needs
+ * all disks for a write, so that is the second choice. */
+static void suggest_policy(const struct cluster_map *conf)
+{
+    const struct objio_policy *policy = &conf->policy;
+    uint32_t n = (uint32_t)conf->n_nodes;
+    uint32_t m = n > policy->k + policy->m ? policy->m : count_losable(conf);
+    uint32_t k = MIN(n - m, EC_K_MAX);
+    char text[POLICY_TEXT_SIZE];
+
+    if (m == 0 || k <= policy->k) {
+        return;
+    }
+    policy_print(k, m, text);
+    (void)printf(
+        "hint:     'gabion config set policy %s' gives %" PRIu32
+        " %% more space with the same tolerance%s\n",
+        text, 100 * k * (policy->k + policy->m) / ((k + m) * policy->k) - 100,
+        k + 1 == n ? ",\n          but writes then stop while a disk is down"
+                   : "");
+}
+
+void server_welcome_print_created(struct server_disks *disks,
+                                  const struct cluster_map *conf)
+{
+    const struct local_server *former =
+        local_server_find((struct local_server_query){ 0 }, &disks->arena);
+    struct node_space spaces[HOST_DISKS_MAX];
+    char policy[POLICY_TEXT_SIZE];
+
+    (void)printf("Created a NEW, EMPTY cluster. Back up its keys in %s.\n",
+                 disks->list[0].config);
+    if (former != NULL && former->n_disks > 0) {
+        (void)printf("This machine has served another one from %s.\n",
+                     former->disks[0].path);
+    }
+    policy_print(conf->policy.k, conf->policy.m, policy);
+    (void)printf("\npolicy:   %s\n", policy);
+    for (size_t i = 0; i < disks->n; i++) {
+        spaces[i] = create_measure(disks->list[i].path);
+    }
+    forecast_print_capacity(conf, spaces, disks->n, stdout);
+    if (!warn_of_sharing(disks)) {
+        print_tolerance(conf);
+    }
+    if (disks->metadata != NULL) {
+        (void)printf("warning:  the loss of %s alone loses all files: put it "
+                     "on mirrored disks\n",
+                     disks->metadata);
+    }
+    if (disks->options->policy == NULL) {
+        suggest_policy(conf);
+    }
+}
+
+void server_welcome_print_ready(struct server_disks *disks)
+{
+    const struct server_options *options = disks->options;
+    const char *scheme = options->dashboard.tls_key != NULL ? "https" : "http";
+    const char *seeds = server_disks_list_seeds(disks, SEEDS_MAX);
+    const char *dir = disks->record->dir;
+
+    if (!disks->is_new) {
+        (void)warn_of_sharing(disks);
+    }
+    (void)printf(
+        "\nGabion is ready.\n\n"
+        "mount:     gabion-fusefs %s:/ MOUNTPOINT -o identity=%s/admin.pem\n",
+        seeds != NULL ? seeds : disks->seeds, disks->files);
+    if (dir != NULL && strcmp(local_cluster_dir(&disks->arena), dir) == 0) {
+        (void)puts("commands:  gabion status");
+    } else {
+        (void)printf("commands:  export GABION_CONFIG_DIR=%s; gabion status\n",
+                     disks->files);
+    }
+    if (options->s3 != NULL) {
+        (void)printf("S3:        %s://%s\n"
+                     "S3 keys:   gabion s3 user show " SERVER_S3_USER "\n",
+                     scheme, options->s3);
+    }
+    if (options->dashboard.listen != NULL) {
+        (void)printf("dashboard: %s://%s/\n", scheme,
+                     options->dashboard.listen);
+    }
+    (void)fflush(stdout);
+}

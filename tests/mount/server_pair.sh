@@ -1,0 +1,122 @@
+#!/bin/bash
+# `gabion server` on two disks that die, return and are replaced in turn. Nothing acknowledged is lost,
+# and an outdated disk never serves. See P1 and P2 in docs/design/server.md.
+# shellcheck source=tests/mount/server_lib.sh
+. "$(dirname "$0")/server_lib.sh" "$@"
+[ -e /dev/loop-control ] || {
+    echo "SKIP: needs loop devices"
+    exit 77
+}
+
+plug() {
+    mount -o loop "$1.img" "$1"
+}
+
+unplug() {
+    wait_until 120 umount "$1" 2>/dev/null || fail "the server keeps $1 busy"
+}
+
+new_disk() {
+    install -d -o 65534 "$1"
+    rm -f "$1.img"
+    mkfs.ext4 -q -b 4096 -E root_owner=65534:65534 "$1.img" 1G >/dev/null
+    plug "$1"
+}
+
+# Shut the filesystem down, and drop what it has not synced.
+kill_disk() {
+    python3 -c 'import fcntl, os, struct, sys
+fcntl.ioctl(os.open(sys.argv[1], os.O_RDONLY), 0x8004587D, struct.pack("I", 2))' "$1"
+}
+
+notes=()
+add_note() {
+    wait_until 120 s3 "photos/$1" -X PUT -H 'Content-Type: text/plain' -d "$1" || fail "cannot store $1"
+    notes+=("$1")
+}
+
+check_files() {
+    wait_until 120 has_object || fail "the large file is lost"
+    for note in "${notes[@]}"; do
+        [ "$(s3 "photos/$note" --retry 5)" = "$note" ] || fail "$note is lost"
+    done
+}
+
+is_advised() {
+    curl -fsS --noproxy '*' http://127.0.0.1:7600/api/state >"$work/advice" && grep -qF "$1" "$work/advice"
+}
+
+new_disk a
+new_disk b
+start a b
+must_log 'survives: the loss of either disk'
+head -c 1M /dev/urandom >"$work/cat"
+s3 photos -X PUT
+s3 photos/cat -T "$work/cat"
+expect_error 'is not empty' gabion disk replace a
+expect_error 'is not a disk of the server' gabion disk detach typo
+! gabion disk detach a 2>/dev/null || fail "a working disk is detached"
+add_note on-both
+
+echo "the first disk dies, and the second continues"
+kill_disk a
+wait_until 120 is_advised "gabion disk replace $PWD/a" || fail "no advice: $(cat "$work/advice")"
+! grep -q gabion-storaged@ "$work/advice" || fail "the advice names a service that does not exist"
+unplug a
+{ gabion status || true; } | contains -F "the disk $PWD/a of node 1 is down" || fail "status does not name the disk"
+expect_error 'cannot do without' gabion disk detach b
+gabion disk detach a
+add_note only-on-b
+check_files
+kill_disk b
+unplug b
+stop
+
+echo "no disk, the outdated one alone, and two histories"
+refuses 'has served a cluster' a b
+[ -z "$(find a b -mindepth 1)" ] || fail "the server has written to a mount point"
+plug a
+refuses 'is outdated' a b
+plug b
+sed 's/ .*/ 0123456789abcdef/' b/takeovers >a/takeovers
+refuses 'contradicts' a b
+rm a/takeovers
+unplug b
+
+echo "on another machine, the outdated disk waits, and catches up when the other is mounted"
+rm -r "$work/state/gabion-server"
+launch a b --dashboard no
+wait_until 120 status_shows 's["nodes"][0]["up"]' 2>/dev/null || fail "the node does not start"
+plug b
+await_ready
+await_status 'code == 0'
+add_note on-both-again
+
+echo "the second disk dies, and is replaced at another path"
+kill_disk b
+unplug b
+new_disk c
+gabion disk replace b c
+check_files
+gabion repair >/dev/null
+await_status 'code == 0 and s["nodes"][1]["disk"].endswith("/c")'
+add_note on-the-new-disk
+stop
+
+echo "a disk without its metadata cannot continue alone"
+unplug c
+mv a/node-1/meta a/node-1/lost
+new_disk b
+refuses 'lacks a complete copy' a b --replace b --dashboard no
+unplug a
+unplug b
+
+echo "the new disk is remembered, and is enough"
+plug c
+new_disk a
+start a b --replace a --dashboard no
+check_files
+gabion repair >/dev/null
+gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
+stop
+loads=()
