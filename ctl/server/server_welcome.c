@@ -1,5 +1,6 @@
 #include "ctl/server/server_welcome.h"
 
+#include <assert.h>
 #include <inttypes.h>
 #include <string.h>
 #include <sys/param.h>
@@ -70,6 +71,7 @@ static void suggest_policy(const struct cluster_map *conf)
     uint32_t k = MIN(n - m, EC_K_MAX);
     char text[POLICY_TEXT_SIZE];
 
+    assert(policy->k > 0);
     if (m == 0 || k <= policy->k) {
         return;
     }

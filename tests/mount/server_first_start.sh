@@ -15,9 +15,10 @@ chown 65534 hdd
 for round in $(seq "$(sized 1 50)"); do
     dirs=(hdd/a)
     [ $((round % 10)) != 0 ] || dirs+=(hdd/b)
+    late=$((SECONDS + 59)) # from then on, the server shows its log
     start "${dirs[@]}" --dashboard no
     must_log 'Created a NEW, EMPTY cluster'
-    ! sed '/^Gabion is ready/q' "$log" | contains -E 'Z (warn|info) ' || fail "the first screen has log lines"
+    [ $SECONDS -ge $late ] || ! sed '/^Gabion is ready/q' "$log" | contains -E 'Z (warn|info) ' || fail "the first screen has log lines"
     s3 photos -X PUT
     stop
     rm -r "${dirs[@]}"
