@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "cluster/calls/cluster_client.h"
+#include "cluster/map/link_faults.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "ctl/dashboard/s3_view.h"
@@ -128,6 +129,7 @@ static int update_map(struct sampler *sampler,
     if (newer != NULL && newer->version > sampler->map->version) {
         cluster_map_unref(sampler->map);
         sampler->map = cluster_map_ref(newer);
+        link_faults_watch(sampler->rpc, newer, 0);
     }
     cluster_map_unref(newer);
     return 0;
