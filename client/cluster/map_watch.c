@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <stdbool.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "cluster/calls/cluster_client.h"
 #include "cluster/calls/map_follow.h"
@@ -11,6 +12,7 @@
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/memory/arena.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
@@ -25,6 +27,11 @@
 
 /* How long map_watch_refresh() waits for each node. */
 #define REFRESH_MS 300
+
+/* How long the nodes must be unresponsive before the seeds are queried, and how
+ * long each query may take. */
+#define SEEDS_AFTER_MS 3000
+#define SEED_MS        1000
 
 /* How long the watch relies on map_watch_announce() after a call: longer
  * than the time between heartbeats. */
@@ -46,6 +53,8 @@ struct map_watch {
     struct map_follow follow;
     struct cluster_map *map; /* counted: the last one applied */
     uint64_t refused;        /* version that could not be applied */
+    int64_t replied_ms;      /* when a node last replied */
+    size_t seed_turn;
 
     pthread_mutex_t lock;       /* guards all below */
     struct cluster_map *newest; /* counted */
@@ -56,6 +65,9 @@ struct map_watch {
     uint64_t announced;         /* the highest version announced */
     int64_t announced_until_ms; /* see ANNOUNCED_MS */
     pthread_cond_t replied; /* signaled when last_replied grows, and on stop */
+    struct arena arena;
+    const char **seeds; /* in the arena */
+    size_t n_seeds;
 };
 
 static bool may_wait_long(struct map_watch *watch)
@@ -119,6 +131,62 @@ static int64_t apply_map(struct map_watch *watch,
     return REFUSED_MS;
 }
 
+void map_watch_set_seeds(struct map_watch *watch, char *const *seeds, size_t n)
+{
+    LOCK_GUARD(&watch->lock);
+    watch->seeds = ARENA_NEW(&watch->arena, const char *, n);
+    watch->n_seeds = n;
+    for (size_t i = 0; i < n; i++) {
+        watch->seeds[i] = arena_strdup(&watch->arena, seeds[i]);
+    }
+}
+
+static bool has_address(const struct cluster_map *map, const char *address)
+{
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        if (strcmp(map->nodes[i].address, address) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The next seed that the map lacks, or NULL. */
+static const char *next_seed(struct map_watch *watch)
+{
+    LOCK_GUARD(&watch->lock);
+    for (size_t i = 0; i < watch->n_seeds; i++) {
+        const char *seed = watch->seeds[watch->seed_turn++ % watch->n_seeds];
+
+        if (!has_address(watch->map, seed)) {
+            return seed;
+        }
+    }
+    return NULL;
+}
+
+/* Returns whether the next seed has a newer map, which the caller then owns. */
+static bool query_seed(struct map_watch *watch, struct cluster_map **ret_newer)
+{
+    const char *seed = next_seed(watch);
+    const struct cluster_query query = {
+        .seeds = &seed,
+        .n_seeds = 1,
+        .cluster = watch->map->id,
+        .deadline_ms = clock_mono_ms() + SEED_MS,
+    };
+    struct cluster_map *map = NULL;
+
+    if (seed == NULL ||
+        cluster_client_get_map(watch->rpc, &query, &map, NULL) != 0 ||
+        map->version <= watch->map->version) {
+        cluster_map_unref(map);
+        return false;
+    }
+    *ret_newer = map;
+    return true;
+}
+
 /* A worker_step. */
 static int64_t poll_map(void *context)
 {
@@ -132,6 +200,13 @@ static int64_t poll_map(void *context)
     watch->n_requests++;
     (void)pthread_mutex_unlock(&watch->lock);
     rc = map_follow_step(&watch->follow, watch->map, &newer, &delay_ms);
+    if (rc == 0 || rc == -EAGAIN) {
+        watch->replied_ms = clock_mono_ms();
+    } else if (rc != -ECANCELED &&
+               clock_mono_ms() - watch->replied_ms >= SEEDS_AFTER_MS &&
+               query_seed(watch, &newer)) {
+        rc = 0;
+    }
     if (rc == 0) {
         keep_if_newest(watch, newer);
         delay_ms = apply_map(watch, newer, delay_ms);
@@ -257,6 +332,7 @@ int map_watch_new(struct rpc_client *rpc,
     mount_identity_init(&watch->own, identity, rpc, &watch->worker);
     watch->map = cluster_map_ref(map);
     watch->newest = cluster_map_ref(map);
+    watch->replied_ms = clock_mono_ms();
     watch->follow.rpc = rpc;
     watch->follow.should_abort = should_abort;
     watch->follow.context = watch;
@@ -292,6 +368,7 @@ void map_watch_free(struct map_watch *watch)
     mount_identity_close(&watch->own);
     cluster_map_unref(watch->map);
     cluster_map_unref(watch->newest);
+    arena_close(&watch->arena);
     (void)pthread_cond_destroy(&watch->replied);
     (void)pthread_mutex_destroy(&watch->lock);
     free(watch);

@@ -27,6 +27,10 @@ MUST_CHECK int map_watch_new(struct rpc_client *rpc,
                              void *context,
                              struct map_watch **ret_watch);
 
+/* Also query these addresses while no node replies, because all nodes may have
+ * moved at once, as those of one machine do. They are copied. Thread-safe. */
+void map_watch_set_seeds(struct map_watch *watch, char *const *seeds, size_t n);
+
 /* Wait, for a few seconds at most, until a map request sent after the start of
  * this call has completed and its result has been passed to the callback.
  * Returns immediately within ten seconds of a previous call. Thread-safe. */

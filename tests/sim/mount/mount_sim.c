@@ -72,6 +72,7 @@ __typeof__(block_client_free) __wrap_block_client_free;
 __typeof__(block_client_io) __wrap_block_client_io;
 __typeof__(map_watch_new) __wrap_map_watch_new;
 __typeof__(map_watch_newest) __wrap_map_watch_newest;
+__typeof__(map_watch_set_seeds) __wrap_map_watch_set_seeds;
 __typeof__(map_watch_time) __wrap_map_watch_time;
 __typeof__(map_watch_expiry) __wrap_map_watch_expiry;
 
@@ -167,6 +168,15 @@ int __wrap_map_watch_new(struct rpc_client *rpc,
     (void)context;
     *ret_watch = NULL;
     return 0;
+}
+
+void __wrap_map_watch_set_seeds(struct map_watch *watch,
+                                char *const *seeds,
+                                size_t n)
+{
+    (void)watch;
+    (void)seeds;
+    (void)n;
 }
 
 const struct expiry *__wrap_map_watch_expiry(const struct map_watch *watch)

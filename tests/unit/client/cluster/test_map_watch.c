@@ -72,6 +72,22 @@ START_TEST(a_node_that_has_moved_is_found)
 }
 END_TEST
 
+START_TEST(nodes_that_have_all_moved_are_found_through_a_seed)
+{
+    Gabion__Attr attr;
+
+    for (uint32_t id = 1; id <= 2; id++) {
+        meta_fake_stop(&fake, id);
+        fake.nodes[id - 1].port = 0;
+        meta_fake_start(&fake, id);
+    }
+    fake.map_version = 2;
+    offer(meta_fake_map(&fake));
+    map_watch_set_seeds(watch, &fake.offered->nodes[1].address, 1);
+    ck_assert_int_eq(meta_client_get_attr(meta, 5, &attr), 0);
+}
+END_TEST
+
 static unsigned n_map_asked(void)
 {
     unsigned n;
@@ -134,6 +150,7 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, a_node_that_has_moved_is_found);
+    tcase_add_test(tcase, nodes_that_have_all_moved_are_found_through_a_seed);
     tcase_add_test(tcase, a_map_that_cannot_be_followed_does_no_harm);
     tcase_add_test(tcase, a_map_is_confirmed_by_a_question_asked_after);
     tcase_add_test(tcase, the_watch_ends_although_nobody_answers);
