@@ -270,6 +270,8 @@ static int watch_map(struct client *client)
     rc = map_watch_new(client->rpc, client->map, client->config.identity,
                        follow_map, client, &client->watch);
     if (rc == 0) {
+        map_watch_set_seeds(client->watch, client->config.seeds,
+                            client->config.n_seeds);
         policies.watch = client->watch;
         policies_init(&client->policies, &policies);
         statfs_cache_init(&client->statfs, client->rpc, client->watch,
