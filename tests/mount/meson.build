@@ -12,7 +12,7 @@ mount_tests = {
     'block_damage': 25, 'dashboard_http': 10, 'dead_disk': 20, 'dead_mount': 15, 'deaths': 25, 'disk': 35, 'evict': 25,
     'failed_append': 5, 'fencing': 25, 'fsck': 15, 'full': 20, 'full_status': 15, 'handles': 5, 'hostname': 5,
     'identities': 10, 'idle': 15, 'inode_numbers': 5, 'late_servers': 15, 'leases': 25, 'locks': 50,
-    'loss': 30, 'lost_blocks': 15, 'metrics': 5, 'model': 10, 'orphans': 40, 'page_cache': 10, 'pages': 10,
+    'loss': 30, 'lost_blocks': 15, 'metrics': 5, 'model': 10, 'notify': 15, 'orphans': 40, 'page_cache': 10, 'pages': 10,
     'plain_io': 30,
     'placement': 10, 'posix': 15, 'quotas': 35, 'refusals': 15, 'replaced_name': 5, 'restore_twice': 15,
     'rewrite': 30, 'samba': 10, 'scrub': 25, 'snapshot_commands': 25, 'snapshot_cut': 10, 'snapshot_view': 10,

@@ -5,7 +5,7 @@
 . "$(dirname "$0")/lib.sh" "$@"
 N_NODES=3 N_SHARDS=1
 
-mkdir "$work/bin"
+mkdir -p "$work/bin"
 printf '#!/bin/sh\n{ echo "$GABION_HEALTH|$2"; cat; } >>%s\n' "$work/mails" >"$work/bin/mail"
 chmod +x "$work/bin/mail"
 PATH=$work/bin:$PATH
