@@ -170,6 +170,21 @@ purge gabion-server
 [ -z "$(ls -A "$root/var/lib/gabion/1")" ] && [ ! -e "$root/var/lib/gabion/2" ] || fail "data is left"
 power_off 120
 
+echo "gabion server as a service"
+rm -rf --one-file-system "$root"
+cp -a "$work/bare" "$root"
+boot
+inside sh -euc 'apt-get install -qq /srv/gabion-*.deb
+    test "$(systemctl is-enabled gabion-server)" = disabled
+    echo DISKS=/srv/disk >/etc/gabion/server.env
+    systemctl start gabion-server
+    apt-get install --reinstall -qq /srv/gabion-*.deb
+    test /proc/$(systemctl show -P MainPID gabion-server)/exe -ef /usr/bin/gabion' >"$work/said" 2>&1 ||
+    fail "an upgrade does not restart the server"
+purge gabion-server
+! inside pgrep gabion || fail "the server runs without its package"
+power_off 120
+
 newest_level=$(sed -n 's/^newest_level=//p' "$top/tests/mount/previous.bash")
 for release in ${EARLIER_PACKAGES:-${!earlier[@]}}; do
     echo "an upgrade from $release"
