@@ -45,9 +45,9 @@ make_image() {
   $platform,
   "created": "$(date -u -d "@$SOURCE_DATE_EPOCH" +%FT%TZ)",
   "config": {
-    "Entrypoint": ["gabion", "server"],
-    "Cmd": ["/data", "--s3", "0.0.0.0:9000"],
-    "Env": ["PATH=/usr/local/bin:/usr/local/sbin", "GABION_CONFIG_DIR=/data/config"],
+    "Entrypoint": ["gabion", "server", "--s3", "0.0.0.0:9000"],
+    "Cmd": ["/data"],
+    "Env": ["PATH=/usr/local/bin:/usr/local/sbin", "GABION_CONTAINER=1"],
     "ExposedPorts": {"9000/tcp": {}},
     "Volumes": {"/data": {}},
     "Labels": {"org.opencontainers.image.title": "Gabion", "org.opencontainers.image.version": "$version"}
