@@ -6,6 +6,8 @@
 #   bookworm, trixie    archive_server.sh on a minimal Debian
 #   glibc               the same, and the installer, with only BusyBox and glibc 2.34; needs micromamba
 #   image               archive_server.sh in the OCI image, and its entry point
+#   podman              archive_podman.sh
+#   drill1, drill2...   archive_drill.sh with that many disks
 #   installer           archive_installer.sh
 #   arm64               a node and a mount under QEMU
 #   client              the archive of the client alone mounts the other one's server
@@ -153,6 +155,8 @@ case $2 in
 bookworm | trixie) on_debian "$2" ;;
 glibc) on_old_glibc ;;
 image) in_image ;;
+podman) unshare --mount "${offline[@]}" "$here/archive_podman.sh" "$out"/*-"$machine.oci.tar" "$work" ;;
+drill[1-9]) "$here/archive_drill.sh" "$out"/gabion-[0-9]*-"$machine.tar.gz" "${2#drill}" ;;
 installer) "$here/archive_installer.sh" "$out"/gabion-[0-9]*-"$machine.tar.gz" ;;
 arm64) under_qemu ;;
 client) with_client ;;

@@ -44,11 +44,7 @@ run() {
 # manual HEADING N [SED-SCRIPT]: run the Nth block of commands of that section
 manual() {
     local commands
-    commands=$(awk -v heading="$1" -v n="$2" '
-        sub(/^#+ /, "") { is_in = $0 == heading }
-        is_in && /^    / { n -= !was_command; if (n == 0) print }
-        { was_command = /^    / }' "$top/docs/backup.md" | sed "${3:-}")
-    [ -n "$commands" ] || fail "docs/backup.md has no block $2 under '$1'"
+    commands=$(manual_commands backup "$@")
     echo "$commands"
     run "$commands"
 }

@@ -82,3 +82,12 @@ wait_inside() {
         sleep 0.5
     done
 }
+
+# manual_commands PAGE HEADING N [SED-SCRIPT]: print the Nth block of commands of that section
+manual_commands() {
+    awk -v heading="$2" -v n="$3" '
+        sub(/^#+ /, "") { is_in = $0 == heading }
+        is_in && /^    / { n -= !was_command; if (n == 0) print substr($0, 5) }
+        { was_command = /^    / }' "$top/docs/$1.md" | sed "${4:-}" | grep . ||
+        fail "docs/$1.md has no block $3 under '$2'"
+}

@@ -4,7 +4,8 @@ test('drill', files('drill.sh'), args: [meson.project_build_root()], suite: 'pac
 foreach release : ['bookworm', 'trixie']
   test('readme_' + release, files('readme.sh'), args: ['--debian', release], suite: 'packages', timeout: 1800)
 endforeach
-foreach name : ['bookworm', 'trixie', 'glibc', 'image', 'installer', 'arm64', 'client']
+foreach name : ['bookworm', 'trixie', 'glibc', 'image', 'podman', 'installer', 'arm64', 'client',
+    'drill1', 'drill2', 'drill3', 'drill6']
   test('archive_' + name, files('archive.sh'), args: [meson.project_build_root(), name],
     suite: 'packages', timeout: 1800)
 endforeach
