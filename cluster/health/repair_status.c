@@ -191,7 +191,8 @@ struct repair_status status_repair(const struct cluster_status *status)
         const struct shard_status *shard = &status->shards[i];
         const struct replica_status *leader = shard->leader;
 
-        if (leader == NULL || leader->layout != layout) {
+        if (leader == NULL || leader->layout != layout ||
+            leader->reply->assesses_damage) {
             repair.n_unchecked_shards++;
         }
         if (leader != NULL && leader->n_repair > 0) {

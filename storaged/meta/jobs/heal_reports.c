@@ -5,16 +5,17 @@
 #include <sys/param.h>
 
 #include "common/array.h"
-#include "storaged/meta/jobs/heal_ops.h"
 
 #define REPORTS_MAX 65536u
 
-static void push(struct heal_reports *reports, const struct object_id *id)
+bool heal_reports_push(struct heal_reports *reports, const struct object_id *id)
 {
-    if (reports->n < REPORTS_MAX &&
-        ARRAY_GROW(&reports->ids, reports->n) == 0) {
-        reports->ids[reports->n++] = *id;
+    if (reports->n == REPORTS_MAX ||
+        ARRAY_GROW(&reports->ids, reports->n) != 0) {
+        return false;
     }
+    reports->ids[reports->n++] = *id;
+    return true;
 }
 
 void heal_reports_clear(struct heal_reports *reports)
@@ -23,23 +24,12 @@ void heal_reports_clear(struct heal_reports *reports)
     *reports = (struct heal_reports){ 0 };
 }
 
-void heal_reports_add(struct heal_reports *reports,
-                      const Gabion__MarkObjects *op)
-{
-    for (size_t i = 0; op->more && i < op->n_object; i++) {
-        struct object_id id;
-
-        object_id_decode(op->object[i]->id.data, &id);
-        push(reports, &id);
-    }
-}
-
 void heal_reports_add_batch(struct heal_reports *reports,
                             const struct heal_work *work)
 {
     for (size_t i = 0; i < work->n; i++) {
         if (work->objects[i].home != heal_object_all(&work->objects[i])) {
-            push(reports, &work->objects[i].stored.id);
+            (void)heal_reports_push(reports, &work->objects[i].stored.id);
         }
     }
 }
@@ -70,33 +60,5 @@ int heal_reports_pop(struct heal_reports *reports,
             work->objects[work->n++].stored = stored[i];
         }
     }
-    return rc;
-}
-
-int heal_reports_assess(struct heal_reports *reports,
-                        struct shard *shard,
-                        struct heal_work *work,
-                        struct heal_reports *urgent)
-{
-    int rc = 0;
-
-    while (rc == 0 && reports->n > 0) {
-        struct heal_marks marks = { .body = GABION__MARK_OBJECTS__INIT };
-
-        rc = heal_reports_pop(reports, shard, work);
-        if (rc == 0) {
-            rc = heal_work_locate(work, false);
-        }
-        for (size_t i = 0; i < work->n && rc == 0; i++) {
-            if (heal_ops_needs_mark(&work->objects[i], false)) {
-                heal_ops_add_mark(&marks, &work->objects[i]);
-            }
-        }
-        if (rc == 0) {
-            heal_reports_add_batch(urgent, work);
-            rc = heal_ops_run_marks(shard, &marks);
-        }
-    }
-    heal_reports_clear(reports);
     return rc;
 }

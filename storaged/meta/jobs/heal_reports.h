@@ -16,9 +16,9 @@ struct heal_reports {
 /* Free the ids, which leaves the stack empty. */
 void heal_reports_clear(struct heal_reports *reports);
 
-/* Add the objects of an applied op, if it is a report of damage. */
-void heal_reports_add(struct heal_reports *reports,
-                      const Gabion__MarkObjects *op);
+/* Add an object. Returns false if it does not fit. */
+bool heal_reports_push(struct heal_reports *reports,
+                       const struct object_id *id);
 
 /* Add the objects of the batch that lack blocks. */
 void heal_reports_add_batch(struct heal_reports *reports,
@@ -30,12 +30,3 @@ void heal_reports_add_batch(struct heal_reports *reports,
 MUST_CHECK int heal_reports_pop(struct heal_reports *reports,
                                 struct shard *shard,
                                 struct heal_work *work);
-
-/* Record the margins of the objects, add them to `urgent`, and clear `reports`.
- * A report itself leaves the margin of a marked object unchanged, because the
- * node cannot know whether that already counts its block.
- * Errors: those of heal_reports_pop(), heal_work_locate() and shard_run_op() */
-MUST_CHECK int heal_reports_assess(struct heal_reports *reports,
-                                   struct shard *shard,
-                                   struct heal_work *work,
-                                   struct heal_reports *urgent);

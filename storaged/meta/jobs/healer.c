@@ -9,10 +9,9 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
-#include "common/thread/lock_guard.h"
+#include "storaged/meta/jobs/heal_inbox.h"
 #include "storaged/meta/jobs/heal_margins.h"
 #include "storaged/meta/jobs/heal_ops.h"
-#include "storaged/meta/jobs/heal_reports.h"
 #include "storaged/meta/jobs/heal_verify.h"
 #include "storaged/meta/jobs/heal_work.h"
 #include "storaged/meta/jobs/rate_meter.h"
@@ -65,13 +64,13 @@ struct healer {
     uint64_t begin_repaired; /* n_repaired at begin_ms */
     uint64_t begin_bytes;    /* n_bytes at begin_ms */
     struct rate_meter rate_meter;
+    struct heal_inbox inbox;
     struct heal_reports urgent; /* assessed, but not yet repaired */
 
     /* Guarded by the job's lock. */
-    bool is_pass_requested;      /* a pass is to begin now */
-    bool is_passing;             /* a pass is in progress */
-    uint64_t n_passes;           /* completed */
-    struct heal_reports reports; /* not yet assessed */
+    bool is_pass_requested; /* a pass is to begin now */
+    bool is_passing;        /* a pass is in progress */
+    uint64_t n_passes;      /* completed */
 };
 
 /* -------------------------------------------------------------------- speed */
@@ -207,9 +206,7 @@ static int publish_verified(struct healer *healer, bool has_ended)
 void healer_apply_marks(struct healer *healer, const Gabion__MarkObjects *op)
 {
     heal_verify_apply(healer->verify, op);
-    (void)pthread_mutex_lock(&healer->job.lock);
-    heal_reports_add(&healer->reports, op);
-    (void)pthread_mutex_unlock(&healer->job.lock);
+    heal_inbox_add(&healer->inbox, op);
     healer_wake(healer);
 }
 
@@ -302,31 +299,25 @@ static bool has_reports(void *context)
 {
     struct healer *healer = context;
 
-    LOCK_GUARD(&healer->job.lock);
-    return healer->reports.n > 0;
+    return heal_inbox_has_reports(&healer->inbox);
 }
 
-static struct heal_reports take_reports(struct healer *healer)
+bool healer_is_assessing(struct healer *healer)
 {
-    LOCK_GUARD(&healer->job.lock);
-    struct heal_reports reports = healer->reports;
-
-    healer->reports = (struct heal_reports){ 0 };
-    return reports;
+    return heal_inbox_has_doubts(&healer->inbox);
 }
 
 /* Repair the objects with new damage, until further reports arrive. A round
  * follows, for any that remain. */
 static int heal_reported(struct healer *healer)
 {
-    struct heal_reports reports = take_reports(healer);
     int rc;
 
-    if (reports.n > 0) {
+    if (has_reports(healer)) {
         healer->next_round_ms = healer->back_off_ms = 0;
     }
-    rc = heal_reports_assess(&reports, healer->job.shard, &healer->work,
-                             &healer->urgent);
+    rc = heal_inbox_assess(&healer->inbox, healer->job.shard, &healer->work,
+                           &healer->urgent);
     while (rc == 0 && healer->urgent.n > 0 && !is_outdated(healer)) {
         struct heal_settlements settled = { .body =
                                                 GABION__SETTLE_OBJECTS__INIT };
@@ -726,11 +717,10 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
 static int64_t follow(void *context)
 {
     struct healer *healer = context;
-    struct heal_reports reports = take_reports(healer);
 
     healer->begin_ms = 0;
     healer->n_up = 0;
-    heal_reports_clear(&reports);
+    heal_inbox_discard(&healer->inbox);
     heal_reports_clear(&healer->urgent);
     heal_margins_reset(healer->margins);
     return WORKER_NO_TIMER;
@@ -763,6 +753,7 @@ static int init_job(void *state)
     int rc = heal_nodes_new(healer->job.host->rpc, &healer->nodes);
 
     rate_meter_init(&healer->rate_meter);
+    heal_inbox_init(&healer->inbox);
     healer->next_pass_ms = clock_mono_ms() + PASS_PERIOD_MS;
     healer->work.nodes = healer->nodes;
     healer->work.is_stopping = shard_job_should_abort;
@@ -779,7 +770,7 @@ static void close_job(void *state)
 {
     struct healer *healer = state;
 
-    heal_reports_clear(&healer->reports);
+    heal_inbox_close(&healer->inbox);
     heal_reports_clear(&healer->urgent);
     heal_margins_free(healer->margins);
     heal_verify_free(healer->verify);

@@ -41,6 +41,10 @@ void healer_apply_marks(struct healer *healer, const Gabion__MarkObjects *op);
  * visible to every read that begins after this call. Any thread. */
 uint64_t *healer_list_verified(struct healer *healer, size_t *ret_n);
 
+/* Whether the recorded margins may omit reported damage (heal_inbox.h). If not,
+ * every read that begins after this call accounts for it. Any thread. */
+bool healer_is_assessing(struct healer *healer);
+
 /* Add `margin_group` to the reply; see heal_margins_report(). Any thread. */
 void healer_report_margins(struct healer *healer,
                            struct meta_reader *reader,

@@ -3,6 +3,7 @@ storaged_sources += files(
   'busy_files.c',
   'extent_mover.c',
   'garbage.c',
+  'heal_inbox.c',
   'heal_margins.c',
   'heal_nodes.c',
   'heal_ops.c',

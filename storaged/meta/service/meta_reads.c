@@ -412,6 +412,7 @@ static void read_ready(struct shard_read *read, int rc)
 int meta_reads_get_stats(struct meta_reads *reads,
                          Gabion__ShardStatsReply **ret_reply)
 {
+    bool is_assessing = healer_is_assessing(reads->healer);
     size_t n_verified;
     uint64_t *verified = healer_list_verified(reads->healer, &n_verified);
     struct meta_reader *reader;
@@ -431,6 +432,8 @@ int meta_reads_get_stats(struct meta_reads *reads,
     if (rc == 0) {
         add_view(reads->shard, *ret_reply);
         add_speeds(reads, *ret_reply);
+        (*ret_reply)->assesses_damage =
+            is_assessing && (*ret_reply)->n_repair > 0;
         (*ret_reply)->verifies = true;
         (*ret_reply)->verified = verified;
         (*ret_reply)->n_verified = n_verified;

@@ -167,6 +167,16 @@ START_TEST(a_hold_is_left_behind_after_a_day)
 }
 END_TEST
 
+START_TEST(no_margin_is_promised_until_a_report_is_assessed)
+{
+    leader->n_repair = 1;
+    leader->margin = 1;
+    check_status(HEALTH_DEGRADED, 1, "1 more node may fail");
+    leader->assesses_damage = true;
+    check_status(HEALTH_DEGRADED, 0, "redundancy: unverified");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("health");
@@ -183,6 +193,7 @@ int main(void)
     tcase_add_test(tcase, repair_waits_for_the_last_replica);
     tcase_add_test(tcase, two_spellings_are_one_host);
     tcase_add_test(tcase, a_hold_is_left_behind_after_a_day);
+    tcase_add_test(tcase, no_margin_is_promised_until_a_report_is_assessed);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

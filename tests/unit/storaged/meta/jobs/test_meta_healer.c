@@ -441,12 +441,15 @@ END_TEST
 START_TEST(reported_damage_lowers_the_margin_during_a_batch)
 {
     int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+    Gabion__ShardStatsReply stats;
 
     begin_long_batch();
     report_damage(1, true);
-    while (fixture_stats().margin != -1) {
+    for (stats = fixture_stats(); stats.assesses_damage;
+         stats = fixture_stats()) {
         ck_assert(look_again(deadline_ms));
     }
+    ck_assert_int_eq(stats.margin, -1);
 }
 END_TEST
 
