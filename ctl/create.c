@@ -18,6 +18,7 @@
 #include "ctl/join.h"
 #include "ctl/node.h"
 #include "ctl/status/forecast.h"
+#include "ctl/util/host_alias.h"
 
 /* The default policy, ec:4+2, needs this many nodes. */
 #define CODED_NODES_MIN 6u
@@ -363,7 +364,10 @@ int create_cluster(const struct create_plan *plan,
         rc = create_conf(conf, plan, &map, msg);
     }
     if (rc == 0) {
-        rc = write_files(setup, authority, plan->hosts[0].n_disks, msg);
+        rc = host_alias_check(map->nodes, 1, map->n_nodes, msg);
+        if (rc == 0) {
+            rc = write_files(setup, authority, plan->hosts[0].n_disks, msg);
+        }
         if (rc != 0) {
             (void)unlink(conf);
         }

@@ -2,12 +2,14 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "cli/local_cluster.h"
 #include "cluster/map/cluster_space.h"
 #include "ctl/join.h"
 #include "ctl/util/cluster_time.h"
+#include "ctl/util/host_alias.h"
 #include "ctl/util/json.h"
 #include "ctl/util/map_change.h"
 #include "ctl/util/node_name.h"
@@ -196,6 +198,24 @@ static int print_added(const struct tree_call *call,
     return rc;
 }
 
+static int check_spelling(const struct cluster_map *map,
+                          const struct cluster_node *added,
+                          struct errmsg *msg)
+{
+    struct cluster_node *nodes = calloc(map->n_nodes + 1, sizeof *nodes);
+    int rc;
+
+    if (nodes == NULL) {
+        errmsg_set(msg, "out of memory");
+        return -ENOMEM;
+    }
+    memcpy(nodes, map->nodes, map->n_nodes * sizeof *nodes);
+    nodes[map->n_nodes] = *added;
+    rc = host_alias_check(nodes, map->n_nodes, map->n_nodes + 1, msg);
+    free(nodes);
+    return rc;
+}
+
 int node_add(const struct tree_call *call, struct errmsg *msg)
 {
     const struct node_request *wanted = call->request;
@@ -206,6 +226,12 @@ int node_add(const struct tree_call *call, struct errmsg *msg)
     uint32_t first = 0;
     int rc = node_address_at(wanted->address, port + n - 1, address, msg);
 
+    if (rc == 0) {
+        const struct cluster_node added = { .address = address,
+                                            .zone = node.zone.number };
+
+        rc = check_spelling(call->map, &added, msg);
+    }
     if (rc == 0) {
         rc = resolve_weight(call->rpc, call->map, &wanted->weight, &node.weight,
                             msg);

@@ -1,6 +1,7 @@
 ctl_sources += files(
   'backup_figures.c',
   'cluster_time.c',
+  'host_alias.c',
   'json.c',
   'map_change.c',
   'mirror_figures.c',

@@ -62,6 +62,8 @@ check_keys() {
 
 # The node replies at both addresses, and must not be taken for its own clone.
 check_spelling() {
+    expect_error "are on one host" gabion node add "localhost:$((port + 8))"
+    expect_error "are on one host" "$build/ctl/gabion" cluster create "$work/aliases" 127.0.0.1:7701 localhost:7702
     cluster stop 2
     sed -i "s/127.0.0.1:$((port + 2))/localhost:$((port + 2))/" "$work/cluster/cluster.conf"
     cluster start 2

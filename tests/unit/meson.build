@@ -97,6 +97,7 @@ unit_tests = {
   'ctl/dashboard/test_dashboard.c': [],
   'ctl/notify/test_notifier.c': [],
   'ctl/test_host.c': [],
+  'ctl/test_host_alias.c': [],
   'ctl/test_join.c': ['lib/identity_files.c'],
   'ctl/test_scrub.c': ['lib/block_fixture.c'],
   'ctl/test_trash_moment.c': [],
