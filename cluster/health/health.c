@@ -156,7 +156,8 @@ static struct assessment assess_blocks(const struct cluster_status *status)
         blocks.health = HEALTH_AT_RISK;
     } else if (is_reduced || has_alarm) {
         blocks.health = HEALTH_DEGRADED;
-    } else if (repair->n_unchecked_shards + repair->n_unverified > 0) {
+    } else if (repair->n_unchecked_shards + repair->n_unverified > 0 ||
+               repair->n_searching_shards > 0) {
         blocks.health = HEALTH_UNKNOWN;
     }
     return blocks;

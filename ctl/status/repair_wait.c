@@ -119,6 +119,7 @@ static bool is_finished(const struct waiter *waiter,
         if (shard->leader == NULL || shard->leader->layout != layout ||
             shard->leader->n_repair > shard->leader->n_lost ||
             shard->leader->reply->salvages ||
+            shard->leader->reply->searches_outdated ||
             (now && !is_pass_done(waiter, shard))) {
             return false;
         }

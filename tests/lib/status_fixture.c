@@ -76,6 +76,7 @@ static void answer_shard(struct rpc_request *request, void *context)
     reply.policy = &fake->policy;
     reply.n_policy = fake->policy != 0;
     reply.outdated_policy = fake->outdated_policy;
+    reply.searches_outdated = fake->searches_outdated;
     reply.assesses_damage = fake->assesses_damage;
     reply.member = members;
     reply.n_member = fake->n_members;

@@ -31,6 +31,7 @@ struct fake {
     size_t n_verified;    /* 0: an older version, which does not verify */
     uint32_t outdated_policy;
     bool assesses_damage;
+    bool searches_outdated;
     unsigned n_behind; /* replies before its replica has caught up */
     uint64_t n_unreported_damage;
     uint64_t machine;

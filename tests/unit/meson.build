@@ -227,6 +227,7 @@ unit_tests = {
   'storaged/meta/db/test_wal_reset.c': [],
   'storaged/meta/jobs/test_busy_files.c': [],
   'storaged/meta/jobs/test_meta_garbage.c': ['lib/service_fixture.c'],
+  'storaged/meta/jobs/test_coding_search.c': ['lib/service_fixture.c'],
   'storaged/meta/jobs/test_meta_healer.c': ['lib/service_fixture.c'],
   'storaged/meta/jobs/test_meta_rewriter.c': ['lib/block_fake.c', 'lib/service_fixture.c'],
   'storaged/meta/jobs/test_packer.c': ['lib/block_fake.c', 'lib/service_fixture.c'],

@@ -1,6 +1,7 @@
 storaged_sources += files(
   'backoff_set.c',
   'busy_files.c',
+  'coding_search.c',
   'extent_mover.c',
   'garbage.c',
   'heal_inbox.c',

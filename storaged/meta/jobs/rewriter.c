@@ -16,7 +16,6 @@
 #include "storaged/meta/jobs/packer.h"
 #include "storaged/meta/jobs/rate_meter.h"
 #include "storaged/meta/jobs/sparse_objects.h"
-#include "storaged/meta/query/meta_read_census.h"
 #include "storaged/meta/query/meta_read_hold.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/state/data_keys.h"
@@ -557,17 +556,6 @@ static const struct shard_job_type packer_job = { .name = "packer",
 void rewriter_wake(struct rewriter *rewriter)
 {
     worker_wake(&rewriter->job.worker);
-}
-
-int rewriter_report_outdated(struct rewriter *rewriter,
-                             struct meta_reader *reader,
-                             Gabion__ShardStatsReply *reply)
-{
-    struct cluster_map *map = shard_job_map(&rewriter->job);
-    int rc = meta_read_outdated_policy(reader, map->policy.m, reply);
-
-    cluster_map_unref(map);
-    return rc;
 }
 
 uint64_t rewriter_get_rate(struct rewriter *rewriter)

@@ -34,10 +34,5 @@ void rewriter_wake(struct rewriter *rewriter);
 /* Serve a PackFileRequest, and consume `rpc`. Does not block. */
 void rewriter_serve_pack(struct rewriter *rewriter, struct rpc_request *rpc);
 
-/* Call meta_read_outdated_policy() with the default policy. Any thread. */
-MUST_CHECK int rewriter_report_outdated(struct rewriter *rewriter,
-                                        struct meta_reader *reader,
-                                        Gabion__ShardStatsReply *reply);
-
 /* The recent rate, in bytes moved per second. Any thread. */
 uint64_t rewriter_get_rate(struct rewriter *rewriter);

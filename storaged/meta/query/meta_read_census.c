@@ -8,6 +8,7 @@
 #include "cluster/meta/ino.h"
 #include "cluster/meta/session_number.h"
 #include "common/feature.h"
+#include "common/object/ec.h"
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_inode.h"
 #include "storaged/meta/query/meta_read_internal.h"
@@ -191,52 +192,57 @@ int meta_read_census(struct meta_reader *reader,
     return meta_reader_finish(rc, &reply->base, &reply->error, ret_reply);
 }
 
-/* Errors: -ENOENT no file has outdated data in this coding; those of SQLite */
+/* Search the current coding, and add to `*n_rows`.
+ * Errors: -ENOENT it has ended; those of meta_read_outdated() */
 static int find_outdated(struct meta_sql *sql,
-                         uint32_t coding,
-                         uint32_t default_m)
+                         struct meta_outdated_search *search,
+                         size_t *n_rows)
 {
+    uint32_t k = search->coding_index % EC_K_MAX + 1;
+    uint32_t m = search->coding_index / EC_K_MAX;
     sqlite3_stmt *rows = NULL;
     int rc = meta_sql_query(
         sql,
-        "SELECT DISTINCT policy FROM (SELECT ino FROM (SELECT session, serial"
-        " FROM object WHERE k = ?1 AND m = ?2 LIMIT ?3) AS sample"
-        " CROSS JOIN extent USING (session, serial)"
-        " WHERE extent.session <> 0 LIMIT ?3) CROSS JOIN inode USING (ino)"
-        " WHERE nlink > 0 AND (mode >> 32) & ?4 = 0",
-        (int64_t[]){ policy_k(coding), policy_m(coding), META_OUTDATED_ROWS,
-                     META_INODE_RETAINED },
-        4, &rows);
+        "SELECT o.session, o.serial, policy, nlink > 0 AND (mode >> 32) & ?5 = "
+        "0"
+        " FROM object o INDEXED BY object_policy LEFT JOIN extent e"
+        " ON e.session = o.session AND e.serial = o.serial AND e.session <> 0"
+        " LEFT JOIN inode USING (ino) WHERE k = ?1 AND m = ?2"
+        " AND (o.session, o.serial) >= (?3, ?4) ORDER BY o.session, o.serial",
+        (int64_t[]){ k, m, (int64_t)search->from.session,
+                     (int64_t)search->from.serial, META_INODE_RETAINED },
+        5, &rows);
 
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
-        uint32_t policy = (uint32_t)column(rows, 0);
+    while (rc == 0 && search->found == 0 && (rc = meta_sql_row(rows)) == 0) {
+        const struct object_id id = { column(rows, 0), column(rows, 1) };
+        uint32_t policy = (uint32_t)column(rows, 2);
 
-        if ((policy != 0 ? policy_m(policy) : default_m) > policy_m(coding)) {
-            break;
+        if (column(rows, 3) != 0 && (policy == 0 || policy_m(policy) > m)) {
+            search->found = policy_pack(k, m);
+        } else if (++*n_rows > META_OUTDATED_ROWS &&
+                   object_id_compare(&id, &search->from) != 0) {
+            rc = -EINPROGRESS;
         }
+        search->from = id;
     }
     (void)sqlite3_reset(rows);
     return rc;
 }
 
-int meta_read_outdated_policy(struct meta_reader *reader,
-                              uint32_t default_m,
-                              Gabion__ShardStatsReply *reply)
+int meta_read_outdated(struct meta_reader *reader,
+                       struct meta_outdated_search *search)
 {
-    uint32_t weakest_m = default_m;
+    size_t n_rows = 0;
 
-    for (size_t i = 0; i < reply->n_policy; i++) {
-        uint32_t coding = reply->policy[i];
-        int rc = policy_m(coding) < weakest_m
-                     ? find_outdated(&reader->sql, coding, default_m)
-                     : -ENOENT;
+    search->found = 0;
+    for (; search->coding_index < search->default_m * EC_K_MAX;
+         search->coding_index++) {
+        int rc = find_outdated(&reader->sql, search, &n_rows);
 
-        if (rc == 0) {
-            reply->outdated_policy = coding;
-            weakest_m = policy_m(coding);
-        } else if (rc != -ENOENT) {
+        if (rc != -ENOENT) {
             return rc;
         }
+        search->from = (struct object_id){ 0 };
     }
     return 0;
 }

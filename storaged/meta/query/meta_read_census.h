@@ -14,14 +14,21 @@ MUST_CHECK int meta_read_census(struct meta_reader *reader,
                                 const Gabion__CensusRequest *request,
                                 Gabion__CensusReply **ret_reply);
 
-/* The search for outdated data runs on a poller thread, so it is limited to
- * this many objects and extents of a coding. Those of the oldest sessions come
- * first. */
+/* A search for *outdated* data, whose coding has fewer parity blocks than both
+ * the default policy and that of its file. Removed and retained files are
+ * ignored. The weakest codings come first. To begin, zero all but `default_m`.
+ */
+struct meta_outdated_search {
+    uint32_t default_m;
+    uint32_t found;        /* the coding of such data; 0: none */
+    uint32_t coding_index; /* with `from`, where the search continues */
+    struct object_id from;
+};
+
+/* A step of that search ends with the first object beyond this many rows. */
 #define META_OUTDATED_ROWS 1024u
 
-/* Set `outdated_policy` in a reply from meta_read_stats(). The default policy
- * has `default_m` parity blocks. Removed and retained files are ignored.
- * Errors: those of SQLite */
-MUST_CHECK int meta_read_outdated_policy(struct meta_reader *reader,
-                                         uint32_t default_m,
-                                         Gabion__ShardStatsReply *reply);
+/* Take one step. Once data is found, the next step begins with it again.
+ * Errors: -EINPROGRESS there is no result yet; those of SQLite */
+MUST_CHECK int meta_read_outdated(struct meta_reader *reader,
+                                  struct meta_outdated_search *search);

@@ -39,6 +39,7 @@ struct meta_reads {
     struct lease_service *lease_service; /* borrowed */
     struct healer *healer;               /* borrowed, as the next */
     struct rewriter *rewriter;
+    struct coding_search *codings;
 };
 
 static bool is_ino(uint64_t ino)
@@ -457,7 +458,7 @@ static int add_details(struct meta_reads *reads,
         rc = meta_read_slot_stats(reader, request->by_slot, reply);
         if (rc == 0 && request->margin_groups && reply->leads) {
             healer_report_margins(reads->healer, reader, reply);
-            rc = rewriter_report_outdated(reads->rewriter, reader, reply);
+            rc = coding_search_report(reads->codings, reader, reply);
         }
         shard_reader_release(reads->shard, reader);
     }
@@ -484,10 +485,12 @@ void meta_reads_serve_stats(struct meta_reads *reads, struct rpc_request *rpc)
 
 void meta_reads_set_jobs(struct meta_reads *reads,
                          struct healer *healer,
-                         struct rewriter *rewriter)
+                         struct rewriter *rewriter,
+                         struct coding_search *codings)
 {
     reads->healer = healer;
     reads->rewriter = rewriter;
+    reads->codings = codings;
 }
 
 void meta_reads_serve(struct meta_reads *reads, struct rpc_request *rpc)

@@ -8,6 +8,7 @@
 
 #include "common/err.h"
 #include "common/rpc/rpc_server.h"
+#include "storaged/meta/jobs/coding_search.h"
 #include "storaged/meta/jobs/healer.h"
 #include "storaged/meta/jobs/rewriter.h"
 #include "storaged/meta/service/lease_service.h"
@@ -29,11 +30,12 @@ MUST_CHECK int meta_reads_new(struct shard *shard,
                               struct lease_service *lease_service,
                               struct meta_reads **ret_reads);
 
-/* Set the background jobs whose rates ShardStats reports; both are borrowed.
+/* Set the background jobs on which ShardStats reports; all are borrowed.
  * Call it before the first request. */
 void meta_reads_set_jobs(struct meta_reads *reads,
                          struct healer *healer,
-                         struct rewriter *rewriter);
+                         struct rewriter *rewriter,
+                         struct coding_search *codings);
 
 /* No read may be in progress. NULL is allowed. */
 void meta_reads_free(struct meta_reads *reads);

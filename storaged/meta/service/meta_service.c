@@ -9,6 +9,7 @@
 #include "common/container.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "common/op_flags.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/service/meta_moves.h"
 #include "storaged/meta/service/meta_service_impl.h"
@@ -67,7 +68,13 @@ static void applied(void *context, const Gabion__Batch *batch)
             replica_compare_capture(service->compare,
                                     batch->op[i]->take_digest->comparison);
             break;
+        case GABION__OP__BODY_SET_ATTR:
+            if ((batch->op[i]->set_attr->valid & SET_ATTR_POLICY) != 0) {
+                coding_search_restart(service->codings);
+            }
+            break;
         case GABION__OP__BODY_MOVE_SLOTS:
+            coding_search_restart(service->codings);
             if (serves(service)) {
                 meta_moves_applied(service->shard, service->sessions,
                                    service->lease_service,
@@ -187,6 +194,7 @@ static void begin_step(struct pool_task *task)
     healer_wake(service->healer);
     usage_service_wake(service->usage, NULL);
     rewriter_wake(service->rewriter);
+    coding_search_restart(service->codings);
 }
 
 /* shard_config.led: on the apply thread. */
@@ -235,6 +243,7 @@ static int jobs_new(struct meta_service *service,
     service->garbage = shard_job_new(jobs, &garbage_job);
     service->healer = shard_job_new(jobs, &healer_job);
     service->rewriter = shard_job_new(jobs, &rewriter_job);
+    service->codings = shard_job_new(jobs, &coding_search_job);
     service->checker = shard_job_new(jobs, &checker_job);
     service->usage = shard_job_new(jobs, &usage_service_job);
     service->compare = shard_job_new(jobs, &replica_compare_job);
@@ -242,7 +251,8 @@ static int jobs_new(struct meta_service *service,
         service->planner = shard_job_new(jobs, &planner_job);
         service->snapshotter = shard_job_new(jobs, &snapshotter_job);
     }
-    meta_reads_set_jobs(service->reads, service->healer, service->rewriter);
+    meta_reads_set_jobs(service->reads, service->healer, service->rewriter,
+                        service->codings);
     return jobs->rc != 0 ? jobs->rc : pin_guard_new(&pins, &service->pins);
 }
 

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 
+#include "storaged/meta/jobs/coding_search.h"
 #include "storaged/meta/jobs/garbage.h"
 #include "storaged/meta/jobs/healer.h"
 #include "storaged/meta/jobs/reaper.h"
@@ -42,6 +43,7 @@ struct meta_service {
     struct garbage *garbage;
     struct healer *healer;
     struct rewriter *rewriter;
+    struct coding_search *codings;
     struct usage_service *usage;
     struct checker *checker;
     struct replica_compare *compare;

@@ -84,6 +84,9 @@ START_TEST(a_weak_coding_is_named_and_healthy_only_if_chosen)
 {
     leader->policy = policy_pack(1, 0);
     check_status(HEALTH_GOOD, 0, "stored as copies:1, with no redundancy");
+    leader->searches_outdated = true;
+    check_status(HEALTH_UNKNOWN, 0, "unknown: 1 shard with unchecked codings");
+    leader->searches_outdated = false;
     leader->outdated_policy = leader->policy;
     check_status(HEALTH_AT_RISK, 0,
                  "at risk: some files are still stored as copies:1");
