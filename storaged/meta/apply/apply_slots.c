@@ -46,6 +46,7 @@
 #include "storaged/meta/snapshot/rows/history_prune.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
 #include "storaged/meta/usage/rows/parents.h"
+#include "storaged/meta/usage/rows/usage_shares.h"
 
 /* A step being applied. */
 struct step {
@@ -392,8 +393,11 @@ int apply_migrate(struct apply *apply, const Gabion__Migrate *op)
 {
     struct meta_db *db = apply->db;
     Gabion__SlotState *state = NULL;
-    int rc = meta_migrate(db, op->feature_level);
+    int rc = usage_shares_prepare_level(db, op->feature_level);
 
+    if (rc == 0) {
+        rc = meta_migrate(db, op->feature_level);
+    }
     if (rc != 0 || (db->move_phase != GABION__SLOT_PHASE__SLOTS_COPYING &&
                     db->move_phase != GABION__SLOT_PHASE__SLOTS_DRAINING &&
                     db->move_phase != GABION__SLOT_PHASE__SLOTS_FROZEN)) {

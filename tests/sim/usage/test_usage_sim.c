@@ -331,6 +331,33 @@ START_TEST(the_rules_find_each_kind_of_damage)
 }
 END_TEST
 
+/* The statement leaves what an earlier recovery, which leapt further, has
+ * delivered. */
+START_TEST(an_upgrade_thaws_the_totals_of_a_second_recovery)
+{
+    Gabion__Leap leap = GABION__LEAP__INIT;
+    struct meta_fixture *f;
+
+    upgrade(1);
+    check_at_rest();
+    f = world_shard_of(ino_make(1, 0));
+    leap.by = UINT64_C(1) << 32;
+    ck_assert_int_eq(world_apply(f->id.shard, GABION__OP__BODY_LEAP, &leap), 0);
+    check_at_rest();
+    ck_assert_int_eq(
+        meta_sql_exec(
+            &world_shards[0].db->writer,
+            "INSERT INTO usage_in VALUES (1, 7, 1, 5, 1, 1 << 36, 99999);"
+            "INSERT INTO usage VALUES (0, 1, 7, 0, 0, 1, 1, 0, 0, 0)"),
+        0);
+    come_to_rest();
+    ck_assert_uint_ne(audit(), 0);
+    meta_fixture_migrate(f, FEATURE_LEVEL_COHERENCE);
+    check_at_rest();
+    world_close();
+}
+END_TEST
+
 int main(void)
 {
     const char *seeds =
@@ -344,6 +371,7 @@ int main(void)
     tcase_add_loop_test(tcase, a_recovered_shard_brings_the_totals_in_line, 0,
                         2);
     tcase_add_test(tcase, the_rules_find_each_kind_of_damage);
+    tcase_add_test(tcase, an_upgrade_thaws_the_totals_of_a_second_recovery);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -10,7 +10,8 @@
 #define SHARES_MAX 1024u
 #define PASSES_MAX 16u
 
-/* More inode numbers than a lost replica has used since its last delivery. */
+/* More inode numbers than a lost replica has used since its last delivery.
+ * A recovery skips at least as many. */
 #define SEQUENCE_GAP (UINT64_C(1) << 32)
 
 /* A dirty share, and what it has added to the directory above. */
@@ -248,5 +249,16 @@ int usage_shares_begin_recovery(struct meta_db *db)
     return meta_db_feature_level(db) >= FEATURE_LEVEL_USAGE
                ? usage_sql_run(&db->usage.sql, USAGE_RECOVERY_BEGIN,
                                USAGE_VALUES(0))
+               : 0;
+}
+
+int usage_shares_prepare_level(struct meta_db *db, uint32_t level)
+{
+    bool can_now_overtake =
+        meta_db_feature_level(db) < FEATURE_LEVEL_COHERENCE &&
+        level >= FEATURE_LEVEL_COHERENCE && level <= FEATURE_LEVEL_MAX;
+
+    return can_now_overtake && db->counters.next_sequence >= SEQUENCE_GAP
+               ? usage_shares_begin_recovery(db)
                : 0;
 }

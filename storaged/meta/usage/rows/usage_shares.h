@@ -46,3 +46,8 @@ MUST_CHECK int usage_shares_begin_recovery(struct meta_db *db);
 /* Skip inode numbers if the shard's era is below `era`, until it is far above.
  * Errors: -EOVERFLOW; -EINVAL below feature level 5, as from older releases */
 MUST_CHECK int usage_shares_overtake(struct meta_db *db, uint64_t era);
+
+/* Call this before a migration to `level`. Below level 5, a recovery could end
+ * in too low an era, so a shard whose inode numbers have ever skipped repeats
+ * it. */
+MUST_CHECK int usage_shares_prepare_level(struct meta_db *db, uint32_t level);
