@@ -281,15 +281,16 @@ static int make_maps(struct node *node,
 static int make_scrub_service(struct node *node,
                               const struct node_config *config)
 {
-    const struct scrub_service_config scrub_service = { .store = node->store,
-                                                        .blocks = node->blocks,
-                                                        .databases =
-                                                            node->databases,
-                                                        .rpc = node->rpc,
-                                                        .maps = node->maps,
-                                                        .cluster =
-                                                            config->map->id,
-                                                        .node = config->id };
+    const struct scrub_service_config scrub_service = {
+        .store = node->store,
+        .blocks = node->blocks,
+        .databases = node->databases,
+        .rpc = node->rpc,
+        .maps = node->maps,
+        .cluster = config->map->id,
+        .node = config->id,
+        .data = config->data,
+    };
 
     return scrub_service_new(&scrub_service, &node->scrub_service);
 }

@@ -69,17 +69,21 @@ static void write_store(FILE *page, struct block_store *store)
         block_store_syncs(store));
 }
 
-static void write_errors(FILE *page, const struct disk_errors *errors)
+static void write_errors(FILE *page, const struct scrub_state *scrub)
 {
+    const struct disk_errors *data = &scrub->errors;
+    const struct disk_errors *metadata = &scrub->metadata_errors;
+
     metric_write(page, "gabion_disk_errors_total", METRIC_COUNTER,
-                 "Damaged blocks ever found on this disk",
-                 (double)errors->n_total);
+                 "Damaged blocks and bad sectors found on this node's disks",
+                 (double)(data->n_total + metadata->n_total));
     metric_write(page, "gabion_disk_recent_errors", METRIC_GAUGE,
-                 "Damaged blocks found since the last 30 days without one",
-                 (double)errors->n_recent);
+                 "Disk errors found since the last 30 days without one",
+                 (double)(data->n_recent + metadata->n_recent));
     metric_write(page, "gabion_disk_failing", METRIC_GAUGE,
-                 "1 while the disk should be replaced because of its errors",
-                 disk_errors_is_failing(errors));
+                 "1 while a disk should be replaced because of its errors",
+                 disk_errors_is_failing(data) ||
+                     disk_errors_is_failing(metadata));
 }
 
 static void write_scrub(FILE *page, struct scrub_service *scrub_service)
@@ -88,7 +92,7 @@ static void write_scrub(FILE *page, struct scrub_service *scrub_service)
     struct scrub_state scrub;
 
     scrub_service_get_stats(scrub_service, &scrub, &inventory);
-    write_errors(page, &scrub.errors);
+    write_errors(page, &scrub);
     metric_write(page, "gabion_blocks_damaged_unreported", METRIC_GAUGE,
                  "Damaged blocks that their shards have not acknowledged yet",
                  (double)inventory.n_unreported);

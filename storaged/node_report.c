@@ -86,6 +86,10 @@ static void set_damage(const struct node_report *report,
     reply->n_disk_errors = scrub.errors.n_total;
     reply->n_recent_disk_errors = scrub.errors.n_recent;
     reply->disk_is_failing = disk_errors_is_failing(&scrub.errors);
+    reply->n_metadata_disk_errors = scrub.metadata_errors.n_total;
+    reply->n_recent_metadata_disk_errors = scrub.metadata_errors.n_recent;
+    reply->metadata_disk_is_failing =
+        disk_errors_is_failing(&scrub.metadata_errors);
     reply->n_unreported_damage = inventory.n_unreported;
 }
 

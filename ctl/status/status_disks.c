@@ -83,28 +83,65 @@ void status_disks_warn_down(const struct cluster_status *status,
     }
 }
 
+/* A node has one disk, and possibly another for its metadata. */
+#define NODE_DISKS 2u
+
+struct disk {
+    const struct node_status *node; /* borrowed */
+    bool is_metadata;
+    bool is_failing;
+    uint64_t n_errors;
+    uint64_t n_recent;
+};
+
+static struct disk get_disk(const struct cluster_status *status, size_t index)
+{
+    struct disk disk = { .node = &status->nodes[index / NODE_DISKS],
+                         .is_metadata = index % NODE_DISKS != 0 };
+    const Gabion__NodeStatsReply *reply = disk.node->reply;
+
+    if (reply != NULL && disk.is_metadata) {
+        disk.is_failing = reply->metadata_disk_is_failing;
+        disk.n_errors = reply->n_metadata_disk_errors;
+        disk.n_recent = reply->n_recent_metadata_disk_errors;
+    } else if (reply != NULL) {
+        disk.is_failing = reply->disk_is_failing;
+        disk.n_errors = reply->n_disk_errors;
+        disk.n_recent = reply->n_recent_disk_errors;
+    }
+    return disk;
+}
+
+static struct errmsg describe_failing(const struct disk *disk)
+{
+    ProtobufCBinaryData path = disk->node->reply->data_path;
+    char host[RPC_TARGET_SIZE_MAX];
+    struct errmsg place = { "" };
+    struct errmsg text;
+
+    rpc_address_host(disk->node->address, host);
+    if (path.len > 0) {
+        errmsg_set(&place, " at %s%s", status_disks_path(path).text,
+                   disk->is_metadata ? "/meta" : "");
+    }
+    errmsg_set(&text,
+               "node %" PRIu32 " on %s has a failing %sdisk%s, with %" PRIu64
+               " recent errors: replace it",
+               disk->node->id, host, disk->is_metadata ? "metadata " : "",
+               place.text, disk->n_recent);
+    return text;
+}
+
 void status_disks_warn(const struct cluster_status *status,
                        status_warning_cb *report,
                        void *context)
 {
-    for (size_t i = 0; i < status->map->n_nodes; i++) {
-        const struct node_status *node = &status->nodes[i];
-        const Gabion__NodeStatsReply *reply = node->reply;
-        char host[RPC_TARGET_SIZE_MAX];
-        struct errmsg warning;
+    for (size_t i = 0; i < status->map->n_nodes * NODE_DISKS; i++) {
+        const struct disk disk = get_disk(status, i);
 
-        if (reply == NULL || !reply->disk_is_failing) {
-            continue;
+        if (disk.is_failing) {
+            report(describe_failing(&disk).text, context);
         }
-        rpc_address_host(node->address, host);
-        errmsg_set(&warning,
-                   "node %" PRIu32
-                   " on %s has a failing disk%s%s, with %" PRIu64
-                   " recent errors: replace it",
-                   node->id, host, reply->data_path.len > 0 ? " at " : "",
-                   status_disks_path(reply->data_path).text,
-                   reply->n_recent_disk_errors);
-        report(warning.text, context);
     }
 }
 
@@ -112,17 +149,17 @@ void status_disks_put(const struct cluster_status *status, json_t **object)
 {
     json_t *array = json_array();
 
-    for (size_t i = 0; i < status->map->n_nodes; i++) {
-        const Gabion__NodeStatsReply *reply = status->nodes[i].reply;
+    for (size_t i = 0; i < status->map->n_nodes * NODE_DISKS; i++) {
+        const struct disk disk = get_disk(status, i);
 
-        if (reply != NULL && reply->n_disk_errors > 0) {
+        if (disk.n_errors > 0) {
             json_append(&array,
-                        json_pack("{s:o, s:o, s:o, s:b}", "node",
-                                  json_uint(reply->node), "errors",
-                                  json_uint(reply->n_disk_errors),
-                                  "recent_errors",
-                                  json_uint(reply->n_recent_disk_errors),
-                                  "failing", reply->disk_is_failing));
+                        json_pack("{s:o, s:b, s:o, s:o, s:b}", "node",
+                                  json_uint(disk.node->id), "metadata",
+                                  disk.is_metadata, "errors",
+                                  json_uint(disk.n_errors), "recent_errors",
+                                  json_uint(disk.n_recent), "failing",
+                                  disk.is_failing));
         }
     }
     json_put(object, "disk_errors", array);

@@ -1,5 +1,10 @@
 #include "storaged/scrub/disk_errors.h"
 
+#include <limits.h>
+#include <stdio.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
 #define N_VARS 4u
 
 bool disk_errors_update(struct disk_errors *errors,
@@ -19,6 +24,41 @@ bool disk_errors_update(struct disk_errors *errors,
     errors->n_recent += n_new;
     errors->n_unscrubbed += n_new;
     return expires || n_new > 0;
+}
+
+static void add_sectors(const char *dir,
+                        uint64_t scrubbed_s,
+                        struct disk_errors *errors)
+{
+    const struct sector_count count = sector_count_get(dir);
+
+    errors->n_total += count.n_total;
+    errors->n_recent += count.n_recent;
+    errors->n_unscrubbed += count.last_s > scrubbed_s ? count.n_recent : 0;
+    errors->last_s = MAX(errors->last_s, count.last_s);
+}
+
+static dev_t device_of(const char *dir)
+{
+    struct stat status;
+
+    return stat(dir, &status) == 0 ? status.st_dev : 0;
+}
+
+void disk_errors_add_databases(const char *data,
+                               uint64_t scrubbed_s,
+                               struct disk_errors *errors,
+                               struct disk_errors *metadata_errors)
+{
+    char blocks[PATH_MAX];
+    char meta[PATH_MAX];
+
+    (void)snprintf(blocks, sizeof blocks, "%s/blocks", data);
+    (void)snprintf(meta, sizeof meta, "%s/meta", data);
+    add_sectors(blocks, scrubbed_s, errors);
+    add_sectors(meta, scrubbed_s,
+                device_of(meta) == device_of(blocks) ? errors
+                                                     : metadata_errors);
 }
 
 bool disk_errors_is_failing(const struct disk_errors *errors)

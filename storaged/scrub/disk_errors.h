@@ -1,15 +1,14 @@
 /* The count of a disk's *errors*: the blocks that readers, scrub or compaction
  * have found damaged. It is saved in the block index, so it stays with the
- * disk. Times are in seconds since the epoch. Not thread-safe. */
+ * disk. The bad sectors of databases are errors too, but are saved apart
+ * (sector_count.h). Times are in seconds since the epoch. Not thread-safe. */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "storaged/block/block_store.h"
-
-/* Errors are *recent* until the disk has had none for this long. */
-#define DISK_ERRORS_QUIET_S (UINT64_C(30) * 24 * 3600)
+#include "storaged/state/sector_count.h"
 
 /* One bad sector can damage two blocks, and is no reason for either limit. */
 #define DISK_ERRORS_TO_SCRUB 3u /* of `n_unscrubbed`: scrub the disk now */
@@ -27,6 +26,15 @@ struct disk_errors {
 bool disk_errors_update(struct disk_errors *errors,
                         uint64_t n_new,
                         uint64_t now_s);
+
+/* Add the bad sectors of the databases in the data directory `data` to
+ * `*errors`. Those of a separate disk for the metadata are added to
+ * `*metadata_errors`. They count as unscrubbed if the latest is from after
+ * `scrubbed_s`. */
+void disk_errors_add_databases(const char *data,
+                               uint64_t scrubbed_s,
+                               struct disk_errors *errors,
+                               struct disk_errors *metadata_errors);
 
 bool disk_errors_is_failing(const struct disk_errors *errors);
 

@@ -1,12 +1,15 @@
 #include "storaged/scrub/scrub_service.h"
 
 #include <errno.h>
+#include <limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"
 
 struct scrub_service {
+    char data[PATH_MAX];
     struct block_store *store;     /* borrowed */
     struct map_tracker *maps;      /* borrowed */
     struct db_scrubber *databases; /* borrowed or NULL */
@@ -93,7 +96,7 @@ int scrub_service_new(const struct scrub_service_config *config,
     struct inventory_config inventory = { config->store, config->rpc,
                                           config->node, NULL };
     struct scrubber_config scrubber = { config->store, NULL, found_damage,
-                                        scrub_service };
+                                        scrub_service, NULL };
     int rc;
 
     if (scrub_service == NULL) {
@@ -105,6 +108,9 @@ int scrub_service_new(const struct scrub_service_config *config,
     scrub_service->cluster = config->cluster;
     scrub_service->view.map = newest_map;
     scrub_service->view.context = scrub_service;
+    (void)snprintf(scrub_service->data, sizeof scrub_service->data, "%s",
+                   config->data);
+    scrubber.data = scrub_service->data;
     inventory.view = scrubber.view = &scrub_service->view;
     rc = inventory_new(&inventory, &scrub_service->inventory);
     if (rc == 0) {

@@ -26,6 +26,7 @@ struct scrub_service_config {
     uint64_t cluster;              /* id */
     uint32_t node;                 /* this node's id */
     struct db_scrubber *databases; /* borrowed or NULL: started here */
+    const char *data;              /* copied: the data directory */
 };
 
 /* Errors: -ENOMEM */

@@ -18,7 +18,7 @@
 
 /* Limits of the wait for the next step, the interval at which progress is
  * saved, and the delay after an error. */
-#define WAIT_MS_MAX 60000
+#define WAIT_MS_MAX 10000
 #define WAIT_MS_MIN 10
 #define SAVE_MS     5000
 #define RETRY_MS    10000
@@ -47,7 +47,9 @@ struct scrubber {
     uint64_t checked_bytes; /* guard: lock, as the next one */
     uint64_t n_damaged;
     struct disk_errors errors; /* written by the worker thread; guard: lock */
-    uint64_t n_counted; /* the part of block_store_n_marked() in `errors` */
+    struct disk_errors metadata_errors; /* like `errors` */
+    struct disk_errors block_errors; /* the worker thread: a part of `errors` */
+    uint64_t n_counted; /* the part of block_store_n_marked() in those */
     pthread_mutex_t lock;
 };
 
@@ -71,7 +73,7 @@ static int load(struct scrubber *scrubber)
     if (rc == 0) {
         (void)pthread_mutex_lock(&scrubber->lock);
         memcpy(scrubber->vars, vars, sizeof vars);
-        scrubber->errors = errors;
+        scrubber->errors = scrubber->block_errors = errors;
         (void)pthread_mutex_unlock(&scrubber->lock);
         scrubber->is_loaded = true;
     }
@@ -86,18 +88,20 @@ static int save(struct scrubber *scrubber)
                                      scrubber->vars, N_VARS);
 }
 
-/* Add the blocks that have been marked since the last call. A pass at full
- * speed covers the errors that are found before it ends. */
-static int count_errors(struct scrubber *scrubber)
+static void publish_errors(struct scrubber *scrubber)
 {
-    uint64_t n_marked = block_store_n_marked(scrubber->config.store);
-    struct disk_errors errors = scrubber->errors;
-    bool has_changed =
-        disk_errors_update(&errors, n_marked - scrubber->n_counted, now_s());
+    struct disk_errors errors = scrubber->block_errors;
+    struct disk_errors metadata_errors = { 0 };
 
-    if (scrubber->vars[VAR_MANUAL] != 0 && errors.n_unscrubbed > 0) {
-        errors.n_unscrubbed = 0;
-        has_changed = true;
+    if (scrubber->config.data != NULL) {
+        disk_errors_add_databases(scrubber->config.data,
+                                  scrubber->vars[VAR_STARTED], &errors,
+                                  &metadata_errors);
+    }
+    /* Neither restart a fast pass, nor repeat it because the clock was set
+     * back. */
+    if (scrubber->vars[VAR_MANUAL] != 0 || errors.last_s > now_s()) {
+        errors.n_unscrubbed = scrubber->block_errors.n_unscrubbed;
     }
     if (disk_errors_is_failing(&errors) &&
         !disk_errors_is_failing(&scrubber->errors)) {
@@ -105,11 +109,28 @@ static int count_errors(struct scrubber *scrubber)
                  "recent_errors=%" PRIu64,
                  errors.n_recent);
     }
-    scrubber->n_counted = n_marked;
     (void)pthread_mutex_lock(&scrubber->lock);
     scrubber->errors = errors;
+    scrubber->metadata_errors = metadata_errors;
     (void)pthread_mutex_unlock(&scrubber->lock);
-    return has_changed ? disk_errors_save(scrubber->config.store, &errors) : 0;
+}
+
+/* Add the blocks that have been marked since the last call. A pass at full
+ * speed covers the errors that are found before it ends. */
+static int count_errors(struct scrubber *scrubber)
+{
+    uint64_t n_marked = block_store_n_marked(scrubber->config.store);
+    struct disk_errors *errors = &scrubber->block_errors;
+    bool has_changed =
+        disk_errors_update(errors, n_marked - scrubber->n_counted, now_s());
+
+    if (scrubber->vars[VAR_MANUAL] != 0 && errors->n_unscrubbed > 0) {
+        errors->n_unscrubbed = 0;
+        has_changed = true;
+    }
+    scrubber->n_counted = n_marked;
+    publish_errors(scrubber);
+    return has_changed ? disk_errors_save(scrubber->config.store, errors) : 0;
 }
 
 /* --------------------------------------------------------------------- pass */
@@ -391,6 +412,7 @@ void scrubber_get_state(struct scrubber *scrubber,
         .finished_s = vars[VAR_FINISHED],
         .n_found = vars[VAR_FOUND],
         .errors = scrubber->errors,
+        .metadata_errors = scrubber->metadata_errors,
         .checked_bytes = scrubber->checked_bytes,
         .n_damaged = scrubber->n_damaged,
     };

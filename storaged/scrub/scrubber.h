@@ -30,7 +30,8 @@ struct scrubber_config {
 
     /* Called when damage is found. Must not block. */
     void (*found)(void *context);
-    void *context; /* borrowed, for found */
+    void *context;    /* borrowed, for found */
+    const char *data; /* borrowed: the data directory; NULL: no databases */
 };
 
 /* Errors: -ENOMEM */
@@ -63,6 +64,7 @@ struct scrub_state {
     uint64_t finished_s; /* end of the last complete pass; 0: never */
     uint64_t n_found;    /* damaged blocks found by the current or last pass */
     struct disk_errors errors;
+    struct disk_errors metadata_errors; /* of a separate disk */
 
     /* Since the start of the process. */
     uint64_t checked_bytes;

@@ -14,6 +14,7 @@
 #include "common/fd_io.h"
 #include "common/log.h"
 #include "storaged/state/disk_probe.h"
+#include "storaged/state/sector_count.h"
 
 #define LINK_SIZE 32
 
@@ -111,6 +112,7 @@ static ssize_t classify(int fd, void *data, size_t size, uint64_t offset)
         return n < 0 ? -EIO : n;
     }
     log_warn("unreadable sector file=%s offset=%ju", path, (uintmax_t)offset);
+    sector_count_add(dirname(path), fd); /* NOLINT: glibc's is safe */
     return -EBADMSG;
 }
 

@@ -3,7 +3,7 @@
  * A sector is *bad* if it cannot be read although the disk passes its probe
  * (disk_probe.h). That is damage to the file, like a wrong checksum, and has
  * the same error, -EBADMSG. -EIO remains for a disk that has failed as a whole,
- * whose files may be intact.
+ * whose files may be intact. Each bad sector is counted (sector_count.h).
  *
  * The page cache spreads the fault. It fails reads of up to 2 MiB around a bad
  * sector, and any write, truncation or punch of a part of one.

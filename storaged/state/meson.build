@@ -6,6 +6,7 @@ storaged_sources += files(
   'disk_probe.c',
   'map_tracker.c',
   'meta_dir.c',
+  'sector_count.c',
   'space.c',
   'state_file.c',
   'superblock.c',

@@ -32,6 +32,7 @@ static void answer_node(struct rpc_request *request, void *context)
     reply.n_has_key = fake->lists_key;
     reply.n_unreported_damage = fake->n_unreported_damage;
     reply.disk_is_failing = fake->disk_is_failing;
+    reply.metadata_disk_is_failing = fake->metadata_disk_is_failing;
     reply.total = 1000000;
     reply.available = (uint64_t)3 << 29;
     reply.used = UINT64_C(2048) * fake->id;

@@ -36,6 +36,7 @@ struct fake {
     uint64_t n_unreported_damage;
     uint64_t machine;
     bool disk_is_failing;
+    bool metadata_disk_is_failing;
     bool lists_key; /* false: an older version, which only confirms it */
     int key_error;  /* 0: it has the map's only key */
     uint32_t n_members, n_voters;

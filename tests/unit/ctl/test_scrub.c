@@ -298,7 +298,7 @@ static void found(void *context)
 
 static struct scrubber *start_scrubber(void)
 {
-    const struct scrubber_config config = { store, &view, found, NULL };
+    const struct scrubber_config config = { store, &view, found, NULL, NULL };
     struct scrubber *scrubber;
 
     n_found = 0;

@@ -116,6 +116,9 @@ START_TEST(a_failing_disk_is_named)
 {
     fakes[2].disk_is_failing = true;
     check_status(HEALTH_GOOD, 2, "node 3 on 127.0.0.1 has a failing disk");
+    fakes[3].metadata_disk_is_failing = true;
+    check_status(HEALTH_GOOD, 2,
+                 "node 4 on 127.0.0.1 has a failing metadata disk");
 }
 END_TEST
 

@@ -14,6 +14,7 @@
 
 #include "storaged/block/index_stamp.h"
 #include "storaged/extract/file_copy.h"
+#include "storaged/scrub/disk_errors.h"
 #include "storaged/sql/page_watch.h"
 #include "storaged/state/bad_sector.h"
 #include "tests/lib/block_fixture.h"
@@ -180,6 +181,25 @@ static void count_report(void *context, const char *why)
 static const char *const index_files[] = { "index.db", "index.db-seal",
                                            INDEX_STAMP_NAME };
 
+/* Let the store's directory be that of a node's metadata: first on another disk
+ * than the blocks, and then on the same. */
+static void check_one_error(void)
+{
+    struct disk_errors errors = { 0 };
+    struct disk_errors metadata_errors = { 0 };
+
+    file_damage_run("cd %s && ln -s . meta && ln -s %s blocks", fixture_dir,
+                    top);
+    disk_errors_add_databases(fixture_dir, 0, &errors, &metadata_errors);
+    ck_assert_uint_eq(errors.n_total, 0);
+    file_damage_run("ln -sfn .. %s/blocks", fixture_dir);
+    disk_errors_add_databases(fixture_dir, 0, &errors, &metadata_errors);
+    file_damage_run("cd %s && rm meta blocks", fixture_dir);
+    ck_assert_uint_eq(errors.n_recent, 1);
+    ck_assert_uint_eq(errors.n_unscrubbed, 1);
+    ck_assert_uint_eq(metadata_errors.n_recent, 1);
+}
+
 START_TEST(the_store_opens_with_a_bad_sector_in_an_index_file)
 {
     static char index[128];
@@ -197,6 +217,7 @@ START_TEST(the_store_opens_with_a_bad_sector_in_an_index_file)
     spoil(path, 0);
     check_and_close(fixture_open(), 0, 0);
     ck_assert_int_eq(n_reports > 0, _i == 0);
+    check_one_error();
     file_damage_run("cat %s >/dev/null", path);
     page_watch_free(watch);
 }

@@ -355,7 +355,7 @@ static void wake_inventory(void *context)
 /* Run a scrub pass. Returns the number of damaged blocks that it reports. */
 static uint64_t scrub(void)
 {
-    const struct scrubber_config config = { store, &view, wake_inventory,
+    const struct scrubber_config config = { store, &view, wake_inventory, NULL,
                                             NULL };
     struct scrubber *scrubber;
     struct scrub_state state;
