@@ -62,20 +62,6 @@ static bool is_cached(struct reuse_guard *guard,
     return slot->reuses == reuses && object_id_compare(&slot->id, id) == 0;
 }
 
-/* Whether another volume may have had the realm's number when the object was
- * made. A restore can lose the count of such a use, and the id of a shard's own
- * object does not show its age. */
-static bool may_be_left_over(const struct cluster_map *map,
-                             const struct object_id *id)
-{
-    uint64_t session = object_id_session(id);
-
-    return (reuses_of(map, id) & REUSE_COUNT_MAX) != 0 ||
-           cluster_reuse_predates(map,
-                                  session != OBJECT_SESSION_SHARD ? session : 0,
-                                  object_id_realm(id));
-}
-
 /* Whether the caller is confined to a directory, and has not made the object.
  */
 static bool is_foreign(const struct cluster_map *map,
@@ -115,7 +101,8 @@ static uint8_t *next_doubtful(struct reuse_guard *guard,
             continue;
         }
         object_id_decode(key->object.data, &id);
-        if (may_be_left_over(map, &id) && is_foreign(map, request, &id) &&
+        if (cluster_reuse_may_be_reused(map, object_id_realm(&id)) &&
+            is_foreign(map, request, &id) &&
             !is_cached(guard, &id, reuses_of(map, &id))) {
             return key->object.data;
         }

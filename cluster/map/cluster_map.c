@@ -96,6 +96,7 @@ static int decode_confines(const Gabion__Confines *from,
                                        .is_read_only = from->read_only,
                                        .squash = from->squash };
     map->has_confined = true;
+    map->first_sessions[from->number] = from->first_session;
     map->realm_parent[from->number] = (uint16_t)ret_confines->above;
     return ret_confines->path != NULL ? 0 : -ENOMEM;
 }

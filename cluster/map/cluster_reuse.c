@@ -7,6 +7,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/meta/session_number.h"
+
 #define ID_PREFIX_SHIFT       48
 #define GENERATIONS_AHEAD_MAX 64u
 
@@ -77,8 +79,13 @@ bool cluster_reuse_predates(const struct cluster_map *map,
                             uint64_t session,
                             uint32_t number)
 {
-    return get_reuses(map, number) > REUSE_COUNT_MAX &&
-           session >> REUSE_RESTORE_SHIFT < map->n_reuses[REUSE_RESTORE_INDEX];
+    return number <= MAP_CLIENTS_MAX && session < map->first_sessions[number];
+}
+
+bool cluster_reuse_may_be_reused(const struct cluster_map *map, uint32_t realm)
+{
+    return (get_reuses(map, realm) & REUSE_COUNT_MAX) != 0 ||
+           cluster_reuse_predates(map, SESSION_SKIP_MIN, realm);
 }
 
 uint64_t cluster_reuse_count(const struct cluster_map *map)
@@ -175,5 +182,12 @@ int cluster_reuse_encode(const struct cluster_map *map,
     message->n_forgotten = map->n_forgotten;
     memcpy(message->forgotten, map->forgotten,
            map->n_forgotten * sizeof *message->forgotten);
+    for (size_t i = 0; i < message->n_client; i++) {
+        Gabion__Confines *confines = message->client[i]->confines;
+
+        if (confines != NULL) {
+            confines->first_session = map->first_sessions[confines->number];
+        }
+    }
     return 0;
 }

@@ -6,16 +6,9 @@
 #include "cluster/map/cluster_map.h"
 
 /* An element of ClusterMap.reuses has its count in these bits. Above them is 0,
- * or a *mark*: 1 + the generation. A removed entry needs one if a restore has
- * brought its volume back. Any other entry has one if it has been added since
- * the latest restore. */
+ * or 1 + the generation of a volume that a restore has brought back. */
 #define REUSE_COUNT_BITS 20u
 #define REUSE_COUNT_MAX  ((1u << REUSE_COUNT_BITS) - 1)
-
-/* No entry has the number 0. From FEATURE_LEVEL_COHERENCE, that element is the
- * first session number after the latest restore, shifted right, or else 0. */
-#define REUSE_RESTORE_INDEX 0u
-#define REUSE_RESTORE_SHIFT 16u
 
 static inline bool cluster_reuse_is_confined(uint64_t id)
 {
@@ -44,12 +37,16 @@ bool cluster_reuse_is_outdated(const struct cluster_map *map,
 uint32_t cluster_reuse_generation(const struct cluster_map *map,
                                   uint32_t realm);
 
-/* Whether the entry with this number has been added since the latest restore,
- * and the session is from before it. The session is then not that client's,
- * even if it has the client's number. */
+/* Whether the session is from before the entry with this number was added. It
+ * is then not that client's, even if it has the client's number. */
 bool cluster_reuse_predates(const struct cluster_map *map,
                             uint64_t session,
                             uint32_t number);
+
+/* Whether another volume may have had the realm's number. A restore or a
+ * recovery can lose the count of such a use, so this holds for all volumes
+ * added after one. */
+bool cluster_reuse_may_be_reused(const struct cluster_map *map, uint32_t realm);
 
 /* How often any number has been freed. */
 uint64_t cluster_reuse_count(const struct cluster_map *map);
@@ -63,7 +60,7 @@ void cluster_reuse_set_above(Gabion__Confines *confines, uint32_t above);
 
 /* Parts of validate_cluster_map(), cluster_map_decode() and
  * cluster_map_encode(), with their errors. The numbers of the clients must be
- * valid. */
+ * valid, and the clients must be encoded first. */
 MUST_CHECK int cluster_reuse_validate(const Gabion__ClusterMap *message,
                                       struct errmsg *msg);
 void cluster_reuse_decode(const Gabion__ClusterMap *message,

@@ -11,6 +11,9 @@
 #define SESSION_CONFINED 0x8000u
 #define SESSION_LOW_BITS 0xffffu
 
+/* A restore or a recovery advances session numbers at least this far. */
+#define SESSION_SKIP_MIN (UINT64_C(1) << 32)
+
 /* Return the confined client that owns the session, or 0 if the owner is not
  * confined. */
 static inline uint32_t session_number_client(uint64_t session)

@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -350,7 +351,11 @@ static int make_map(struct work *work, struct meta_db *db)
     gabion__cluster_map__free_unpacked(saved, NULL);
     work->shards.map = work->map;
     if (rc == 0) {
-        rc = client_numbers_restart(
+        uint64_t latest = client_numbers_latest_session(work->map);
+
+        work->shards.previous.session =
+            MAX(work->shards.previous.session, latest);
+        client_numbers_restart(
             work->map,
             meta_restore_first_session(&work->shards, work->next_session));
     }

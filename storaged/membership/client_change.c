@@ -168,7 +168,7 @@ static int add_client(Gabion__ClusterMap *map,
     }
     map->n_client++;
     map->version++;
-    return confines != NULL ? client_numbers_take(map, number) : 0;
+    return 0;
 }
 
 static void clear_s3_user(Gabion__Client *client)

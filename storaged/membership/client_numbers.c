@@ -93,13 +93,13 @@ uint32_t client_numbers_choose(const Gabion__ClusterMap *map,
     return best;
 }
 
-int client_numbers_take(Gabion__ClusterMap *map, uint32_t number)
+void client_numbers_begin(Gabion__ClusterMap *map, uint64_t next_session)
 {
-    if (get_reuses(map, REUSE_RESTORE_INDEX) == 0) {
-        return 0;
+    Gabion__Confines *confines = map->client[map->n_client - 1]->confines;
+
+    if (confines != NULL && map->feature_level >= FEATURE_LEVEL_COHERENCE) {
+        confines->first_session = next_session;
     }
-    return set_reuses(map, number,
-                      mark_of(map, number) | count_uses(map, number));
 }
 
 /* ------------------------------------------------------------------ freeing */
@@ -284,20 +284,26 @@ int client_numbers_restore(Gabion__ClusterMap *map, Gabion__ClusterMap *old)
     return rc;
 }
 
-/* The present clients lose their marks, because their mounts may survive with
- * uncommitted objects. Their generations follow from their counts. */
-int client_numbers_restart(Gabion__ClusterMap *map, uint64_t first_session)
+uint64_t client_numbers_latest_session(const Gabion__ClusterMap *map)
 {
-    if (map->feature_level < FEATURE_LEVEL_COHERENCE) {
-        return 0;
-    }
-    for (size_t i = 0; i < map->n_client; i++) {
-        uint32_t number = number_of(map->client[i]);
+    uint64_t latest = 0;
 
-        if (!map->client[i]->removed && number != 0 && number < map->n_reuses) {
-            map->reuses[number] = count_uses(map, number);
+    for (size_t i = 0; i < map->n_client; i++) {
+        if (map->client[i]->confines != NULL) {
+            latest = MAX(latest, map->client[i]->confines->first_session);
         }
     }
-    return set_reuses(map, REUSE_RESTORE_INDEX,
-                      (uint32_t)(first_session >> REUSE_RESTORE_SHIFT));
+    return latest;
+}
+
+void client_numbers_restart(Gabion__ClusterMap *map, uint64_t next_session)
+{
+    for (size_t i = 0; i < map->n_client; i++) {
+        Gabion__Confines *confines = map->client[i]->confines;
+
+        if (confines != NULL) {
+            confines->first_session =
+                MIN(confines->first_session, next_session);
+        }
+    }
 }

@@ -13,8 +13,9 @@ bool client_numbers_has(const Gabion__ClusterMap *map, uint32_t number);
 uint32_t client_numbers_choose(const Gabion__ClusterMap *map,
                                const struct realm_set *resting);
 
-/* Record that a new entry takes this free number. Errors: -ENOMEM */
-MUST_CHECK int client_numbers_take(Gabion__ClusterMap *map, uint32_t number);
+/* Record the session counter of shard 0 in the entry that was just added, for
+ * cluster_reuse_predates(). Does nothing below FEATURE_LEVEL_COHERENCE. */
+void client_numbers_begin(Gabion__ClusterMap *map, uint64_t next_session);
 
 /* Drop the entries of removed clients that have no number, or one that is
  * `unused` in all shards and that no remaining entry refers to. Increments the
@@ -29,8 +30,9 @@ MUST_CHECK int client_numbers_free(Gabion__ClusterMap *map,
 MUST_CHECK int client_numbers_restore(Gabion__ClusterMap *map,
                                       Gabion__ClusterMap *old);
 
-/* Record the session number from which a restore continues, for
- * cluster_reuse_predates(). Does nothing below FEATURE_LEVEL_COHERENCE.
- * Errors: -ENOMEM */
-MUST_CHECK int client_numbers_restart(Gabion__ClusterMap *map,
-                                      uint64_t first_session);
+/* The highest first session of any entry, or 0. */
+uint64_t client_numbers_latest_session(const Gabion__ClusterMap *map);
+
+/* Let all clients own their sessions from `next_session` on. After a restore or
+ * a recovery, the counter can be lower than when they were added. */
+void client_numbers_restart(Gabion__ClusterMap *map, uint64_t next_session);

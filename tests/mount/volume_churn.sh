@@ -145,5 +145,7 @@ own=$(first_object former/own)
 [ "${own:12:4}" = "${object:12:4}" ] || fail "the two clients have different numbers"
 
 echo "a client keeps its unrecorded objects across a restore, which its mounts may survive"
-restore third
+restore third restored
+expect_hidden successor "$object"
+expect_hidden stranger "$gone"
 GABION_IDENTITY=$work/successor.pem "${trespass[@]}" block "$own" >/dev/null

@@ -4,8 +4,10 @@
 #include "common/log.h"
 #include "common/tls/join_token.h"
 #include "storaged/membership/client_change.h"
+#include "storaged/membership/client_numbers.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/planner/planner_internal.h"
+#include "storaged/meta/query/meta_read_mounts.h"
 
 /* --------------------------------------------------------- change a client */
 
@@ -22,8 +24,19 @@ static int edit_change_client(struct planner *planner,
 {
     const struct client_edit *edit = context;
     const struct realm_set resting = planner_clients_resting(planner);
+    size_t n_before = map->n_client;
+    uint64_t next_session = 0;
+    int rc =
+        SHARD_QUERY(planner->job.shard, meta_read_next_session, &next_session);
 
-    return client_change_apply(map, edit->request, &resting, edit->number, msg);
+    if (rc == 0) {
+        rc = client_change_apply(map, edit->request, &resting, edit->number,
+                                 msg);
+    }
+    if (rc == 0 && map->n_client > n_before) {
+        client_numbers_begin(map, next_session);
+    }
+    return rc;
 }
 
 void admission_change_client(struct planner *planner, struct rpc_request *rpc)

@@ -19,6 +19,7 @@
 #include "cluster/meta/session_number.h"
 #include "common/clock.h"
 #include "proto/services.pb-c.h"
+#include "storaged/membership/client_numbers.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/db/meta_restore.h"
 #include "storaged/meta/planner/planner_internal.h"
@@ -35,9 +36,6 @@
 /* For this long after a recovery, a node's map with a higher version describes
  * the cluster better than the recovered one. Later it is only superseded. */
 #define ADOPT_MS 600000
-
-/* A recovery advances session numbers at least this far. */
-#define SESSION_SKIP_MIN (UINT64_C(1) << 32)
 
 /* A map that is further ahead is from a restore, of which this shard's database
  * is no part. */
@@ -81,6 +79,7 @@ static int adopt(const struct planner_recovery *recovery,
                  const struct cluster_map *other)
 {
     const Gabion__ClusterMap own = *map;
+    uint64_t latest_session = client_numbers_latest_session(map);
     Gabion__ClusterMap *copy = cluster_map_encode(other);
 
     if (copy == NULL) {
@@ -100,6 +99,9 @@ static int adopt(const struct planner_recovery *recovery,
     gabion__cluster_map__free_unpacked(copy, NULL);
     map->feature_level = MAX(map->feature_level, own.feature_level);
     map->version = own.version;
+    /* Sessions may have been opened since the recovery, anywhere above its
+     * skip. */
+    client_numbers_restart(map, MAX(latest_session, SESSION_SKIP_MIN + 1));
     return 0;
 }
 

@@ -5,7 +5,6 @@
 
 #include <check.h>
 
-#include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/session_number.h"
 #include "proto/usage.pb-c.h"
@@ -267,16 +266,15 @@ START_TEST(nobody_elses_object_is_committed)
 }
 END_TEST
 
-START_TEST(a_client_added_after_a_restore_commits_no_earlier_object)
+START_TEST(a_client_commits_no_object_of_its_predecessor)
 {
     valid_op_init(&f, GABION__OP__BODY_COMMIT_WRITES);
     move_to(A);
-    map.n_reuses[REUSE_RESTORE_INDEX] = 1;
     ck_assert_int_eq(submit(""), 0);
-    map.n_reuses[CLIENT] = 1u << REUSE_COUNT_BITS;
+    map.first_sessions[CLIENT] = own_session() + 1;
     ck_assert_int_eq(submit("an earlier client"), -EACCES);
     f.object[0].id = f.object[1].id =
-        object_of(A, session_number_from(1u << REUSE_RESTORE_SHIFT, CLIENT));
+        object_of(A, session_number_from(own_session() + 1, CLIENT));
     ck_assert_int_eq(submit(""), 0);
 }
 END_TEST
@@ -677,8 +675,7 @@ int main(void)
     tcase_add_test(tc, every_range_of_a_get_is_checked);
     tcase_add_test(tc, blocks_of_others_are_neither_read_nor_written);
     tcase_add_test(tc, nobody_elses_object_is_committed);
-    tcase_add_test(tc,
-                   a_client_added_after_a_restore_commits_no_earlier_object);
+    tcase_add_test(tc, a_client_commits_no_object_of_its_predecessor);
     tcase_add_test(tc, only_objects_from_below_are_lent);
     tcase_add_test(tc, sessions_of_others_are_out_of_reach);
     tcase_add_test(tc, shares_and_further_layouts_are_its_own);

@@ -218,24 +218,29 @@ START_TEST(a_restored_volume_has_neither_its_old_nor_a_later_client)
 }
 END_TEST
 
-START_TEST(only_clients_added_since_a_restore_disown_earlier_sessions)
+START_TEST(a_client_owns_only_the_sessions_since_it_was_added)
 {
-    const uint64_t first = (UINT64_C(1) << 40) + 5;
+    const uint64_t restored = UINT64_C(1) << 40;
+    const uint64_t counters[] = { 50, 100, 2 * restored };
 
-    ck_assert_int_eq(client_numbers_restart(message, first), 0);
-    ck_assert_uint_eq(message->n_reuses, 0);
-    message->feature_level = FEATURE_LEVEL_COHERENCE;
-    use_numbers(1, MAP_CLIENTS_MAX);
-    for (uint32_t i = 1; i <= 2; i++) {
-        ck_assert_int_eq(client_numbers_restart(message, i * first), 0);
-        ck_assert_uint_eq(add(0, 0), i);
-        commit();
-        ck_assert(cluster_reuse_predates(map, 77, i));
-        ck_assert(!cluster_reuse_predates(map, i * first, i));
-        ck_assert(!cluster_reuse_predates(map, 77, i - 1));
-        ck_assert_uint_eq(cluster_reuse_generation(map, 0), 0);
-        ck_assert_uint_eq(cluster_reuse_generation(map, 1), 1);
+    for (uint32_t i = 0; i < 3; i++) {
+        ck_assert_uint_eq(add(0, 0), i + 1);
+        client_numbers_begin(message, counters[i]);
+        message->feature_level = FEATURE_LEVEL_COHERENCE;
     }
+    ck_assert_uint_eq(client_numbers_latest_session(message), 2 * restored);
+    client_numbers_restart(message, 3 * restored);
+    commit();
+    ck_assert(!cluster_reuse_predates(map, 1, 1));
+    ck_assert(cluster_reuse_predates(map, 99, 2));
+    ck_assert(!cluster_reuse_predates(map, 100, 2));
+    ck_assert(cluster_reuse_predates(map, restored, 3));
+    ck_assert(!cluster_reuse_may_be_reused(map, 2));
+
+    client_numbers_restart(message, restored);
+    commit();
+    ck_assert(!cluster_reuse_predates(map, restored, 3));
+    ck_assert(cluster_reuse_may_be_reused(map, 3));
 }
 END_TEST
 
@@ -247,8 +252,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, a_reused_number_may_be_below_a_higher_one);
-    tcase_add_test(tcase,
-                   only_clients_added_since_a_restore_disown_earlier_sessions);
+    tcase_add_test(tcase, a_client_owns_only_the_sessions_since_it_was_added);
     tcase_add_test(tcase, entries_stay_while_others_refer_to_them);
     tcase_add_test(tcase, a_freed_realm_is_not_mirrored);
     tcase_add_test(tcase, a_removed_client_stays_refused);
