@@ -191,6 +191,13 @@ static void offer_map(void *context, struct cluster_map *map)
     map_tracker_offer(node->maps, map);
 }
 
+static void forget_history(void *context)
+{
+    struct node *node = context;
+
+    block_service_forget_history(node->blocks);
+}
+
 /* When blocks are refused at the reserve, metadata may still use half of the
  * reserve. The other half is for the logs of operations that free space. */
 static int make_meta(struct node *node,
@@ -207,6 +214,7 @@ static int make_meta(struct node *node,
                                         .copier = node->copier,
                                         .keys = node->keys,
                                         .map_news = offer_map,
+                                        .displaced = forget_history,
                                         .news_context = node };
     uint64_t reserve;
     char *dir = NULL;

@@ -121,6 +121,20 @@ static void search_newer_map(const struct announce *announce,
     }
 }
 
+static void check_address(struct announce *announce,
+                          const struct cluster_map *map)
+{
+    const struct cluster_node *node = cluster_map_node(map, announce->node);
+    bool is_displaced =
+        node != NULL && strcmp(node->address, announce->address) != 0;
+
+    if (is_displaced && !announce->is_displaced &&
+        announce->displaced != NULL) {
+        announce->displaced(announce->offer_context);
+    }
+    announce->is_displaced = is_displaced;
+}
+
 bool announce_run(struct announce *announce, const struct cluster_map *map)
 {
     int rc;
@@ -130,6 +144,7 @@ bool announce_run(struct announce *announce, const struct cluster_map *map)
     if (announce->last_error == ENOTUNIQ) {
         return false;
     }
+    check_address(announce, map);
     if (is_registered(announce, map)) {
         announce->last_error = 0;
         return false;

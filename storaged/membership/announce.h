@@ -19,7 +19,11 @@ struct announce {
     void *context;                       /* borrowed, for should_abort */
     /* Receives a newer map, borrowed, that another node has. May be NULL. */
     void (*offer_map)(void *context, struct cluster_map *map);
-    void *offer_context; /* borrowed, for offer_map */
+    /* Called before the node announces another address than the map has. A copy
+     * of the node may have received its blocks there. May be NULL. */
+    void (*displaced)(void *context);
+    void *offer_context; /* borrowed, for these two */
+    bool is_displaced;   /* private: `displaced` has been called */
     int last_error;      /* private: the last error logged; 0: none */
 };
 

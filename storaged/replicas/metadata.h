@@ -49,7 +49,8 @@ struct metadata_config {
 
     /* As in struct meta_service_config. */
     void (*map_news)(void *context, struct cluster_map *map);
-    void *news_context; /* borrowed, for map_news */
+    void (*displaced)(void *context); /* as in struct announce */
+    void *news_context;               /* borrowed, for these two */
 
     /* For tests; 0 and NULL select the defaults. */
     uint64_t snapshot_entries; /* of struct shard_config */

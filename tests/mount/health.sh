@@ -71,6 +71,11 @@ check_spelling() {
     status_shows "s['hosts'] == 1 and 'are on one host' in warnings" || fail "$(gabion status)"
 }
 
+start_clone() {
+    "$build/storaged/gabion-storaged" --config "$work/clone.conf" >"$work/clone.log" 2>&1 &
+    loads+=($!)
+}
+
 check_clone() {
     cluster stop 3
     cp -a "$work/cluster/node3/data" "$work/clone"
@@ -79,13 +84,25 @@ check_clone() {
     sed "s/:$((port + 3))\$/:$((port + 9))/" "$work/cluster/cluster.conf" >"$work/cluster.conf"
     sed "s,^data = .*,data = $work/clone,; s,^cluster = .*,cluster = $work/cluster.conf," \
         "$work/cluster/node3/storaged.conf" >"$work/clone.conf"
-    "$build/storaged/gabion-storaged" --config "$work/clone.conf" >"$work/clone.log" 2>&1 &
-    loads+=($!)
+    start_clone
     wait_until 60 grep -q "stop the copy\|announced to" "$work/clone.log" || fail "$(cat "$work/clone.log")"
     cluster stop 3
     cluster start 3
     wait_healthy "beside the clone"
     ! grep "node registered.*:$((port + 9))" "$work"/cluster/node*/log || fail "the clone has taken over"
+
+    echo "the original returns after the clone has stood in for it"
+    kill -9 "${loads[-1]}"
+    wait "${loads[-1]}" || true
+    cluster stop 3
+    start_clone
+    await_status "code == 0 and s['nodes'][2]['address'].endswith(':$((port + 9))')"
+    dd if=/dev/urandom of="$mnt/on-clone" bs=100K count=1 conv=fsync status=none
+    gabion repair >/dev/null
+    kill -9 "${loads[-1]}"
+    cluster start 3
+    wait_healthy "after the original has returned"
+    gabion fsck >"$work/fsck" || fail "healthy, but: $(cat "$work/fsck")"
 }
 
 cluster init --set rewrite_after=1 >/dev/null

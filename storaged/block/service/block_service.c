@@ -332,6 +332,7 @@ static void set_instances(struct block_service *service,
 {
     int64_t now_ms = clock_mono_ms();
     int64_t first_ms = 0;
+    uint64_t n_forgotten = service->n_forgotten;
     struct block_history history;
 
     if (!atomic_compare_exchange_strong(&service->first_stats_ms, &first_ms,
@@ -340,11 +341,19 @@ static void set_instances(struct block_service *service,
         reply->serving_ms = (uint64_t)(now_ms - first_ms);
     }
     block_store_get_history(service->store, &history);
-    reply->instance = block_store_instance(service->store);
-    reply->previous_instance = block_store_previous_instance(service->store);
-    reply->last_instance = history.last_instance;
-    reply->intact_end = history.intact_end;
+    reply->instance = block_store_instance(service->store) + n_forgotten;
     reply->log_end = history.log_end;
+    if (n_forgotten == 0) {
+        reply->previous_instance =
+            block_store_previous_instance(service->store);
+        reply->last_instance = history.last_instance;
+        reply->intact_end = history.intact_end;
+    }
+}
+
+void block_service_forget_history(struct block_service *service)
+{
+    service->n_forgotten++;
 }
 
 static void serve_stats(struct rpc_request *request, void *context)

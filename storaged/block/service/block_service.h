@@ -50,6 +50,10 @@ void block_service_on_stats(struct block_service *service,
                             block_service_stats_cb *send,
                             void *context);
 
+/* Have NodeStats report a new instance without a predecessor, so that the
+ * shards verify all blocks again. Callable from any thread. */
+void block_service_forget_history(struct block_service *service);
+
 /* Set the warning about cluster.conf that NodeStats reports; it is copied.
  * Callable from any thread. */
 void block_service_set_conf_warning(struct block_service *service,

@@ -26,6 +26,7 @@ struct block_service {
     block_service_stats_cb *send_stats; /* may be NULL */
     void *stats_context;                /* borrowed */
     _Atomic int64_t first_stats_ms; /* of the first NodeStats reply; 0: none */
+    _Atomic uint64_t n_forgotten; /* calls of block_service_forget_history() */
     const _Atomic uint64_t *n_held_orphans; /* borrowed; may be NULL */
     void (*damaged)(void *context);         /* see block_service_on_damage() */
     void *damaged_context;                  /* borrowed */

@@ -11,7 +11,9 @@
 #include "cluster/calls/leader_call.h"
 #include "common/clock.h"
 #include "common/crypto/key_file.h"
+#include "common/feature.h"
 #include "common/object/policy.h"
+#include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/backup/backup.h"
@@ -630,11 +632,65 @@ START_TEST(a_backup_is_restored_on_a_node_without_a_replica_of_shard_0)
 }
 END_TEST
 
+/* Whether the node replies, as an instance without a predecessor. */
+static bool reports_no_history(uint32_t node)
+{
+    Gabion__NodeStatsRequest request = GABION__NODE_STATS_REQUEST__INIT;
+    struct rpc_call call = { RPC_CALL(rpc_block_node_stats, &request),
+                             .deadline_ms = clock_mono_ms() + 5000 };
+    struct rpc_peer *peer;
+    bool has_none = false;
+
+    request.cluster = NODE_WORLD_CLUSTER;
+    ck_assert_int_eq(rpc_client_peer(world.rpc, world.addresses[node], &peer),
+                     0);
+    if (rpc_call_sync(world.rpc, peer, &call) == 0) {
+        const Gabion__NodeStatsReply *reply = (const void *)call.reply;
+
+        has_none = reply->instance != 0 && reply->previous_instance == 0 &&
+                   reply->last_instance == 0;
+    }
+    rpc_call_clear(&call);
+    return has_none;
+}
+
+/* The clone only announces itself, so no shard sees its instance. */
+START_TEST(a_node_does_not_pass_as_verified_after_its_clone)
+{
+    Gabion__AnnounceRequest request;
+    ProtobufCMessage *reply = NULL;
+    struct cluster_map *map;
+    int64_t end_ms;
+
+    node_world_init(&world, 3, 1, "");
+    node_world_stop(&world, 3);
+    map = node_world_get_map(&world);
+    gabion__announce_request__init(&request);
+    request.cluster = NODE_WORLD_CLUSTER;
+    request.node = 3;
+    request.incarnation = cluster_map_node(map, 3)->incarnation;
+    request.address = world.addresses[4];
+    request.feature_level = FEATURE_LEVEL_MAX;
+    cluster_map_unref(map);
+    ck_assert_int_eq(ask_leader(&rpc_cluster_announce, &request.base, &reply),
+                     0);
+    protobuf_c_message_free_unpacked(reply, NULL);
+
+    node_world_start(&world, 3);
+    end_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+    while (!reports_no_history(3)) {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        (void)usleep(50000);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("membership");
     TCase *tcase = tcase_create("membership");
     TCase *restore = tcase_create("restore");
+    TCase *clones = tcase_create("clones");
 
     tcase_set_timeout(tcase, 300);
     tcase_add_checked_fixture(tcase, NULL, teardown);
@@ -655,5 +711,9 @@ int main(void)
                    a_backup_is_restored_on_a_node_without_a_replica_of_shard_0);
     tcase_add_test(restore, a_replica_that_missed_a_recovery_is_recovered);
     suite_add_tcase(suite, restore);
+    tcase_set_timeout(clones, 300);
+    tcase_add_checked_fixture(clones, NULL, teardown);
+    tcase_add_test(clones, a_node_does_not_pass_as_verified_after_its_clone);
+    suite_add_tcase(suite, clones);
     return run_suite(suite);
 }
