@@ -23,9 +23,8 @@
 #define PAUSE_MS_MAX 5000
 
 /* A killed client may be unable to exit until its successor replies to the
- * kernel (fusefs/guard.h). It counts as dead after this many checks, a second
- * apart. */
-#define DYING_CHECKS 2u
+ * kernel (fusefs/guard.h). It counts as dead after this long. */
+#define DYING_MS 1000
 
 /* How many clients may try to save the changes of a mount that has ended. */
 #define LAST_CLIENTS_MAX 3u
@@ -178,15 +177,17 @@ static bool is_dying(pid_t pid)
     return is;
 }
 
+/* The guards of earlier clients are children too, so a signal can come at any
+ * time. */
 static void wait_for_client(struct parent *parent)
 {
-    unsigned n_dying = 0;
+    int64_t dead_ms = 0;
+    pid_t dying = 0;
 
     while (!reap_client(parent)) {
-        int signal = await_signal(1000, true);
-        bool has_failed = signal < 0 && parent->succession != NULL &&
-                          is_dying(parent->client);
+        int signal = await_signal(DYING_MS, true);
         pid_t checked = parent->client;
+        bool has_failed = parent->succession != NULL && is_dying(checked);
 
         read_announcements(parent);
         if (signal > 0) {
@@ -195,9 +196,15 @@ static void wait_for_client(struct parent *parent)
         } else if (signal < 0 && parent->is_stopping) {
             (void)kill(parent->client, SIGTERM); /* it may be a new one */
         }
-        n_dying = has_failed && checked == parent->client ? n_dying + 1 : 0;
-        if (n_dying == DYING_CHECKS) {
-            parent->status = SIGKILL;
+        if (!has_failed || checked != parent->client) {
+            dying = 0;
+        } else if (dying != checked) {
+            dying = checked;
+            dead_ms = clock_mono_ms() + DYING_MS;
+        } else if (clock_mono_ms() >= dead_ms) {
+            if (!reap_client(parent)) {
+                parent->status = SIGKILL;
+            }
             return;
         }
     }

@@ -22,6 +22,7 @@ HERE, THERE, PID_FILE = map(Path, sys.argv[2:])
 UNSAVED = b"unsaved!" * 500
 SYS_RT_SIGQUEUEINFO = {"x86_64": 129, "aarch64": 138}[os.uname().machine]
 SI_QUEUE = -1
+PTRACE_SEIZE = 0x4206
 MNT_FORCE, MNT_DETACH = 1, 2
 TOOL = os.environ["GABION_TEST_TOOL"]
 
@@ -207,6 +208,19 @@ def disk():
     assert markers.stat().st_mtime_ns == before
 
 
+def stuck():
+    """A client that cannot finish dying is replaced, also while other children keep ending."""
+    pid = client()
+    parent = parent_of(pid)
+    thread = next(int(task.name) for task in Path(f"/proc/{pid}/task").iterdir()
+                  if task.name != str(pid))
+    assert ctypes.CDLL(None).ptrace(PTRACE_SEIZE, thread, None, None) == 0
+    os.kill(pid, signal.SIGKILL)
+    eventually(lambda: os.kill(parent, signal.SIGCHLD) or client() not in (0, pid))
+    os.waitpid(thread, 0)
+    os.statvfs(HERE)
+
+
 def end():
     """The mount ends between the crash and the start of the successor."""
     pid = client()
@@ -229,7 +243,7 @@ def end():
 try:
     HERE.mkdir()
     {"faults": faults, "expiry": expiry, "listing": listing, "handle": handle, "disk": disk,
-     "neighbor": neighbor, "unmounted": end, "stopped": end}.get(CASE, damage)()
+     "stuck": stuck, "neighbor": neighbor, "unmounted": end, "stopped": end}.get(CASE, damage)()
 except (AssertionError, OSError):
     sys.excepthook(*sys.exc_info())
     os._exit(1)  # a thread may wait for a lock

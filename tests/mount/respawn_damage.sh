@@ -42,6 +42,7 @@ check neighbor
 check listing
 cluster umount "$mnt"
 mount_by 1
+check stuck
 for end in unmounted stopped; do
     check "$end"
     mount_by 1
