@@ -49,4 +49,10 @@ diff -r "$mnt" "$mnt/.snapshots/good"
 rm "$work"/disk?/ballast
 cluster start 3
 wait_healthy "after the rollbacks"
+
+# A file that was deleted returns with another inode number.
+rm "$mnt/small/aaa"
+gabion snapshot rollback /small@good
+again=$(gabion snapshot rollback /small@good)
+[[ $again == *" 0 removed, 0 added, 0 renamed, 0 modified"* ]] || fail "a repeated rollback reports changes: $again"
 check_metadata
