@@ -438,6 +438,10 @@ int command_convert_unused(const struct command_run *run,
     rc = rc != 0 ? rc : run_conversion(run, &work);
     if (rc == 0) {
         *directory = work.directory;
+        (void)fputs("gabion: note: a volume has replaced the empty directory ",
+                    stderr);
+        path_print(directory->path, stderr);
+        (void)fputs(": if it is in use, mount or enter it again\n", stderr);
     }
     return rc;
 }

@@ -63,7 +63,8 @@ env -C "$home/deep/plain" sh -c 'rmdir ../plain && ls' || fail "a mount's own rm
 echo "the top of a stream is a volume again, in a new directory and in an empty one"
 gabion send /home --to "$work/backup"
 mkdir "$mnt2"/{restored,home}
-at_b receive /restored --from "$work/backup"
+at_b receive /restored --from "$work/backup" 2>"$work/said" || fail "$(cat "$work/said")"
+must_have_said "has replaced the empty directory /restored"
 must_be_equal "$home" "$mnt2/restored"
 at_b volume list >"$work/said"
 must_have_said /copy /restored
