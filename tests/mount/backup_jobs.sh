@@ -57,6 +57,21 @@ reported verification "newest backup.* is missing" verify
 reported backup "was set back" job
 verify
 
+echo "backups with known damage do not displace intact ones"
+rotate() {
+    gabion send /home --to "$work/rotten" --keep 3 "$@"
+}
+rotate
+rotate --full
+rotate
+shred --exact -n 1 "$work"/rotten/00000002-*/*
+expect_error "cannot be restored intact" gabion verify "$work/rotten"
+rotate
+rotate
+compgen -G "$work/rotten/00000001-*.manifest" || fail "one of three intact backups is deleted"
+rotate | contains "deleted 3 older" || fail "the damaged backups do not expire"
+gabion send /home --to "$work/rotten" --forget
+
 echo "a location in the cluster"
 ln -s "$mnt" "$work/inside"
 expect_error "lost with the cluster" gabion send /home --to "$work/inside/backup"

@@ -71,6 +71,9 @@ struct backup *archive_newest_complete(const struct archive *archive);
 /* The member of a complete chain at `index`, which is 0 for the full backup. */
 struct backup *archive_chain_member(struct backup *last, size_t index);
 
+/* Whether a member of the chain has this manifest_rank(). NULL has none. */
+bool archive_chain_has(const struct backup *last, uint64_t rank);
+
 /* Check by a listing that the parts of a backup exist, with their total size.
  * archive_check_chain() does so for its whole chain.
  * Errors: also -EBADMSG; -ENOMEDIUM a member of the chain is unavailable */
@@ -84,6 +87,7 @@ MUST_CHECK int archive_check_chain(const struct archive *archive,
 struct archive_pruning {
     size_t n_kept;          /* 0: all */
     uint32_t spared_number; /* backups up to this one are kept too */
+    uint64_t damaged; /* manifest_rank() of the newest damaged one, or 0 */
     /* Results. */
     size_t n_deleted;
     size_t n_spared; /* that only `spared_number` has kept */

@@ -131,10 +131,11 @@ static void keep_base(const struct archive *archive, size_t index, bool *keeps)
 }
 
 static int choose_kept(struct archive *archive,
-                       size_t n_kept,
+                       const struct archive_pruning *pruning,
                        bool *ret_keeps,
                        struct errmsg *msg)
 {
+    uint64_t suspect = pruning->damaged;
     size_t n_intact = 0;
     const struct manifest *oldest = NULL; /* of those, which are all kept */
 
@@ -144,11 +145,13 @@ static int choose_kept(struct archive *archive,
         if (backup->state == BACKUP_EXPIRED) {
             continue;
         }
-        if (n_kept == 0) {
+        if (pruning->n_kept == 0) {
             ret_keeps[i] = true;
-        } else if (n_intact < n_kept ||
+        } else if (n_intact < pruning->n_kept ||
                    may_have_more(&backup->manifest, oldest)) {
-            int rc = archive_check_chain(archive, backup, msg);
+            int rc = archive_chain_has(backup, suspect)
+                         ? -EBADMSG
+                         : archive_check_chain(archive, backup, msg);
 
             if (rc != 0 && !store_is_file_error(rc)) {
                 return rc;
@@ -156,6 +159,10 @@ static int choose_kept(struct archive *archive,
             n_intact += rc == 0;
             oldest = rc == 0 ? &backup->manifest : oldest;
             ret_keeps[i] = true;
+        }
+        /* The damage of an increment may lie in any of its bases. */
+        if (manifest_rank(backup->manifest.id) == suspect) {
+            suspect = manifest_rank(backup->manifest.base);
         }
         if (ret_keeps[i]) {
             keep_base(archive, i, ret_keeps);
@@ -188,8 +195,8 @@ int archive_prune(struct archive *archive,
                   struct errmsg *msg)
 {
     bool *keeps = calloc(archive->n_backups + 1, sizeof *keeps);
-    int rc = keeps != NULL ? choose_kept(archive, pruning->n_kept, keeps, msg)
-                           : -ENOMEM;
+    int rc =
+        keeps != NULL ? choose_kept(archive, pruning, keeps, msg) : -ENOMEM;
     int failure = 0;
 
     for (size_t i = archive->n_backups; rc == 0 && i-- > 0;) {

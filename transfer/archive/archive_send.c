@@ -448,17 +448,6 @@ static int add_backup(struct sender *sender, struct backup *base)
     return rc;
 }
 
-/* Whether the last verification has found altered bytes in a chain. */
-static bool is_known_damaged(const struct sender *sender,
-                             const struct backup *backup)
-{
-    while (backup != NULL &&
-           manifest_rank(backup->manifest.id) != sender->config->damaged) {
-        backup = backup->base;
-    }
-    return backup != NULL;
-}
-
 static int store_snapshot(struct sender *sender)
 {
     const struct archive_send_config *config = sender->config;
@@ -471,7 +460,8 @@ static int store_snapshot(struct sender *sender)
     if (rc != 0) {
         return rc;
     }
-    if (config->send->base == NULL && is_known_damaged(sender, base)) {
+    if (config->send->base == NULL &&
+        archive_chain_has(base, config->damaged)) {
         warn(sender, "starting a full backup",
              "gabion verify has found damage in the newest backups");
         base = NULL;
@@ -522,6 +512,7 @@ static int prune(struct sender *sender, struct errmsg *msg)
 
     result->pruning.n_kept = retention.n_kept;
     result->pruning.spared_number = retention.spared_number;
+    result->pruning.damaged = sender->config->damaged;
     result->spared_until_ms = retention.spared_until_ms;
     return rc != 0 ? rc
                    : archive_prune(&sender->archive, &result->pruning, msg);
