@@ -537,10 +537,10 @@ static int update_archive(struct sender *sender)
     if (rc == 0) {
         rc = check_succession(sender);
     }
+    if (rc == 0 && sender->archive.n_backups > 0) {
+        sender->last_number = last_backup(sender)->manifest.id.number;
+    }
     if (rc == 0) {
-        const struct backup *last = last_backup(sender);
-
-        sender->last_number = last != NULL ? last->manifest.id.number : 0;
         rc = store_snapshot(sender);
     }
     if (rc != 0) {
