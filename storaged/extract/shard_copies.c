@@ -6,6 +6,7 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "cluster/meta/ino.h"
 #include "common/log.h"
@@ -338,7 +339,8 @@ static int is_shard(const struct dirent *entry)
 /* For scandir(3). */
 static int is_set_aside(const struct dirent *entry)
 {
-    return fnmatch("damaged-*", entry->d_name, 0) == 0;
+    return fnmatch("@(damaged|meta-outdated)-*", entry->d_name, FNM_EXTMATCH) ==
+           0;
 }
 
 static void free_entries(struct dirent **entries, int n)
@@ -358,26 +360,38 @@ static bool has_shards(const char *meta)
     return n > 0;
 }
 
-/* The directory with the replicas of the data directory `dir`, to be freed;
- * NULL: out of memory. If `meta` has none, these are the ones that the node has
- * moved aside last, with a damaged Raft log (storaged/scrub/db_files.h). */
-static char *find_meta(const char *dir)
+/* Unless `*meta` has replicas, replace it with the directory in `parent` that
+ * was set aside last. It becomes NULL if there is no memory. */
+static void fall_back(const char *parent, char **meta)
 {
     struct dirent **entries = NULL;
-    char *meta;
-    int n;
+    int n = scandir(parent, &entries, is_set_aside, alphasort);
 
-    if (asprintf(&meta, "%s/meta", dir) < 0) {
-        return NULL;
-    }
-    n = scandir(meta, &entries, is_set_aside, alphasort);
-    for (int i = n - 1; i >= 0 && meta != NULL && !has_shards(meta); i--) {
-        free(meta);
-        if (asprintf(&meta, "%s/meta/%s", dir, entries[i]->d_name) < 0) {
-            meta = NULL;
+    for (int i = n - 1; i >= 0 && *meta != NULL && !has_shards(*meta); i--) {
+        free(*meta);
+        if (asprintf(meta, "%s/%s", parent, entries[i]->d_name) < 0) {
+            *meta = NULL;
         }
     }
     free_entries(entries, n);
+}
+
+/* The directory with the replicas of the data directory `dir`, to be freed;
+ * NULL: out of memory. If `meta` has none, these are the ones that were moved
+ * aside with a damaged Raft log (storaged/scrub/db_files.h), or else as
+ * outdated (storaged/server_step.h). */
+static char *find_meta(const char *dir)
+{
+    char *usual;
+    char *meta;
+
+    if (asprintf(&usual, "%s/meta", dir) < 0) {
+        return NULL;
+    }
+    meta = strdup(usual);
+    fall_back(usual, &meta);
+    fall_back(dir, &meta);
+    free(usual);
     return meta;
 }
 

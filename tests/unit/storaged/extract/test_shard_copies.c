@@ -140,23 +140,25 @@ START_TEST(damaged_replica_is_better_than_none)
 }
 END_TEST
 
-/* 0: `meta` has no replica; 1: it has one, and the other does not count. */
+/* Even: `meta` has no replica; odd: it has one, and the other does not count.
+ */
 START_TEST(replica_that_was_moved_aside_is_better_than_none)
 {
     char aside[128];
     char path[256];
 
-    (void)snprintf(aside, sizeof aside, "%s/meta/damaged-1", dirs[1]);
+    (void)snprintf(aside, sizeof aside, "%s/%s", dirs[1],
+                   _i < 2 ? "meta/damaged-1" : "meta-outdated-1");
     (void)snprintf(path, sizeof path, "%s/shard-0.db", aside);
     ck_assert_int_eq(mkdir(aside, 0700), 0);
     ck_assert_int_eq(file_copy_database(database_of(0), path), 0);
-    if (_i == 1) {
+    if (_i % 2 == 1) {
         put_replica(1);
         damage(1);
     }
     take(1);
     ck_assert_ptr_nonnull(copies.shards[0].db);
-    ck_assert_int_eq(copies.shards[0].is_damaged, _i);
+    ck_assert_int_eq(copies.shards[0].is_damaged, _i % 2);
     file_copy_remove(path);
     ck_assert_int_eq(rmdir(aside), 0);
 }
@@ -197,7 +199,7 @@ int main(void)
                         0, 2);
     tcase_add_test(tcase, damaged_replica_is_better_than_none);
     tcase_add_loop_test(tcase, replica_that_was_moved_aside_is_better_than_none,
-                        0, 2);
+                        0, 4);
     tcase_add_test(tcase, frozen_slots_are_read_from_their_source);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
