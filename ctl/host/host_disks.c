@@ -230,7 +230,7 @@ int host_disks_resolve(struct host_disks *disks,
 }
 
 int host_disks_check_only(const char *path,
-                          const char *name,
+                          const char *pattern,
                           struct errmsg *msg)
 {
     DIR *dir = opendir(path);
@@ -253,7 +253,7 @@ int host_disks_check_only(const char *path,
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): the stream is this thread's */
     while (rc == 0 && (entry = readdir(dir)) != NULL) {
         if (fnmatch("@(.|..|lost+found)", entry->d_name, FNM_EXTMATCH) != 0 &&
-            strcmp(entry->d_name, name) != 0) {
+            fnmatch(pattern, entry->d_name, FNM_EXTMATCH) != 0) {
             errmsg_set(msg,
                        "%s is not empty, it has '%s': a node needs an empty "
                        "disk or directory",

@@ -38,9 +38,9 @@ MUST_CHECK int host_disks_resolve(struct host_disks *disks,
  * Errors, described in `msg`: -ENOTEMPTY; those of opendir(3) */
 MUST_CHECK int host_disks_check_empty(const char *path, struct errmsg *msg);
 
-/* Like host_disks_check_empty(), but also allow the entry `name`. */
+/* Like host_disks_check_empty(), but also allow what matches `pattern`. */
 MUST_CHECK int host_disks_check_only(const char *path,
-                                     const char *name,
+                                     const char *pattern,
                                      struct errmsg *msg);
 
 /* Check that every mount point of /etc/fstab at or above `path` is mounted. The

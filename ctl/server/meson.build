@@ -12,6 +12,7 @@ ctl_sources += files(
   'server_https.c',
   'server_nodes.c',
   'server_programs.c',
+  'server_serial.c',
   'server_state.c',
   'server_tasks.c',
   'server_welcome.c',

@@ -11,6 +11,8 @@
 #include "ctl/host/host_mounts.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_history.h"
+#include "ctl/server/server_serial.h"
+#include "ctl/server/server_state.h"
 
 #define WAIT_MS 120000
 
@@ -139,8 +141,12 @@ static int fill(struct server_nodes *nodes,
     struct server_disks *disks = &nodes->disks;
     const char *address =
         arena_printf(&disks->arena, "%s:%u", disks->host, plan->port);
-    int rc = server_disks_assign(disks, disk, plan->node, address, msg);
+    int rc = server_serial_assign(disks, disk, plan->node, msg);
 
+    if (rc == 0) {
+        server_state_expect(disks, disk, plan->node);
+        rc = server_disks_assign(disks, disk, plan->node, address, msg);
+    }
     return rc == 0 ? activate(nodes, disk, msg) : rc;
 }
 

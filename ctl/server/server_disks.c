@@ -16,6 +16,7 @@
 #include "ctl/server/server_create.h"
 #include "ctl/server/server_files.h"
 #include "ctl/server/server_history.h"
+#include "ctl/server/server_serial.h"
 #include "ctl/server/server_state.h"
 
 /* ---------------------------------------------------------------- the list */
@@ -234,6 +235,10 @@ static int prepare(struct server_disks *disks,
         rc = server_address_read(disks, disk, &address, msg);
     }
     if (rc == 0) {
+        rc = server_serial_check(disks, disk, msg);
+    }
+    if (rc == 0) {
+        server_serial_remember(disks, disk);
         rc = node_files_move_host(disk->config, address, disks->host, msg);
     }
     if (rc == 0) {
@@ -406,7 +411,8 @@ static struct local_server *find_record(struct server_disks *disks)
     return server_state_find_expected(disks);
 }
 
-/* Open the disks that `gabion disk` has added. */
+/* Open the disks that `gabion disk` has added, instead of those that they have
+ * replaced. */
 static int scan_added(struct server_disks *disks,
                       const bool *is_named,
                       struct errmsg *msg)
@@ -416,6 +422,13 @@ static int scan_added(struct server_disks *disks,
     int rc = 0;
 
     disks->cluster = record->cluster;
+    for (size_t i = 0; i < n_listed; i++) {
+        struct server_disk *disk = &disks->list[i];
+
+        if (is_pending(disk) && server_serial_check(disks, disk, msg) != 0) {
+            server_disks_leave_out(disks, disk, msg);
+        }
+    }
     for (size_t i = 0; i < record->n_disks && rc == 0; i++) {
         struct server_disk *disk;
 

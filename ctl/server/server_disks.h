@@ -5,6 +5,7 @@
  *   DIR/config/    that node's files (cli/node_files.h), and a copy of the
  *                  cluster's. With --dir, all disks share one directory.
  *   DIR/takeovers  see server_history.h
+ *   DIR/serial     see server_serial.h
  *
  * 1. An empty directory may be a mount point without its disk. It gets a node
  *    only while the cluster is created, or on request.

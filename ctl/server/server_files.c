@@ -14,6 +14,9 @@
 #include "common/fd_io.h"
 #include "ctl/create.h"
 
+/* What a disk gets before its node. */
+#define PREPARATIONS "@(" SERVER_CONFIG "|" SERVER_SERIAL "?(.tmp))"
+
 char *server_files_path(struct server_disks *disks,
                         const char *dir,
                         const char *name)
@@ -125,7 +128,7 @@ int server_files_read_node(const char *path,
     }
     free(entries);
     return rc == 0 && *ret_node == 0
-               ? host_disks_check_only(path, SERVER_CONFIG, msg)
+               ? host_disks_check_only(path, PREPARATIONS, msg)
                : rc;
 }
 

@@ -7,6 +7,7 @@
 #define SERVER_NODE_PREFIX "node-"
 #define SERVER_CONFIG      "config"
 #define SERVER_CONF        "cluster.conf"
+#define SERVER_SERIAL      "serial"
 #define SERVER_CREATING    "creating"
 
 char *server_files_path(struct server_disks *disks,

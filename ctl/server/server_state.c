@@ -207,19 +207,28 @@ static int claim_current(struct server_disks *disks, struct errmsg *msg)
 }
 
 static void record_disk(struct server_disks *disks,
-                        const struct server_disk *disk)
+                        const struct server_disk *disk,
+                        uint32_t node)
 {
     struct local_server *record = disks->record;
 
-    drop(record, disk->node, disk->path);
+    drop(record, node, disk->path);
     if (record->n_disks < LOCAL_SERVER_DISKS_MAX) {
         record->disks[record->n_disks++] = (struct local_disk){
-            .node = disk->node,
+            .node = node,
             .is_added = disk->is_added,
             .path = disk->path,
             .mount_point = host_mounts_find(disk->path, &disks->arena).point,
         };
     }
+}
+
+void server_state_expect(struct server_disks *disks,
+                         const struct server_disk *disk,
+                         uint32_t node)
+{
+    record_disk(disks, disk, node);
+    save(disks->record);
 }
 
 void server_state_publish(struct server_disks *disks)
@@ -235,7 +244,7 @@ void server_state_publish(struct server_disks *disks)
     disks->record->issuer = disks->issuer;
     for (size_t i = 0; i < disks->n; i++) {
         if (disks->list[i].state == DISK_ACTIVE) {
-            record_disk(disks, &disks->list[i]);
+            record_disk(disks, &disks->list[i], disks->list[i].node);
         }
     }
     if (disks->record_lock < 0) {

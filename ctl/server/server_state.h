@@ -17,6 +17,11 @@ void server_state_forget_former(struct server_disks *disks);
 MUST_CHECK int server_state_open(struct server_disks *disks,
                                  struct errmsg *msg);
 
+/* Record a disk before it gets `node`, so that it is found after a crash. */
+void server_state_expect(struct server_disks *disks,
+                         const struct server_disk *disk,
+                         uint32_t node);
+
 /* Record the ACTIVE disks, copy the files that commands need, and set
  * `disks->files` and `disks->seeds`. Does nothing if no disk is ACTIVE. */
 void server_state_publish(struct server_disks *disks);

@@ -103,6 +103,18 @@ await_status 'code == 0 and s["nodes"][1]["disk"].endswith("/c")'
 add_note on-the-new-disk
 stop
 
+echo "the replaced disk works again at the next start, and the new one is late"
+plug b
+unplug c
+launch a b --dashboard no
+wait_until 120 is_logged '/b has been replaced' || fail "the replaced disk is used"
+stop
+plug c
+start a b --dashboard no
+check_files
+stop
+unplug b
+
 echo "a disk without its metadata cannot continue alone"
 unplug c
 mv a/node-1/meta a/node-1/lost

@@ -1,0 +1,98 @@
+#include "ctl/server/server_serial.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "cli/node_files.h"
+#include "common/clock.h"
+#include "ctl/server/server_files.h"
+#include "ctl/server/server_state.h"
+
+static const char *own_path(struct server_disks *disks,
+                            const struct server_disk *disk)
+{
+    return server_files_path(disks, disk->path, SERVER_SERIAL);
+}
+
+/* NULL if the machine has no directory for the server. */
+static const char *memory_path(struct server_disks *disks, uint32_t node)
+{
+    return server_state_path(
+        disks, arena_printf(&disks->arena, SERVER_SERIAL "-%" PRIu32, node));
+}
+
+static uint64_t load(const char *path)
+{
+    FILE *file = path != NULL ? fopen(path, "re") : NULL;
+    uint64_t serial = 0;
+
+    if (file != NULL) {
+        char line[32];
+
+        if (fgets(line, sizeof line, file) != NULL) {
+            serial = strtoull(line, NULL, 10);
+        }
+        (void)fclose(file);
+    }
+    return serial;
+}
+
+static int store(const char *path, uint64_t serial, struct errmsg *msg)
+{
+    char line[32];
+
+    (void)snprintf(line, sizeof line, "%" PRIu64 "\n", serial);
+    return node_files_put(path, line, msg);
+}
+
+static void remember(const char *memory, uint64_t serial)
+{
+    struct errmsg why = { "" };
+
+    if (memory != NULL && serial > load(memory) &&
+        store(memory, serial, &why) != 0) {
+        (void)fprintf(stderr, "warning: %s\n", why.text);
+    }
+}
+
+/* The time orders the disks if this machine has never seen the old one. */
+int server_serial_assign(struct server_disks *disks,
+                         const struct server_disk *disk,
+                         uint32_t node,
+                         struct errmsg *msg)
+{
+    const char *memory = memory_path(disks, node);
+    uint64_t next = load(memory) + 1;
+    uint64_t now = (uint64_t)clock_real_ns();
+    uint64_t serial = MAX(next, now);
+    int rc = store(own_path(disks, disk), serial, msg);
+
+    if (rc == 0) {
+        remember(memory, serial);
+    }
+    return rc;
+}
+
+void server_serial_remember(struct server_disks *disks,
+                            const struct server_disk *disk)
+{
+    remember(memory_path(disks, disk->node), load(own_path(disks, disk)));
+}
+
+int server_serial_check(struct server_disks *disks,
+                        const struct server_disk *disk,
+                        struct errmsg *msg)
+{
+    const char *memory = memory_path(disks, disk->node);
+
+    if (memory == NULL || load(own_path(disks, disk)) >= load(memory)) {
+        return 0;
+    }
+    errmsg_set(msg,
+               "%s has been replaced. To use it instead of the new disk, "
+               "unmount that, remove %s, and restart",
+               disk->path, memory);
+    return -ESTALE;
+}
