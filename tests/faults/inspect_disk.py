@@ -16,7 +16,6 @@ HEADER = struct.Struct("<4sBBHQ24sII")
 KEY_OBJECT, KEY_PIECE = struct.Struct(">QQ"), struct.Struct("<16xII")
 RECORD_BLOCK = 1
 RECORD_ALIGN = 64
-ZERO_UNIT = bytes(4096)  # what one checksum covers
 
 # The tables of a shard that describe files. They must be equal on all replicas.
 FILE_TABLES = ("inode", "dentry", "symlink", "xattr", "extent", "object")
@@ -40,13 +39,13 @@ class Replica(NamedTuple):
 
 
 def stored_blocks(data: Path) -> set[bytes]:
-    """Return a digest of each block record with an intact header, independent of its location."""
+    """Return a digest of each intact block record, independent of its location."""
     blocks: set[bytes] = set()
     for path in data.glob("blocks/segments/*.seg"):
         with contextlib.suppress(FileNotFoundError):
             blocks.update(hashlib.sha1(key + payload).digest()
                           for key, payload, checksums in _block_records(read_sectors(path)[0])
-                          if not _is_punched(payload, checksums))
+                          if _is_intact(payload, checksums))
     return blocks
 
 
@@ -55,8 +54,7 @@ def intact_blocks(segment: Path) -> set[Block]:
     blocks = set()
     with contextlib.suppress(FileNotFoundError):
         for key, payload, checksums in _block_records(read_sectors(segment)[0]):
-            if all(_crc32c(payload[i * PAGE:(i + 1) * PAGE]) == checksum
-                   for i, checksum in enumerate(checksums)):
+            if _is_intact(payload, checksums):
                 session, serial = KEY_OBJECT.unpack_from(key)
                 number, index = KEY_PIECE.unpack(key)
                 blocks.add((Stripe(session, serial, number), index))
@@ -75,9 +73,9 @@ def _block_records(segment: bytes) -> Iterator[tuple[bytes, bytes, tuple[int, ..
             yield key, payload, checksums
 
 
-def _is_punched(payload: bytes, checksums: tuple[int, ...]) -> bool:
-    """A large block keeps its header after it is deleted or replaced."""
-    return any(payload.startswith(ZERO_UNIT, i * len(ZERO_UNIT)) and checksum != _crc32c(ZERO_UNIT)
+def _is_intact(payload: bytes, checksums: tuple[int, ...]) -> bool:
+    """A block may keep its header after it is deleted, or damaged and replaced."""
+    return all(_crc32c(payload[i * PAGE:(i + 1) * PAGE]) == checksum
                for i, checksum in enumerate(checksums))
 
 
