@@ -1,7 +1,7 @@
 /* A file that an earlier rollback has brought back has another inode number, so
- * the diff replaces it. This finds the ones that are still identical. A
- * repeated rollback thus continues, and needs no space for what is already in
- * place. */
+ * the diff replaces it. One that it has reverted has another data version. This
+ * finds the ones that are still identical. A repeated rollback thus continues,
+ * and needs no space for what is already in place. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,10 +14,11 @@
 #include "client/bulk/bulk_data.h"
 #include "transfer/apply/apply_impl.h"
 
-/* A new file whose names all have the same occupant. */
+/* A new file whose names all have the same occupant, or a kept one. */
 struct match {
     struct diff_name **names; /* borrowed */
-    size_t n_names;
+    size_t n_names;           /* 0 for a kept file */
+    struct diff_inode *inode; /* borrowed */
 };
 
 struct search {
@@ -83,7 +84,8 @@ static bool is_identical(struct client *client,
     const Gabion__InodeInfo *goal = sides[DIFF_GOAL].infos[i];
 
     return live->error == 0 && goal->error == 0 &&
-           live->attr->nlink == n_names &&
+           (n_names > 0 ? live->attr->nlink == n_names
+                        : live->attr->mtime_ns == goal->attr->mtime_ns) &&
            live->attr->size == goal->attr->size &&
            live->attr->uid == goal->attr->uid &&
            (has_same_extents(live->layout, goal->layout) ||
@@ -94,6 +96,9 @@ static bool is_identical(struct client *client,
 
 static void reuse(const struct match *match)
 {
+    if (match->n_names == 0) {
+        match->inode->has_other_data = false;
+    }
     for (size_t i = 0; i < match->n_names; i++) {
         struct diff_name *name = match->names[i];
 
@@ -112,8 +117,10 @@ static int compare_chunk(void *context, size_t first, size_t n)
     int rc = 0;
 
     for (size_t i = 0; i < n; i++) {
-        sides[DIFF_SOURCE].inos[i] = matches[i].names[0]->occupant->inode->ino;
-        sides[DIFF_GOAL].inos[i] = matches[i].names[0]->inode->ino;
+        sides[DIFF_SOURCE].inos[i] =
+            matches[i].n_names > 0 ? matches[i].names[0]->occupant->inode->ino
+                                   : matches[i].inode->ino;
+        sides[DIFF_GOAL].inos[i] = matches[i].inode->ino;
     }
     for (size_t side = 0; rc == 0 && side < DIFF_SIDES; side++) {
         sides[side].snapshot = config->diff->trees[side].snapshot;
@@ -160,7 +167,8 @@ static int find_matches(struct search *search)
 
     qsort(names, search->n_names, sizeof(struct diff_name *), compare_names);
     for (size_t first = 0, end = 1; rc == 0 && end <= search->n_names; end++) {
-        const struct match match = { &names[first], end - first };
+        const struct match match = { &names[first], end - first,
+                                     names[first]->inode };
 
         if (end < search->n_names && names[end]->inode == names[first]->inode) {
             continue;
@@ -172,6 +180,22 @@ static int find_matches(struct search *search)
         first = end;
     }
     return rc;
+}
+
+static int find_kept(struct search *search)
+{
+    HASH_TABLE_FOR_EACH (link, &search->apply->config->diff->inodes) {
+        struct diff_inode *inode = HASH_ENTRY(link, struct diff_inode, link);
+
+        if (!inode->is_new && inode->has_other_data && S_ISREG(inode->type)) {
+            if (ARRAY_GROW(&search->matches, search->n_matches) != 0) {
+                return -ENOMEM;
+            }
+            search->matches[search->n_matches++] =
+                (struct match){ .inode = inode };
+        }
+    }
+    return 0;
 }
 
 int apply_reuse_files(const struct apply *apply)
@@ -192,6 +216,7 @@ int apply_reuse_files(const struct apply *apply)
     if (rc == 0 && search.n_names > 0) {
         rc = find_matches(&search);
     }
+    rc = rc != 0 ? rc : find_kept(&search);
     if (rc == 0 && search.n_matches > 0) {
         rc = parallel_for_chunks(PARALLEL_THREADS, search.n_matches,
                                  compare_chunk, &search);

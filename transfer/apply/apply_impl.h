@@ -115,7 +115,7 @@ MUST_CHECK int apply_leave(void *context, const void *subject, int rc);
 /* ------------------------------------------------------- apply_identical.c */
 
 /* Reuse each occupant that is identical to the new file that would replace it.
- */
+ * Keep the data of each file that already has that of the goal. */
 MUST_CHECK int apply_reuse_files(const struct apply *apply);
 
 /* ------------------------------------------ apply_drafts.c, apply_revert.c */
