@@ -12,6 +12,7 @@ add_test_setup('isolated', exe_wrapper: find_program('isolate.sh'),
 subdir('bench')
 subdir('unit')
 subdir('cluster')
+subdir('sim/cluster')
 subdir('fuzz')
 subdir('install')
 subdir('mount')

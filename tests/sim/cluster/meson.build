@@ -1,0 +1,40 @@
+# The program `simulation` has none of the product's code. That is in the image, which it loads once for each
+# simulated process: see docs/design/simulation.md.
+sim_sources = []
+image_sources = []
+subdir('run')
+subdir('os')
+subdir('net')
+subdir('disk')
+subdir('image')
+subdir('admin')
+subdir('mount')
+subdir('work')
+subdir('audit')
+
+image_parts = [static_library('image_own', image_sources, dependencies: [storaged, client])]
+foreach program : ['storaged', 'ctl']
+  image_parts += static_library(program + '_main', meson.project_source_root() / program / 'main.c',
+    c_args: [version_arg, '-Dmain=@0@_main'.format(program), '-Wno-missing-prototypes'], dependencies: [storaged, ctl])
+endforeach
+product = [storaged_lib, client_lib, ctl_lib, cli_lib, cluster_lib, generated_lib, common_lib]
+static_sqlite = sqlite3.get_variable('libdir') / 'libsqlite3.a'
+link_options = custom_target(input: image_parts + product, output: 'link-options', capture: true,
+  command: [find_program('image/link-options'), '@INPUT@', static_sqlite], depend_files: 'image/pure-functions')
+
+# The libraries are named by path, which leaves out gRPC and the shared SQLite on which they depend.
+image_args = ['-Wl,@' + link_options.full_path(), '-Wl,-Bsymbolic,-z,lazy', '-Wl,--whole-archive']
+foreach library : image_parts
+  image_args += library.full_path()
+endforeach
+image_args += '-Wl,--no-whole-archive'
+foreach library : product
+  image_args += library.full_path()
+endforeach
+image = shared_module('image', 'image/locals.c', include_directories: root,
+  link_args: image_args + static_sqlite, link_depends: [link_options] + image_parts + product,
+  dependencies: [protobuf_c, raft, openssl, jansson, isal, jerasure, zstd, cc.find_library('m'), fast_linker])
+
+simulation = executable('simulation', sim_sources, include_directories: root, export_dynamic: true, build_by_default: false,
+  dependencies: [protobuf_c, isal, jansson, fast_linker])
+alias_target('simulate', simulation, image)

@@ -1,0 +1,63 @@
+#include "tests/sim/cluster/net/network.h"
+
+#define LOOPBACK_NS (10 * MICROSECOND)
+#define SMALL_SIZE  1200u
+
+static LIST_HEAD(, link_fault) faults;
+static struct rng rng;
+static int64_t latency_ns; /* 0: not chosen yet */
+static int64_t bytes_per_us;
+
+void network_add_fault(struct link_fault *fault)
+{
+    LIST_INSERT_HEAD(&faults, fault, link);
+}
+
+void network_remove_fault(struct link_fault *fault)
+{
+    LIST_REMOVE(fault, link);
+}
+
+int64_t network_transit_ns(const struct machine *from,
+                           const struct machine *to,
+                           size_t size)
+{
+    const struct link_fault *fault;
+    int64_t ns;
+
+    if (latency_ns == 0) {
+        rng = rng_named("network", 0);
+        latency_ns = choose_scale("net.latency_us", 20, 3000) * MICROSECOND;
+        bytes_per_us = choose_scale("net.mb_per_s", 50, 2000);
+    }
+    if (to == NULL || !from->is_on || !to->is_on) {
+        return NEVER;
+    }
+    if (from == to) {
+        return LOOPBACK_NS + (int64_t)rng_below(&rng, LOOPBACK_NS);
+    }
+    ns = latency_ns + (int64_t)rng_below(&rng, latency_ns) +
+         (int64_t)size * MICROSECOND / bytes_per_us;
+    LIST_FOREACH (fault, &faults, link) {
+        if ((fault->from != NULL && fault->from != from) ||
+            (fault->to != NULL && fault->to != to) ||
+            (fault->spares_small && size <= SMALL_SIZE)) {
+            continue;
+        }
+        if (rng_below(&rng, 100) < fault->loss_percent) {
+            return NEVER;
+        }
+        ns += (int64_t)rng_below(&rng, fault->delay_ns + 1);
+    }
+    return ns;
+}
+
+int64_t network_round_trip_ns(const struct machine *from,
+                              const struct machine *to,
+                              size_t size)
+{
+    int64_t out_ns = network_transit_ns(from, to, size);
+    int64_t back_ns = out_ns != NEVER ? network_transit_ns(to, from, 0) : NEVER;
+
+    return back_ns != NEVER ? out_ns + back_ns : NEVER;
+}

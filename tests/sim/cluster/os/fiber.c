@@ -1,0 +1,120 @@
+/* swapcontext(3) makes a system call, so only the first switch to a fiber uses
+ * a context, and the others _longjmp(3). Its fortified form refuses to jump to
+ * another stack. */
+#undef _FORTIFY_SOURCE
+
+#include "tests/sim/cluster/os/fiber.h"
+
+#include <assert.h>
+#include <setjmp.h>
+#include <sys/mman.h>
+#include <ucontext.h>
+
+#include "tests/sim/cluster/run/report.h"
+
+#ifdef __SANITIZE_ADDRESS__
+#include <sanitizer/asan_interface.h>
+#define SANITIZER(call) call
+#else
+#define SANITIZER(call) (void)0
+#endif
+
+#define STACK_SIZE ((size_t)1 << 20)
+#define GUARD_SIZE ((size_t)1 << 17)
+
+struct fiber {
+    jmp_buf now;
+    jmp_buf start; /* for its next user */
+    enum {
+        FIBER_NEW,
+        FIBER_REUSED,
+        FIBER_STARTED
+    } state;
+    void (*run)(void);
+    const void *stack; /* owned */
+    size_t size;
+    struct fiber *next_free; /* owned */
+};
+
+static struct fiber main_fiber = { .state = FIBER_STARTED };
+static struct fiber *current = &main_fiber;
+static struct fiber *previous;
+static struct fiber *free_fibers;
+
+struct fiber *fiber_new(void (*run)(void))
+{
+    struct fiber *fiber = free_fibers;
+
+    if (fiber != NULL) {
+        free_fibers = fiber->next_free;
+    } else {
+        char *memory =
+            mmap(NULL, GUARD_SIZE + STACK_SIZE, PROT_READ | PROT_WRITE,
+                 MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
+
+        assert(memory != MAP_FAILED);
+        (void)mprotect(memory, GUARD_SIZE, PROT_NONE);
+        fiber = sim_alloc(sizeof *fiber);
+        fiber->stack = memory + GUARD_SIZE;
+        fiber->size = STACK_SIZE;
+    }
+    fiber->run = run;
+    return fiber;
+}
+
+void fiber_free(struct fiber *fiber)
+{
+    assert(fiber != current);
+    if (fiber->state == FIBER_STARTED) {
+        fiber->state = FIBER_REUSED;
+    }
+    fiber->next_free = free_fibers;
+    free_fibers = fiber;
+}
+
+struct fiber *fiber_current(void)
+{
+    return current != &main_fiber ? current : NULL;
+}
+
+static void arrive(void)
+{
+    SANITIZER(__sanitizer_finish_switch_fiber(NULL, &previous->stack,
+                                              &previous->size));
+    current->state = FIBER_STARTED;
+}
+
+static void begin(void)
+{
+    (void)_setjmp(current->start);
+    arrive();
+    current->run();
+    assert(false);
+}
+
+static void jump(void)
+{
+    static ucontext_t context;
+
+    SANITIZER(
+        __sanitizer_start_switch_fiber(NULL, current->stack, current->size));
+    if (current->state != FIBER_NEW) {
+        _longjmp(current->state == FIBER_REUSED ? current->start : current->now,
+                 1);
+    }
+    (void)getcontext(&context);
+    context.uc_stack.ss_sp = (void *)(uintptr_t)current->stack;
+    context.uc_stack.ss_size = current->size;
+    makecontext(&context, begin, 0);
+    (void)setcontext(&context);
+}
+
+void fiber_switch(struct fiber *to)
+{
+    previous = current;
+    current = to != NULL ? to : &main_fiber;
+    if (_setjmp(previous->now) == 0) {
+        jump();
+    }
+    arrive();
+}

@@ -1,0 +1,151 @@
+/* The dynamic linker loads a file only once, so each copy is a file in memory.
+ * Its code is then mapped from the original, which lets all copies share the
+ * processor's caches, and profilers find their symbols. */
+#include "tests/sim/cluster/os/image.h"
+
+#include <assert.h>
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <libgen.h>
+#include <link.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "tests/sim/cluster/os/thread.h"
+#include "tests/sim/cluster/run/report.h"
+
+static struct {
+    const char *path;
+    int fd;
+    const char *bytes; /* mapped */
+    size_t copied_size;
+    const ElfW(Phdr) * code; /* NULL: it is not shared */
+    size_t locals_size;
+} original;
+
+static struct image *copies;
+
+static void read_segments(void)
+{
+    const ElfW(Ehdr) *header = (const void *)original.bytes;
+    const ElfW(Phdr) *segment =
+        (const void *)(original.bytes + header->e_phoff);
+
+    for (unsigned i = 0; i < header->e_phnum; i++, segment++) {
+        original.copied_size =
+            MAX(original.copied_size, segment->p_offset + segment->p_filesz);
+        if (segment->p_type == PT_LOAD && (segment->p_flags & PF_X) != 0) {
+            original.code = segment;
+        } else if (segment->p_type == PT_TLS) {
+            /* A thread's variables begin as zeros. */
+            assert(segment->p_filesz == 0);
+            assert(segment->p_memsz <= THREAD_LOCALS_MAX);
+            original.locals_size = segment->p_memsz;
+        }
+    }
+}
+
+void image_init(const char *path, bool is_debugged)
+{
+    char *program = realpath("/proc/self/exe", NULL);
+    size_t size;
+
+    original.path =
+        path != NULL ? path : sim_format("%s/libimage.so", dirname(program));
+    free(program);
+    original.fd = open(original.path, O_RDONLY | O_CLOEXEC);
+    size = (size_t)lseek(original.fd, 0, SEEK_END);
+    original.bytes = mmap(NULL, size, PROT_READ, MAP_PRIVATE, original.fd, 0);
+    if (original.bytes == MAP_FAILED) {
+        sim_fail("image", "cannot read %s", original.path);
+    }
+    read_segments();
+    if (is_debugged) {
+        original.copied_size = size;
+        original.code = NULL;
+    }
+}
+
+static struct image *find_unused(void)
+{
+    struct image *image = copies;
+    int fd;
+
+    while (image != NULL && image->handle != NULL) {
+        image = image->next;
+    }
+    if (image != NULL) {
+        return image;
+    }
+    fd = memfd_create("image", MFD_CLOEXEC);
+    if (write(fd, original.bytes, original.copied_size) !=
+        (ssize_t)original.copied_size) {
+        sim_fail("image", "cannot copy %s", original.path);
+    }
+    image = sim_alloc(sizeof *image);
+    image->path = sim_format("/proc/%d/fd/%d", getpid(), fd);
+    image->next = copies;
+    copies = image;
+    return image;
+}
+
+static void share_code(const struct image *image, const ElfW(Phdr) * code)
+{
+    size_t lead = code->p_offset % (size_t)getpagesize();
+    struct link_map *map;
+
+    if (dlinfo(image->handle, RTLD_DI_LINKMAP, &map) != 0 ||
+        mmap((void *)(map->l_addr + code->p_vaddr - lead),
+             code->p_filesz + lead, PROT_READ | PROT_EXEC,
+             MAP_PRIVATE | MAP_FIXED, original.fd,
+             (off_t)(code->p_offset - lead)) == MAP_FAILED) {
+        sim_fail("image", "cannot map %s", original.path);
+    }
+}
+
+struct image *image_load(void)
+{
+    struct image *image = find_unused();
+
+    image->handle = dlopen(image->path, RTLD_LAZY | RTLD_LOCAL);
+    /* Looking up one thread-local variable allocates them all. */
+    if (image->handle == NULL || dlsym(image->handle, "image_local") == NULL ||
+        dlinfo(image->handle, RTLD_DI_TLS_DATA, &image->locals) != 0) {
+        sim_fail("image", "%s", dlerror());
+    }
+    assert(image->locals != NULL);
+    image->locals_size = original.locals_size;
+    if (original.code != NULL) {
+        share_code(image, original.code);
+    }
+    return image;
+}
+
+void image_unload(struct image *image)
+{
+    (void)dlclose(image->handle);
+    assert(dlopen(image->path, RTLD_LAZY | RTLD_NOLOAD) == NULL);
+    image->handle = NULL;
+}
+
+const char *image_original(const char *path)
+{
+    for (const struct image *copy = copies; copy != NULL; copy = copy->next) {
+        if (strcmp(copy->path, path) == 0) {
+            return original.path;
+        }
+    }
+    return path;
+}
+
+void image_unload_all(void)
+{
+    for (struct image *copy = copies; copy != NULL; copy = copy->next) {
+        if (copy->handle != NULL) {
+            image_unload(copy);
+        }
+    }
+}

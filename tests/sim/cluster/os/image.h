@@ -1,0 +1,27 @@
+/* The *image* is the product with SQLite, as a shared object. Each process has
+ * its own copy, and thus its own global variables. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+
+struct image {
+    void *handle; /* owned: of dlopen(3); NULL: not in use */
+    void *locals; /* borrowed: its _Thread_local variables */
+    size_t locals_size;
+    char *path;         /* owned: of the copy */
+    struct image *next; /* owned */
+};
+
+/* `path` is NULL for the image beside this program. `is_debugged`: the copies
+ * keep what a debugger needs, which takes longer. */
+void image_init(const char *path, bool is_debugged);
+
+struct image *image_load(void);
+void image_unload(struct image *image);
+
+/* The path of the image for that of a copy. Others are returned as they are. */
+const char *image_original(const char *path);
+
+/* In a build for coverage, a copy saves its counts when it is unloaded. */
+void image_unload_all(void);

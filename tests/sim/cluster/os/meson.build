@@ -1,0 +1,11 @@
+sim_sources += files(
+  'fiber.c',
+  'image.c',
+  'machine.c',
+  'posix_lock.c',
+  'posix_thread.c',
+  'process.c',
+  'process_calls.c',
+  'thread.c',
+  'timer.c',
+)

@@ -1,0 +1,32 @@
+/* Simulated time. It jumps ahead whenever no thread can run. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#define MICROSECOND INT64_C(1000)
+#define MILLISECOND INT64_C(1000000)
+#define SECOND      INT64_C(1000000000)
+#define NEVER       INT64_MAX
+
+struct timer {
+    void (*fire)(void *context); /* runs outside any thread, so cannot wait */
+    void *context;
+    size_t place; /* in the heap; 0: not set */
+};
+
+/* The true time since the run began. */
+int64_t now_ns(void);
+
+/* Timers for the same time fire in the order in which they were set. */
+void timer_set(struct timer *timer, int64_t at_ns);
+void timer_cancel(struct timer *timer);
+
+/* Account for computing. No other thread runs meanwhile. */
+void time_spend(int64_t ns);
+
+/* For the scheduler: fire the timers that are due; go to the time of the next
+ * one, or return false if there is none. */
+void timers_fire(void);
+bool time_jump(void);

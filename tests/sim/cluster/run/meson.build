@@ -1,0 +1,6 @@
+sim_sources += files(
+  'lane.c',
+  'main.c',
+  'report.c',
+  'seed.c',
+)
