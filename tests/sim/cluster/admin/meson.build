@@ -1,3 +1,4 @@
 sim_sources += files(
+  'history.c',
   'scenario.c',
 )

@@ -1,0 +1,68 @@
+/* The cluster of a run: its shape, its settings and its nodes. */
+#pragma once
+
+#include "tests/sim/cluster/os/process.h"
+
+#define HOSTS_MAX 12u
+#define NODES_MAX 16u
+
+/* The struct lasts until the run ends, also after the node's removal. */
+struct sim_node {
+    unsigned id;             /* its index plus 1 */
+    struct machine *machine; /* borrowed */
+    char address[24];        /* with the port */
+    char data[32];           /* the data directory */
+    char metadata[32];       /* `metadata` of storaged.conf; empty: none */
+    struct sim_disk *disk;   /* borrowed: mounted at `data` */
+    struct sim_disk *ssd;    /* borrowed: mounted at `metadata`, or NULL */
+    struct process *process; /* borrowed: the latest; NULL: never started */
+    bool is_lost;            /* its disks are gone, and it never returns */
+    bool is_removed;         /* from the cluster map */
+};
+
+/* Only admin/ changes it. */
+struct sim_cluster {
+    struct machine *hosts[HOSTS_MAX]; /* borrowed */
+    unsigned n_hosts;
+    struct sim_node nodes[NODES_MAX];
+    unsigned n_nodes;
+    struct machine *console; /* borrowed: runs commands, and has no faults */
+    char *seeds; /* owned: the addresses of the first nodes, with commas */
+
+    /* As in cluster.conf. No later policy is wider, or has no parity unless
+     * this one has none. */
+    unsigned k;
+    unsigned m;
+    unsigned min_write;
+    unsigned unit;
+    unsigned n_shards;
+    unsigned n_replicas;
+    bool has_keys;
+
+    /* The settings at first, and again once the faults have ended. */
+    int64_t dead_after_ns;
+    int64_t orphan_after_ns;
+    int64_t rewrite_after_ns;
+    int64_t scrub_period_ns;
+};
+
+extern struct sim_cluster sim_cluster;
+
+/* Choose the shape, start the nodes, and wait until the cluster is healthy. */
+void cluster_form(void);
+
+/* A machine for nodes. */
+struct machine *cluster_add_host(void);
+
+/* The address that the next node would have on `host`. The caller frees it. */
+char *cluster_next_address(const struct machine *host);
+
+/* Give the next node its disks and its configuration, but do not start it. */
+struct sim_node *cluster_add_node(struct machine *host);
+
+/* Whether it is neither lost nor removed. */
+bool cluster_has(const struct sim_node *node);
+unsigned cluster_size(void);
+
+/* One of these nodes. */
+struct sim_node *cluster_pick(struct rng *rng);

@@ -1,0 +1,87 @@
+#include "tests/sim/cluster/admin/history.h"
+
+#include <assert.h>
+#include <sys/param.h>
+#include <sys/queue.h>
+
+#include "tests/sim/cluster/os/timer.h"
+#include "tests/sim/cluster/run/report.h"
+
+/* For an election, a new connection and the next heartbeat. */
+#define RECOVERY_NS (5 * SECOND)
+
+struct event {
+    unsigned kinds;
+    const struct machine *machine; /* borrowed */
+    int64_t begin_ns;
+    int64_t end_ns; /* NEVER while it is active */
+    STAILQ_ENTRY(event) link;
+};
+
+/* In the order in which they began. */
+static STAILQ_HEAD(, event) events = STAILQ_HEAD_INITIALIZER(events);
+
+struct event *event_begin(unsigned kinds, const struct machine *machine)
+{
+    struct event *event = sim_alloc(sizeof *event);
+
+    *event = (struct event){ kinds, machine, now_ns(), NEVER, { NULL } };
+    STAILQ_INSERT_TAIL(&events, event, link);
+    return event;
+}
+
+void event_end(struct event *event)
+{
+    assert(event->end_ns == NEVER);
+    event->end_ns = now_ns();
+}
+
+static bool matches(const struct event *event,
+                    unsigned kinds,
+                    const struct machine *machine)
+{
+    return (event->kinds & kinds) != 0 &&
+           (machine == NULL || event->machine == NULL ||
+            event->machine == machine);
+}
+
+bool events_between(unsigned kinds,
+                    const struct machine *machine,
+                    int64_t from_ns,
+                    int64_t to_ns)
+{
+    for (const struct event *event = STAILQ_FIRST(&events);
+         event != NULL && event->begin_ns <= to_ns;
+         event = STAILQ_NEXT(event, link)) {
+        if (matches(event, kinds, machine) && event->end_ns >= from_ns) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool events_may_cut_off(const struct machine *machine,
+                        int64_t length_ns,
+                        int64_t from_ns,
+                        int64_t to_ns)
+{
+    /* The latest period that such events cover without a gap. */
+    int64_t begin_ns = 0;
+    int64_t end_ns = -1;
+
+    for (const struct event *event = STAILQ_FIRST(&events); event != NULL;
+         event = STAILQ_NEXT(event, link)) {
+        if (!matches(event, EVENT_OUTAGE, NULL) &&
+            !matches(event, EVENT_MOUNT_PAUSED | EVENT_MOUNT_DOWN, machine)) {
+            continue;
+        }
+        if (event->begin_ns > end_ns) {
+            begin_ns = event->begin_ns;
+        }
+        end_ns = MAX(end_ns, MIN(event->end_ns, now_ns()) + RECOVERY_NS);
+        if (end_ns >= from_ns && begin_ns + length_ns <= MIN(end_ns, to_ns)) {
+            return true;
+        }
+    }
+    return false;
+}
