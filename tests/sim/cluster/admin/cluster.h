@@ -13,8 +13,8 @@ struct sim_node {
     char address[24];        /* with the port */
     char data[32];           /* the data directory */
     char metadata[32];       /* `metadata` of storaged.conf; empty: none */
-    struct sim_disk *disk;   /* borrowed: mounted at `data` */
-    struct sim_disk *ssd;    /* borrowed: mounted at `metadata`, or NULL */
+    struct disk *disk;       /* borrowed: mounted at `data` */
+    struct disk *ssd;        /* borrowed: mounted at `metadata`, or NULL */
     struct process *process; /* borrowed: the latest; NULL: never started */
     bool is_lost;            /* its disks are gone, and it never returns */
     bool is_removed;         /* from the cluster map */
@@ -27,7 +27,7 @@ struct sim_cluster {
     struct sim_node nodes[NODES_MAX];
     unsigned n_nodes;
     struct machine *console; /* borrowed: runs commands, and has no faults */
-    char *seeds; /* owned: the addresses of the first nodes, with commas */
+    char *seeds; /* all addresses, with commas; old values stay valid */
 
     /* As in cluster.conf. No later policy is wider, or has no parity unless
      * this one has none. */

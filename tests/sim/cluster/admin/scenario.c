@@ -1,16 +1,11 @@
 #include "tests/sim/cluster/admin/scenario.h"
 
-#include "tests/sim/cluster/os/process.h"
-#include "tests/sim/cluster/run/report.h"
+#include "tests/sim/cluster/admin/service.h"
 
 void scenario_run(void)
 {
-    const char *const argv[] = { "gabion", "version", NULL };
-    struct process *command =
-        process_run(machine_new("admin"), "gabion", "ctl_main", argv);
-
-    if (!process_wait(command, SECOND) || command->status != 0) {
-        sim_fail("command", "%s", command->last_error);
+    cluster_form();
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        service_stop(&sim_cluster.nodes[i]);
     }
-    trace(TRACE_STEPS, "%s", command->output);
 }
