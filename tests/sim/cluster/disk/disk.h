@@ -91,6 +91,12 @@ struct damage *disk_damage(struct disk *disk,
                            unsigned kinds,
                            struct rng *rng);
 
+/* Returns NULL unless that byte is stored, and has no unsynced change. */
+struct damage *disk_damage_at(struct machine *machine,
+                              const char *path,
+                              uint64_t offset,
+                              enum damage_type type);
+
 /* The newest damage, whether it is gone or not, or NULL. */
 const struct damage *disk_damages(const struct disk *disk);
 

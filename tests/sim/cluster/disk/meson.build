@@ -1,2 +1,16 @@
 sim_sources += files(
+  'calls_attr.c',
+  'calls_data.c',
+  'calls_lock.c',
+  'calls_map.c',
+  'calls_name.c',
+  'calls_stream.c',
+  'damage.c',
+  'descriptor.c',
+  'device.c',
+  'file_io.c',
+  'files.c',
+  'journal.c',
+  'pages.c',
+  'vnode.c',
 )
