@@ -123,13 +123,14 @@ late_disks() {
     for disk in "${late[@]}"; do
         unplug "$disk"
     done
+    rm -r "$root"/var/log/journal/* # journalctl cannot tell the boots of a container apart
     power_on
-    wait_inside journalctl --boot --unit gabion-server --grep /srv/disk1 || fail "the server does not name a missing disk"
+    wait_inside journalctl --unit gabion-server --grep /srv/disk1 || fail "the server does not name a missing disk"
     for disk in "${late[@]}"; do
         plug "$disk"
         run "mount /srv/disk$disk"
     done
-    wait_inside journalctl --boot --unit gabion-server --grep 'Gabion is ready' || fail "the server does not become ready"
+    wait_inside journalctl --unit gabion-server --grep 'Gabion is ready' || fail "the server does not become ready"
     check_files
     await_health
 }
