@@ -96,43 +96,48 @@ static int print_cluster(char *const *dirs, struct errmsg *msg)
 
 /* ---------------------------------------------------------------- replicas */
 
-typedef int step_fn(const struct daemon_options *options,
-                    struct arena *arena,
+/* `replicas` stands for all those in the data directory `data`. */
+typedef int step_fn(const char *data,
+                    const struct recover *replicas,
                     struct errmsg *msg);
 
-static int check_complete(const struct daemon_options *options,
-                          struct arena *arena,
+static int check_complete(const char *data,
+                          const struct recover *replicas,
                           struct errmsg *msg)
 {
     struct cluster_map *map = NULL;
-    int rc = load_map(options->data, &map, msg);
+    int rc = load_map(data, &map, msg);
 
     if (rc == 0) {
-        const struct recover recover = {
-            .dir = arena_printf(arena, "%s/meta", options->data),
-            .cluster = map->id,
-            .node = options->id,
-        };
-
-        rc = recover_check_lossless(&recover, map, msg);
+        rc = recover_check_lossless(replicas, map, msg);
     }
     cluster_map_unref(map);
     return rc;
 }
 
-static int retire_metadata(const struct daemon_options *options,
-                           struct arena *arena,
+static int take_over(const char *data,
+                     const struct recover *replicas,
+                     struct errmsg *msg)
+{
+    (void)data;
+    return recover_run(replicas, msg);
+}
+
+static int retire_metadata(const char *data,
+                           const struct recover *replicas,
                            struct errmsg *msg)
 {
-    const char *meta = arena_printf(arena, "%s/meta", options->data);
-    const char *aside =
-        arena_printf(arena, "%s-outdated-%" PRId64, meta, clock_real_ns());
+    struct arena arena = { 0 };
+    const char *meta = replicas->dir;
+    const char *aside = arena_printf(&arena, "%s/meta-outdated-%" PRId64, data,
+                                     clock_real_ns());
     int rc = rename(meta, aside) == 0 || errno == ENOENT ? fd_sync_parent(meta)
                                                          : -errno;
 
     if (rc != 0) {
         errmsg_set(msg, "cannot move %s aside: %s", meta, err_text(rc));
     }
+    arena_close(&arena);
     return rc;
 }
 
@@ -153,7 +158,16 @@ static int run_on_node(step_fn *step, const char *config, struct errmsg *msg)
                              msg);
     }
     if (rc == 0) {
-        rc = step(&options, &arena, msg);
+        const struct recover replicas = {
+            .dir = arena_printf(&arena, "%s/meta", options.data),
+            .cluster = conf->id,
+            .node = options.id,
+            .shards = "all",
+            .file = stdout,
+            .is_lossless = true,
+        };
+
+        rc = step(options.data, &replicas, msg);
     }
     arena_close(&arena);
     superblock_close(superblock);
@@ -171,6 +185,8 @@ int server_step_main(int argc, char *const *argv)
         rc = print_cluster(argv + 2, &msg);
     } else if (argc == 3 && strcmp(argv[1], "check-complete") == 0) {
         rc = run_on_node(check_complete, argv[2], &msg);
+    } else if (argc == 3 && strcmp(argv[1], "take-over") == 0) {
+        rc = run_on_node(take_over, argv[2], &msg);
     } else if (argc == 3 && strcmp(argv[1], "retire-metadata") == 0) {
         rc = run_on_node(retire_metadata, argv[2], &msg);
     } else {

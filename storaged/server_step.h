@@ -3,6 +3,7 @@
  *
  *   print-cluster DATA...  print a cluster.conf for the newest saved map
  *   check-complete CONF    fail unless the node has all committed metadata
+ *   take-over CONF         make such a node the only member of all Raft groups
  *   retire-metadata CONF   move the node's replicas aside, so that it gets new
  *                          ones. Its blocks stay.
  *

@@ -21,9 +21,11 @@ static bool starts_with(const char *text, const char *prefix)
     return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
-/* A missing file is an empty history. Errors: -EBADMSG; those of fopen(3) */
+/* A missing file is an empty history. `advice` follows a report of damage.
+ * Errors: -EBADMSG; those of fopen(3) */
 static int load(struct server_disks *disks,
                 const char *path,
+                const char *advice,
                 const char **ret_history,
                 struct errmsg *msg)
 {
@@ -43,7 +45,8 @@ static int load(struct server_disks *disks,
     is_valid = is_valid && ferror(file) == 0 && **ret_history != '\0';
     (void)fclose(file);
     if (!is_valid) {
-        errmsg_set(msg, "%s is damaged, or belongs to another cluster", path);
+        errmsg_set(msg, "%s is damaged, or belongs to another cluster. %s",
+                   path, advice);
     }
     return is_valid ? 0 : -EBADMSG;
 }
@@ -53,7 +56,11 @@ int server_history_open(struct server_disks *disks, struct errmsg *msg)
     const char *path = server_state_path(disks, NAME);
 
     disks->history = "";
-    return path != NULL ? load(disks, path, &disks->history, msg) : 0;
+    return path != NULL ? load(disks, path,
+                               "Mount both disks or the one that worked last, "
+                               "remove the file, and start again",
+                               &disks->history, msg)
+                        : 0;
 }
 
 /* Make `history` the newest one. */
@@ -113,9 +120,6 @@ static int finish_takeover(struct server_disks *disks,
                            struct server_disk *disk,
                            struct errmsg *msg)
 {
-    const char *const words[] = { "--recover", "--shards=all", "--config",
-                                  server_files_node_conf(&disks->arena, disk),
-                                  NULL };
     const char *marker = server_files_path(disks, disk->path, MARKER);
     const char *history;
     uint64_t number;
@@ -129,7 +133,7 @@ static int finish_takeover(struct server_disks *disks,
     }
     history = arena_printf(&disks->arena, "%s%016" PRIx64 " %016" PRIx64 "\n",
                            disk->history, disks->cluster, number);
-    rc = server_programs_run_tool(words, -1, msg);
+    rc = run_step(disks, disk, "take-over", msg);
     if (rc == 0) {
         rc = node_files_put(server_files_path(disks, disk->path, NAME), history,
                             msg);
@@ -143,6 +147,21 @@ static int finish_takeover(struct server_disks *disks,
 }
 
 /* --------------------------------------------------------------- admission */
+
+/* A disk without the file counts as outdated, unless no history is known. */
+static const char *advise_on_damage(struct server_disks *disks,
+                                    const char *newest,
+                                    const char *source)
+{
+    if (newest[0] == '\0' || source == NULL) {
+        return "Remove it, restart with only the disk that worked last, and "
+               "run 'gabion disk detach' on the other before you mount that";
+    }
+    return arena_printf(&disks->arena,
+                        "If the server has continued without this disk, remove "
+                        "the file. Otherwise copy %s over it. Then restart",
+                        source);
+}
 
 /* Read the histories of the OPEN disks, and adopt the newest. Errors: -EEXIST
  */
@@ -158,7 +177,8 @@ static int compare(struct server_disks *disks, struct errmsg *msg)
         if (disk->state != DISK_OPEN || disk->node == 0) {
             continue;
         }
-        if (load(disks, path, &disk->history, msg) != 0) {
+        if (load(disks, path, advise_on_damage(disks, newest, source),
+                 &disk->history, msg) != 0) {
             server_disks_leave_out(disks, disk, msg);
         } else if (starts_with(disk->history, newest)) {
             newest = disk->history;

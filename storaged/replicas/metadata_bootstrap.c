@@ -1,6 +1,7 @@
 #include "storaged/replicas/metadata_bootstrap.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +17,14 @@ char *metadata_log_path(const char *dir)
     char *path;
 
     return asprintf(&path, "%s/raft.db", dir) < 0 ? NULL : path;
+}
+
+char *metadata_database_path(const char *dir, uint32_t shard)
+{
+    char *path;
+
+    return asprintf(&path, "%s/shard-%" PRIu32 ".db", dir, shard) < 0 ? NULL
+                                                                      : path;
 }
 
 /* The members of a new group. */

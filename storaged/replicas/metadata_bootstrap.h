@@ -10,6 +10,10 @@
  * memory. */
 char *metadata_log_path(const char *dir);
 
+/* Return the path of a shard's database, which the caller frees, or NULL when
+ * out of memory. */
+char *metadata_database_path(const char *dir, uint32_t shard);
+
 /* Unless `dir` has a log, create one with the initial state of each replica
  * that `bootstrap` assigns to the node. Creation is durable and atomic: a
  * replica must never be bootstrapped twice, because it may have voted. A

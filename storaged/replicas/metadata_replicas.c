@@ -8,6 +8,7 @@
 #include "common/log.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/shard/copy_fetch.h"
+#include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/replicas/metadata_internal.h"
 #include "storaged/replicas/recover.h"
 #include "storaged/sql/meta_create.h"
@@ -92,16 +93,6 @@ static bool resign(void *context, uint32_t shard, uint64_t bytes)
     return leader_balance_resign(metadata->balance, shard, bytes);
 }
 
-static char *database_path(const struct metadata *metadata, uint32_t shard)
-{
-    char *path;
-
-    return asprintf(&path, "%s/shard-%" PRIu32 ".db", metadata->config.dir,
-                    shard) < 0
-               ? NULL
-               : path;
-}
-
 /* Without the database's path. */
 static struct meta_service_config service_config(struct metadata *metadata,
                                                  struct cluster_map *map,
@@ -148,7 +139,7 @@ static int replica_open(struct metadata *metadata,
 {
     struct meta_service_config config;
     struct meta_service *service = NULL;
-    char *path = database_path(metadata, shard);
+    char *path = metadata_database_path(metadata->config.dir, shard);
     struct cluster_map *map;
     int rc;
 
@@ -309,7 +300,7 @@ void metadata_replica_delete(void *context, uint32_t shard)
 {
     struct metadata *metadata = context;
     struct metadata_replica *replica = &metadata->replicas[shard];
-    char *path = database_path(metadata, shard);
+    char *path = metadata_database_path(metadata->config.dir, shard);
     int rc;
 
     meta_router_set(metadata->router, shard, NULL);

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,9 +12,11 @@
 #include "common/fd_io.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/apply/apply.h"
+#include "storaged/meta/db/meta_restore.h"
 #include "storaged/raft/log/raft_log.h"
 #include "storaged/raft/log/raft_members.h"
 #include "storaged/replicas/metadata_bootstrap.h"
+#include "storaged/sql/page_scrub.h"
 
 /* Far above any term that the other replicas can have reached. */
 #define TERM_LEAP ((uint64_t)1 << 20)
@@ -108,8 +111,10 @@ static int make_change(const struct recover *recover,
 }
 
 /* The next entry, which advances the id counters, because lost entries may have
- * allocated ids. */
-static int make_leap(const struct log_entry *change,
+ * allocated ids. Even a lossless recovery does so, because the other replica
+ * may have been recovered too. */
+static int make_leap(const struct recover *recover,
+                     const struct log_entry *change,
                      struct log_entry *ret_entry)
 {
     Gabion__Leap leap = GABION__LEAP__INIT;
@@ -121,7 +126,8 @@ static int make_leap(const struct log_entry *change,
     if (rc != 0) {
         return rc;
     }
-    leap.by = LEAP_GAP + leap.seed % LEAP_RANDOM;
+    leap.by = recover->is_lossless ? META_LEAP_SHORT
+                                   : LEAP_GAP + leap.seed % LEAP_RANDOM;
     op.body_case = GABION__OP__BODY_LEAP;
     op.leap = &leap;
     batch.version = apply_version(&op);
@@ -172,7 +178,7 @@ static int force(const struct recover *recover,
         rc = make_change(recover, saved, id, &entries[0]);
     }
     if (rc == 0) {
-        rc = make_leap(&entries[0], &entries[1]);
+        rc = make_leap(recover, &entries[0], &entries[1]);
     }
     if (rc == 0) {
         rc = write_marker(recover->dir, shard, id);
@@ -314,8 +320,7 @@ int recover_run(const struct recover *recover, struct errmsg *msg)
     return rc;
 }
 
-/* --------------------------------------------------- recovery without a loss
- */
+/* -------------------------------------------------- recovery without a loss */
 
 /* The newest membership in the log. Errors: -EBADMSG */
 static int read_members(const struct raft_saved *saved,
@@ -345,10 +350,40 @@ static bool is_in_every_quorum(const struct raft_members *members,
            (is_listed || raft_members_voters(members) == 1);
 }
 
-/* Errors: -ENOENT there is no replica; -ENODATA; those of raft_log_load() */
-static int check_replica(struct raft_log *log,
+/* The entries up to `index` have left the log, so only the database has them.
+ * Errors: -ENODATA; those of meta_db_open() and page_scrub_run() */
+static int check_database(const struct recover *recover,
+                          const struct cluster_shard *shard,
+                          uint64_t index,
+                          struct errmsg *msg)
+{
+    const struct meta_shard_id id = { shard->id, shard->first_slot,
+                                      shard->last_slot };
+    char *path = metadata_database_path(recover->dir, shard->id);
+    struct meta_db *db = NULL;
+    int rc;
+
+    if (path == NULL) {
+        return -ENOMEM;
+    }
+    rc = meta_db_open(path, recover->cluster, &id, &db, msg);
+    if (rc == 0) {
+        rc = meta_db_applied(db) >= index ? page_scrub_run(path, UINT_MAX)
+                                          : -ENODATA;
+    }
+    if (rc == -EBADMSG) {
+        errmsg_set(msg, "%s is damaged", path);
+    }
+    meta_db_close(db);
+    free(path);
+    return rc;
+}
+
+/* Errors: -ENOENT there is no replica; -ENODATA; those of raft_log_load() and
+ * check_database() */
+static int check_replica(const struct recover *recover,
+                         struct raft_log *log,
                          const struct cluster_shard *shard,
-                         uint32_t node,
                          struct errmsg *msg)
 {
     struct raft_saved saved = { 0 };
@@ -359,10 +394,14 @@ static int check_replica(struct raft_log *log,
         return rc;
     }
     rc = read_members(&saved, &members);
-    if (rc == 0 && !is_in_every_quorum(&members, saved.replica,
-                                       cluster_shard_replica_on(shard, node) ==
-                                           saved.replica)) {
+    if (rc == 0 &&
+        !is_in_every_quorum(&members, saved.replica,
+                            cluster_shard_replica_on(shard, recover->node) ==
+                                saved.replica)) {
         rc = -ENODATA;
+    }
+    if (rc == 0 && saved.snapshot.index > 0) {
+        rc = check_database(recover, shard, saved.snapshot.index, msg);
     }
     raft_saved_close(&saved);
     return rc;
@@ -383,7 +422,7 @@ int recover_check_lossless(const struct recover *recover,
                  : -errno;
     }
     for (size_t i = 0; i < map->n_shards && rc == 0; i++) {
-        rc = check_replica(log, &map->shards[i], recover->node, msg);
+        rc = check_replica(recover, log, &map->shards[i], msg);
     }
     if (rc == -ENOENT || rc == -ENODATA) {
         errmsg_set(msg,

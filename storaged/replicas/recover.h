@@ -25,7 +25,8 @@ struct recover {
     uint32_t node;
     /* "all", or comma-separated numbers; NULL: only list the replicas */
     const char *shards;
-    FILE *file; /* receives the output */
+    FILE *file;       /* receives the output */
+    bool is_lossless; /* recover_check_lossless() has passed: skip fewer ids */
 };
 
 /* Run the recovery. The node must not be running (superblock_open()).
@@ -36,9 +37,11 @@ MUST_CHECK int recover_run(const struct recover *recover, struct errmsg *msg);
 
 /* Check that a recovery of all shards of `map` would lose nothing, because no
  * entry can have been committed without this node: it is a voter of each group,
- * and none has more than two members. A recovery on another node goes
- * unnoticed. Errors, described in `msg`: -ENODATA the node may lack committed
- * entries; those of raft_log_open() and raft_log_load() */
+ * and none has more than two members. This reads all of each database that the
+ * log could not rebuild. A recovery on another node goes unnoticed.
+ *
+ * Errors, described in `msg`: -ENODATA the node may lack committed entries;
+ * those of raft_log_open(), raft_log_load() and meta_db_open() */
 MUST_CHECK int recover_check_lossless(const struct recover *recover,
                                       const struct cluster_map *map,
                                       struct errmsg *msg);

@@ -3,21 +3,37 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/meta/session_number.h"
 #include "common/mix64.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_hold.h"
 #include "storaged/meta/snapshot/rows/history_list.h"
 
+#define OBJECT_NUMBER_MAX ((UINT64_C(1) << OBJECT_SHARD_SHIFT) - 1)
+
 /* The range of one counter. */
 struct range {
     uint64_t max;
-    uint64_t gap; /* more than a cluster uses between a backup and a restore */
+    uint64_t gap;
+    uint64_t n_parts; /* the random distance is at most one part of the rest */
 };
 
-static const struct range sequences = { META_SEQUENCE_MAX, UINT64_C(1) << 32 };
-static const struct range sessions = { OBJECT_SESSION_MAX, UINT64_C(1) << 36 };
-static const struct range objects = { (UINT64_C(1) << OBJECT_SHARD_SHIFT) - 1,
-                                      UINT64_C(1) << 36 };
+struct ranges {
+    struct range sequences, sessions, objects;
+};
+
+/* The gaps exceed what a cluster uses between a backup and a restore. */
+static const struct ranges long_skip = {
+    .sequences = { META_SEQUENCE_MAX, UINT64_C(1) << 32, 8 },
+    .sessions = { OBJECT_SESSION_MAX, UINT64_C(1) << 36, 8 },
+    .objects = { OBJECT_NUMBER_MAX, UINT64_C(1) << 36, 8 },
+};
+
+static const struct ranges short_skip = {
+    .sequences = { META_SEQUENCE_MAX, META_LEAP_SHORT, 2048 },
+    .sessions = { OBJECT_SESSION_MAX, SESSION_SKIP_MIN, 2048 },
+    .objects = { OBJECT_NUMBER_MAX, UINT64_C(1) << 36, 2048 },
+};
 
 /* The value at which a counter continues, or 0 if it has no room. It skips from
  * `previous` unless that is near the end of the range, so that one backup can
@@ -34,27 +50,28 @@ static uint64_t skip(const struct range *range,
         return 0;
     }
     next += range->gap;
-    return next + random % ((range->max - next) / 8 + 1);
+    return next + random % ((range->max - next) / range->n_parts + 1);
 }
 
 uint64_t meta_skip_sessions(uint64_t highest, uint64_t random)
 {
-    return skip(&sessions, highest, 0, random);
+    return skip(&long_skip.sessions, highest, 0, random);
 }
 
 /* Errors: -EOVERFLOW */
-static int draw_ids(const struct meta_counters *counters,
+static int draw_ids(const struct ranges *ranges,
+                    const struct meta_counters *counters,
                     const struct meta_ids *previous,
                     uint64_t seed,
                     struct meta_ids *ret_ids)
 {
     *ret_ids = (struct meta_ids){
-        .sequence = skip(&sequences, counters->next_sequence,
+        .sequence = skip(&ranges->sequences, counters->next_sequence,
                          previous->sequence, mix64(seed + 1)),
-        .session = skip(&sessions, counters->next_session, previous->session,
-                        mix64(seed + 2)),
-        .object = skip(&objects, counters->next_object, previous->object,
-                       mix64(seed + 3)),
+        .session = skip(&ranges->sessions, counters->next_session,
+                        previous->session, mix64(seed + 2)),
+        .object = skip(&ranges->objects, counters->next_object,
+                       previous->object, mix64(seed + 3)),
     };
     return ret_ids->sequence != 0 && ret_ids->session != 0 &&
                    ret_ids->object != 0
@@ -67,7 +84,8 @@ uint64_t meta_restore_first_session(const struct meta_restore *restore,
 {
     const struct meta_counters counters = { .next_session = next_session };
     struct meta_ids ids;
-    int rc = draw_ids(&counters, &restore->previous, restore->seed, &ids);
+    int rc = draw_ids(&long_skip, &counters, &restore->previous, restore->seed,
+                      &ids);
 
     return rc == 0 ? ids.session : 0;
 }
@@ -113,11 +131,14 @@ int meta_leap(struct meta_db *db, uint64_t by, uint64_t seed)
     int rc = by > META_SEQUENCE_MAX - counters->next_sequence ? -EOVERFLOW : 0;
 
     if (seed != 0 && meta_db_feature_level(db) >= FEATURE_LEVEL_INTEGRITY) {
+        bool is_short = by == META_LEAP_SHORT &&
+                        meta_db_feature_level(db) >= FEATURE_LEVEL_COHERENCE;
         struct meta_counters from = *counters;
 
         /* Outside shard 0 this counter holds whatever mounts have claimed. */
         from.next_session = db->id.shard == 0 ? from.next_session : 0;
-        rc = draw_ids(&from, &none, seed, &ids);
+        rc = draw_ids(is_short ? &short_skip : &long_skip, &from, &none, seed,
+                      &ids);
     }
     if (rc != 0) {
         return rc;
@@ -139,7 +160,8 @@ static int restart_counters(struct meta_counters *counters,
                             struct meta_ids *highest)
 {
     struct meta_ids ids;
-    int rc = draw_ids(counters, &restore->previous, restore->seed, &ids);
+    int rc =
+        draw_ids(&long_skip, counters, &restore->previous, restore->seed, &ids);
 
     if (rc != 0) {
         return rc;

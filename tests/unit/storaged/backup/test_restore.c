@@ -169,23 +169,17 @@ START_TEST(a_backup_can_be_restored_again_and_again)
 }
 END_TEST
 
-/* The op that `gabion recover` appends to a log of one entry. */
-static Gabion__Batch *recover_once(void)
+/* Give node 1 a log of shard 0 that begins after `index`. */
+static void make_log(uint64_t index)
 {
-    struct recover what = { .dir = data_dir(0),
-                            .cluster = FIXTURE_CLUSTER,
-                            .node = 1,
-                            .shards = "0",
-                            .file = tmpfile() };
     struct raft_saved saved = { .replica = 7, .term = 1 };
-    struct raft_snapshot_ref snapshot = { .index = 1,
+    struct raft_snapshot_ref snapshot = { .index = index,
                                           .term = 1,
                                           .members_index = 1 };
     struct raft_write write = { .serial = 1, .snapshot = &snapshot };
-    char *path = metadata_log_path(what.dir);
+    char *path = metadata_log_path(data_dir(0));
     struct errmsg msg = { "" };
     struct raft_log *log;
-    Gabion__Batch *batch;
 
     snapshot.members.n = 1;
     snapshot.members.member[0] = (struct raft_member){ 7, 1, MEMBER_VOTER };
@@ -196,6 +190,25 @@ static Gabion__Batch *recover_once(void)
     ck_assert_int_eq(raft_log_write(log, 0, &write), 0);
     ck_assert_int_eq(raft_log_commit(log), 0);
     raft_log_close(log);
+    free(path);
+}
+
+/* The op that a recovery appends to a log of one entry. */
+static Gabion__Batch *recover_once(bool is_lossless)
+{
+    struct recover what = { .dir = data_dir(0),
+                            .cluster = FIXTURE_CLUSTER,
+                            .node = 1,
+                            .shards = "0",
+                            .file = tmpfile(),
+                            .is_lossless = is_lossless };
+    char *path = metadata_log_path(what.dir);
+    struct raft_saved saved = { 0 };
+    struct errmsg msg = { "" };
+    struct raft_log *log;
+    Gabion__Batch *batch;
+
+    make_log(1);
     ck_assert_msg(recover_run(&what, &msg) == 0, "%s", msg.text);
     ck_assert_int_eq(raft_log_open(path, FIXTURE_CLUSTER, &log, &msg), 0);
     ck_assert_int_eq(raft_log_load(log, 0, &saved, &msg), 0);
@@ -229,8 +242,8 @@ static struct numbers try_leap(const Gabion__Leap *leap, uint32_t level)
 
 START_TEST(recoveries_of_equal_replicas_continue_with_different_numbers)
 {
-    Gabion__Batch *first = recover_once();
-    Gabion__Batch *second = recover_once();
+    Gabion__Batch *first = recover_once(false);
+    Gabion__Batch *second = recover_once(false);
     const Gabion__Leap *leap = first->op[0]->leap;
     struct numbers a = try_leap(leap, FEATURE_LEVEL_INTEGRITY);
     struct numbers b = try_leap(second->op[0]->leap, FEATURE_LEVEL_INTEGRITY);
@@ -244,6 +257,57 @@ START_TEST(recoveries_of_equal_replicas_continue_with_different_numbers)
     ck_assert_uint_ne(leap->by, second->op[0]->leap->by);
     gabion__batch__free_unpacked(first, NULL);
     gabion__batch__free_unpacked(second, NULL);
+}
+END_TEST
+
+START_TEST(the_counters_have_room_for_a_thousand_takeovers)
+{
+    const struct meta_counters *counters = &f.db->counters;
+    Gabion__Batch *batch = recover_once(true);
+
+    ck_assert_int_eq(meta_db_begin(f.db), 0);
+    ck_assert_int_eq(meta_migrate(f.db, FEATURE_LEVEL_COHERENCE), 0);
+    for (uint64_t seed = 1; seed <= 1000; seed++) {
+        uint64_t object = counters->next_object;
+
+        ck_assert_int_eq(meta_leap(f.db, batch->op[0]->leap->by, seed), 0);
+        ck_assert_uint_gt(counters->next_object - object, UINT32_MAX);
+    }
+    ck_assert_uint_lt(counters->next_sequence, META_SEQUENCE_MAX / 2);
+    meta_db_rollback(f.db);
+    gabion__batch__free_unpacked(batch, NULL);
+}
+END_TEST
+
+static const struct {
+    const char *command; /* changes the database */
+    uint64_t n_missed;   /* entries that neither the log nor the database has */
+    int rc;
+} databases[] = {
+    { "test -f %s", 0, 0 },
+    { "test -f %s", 1, -ENODATA },
+    { "rm %s*", 0, -ENODATA },
+    { "db=%s; truncate -s -7 $db && echo damage >>$db", 0, -EBADMSG },
+};
+
+START_TEST(a_takeover_needs_the_entries_that_have_left_the_log)
+{
+    const struct recover what = { .dir = data_dir(0),
+                                  .cluster = FIXTURE_CLUSTER,
+                                  .node = 1 };
+    struct cluster_shard shard = { .last_slot = meta_fixture_id.last_slot };
+    const struct cluster_map map = { .shards = &shard, .n_shards = 1 };
+    char *path = metadata_database_path(what.dir, 0);
+    struct errmsg msg = { "" };
+
+    meta_fixture_migrate(&f, FEATURE_LEVEL_COHERENCE);
+    meta_fixture_reopen(&f);
+    make_log(meta_db_applied(f.db) + databases[_i].n_missed);
+    ck_assert_int_eq(file_copy_database(f.path, path), 0);
+    run(databases[_i].command, path);
+    ck_assert_int_eq(recover_check_lossless(&what, &map, &msg),
+                     databases[_i].rc);
+    free(path);
 }
 END_TEST
 
@@ -364,6 +428,10 @@ int main(void)
     tcase_add_loop_test(tcase, a_backup_can_be_restored_again_and_again, 0, 2);
     tcase_add_test(
         tcase, recoveries_of_equal_replicas_continue_with_different_numbers);
+    tcase_add_test(tcase, the_counters_have_room_for_a_thousand_takeovers);
+    tcase_add_loop_test(tcase,
+                        a_takeover_needs_the_entries_that_have_left_the_log, 0,
+                        sizeof databases / sizeof *databases);
     tcase_add_loop_test(tcase, metadata_is_restored_to_its_own_disk, 0,
                         sizeof ssd_states / sizeof *ssd_states);
     tcase_add_test(tcase, a_restore_keeps_the_block_index_on_the_metadata_disk);
