@@ -3,6 +3,8 @@
 # the commands of the manual and those that Gabion prints, and never loses a saved file.
 #
 #   archive_drill.sh ARCHIVE NUMBER-OF-DISKS
+#
+# With GABION_PREVIOUS_BUILD, a build of release 0.4.0 creates the cluster.
 # shellcheck source=tests/install/over_usr.sh
 . "$(dirname "$0")/over_usr.sh"
 set -eu -o pipefail
@@ -48,9 +50,8 @@ new_machine() {
     boot
 }
 
-install_server() {
+start_server() {
     local disk
-    run /srv/archive/install
     for disk in "${disks[@]}"; do
         new_disk "$disk"
         manual service Disks 1 "s,LABEL=disk1,/disks/$disk,; s,/srv/disk1,/srv/disk$disk,"
@@ -179,11 +180,32 @@ replace_disk() {
     check_files
 }
 
+# install_again NAME: while that file is open
+install_again() {
+    printf 'before\nafter\n' >"$work/model/$1"
+    run "exec 3>/mnt/gabion/files/$1; echo before >&3; /srv/archive/install; echo after >&3; sync /mnt/gabion/files/$1"
+    run "test /proc/$(server_pid)/exe -ef /usr/local/bin/gabion"
+}
+
+# That release does not notify systemd, and keeps its keys only on the disks.
+start_previous_release() {
+    local override=$root/etc/systemd/system/gabion-server.service.d/previous.conf
+    cp "$GABION_PREVIOUS_BUILD"/{ctl/gabion,storaged/gabion-storaged,gateway/gabion-s3,fusefs/gabion-fusefs} "$root/usr/local/bin"
+    printf '[Service]\nType=exec\n' >"$override"
+    start_server
+    wait_inside journalctl --unit gabion-server --grep 'Gabion is ready' || fail "the previous release does not start"
+    run 'mount -t gabion 127.0.0.1:/ /mnt/gabion -o identity=/srv/disk1/config/admin.pem; mkdir /mnt/gabion/files'
+    store previous
+    step "an upgrade from the previous release"
+    rm "$override"
+    install_again open-in-previous
+    run 'umount /mnt/gabion'
+    await_health
+}
+
 upgrade() {
     step "an upgrade, with an open file"
-    printf 'before\nafter\n' >"$work/model/open"
-    run 'exec 3>/mnt/gabion/files/open; echo before >&3; /srv/archive/install; echo after >&3; sync /mnt/gabion/files/open'
-    run "test /proc/$(server_pid)/exe -ef /usr/local/bin/gabion"
+    install_again open
     check_files
     await_health
 }
@@ -205,7 +227,8 @@ restore() {
     step "a new machine"
     end_container
     new_machine second
-    install_server
+    run /srv/archive/install
+    start_server
     manual service "Restoring on a new machine" 1
     manual service Mounting 1
     check_files
@@ -216,9 +239,14 @@ mkdir "$work"/{archive,backup,model}
 tar -xf "$1" -C "$work/archive" --strip-components=1
 step "installation"
 new_machine first
-install_server
+run /srv/archive/install
+if [ -n "${GABION_PREVIOUS_BUILD:-}" ]; then
+    start_previous_release
+else
+    start_server
+fi
 manual service Mounting 1
-run 'mkdir /mnt/gabion/files'
+run 'mkdir -p /mnt/gabion/files'
 store first
 s3 photos -X PUT
 s3 photos/first -T /srv/model/first
