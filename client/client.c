@@ -7,9 +7,11 @@
 #include <sys/stat.h>
 
 #include "cluster/calls/cluster_client.h"
+#include "cluster/map/pair.h"
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
+#include "common/object/write_quorum.h"
 #include "common/thread/cpu_load.h"
 #include "common/thread/thread_pool.h"
 
@@ -243,6 +245,7 @@ static int follow_map(void *context, struct cluster_map *newer)
     }
     if (rc == 0) {
         apply_limits(client, newer);
+        write_quorum_waive(client->objio, pair_is_detached(newer));
         record_nodes(client, newer);
         __atomic_store_n(&client->default_policy,
                          policy_pack(newer->policy.k, newer->policy.m),
@@ -265,6 +268,7 @@ static int watch_map(struct client *client)
     int rc;
 
     apply_limits(client, client->map);
+    write_quorum_waive(client->objio, pair_is_detached(client->map));
     record_nodes(client, client->map);
     note_draining(client, client->map);
     rc = map_watch_new(client->rpc, client->map, client->config.identity,

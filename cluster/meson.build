@@ -29,6 +29,7 @@ cluster_sources = files(
   'map/failure_domain.c',
   'map/legacy_map.c',
   'map/link_faults.c',
+  'map/pair.c',
   'map/shard_plan.c',
   'map/weight.c',
   'map/zone.c',

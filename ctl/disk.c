@@ -605,7 +605,7 @@ static const char help[] =
     "           empty directory NEW, by default the same path. The cluster rebuilds\n"
     "           its data. Refused if the node is up and no disk may fail now\n"
     "  detach   let a gabion server with two disks continue without the failed one.\n"
-    "           Files are then readable, and writing their data needs a second disk\n"
+    "           New data has one copy until that disk is back or replaced\n"
     "\n"
     "Options:\n"
     METADATA_OPTION

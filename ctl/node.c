@@ -254,26 +254,37 @@ int node_add(const struct tree_call *call, struct errmsg *msg)
     return rc == 0 ? print_added(call, first, n, msg) : rc;
 }
 
-int node_dead(const struct tree_call *call, struct errmsg *msg)
+int node_declare_dead(struct rpc_client *rpc,
+                      const struct cluster_map *map,
+                      uint32_t node,
+                      struct errmsg *msg)
 {
-    const struct node_request *wanted = call->request;
     Gabion__DeclareDeadRequest request = GABION__DECLARE_DEAD_REQUEST__INIT;
-    struct leader_call leader = { .rpc = call->rpc,
-                                  .map = call->map,
-                                  RPC_CALL(rpc_cluster_declare_dead,
-                                           &request) };
+    struct leader_call leader = {
+        .rpc = rpc, .map = map, RPC_CALL(rpc_cluster_declare_dead, &request)
+    };
     ProtobufCMessage *reply = NULL;
     int rc;
 
-    request.cluster = call->map->id;
-    request.node = wanted->node;
+    request.cluster = map->id;
+    request.node = node;
     rc = map_change(&leader, &reply, msg);
+    if (rc == 0) {
+        protobuf_c_message_free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
+int node_dead(const struct tree_call *call, struct errmsg *msg)
+{
+    const struct node_request *wanted = call->request;
+    int rc = node_declare_dead(call->rpc, call->map, wanted->node, msg);
+
     if (rc == 0) {
         print_changed(call, wanted->node,
                       "is declared dead. Its data is rebuilt on other nodes, "
                       "if there are\nenough. If it starts again, it rejoins "
                       "the cluster");
-        protobuf_c_message_free_unpacked(reply, NULL);
     }
     return rc;
 }

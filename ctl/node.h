@@ -37,6 +37,12 @@ MUST_CHECK int node_add_one(struct rpc_client *rpc,
                             uint32_t *ret_id,
                             struct errmsg *msg);
 
+/* Errors: -EBUSY the node is up; those of node_add_one() */
+MUST_CHECK int node_declare_dead(struct rpc_client *rpc,
+                                 const struct cluster_map *map,
+                                 uint32_t node,
+                                 struct errmsg *msg);
+
 /* The tree_call.request of `gabion node`. What was not given is 0. */
 struct node_request {
     uint32_t node;

@@ -55,7 +55,8 @@ int health_count_losable_replicas(const struct shard_status *shard)
             (int)shard->n_up - (int)(leader->n_members - leader->n_voters);
         int n_spare = MAX(n_voting - (int)(leader->n_voters / 2 + 1), 0);
 
-        n = MIN(n, n_spare);
+        /* A leader that is the only voter has its majority. */
+        n = n < 0 && leader->n_voters == 1 ? 0 : MIN(n, n_spare);
     }
     return n;
 }

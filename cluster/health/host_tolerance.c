@@ -5,6 +5,7 @@
 #include "cluster/health/health.h"
 #include "cluster/health/key_status.h"
 #include "cluster/map/failure_domain.h"
+#include "cluster/map/pair.h"
 #include "common/rpc_address.h"
 
 /* The hosts of the nodes, and scratch space for counting by host. */
@@ -296,7 +297,7 @@ struct host_tolerance host_tolerance_get_writable(
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         n_up += status->nodes[i].up;
     }
-    return assess(status, n_up - (int)status->map->policy.min_write);
+    return assess(status, n_up - (int)pair_min_write(status->map));
 }
 
 bool host_tolerance_needs_spread(const struct cluster_map *map)

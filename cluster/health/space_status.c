@@ -1,6 +1,7 @@
 #include "cluster/health/space_status.h"
 
 #include "cluster/map/cluster_space.h"
+#include "cluster/map/pair.h"
 
 /* With this much available, other programs' files cause no warning. */
 #define AMPLE_BYTES (UINT64_C(4) << 30)
@@ -111,6 +112,7 @@ static void assess_data(const struct cluster_status *status,
 {
     const uint32_t *list = placement_table(status->map->placement);
     uint32_t width = placement_width(status->map->placement);
+    uint32_t min_write = pair_min_write(status->map);
     size_t n_failing = 0;
 
     for (uint32_t row = 0; row < PLACEMENT_PARTITIONS; row++, list += width) {
@@ -123,7 +125,7 @@ static void assess_data(const struct cluster_status *status,
             n_up += node->up;
             n_full += is_data_full(node);
         }
-        if (n_up - n_full < status->map->policy.min_write) {
+        if (n_up - n_full < min_write) {
             n_failing++;
             disks->lacks_space |= n_full > 0;
         }

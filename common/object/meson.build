@@ -16,8 +16,9 @@ common_sources += files(
   'placement_share.c',
   'placement_spares.c',
   'policy.c',
-  'restore_stream.c',
   'recent_syncs.c',
+  'restore_stream.c',
   'stripe.c',
   'stripe_read.c',
+  'write_quorum.c',
 )

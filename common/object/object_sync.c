@@ -16,6 +16,7 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/object/object_writer.h"
+#include "common/object/write_quorum.h"
 
 #define CHECKS_IN_FLIGHT 16u
 
@@ -84,13 +85,13 @@ static uint32_t fewest_blocks(const struct object_writer *writer,
 static bool is_enough(const struct object_writer *writer)
 {
     return fewest_blocks(writer, 1u << PLACED_DURABLE) >=
-           writer->policy.min_write;
+           write_quorum_get(writer);
 }
 
 static bool is_hopeless(const struct object_writer *writer)
 {
     return fewest_blocks(writer, 1u << PLACED_DURABLE | 1u << PLACED_STORED) <
-           writer->policy.min_write;
+           write_quorum_get(writer);
 }
 
 /* Bit i set: block i of some stripe has one of the states. */
@@ -390,7 +391,7 @@ static bool can_use_spares(const struct sync *sync)
                  (sync->failed != 0 && block_io_is_slow(io, id)));
     }
     return (sync->failed != 0 || awaits_only_slow_nodes(sync, 0)) &&
-           n_up >= writer->policy.min_write && !is_enough(writer) &&
+           n_up >= write_quorum_get(writer) && !is_enough(writer) &&
            fewest_blocks(writer, 1u << PLACED_DURABLE) >= writer->policy.k;
 }
 

@@ -18,6 +18,7 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/object/object_writer.h"
+#include "common/object/write_quorum.h"
 
 #define NO_NODE UINT32_MAX
 
@@ -404,7 +405,7 @@ static void start_puts(struct put *put, enum resort resort)
 
 static bool is_enough(const struct put *put)
 {
-    return count_bits(put->stored) >= put->writer->policy.min_write;
+    return count_bits(put->stored) >= write_quorum_get(put->writer);
 }
 
 static bool has_free_spare(const struct put *put, enum resort resort)
@@ -493,7 +494,7 @@ static void plan_retry(struct put *put, int64_t now_ms)
 {
     if (put->failed != 0 && put->retry_ms == INT64_MAX && !is_enough(put)) {
         set_lacking(put, count_bits(put->stored | put->running) <
-                             put->writer->policy.min_write);
+                             write_quorum_get(put->writer));
         put->retry_ms = now_ms + put->pause_ms;
         put->pause_ms = objio_next_backoff(put->pause_ms);
     }
@@ -536,7 +537,7 @@ static bool is_full(const struct put *put)
 {
     uint32_t n_possible = put->writer->n_blocks - count_bits(put->full);
 
-    return n_possible < put->writer->policy.min_write;
+    return n_possible < write_quorum_get(put->writer);
 }
 
 static int put_error(const struct put *put)
@@ -565,7 +566,7 @@ static void start_best_puts(struct put *put, int64_t now_ms)
 
     start_puts(put, RESORT_UP);
     running = put->running;
-    if (count_bits(put->stored | running) < put->writer->policy.min_write) {
+    if (count_bits(put->stored | running) < write_quorum_get(put->writer)) {
         start_puts(put, RESORT_SLOW);
     }
     if (put->running != running) {
@@ -590,6 +591,7 @@ static int store(struct put *put)
         if (put->running != 0) {
             now_ms = wait_for_puts(put, now_ms);
         } else if (is_enough(put)) {
+            write_quorum_note(put->writer, count_bits(put->stored));
             return 0;
         } else if (put->writer->is_cancelled) {
             return -ECANCELED;

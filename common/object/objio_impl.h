@@ -30,6 +30,7 @@ struct objio {
     struct objio_stats stats; /* each atomic */
     uint32_t n_waiting;       /* atomic: see objio_lacks_nodes() */
     bool is_throttled;        /* atomic: see objio_set_throttled() */
+    _Atomic bool is_waived;   /* see write_quorum_waive() */
     /* Moving averages of how long healthy stripe reads take, atomic: of at most
      * SMALL_READ_MAX bytes, and of more. */
     uint64_t latency_us[2];

@@ -9,6 +9,7 @@
 
 #include "cli/local_server.h"
 #include "cluster/health/node_set.h"
+#include "cluster/map/pair.h"
 #include "ctl/status/status_disks.h"
 #include "ctl/status/status_space.h"
 
@@ -255,7 +256,7 @@ static void advise_disk(struct advice *advice,
     add_command(advice, "after mounting an empty disk in its place",
                 "gabion disk replace %s", disk->name.text);
     if (status_disks_is_pair(status->map) && status->shards[0].leader == NULL) {
-        add_command(advice, "to read the files until then",
+        add_command(advice, "to continue on one disk until then",
                     "gabion disk detach %s", disk->name.text);
     }
 }
@@ -439,7 +440,7 @@ static void advise_replicas(struct advice *advice)
 static void advise_writes(struct advice *advice)
 {
     const struct sample *sample = advice->sample;
-    uint32_t n_needed = sample->status.map->policy.min_write;
+    uint32_t n_needed = pair_min_write(sample->status.map);
 
     if (sample->n_up < n_needed) {
         add_problem(advice, SEVERITY_CRITICAL, "file data cannot be written");

@@ -205,7 +205,7 @@ static int give_up(struct server_nodes *nodes,
     struct server_disk before = { .state = DISK_ABSENT };
     int rc = 0;
 
-    if (new == NULL && (plan->survivor == 0 || plan->is_up)) {
+    if (new == NULL && (plan->survivor == 0 || plan->is_working)) {
         errmsg_set(msg, "only a failed disk of a server with two needs to be "
                         "detached: see 'gabion status'");
         return -EINVAL;
@@ -273,7 +273,9 @@ int server_changes_apply(struct server_nodes *nodes,
                          struct errmsg *msg)
 {
     bool adds = request->change == HOST_ADD;
-    struct server_task plan = { .kind = adds ? TASK_ADD : TASK_GIVE_UP };
+    struct server_task plan = { .kind = adds ? TASK_ADD : TASK_GIVE_UP,
+                                .keeps_blocks =
+                                    request->change == HOST_DETACH };
     struct server_disk *new = NULL;
     const char *path = NULL;
     int rc = interpret(&nodes->disks, request, &plan.node, &path, msg);
@@ -294,7 +296,8 @@ int server_changes_apply(struct server_nodes *nodes,
         }
         return rc;
     }
-    rc = run_task(nodes, &(struct server_task){ .kind = TASK_AWAIT }, msg);
+    plan.kind = new != NULL ? TASK_AWAIT : TASK_DECLARE_DEAD;
+    rc = run_task(nodes, &plan, msg);
     if (rc == 0 && new != NULL) {
         errmsg_set(msg,
                    "%s is now node %" PRIu32
@@ -303,7 +306,7 @@ int server_changes_apply(struct server_nodes *nodes,
     } else if (rc == 0) {
         errmsg_set(msg,
                    "The server continues without node %" PRIu32
-                   ". File data can be written again once its disk is back or "
+                   ". All data has one copy until its disk is back or "
                    "replaced.",
                    plan.node);
     }

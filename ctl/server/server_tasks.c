@@ -271,6 +271,8 @@ static int give_up_disk(struct task *task, struct errmsg *msg)
     struct server_task *shared = task->shared;
     const struct server_disk *disk;
     const struct cluster_node *node;
+    const struct node_status *state;
+    bool is_up;
     int rc = shared->node == 0 ? find_missing(task, &shared->node, msg) : 0;
 
     if (rc != 0) {
@@ -286,11 +288,12 @@ static int give_up_disk(struct task *task, struct errmsg *msg)
     }
     disk = server_disks_find(task->disks, node->id);
     shared->port = rpc_address_port(node->address);
-    shared->is_up = status->nodes[node - status->map->nodes].up ||
-                    (disk != NULL && disk->state == DISK_ACTIVE);
+    state = &status->nodes[node - status->map->nodes];
+    is_up = state->up || (disk != NULL && disk->state == DISK_ACTIVE);
+    shared->is_working = is_up && !status_disks_blocks_pair(status, state);
     shared->survivor = is_pair(task) ? find_partner(task, node->id) : 0;
     if ((is_pair(task) && shared->survivor == 0) ||
-        (shared->is_up && !status_disks_is_mirrored(status) &&
+        (is_up && !shared->keeps_blocks && !status_disks_is_mirrored(status) &&
          (status->n_losable < 1 || status->redundancy == HEALTH_AT_RISK))) {
         errmsg_set(msg,
                    "the cluster cannot do without the disk of node %" PRIu32
@@ -300,6 +303,22 @@ static int give_up_disk(struct task *task, struct errmsg *msg)
         return -EBUSY;
     }
     return 0;
+}
+
+/* A leader that has just started may still take the node to be up. */
+static int declare_dead(struct task *task, struct errmsg *msg)
+{
+    struct backoff backoff = backoff_until(task->shared->deadline_ms, PAUSE_MS);
+    uint32_t node = task->shared->node;
+    int rc;
+
+    if (server_disks_find(task->disks, node) != NULL) {
+        return 0;
+    }
+    do {
+        rc = node_declare_dead(task->call.rpc, task->call.map, node, msg);
+    } while (rc == -EBUSY && backoff_wait(&backoff) == 0);
+    return rc;
 }
 
 /* A node that has never started is left from an interrupted attempt. */
@@ -486,6 +505,7 @@ void server_tasks_run(struct server_disks *disks, struct server_task *shared)
         [TASK_FINISH] = { is_serving, finish },
         [TASK_ADD] = { is_serving, add_node },
         [TASK_GIVE_UP] = { can_decide, give_up_disk },
+        [TASK_DECLARE_DEAD] = { is_serving, declare_dead },
     };
     struct task task = { .disks = disks, .shared = shared };
     struct errmsg *msg = &shared->msg;

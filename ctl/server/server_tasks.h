@@ -18,18 +18,21 @@ enum server_task_kind {
     /* Check that the disk of `node` can be given up. If that is 0, it is the
      * only node that lacks its disk. */
     TASK_GIVE_UP,
+    /* Wait like TASK_AWAIT, and declare `node` dead unless its disk is back. */
+    TASK_DECLARE_DEAD,
 };
 
 /* It has no pointers, so that it can be in shared memory. */
 struct server_task {
     enum server_task_kind kind;
     uint32_t node;       /* also a result */
+    bool keeps_blocks;   /* TASK_GIVE_UP: the disk is only detached */
     int64_t deadline_ms; /* for waiting; INT64_MAX: none */
 
     int rc; /* -ETIMEDOUT after the deadline */
     struct errmsg msg;
     uint16_t port;     /* of `node` */
-    bool is_up;        /* `node` is */
+    bool is_working;   /* `node` is up, and has its metadata */
     uint32_t survivor; /* the node that must take over first; 0: none */
     /* TASK_FINISH: nodes in the machine's record that have left the cluster */
     uint32_t removed[LOCAL_SERVER_DISKS_MAX];

@@ -53,6 +53,13 @@ bool status_disks_is_mirrored(const struct cluster_status *status)
            status_disks_is_pair(status->map);
 }
 
+bool status_disks_blocks_pair(const struct cluster_status *status,
+                              const struct node_status *node)
+{
+    return node->up && node->is_new && status_disks_is_pair(status->map) &&
+           status->shards[0].leader == NULL;
+}
+
 void status_disks_warn_down(const struct cluster_status *status,
                             status_warning_cb *report,
                             void *context)
@@ -62,6 +69,14 @@ void status_disks_warn_down(const struct cluster_status *status,
         struct served_disk disk = status_disks_find(status->map, node->id);
         struct errmsg warning;
 
+        if (disk.is_served && status_disks_blocks_pair(status, node)) {
+            errmsg_set(&warning,
+                       "node %" PRIu32
+                       " has lost its metadata: to copy that from the other "
+                       "disk, run 'gabion disk detach %s'",
+                       node->id, disk.name.text);
+            report(warning.text, context);
+        }
         if (node->up || !disk.is_served) {
             continue;
         }
@@ -75,7 +90,7 @@ void status_disks_warn_down(const struct cluster_status *status,
         if (status_disks_is_pair(status->map) &&
             status->shards[0].leader == NULL) {
             errmsg_set(&warning,
-                       "the other disk waits for it: to read the files "
+                       "the other disk waits for it: to continue on one disk "
                        "meanwhile, run 'gabion disk detach %s'",
                        disk.name.text);
             report(warning.text, context);

@@ -20,6 +20,11 @@ struct served_disk status_disks_find(const struct cluster_map *map,
 /* Whether the metadata has two replicas, so that it needs both nodes. */
 bool status_disks_is_pair(const struct cluster_map *map);
 
+/* Whether `node` runs without its replicas, which the other node of a pair
+ * cannot replace for lack of a quorum. */
+bool status_disks_blocks_pair(const struct cluster_status *status,
+                              const struct node_status *node);
+
 /* Whether either node of a pair has all data and metadata. */
 bool status_disks_is_mirrored(const struct cluster_status *status);
 

@@ -37,9 +37,14 @@ add_note() {
 
 check_files() {
     wait_until 120 has_object || fail "the large file is lost"
+    s3 photos/waiting --retry 5 | cmp - "$work/cat" || fail "the file that had one copy is lost"
     for note in "${notes[@]}"; do
         [ "$(s3 "photos/$note" --retry 5)" = "$note" ] || fail "$note is lost"
     done
+}
+
+status_has() {
+    { gabion status 2>&1 || true; } | contains -F "$1"
 }
 
 is_advised() {
@@ -63,10 +68,16 @@ kill_disk a
 wait_until 120 is_advised "gabion disk replace $PWD/a" || fail "no advice: $(cat "$work/advice")"
 ! grep -q gabion-storaged@ "$work/advice" || fail "the advice names a service that does not exist"
 unplug a
-{ gabion status || true; } | contains -F "the disk $PWD/a of node 1 is down" || fail "status does not name the disk"
+status_has "the disk $PWD/a of node 1 is down" || fail "status does not name the disk"
 expect_error 'cannot do without' gabion disk detach b
+s3 photos/waiting -T "$work/cat" --retry 5 &
+loads[1]=$!
 gabion disk detach a
+wait "${loads[1]}" || fail "one disk accepts no large file"
+unset 'loads[1]'
 add_note only-on-b
+status_has "gabion disk replace $PWD/a" || fail "no advice after the detachment"
+wait_until 120 status_has 'no further node may fail' || fail "status doubts that the data is available"
 check_files
 kill_disk b
 unplug b
@@ -81,6 +92,12 @@ plug b
 sed 's/ .*/ 0123456789abcdef/' b/takeovers >a/takeovers
 refuses 'contradicts' a b
 rm a/takeovers
+echo damage >b/takeovers
+memory=$(realpath "$work"/state/gabion-server/????????????????/takeovers)
+refuses "copy $memory over it" a b
+cp "$memory" b/takeovers
+echo damage >"$memory"
+refuses 'remove the file' a b
 unplug b
 
 echo "on another machine, the outdated disk waits, and catches up when the other is mounted"
@@ -109,8 +126,15 @@ unplug c
 launch a b --dashboard no
 wait_until 120 is_logged '/b has been replaced' || fail "the replaced disk is used"
 stop
+
+echo "a node that has lost its metadata gets a copy"
 plug c
-start a b --dashboard no
+rm -r a/node-1/meta
+launch a b --dashboard no
+wait_until 120 status_has "node 1 has lost its metadata" || fail "status does not report the loss"
+gabion disk detach a
+await_ready
+await_status 'code == 0'
 check_files
 stop
 unplug b

@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/object/object_rebuild.h"
+#include "common/object/write_quorum.h"
 #include "tests/lib/objio_world.h"
 #include "tests/run_suite.h"
 
@@ -26,6 +27,25 @@ START_TEST(a_write_with_one_of_six_down_records_the_missing_block)
     expect_readable(c);
     block_fake_set_mode(c->fake, c->nodes[3], FAKE_UP);
     expect_readable(c);
+    free_cluster(c);
+}
+END_TEST
+
+START_TEST(only_an_object_that_has_needed_a_waiver_keeps_it)
+{
+    struct cluster *c = new_cluster(6, &ec42);
+
+    begin_object(c, STRIPE);
+    block_fake_set_mode(c->fake, c->nodes[0], FAKE_DOWN);
+    block_fake_set_mode(c->fake, c->nodes[1], FAKE_DOWN);
+    write_quorum_waive(c->objio, true);
+    write_quorum_waive(c->objio, false);
+    ck_assert_uint_eq(write_quorum_get(c->writer), 5);
+    write_quorum_waive(c->objio, true);
+    put_all(c);
+    write_quorum_waive(c->objio, false);
+    ck_assert_int_eq(object_writer_sync(c->writer), 0);
+    ck_assert_uint_eq(object_writer_missing(c->writer), 3);
     free_cluster(c);
 }
 END_TEST
@@ -562,6 +582,7 @@ int main(void)
         writes, a_hung_node_does_not_keep_sync_from_trying_others_again, 0, 2);
     tcase_add_loop_test(writes, a_slow_node_gets_no_grace, 0, 2);
     tcase_add_test(writes, slow_nodes_are_used_as_far_as_min_write_needs_them);
+    tcase_add_test(writes, only_an_object_that_has_needed_a_waiver_keeps_it);
     tcase_add_test(writes, sync_uses_spares_for_two_nodes_that_turn_slow);
     tcase_add_loop_test(writes, a_slow_spare_replaces_one_of_two_dead_nodes, 0,
                         3);

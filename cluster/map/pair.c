@@ -1,0 +1,21 @@
+#include "cluster/map/pair.h"
+
+#include "common/feature.h"
+
+bool pair_is_detached(const struct cluster_map *map)
+{
+    size_t n_dead = 0;
+    size_t n_alive = 0;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        n_dead += map->nodes[i].is_dead;
+        n_alive += !map->nodes[i].is_dead && map->nodes[i].incarnation != 0;
+    }
+    return map->feature_level >= FEATURE_LEVEL_COHERENCE && n_dead == 1 &&
+           n_alive == 1 && map->shards[0].n_replicas == 2;
+}
+
+uint32_t pair_min_write(const struct cluster_map *map)
+{
+    return pair_is_detached(map) ? map->policy.k : map->policy.min_write;
+}

@@ -1,0 +1,13 @@
+/* A *pair* is a cluster whose metadata has two replicas. See
+ * docs/design/server.md. */
+#pragma once
+
+#include "cluster/map/cluster_map.h"
+
+/* Whether a pair has only one node left, which then stores file data alone. One
+ * of two replicas cannot declare the other dead, so this follows only from an
+ * administrator's command. */
+bool pair_is_detached(const struct cluster_map *map);
+
+/* The blocks that a write with the default policy needs now, in any cluster. */
+uint32_t pair_min_write(const struct cluster_map *map);
