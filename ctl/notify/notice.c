@@ -65,11 +65,6 @@ static void set_subject(struct notice *notice,
     (void)gethostname(host, sizeof host);
     errmsg_set(&notice->subject, "Gabion on %s: %s%s%s", host, notice->health,
                separator, reason);
-    for (char *c = notice->subject.text; *c != '\0'; c++) {
-        if (iscntrl((unsigned char)*c)) {
-            *c = '?';
-        }
-    }
 }
 
 static const char *get_text(const json_t *object, const char *key)
