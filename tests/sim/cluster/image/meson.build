@@ -1,3 +1,4 @@
 image_sources += files(
   'grpc_log.c',
+  'limits.c',
 )
