@@ -1,4 +1,5 @@
 image_sources += files(
   'grpc_log.c',
   'limits.c',
+  'thread_start.c',
 )

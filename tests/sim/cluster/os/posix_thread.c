@@ -22,7 +22,7 @@ enum {
     ONCE_DONE
 };
 
-REPLACE(pthread_create);
+__typeof__(pthread_create) posix_thread_start; /* see image/thread_start.c */
 REPLACE(pthread_join);
 REPLACE(pthread_detach);
 REPLACE(pthread_self);
@@ -58,7 +58,7 @@ void posix_thread_finish(void)
     }
 }
 
-int sim_pthread_create(pthread_t *ret_id,
+int posix_thread_start(pthread_t *ret_id,
                        const pthread_attr_t *attr,
                        void *(*run)(void *argument),
                        void *argument)
