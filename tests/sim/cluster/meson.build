@@ -12,12 +12,12 @@ subdir('mount')
 subdir('work')
 subdir('audit')
 
-image_parts = [static_library('image_own', image_sources, dependencies: [storaged, client])]
+image_parts = [static_library('image_own', image_sources, dependencies: [storaged, fusefs])]
 foreach program : ['storaged', 'ctl']
   image_parts += static_library(program + '_main', meson.project_source_root() / program / 'main.c',
     c_args: [version_arg, '-Dmain=@0@_main'.format(program), '-Wno-missing-prototypes'], dependencies: [storaged, ctl])
 endforeach
-product = [storaged_lib, client_lib, ctl_lib, cli_lib, cluster_lib, generated_lib, common_lib]
+product = [storaged_lib, fusefs_lib, client_lib, ctl_lib, cli_lib, cluster_lib, generated_lib, common_lib]
 static_sqlite = sqlite3.get_variable('libdir') / 'libsqlite3.a'
 link_options = custom_target(input: image_parts + product, output: 'link-options', capture: true,
   command: [find_program('image/link-options'), '@INPUT@', static_sqlite], depend_files: 'image/pure-functions')
@@ -33,7 +33,7 @@ foreach library : product
 endforeach
 image = shared_module('image', 'image/locals.c', include_directories: root,
   link_args: image_args + static_sqlite, link_depends: [link_options] + image_parts + product,
-  dependencies: [protobuf_c, raft, openssl, jansson, isal, jerasure, zstd, cc.find_library('m'), fast_linker])
+  dependencies: [protobuf_c, raft, openssl, jansson, isal, jerasure, zstd, fuse3, cc.find_library('m'), fast_linker])
 
 simulation = executable('simulation', sim_sources, include_directories: root, export_dynamic: true, build_by_default: false,
   dependencies: [protobuf_c, isal, jansson, fast_linker])

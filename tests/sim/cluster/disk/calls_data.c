@@ -8,6 +8,7 @@
 
 #include "tests/sim/cluster/disk/file_io.h"
 #include "tests/sim/cluster/disk/pages.h"
+#include "tests/sim/cluster/mount/hooks.h"
 #include "tests/sim/cluster/run/report.h"
 
 REPLACE(pread64);
@@ -63,7 +64,12 @@ ssize_t sim_pread64(int fd, void *ret_bytes, size_t size, off_t offset)
 ssize_t sim_read(int fd, void *ret_bytes, size_t size)
 {
     struct description *description = descriptor_get(fd);
-    ssize_t n = sim_pread64(fd, ret_bytes, size, (off_t)description->offset);
+    ssize_t n;
+
+    if (fusefs_is_device(fd)) {
+        return fusefs_read(ret_bytes, size);
+    }
+    n = sim_pread64(fd, ret_bytes, size, (off_t)description->offset);
 
     description->offset += MAX(n, 0);
     return n;
@@ -92,6 +98,9 @@ ssize_t sim_write(int fd, const void *bytes, size_t size)
 
     if (fd == STDOUT_FILENO || fd == STDERR_FILENO) {
         return process_write(fd, bytes, size);
+    }
+    if (fusefs_is_device(fd)) {
+        return fusefs_write(bytes, size);
     }
     if ((description->flags & O_APPEND) != 0) {
         description->offset = description->vnode->size;

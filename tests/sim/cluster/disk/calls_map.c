@@ -41,7 +41,7 @@ void *sim_mmap64(void *hint,
     } else {
         struct vnode *file = descriptor_get(fd)->vnode;
 
-        assert(flags == MAP_SHARED);
+        assert((flags & ~MAP_POPULATE) == MAP_SHARED);
         mapping->description = description_hold(process_self(), fd);
         /* For mincore(2), any unique address will do. */
         mapping->address = protection == PROT_NONE ? (void *)mapping

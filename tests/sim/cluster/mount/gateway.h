@@ -39,4 +39,4 @@ struct client;
 
 /* Call the image's function with this name in the gateway's process. */
 typedef int gateway_job(struct client *client, void *argument);
-int gateway_run(struct mount *gateway, const char *job, void *argument);
+int gateway_run(struct mount *gateway, const char *name, void *argument);

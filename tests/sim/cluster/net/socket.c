@@ -10,6 +10,7 @@
 #include <sys/ioctl.h>
 #include <sys/socket.h>
 
+#include "tests/sim/cluster/mount/hooks.h"
 #include "tests/sim/cluster/net/transport.h"
 #include "tests/sim/cluster/os/replace.h"
 
@@ -120,7 +121,10 @@ int sim_connect(int fd, __CONST_SOCKADDR_ARG any, socklen_t size)
 
 ssize_t sim_send(int fd, const void *bytes, size_t size, int flags)
 {
-    (void)bytes, (void)flags;
+    (void)flags;
+    if (fd < SOCKET_FD_MIN) {
+        return fusefs_send(bytes, size);
+    }
     transmit(find(fd), size);
     return (ssize_t)size;
 }

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "tests/sim/cluster/disk/hooks.h"
+#include "tests/sim/cluster/mount/hooks.h"
 #include "tests/sim/cluster/os/process.h"
 #include "tests/sim/cluster/os/replace.h"
 #include "tests/sim/cluster/run/report.h"
@@ -158,7 +159,10 @@ unsigned sim_sleep(unsigned seconds)
 
 int sim_poll(struct pollfd *fds, nfds_t n, int ms)
 {
-    assert(fds == NULL && n == 0 && ms >= 0);
+    assert(n <= 1 && ms >= 0);
+    if (n == 1) {
+        return fusefs_poll(fds, ms);
+    }
     thread_sleep(ms * MILLISECOND);
     return 0;
 }
