@@ -11,6 +11,7 @@ subdir('admin')
 subdir('mount')
 subdir('work')
 subdir('audit')
+subdir('undone')
 
 image_parts = [static_library('image_own', image_sources, dependencies: [storaged, fusefs])]
 foreach program : ['storaged', 'ctl']
@@ -36,5 +37,5 @@ image = shared_module('image', 'image/locals.c', include_directories: root,
   dependencies: [protobuf_c, raft, openssl, jansson, isal, jerasure, zstd, fuse3, cc.find_library('m'), fast_linker])
 
 simulation = executable('simulation', sim_sources, include_directories: root, export_dynamic: true, build_by_default: false,
-  dependencies: [protobuf_c, isal, jansson, fast_linker])
+  dependencies: [protobuf_c, isal, jansson, sqlite3, fast_linker])
 alias_target('simulate', simulation, image)

@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-struct node;
+struct sim_node;
 
 /* Once the cluster is formed: check the claims of status until `end_ns`. */
 void audit_start(int64_t end_ns);
@@ -16,7 +16,10 @@ void audit_start(int64_t end_ns);
  * product has not noticed it. Nodes that are only down count as intact. If the
  * result is true, the caller may damage or wipe that node before it next waits.
  * It takes no simulated time, but up to a few milliseconds of CPU time. */
-bool audit_permits_loss(const struct node *node);
+bool audit_permits_loss(const struct sim_node *node);
+
+/* The same for damage to its segments and its index only. */
+bool audit_permits_block_loss(const struct sim_node *node);
 
 /* Once the faults and the administrator's commands have ended, and all nodes
  * are started: redundancy returns, garbage is collected, the replicas agree and
@@ -24,5 +27,6 @@ bool audit_permits_loss(const struct node *node);
  * before it. It uses a mount of its own, and the directory /audit. */
 void audit_recovery(void);
 
-/* Once all files, snapshots and the trash are removed: their space is freed. */
+/* Once all files, snapshots and the trash are removed: their space is freed.
+ * Some seeds run the checks of steady.h meanwhile. */
 void audit_emptiness(void);

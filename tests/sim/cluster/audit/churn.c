@@ -1,0 +1,118 @@
+#include "tests/sim/cluster/audit/churn.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/sim/cluster/run/report.h"
+
+#define MOUNT_NS (60 * SECOND)
+
+static struct {
+    struct mount *mount; /* borrowed */
+    unsigned n_mounts;
+    int64_t gap_ns;
+    unsigned n_started;
+    unsigned n_running;
+    bool is_stopping;
+    struct wait_queue ended;
+} churn;
+
+static void require(int rc, const char *call)
+{
+    if (rc < 0) {
+        sim_fail("call fails without a fault", "%s in " CHURN_DIRECTORY ": %s",
+                 call, strerrorname_np(-rc));
+    }
+}
+
+struct program *churn_prepare(void)
+{
+    struct program *program;
+
+    churn.mount =
+        mount_new(sim_format("churn%u", ++churn.n_mounts), MOUNT_PLAIN);
+    (void)mount_await(churn.mount, now_ns() + MOUNT_NS);
+    program = program_new(churn.mount, 0);
+    require(sys_mkdir(program, CHURN_DIRECTORY, 0755), "mkdir");
+    return program;
+}
+
+bool churn_store(struct program *program,
+                 const char *path,
+                 size_t size,
+                 struct rng *rng)
+{
+    int fd = sys_open(program, path, O_WRONLY | O_CREAT, 0644);
+    uint8_t *bytes;
+    bool is_stored;
+
+    if (fd < 0) {
+        return false;
+    }
+    bytes = sim_alloc(size);
+    rng_fill(rng, bytes, size);
+    is_stored = sys_pwrite(program, fd, bytes, size, 0) == (int)size &&
+                sys_fsync(program, fd) == 0;
+    free(bytes);
+    return sys_close(program, fd) == 0 && is_stored;
+}
+
+static void write_on(void *context)
+{
+    unsigned number = churn.n_started++;
+    struct rng rng = rng_named("churn", number);
+    struct program *program = program_new(context, 0);
+    size_t size = (size_t)choose("churn.size", 60000, 100000);
+    bool removes = choose_flag("churn.removes", 30);
+    unsigned n_names = choose_flag("churn.accumulates", 40) ? 1000 : 1;
+
+    for (unsigned i = 0; !churn.is_stopping; i++) {
+        char *path =
+            sim_format(CHURN_DIRECTORY "/churn-%u-%u", number, i % n_names);
+
+        if (churn_store(program, path, size, &rng) && removes) {
+            (void)sys_unlink(program, path);
+        }
+        free(path);
+        thread_sleep((int64_t)rng_below(&rng, (uint64_t)churn.gap_ns));
+    }
+    program_free(program);
+    churn.n_running--;
+    thread_wake_all(&churn.ended);
+}
+
+void churn_start(int64_t gap_ns)
+{
+    churn.gap_ns = gap_ns;
+    churn.is_stopping = false;
+    churn.n_running = (unsigned)choose("churn.writers", 1, 3);
+    for (unsigned i = 0; i < churn.n_running; i++) {
+        (void)thread_start(NULL, "churn", write_on, churn.mount);
+    }
+}
+
+void churn_stop(void)
+{
+    churn.is_stopping = true;
+    while (churn.n_running > 0) {
+        (void)thread_wait(&churn.ended, NEVER);
+    }
+}
+
+void churn_remove(struct program *program)
+{
+    struct sys_entry *entries;
+    int n = sys_list(program, CHURN_DIRECTORY, &entries);
+
+    require(n, "readdir");
+    for (int i = 0; i < n; i++) {
+        char *path = sim_format(CHURN_DIRECTORY "/%s", entries[i].name);
+
+        require(sys_unlink(program, path), "unlink");
+        free(path);
+    }
+    free(entries);
+    require(sys_rmdir(program, CHURN_DIRECTORY), "rmdir");
+    program_free(program);
+    require(mount_unmount(churn.mount), "umount");
+}

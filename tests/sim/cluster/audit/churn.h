@@ -1,0 +1,25 @@
+/* Programs that keep writing and deleting, on the audit's own mount. Background
+ * jobs must finish their older work nevertheless. */
+#pragma once
+
+#include "tests/sim/cluster/mount/syscall.h"
+
+#define CHURN_DIRECTORY "/audit"
+
+/* Mount, and create the directory. Returns a program for the caller. */
+struct program *churn_prepare(void);
+
+/* Start as many writers as the seed chooses. Each pauses for up to `gap_ns`
+ * between two files. Their errors are ignored. */
+void churn_start(int64_t gap_ns);
+void churn_stop(void);
+
+/* Remove the directory with all its files, free the program, and unmount. */
+void churn_remove(struct program *program);
+
+/* Write the next `size` bytes of `rng` to a file, and sync it. Returns whether
+ * that has succeeded. */
+bool churn_store(struct program *program,
+                 const char *path,
+                 size_t size,
+                 struct rng *rng);

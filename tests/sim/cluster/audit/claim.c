@@ -1,0 +1,149 @@
+#include "tests/sim/cluster/audit/claim.h"
+
+#include <assert.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "tests/sim/cluster/admin/command.h"
+
+#define STATUS_NS (120 * SECOND)
+
+static struct claim latest;
+static int64_t healthy_ns[SHARDS_MAX];
+
+static int64_t number(const json_t *object, const char *key)
+{
+    return json_integer_value(json_object_get(object, key));
+}
+
+static bool has_text(const json_t *object, const char *key, const char *text)
+{
+    const char *value = json_string_value(json_object_get(object, key));
+
+    return value != NULL && strcmp(value, text) == 0;
+}
+
+static bool is_up(const json_t *object)
+{
+    return json_is_true(json_object_get(object, "up"));
+}
+
+static unsigned node_index(const json_t *object, const char *key)
+{
+    int64_t id = number(object, key);
+
+    assert(id >= 1 && id <= NODES_MAX);
+    return (unsigned)id - 1;
+}
+
+static struct claimed_shard parse_shard(const json_t *json)
+{
+    struct claimed_shard shard = { .is_healthy =
+                                       has_text(json, "health", "healthy") };
+    const json_t *replicas = json_object_get(json, "replicas");
+
+    for (size_t i = 0; i < json_array_size(replicas); i++) {
+        const json_t *replica = json_array_get(replicas, i);
+        unsigned index = node_index(replica, "node");
+
+        shard.replicas |= 1u << index;
+        shard.up |= is_up(replica) ? 1u << index : 0;
+        if (number(replica, "applied") >= shard.applied) {
+            shard.applied = number(replica, "applied");
+            shard.newest = index;
+        }
+    }
+    shard.is_serving =
+        number(json, "leader") != 0 &&
+        __builtin_popcount(shard.up) > __builtin_popcount(shard.replicas) / 2;
+    return shard;
+}
+
+static void parse_node(const json_t *nodes,
+                       const json_t *node,
+                       struct claim *claim)
+{
+    const json_t *zone = json_object_get(node, "zone");
+    unsigned index = node_index(node, "id");
+
+    claim->up |= is_up(node) ? 1u << index : 0;
+    claim->n_blocks += number(node, "blocks");
+    claim->domains[DOMAIN_NODE][index] = 1u << index;
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        const json_t *other = json_array_get(nodes, i);
+        unsigned at = node_index(other, "id");
+        bool shares_host =
+            sim_cluster.nodes[at].machine == sim_cluster.nodes[index].machine;
+        bool shares_zone = json_equal(zone, json_object_get(other, "zone")) &&
+                           (shares_host || json_string_length(zone) > 0);
+
+        claim->domains[DOMAIN_HOST][index] |= shares_host ? 1u << at : 0;
+        claim->domains[DOMAIN_ZONE][index] |= shares_zone ? 1u << at : 0;
+    }
+}
+
+static void parse(const json_t *json, struct claim *claim)
+{
+    const json_t *repair = json_object_get(json, "repair");
+    const json_t *nodes = json_object_get(json, "nodes");
+    const json_t *shards = json_object_get(json, "shards");
+
+    claim->is_healthy = has_text(json, "health", "healthy");
+    claim->n_lost = number(repair, "lost");
+    claim->is_settled = number(repair, "objects") == claim->n_lost &&
+                        number(repair, "shards_looking") == 0 &&
+                        number(repair, "unverified_nodes") == 0 &&
+                        number(json, "slots_to_move") == 0;
+    claim->n_losable[DOMAIN_NODE] = (int)number(repair, "losable_nodes");
+    claim->n_losable[DOMAIN_HOST] = (int)number(json, "losable_hosts");
+    claim->n_losable[DOMAIN_ZONE] = (int)number(json, "losable_zones");
+    for (size_t i = 0; i < json_array_size(nodes); i++) {
+        parse_node(nodes, json_array_get(nodes, i), claim);
+    }
+    claim->n_shards = (unsigned)json_array_size(shards);
+    assert(claim->n_shards <= SHARDS_MAX);
+    for (size_t i = 0; i < claim->n_shards; i++) {
+        claim->shards[i] = parse_shard(json_array_get(shards, i));
+        if (claim->shards[i].is_healthy) {
+            healthy_ns[i] = MAX(healthy_ns[i], claim->begin_ns);
+        }
+    }
+}
+
+bool claim_fetch(struct claim *ret_claim)
+{
+    const struct process *command;
+    json_t *json;
+
+    *ret_claim = (struct claim){ .begin_ns = now_ns() };
+    command = gabion_run(STATUS_NS, "status --json");
+    if (command->status == PROCESS_KILLED) {
+        sim_fail("status hangs", "%s", command->last_error);
+    }
+    json = gabion_json(command);
+    parse(json, ret_claim);
+    json_decref(json);
+    if (ret_claim->is_healthy != (command->status == 0)) {
+        sim_fail("status is false", "it exits with %d after %s",
+                 command->status, command->output);
+    }
+    if (ret_claim->n_shards > 0) {
+        latest = *ret_claim;
+    }
+    return ret_claim->n_shards > 0;
+}
+
+const struct claim *claim_latest(void)
+{
+    return &latest;
+}
+
+bool claim_has_shards_healed(int64_t since_ns)
+{
+    for (unsigned i = 0; i < latest.n_shards; i++) {
+        if (healthy_ns[i] <= since_ns) {
+            return false;
+        }
+    }
+    return true;
+}

@@ -1,0 +1,319 @@
+/* What must happen once the faults have ended. */
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "tests/sim/cluster/admin/command.h"
+#include "tests/sim/cluster/admin/history.h"
+#include "tests/sim/cluster/audit/audit.h"
+#include "tests/sim/cluster/audit/churn.h"
+#include "tests/sim/cluster/audit/database.h"
+#include "tests/sim/cluster/audit/steady.h"
+#include "tests/sim/cluster/audit/verdict.h"
+
+/* Retries back off for up to a minute, and the second search after a restart
+ * follows a minute later. */
+#define REPAIR_NS (150 * SECOND)
+
+/* Files stay for 3 minutes after the expiry of a session (mount.md). */
+#define FREEING_NS (300 * SECOND)
+
+#define COMMAND_NS  (120 * SECOND)
+#define AGREEING_NS (60 * SECOND)
+
+/* The last segment stays until its tombstones take 1 MiB
+ * (design/block-store.md). */
+#define EMPTY_SPACE_MAX (1u << 20)
+
+struct recovery {
+    struct sim_census *first; /* owned: later objects are not examined */
+    unsigned states;          /* of the copies that count */
+    bool has_loss;            /* one that the manual allows */
+    bool has_latent_damage;
+};
+
+/* --------------------------------------------------------------- redundancy */
+
+/* New data is committed before it is synced (durability.md). The model of the
+ * programs decides whether these very bytes may be lost. */
+static bool may_be_lost(const struct counted *object)
+{
+    return events_between(EVENT_NODE_POWER, NULL, object->unwritten_ns,
+                          now_ns());
+}
+
+static char *find_weak_stripe(struct recovery *recovery,
+                              const struct claim *claim,
+                              const struct counted *object)
+{
+    const unsigned *nodes = claim->domains[DOMAIN_NODE];
+
+    for (unsigned i = 0; i < object->n_stripes; i++) {
+        struct spread intact = spread_of(object, i, COPY_INTACT);
+        struct spread counted = spread_of(object, i, recovery->states);
+
+        if (spread_survives(&intact, object->k, claim->up, nodes, object->m)) {
+            continue;
+        }
+        if (!spread_survives(&intact, object->k, ALL_NODES, nodes, 0) &&
+            may_be_lost(object)) {
+            recovery->has_loss = true;
+        } else if (spread_survives(&counted, object->k, claim->up, nodes,
+                                   object->m)) {
+            recovery->has_latent_damage = true;
+        } else {
+            return counted_describe(object, i);
+        }
+    }
+    return NULL;
+}
+
+/* verdict_condition */
+static char *is_redundant(const struct claim *claim,
+                          const struct sim_census *census,
+                          void *context)
+{
+    struct recovery *recovery = context;
+    char *problem = NULL;
+
+    recovery->has_loss = recovery->has_latent_damage = false;
+    for (size_t i = 0; problem == NULL && i < recovery->first->n_objects; i++) {
+        const struct counted *object =
+            sim_census_find(census, recovery->first->objects[i].name);
+
+        if (object != NULL && object->state == COUNTED_LIVE) {
+            problem = find_weak_stripe(recovery, claim, object);
+        }
+    }
+    if (problem == NULL &&
+        (!claim->is_settled || !claim_has_shards_healed(claim->begin_ns - 1) ||
+         !(claim->is_healthy || recovery->has_loss))) {
+        return sim_format("no block is missing, but status has a problem");
+    }
+    return problem;
+}
+
+/* verdict_condition */
+static char *is_collected(const struct claim *claim,
+                          const struct sim_census *census,
+                          void *context)
+{
+    const struct sim_census *first = context;
+
+    (void)claim;
+    for (size_t i = 0; i < first->n_objects; i++) {
+        const struct counted *object =
+            sim_census_find(census, first->objects[i].name);
+
+        if (first->objects[i].state == COUNTED_GARBAGE && object != NULL &&
+            object->state == COUNTED_GARBAGE) {
+            return counted_describe(object, 0);
+        }
+    }
+    return NULL;
+}
+
+/* ----------------------------------------------------------------- metadata */
+
+static bool has_damaged_database(const struct disk *disk)
+{
+    for (const struct damage *damage = disk != NULL ? disk_damages(disk) : NULL;
+         damage != NULL; damage = damage->next) {
+        if (damage->gone_ns == NEVER &&
+            (damage->kind & (FILE_SHARD | FILE_RAFT | FILE_INDEX)) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool needs_scrub(const struct recovery *recovery)
+{
+    bool needs = recovery->has_latent_damage;
+
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        const struct sim_node *node = &sim_cluster.nodes[i];
+
+        needs |= cluster_has(node) && (has_damaged_database(node->disk) ||
+                                       has_damaged_database(node->ssd));
+    }
+    return needs;
+}
+
+/* Returns false if the replicas have not applied the same entries. */
+static bool compare_replica(sqlite3 *reference,
+                            const struct sim_node *node,
+                            unsigned shard)
+{
+    static const char query[] = "SELECT applied FROM counter";
+    sqlite3 *database = database_of_shard(node, shard);
+    bool is_level =
+        reference != NULL && database != NULL &&
+        database_number(database, query) == database_number(reference, query);
+    const char *table = is_level ? database_compare(reference, database) : NULL;
+
+    if (table != NULL) {
+        sim_fail("replicas differ", "in the table %s of shard %u on node %u",
+                 table, shard, node->id);
+    }
+    (void)sqlite3_close(database);
+    return is_level;
+}
+
+static void compare_shard(unsigned shard)
+{
+    const struct claimed_shard claimed = claim_latest()->shards[shard];
+    unsigned left = claimed.replicas & ~(1u << claimed.newest);
+    int64_t begin_ns = now_ns();
+
+    while (left != 0) {
+        sqlite3 *reference =
+            database_of_shard(&sim_cluster.nodes[claimed.newest], shard);
+
+        for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+            if ((left & 1u << i) != 0 &&
+                compare_replica(reference, &sim_cluster.nodes[i], shard)) {
+                left &= ~(1u << i);
+            }
+        }
+        (void)sqlite3_close(reference);
+        if (now_ns() - begin_ns > AGREEING_NS) {
+            sim_fail("replicas differ",
+                     "those of shard %u on the nodes %#x are damaged, or never "
+                     "level with node %u",
+                     shard, left, claimed.newest + 1);
+        }
+        thread_sleep(left != 0 ? 700 * MILLISECOND : 0);
+    }
+}
+
+static void check_with_fsck(bool has_loss)
+{
+    const struct process *fsck = gabion_run(COMMAND_NS, "fsck");
+
+    if (has_loss && fsck->status > 0) {
+        fsck = gabion_run(COMMAND_NS, "fsck --metadata");
+    }
+    if (fsck->status != 0) {
+        sim_fail("fsck is not clean", "exit status %d: %s %s", fsck->status,
+                 fsck->output, fsck->last_error);
+    }
+}
+
+void audit_recovery(void)
+{
+    struct recovery recovery = { .first = sim_census_take(),
+                                 .states = COPY_INTACT | COPY_LATENT };
+    struct program *program =
+        choose_flag("audit.churn", 20) ? churn_prepare() : NULL;
+
+    if (program != NULL) {
+        churn_start(SECOND);
+    }
+    verdict_await("redundancy does not return",
+                  REPAIR_NS + sim_cluster.dead_after_ns, is_redundant,
+                  &recovery);
+    if (program != NULL) {
+        verdict_await("garbage stays", REPAIR_NS, is_collected, recovery.first);
+        churn_stop();
+        churn_remove(program);
+    }
+    /* A node that finds a damaged database restarts, which ends its scrub. */
+    if (needs_scrub(&recovery)) {
+        for (unsigned i = 0;
+             i < 3 && gabion_run(COMMAND_NS, "scrub --now")->status != 0; i++) {
+            verdict_await("redundancy does not return", REPAIR_NS, is_redundant,
+                          &recovery);
+        }
+        recovery.states = COPY_INTACT;
+        verdict_await("damage outlasts a scrub", REPAIR_NS, is_redundant,
+                      &recovery);
+    }
+    check_with_fsck(recovery.has_loss);
+    for (unsigned i = 0; i < claim_latest()->n_shards; i++) {
+        compare_shard(i);
+    }
+    sim_census_free(recovery.first);
+}
+
+/* -------------------------------------------------------------------- space */
+
+static char *find_leftover_rows(const struct claim *claim, unsigned shard)
+{
+    static const char *const leftovers[] = {
+        "inode WHERE nlink = 0",
+        "inode WHERE mode & 0xf000 <> 0x4000",
+        "orphan",
+        "extent",
+        "inline_data",
+        "symlink",
+        "cut",
+        "loan",
+        "kept",
+        "trash",
+        "old_inode",
+        "old_dentry",
+        "old_extent",
+        "intent",
+    };
+    sqlite3 *database = database_of_shard(
+        &sim_cluster.nodes[claim->shards[shard].newest], shard);
+    char *problem =
+        database == NULL ? sim_format("shard %u is damaged", shard) : NULL;
+
+    for (size_t i = 0;
+         problem == NULL && i < sizeof leftovers / sizeof *leftovers; i++) {
+        char *query = sim_format("SELECT count(*) FROM %s", leftovers[i]);
+        int64_t n = database_number(database, query);
+
+        if (n != 0) {
+            problem = sim_format("shard %u has %" PRId64 " rows in %s", shard,
+                                 n, leftovers[i]);
+        }
+        free(query);
+    }
+    (void)sqlite3_close(database);
+    return problem;
+}
+
+/* verdict_condition */
+static char *is_empty(const struct claim *claim,
+                      const struct sim_census *census,
+                      void *context)
+{
+    char *problem = NULL;
+
+    (void)context;
+    for (size_t i = 0; i < census->n_objects; i++) {
+        const struct counted *object = &census->objects[i];
+
+        if (object->state != COUNTED_UNKNOWN || claim->n_blocks > 0) {
+            return counted_describe(
+                object, object->n_copies > 0 ? object->copies->stripe : 0);
+        }
+    }
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        const struct sim_node *node = &sim_cluster.nodes[i];
+
+        if (cluster_has(node) && copies_space(node) > EMPTY_SPACE_MAX) {
+            return sim_format("the segments of node %u take %" PRIu64 " bytes",
+                              node->id, copies_space(node));
+        }
+    }
+    if (claim->n_blocks > 0 || !claim->is_healthy) {
+        return sim_format("no object is left, but status has a problem");
+    }
+    for (unsigned i = 0; problem == NULL && i < claim->n_shards; i++) {
+        problem = find_leftover_rows(claim, i);
+    }
+    return problem;
+}
+
+void audit_emptiness(void)
+{
+    if (choose_flag("fault.steady", 30)) {
+        steady_check();
+    }
+    verdict_await("space is not freed",
+                  FREEING_NS + 3 * sim_cluster.orphan_after_ns, is_empty, NULL);
+    check_with_fsck(false);
+}

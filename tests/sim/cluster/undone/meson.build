@@ -1,0 +1,1 @@
+test('undone_patches', files('check.py'), args: '--apply-only', suite: 'cluster')
