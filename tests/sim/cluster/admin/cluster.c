@@ -38,6 +38,7 @@ static void choose_coding(unsigned n_nodes)
     if (n_nodes >= 5 && choose_flag("shape.five_replicas", 50)) {
         c->n_replicas = 5;
     }
+    c->n_needed = MAX(c->k + c->m, c->n_replicas);
 }
 
 static void choose_settings(void)
@@ -169,6 +170,14 @@ struct sim_node *cluster_add_node(struct machine *host)
 
     configure(node);
     return node;
+}
+
+void cluster_wipe(const struct sim_node *node)
+{
+    disk_replace(node->disk);
+    if (node->ssd != NULL) {
+        disk_replace(node->ssd);
+    }
 }
 
 bool cluster_has(const struct sim_node *node)

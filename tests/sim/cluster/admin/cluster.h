@@ -3,7 +3,7 @@
 
 #include "tests/sim/cluster/os/process.h"
 
-#define HOSTS_MAX 12u
+#define HOSTS_MAX 16u
 #define NODES_MAX 16u
 
 /* The struct lasts until the run ends, also after the node's removal. */
@@ -29,8 +29,7 @@ struct sim_cluster {
     struct machine *console; /* borrowed: runs commands, and has no faults */
     char *seeds; /* all addresses, with commas; old values stay valid */
 
-    /* As in cluster.conf. No later policy is wider, or has no parity unless
-     * this one has none. */
+    /* As in cluster.conf. The administrator changes some of these. */
     unsigned k;
     unsigned m;
     unsigned min_write;
@@ -38,6 +37,9 @@ struct sim_cluster {
     unsigned n_shards;
     unsigned n_replicas;
     bool has_keys;
+
+    /* The nodes that the replicas and the widest policy so far need. */
+    unsigned n_needed;
 
     /* The settings at first, and again once the faults have ended. */
     int64_t dead_after_ns;
@@ -59,6 +61,9 @@ char *cluster_next_address(const struct machine *host);
 
 /* Give the next node its disks and its configuration, but do not start it. */
 struct sim_node *cluster_add_node(struct machine *host);
+
+/* Empty the disks of a node that has ended. */
+void cluster_wipe(const struct sim_node *node);
 
 /* Whether it is neither lost nor removed. */
 bool cluster_has(const struct sim_node *node);

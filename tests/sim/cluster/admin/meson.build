@@ -1,7 +1,18 @@
 sim_sources += files(
+  'action.c',
+  'administrator.c',
   'cluster.c',
   'command.c',
+  'disk_faults.c',
+  'faults.c',
   'history.c',
+  'inspections.c',
+  'mount_faults.c',
+  'network_faults.c',
+  'node_commands.c',
+  'node_faults.c',
   'scenario.c',
   'service.c',
+  'setting_commands.c',
+  'shard_commands.c',
 )

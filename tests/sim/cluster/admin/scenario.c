@@ -1,10 +1,106 @@
 #include "tests/sim/cluster/admin/scenario.h"
 
+#include <string.h>
+
+#include "tests/sim/cluster/admin/administrator.h"
+#include "tests/sim/cluster/admin/faults.h"
 #include "tests/sim/cluster/admin/service.h"
+#include "tests/sim/cluster/audit/audit.h"
+
+/* Most waits within a phase have a shorter bound of their own. */
+#define PHASE_NS (900 * SECOND)
+#define MOUNT_NS (60 * SECOND)
+
+static const char *phase;
+
+static void fail_phase(void *context)
+{
+    (void)context;
+    sim_fail(sim_format("%s does not end", phase), "after %d s",
+             (int)(PHASE_NS / SECOND));
+}
+
+static void begin_phase(const char *name, int64_t planned_ns)
+{
+    static struct timer bound = { .fire = fail_phase };
+
+    phase = name;
+    trace(TRACE_STEPS, "phase: %s", name);
+    timer_cancel(&bound);
+    timer_set(&bound, now_ns() + planned_ns + PHASE_NS);
+}
+
+static void prepare(void)
+{
+    begin_phase("preparation", 0);
+    cluster_form();
+    mounts_set_seeds(sim_cluster.seeds);
+    mounts_start();
+    administrator_prepare();
+}
+
+static void work_under_faults(void)
+{
+    int64_t length_ns = choose_scale("run.seconds", 25, 80) * SECOND;
+    int64_t end_ns = now_ns() + length_ns;
+
+    begin_phase("work", length_ns);
+    actions_init(end_ns);
+    audit_start(end_ns);
+    administrator_start();
+    faults_start();
+    actions_await();
+}
+
+static void recover(void)
+{
+    begin_phase("recovery", 0);
+    services_await();
+    administrator_finish();
+    audit_recovery();
+}
+
+static void await_mount(struct mount *mount)
+{
+    if (!mount_await(mount, now_ns() + MOUNT_NS)) {
+        sim_fail("mount fails", "%s", mount->name);
+    }
+}
+
+static void unmount(struct mount *mount)
+{
+    int rc;
+
+    await_mount(mount);
+    rc = mount_unmount(mount);
+    if (rc != 0) {
+        sim_fail("unmount fails", "%s: %s", mount->name, strerrorname_np(-rc));
+    }
+}
+
+/* The new mount has no caches, so it shows what the nodes have. */
+static void verify_and_remove(void)
+{
+    struct mount *fresh = mount_new("fresh", MOUNT_PLAIN);
+
+    begin_phase("verification", 0);
+    for (unsigned i = 0; i < mounts_count(); i++) {
+        unmount(mounts_get(i));
+    }
+    await_mount(fresh);
+
+    begin_phase("removal", 0);
+    unmount(fresh);
+    audit_emptiness();
+}
 
 void scenario_run(void)
 {
-    cluster_form();
+    prepare();
+    work_under_faults();
+    recover();
+    verify_and_remove();
+    begin_phase("shutdown", 0);
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
         service_stop(&sim_cluster.nodes[i]);
     }

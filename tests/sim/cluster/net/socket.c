@@ -3,6 +3,7 @@
 #include <arpa/inet.h>
 #include <assert.h>
 #include <errno.h>
+#include <ifaddrs.h>
 #include <linux/sockios.h>
 #include <netdb.h>
 #include <netinet/tcp.h>
@@ -33,6 +34,7 @@ REPLACE(connect);
 REPLACE(send);
 REPLACE(ioctl);
 REPLACE(getaddrinfo);
+REPLACE(getifaddrs);
 
 static struct socket sockets[SOCKETS_MAX];
 
@@ -154,4 +156,12 @@ int sim_getaddrinfo(const char *host,
 
     numeric.ai_flags = AI_NUMERICHOST | AI_NUMERICSERV;
     return getaddrinfo(host, service, &numeric, ret_list);
+}
+
+/* A machine has no second address for the caller to find. */
+int sim_getifaddrs(struct ifaddrs **ret_interfaces)
+{
+    (void)ret_interfaces;
+    errno = ENOSYS;
+    return -1;
 }

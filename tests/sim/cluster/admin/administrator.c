@@ -1,0 +1,71 @@
+#include "tests/sim/cluster/admin/administrator.h"
+
+#include <sys/param.h>
+
+#include "tests/sim/cluster/admin/history.h"
+
+#define PATIENCE_NS (20 * SECOND)
+
+static bool kills_commands;
+
+bool administrator_attend(struct process *command, struct rng *rng)
+{
+    int64_t limit_ns = MIN(PATIENCE_NS, actions_left_ns() + SECOND);
+
+    if (rng_one_in(rng, 5) && kills_commands) {
+        process_pause_at(command, POINT_SEND, (unsigned)rng_scale(rng, 2, 100),
+                         now_ns() + limit_ns);
+        if (command->is_alive) {
+            report_count("fault.command_kill");
+        }
+        limit_ns = 0;
+    }
+    return gabion_wait(command, limit_ns) == 0;
+}
+
+bool administrator_change(struct process *command, struct rng *rng)
+{
+    struct event *event = event_begin(EVENT_CHANGE, NULL);
+    bool is_done = administrator_attend(command, rng);
+
+    event_end(event);
+    return is_done;
+}
+
+void administrator_prepare(void)
+{
+    struct rng rng = rng_named("first policy", 0);
+
+    if (choose_flag("admin.first_policy", 35)) {
+        (void)setting_commands_set_policy(&rng);
+    }
+}
+
+void administrator_start(void)
+{
+    int64_t gap_ns = choose_scale("command.gap_ms", 3000, 12000) * MILLISECOND;
+    const struct action_lane lanes[] = {
+        { "admin.nodes", node_commands, gap_ns, false, NULL },
+        { "admin.settings", setting_commands, gap_ns, false, NULL },
+        { "admin.shards", shard_commands, gap_ns, false, NULL },
+        { "admin.inspect", inspections, gap_ns, false, NULL },
+    };
+
+    kills_commands = choose_flag("fault.command_kill", 50);
+    for (size_t i = 0; i < sizeof lanes / sizeof *lanes; i++) {
+        if (choose_flag(lanes[i].name, 45)) {
+            actions_start(&lanes[i]);
+        }
+    }
+}
+
+void administrator_finish(void)
+{
+    struct event *event = event_begin(EVENT_CHANGE, NULL);
+
+    setting_commands_finish();
+    inspections_finish();
+    shard_commands_finish();
+    node_commands_finish();
+    event_end(event);
+}

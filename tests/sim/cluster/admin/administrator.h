@@ -1,0 +1,39 @@
+/* The administrator, who runs commands during the faults. Any of them may fail
+ * then, and some are killed. Afterwards each change must come to an end. */
+#pragma once
+
+#include "tests/sim/cluster/admin/action.h"
+#include "tests/sim/cluster/admin/command.h"
+
+/* For a change to complete once there are no faults. */
+#define SETTLE_NS (180 * SECOND)
+
+/* Before the programs start. */
+void administrator_prepare(void);
+
+void administrator_start(void);
+
+/* Once the actions have ended and the nodes are up: complete or cancel what was
+ * begun, and restore the settings. */
+void administrator_finish(void);
+
+/* ------------------------------------------------ for the tables of commands
+ */
+
+extern const struct action node_commands[];
+extern const struct action setting_commands[];
+extern const struct action shard_commands[];
+extern const struct action inspections[];
+
+void node_commands_finish(void);
+void setting_commands_finish(void);
+void shard_commands_finish(void);
+void inspections_finish(void);
+
+/* Set a policy of the programs' directory. */
+bool setting_commands_set_policy(struct rng *rng);
+
+/* Wait for a started command, or kill it at some point. Returns whether it has
+ * exited with 0. The second function also records an EVENT_CHANGE. */
+bool administrator_attend(struct process *command, struct rng *rng);
+bool administrator_change(struct process *command, struct rng *rng);

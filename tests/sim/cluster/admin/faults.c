@@ -1,0 +1,131 @@
+#include "tests/sim/cluster/admin/faults.h"
+
+#include <sys/param.h>
+
+#define SPELL_NS (5 * SECOND)
+#define CATCH_NS SECOND
+#define MONTH_NS (SECOND * 3600 * 24 * 30)
+
+static struct {
+    uint64_t calm_percent;  /* of the spells */
+    uint64_t storm_percent; /* of the others: their faults are anywhere */
+    uint64_t long_one_in;
+    int64_t brief_ns_max;
+} weather;
+
+static struct rng spell_rng(const char *name)
+{
+    return rng_named(name, now_ns() / SPELL_NS);
+}
+
+static bool is_calm(void)
+{
+    struct rng spell = spell_rng("calm");
+
+    return rng_below(&spell, 100) < weather.calm_percent;
+}
+
+struct sim_node *fault_pick_node(struct rng *rng)
+{
+    struct rng spell = spell_rng("storm");
+    bool is_storm = rng_below(&spell, 100) < weather.storm_percent;
+
+    return cluster_pick(is_storm ? rng : &spell);
+}
+
+struct mount *fault_pick_mount(struct rng *rng)
+{
+    return mounts_get((unsigned)rng_below(rng, mounts_count()));
+}
+
+int64_t fault_length_ns(struct rng *rng)
+{
+    return rng_one_in(rng, weather.long_one_in)
+               ? rng_scale(rng, 4 * SECOND, 40 * SECOND)
+               : rng_scale(rng, 5 * MILLISECOND, weather.brief_ns_max);
+}
+
+void fault_last(unsigned kinds, const struct machine *machine, struct rng *rng)
+{
+    struct event *event = event_begin(kinds, machine);
+
+    action_sleep(fault_length_ns(rng));
+    event_end(event);
+}
+
+bool fault_catch(struct process *process, struct rng *rng)
+{
+    enum point point = (enum point)rng_below(rng, N_POINTS);
+    int64_t n = rng_scale(rng, 1, point == POINT_LOCK ? 3000 : 30);
+
+    if (process == NULL || !process->is_alive) {
+        return false;
+    }
+    process_pause_at(process, point, (unsigned)n,
+                     now_ns() + MIN(CATCH_NS, actions_left_ns()));
+    return process->is_alive;
+}
+
+bool fault_pause(struct process *process, unsigned kinds, struct rng *rng)
+{
+    if (!fault_catch(process, rng)) {
+        return false;
+    }
+    trace(TRACE_STEPS, "fault: %s is paused", process->name);
+    fault_last(kinds, process->machine, rng);
+    trace(TRACE_STEPS, "fault ends: %s is paused", process->name);
+    process_resume(process);
+    return true;
+}
+
+bool fault_cut_power(struct process *process, unsigned kinds, struct rng *rng)
+{
+    if (!fault_catch(process, rng)) {
+        return false;
+    }
+    trace(TRACE_STEPS, "fault: %s loses power", process->machine->name);
+    machine_cut_power(process->machine);
+    fault_last(kinds, process->machine, rng);
+    machine_boot(process->machine);
+    return true;
+}
+
+bool fault_step_clock(struct machine *machine, struct rng *rng)
+{
+    int64_t step_ns = rng_scale(rng, 10 * MILLISECOND, MONTH_NS);
+
+    step_ns *= rng_one_in(rng, 2) ? 1 : -1;
+    trace(TRACE_STEPS, "fault: the clock of %s steps by %.3f s", machine->name,
+          (double)step_ns / SECOND);
+    machine->wall_error_ns += step_ns;
+    fault_last(EVENT_CLOCK, machine, rng);
+    trace(TRACE_STEPS, "fault ends: the clock of %s steps by %.3f s",
+          machine->name, (double)-step_ns / SECOND);
+    machine->wall_error_ns -= step_ns;
+    return true;
+}
+
+void faults_start(void)
+{
+    int64_t gap_ns = choose_scale("weather.gap_ms", 150, 600) * MILLISECOND *
+                     (choose_flag("weather.mild", 12) ? 15 : 1);
+    const struct action_lane lanes[] = {
+        { "fault.nodes", node_faults, gap_ns * 2, true, is_calm },
+        { "fault.mounts", mount_faults, gap_ns * 3, true, is_calm },
+        { "fault.network", network_faults, gap_ns, true, is_calm },
+        { "fault.disks", disk_faults, gap_ns * 3 / 2, true, is_calm },
+    };
+
+    weather.calm_percent = choose("weather.calm_percent", 10, 40);
+    weather.storm_percent = choose("weather.storm_percent", 0, 60);
+    weather.long_one_in = choose_scale("weather.long_one_in", 6000, 60000) *
+                              MILLISECOND / gap_ns +
+                          1;
+    weather.brief_ns_max =
+        choose_scale("weather.brief_ms", 200, 3000) * MILLISECOND;
+    for (size_t i = 0; i < sizeof lanes / sizeof *lanes; i++) {
+        if (choose_flag(lanes[i].name, 75)) {
+            actions_start(&lanes[i]);
+        }
+    }
+}

@@ -1,0 +1,134 @@
+/* Faults of mounts and gateways. */
+#include "tests/sim/cluster/admin/command.h"
+#include "tests/sim/cluster/admin/faults.h"
+
+#define EVICT_NS (20 * SECOND)
+
+/* End the event once the client is up, or with all faults. */
+static void await_mount(struct mount *mount, struct event *event)
+{
+    action_sleep(MILLISECOND);
+    (void)mount_await(mount, now_ns() + actions_left_ns());
+    event_end(event);
+}
+
+static bool kill_mount(struct rng *rng)
+{
+    struct mount *mount = fault_pick_mount(rng);
+    struct process *process = mount->process;
+    bool kills_all = rng_one_in(rng, 5);
+    struct event *event;
+
+    if (!fault_catch(process, rng)) {
+        return false;
+    }
+    trace(TRACE_STEPS, "fault: %s is killed%s", mount->name,
+          kills_all ? " with its helper" : "");
+    event = event_begin(EVENT_MOUNT_DOWN, mount->machine);
+    if (kills_all) {
+        mount_kill_all(mount);
+    }
+    process_kill(process);
+    await_mount(mount, event);
+    return true;
+}
+
+static bool cut_power(struct rng *rng)
+{
+    return fault_cut_power(fault_pick_mount(rng)->process, EVENT_MOUNT_DOWN,
+                           rng);
+}
+
+static bool pause_mount(struct rng *rng)
+{
+    return fault_pause(fault_pick_mount(rng)->process, EVENT_MOUNT_PAUSED, rng);
+}
+
+/* For about as long as a session lasts. */
+static bool suspend(struct rng *rng)
+{
+    struct process *process = fault_pick_mount(rng)->process;
+    struct event *event;
+
+    if (!fault_catch(process, rng)) {
+        return false;
+    }
+    trace(TRACE_STEPS, "fault: %s is suspended", process->name);
+    event = event_begin(EVENT_MOUNT_PAUSED, process->machine);
+    action_sleep(rng_scale(rng, 12 * SECOND, 22 * SECOND));
+    event_end(event);
+    trace(TRACE_STEPS, "fault ends: %s is suspended", process->name);
+    process_resume(process);
+    return true;
+}
+
+static bool replace_process(struct rng *rng, bool upgrades)
+{
+    struct mount *mount = fault_pick_mount(rng);
+    struct event *event;
+    bool is_done;
+
+    if (mount->kind == MOUNT_GATEWAY || !mount->is_up) {
+        return false;
+    }
+    trace(TRACE_STEPS, "fault: %s is to be %s", mount->name,
+          upgrades ? "upgraded" : "mounted again");
+    event = event_begin(EVENT_MOUNT_DOWN, mount->machine);
+    is_done = upgrades ? mount_upgrade(mount) : mount_remount(mount) == 0;
+    await_mount(mount, event);
+    return is_done;
+}
+
+static bool upgrade(struct rng *rng)
+{
+    return replace_process(rng, true);
+}
+
+static bool remount(struct rng *rng)
+{
+    return replace_process(rng, false);
+}
+
+/* The mount may be evicted even if the command fails, so its machine always
+ * mounts again. */
+static bool evict(struct rng *rng)
+{
+    struct mount *mount = fault_pick_mount(rng);
+    struct event *event =
+        event_begin(EVENT_EVICTION | EVENT_MOUNT_DOWN, mount->machine);
+
+    (void)gabion_run(EVICT_NS, "mounts evict %s", mount->machine->name);
+    action_sleep(fault_length_ns(rng));
+    mount_kill_all(mount);
+    await_mount(mount, event);
+    return true;
+}
+
+static bool step_clock(struct rng *rng)
+{
+    return fault_step_clock(fault_pick_mount(rng)->machine, rng);
+}
+
+static bool drop_caches(struct rng *rng)
+{
+    struct mount *mount = fault_pick_mount(rng);
+
+    if (mount->kind == MOUNT_GATEWAY) {
+        return false;
+    }
+    mount_drop_caches(mount);
+    return true;
+}
+
+const struct action mount_faults[] = {
+    { "fault.mount_kill", 60, 20, kill_mount },
+    { "fault.mount_power", 25, 3, cut_power },
+    { "fault.mount_pause", 70, 100, pause_mount },
+    { "fault.mount_suspend", 30, 3, suspend },
+    { "fault.mount_upgrade", 40, 20, upgrade },
+    { "fault.mount_remount", 30, 15, remount },
+    { "fault.mount_evict", 10, 2, evict },
+    { "fault.mount_clock", 30, 40, step_clock },
+    { "admin.drop_mount_caches", 50, 30, drop_caches },
+    { 0 },
+};

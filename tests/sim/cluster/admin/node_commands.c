@@ -1,0 +1,202 @@
+/* Commands that change the nodes: see hosts.md and operations.md. */
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/sim/cluster/admin/administrator.h"
+#include "tests/sim/cluster/admin/service.h"
+#include "tests/sim/cluster/mount/mount.h"
+
+#define ADDITIONS_MAX 2u
+#define RETRY_NS      (2 * SECOND)
+
+static unsigned n_additions;
+static bool may_drain[NODES_MAX];
+static bool may_be_in_maintenance[NODES_MAX];
+static struct sim_node *leaving; /* its removal may have been requested */
+
+/* An attempt that has failed may have added the node, so this cannot give up.
+ */
+static void add_on(struct machine *host, struct rng *rng)
+{
+    int64_t until_ns = now_ns() + actions_left_ns() + SETTLE_NS;
+    char *address = cluster_next_address(host);
+
+    for (;;) {
+        struct process *command = gabion_start("node add %s", address);
+
+        if (administrator_change(command, rng) ||
+            strstr(command->last_error, "already exists") != NULL) {
+            break;
+        }
+        if (now_ns() > until_ns) {
+            sim_fail("node is not added", "%s", command->last_error);
+        }
+        thread_sleep(RETRY_NS);
+    }
+    free(address);
+    action_sleep(rng_scale(rng, MILLISECOND, 5 * SECOND));
+    service_enable(cluster_add_node(host));
+    mounts_set_seeds(sim_cluster.seeds);
+}
+
+static bool add(struct rng *rng)
+{
+    if (n_additions == ADDITIONS_MAX) {
+        return false;
+    }
+    n_additions++;
+    add_on(rng_one_in(rng, 3) ? cluster_pick(rng)->machine : cluster_add_host(),
+           rng);
+    return true;
+}
+
+static bool drain_briefly(struct rng *rng)
+{
+    const struct sim_node *node = cluster_pick(rng);
+    bool is_done;
+
+    may_drain[node->id - 1] = true;
+    is_done =
+        administrator_change(gabion_start("node drain %u", node->id), rng);
+    action_sleep(rng_scale(rng, MILLISECOND, 10 * SECOND));
+    (void)administrator_change(gabion_start("node drain %u --cancel", node->id),
+                               rng);
+    return is_done;
+}
+
+/* Once the cluster has agreed to a removal, it must not need the disks. */
+static void discard(struct sim_node *node)
+{
+    node->is_removed = true;
+    service_stop(node);
+    cluster_wipe(node);
+}
+
+/* The administrator does not wait until the node is empty. */
+static bool retire(struct rng *rng)
+{
+    struct sim_node *node = leaving != NULL ? leaving : cluster_pick(rng);
+
+    if (cluster_size() <= sim_cluster.n_needed && !add(rng)) {
+        return false;
+    }
+    leaving = node;
+    (void)administrator_change(gabion_start("node drain %u", node->id), rng);
+    for (unsigned i = 0; i < 4 && actions_left_ns() > 0; i++) {
+        action_sleep(rng_scale(rng, 100 * MILLISECOND, 8 * SECOND));
+        if (administrator_change(gabion_start("node remove %u", node->id),
+                                 rng)) {
+            discard(node);
+            leaving = NULL;
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool declare_dead(struct rng *rng)
+{
+    const struct sim_node *node = cluster_pick(rng);
+
+    for (unsigned i = 0; i < sim_cluster.n_nodes && service_is_up(node); i++) {
+        node = cluster_pick(rng);
+    }
+    return administrator_change(gabion_start("node dead %u", node->id), rng);
+}
+
+static bool maintain(struct rng *rng)
+{
+    unsigned id = cluster_pick(rng)->id;
+    int seconds = (int)rng_scale(rng, 1, 100);
+
+    may_be_in_maintenance[id - 1] = true;
+    return administrator_change(
+        gabion_start("node maintenance %u --for %d", id, seconds), rng);
+}
+
+static bool weigh(struct rng *rng)
+{
+    static const char *const weights[] = { "auto", "30", "300", "4G" };
+    unsigned id = cluster_pick(rng)->id;
+
+    return administrator_change(
+        gabion_start("node weight %u %s", id, PICK(rng, weights)), rng);
+}
+
+static bool set_zone(struct rng *rng)
+{
+    static const char *const zones[] = { "none", "rack1", "rack2", "3" };
+    unsigned id = cluster_pick(rng)->id;
+
+    return administrator_change(
+        gabion_start("node zone %u %s", id, PICK(rng, zones)), rng);
+}
+
+static bool spread(struct rng *rng)
+{
+    return administrator_change(gabion_start("cluster spread"), rng);
+}
+
+const struct action node_commands[] = {
+    { "admin.node_add", 60, 60, add },
+    { "admin.node_drain", 60, 60, drain_briefly },
+    { "admin.node_remove", 60, 60, retire },
+    { "admin.node_dead", 50, 60, declare_dead },
+    { "admin.node_maintenance", 30, 30, maintain },
+    { "admin.node_weight", 50, 60, weigh },
+    { "admin.node_zone", 30, 60, set_zone },
+    { "admin.spread", 20, 10, spread },
+    { 0 },
+};
+
+/* A drain is refused while too many other nodes count as dead, and once the
+ * node is removed. */
+static void complete_removal(struct sim_node *node)
+{
+    int64_t until_ns = now_ns() + SETTLE_NS;
+    const struct process *removal;
+
+    while (
+        (removal = gabion_run(SETTLE_NS, "node remove %u", node->id))->status !=
+        0) {
+        if (now_ns() > until_ns) {
+            sim_fail("node is not removed", "%s", removal->last_error);
+        }
+        (void)gabion_run(SETTLE_NS, "node %s %u",
+                         node->is_lost ? "dead" : "drain", node->id);
+        thread_sleep(RETRY_NS);
+    }
+    discard(node);
+}
+
+void node_commands_finish(void)
+{
+    struct rng rng = rng_named("last additions", 0);
+
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        const struct sim_node *node = &sim_cluster.nodes[i];
+        bool stays = !node->is_removed && node != leaving;
+
+        if (stays && may_drain[i]) {
+            (void)gabion_require(SETTLE_NS, "node drain %u --cancel", node->id);
+        }
+        if (stays && may_be_in_maintenance[i]) {
+            (void)gabion_require(SETTLE_NS, "node maintenance %u --cancel",
+                                 node->id);
+        }
+    }
+    while (cluster_size() - (leaving != NULL && cluster_has(leaving)) <
+           sim_cluster.n_needed) {
+        add_on(cluster_add_host(), &rng);
+    }
+    services_await();
+    if (leaving != NULL) {
+        complete_removal(leaving);
+    }
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        if (sim_cluster.nodes[i].is_lost &&
+            choose_flag("admin.remove_lost", 50)) {
+            complete_removal(&sim_cluster.nodes[i]);
+        }
+    }
+}

@@ -1,0 +1,104 @@
+/* Faults of the nodes' processes and machines. */
+#include "tests/sim/cluster/admin/faults.h"
+#include "tests/sim/cluster/admin/service.h"
+
+#define POWER_EVENTS (EVENT_NODE_DOWN | EVENT_NODE_KILLED | EVENT_NODE_POWER)
+
+static bool kill_node(struct rng *rng)
+{
+    const struct sim_node *node = fault_pick_node(rng);
+
+    if (!fault_catch(node->process, rng)) {
+        return false;
+    }
+    trace(TRACE_STEPS, "fault: node %u is killed", node->id);
+    service_hold(node);
+    process_kill(node->process);
+    fault_last(EVENT_NODE_DOWN, node->machine, rng);
+    service_release(node);
+    return true;
+}
+
+/* The node recovers from files that are partly only in the page cache. */
+static bool kill_then_cut_power(struct rng *rng)
+{
+    const struct sim_node *node = fault_pick_node(rng);
+
+    if (!fault_catch(node->process, rng)) {
+        return false;
+    }
+    trace(TRACE_STEPS, "fault: node %u is killed", node->id);
+    process_kill(node->process);
+    action_sleep(rng_scale(rng, MILLISECOND, SECOND));
+    (void)fault_cut_power(node->process, POWER_EVENTS, rng);
+    return true;
+}
+
+static bool restart_node(struct rng *rng)
+{
+    const struct sim_node *node = fault_pick_node(rng);
+    struct event *event;
+
+    if (!service_is_up(node)) {
+        return false;
+    }
+    trace(TRACE_STEPS, "fault: node %u is stopped", node->id);
+    event = event_begin(EVENT_NODE_DOWN, node->machine);
+    service_stop(node);
+    action_sleep(fault_length_ns(rng));
+    service_release(node);
+    event_end(event);
+    return true;
+}
+
+static bool pause_node(struct rng *rng)
+{
+    return fault_pause(fault_pick_node(rng)->process, EVENT_NODE_DOWN, rng);
+}
+
+static bool cut_host(struct rng *rng)
+{
+    return fault_cut_power(fault_pick_node(rng)->process, POWER_EVENTS, rng);
+}
+
+static bool cut_all_hosts(struct rng *rng)
+{
+    struct machine *cut[HOSTS_MAX];
+    unsigned n_cut = 0;
+
+    if (!fault_catch(cluster_pick(rng)->process, rng)) {
+        return false;
+    }
+    trace(TRACE_STEPS, "fault: all hosts lose power");
+    for (unsigned i = 0; i < sim_cluster.n_hosts; i++) {
+        if (sim_cluster.hosts[i]->is_on) {
+            cut[n_cut++] = sim_cluster.hosts[i];
+            machine_cut_power(sim_cluster.hosts[i]);
+        }
+    }
+    fault_last(POWER_EVENTS, NULL, rng);
+    while (n_cut > 0) {
+        uint64_t index = rng_below(rng, n_cut);
+
+        machine_boot(cut[index]);
+        cut[index] = cut[--n_cut];
+        action_sleep(rng_scale(rng, MILLISECOND, SECOND));
+    }
+    return true;
+}
+
+static bool step_clock(struct rng *rng)
+{
+    return fault_step_clock(fault_pick_node(rng)->machine, rng);
+}
+
+const struct action node_faults[] = {
+    { "fault.node_kill", 70, 30, kill_node },
+    { "fault.node_restart", 50, 15, restart_node },
+    { "fault.node_pause", 70, 100, pause_node },
+    { "fault.node_power", 60, 30, cut_host },
+    { "fault.node_kill_then_power", 30, 10, kill_then_cut_power },
+    { "fault.cluster_power", 35, 4, cut_all_hosts },
+    { "fault.node_clock", 40, 50, step_clock },
+    { 0 },
+};

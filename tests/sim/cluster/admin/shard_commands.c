@@ -1,0 +1,63 @@
+/* Commands that add shards and move slots: see operations.md. */
+#include "tests/sim/cluster/admin/administrator.h"
+#include "tests/sim/cluster/admin/cluster.h"
+
+#define N_SLOTS   1024u
+#define ADDED_MAX 2u
+
+static unsigned n_added; /* at least */
+static bool may_move;
+
+static bool grow(struct rng *rng)
+{
+    if (n_added == ADDED_MAX) {
+        return false;
+    }
+    may_move = true;
+    if (!administrator_change(gabion_start("shards grow %u --no-wait",
+                                           sim_cluster.n_shards + n_added + 1),
+                              rng)) {
+        return false;
+    }
+    n_added++;
+    return true;
+}
+
+static bool move(struct rng *rng)
+{
+    unsigned first = (unsigned)rng_scale(rng, 1, N_SLOTS - 1);
+    unsigned last = first + (unsigned)rng_below(rng, N_SLOTS - first);
+    unsigned shard = (unsigned)rng_below(rng, sim_cluster.n_shards + n_added);
+
+    may_move = true;
+    return administrator_change(
+        gabion_start("shards move %u-%u %u %s", first, last, shard,
+                     rng_one_in(rng, 2) ? "--no-wait" : ""),
+        rng);
+}
+
+static bool rebalance(struct rng *rng)
+{
+    may_move = true;
+    return administrator_change(gabion_start("shards rebalance"), rng);
+}
+
+static bool cancel(struct rng *rng)
+{
+    return administrator_change(gabion_start("shards cancel --no-wait"), rng);
+}
+
+const struct action shard_commands[] = {
+    { "admin.shards_grow", 70, 60, grow },
+    { "admin.shards_move", 70, 100, move },
+    { "admin.shards_rebalance", 50, 50, rebalance },
+    { "admin.shards_cancel", 40, 30, cancel },
+    { 0 },
+};
+
+void shard_commands_finish(void)
+{
+    if (may_move) {
+        (void)gabion_require(SETTLE_NS, "shards wait");
+    }
+}
