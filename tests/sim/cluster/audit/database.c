@@ -4,7 +4,6 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <sys/param.h>
 
 #include "tests/sim/cluster/audit/bytes.h"
 #include "tests/sim/cluster/disk/disk.h"
@@ -56,51 +55,54 @@ static size_t find_end(const struct content *log)
     return end;
 }
 
-/* The result is from sqlite3_malloc64(). */
+/* A free page may never have been written. SQLite rejects zeros in any other.
+ */
+static bool is_intact(uint8_t *page, size_t number)
+{
+    static const uint8_t zeros[PAGE];
+
+    return (crc32c(page, PAGE - 4) ^ number) == little32(page + PAGE - 4) ||
+           memcmp(page, zeros, PAGE) == 0;
+}
+
+/* The bytes are from sqlite3_malloc64(), or NULL if a page is damaged. Those in
+ * the log have no checksum of their own. */
 static struct content checkpoint(const struct content *file,
                                  const struct content *log)
 {
     size_t end = find_end(log);
-    size_t size =
-        end > 0 ? big32(log->bytes + end - FRAME + 4) * PAGE : file->size;
-    uint8_t *pages = sqlite3_malloc64(size);
+    size_t n =
+        end > 0 ? big32(log->bytes + end - FRAME + 4) : file->size / PAGE;
+    const uint8_t **logged = sim_alloc(n * sizeof *logged);
+    uint8_t *pages = sqlite3_malloc64(n * PAGE);
 
     assert(pages != NULL);
-    memset(pages, 0, size);
-    memcpy(pages, file->bytes, MIN(size, file->size));
     for (size_t at = LOG_HEADER; at < end; at += FRAME) {
-        size_t offset = (big32(log->bytes + at) - 1) * PAGE;
-
-        if (offset < size) {
-            memcpy(pages + offset, log->bytes + at + FRAME_HEADER, PAGE);
+        if (big32(log->bytes + at) <= n) {
+            logged[big32(log->bytes + at) - 1] = log->bytes + at + FRAME_HEADER;
         }
     }
-    return (struct content){ pages, size };
-}
-
-/* A free page may never have been written. SQLite rejects zeros in any other.
- */
-static bool is_intact(const struct content *pages)
-{
-    static const uint8_t zeros[PAGE];
-
-    for (size_t i = 0; i < pages->size / PAGE; i++) {
-        uint8_t *page = pages->bytes + i * PAGE;
-
-        if ((crc32c(page, PAGE - 4) ^ (i + 1)) != little32(page + PAGE - 4) &&
-            memcmp(page, zeros, PAGE) != 0) {
-            return false;
+    for (size_t i = 0; pages != NULL && i < n; i++) {
+        if (logged[i] != NULL) {
+            memcpy(pages + i * PAGE, logged[i], PAGE);
+        } else if (i >= file->size / PAGE) {
+            memset(pages + i * PAGE, 0, PAGE);
+        } else if (is_intact(file->bytes + i * PAGE, i + 1)) {
+            memcpy(pages + i * PAGE, file->bytes + i * PAGE, PAGE);
+        } else {
+            sqlite3_free(pages);
+            pages = NULL;
         }
     }
-    return true;
+    free(logged);
+    return (struct content){ pages, n * PAGE };
 }
 
 static sqlite3 *open_pages(struct content pages)
 {
     sqlite3 *database = NULL;
 
-    if (!is_intact(&pages)) {
-        sqlite3_free(pages.bytes);
+    if (pages.bytes == NULL) {
         return NULL;
     }
     pages.bytes[18] = pages.bytes[19] = 1; /* it has no log any more */
