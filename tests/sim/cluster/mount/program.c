@@ -21,6 +21,7 @@ struct program *program_new(struct mount *mount, uid_t uid)
     program->mount = mount;
     program->pid = ++last_pid;
     program->uid = uid;
+    program->gid = uid;
     program->alarm_ns = NEVER;
     LIST_INSERT_HEAD(&programs, program, link);
     return program;
@@ -35,6 +36,20 @@ void program_free(struct program *program)
     }
     LIST_REMOVE(program, link);
     free(program);
+}
+
+void program_set_group(struct program *program, gid_t gid)
+{
+    program->gid = gid;
+}
+
+void program_peek(const struct program *program, int fd, struct stat *ret_stat)
+{
+    const struct fuse_attr *attr = &program->files[fd].knode->attr;
+
+    *ret_stat = (struct stat){ .st_ino = attr->ino,
+                               .st_mode = attr->mode,
+                               .st_gid = attr->gid };
 }
 
 void program_set_alarm(struct program *program, int64_t at_ns)
@@ -171,7 +186,7 @@ int syscall_request(const struct program *program,
     request->header = (struct fuse_in_header){ .opcode = opcode,
                                                .nodeid = knode->id,
                                                .uid = program->uid,
-                                               .gid = program->uid,
+                                               .gid = program->gid,
                                                .pid = program->pid };
     return knode->is_bad ? -EIO : kernel_request(knode->kernel, request);
 }

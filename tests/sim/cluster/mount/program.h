@@ -28,6 +28,7 @@ struct program {
     struct mount *mount; /* borrowed */
     uint32_t pid;
     uid_t uid;
+    gid_t gid;
     int64_t alarm_ns;
     struct open_file files[DESCRIPTORS_MAX];
     LIST_ENTRY(program) link;

@@ -24,6 +24,10 @@ struct program;
 
 /* Its group has the number of its user. */
 struct program *program_new(struct mount *mount, uid_t uid);
+void program_set_group(struct program *program, gid_t gid);
+
+/* The cached number, mode and group of an open file, without a request. */
+void program_peek(const struct program *program, int fd, struct stat *ret_stat);
 
 /* Close its descriptors, and free it. */
 void program_free(struct program *program);

@@ -1,2 +1,21 @@
 sim_sources += files(
+  'actor.c',
+  'attributes.c',
+  'call.c',
+  'cell.c',
+  'contact.c',
+  'data.c',
+  'documents.c',
+  'inode.c',
+  'logfile.c',
+  'locks.c',
+  'names.c',
+  'snapshots.c',
+  'stamp.c',
+  'steps.c',
+  'tree.c',
+  'values.c',
+  'walk.c',
+  'work.c',
 )
+image_sources += files('heartbeats.c')

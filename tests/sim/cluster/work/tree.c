@@ -1,0 +1,126 @@
+#include "tests/sim/cluster/work/tree.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "tests/sim/cluster/work/names.h"
+#include "tests/sim/cluster/work/work.h"
+
+#define TOPS_MAX 5
+
+static struct handle root = { .path = WORK_DIRECTORY, .fd = -1 };
+static struct top tops[TOPS_MAX];
+static unsigned n_tops;
+static unsigned n_names;
+static unsigned loyalty; /* one of this many picks is not the preferred one */
+
+static struct handle make_permanent(const struct place *place,
+                                    struct inode *inode)
+{
+    struct handle handle = { .inode = inode, .fd = -1 };
+
+    if (inode == NULL) {
+        sim_fail("no progress", "cannot create %s", place->path);
+    }
+    memcpy(handle.path, place->path, sizeof handle.path);
+    return handle;
+}
+
+struct handle tree_add_directory(struct actor *actor, const char *name)
+{
+    struct place place = place_in(&root, name);
+
+    return make_permanent(&place, names_make(actor, &place, S_IFDIR));
+}
+
+struct handle tree_add_file(struct actor *actor,
+                            const struct handle *directory,
+                            const char *name)
+{
+    struct place place = place_in(directory, name);
+    struct handle permanent;
+    struct handle file;
+
+    (void)names_open(actor, &place, O_RDWR | O_CREAT | O_EXCL, &file);
+    permanent = make_permanent(&place, file.inode);
+    (void)handle_close(actor, &file);
+    return permanent;
+}
+
+void tree_create(struct actor *actor)
+{
+    root.inode = inode_new(S_IFDIR, &actor->rng);
+    root.inode->creation = actor_begin(actor, "mkdir %s", root.path);
+    (void)actor_end(actor, root.inode->creation, NULL,
+                    sys_mkdir(actor->program, root.path, INITIAL_MODE));
+    n_tops = (unsigned)choose("work.directories", 2, TOPS_MAX);
+    n_names = (unsigned)choose("work.names", 1, 3);
+    loyalty = (unsigned)choose_scale("work.loyalty", 1, 12);
+    for (unsigned i = 0; i < n_tops; i++) {
+        const char name[] = { 't', (char)('0' + i), '\0' };
+
+        tops[i].directory = tree_add_directory(actor, name);
+        tops[i].directory.inode->is_in_tree = true;
+        tops[i].file = tree_add_file(actor, &tops[i].directory, "data");
+        tops[i].lock = tree_add_file(actor, &tops[i].directory, "lock");
+    }
+}
+
+bool tree_open(struct actor *actor,
+               const struct handle *permanent,
+               int flags,
+               struct handle *ret_handle)
+{
+    struct call *call = actor_begin(actor, "open %s", permanent->path);
+    int fd = sys_open(actor->program, permanent->path, flags, 0);
+
+    handle_init(ret_handle, call, fd, flags);
+    ret_handle->inode = fd >= 0 ? permanent->inode : NULL;
+    return actor_end(actor, call, NULL, fd);
+}
+
+unsigned tree_count(void)
+{
+    return n_tops;
+}
+
+const struct top *tree_get(unsigned index)
+{
+    assert(index < n_tops);
+    return &tops[index];
+}
+
+const struct top *tree_pick_top(struct actor *actor)
+{
+    return &tops[actor_one_in(actor, loyalty)
+                     ? actor_pick(actor, n_tops)
+                     : actor->mount->machine->number % n_tops];
+}
+
+const struct handle *tree_pick_directory(struct actor *actor)
+{
+    return actor_one_in(actor, 3) && actor->directory.inode != NULL
+               ? &actor->directory
+               : &tree_pick_top(actor)->directory;
+}
+
+struct place tree_pick_place(struct actor *actor, bool is_directory)
+{
+    const char name[] = {
+        (char)((is_directory ? 'x' : 'a') + actor_pick(actor, n_names)), '\0'
+    };
+
+    return place_in(tree_pick_directory(actor), name);
+}
+
+struct place tree_private_place(const struct handle *directory)
+{
+    static unsigned n_places;
+    struct place place;
+    char name[16];
+
+    (void)snprintf(name, sizeof name, "p%u", ++n_places);
+    place = place_in(directory, name);
+    place.is_private = true;
+    return place;
+}
