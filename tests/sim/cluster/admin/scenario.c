@@ -6,6 +6,7 @@
 #include "tests/sim/cluster/admin/faults.h"
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/audit/audit.h"
+#include "tests/sim/cluster/work/work.h"
 
 /* Most waits within a phase have a shorter bound of their own. */
 #define PHASE_NS (900 * SECOND)
@@ -36,6 +37,7 @@ static void prepare(void)
     cluster_form();
     mounts_set_seeds(sim_cluster.seeds);
     mounts_start();
+    work_prepare();
     administrator_prepare();
 }
 
@@ -47,6 +49,7 @@ static void work_under_faults(void)
     begin_phase("work", length_ns);
     actions_init(end_ns);
     audit_start(end_ns);
+    work_start(end_ns);
     administrator_start();
     faults_start();
     actions_await();
@@ -57,6 +60,7 @@ static void recover(void)
     begin_phase("recovery", 0);
     services_await();
     administrator_finish();
+    work_finish();
     audit_recovery();
 }
 
@@ -88,8 +92,10 @@ static void verify_and_remove(void)
         unmount(mounts_get(i));
     }
     await_mount(fresh);
+    work_verify(fresh);
 
     begin_phase("removal", 0);
+    work_remove(fresh);
     unmount(fresh);
     audit_emptiness();
 }
