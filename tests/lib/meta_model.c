@@ -58,18 +58,6 @@ size_t model_index(const struct model *model, uint64_t ino)
            ino_slot(ino) / model_slots(model);
 }
 
-size_t model_end(const struct model *model)
-{
-    uint64_t end = 0;
-
-    for (unsigned i = 0; i < model->n_shards; i++) {
-        uint64_t next = model->shards[i].next_sequence * model->n_shards;
-
-        end = next > end ? next : end;
-    }
-    return end < MODEL_INODES_MAX ? end : MODEL_INODES_MAX;
-}
-
 struct model_inode *model_inode(struct model *model, uint64_t ino)
 {
     size_t index = model_index(model, ino);

@@ -110,19 +110,12 @@ void model_free(struct model *model);
 unsigned model_slots(const struct model *model);
 unsigned model_shard_of(const struct model *model, uint64_t ino);
 
-/* Where the inode is in `inodes`; all there are lie below model_end(). */
+/* Where the inode is in `inodes`. */
 size_t model_index(const struct model *model, uint64_t ino);
-size_t model_end(const struct model *model);
 
 void model_apply(struct model *model,
                  const Gabion__Op *op,
                  struct model_result *ret_result);
-
-/* The errors that are right for a change of names or attributes as things are;
- * none: it must succeed. A POSIX call may fail with any of them, and over
- * several shards it does. */
-uint64_t model_errors(struct model *model, const Gabion__Op *op);
-#define MODEL_ERROR(error) (UINT64_C(1) << (error) % 64)
 
 /* The error that a whole-file op must return, or 0. */
 int model_whole_error(struct model *model, const Gabion__Op *op);

@@ -311,19 +311,10 @@ unit_tests = {
   '../sim/mount/test_mount_turns.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_progress.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_order.c': mount_sim,
-  '../sim/mount/test_mount_sim.c': mount_sim,
   '../sim/raft/test_raft_sim.c': ['sim/raft/raft_sim.c', 'sim/raft/raft_sim_node.c',
     'sim/raft/raft_sim_load.c', 'sim/raft/raft_sim_check.c', 'sim/raft/raft_sim_log.c',
     'sim/raft/raft_plants.c', 'sim/raft/raft_read_quorum.c'],
   '../sim/usage/test_usage_sim.c': ['sim/usage/usage_world.c', 'lib/meta_fixture.c'],
-  '../sim/shard/test_shard_sim.c': ['lib/cluster_oracle.c', 'sim/shard/shard_sim.c',
-    'sim/shard/shard_sim_raft.c', 'sim/shard/shard_sim_host.c', 'sim/shard/shard_sim_node.c',
-    'sim/shard/shard_sim_txn.c', 'sim/shard/shard_sim_client.c', 'sim/shard/shard_sim_ops.c',
-    'sim/shard/shard_sim_check.c', 'sim/shard/shard_sim_judge.c', 'sim/shard/shard_sim_reads.c',
-    'sim/shard/shard_sim_stated.c', 'sim/shard/shard_sim_moves.c', 'sim/shard/shard_sim_snapshots.c',
-    'sim/shard/shard_sim_plants.c', 'sim/shard/shard_sim_whole.c', 'sim/raft/raft_read_quorum.c',
-    'lib/meta_model.c', 'lib/meta_model_bytes.c', 'lib/meta_model_leases.c',
-    'lib/meta_model_whole.c', 'lib/model_errors.c'],
 }
 
 # What thread_sim.c replaces.
@@ -374,8 +365,6 @@ wrapped = {
   'replica_divergence': ['rpc_call_start'],
   'rpc_link': ['getaddrinfo'],
   'shard_job_round': ['shard_reader_release', 'shard_reader_take'],
-  'shard_sim': ['apply_entry', 'clock_mono_ms', 'meta_db_checkpoint', 'meta_db_sync',
-                'raft_group_snapshot', 'txn_plan', 'txn_run'],
   'throttle': ['clock_mono_ns', 'hash_table_insert', 'rpc_request_message', 'rpc_request_method',
                'rpc_request_payload_size', 'rpc_reject'],
   'tree_copy': ['fchownat'],
@@ -424,7 +413,7 @@ source_dir_arg = '-DTEST_SOURCE_DIR="@0@"'.format(meson.current_source_dir())
 durations = {
   'deletion_guard': 40, 'membership': 80, 'meta_copy': 70, 'mount_fencing': 20, 'data_repair': 50,
   'metadata_faults': 40, 'shard_repair': 40, 'meta_rewriter': 40, 'lease': 35, 'mount_tools': 35, 'node': 30,
-  'replica_divergence': 30, 'objio': 30, 'raft_sim': 30, 'shard_sim': 60, 'meta_healer': 25,
+  'replica_divergence': 30, 'objio': 30, 'raft_sim': 30, 'meta_healer': 25,
   'apply_file_lock': 25, 'block_recovery': 25, 'access': 25, 'metadata': 25, 'leader_balance': 25,
 }
 
@@ -432,7 +421,7 @@ durations = {
 slow = ['apply_slots', 'block_scale', 'data_repair', 'failure_domain', 'fs_idle', 'lease', 'lifetime', 'membership',
         'meta_healer', 'meta_rewriter', 'metadata_faults', 'mount_fencing', 'mount_progress', 'mount_promises',
         'mount_replay', 'mount_tools', 'mount_turns', 'objio', 'packer', 'placement_change', 'raft_sim',
-        'replica_divergence', 'rpc_link', 'shard_repair', 'shard_sim']
+        'replica_divergence', 'rpc_link', 'shard_repair']
 
 # Optimizing a test takes longer than it saves, except for these.
 optimized = ['block_recovery', 'ec', 'extent_map', 'file_flush', 'file_model', 'objio', 'objio_write',

@@ -30,29 +30,6 @@ void calls_sim_set_fault(const struct meta_client *client,
     current_fault = fault;
 }
 
-static uint32_t page_max;
-
-void calls_sim_limit_pages(uint32_t n)
-{
-    page_max = n;
-}
-
-/* shards_sim_serve(), with the limit on pages. */
-static int serve_limited(const struct meta_call *call,
-                         ProtobufCMessage **ret_reply)
-{
-    struct meta_call copy = *call;
-    Gabion__ReadDirRequest page;
-
-    if (page_max > 0 &&
-        call->request->descriptor == &gabion__read_dir_request__descriptor) {
-        page = *(const Gabion__ReadDirRequest *)call->request;
-        page.limit = page_max;
-        copy.request = &page.base;
-    }
-    return shards_sim_serve(&copy, ret_reply);
-}
-
 static bool has_commit(const Gabion__SubmitRequest *request)
 {
     bool has = false;
@@ -113,7 +90,7 @@ static int serve(const struct meta_caller *caller,
          has_commit((const void *)call->request))) {
         return -EREMCHG;
     }
-    rc = serve_limited(call, ret_reply);
+    rc = shards_sim_serve(call, ret_reply);
     if (rc == 0 && fault == CALLS_SIM_LOSE_RESULTS && is_submit) {
         protobuf_c_message_free_unpacked(*ret_reply, NULL);
         return -EREMCHG;

@@ -13,7 +13,3 @@ enum calls_sim_fault {
 /* Replaces the previous fault, of whichever client. */
 void calls_sim_set_fault(const struct meta_client *client,
                          enum calls_sim_fault fault);
-
-/* End the pages of listings after at most `n` entries, so that mounts know
- * small directories only in part. 0: no limit. */
-void calls_sim_limit_pages(uint32_t n);

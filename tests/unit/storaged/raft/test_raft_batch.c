@@ -1,5 +1,5 @@
 /* A leader of five batches entries for the followers that commits do not wait
- * for. test_raft_sim and test_shard_sim run with batching under faults. */
+ * for. The simulations run with batching under faults. */
 #include <string.h>
 
 #include <check.h>
