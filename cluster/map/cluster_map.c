@@ -619,6 +619,10 @@ const struct cluster_node *cluster_map_node(const struct cluster_map *map,
 {
     struct cluster_node key = { .id = id };
 
+    /* Until a node is removed, the ids usually have no gaps. */
+    if (id - 1 < map->n_nodes && map->nodes[id - 1].id == id) {
+        return &map->nodes[id - 1];
+    }
     return bsearch(&key, map->nodes, map->n_nodes, sizeof *map->nodes,
                    compare_nodes);
 }

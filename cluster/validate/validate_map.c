@@ -329,8 +329,8 @@ static int validate_placement(const Gabion__ClusterMap *map,
     if (map->n_placement != (size_t)PLACEMENT_PARTITIONS * width) {
         return INVALID(msg, "the placement table is incomplete");
     }
-    for (size_t i = 0; i < map->n_placement; i++) {
-        size_t first = i - i % width;
+    for (size_t i = 0, first = 0; i < map->n_placement; i++) {
+        first = i - first < width ? first : i;
 
         if (!has_id(ids, map->placement[i])) {
             return INVALID(msg,
