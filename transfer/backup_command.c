@@ -244,14 +244,16 @@ static bool is_own_mount(const struct command_run *run, const char *folder)
 
 /* A job that already stores there continues, since another tool may copy its
  * backups out of the cluster. */
-static int check_location(const struct backup_run *work)
+static int check_location(struct backup_run *work)
 {
     const struct command_run *run = work->run;
     const struct store *bucket = work->config.store;
     const char *address = work->record.location;
 
-    if (bucket != NULL ? !is_own_gateway(run->cluster.map, bucket)
-                       : !is_own_mount(run, address)) {
+    work->record.stored.is_in_cluster =
+        bucket != NULL ? is_own_gateway(run->cluster.map, bucket)
+                       : is_own_mount(run, address);
+    if (!work->record.stored.is_in_cluster) {
         return 0;
     }
     if (bucket == NULL && work->record.stored.backup == 0 &&
@@ -405,7 +407,7 @@ static int store(struct backup_run *work)
     }
     if (rc == 0) {
         work->sending.config.authority = work->identity.authority;
-        work->config.damaged = record->damaged;
+        work->config.verified = record->verified;
         work->config.schedules = record->schedules;
         rc = archive_send(&work->config, &work->result, run->msg);
         progress_clear(run->progress);

@@ -61,8 +61,7 @@ int backup_record_init(struct backup_record *record,
         record->is_recorded = true;
         record->job.source = old->source;
         record->stored = *old->stored;
-        record->damaged =
-            *old->verified->failure != '\0' ? old->verified->backup : 0;
+        record->verified = old->verified;
     }
     (void)snprintf(record->name, sizeof record->name, "%s%08" PRIx32,
                    is_of_client ? BACKUP_CLIENT_HOLD_PREFIX : "backup-",

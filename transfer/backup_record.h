@@ -13,7 +13,8 @@ struct backup_record {
     char *location;                        /* owned: with the server */
     Gabion__BackupJob job;                 /* as recorded, or new */
     Gabion__BackupReport stored;           /* that of `job` */
-    uint64_t damaged; /* as in the last verification's findings */
+    const Gabion__BackupReport
+        *verified; /* borrowed from `schedules`, or NULL */
     bool is_recorded;
     char name[32]; /* of the job's holds; the prefix of its snapshots */
 };

@@ -299,6 +299,10 @@ static int verify_backup(struct verification *work, struct backup *backup)
     }
     if (*verdict == VERDICT_DAMAGED || *verdict == VERDICT_SALVAGEABLE) {
         work->findings.damaged = manifest_rank(backup->manifest.id);
+        backup->finding = BACKUP_FOUND_DAMAGED;
+    } else if (*verdict == VERDICT_OK || *verdict == VERDICT_INCOMPLETE ||
+               *verdict == VERDICT_OLDER_KEY) {
+        backup->finding = BACKUP_FOUND_INTACT;
     }
     if (work->run->call->json) {
         json_t *object = backup_json(backup, *verdict, problem);

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "transfer/archive/archive_damage.h"
 #include "transfer/backup_record.h"
 
 static void disconnect(struct verify_record *record)
@@ -114,12 +115,20 @@ int verify_record_compare(const struct verify_record *record,
 
 static void report_job(const struct snapshot_client *cluster,
                        Gabion__BackupJob job,
-                       struct backup *newest,
+                       const struct archive *archive,
                        struct verify_result *result,
                        int64_t now_ms)
 {
+    struct backup *newest = archive_newest_complete(archive);
     Gabion__BackupReport report = *job.verified;
+    uint64_t chains[ARCHIVE_DAMAGE_MAX];
 
+    /* After other failures, the archive may be incomplete. */
+    if (*result->failure.text == '\0' || result->damaged != 0) {
+        report.n_damaged_chain =
+            archive_damage_update(job.verified, archive, chains);
+        report.damaged_chain = chains;
+    }
     if (*result->failure.text == '\0') {
         assert(newest != NULL);
         report.time_ms = now_ms;
@@ -156,8 +165,7 @@ void verify_record_report(struct verify_record *record,
 
         if (is_concerned(record, job, archive) &&
             (*result.failure.text != '\0' || is_source(job, archive))) {
-            report_job(&cluster, *job, archive_newest_complete(archive),
-                       &result, record->list->now_ms);
+            report_job(&cluster, *job, archive, &result, record->list->now_ms);
         }
     }
 }

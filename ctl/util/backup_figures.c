@@ -45,6 +45,7 @@ static json_t *job_json(const Gabion__BackupJob *job, int64_t now_ms)
     json_put(&object, "path", json_text(job->path));
     json_put(&object, "location", json_text(job->location));
     json_put(&object, "snapshot", text_or_null(job->stored->snapshot));
+    json_put(&object, "in_cluster", json_boolean(job->stored->is_in_cluster));
     for (size_t i = 0; i < 2; i++) {
         const Gabion__BackupReport *report =
             i == 0 ? job->stored : job->verified;
@@ -98,6 +99,20 @@ void backup_figures_warn(const Gabion__ListSnapshotsReply *list,
                        is_send
                            ? "send --to, or add --forget to retire the location"
                            : "verify");
+            warn(warning.text, context);
+        }
+    }
+    /* These come last, because a notification's subject is the first warning.
+     */
+    for (size_t i = 0; list != NULL && i < list->n_backup; i++) {
+        const Gabion__BackupJob *job = list->backup[i];
+        struct errmsg warning;
+
+        if (job->stored->is_in_cluster) {
+            errmsg_set(&warning,
+                       "the backups of %.100s in %.150s are stored in this "
+                       "cluster, and would be lost with it",
+                       job->path, job->location);
             warn(warning.text, context);
         }
     }

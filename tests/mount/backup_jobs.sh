@@ -59,22 +59,33 @@ verify
 
 echo "backups with known damage do not displace intact ones"
 rotate() {
-    gabion send /home --to "$work/rotten" --keep 3 "$@"
+    gabion send /home --to "$work/rotten" --keep 4 "$@"
 }
 rotate
 rotate --full
 rotate
-shred --exact -n 1 "$work"/rotten/00000002-*/*
+rotate --full
+shred --exact -n 1 "$work"/rotten/0000000[24]-*/*
 expect_error "cannot be restored intact" gabion verify "$work/rotten"
 rotate
 rotate
-compgen -G "$work/rotten/00000001-*.manifest" || fail "one of three intact backups is deleted"
-rotate | contains "deleted 3 older" || fail "the damaged backups do not expire"
+rotate
+compgen -G "$work/rotten/00000001-*.manifest" || fail "one of four intact backups is deleted"
+rotate | contains "deleted 4 older" || fail "the damaged backups do not expire"
+
+echo "a --keep that returns has its grace"
+for _ in 1 2 3; do
+    gabion send /home --to "$work/rotten" --full
+done
+rotate 2>&1 | contains "will delete 4 older" || fail "the backups are not spared"
 gabion send /home --to "$work/rotten" --forget
 
 echo "a location in the cluster"
 ln -s "$mnt" "$work/inside"
 expect_error "lost with the cluster" gabion send /home --to "$work/inside/backup"
+gabion send /home --to "$work/inside/backup" --adopt
+wait_until 30 status_has "/backup are stored in this cluster" || fail "no warning in: $(gabion status)"
+gabion send /home --to "$work/inside/backup" --forget
 
 echo "a read-only identity"
 add_client reader --mode ro

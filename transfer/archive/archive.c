@@ -220,14 +220,6 @@ struct backup *archive_newest_complete(const struct archive *archive)
     return NULL;
 }
 
-bool archive_chain_has(const struct backup *last, uint64_t rank)
-{
-    while (last != NULL && manifest_rank(last->manifest.id) != rank) {
-        last = last->base;
-    }
-    return last != NULL;
-}
-
 struct backup *archive_chain_member(struct backup *last, size_t index)
 {
     assert(index < last->chain_length);

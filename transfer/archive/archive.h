@@ -4,6 +4,8 @@
  * Errors, described in `msg`: those of store.h */
 #pragma once
 
+#include "proto/snapshot.pb-c.h"
+
 #include "transfer/archive/manifest.h"
 
 /* The files of a backup that exist. */
@@ -20,9 +22,17 @@ enum backup_state {
     BACKUP_EXPIRED,     /* its deletion is recorded, and has begun */
 };
 
+/* What a verification by this process has found. */
+enum backup_finding {
+    BACKUP_UNVERIFIED,
+    BACKUP_FOUND_INTACT,
+    BACKUP_FOUND_DAMAGED,
+};
+
 struct backup {
     struct manifest manifest; /* has only the id if it is unreadable */
     enum backup_state state;
+    enum backup_finding finding;
     unsigned files;      /* BACKUP_HAS_* */
     struct backup *base; /* borrowed; NULL: none, or it is missing */
     size_t chain_length; /* 0: a manifest of its chain is missing or damaged */
@@ -71,9 +81,6 @@ struct backup *archive_newest_complete(const struct archive *archive);
 /* The member of a complete chain at `index`, which is 0 for the full backup. */
 struct backup *archive_chain_member(struct backup *last, size_t index);
 
-/* Whether a member of the chain has this manifest_rank(). NULL has none. */
-bool archive_chain_has(const struct backup *last, uint64_t rank);
-
 /* Check by a listing that the parts of a backup exist, with their total size.
  * archive_check_chain() does so for its whole chain.
  * Errors: also -EBADMSG; -ENOMEDIUM a member of the chain is unavailable */
@@ -87,8 +94,8 @@ MUST_CHECK int archive_check_chain(const struct archive *archive,
 struct archive_pruning {
     size_t n_kept;          /* 0: all */
     uint32_t spared_number; /* backups up to this one are kept too */
-    uint64_t damaged; /* manifest_rank() of the newest damaged one, or 0 */
-    /* Results. */
+    const Gabion__BackupReport *verified; /* borrowed: see archive_damage.h */
+                                          /* Results. */
     size_t n_deleted;
     size_t n_spared; /* that only `spared_number` has kept */
 };

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "transfer/archive/archive.h"
+#include "transfer/archive/archive_damage.h"
 
 struct sweep {
     struct store *store;         /* borrowed */
@@ -135,7 +136,6 @@ static int choose_kept(struct archive *archive,
                        bool *ret_keeps,
                        struct errmsg *msg)
 {
-    uint64_t suspect = pruning->damaged;
     size_t n_intact = 0;
     const struct manifest *oldest = NULL; /* of those, which are all kept */
 
@@ -149,7 +149,7 @@ static int choose_kept(struct archive *archive,
             ret_keeps[i] = true;
         } else if (n_intact < pruning->n_kept ||
                    may_have_more(&backup->manifest, oldest)) {
-            int rc = archive_chain_has(backup, suspect)
+            int rc = archive_damage_has(pruning->verified, archive, backup)
                          ? -EBADMSG
                          : archive_check_chain(archive, backup, msg);
 
@@ -159,10 +159,6 @@ static int choose_kept(struct archive *archive,
             n_intact += rc == 0;
             oldest = rc == 0 ? &backup->manifest : oldest;
             ret_keeps[i] = true;
-        }
-        /* The damage of an increment may lie in any of its bases. */
-        if (manifest_rank(backup->manifest.id) == suspect) {
-            suspect = manifest_rank(backup->manifest.base);
         }
         if (ret_keeps[i]) {
             keep_base(archive, i, ret_keeps);

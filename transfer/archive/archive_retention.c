@@ -107,3 +107,15 @@ int archive_retention_update(struct store *store,
                ? save(store, encode(&retention).text, msg)
                : 0;
 }
+
+/* A zeroed record belongs to no source. */
+int archive_retention_suspend(struct store *store, struct errmsg *msg)
+{
+    const struct archive_retention none = { 0 };
+    struct line old;
+    int rc = load(store, &old, msg);
+
+    return rc == 0 && decode(old.text).source != 0
+               ? save(store, encode(&none).text, msg)
+               : rc;
+}

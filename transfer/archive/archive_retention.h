@@ -32,3 +32,8 @@ MUST_CHECK int archive_retention_update(
     const struct archive_retention_request *request,
     struct archive_retention *ret_retention,
     struct errmsg *msg);
+
+/* Record a run that keeps all backups, so that any later retention is shorter.
+ * Errors, described in `msg`: those of store.h */
+MUST_CHECK int archive_retention_suspend(struct store *store,
+                                         struct errmsg *msg);

@@ -9,6 +9,7 @@
 #include "common/terminal/path_print.h"
 
 #include "client/bulk/bulk.h"
+#include "transfer/archive/archive_damage.h"
 #include "transfer/archive/archive_hold.h"
 #include "transfer/archive/archive_retention.h"
 #include "transfer/archive/archive_source.h"
@@ -460,8 +461,8 @@ static int store_snapshot(struct sender *sender)
     if (rc != 0) {
         return rc;
     }
-    if (config->send->base == NULL &&
-        archive_chain_has(base, config->damaged)) {
+    if (config->send->base == NULL && base != NULL &&
+        archive_damage_has(config->verified, &sender->archive, base)) {
         warn(sender, "starting a full backup",
              "gabion verify has found damage in the newest backups");
         base = NULL;
@@ -507,12 +508,13 @@ static int prune(struct sender *sender, struct errmsg *msg)
 {
     struct archive_send_result *result = sender->result;
     struct archive_retention retention = { 0 };
-    int rc =
-        sender->config->n_kept > 0 ? find_spared(sender, &retention, msg) : 0;
+    int rc = sender->config->n_kept > 0
+                 ? find_spared(sender, &retention, msg)
+                 : archive_retention_suspend(sender->config->store, msg);
 
     result->pruning.n_kept = retention.n_kept;
     result->pruning.spared_number = retention.spared_number;
-    result->pruning.damaged = sender->config->damaged;
+    result->pruning.verified = sender->config->verified;
     result->spared_until_ms = retention.spared_until_ms;
     return rc != 0 ? rc
                    : archive_prune(&sender->archive, &result->pruning, msg);

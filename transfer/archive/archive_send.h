@@ -15,7 +15,7 @@ struct archive_send_config {
     struct store *store;
     const Gabion__BackupJob *job; /* what the cluster knows of the location */
     const char *hold;             /* the name of the location's holds */
-    uint64_t damaged; /* manifest_rank() of a backup not to build on, or 0 */
+    const Gabion__BackupReport *verified; /* of the location, or NULL */
     size_t part_size;
     size_t n_kept; /* as for archive_prune(); also the longest chain */
     bool is_full;

@@ -1,5 +1,6 @@
 transfer_sources += files(
   'archive.c',
+  'archive_damage.c',
   'archive_hold.c',
   'archive_prune.c',
   'archive_rebuild.c',

@@ -9,6 +9,7 @@
 #include "tests/lib/archive_fixture.h"
 #include "tests/run_suite.h"
 
+#include "transfer/archive/archive_damage.h"
 #include "transfer/archive/archive_retention.h"
 #include "transfer/archive/archive_source.h"
 #include "transfer/archive/part_reader.h"
@@ -288,6 +289,31 @@ START_TEST(a_shorter_or_unknown_retention_spares_backups_for_a_day)
 }
 END_TEST
 
+START_TEST(a_chain_counts_as_damaged_until_all_of_it_is_found_intact)
+{
+    uint64_t first[ARCHIVE_DAMAGE_MAX];
+    uint64_t next[ARCHIVE_DAMAGE_MAX];
+    Gabion__BackupReport report;
+
+    gabion__backup_report__init(&report);
+    add("FFiFi");
+    archive.backups[2].finding = BACKUP_FOUND_DAMAGED;
+    archive.backups[3].finding = BACKUP_FOUND_DAMAGED;
+    report.n_damaged_chain = archive_damage_update(NULL, &archive, first);
+    report.damaged_chain = first;
+    archive_fixture_reload();
+    for (size_t i = 0; i < 5; i++) {
+        ck_assert_int_eq(
+            archive_damage_has(&report, &archive, &archive.backups[i]), i > 0);
+    }
+    archive.backups[1].finding = BACKUP_FOUND_INTACT;
+    ck_assert_uint_eq(archive_damage_update(&report, &archive, next), 2);
+    archive.backups[2].finding = BACKUP_FOUND_INTACT;
+    ck_assert_uint_eq(archive_damage_update(&report, &archive, next), 1);
+    ck_assert_uint_eq(next[0], manifest_rank(archive.backups[3].manifest.id));
+}
+END_TEST
+
 START_TEST(an_unreadable_manifest_damages_only_its_chain)
 {
     add("FiFi");
@@ -448,6 +474,8 @@ int main(void)
     tcase_add_test(tests, an_error_on_one_backup_keeps_only_what_that_may_need);
     tcase_add_test(tests,
                    a_shorter_or_unknown_retention_spares_backups_for_a_day);
+    tcase_add_test(tests,
+                   a_chain_counts_as_damaged_until_all_of_it_is_found_intact);
     tcase_add_test(tests, an_unreadable_manifest_damages_only_its_chain);
     tcase_add_test(tests, a_manifest_survives_any_name_and_no_change);
     tcase_add_loop_test(tests, a_stored_manifest_survives_any_one_damaged_byte,
