@@ -25,9 +25,6 @@
 #include "transfer/command.h"
 #include "transfer/convert/convert.h"
 
-/* Of fs_whole_lock(): "converts". */
-#define MUTEX_SLOT UINT64_C(0x636f6e7665727473)
-
 #define SNAPSHOT_PREFIX "converting"
 
 /* -------------------------------------------------------------------- state */
@@ -351,7 +348,6 @@ static void print(const struct conversion *work)
 static int run_conversion(const struct command_run *run,
                           struct conversion *work)
 {
-    struct fs_mutex *mutex = NULL;
     int rc;
 
     if (run->cluster.map->feature_level < FEATURE_LEVEL_UNPINNING) {
@@ -366,11 +362,9 @@ static int run_conversion(const struct command_run *run,
     if (rc == 0) {
         /* All but sealing and copying must work on a full cluster. */
         bulk_set_undo(work->client, true);
-        rc = fs_whole_lock(work->client, FILESYSTEM_ROOT, MUTEX_SLOT, true,
-                           &mutex);
-        errmsg_set(run->msg, "%s",
-                   rc == -ETIMEDOUT ? "another conversion is running" : "");
-        rc = rc == -ETIMEDOUT ? -EBUSY : rc;
+        rc = tree_path_resolve(run->cluster.rpc, run->cluster.map,
+                               work->operand, &work->directory, run->msg);
+        rc = rc != 0 ? rc : convert_lock(work);
     }
     if (rc == 0) {
         rc = read_state(work);
@@ -384,7 +378,7 @@ static int run_conversion(const struct command_run *run,
         errmsg_set(run->msg, "cannot convert %s: %s", work->operand,
                    why.text[0] != '\0' ? why.text : diff_error_text(rc));
     }
-    fs_whole_unlock(mutex);
+    convert_unlock(work);
     cluster_map_unref(work->call.map);
     (void)fs_disconnect(work->client);
     return rc;
@@ -429,8 +423,7 @@ int command_convert_unused(const struct command_run *run,
     if (rc != 0 || is_converted(&work)) {
         return rc;
     }
-    if (work.attr.size > 0 ||
-        run->cluster.map->feature_level < FEATURE_LEVEL_UNPINNING) {
+    if (work.attr.size > 0) {
         return -ENOTEMPTY;
     }
     /* A sealed directory has the snapshot of an interrupted conversion. */

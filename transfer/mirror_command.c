@@ -15,6 +15,7 @@
 #include "ctl/util/json.h"
 #include "ctl/util/mirror_hold.h"
 
+#include "transfer/apply/properties.h"
 #include "transfer/mirror/mirror_plan.h"
 #include "transfer/mirror/mirror_schedules.h"
 #include "transfer/mirror/mirror_service.h"
@@ -149,6 +150,47 @@ static int follow_retention(const struct mirror_work *work,
     return rc;
 }
 
+static int create_volume(struct mirror_work *work)
+{
+    struct tree_call call = *work->run->call;
+
+    call.rpc = work->target.cluster.rpc;
+    call.map = work->target.map;
+    return volume_create(&call, &work->directory, work->run->msg);
+}
+
+/* Feature level 3 has no conversions, so only the storage policy stays. */
+static int replace_by_volume(struct mirror_work *work)
+{
+    const struct tree_path old = work->directory;
+    struct errmsg *msg = work->run->msg;
+    int rc = site_connect(&work->target, msg);
+    struct op_queue queue = { .client = work->target.client };
+    Gabion__Attr attr;
+
+    if (rc == 0) {
+        msg->text[0] = '\0';
+        rc = bulk_get_attr(work->run->meta, old.ino, &attr);
+    }
+    if (rc == 0) {
+        rc = fs_rmdir(queue.client, attr.parent, strrchr(old.path, '/') + 1);
+    }
+    if (rc == 0) {
+        rc = tree_path_find(work->target.cluster.rpc, work->target.map,
+                            old.path, &work->directory, msg);
+    }
+    rc = rc != 0 ? rc : create_volume(work);
+    work->directory.type = S_IFDIR;
+    if (rc == 0 && attr.policy != 0) {
+        rc = properties_set_attr(
+            &queue, work->directory.ino,
+            &(struct stream_inode){ .policy = attr.policy }, BULK_SET_POLICY);
+    }
+    rc = op_queue_finish(&queue, rc);
+    site_disconnect(&work->target);
+    return rc;
+}
+
 /* Only a volume can refuse writers, so an unused directory becomes one. */
 static int convert_if_unused(struct mirror_work *work)
 {
@@ -157,6 +199,9 @@ static int convert_if_unused(struct mirror_work *work)
                  ? command_convert_unused(work->run, &work->directory)
                  : 0;
 
+    if (rc == -EOPNOTSUPP) {
+        rc = mirror_work_schedule(work) == NULL ? replace_by_volume(work) : 0;
+    }
     return rc == -ENOTEMPTY ? 0 : rc;
 }
 
@@ -194,22 +239,19 @@ static int prepare_target(struct mirror_work *work)
 {
     const Gabion__Mirror *old =
         work->existing != NULL ? work->existing->mirror : NULL;
-    struct tree_call call = *work->run->call;
     const Gabion__Snapshot *common;
     Gabion__Attr attr;
     int rc;
 
     if (work->directory.ino == 0) {
-        call.rpc = work->target.cluster.rpc;
-        call.map = work->target.map;
-        return volume_create(&call, &work->directory, work->run->msg);
+        return create_volume(work);
     }
     if (!S_ISDIR(work->directory.type)) {
         errmsg_set(work->run->msg, "%s is not a directory",
                    work->directory.path);
         return -ENOTDIR;
     }
-    if (tree_call_option(&call, "force") != NULL) {
+    if (tree_call_option(work->run->call, "force") != NULL) {
         return 0;
     }
     common =

@@ -135,7 +135,8 @@ static int make_volume(const struct command_run *run,
     PROPERTY_ASSERT(VOLUME, SEND, COPY);
     receiving->config.root = directory->ino;
     fs_whole_refresh_map(receiving->config.client);
-    if (rc != -ENOTEMPTY && rc != -EUSERS && rc != -EINVAL) {
+    if (rc != -ENOTEMPTY && rc != -EOPNOTSUPP && rc != -EUSERS &&
+        rc != -EINVAL) {
         return rc;
     }
     (void)fputs("gabion: warning: unlike its original, ", stderr);

@@ -64,6 +64,8 @@ foreach release : ['0.4.0', '0.3.0', '0.2', '0.1']
   test('from_' + release, files('upgrade.sh'), args: [meson.project_build_root(), release],
     suite: 'upgrade', priority: 100, timeout: 3600)
 endforeach
+test('upgrade_mirror', files('upgrade_mirror.sh'), args: [meson.project_build_root()],
+  suite: 'upgrade', timeout: 3600)
 test('upgrade_growth', files('upgrade_growth.sh'), args: [meson.project_build_root()],
   suite: 'upgrade', priority: 90, timeout: 3600)
 

@@ -26,7 +26,15 @@ struct conversion {
     Gabion__Attr attr;
     struct convert_entry draft; /* the incomplete copy */
     struct convert_entry twin;  /* the complete copy, and then the original */
+    struct fs_mutex **mutexes;  /* owned, as each mutex */
+    size_t n_mutexes;
 };
+
+/* convert_lock.c: wait for the conversions that may conflict with that of
+ * `directory`, and exclude them. The caller unlocks also after an error.
+ * Errors: -EBUSY; those of fs_whole_lock() */
+MUST_CHECK int convert_lock(struct conversion *work);
+void convert_unlock(struct conversion *work);
 
 /* convert_check.c: check that no mirror, confined client or other conversion
  * depends on the inodes of the tree. Errors: -EBUSY; those of tree_path_of() */
