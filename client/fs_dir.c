@@ -514,6 +514,20 @@ static void invalidate_if_changed_locked(const struct fs_dir *dir)
     }
 }
 
+int fs_dir_check_replaced(struct client *client, Gabion__Attr attr)
+{
+    int rc = 0;
+
+    while (rc == 0 && attr.replaced == GABION__REPLACED__REPLACED_IF_PARENT &&
+           attr.parent != 0 && attr.parent != attr.ino) {
+        rc = fs_attr_pending(client, attr.parent, &attr);
+    }
+    if (rc != 0) {
+        return rc == -ENOENT ? -ESTALE : rc;
+    }
+    return attr.replaced != GABION__REPLACED__REPLACED_NOT ? -ESTALE : 0;
+}
+
 /* A program takes the end of a listing as proof that there are no other names,
  * although they may be in a successor of the directory. Only a listing that has
  * merely overlapped with rmdir(2) ends as usual. */
@@ -523,9 +537,7 @@ static int check_end_locked(struct fs_dir *dir)
     Gabion__Attr attr;
     int rc = fs_attr_get(dir->client, dir->inode, &attr);
 
-    if (rc == 0 && attr.is_retired) {
-        return -ESTALE;
-    }
+    rc = rc != 0 ? rc : fs_dir_check_replaced(dir->client, attr);
     if (rc == -ENOENT || (rc == 0 && attr.nlink == 0)) {
         return is_kept ? -ESTALE : 0;
     }

@@ -108,6 +108,10 @@ MUST_CHECK int fs_attr_get(struct client *client,
                            struct inode *inode,
                            Gabion__Attr *ret_attr);
 
+/* Check the directory with these attributes (docs/design/client.md).
+ * Errors: -ESTALE it has been replaced; those of fs_attr_get() */
+MUST_CHECK int fs_dir_check_replaced(struct client *client, Gabion__Attr attr);
+
 /* inode_get() and fs_attr_get(). Call inode_put(), also after an error. */
 MUST_CHECK int fs_get_inode(struct client *client,
                             uint64_t ino,

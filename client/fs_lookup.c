@@ -235,11 +235,19 @@ static bool find_lost_create(struct client *client,
     return true;
 }
 
-/* A name that a conversion has taken from the directory is in its successor.
- * The kernel has just fetched the attributes, to check the permissions. */
-static bool is_retired(struct client *client, uint64_t directory)
+/* A name that a replaced directory has lost may be in its successor. The kernel
+ * has just fetched the attributes, to check the permissions. */
+static int error_of_missing_name(struct client *client, uint64_t directory)
 {
-    return inode_info_of(client->inodes, directory).is_retired;
+    Gabion__Attr attr;
+    int rc = 0;
+
+    if (inode_info_of(client->inodes, directory).may_be_replaced) {
+        rc = fs_attr_pending(client, directory, &attr);
+        rc = rc != 0 ? rc : fs_dir_check_replaced(client, attr);
+        rc = rc == -ENOENT ? -ESTALE : rc;
+    }
+    return rc != 0 ? rc : -ENOENT;
 }
 
 int fs_cache_lookup(struct client *client,
@@ -276,7 +284,7 @@ int fs_cache_lookup(struct client *client,
     verdict = rename_guard_check(client->renames, &checked);
     if (rc != 0) {
         ret_entry->cache_ms = client->config.negative_ms;
-        return rc == -ENOENT && is_retired(client, name->parent) ? -ESTALE : rc;
+        return rc == -ENOENT ? error_of_missing_name(client, name->parent) : rc;
     }
     if (verdict == RENAME_GUARD_MOVE) {
         inode_name_set(lookup.inode, name->parent, name->name);

@@ -231,7 +231,8 @@ static struct inode_info describe_locked(const struct inode *inode)
         .may_open_orphan = inode->link_state != LINK_RELEASED,
         .is_unlinked_here = inode_is_unlinked_here_locked(inode),
         .was_written = inode->was_written,
-        .is_retired = inode->attr.is_retired,
+        .may_be_replaced =
+            inode->attr.replaced != GABION__REPLACED__REPLACED_NOT,
         .is_wal_index = inode->name.is_wal_index,
         .n_open = inode->n_open,
         .generation = inode->generation,

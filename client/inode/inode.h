@@ -74,7 +74,7 @@ struct inode_info {
     uint32_t mode;
     uint32_t n_links;
     bool has_xattrs;
-    bool is_retired;
+    bool may_be_replaced;
 
     bool is_owned;         /* see inode_own() */
     bool has_file_lease;   /* likewise */

@@ -29,6 +29,7 @@ for ((ms = 100; ; ms += ms / 4)); do
     status=0
     timeout --foreground -s KILL "${ms}e-3" "$build/ctl/gabion" volume convert "$mnt/busy" || status=$?
     [ $status -ge 124 ] || break
+    env -C "$mnt" ls busy >/dev/null || fail "a killed conversion leaves the directory unreadable"
     if [ $((ms % 3)) = 0 ] && gabion volume convert /busy --abort; then
         touch "$mnt"/busy/{1..4}/writable
     fi

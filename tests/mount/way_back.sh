@@ -38,6 +38,28 @@ must_be_stale() {
     must_fail "Stale file handle" python3 -c "import os; os.listdir($1)"
 }
 
+# is_whole_or_stale FD: until it is stale, each listing of the directory is complete
+is_whole_or_stale() {
+    timeout 300 python3 -c 'import errno, os, sys, time
+try:
+    while sorted(os.listdir(int(sys.argv[1]))) == ["1", "file"]:
+        time.sleep(0.002)
+    sys.exit("the directory looks partly empty")
+except OSError as error:
+    sys.exit(error.errno != errno.ESTALE)' "$1"
+}
+
+# must_replace DIR COMMAND...: fill the directory, and watch it while the command removes it
+must_replace() {
+    mkdir -p "$1/$(seq -s / 20)"
+    touch "$1/file"
+    exec 5<"$1"
+    is_whole_or_stale 5 &
+    "${@:2}"
+    wait $! || fail "'${*:2}' shows a part of $1"
+    exec 5<&-
+}
+
 up_and_mount --tls
 up_and_mount2 --tls --nodes 1 --shards 2
 be_admin
@@ -60,7 +82,21 @@ must_be_stale 5
 exec 5<&-
 env -C "$home/deep/plain" sh -c 'rmdir ../plain && ls' || fail "a mount's own rmdir gives an error"
 
+echo "nor does it look partly empty meanwhile"
+at_b snapshot delete /copy@one
+must_replace "$mnt2/copy/deep/plain" at_b receive /copy --force <"$work/one"
+mkdir -p "$mnt/swapped/db"
+gabion snapshot create /swapped before
+mv "$mnt"/swapped/{db,aside}
+must_replace "$mnt/swapped/db/inner" gabion snapshot rollback /swapped@before
+
 echo "the top of a stream is a volume again, in a new directory and in an empty one"
+mkdir "$mnt2/unrelated"
+# This conversion runs for as long as it waits for an answer.
+exec 6> >(python3 -c 'import pty, sys; pty.spawn(sys.argv[1:])' "$build/ctl/gabion" volume convert /unrelated \
+    --cluster "127.0.0.1:$((port + 17))" --identity "$identities2/admin.pem" >"$work/asked")
+loads+=($!)
+wait_until 90 grep -qs Continue "$work/asked" || fail "the conversion does not begin"
 gabion send /home --to "$work/backup"
 mkdir "$mnt2"/{restored,home}
 at_b receive /restored --from "$work/backup" 2>"$work/said" || fail "$(cat "$work/said")"
@@ -68,6 +104,7 @@ must_have_said "has replaced the empty directory /restored"
 must_be_equal "$home" "$mnt2/restored"
 at_b volume list >"$work/said"
 must_have_said /copy /restored
+echo no >&6
 
 echo "a receiver notices a change that it covers with its own"
 head -c 5M /dev/urandom >"$home/large"
@@ -87,7 +124,11 @@ interfere 0 setfattr -n user.mine | must_fail "changed /copy/large during" at_b 
 at_b receive /copy --abort 2>&1 | contains "is kept as" || fail "an abort drops an xattr"
 interfere 1 truncate -s 6M | must_fail "is truncated" at_b receive /copy
 must_fail "/copy/large has changed since" at_b receive /copy <"$work/two"
-at_b receive /copy --force <"$work/two"
+at_b receive /copy --abort
+interfere 1 setfattr -n user.mine | must_fail "is truncated" at_b receive /copy
+must_fail "/copy/large has changed since" at_b receive /copy <"$work/two"
+chmod 600 "$mnt2/copy/file" # which the receiver sets back
+must_replace "$mnt2/copy/added/inner" at_b receive /copy --force <"$work/two"
 must_be_equal "$home" "$mnt2/copy"
 
 echo "a new mirror keeps the rules of its directory, and as many snapshots as its source"

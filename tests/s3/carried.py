@@ -48,9 +48,16 @@ class Site:
         source("snapshot", "create", ROOT, s3test.unique("at"))
         self("mirror", "run", "--once")
 
-    def put(self, key, body=None, **arguments):
-        body = key.encode() if body is None else body
-        version = self.ann.put_object(**DOCS, Key=key, Body=body, **arguments)["VersionId"]
+    def receive(self, source, name, since, *options):
+        source("snapshot", "create", ROOT, name)
+        program = s3test.BUILD / "ctl/gabion"
+        stream = subprocess.check_output(
+            [program, "send", f"{ROOT}@{name}", "--since", since, "--cluster", source.cluster])
+        subprocess.check_output([program, "receive", ROOT, "--force", "--cluster", self.cluster,
+                                 *options], input=stream)
+
+    def put(self, key, **arguments):
+        version = self.ann.put_object(**DOCS, Key=key, Body=key.encode(), **arguments)["VersionId"]
         return dict(DOCS, Key=key, VersionId=version)
 
     def hold(self, version, status):
@@ -177,18 +184,36 @@ class Carried(unittest.TestCase):
         A("mirror", "switch", ROOT)
         self.assertNotIn("private", [entry[0] for entry in A.state()])
 
+    def erase_between_pipes(self):
+        """A site can end only a hold that it has received."""
+        A.await_writable()
+        version = A.put("piped", **HOLD)
+        A("snapshot", "create", ROOT, "parted")
+        B("mirror", "run", "--once")
+        B("mirror", "promote", ROOT)
+        B.await_writable()
+        B.erase(version)
+        A.receive(B, "back", "parted")
+        self.assertNotIn("piped", [entry[0] for entry in A.state()])
+        version = A.put("unsent", **HOLD)
+        B.receive(A, "lockless", "back", "--max-lock", "0")
+        B.ann.delete_object(**version)
+        A.receive(B, "again", "lockless")
+        self.assertEqual(A.lock(version), HOLD)
+
     def test_failover_and_failback(self):
         self.begin_without_locks()
         self.change_locks_and_rules()
         self.abort_a_pipe()
-        erased = A.put("erased", b"", **HOLD)  # without data, which the shard might pack
-        renewed = A.put("renewed", b"", **HOLD)
+        erased = A.put("erased", **HOLD)
+        renewed = A.put("renewed", **HOLD)
         B.pull(A)
         self.assertEqual((B.lock(self.long)["ObjectLockRetainUntilDate"] - NOW).days, 30)
         self.use(B)
         new = B.put("mild", GrantRead="id=bob", **HOLD)
         B.hold(self.late, "OFF")
         B.erase(erased)
+        A.ann.put_object_tagging(**erased, Tagging={"TagSet": [{"Key": "a", "Value": "b"}]})
         B.erase(renewed)
         A.hold(renewed, "OFF")
         A.hold(renewed, "ON")
@@ -205,6 +230,7 @@ class Carried(unittest.TestCase):
         A("s3", "user", "remove", "bob")
         self.assertDenied(A.user("bob").get_object, **new)
         self.erase_between_switches()
+        self.erase_between_pipes()
 
 
 if __name__ == "__main__":

@@ -136,17 +136,34 @@ static bool is_drafted(const struct apply *apply,
            inode->ino != apply->goal->root->ino;
 }
 
+static int plan_gone_directory(struct plan *plan, const struct diff_name *name)
+{
+    struct apply_step step = { PHASE_DETACH, RANK_PARK, name->inode, name };
+    int rc = name->is_replaced ? add_step(plan, step) : 0;
+
+    if (rc == 0 && name->inode->replaced != GABION__REPLACED__REPLACED_NOT) {
+        step.rank = RANK_MARK;
+        rc = add_step(plan, step);
+    }
+    step.phase = PHASE_REMOVE;
+    step.rank = UINT32_MAX - name->in[DIFF_SOURCE]->parent->depth;
+    return rc != 0 ? rc : add_step(plan, step);
+}
+
 /* A rollback removes files as late as it can, since one may be the only live
  * copy of what is about to return under another name. */
 static int plan_name(struct plan *plan, const struct diff_name *name)
 {
-    struct apply_step step = { PHASE_DETACH, 0, name->inode, name };
+    struct apply_step step = { PHASE_DETACH, RANK_OTHERS, name->inode, name };
     const struct tree_name *from = name->in[DIFF_SOURCE];
     const struct tree_name *to = name->in[DIFF_GOAL];
     bool is_directory = S_ISDIR(step.inode->type);
     int rc;
 
-    if (to == NULL && !is_directory) {
+    if (to == NULL && is_directory) {
+        return plan_gone_directory(plan, name);
+    }
+    if (to == NULL) {
         if ((plan->apply->config->rollback != NULL ||
              step.inode->is_retained) &&
             !name->is_replaced) {
@@ -155,10 +172,7 @@ static int plan_name(struct plan *plan, const struct diff_name *name)
         return name->is_displaced ? 0 : add_step(plan, step);
     }
     rc = from != NULL && name->is_replaced ? add_step(plan, step) : 0;
-    if (from != NULL && to == NULL) {
-        step.phase = PHASE_REMOVE;
-        step.rank = UINT32_MAX - from->parent->depth;
-    } else if (to != NULL && is_directory) {
+    if (is_directory) {
         step.phase = PHASE_DIRECTORIES;
         step.rank = to->parent->depth;
     } else if (step.inode->is_new && step.inode->copy == 0) {
@@ -265,6 +279,10 @@ static int run_steps(struct apply *apply,
                      const struct apply_step *steps,
                      size_t n)
 {
+    if (steps->phase == PHASE_DETACH && steps->rank != RANK_OTHERS) {
+        return steps->rank == RANK_PARK ? apply_park(apply, steps, n)
+                                        : apply_mark_replaced(apply, steps, n);
+    }
     switch (steps->phase) {
     case PHASE_RECALL:
         return apply_recall(apply, steps, n);
@@ -344,6 +362,9 @@ int apply_diff(const struct apply_config *config,
     }
     if (rc == 0 && config->has_leftovers) {
         rc = apply_prepare_leftovers(&apply);
+    }
+    if (rc == 0) {
+        rc = apply_find_replaced(&apply);
     }
     if (rc == 0) {
         rc = make_plan(&plan, config->diff);

@@ -25,7 +25,7 @@ struct apply_config {
     uint64_t parent;
     const char *name;
     bool makes_volume;     /* of a new root, even if the goal's is none */
-    const char *temporary; /* unique start of temporary names */
+    const char *temporary; /* start of temporary names: KIND-UNIQUE */
     const char *path;      /* of the root, for messages */
     FILE *problems;        /* NULL: the first one is an error, with `msg` */
     struct errmsg *msg;
@@ -35,6 +35,8 @@ struct apply_config {
      * directory with one. A plan *adopts* the leftovers that it would create.
      */
     bool has_leftovers;
+    /* A stream follows, which may create any removed directory again. */
+    bool is_refilled;
     /* If the goal is not a snapshot, this describes its new inodes, by the
      * sequence in their numbers. Only names are applied then. */
     const struct stream_plan *plan;

@@ -27,8 +27,8 @@ struct apply {
 
 /* In the order of execution. */
 enum apply_phase {
-    PHASE_RECALL,      /* end the mounts' ownership of files */
-    PHASE_DETACH,      /* remove or park what is in the way */
+    PHASE_RECALL, /* end the mounts' ownership of files */
+    PHASE_DETACH, /* remove or park what is in the way: see apply_detach_rank */
     PHASE_DIRECTORIES, /* create and move them, from the top down */
     PHASE_DRAFTS,      /* create regular files, with all their contents */
     PHASE_FILES,       /* create and move other inodes */
@@ -37,6 +37,13 @@ enum apply_phase {
     PHASE_REBUILD, /* replace those for which one step is not enough */
     PHASE_REMOVE,  /* files, then directories from the bottom up */
     PHASE_INODES,  /* policies, xattrs, attributes and annotations */
+};
+
+/* No directory loses an entry before it is marked as replaced. */
+enum apply_detach_rank {
+    RANK_PARK, /* the directories that the goal lacks */
+    RANK_MARK,
+    RANK_OTHERS,
 };
 
 /* Steps of one phase and rank are independent of each other. */
@@ -103,6 +110,20 @@ bool apply_is_volume(const struct diff_name *name, enum diff_side side);
  * root must be set. In a rollback, set `occupant` for other names. Errors:
  * -ENOMEM */
 MUST_CHECK int apply_reuse_places(const struct apply *apply);
+
+/* -------------------------------------------------------- apply_replaced.c */
+
+/* Set diff_inode.replaced. With `is_refilled`, also park further directories.
+ */
+MUST_CHECK int apply_find_replaced(const struct apply *apply);
+
+/* Run steps of RANK_PARK, or of RANK_MARK. */
+MUST_CHECK int apply_park(struct apply *apply,
+                          const struct apply_step *steps,
+                          size_t n);
+MUST_CHECK int apply_mark_replaced(const struct apply *apply,
+                                   const struct apply_step *steps,
+                                   size_t n);
 
 /* ------------------------------------------------------- apply_leftovers.c */
 

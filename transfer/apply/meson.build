@@ -6,6 +6,7 @@ transfer_sources += files(
   'apply_inodes.c',
   'apply_leftovers.c',
   'apply_names.c',
+  'apply_replaced.c',
   'apply_reuse.c',
   'apply_revert.c',
   'apply_volumes.c',

@@ -239,14 +239,11 @@ struct sweep {
 static int list_locks(struct client *client,
                       uint64_t older,
                       uint64_t newer,
+                      Gabion__ChangeScope scope,
                       struct locked_files *files)
 {
     struct changes locks = { 0 };
-    int rc = changes_fetch(bulk_meta(client), older, newer,
-                           older == newer
-                               ? GABION__CHANGE_SCOPE__SCOPE_ALL_LOCKS
-                               : GABION__CHANGE_SCOPE__SCOPE_CHANGED_LOCKS,
-                           &locks);
+    int rc = changes_fetch(bulk_meta(client), older, newer, scope, &locks);
 
     for (size_t i = 0; i < locks.n_pages; i++) {
         for (size_t j = 0; rc == 0 && j < locks.pages[i]->n_inode; j++) {
@@ -300,11 +297,15 @@ static int run_sweep(struct sweep sweep, uint64_t snapshot, uint64_t root)
     int rc = tree_init(&sweep.tree, bulk_meta(sweep.client), snapshot, root);
 
     if (rc == 0 && bulk_has_level(sweep.client, FEATURE_LEVEL_CARRYING)) {
-        rc = list_locks(sweep.client, snapshot, snapshot, &sweep.files);
+        rc = list_locks(sweep.client, snapshot, snapshot,
+                        GABION__CHANGE_SCOPE__SCOPE_ALL_LOCKS, &sweep.files);
     }
     if (rc == 0 && sweep.files.n > 0 && sweep.yield != NULL &&
         sweep.yield->present != 0) {
         rc = list_locks(sweep.client, snapshot, sweep.yield->present,
+                        sweep.yield->numbers_locks
+                            ? GABION__CHANGE_SCOPE__SCOPE_SET_LOCKS
+                            : GABION__CHANGE_SCOPE__SCOPE_CHANGED_LOCKS,
                         &sweep.skipped);
     }
     for (size_t i = 0; rc == 0 && i < sweep.files.n; i++) {

@@ -43,6 +43,7 @@ struct carry_yield {
     uint64_t snapshot;
     uint64_t present; /* a new snapshot; 0: no lock has changed since */
     int64_t now_ms;
+    bool numbers_locks;     /* as in `snapshot` */
     bool has_whole_periods; /* the other site has not shortened its copies */
 };
 

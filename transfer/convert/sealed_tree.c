@@ -8,6 +8,7 @@
 #include <stdlib.h>
 
 #include "common/array.h"
+#include "common/feature.h"
 
 #include "client/bulk/bulk_change.h"
 #include "client/bulk/inspect.h"
@@ -196,12 +197,29 @@ static int add_removals(struct op_queue *queue,
     return rc;
 }
 
+/* The whole tree is about to go, so no directory depends on its parent. */
+static int mark_replaced(const struct sealed_tree *sealed)
+{
+    struct op_queue queue = { .client = sealed->client };
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < sealed->n_inodes; i++) {
+        if (sealed->inodes[i].is_directory) {
+            rc = bulk_change_pin(&queue, sealed->inodes[i].node->ino,
+                                 GABION__PIN_CHANGE__PIN_REPLACE);
+        }
+    }
+    return op_queue_finish(&queue, rc);
+}
+
 int sealed_tree_remove(const struct sealed_tree *sealed,
                        uint64_t parent,
                        const char *name)
 {
     struct op_queue queue = { .client = sealed->client };
-    int rc = 0;
+    int rc = bulk_has_level(sealed->client, FEATURE_LEVEL_COHERENCE)
+                 ? mark_replaced(sealed)
+                 : 0;
 
     assert(sealed->inodes[0].is_sealed);
     for (size_t i = 0; rc == 0 && i < sealed->n_inodes; i++) {

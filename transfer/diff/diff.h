@@ -33,6 +33,7 @@ struct diff_inode {
     bool is_retained;  /* the live file */
     bool is_anchored;  /* the live file is retained, and has an anchor */
     bool is_rebuilt;   /* it is kept, but a copy takes over its names */
+    uint8_t replaced;  /* the Gabion__Replaced that a gone directory gets */
 };
 
 /* A name that is added, removed or, for a kept inode, changed. */

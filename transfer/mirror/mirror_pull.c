@@ -355,9 +355,6 @@ int mirror_pull_run(struct mirror_pull *pull,
     if (rc == 0) {
         rc = choose_base(pull, &transfer.token);
     }
-    transfer.receiving.yields_locks =
-        pull->plan.base != NULL && pull->plan.base->has_locks &&
-        pull->plan.copy->origin == 0 && pull->plan.copy->has_locks;
     transfer.receiving.keeps_locks =
         mirror_plan_recovery_point(pull->target->list, pull->target->root) !=
         (pull->plan.base != NULL ? pull->plan.copy : NULL);

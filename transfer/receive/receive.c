@@ -232,7 +232,7 @@ static int begin(struct receiver *receiver, const struct stream_header *header)
     if (rc == 0) {
         rc = store_with_tally(receiver, token);
     }
-    if (rc == 0 && receiver->config->yields_locks) {
+    if (rc == 0 && receiver->yields_locks) {
         rc = receive_yield_locks(receiver);
     }
     if (rc == 0 && must_roll_back) {
@@ -250,9 +250,39 @@ static int begin(struct receiver *receiver, const struct stream_header *header)
 
 /* --------------------------------------------------------------- transfers */
 
-static int next_record(void *reader, struct stream_record *ret_record)
+/* The records of a stream, of which the first may have been read ahead. */
+struct records {
+    struct stream_reader *reader; /* borrowed */
+    struct stream_record first;
+    bool has_first;
+};
+
+static int next_record(void *context, struct stream_record *ret_record)
 {
-    return stream_reader_next(reader, ret_record);
+    struct records *records = context;
+
+    if (records->has_first) {
+        records->has_first = false;
+        *ret_record = records->first;
+        return 0;
+    }
+    return stream_reader_next(records->reader, ret_record);
+}
+
+/* In a failback, the root's record decides which locks stay in the plan's way.
+ */
+static int read_plan(struct receiver *receiver, struct records *records)
+{
+    const Gabion__Snapshot *base = receiver->base;
+    int rc = stream_reader_plan(records->reader, &receiver->feed.plan);
+
+    if (rc == 0 && base != NULL && base->origin == 0 && base->has_locks) {
+        rc = stream_reader_next(records->reader, &records->first);
+        records->has_first = rc == 0;
+        receiver->yields_locks =
+            rc == 0 && receive_sender_has_locks(&records->first);
+    }
+    return rc;
 }
 
 int receive_stream(const struct receive_config *config,
@@ -263,6 +293,7 @@ int receive_stream(const struct receive_config *config,
     struct stream_header named = *stream_reader_header(reader);
     const struct stream_header *header = &named;
     struct receiver receiver = new_receiver(config, ret_totals, msg);
+    struct records records = { .reader = reader };
     int rc = take_over(&receiver);
 
     if (config->name != NULL) {
@@ -272,7 +303,7 @@ int receive_stream(const struct receive_config *config,
     receiver.first = header->start;
     receiver.feed =
         (struct receive_feed){ .next = next_record,
-                               .context = reader,
+                               .context = &records,
                                .is_encrypted = header->is_encrypted };
     if (rc == 0) {
         rc = check_snapshots(&receiver, header);
@@ -280,7 +311,7 @@ int receive_stream(const struct receive_config *config,
     /* The plan may take long to arrive, so the directory is checked after it.
      */
     if (rc == 0) {
-        rc = stream_reader_plan(reader, &receiver.feed.plan);
+        rc = read_plan(&receiver, &records);
     }
     if (rc == 0) {
         receive_stamp(&receiver, header->base_origin, RECEIVE_TRANSFER);

@@ -31,8 +31,6 @@ struct receive_config {
     /* The rollback to the base keeps copied locks, which an abort could not
      * restore. Their versions become leftovers. */
     bool keeps_locks;
-    /* The base is this cluster's own, and the sender has received its locks. */
-    bool yields_locks;
     /* Another stream follows, so only the losses of this one are reported. */
     bool is_intermediate;
     const char *goal; /* the last snapshot of a chain of backups, or NULL */

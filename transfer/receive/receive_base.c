@@ -320,7 +320,6 @@ int receive_confirm(struct receiver *receiver, const Gabion__Snapshot *snapshot)
         rc = excuse_kept(receiver, snapshot);
     }
     rc = rc != 0 ? rc : receive_tally_check(receiver, &diff);
-    rc = rc != 0 ? rc : receive_tally_check_nodes(receiver, &diff);
     diff_close(&diff);
     if (rc == 0 && receiver->foreign != NULL) {
         errmsg_set(receiver->msg,
@@ -355,6 +354,7 @@ int receive_apply_diff(const struct receiver *receiver,
     int rc = receive_has_locks(receiver, &config.has_leftovers);
 
     config.has_leftovers |= receiver->totals->n_leftovers > 0;
+    config.is_refilled = plan == NULL && receiver->feed.plan != NULL;
     (void)snprintf(temporary, sizeof temporary, ".gabion-receive-%016" PRIx64,
                    snapshot_new_id());
     if (rc == 0) {
@@ -375,11 +375,13 @@ int receive_yield_locks(const struct receiver *receiver)
 
     assert(receiver->base != NULL);
     if (has_locks && (rc = begin_comparison(receiver, &comparison)) == 0) {
-        const struct carry_yield yield = { .root = receiver->config->root,
-                                           .snapshot = receiver->base->number,
-                                           .present =
-                                               comparison.present->number,
-                                           .now_ms = receiver->list->now_ms };
+        const struct carry_yield yield = {
+            .root = receiver->config->root,
+            .snapshot = receiver->base->number,
+            .present = comparison.present->number,
+            .now_ms = receiver->list->now_ms,
+            .numbers_locks = receiver->base->numbers_locks,
+        };
 
         rc = carry_locks_yield(receiver->config->client, &yield);
     }

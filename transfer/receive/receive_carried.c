@@ -70,6 +70,19 @@ int receive_root_carried(const struct receiver *receiver,
 
 /* ------------------------------------------------------------------- locks */
 
+bool receive_sender_has_locks(const struct stream_record *first)
+{
+    Gabion__Carried *carried =
+        first->kind == STREAM_INODE && first->node == 0
+            ? gabion__carried__unpack(NULL, first->inode.carried.len,
+                                      first->inode.carried.data)
+            : NULL;
+    bool has_locks = carried != NULL && carried->has_locks_of_base;
+
+    gabion__carried__free_unpacked(carried, NULL);
+    return has_locks;
+}
+
 int receive_make_way(const struct receiver *receiver,
                      const struct diff *diff,
                      const struct stream_plan *plan)

@@ -12,8 +12,7 @@
 struct receive_inode {
     uint64_t ino; /* 0: it has not been found or created */
     uint64_t size;
-    uint64_t attr_version; /* when it was found; UINT64_MAX: unknown */
-    uint32_t mode;         /* permissions only */
+    uint32_t mode; /* permissions only */
     uint32_t uid;
     uint32_t gid;
     uint32_t policy;
@@ -28,7 +27,8 @@ struct receive_inode {
 /* See receive_tally.c. */
 struct receive_tally {
     uint64_t writer; /* Op.writer of a receiver; 0: there is no tally */
-    uint64_t limit;  /* a sum that reaches this includes a further write */
+    uint64_t sum;
+    uint64_t weighted; /* with each amount multiplied by its inode's number */
 };
 
 /* The files that add to a tally. */
@@ -54,6 +54,8 @@ struct receiver {
     struct receive_tally tally;    /* stored with the token */
     struct receive_writes earlier; /* before this receiver began */
     bool can_encrypt;
+    /* The base is this cluster's own, and the sender has received its locks. */
+    bool yields_locks;
 };
 
 /* --------------------------------------------------------- receive_token.c */
@@ -157,11 +159,6 @@ MUST_CHECK int receive_tally_begin(struct receiver *receiver);
 MUST_CHECK int receive_tally_check(struct receiver *receiver,
                                    const struct diff *diff);
 
-/* Set `foreign` if another client has set attributes or xattrs of a node since
- * it was found. All later checks of `tally` then fail too. */
-MUST_CHECK int receive_tally_check_nodes(struct receiver *receiver,
-                                         const struct diff *diff);
-
 /* ---------------------------------------------------------- receive_find.c */
 
 /* Set `inodes` from the live tree, which has the names of that side.
@@ -260,6 +257,9 @@ void receive_entry_clear(struct receive_entry *entry);
 MUST_CHECK int receive_make_way(const struct receiver *receiver,
                                 const struct diff *diff,
                                 const struct stream_plan *plan);
+
+/* Carried.has_locks_of_base, from the first record of a stream. */
+bool receive_sender_has_locks(const struct stream_record *first);
 
 /* Apply the users and rules in the root's attributes. */
 MUST_CHECK int receive_root_carried(const struct receiver *receiver,

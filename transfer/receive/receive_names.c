@@ -120,7 +120,6 @@ static void note_new(struct receiver *receiver,
     }
     receiver->inodes[node] = (struct receive_inode){
         .ino = made->copy,
-        .attr_version = made->is_reused ? UINT64_MAX : 0,
         .is_retained = made->is_retained,
         .policy = receiver->inodes[known].policy,
         .is_lost = made->is_reused && S_ISLNK(made->type),

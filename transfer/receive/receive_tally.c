@@ -1,24 +1,29 @@
-/* Finds the writes of other clients to files that a receiver has changed
+/* Finds the changes of other clients to inodes that a receiver has changed
  * afterwards, and that therefore have its stamp (receive_audit.c).
  *
- * A shard reports the version of a file's last write by any client but a given
- * one. A receiver's *tally* is the sum, over all files, of how far that version
- * is beyond the base. Only the write of another client raises the sum. The
- * token records it, so the next receiver checks it after an interruption. */
+ * For an inode's data, and for its attributes, a shard reports the version of
+ * the last write by any client but a given one. A receiver's *tally* is the
+ * sum, over all inodes, of how far those versions are beyond the base. Only the
+ * write of another client raises the sum. The token records it, so the next
+ * receiver checks it after an interruption. */
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
+#include "common/array.h"
 #include "common/sorted.h"
 
+#include "client/bulk/changes.h"
 #include "transfer/receive/receive_impl.h"
 #include "transfer/send/send.h"
 
 struct receive_write {
     uint64_t ino;
-    uint64_t amount; /* 0: the file adds nothing */
+    /* What the inode adds to the sum. */
+    uint64_t data_amount;
+    uint64_t attr_amount;
 };
 
 /* One inspection of all files, which adjusts their amounts. */
@@ -28,28 +33,48 @@ struct pass {
     uint64_t writer;
     /* Borrowed; NULL: the live files. Those outside it are not adjusted. */
     const Gabion__Snapshot *snapshot;
-    uint64_t (*adjust)(uint64_t amount, const Gabion__InodeInfo *info);
+    void (*adjust)(struct receive_write *file, const Gabion__InodeInfo *info);
 };
 
-static uint64_t take_foreign(uint64_t amount, const Gabion__InodeInfo *live)
+static uint64_t amount_of(const struct receive_write *file)
 {
-    (void)amount;
-    return live->foreign_data_version;
+    return file->data_amount + file->attr_amount;
 }
 
-static uint64_t drop_removed(uint64_t amount, const Gabion__InodeInfo *live)
+static void take_foreign(struct receive_write *file,
+                         const Gabion__InodeInfo *live)
 {
-    return live->error == 0 && live->attr->nlink > 0 ? amount : 0;
+    file->data_amount = live->foreign_data_version;
+    file->attr_amount = live->foreign_attr_version;
 }
 
-static uint64_t drop_later(uint64_t amount, const Gabion__InodeInfo *info)
+static void drop_removed(struct receive_write *file,
+                         const Gabion__InodeInfo *live)
 {
-    return info->error == 0 ? MIN(amount, info->attr->data_version) : 0;
+    if (live->error != 0 || live->attr->nlink == 0) {
+        file->data_amount = file->attr_amount = 0;
+    }
 }
 
-static uint64_t drop_earlier(uint64_t amount, const Gabion__InodeInfo *info)
+static void drop_later(struct receive_write *file,
+                       const Gabion__InodeInfo *info)
 {
-    return amount - drop_later(amount, info);
+    if (info->error != 0) {
+        file->data_amount = file->attr_amount = 0;
+    } else {
+        file->data_amount = MIN(file->data_amount, info->attr->data_version);
+        file->attr_amount = MIN(file->attr_amount, info->attr->attr_version);
+    }
+}
+
+static void drop_earlier(struct receive_write *file,
+                         const Gabion__InodeInfo *info)
+{
+    struct receive_write earlier = *file;
+
+    drop_later(&earlier, info);
+    file->data_amount -= earlier.data_amount;
+    file->attr_amount -= earlier.attr_amount;
 }
 
 static int adjust_chunk(void *context, size_t first, size_t n)
@@ -74,7 +99,7 @@ static int adjust_chunk(void *context, size_t first, size_t n)
     }
     rc = inspect_all(pass->meta, &all);
     for (size_t i = 0; rc == 0 && i < n_files; i++) {
-        files[i]->amount = pass->adjust(files[i]->amount, all.infos[i]);
+        pass->adjust(files[i], all.infos[i]);
     }
     inspect_clear(&all);
     return rc;
@@ -92,7 +117,7 @@ static int run_pass(const struct receiver *receiver,
     pass.writes = writes;
     rc = parallel_for_chunks(PARALLEL_THREADS, writes->n, adjust_chunk, &pass);
     for (size_t i = 0; i < writes->n; i++) {
-        if (writes->files[i].amount != 0) {
+        if (amount_of(&writes->files[i]) != 0) {
             writes->files[n++] = writes->files[i];
         }
     }
@@ -100,24 +125,83 @@ static int run_pass(const struct receiver *receiver,
     return rc;
 }
 
-/* Fill the empty `writes` with the foreign versions of the changed files. */
+/* Each stream replaces the properties of the root, which is skipped. */
+static int add_inode(const struct receiver *receiver,
+                     struct receive_writes *writes,
+                     uint64_t ino)
+{
+    int rc;
+
+    if (ino == 0 || ino == receiver->config->root) {
+        return 0;
+    }
+    rc = ARRAY_GROW(&writes->files, writes->n);
+    if (rc == 0) {
+        writes->files[writes->n++] = (struct receive_write){ .ino = ino };
+    }
+    return rc;
+}
+
+/* A diff omits an inode whose attributes have been set back. */
+static int add_set_back(const struct receiver *receiver,
+                        const struct diff *diff,
+                        struct receive_writes *writes)
+{
+    const struct tree *present = &diff->trees[DIFF_SOURCE];
+    struct changes changes = { 0 };
+    struct tree_node *unused;
+    struct tree located;
+    size_t n = writes->n;
+    int rc = tree_init(&located, present->meta, present->snapshot,
+                       present->root->ino);
+
+    if (rc == 0) {
+        rc = changes_fetch(present->meta, receiver->base->number,
+                           present->snapshot,
+                           GABION__CHANGE_SCOPE__SCOPE_SET_ATTRS, &changes);
+    }
+    for (size_t i = 0; i < changes.n_pages; i++) {
+        for (size_t j = 0; rc == 0 && j < changes.pages[i]->n_inode; j++) {
+            uint64_t ino = changes.pages[i]->inode[j]->ino;
+
+            if (diff_find(diff, ino) == NULL) {
+                rc = tree_want(&located, ino, &unused);
+                rc = rc != 0 ? rc : add_inode(receiver, writes, ino);
+            }
+        }
+    }
+    changes_clear(&changes);
+    rc = rc != 0 ? rc : tree_locate(&located);
+    for (size_t i = n; i < writes->n; i++) {
+        if (tree_find(&located, writes->files[i].ino) != NULL) {
+            writes->files[n++] = writes->files[i];
+        }
+    }
+    writes->n = n;
+    tree_close(&located);
+    return rc;
+}
+
+/* Fill the empty `writes` with the foreign versions of the changed inodes. */
 static int find_writes(const struct receiver *receiver,
                        const struct diff *diff,
                        uint64_t writer,
                        struct receive_writes *writes)
 {
+    int rc;
+
     assert(writes->files == NULL);
-    writes->files = calloc(diff->inodes.n_entries + 1, sizeof *writes->files);
-    if (writes->files == NULL) {
-        return -ENOMEM;
-    }
+    rc = receiver->base != NULL ? add_set_back(receiver, diff, writes) : 0;
     HASH_TABLE_FOR_EACH (link, &diff->inodes) {
         const struct diff_inode *inode =
             HASH_ENTRY(link, struct diff_inode, link);
 
-        if (S_ISREG(inode->type) && !inode->is_new) {
-            writes->files[writes->n++].ino = inode->ino;
+        if (rc == 0 && !inode->is_new) {
+            rc = add_inode(receiver, writes, inode->ino);
         }
+    }
+    if (rc != 0 || writes->n == 0) {
+        return rc;
     }
     qsort(writes->files, writes->n, sizeof *writes->files, sorted_compare_u64);
     return run_pass(receiver, writes,
@@ -134,14 +218,16 @@ static int subtract_base(const struct receiver *receiver,
                : 0;
 }
 
-static uint64_t sum_of(const struct receive_writes *writes)
+static struct receive_tally tally_of(uint64_t writer,
+                                     const struct receive_writes *writes)
 {
-    uint64_t sum = 0;
+    struct receive_tally tally = { .writer = writer };
 
     for (size_t i = 0; i < writes->n; i++) {
-        sum += writes->files[i].amount;
+        tally.sum += amount_of(&writes->files[i]);
+        tally.weighted += amount_of(&writes->files[i]) * writes->files[i].ino;
     }
-    return sum;
+    return tally;
 }
 
 /* A write after the diff's snapshot has not been audited, so it is left out. */
@@ -166,12 +252,32 @@ int receive_tally_begin(struct receiver *receiver)
     int rc = run_pass(receiver, &receiver->earlier,
                       (struct pass){ .adjust = drop_removed });
 
-    receiver->tally = (struct receive_tally){ receiver->writer,
-                                              sum_of(&receiver->earlier) + 1 };
+    receiver->tally = tally_of(receiver->writer, &receiver->earlier);
     return rc;
 }
 
-/* Unless the sum began at 0, it does not show which of several files it was. */
+/* An inode that has raised the tally, or 0 if none has. If several have, they
+ * may be unknown, and the root stands for them. */
+static uint64_t find_raiser(const struct receiver *receiver,
+                            const struct receive_writes *writes)
+{
+    const struct receive_tally *old = &receiver->tally;
+    const struct receive_tally now = tally_of(old->writer, writes);
+
+    if (now.sum <= old->sum) {
+        return 0;
+    }
+    for (size_t i = 0; i < writes->n; i++) {
+        uint64_t ino = writes->files[i].ino;
+
+        if (old->sum == 0 ||
+            (now.sum - old->sum) * ino == now.weighted - old->weighted) {
+            return ino;
+        }
+    }
+    return receiver->config->root;
+}
+
 int receive_tally_check(struct receiver *receiver, const struct diff *diff)
 {
     const struct receive_tally *tally = &receiver->tally;
@@ -179,6 +285,7 @@ int receive_tally_check(struct receiver *receiver, const struct diff *diff)
     uint64_t base_origin =
         receiver->base != NULL ? send_origin(receiver->base, root) : 0;
     struct receive_writes writes = { 0 };
+    uint64_t raiser;
     int rc;
 
     if (receiver->foreign != NULL || tally->writer == 0 ||
@@ -187,64 +294,9 @@ int receive_tally_check(struct receiver *receiver, const struct diff *diff)
     }
     rc = find_writes(receiver, diff, tally->writer, &writes);
     rc = rc != 0 ? rc : subtract_base(receiver, &writes);
-    if (rc == 0 && sum_of(&writes) >= tally->limit) {
-        bool is_known =
-            tally->limit == 1 || (tally->limit > 1 && writes.n == 1);
-
-        rc = receive_note_foreign(receiver, diff,
-                                  is_known ? writes.files[0].ino : root);
+    if (rc == 0 && (raiser = find_raiser(receiver, &writes)) != 0) {
+        rc = receive_note_foreign(receiver, diff, raiser);
     }
     free(writes.files);
     return rc;
-}
-
-/* -------------------------------------------------------------- attributes */
-
-struct node_check {
-    const struct receiver *receiver; /* borrowed */
-    _Atomic uint64_t foreign;        /* an inode, or 0 */
-};
-
-/* Each stream replaces the properties of the root, which is skipped. */
-static int check_chunk(void *context, size_t first, size_t n)
-{
-    struct node_check *check = context;
-    const struct receiver *receiver = check->receiver;
-    struct inspection live = { .writer = receiver->writer };
-    uint64_t versions[PARALLEL_CHUNK_MAX] = { 0 };
-    int rc;
-
-    for (size_t i = MAX(first, 1); i < first + n; i++) {
-        if (receiver->inodes[i].ino != 0) {
-            versions[live.n] = receiver->inodes[i].attr_version;
-            live.inos[live.n++] = receiver->inodes[i].ino;
-        }
-    }
-    rc = inspect_all(bulk_meta(receiver->config->client), &live);
-    for (size_t i = 0; rc == 0 && i < live.n; i++) {
-        if (live.infos[i]->foreign_attr_version > versions[i]) {
-            check->foreign = live.inos[i];
-        }
-    }
-    inspect_clear(&live);
-    return rc;
-}
-
-/* Attributes cannot count in the sum: a diff omits an inode whose attributes
- * have been set back, although their version has risen. */
-int receive_tally_check_nodes(struct receiver *receiver,
-                              const struct diff *diff)
-{
-    struct node_check check = { .receiver = receiver };
-    int rc = receiver->foreign == NULL && receiver->writer != 0
-                 ? parallel_for_chunks(PARALLEL_THREADS,
-                                       receiver->feed.plan->n_nodes,
-                                       check_chunk, &check)
-                 : 0;
-
-    if (rc != 0 || check.foreign == 0) {
-        return rc;
-    }
-    receiver->tally.limit = 0;
-    return receive_note_foreign(receiver, diff, check.foreign);
 }

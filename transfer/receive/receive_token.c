@@ -16,7 +16,8 @@
 #include "transfer/receive/receive_impl.h"
 #include "transfer/send/send.h"
 
-#define VALUE_SIZE (sizeof(struct stream_token_text) + 40)
+#define VALUE_SIZE \
+    (sizeof(struct stream_token_text) + 3 * sizeof " 0123456789abcdef")
 
 struct place {
     uint64_t ino;
@@ -62,7 +63,8 @@ static int get(const struct receiver *receiver,
     *ret_tally = (struct receive_tally){ 0 };
     if (rest != NULL) {
         ret_tally->writer = strtoull(rest, &rest, 16);
-        ret_tally->limit = strtoull(rest, NULL, 16);
+        ret_tally->sum = strtoull(rest, &rest, 16);
+        ret_tally->weighted = strtoull(rest, NULL, 16);
     }
     return 0;
 }
@@ -84,8 +86,8 @@ static int put(const struct receiver *receiver,
 
         if (tally->writer != 0) {
             (void)snprintf(text + length, sizeof text - (size_t)length,
-                           " %" PRIx64 " %" PRIx64, tally->writer,
-                           tally->limit);
+                           " %" PRIx64 " %" PRIx64 " %" PRIx64, tally->writer,
+                           tally->sum, tally->weighted);
         }
         xattr.value = wire_text(text);
         rc = bulk_set_xattr(&queue, place.ino, xattr.name, xattr.value);

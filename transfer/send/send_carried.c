@@ -196,6 +196,9 @@ static int pack_root(const struct send_config *config,
     int rc = carry_rules_read(&tree, config->snapshot->number, &carried);
 
     carried.is_of_root = true;
+    carried.has_locks_of_base = config->base != NULL &&
+                                config->base->origin != 0 &&
+                                config->base->has_locks;
     carry_users_read(map, &arena, &carried);
     if (config->authority != 0) {
         carried.access = carry_access_read(map, config->authority, &arena);

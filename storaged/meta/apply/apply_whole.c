@@ -142,6 +142,17 @@ static int change_seal(struct meta_inode *inode, Gabion__PinChange change)
     return meta_inode_is_retained(inode) ? -EPERM : 0;
 }
 
+static int mark_replaced(struct meta_inode *inode, Gabion__PinChange change)
+{
+    uint32_t replaced = change == GABION__PIN_CHANGE__PIN_REPLACE
+                            ? GABION__REPLACED__REPLACED_ITSELF
+                            : GABION__REPLACED__REPLACED_IF_PARENT;
+
+    inode->flags &= ~META_INODE_REPLACED;
+    inode->flags |= replaced << META_INODE_REPLACED_SHIFT;
+    return meta_inode_is_directory(inode) ? 0 : -EINVAL;
+}
+
 bool apply_seal_bars_step(const struct meta_inode *inode,
                           const Gabion__TxnStep *step)
 {
@@ -169,6 +180,9 @@ static int retain(struct apply *apply,
 {
     int rc;
 
+    if (op->pin >= GABION__PIN_CHANGE__PIN_REPLACE) {
+        return mark_replaced(inode, op->pin);
+    }
     if (op->pin >= GABION__PIN_CHANGE__PIN_SEAL) {
         return change_seal(inode, op->pin);
     }

@@ -118,6 +118,9 @@ static uint32_t level_of_set_attr(const Gabion__SetAttr *op)
 
 static uint32_t level_of_retention(const Gabion__SetRetention *op)
 {
+    if (op->pin >= GABION__PIN_CHANGE__PIN_REPLACE) {
+        return FEATURE_LEVEL_COHERENCE;
+    }
     if (op->pin != GABION__PIN_CHANGE__PIN_SET) {
         return FEATURE_LEVEL_UNPINNING;
     }

@@ -407,6 +407,7 @@ void meta_inode_note_arrival(const struct meta_db *db,
                              int64_t now_ns)
 {
     inode->ctime_ns = now_ns;
+    inode->flags &= ~META_INODE_REPLACED;
     if (meta_inode_has_arrival(inode) &&
         meta_db_feature_level(db) >= FEATURE_LEVEL_ARRIVALS) {
         inode->arrived_ns = now_ns;
@@ -446,7 +447,8 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     attr->policy = inode->policy;
     attr->loose_pin = meta_inode_loose_pin(inode);
     attr->is_sealed = meta_inode_is_sealed(inode);
-    attr->is_retired = (inode->flags & META_INODE_RETIRED) != 0;
+    attr->replaced = (Gabion__Replaced)((inode->flags & META_INODE_REPLACED) >>
+                                        META_INODE_REPLACED_SHIFT);
     attr->is_retained = meta_inode_is_retained(inode) && attr->loose_pin == 0;
     return attr;
 }

@@ -45,7 +45,8 @@ static inline uint64_t meta_inode_foreign_version(
 #define META_INODE_HAS_RETENTION 2u /* has a row in the table `retention` */
 #define META_INODE_LOOSE         4u /* the directory's pin is loose */
 #define META_INODE_COPIED        8u /* Retention.is_copy */
-/* The number of the directory's latest loose pin. */
+/* The number of a directory's latest loose pin or, from feature level 5, of a
+ * file's latest SetRetention. */
 #define META_INODE_PIN_SHIFT 16
 #define META_INODE_PIN_MAX   0x7fffu
 
@@ -56,6 +57,10 @@ static inline uint64_t meta_inode_foreign_version(
 
 /* The writer of `last_set` has removed the last name with a late op. */
 #define META_INODE_REMOVED_LATE 0x400u
+
+/* Attr.replaced */
+#define META_INODE_REPLACED_SHIFT 11
+#define META_INODE_REPLACED       (3u << META_INODE_REPLACED_SHIFT)
 
 /* Further flags: see storaged/meta/usage/rows/parents.h. */
 #define META_INODE_COUNTED                                                   \
@@ -134,8 +139,8 @@ MUST_CHECK int meta_inode_put_parent(struct meta_db *db,
 MUST_CHECK int meta_inode_make_orphan(struct meta_db *db,
                                       struct meta_inode *inode);
 
-/* Set the times of an existing inode that gets another name. The caller writes
- * the inode. */
+/* Set the times of an existing inode that gets another name, and end its
+ * Attr.replaced. The caller writes the inode. */
 void meta_inode_note_arrival(const struct meta_db *db,
                              struct meta_inode *inode,
                              int64_t now_ns);

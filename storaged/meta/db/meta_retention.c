@@ -94,6 +94,15 @@ static bool may_replace_period(const Gabion__Retention *running,
            op->retention->until_ms >= running->until_ms;
 }
 
+/* See META_INODE_PIN_SHIFT. The number wraps around, and skips 0. */
+static void advance_number(struct meta_inode *inode)
+{
+    uint32_t latest = inode->flags >> META_INODE_PIN_SHIFT;
+
+    inode->flags &= ~(META_INODE_PIN_MAX << META_INODE_PIN_SHIFT);
+    inode->flags |= (latest % META_INODE_PIN_MAX + 1) << META_INODE_PIN_SHIFT;
+}
+
 /* R7 */
 static int put_copy(struct meta_db *db,
                     struct meta_inode *inode,
@@ -123,6 +132,9 @@ int meta_retention_change(struct meta_db *db,
         return rc;
     }
     state.is_running = state.is_running && retention->until_ms > op->agreed_ms;
+    if (meta_db_feature_level(db) >= FEATURE_LEVEL_COHERENCE) {
+        advance_number(inode);
+    }
     if (op->retention->is_copy) {
         return put_copy(db, inode, &state, op);
     }
@@ -170,8 +182,8 @@ void meta_retention_change_pin(const struct meta_db *db,
     switch (op->pin) {
     case GABION__PIN_CHANGE__PIN_LOOSEN:
         if (meta_inode_is_retained(directory) && !is_loose) {
-            directory->flags &= ~(META_INODE_PIN_MAX << META_INODE_PIN_SHIFT);
-            directory->flags |= loose_flags(latest % META_INODE_PIN_MAX + 1);
+            advance_number(directory);
+            directory->flags |= META_INODE_LOOSE;
         }
         break;
     case GABION__PIN_CHANGE__PIN_END:

@@ -58,6 +58,17 @@ static const char find_entry[] =
 static const char find_lock[] =
     SEEN_ROWS("?1", "1", "inode", "ino = ?2 AND mode >> 32 & 2");
 
+/* Has a row, with its type, if the inode ?3 has two values of the expression. */
+#define DIFFERS(value) \
+    "SELECT a.type FROM (" \
+    SEEN_ROWS("?1", "mode & 0xf000 AS type, " value " AS v", "inode", "ino = ?3") \
+    ") a, (" SEEN_ROWS("?2", value " AS v", "inode", "ino = ?3") ") b" \
+    " WHERE a.v <> b.v"
+
+_Static_assert(32 + META_INODE_PIN_SHIFT == 48 && S_IFREG == 0x8000, "find_set_lock");
+static const char find_set_lock[] = DIFFERS("mode >> 48") " AND a.type = 0x8000";
+static const char find_set_attr[] = DIFFERS("coalesce(attr_version, 0)");
+
 /* clang-format on */
 
 enum comparison {
@@ -263,15 +274,39 @@ static int add_lock(struct page *page, int64_t ino)
     return append(page->reply, change);
 }
 
+/* `query` is one of DIFFERS(). */
+static int add_if_different(struct page *page, const char *query, int64_t ino)
+{
+    Gabion__InodeChange change = GABION__INODE_CHANGE__INIT;
+    int64_t type;
+    int rc =
+        meta_sql_fetch(&page->reader->sql, query,
+                       (int64_t[]){ page->older, page->newer, ino }, 3, &type);
+
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    change.ino = (uint64_t)ino;
+    change.type = (uint32_t)type;
+    return append(page->reply, change);
+}
+
 static int examine(struct page *page, int64_t ino)
 {
     if (!slot_set_has(&page->slots, ino_slot((uint64_t)ino)) ||
         !meta_reader_covers(page->reader, (uint64_t)ino)) {
         return 0;
     }
-    return page->scope == GABION__CHANGE_SCOPE__SCOPE_CONTENTS
-               ? add_inode(page, ino)
-               : add_lock(page, ino);
+    switch (page->scope) {
+    case GABION__CHANGE_SCOPE__SCOPE_CONTENTS:
+        return add_inode(page, ino);
+    case GABION__CHANGE_SCOPE__SCOPE_SET_LOCKS:
+        return add_if_different(page, find_set_lock, ino);
+    case GABION__CHANGE_SCOPE__SCOPE_SET_ATTRS:
+        return add_if_different(page, find_set_attr, ino);
+    default:
+        return add_lock(page, ino);
+    }
 }
 
 /* The first part of SCOPE_ALL_LOCKS, in which the cursor's `row` is an inode.
@@ -405,7 +440,7 @@ int changes_list(struct meta_reader *reader,
          (request->older == request->newer &&
           request->scope == GABION__CHANGE_SCOPE__SCOPE_ALL_LOCKS)) &&
         request->newer <= INT64_MAX && request->limit > 0 &&
-        (unsigned)request->scope <= GABION__CHANGE_SCOPE__SCOPE_ALL_LOCKS &&
+        (unsigned)request->scope <= GABION__CHANGE_SCOPE__SCOPE_SET_ATTRS &&
         request->slots.len == sizeof(struct slot_set)) {
         rc = meta_reader_run(reader, fill_page, NULL, request, reply);
     }

@@ -229,6 +229,8 @@ int snapshot_take(struct snapshotter *snapshotter,
         taking.snapshot.has_locks =
             snapshotter->map->feature_level >= FEATURE_LEVEL_CARRYING &&
             (wanted->origin == 0 || wanted->has_locks);
+        taking.snapshot.numbers_locks =
+            snapshotter->map->feature_level >= FEATURE_LEVEL_COHERENCE;
         rc = take(&taking, lock_s, msg);
     }
     if (taking.n_captures > (rc == 0 && lock_s == 0 ? 1u : 0u)) {

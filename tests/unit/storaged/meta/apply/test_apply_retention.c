@@ -411,6 +411,29 @@ START_TEST(a_sealed_tree_changes_only_by_its_removal_once_it_is_retired)
 }
 END_TEST
 
+/* A conversion that is killed may leave a retired directory at its path. */
+START_TEST(a_directory_is_replaced_only_from_its_mark_until_a_rename)
+{
+    Gabion__SetRetention op = { .pin = GABION__PIN_CHANGE__PIN_REPLACE };
+    uint64_t directory = meta_fixture_directory(&f, ROOT, "parked");
+
+    f.manages_retention = true;
+    migrate_to(FEATURE_LEVEL_UNPINNING);
+    ck_assert_int_eq(set(directory, op), EOPNOTSUPP);
+    migrate_to(FEATURE_LEVEL_COHERENCE);
+    ck_assert_int_eq(set(file, op), EINVAL);
+    ck_assert_int_eq(set(directory, op), 0);
+    ck_assert_int_eq(meta_fixture_attr(&f, directory).replaced,
+                     GABION__REPLACED__REPLACED_ITSELF);
+    ck_assert_int_eq(meta_fixture_rename(&f, ROOT, "parked", ROOT, "back", 0),
+                     0);
+    op.pin = GABION__PIN_CHANGE__PIN_RETIRE;
+    ck_assert_int_eq(set(directory, op), 0);
+    ck_assert_int_eq(meta_fixture_attr(&f, directory).replaced,
+                     GABION__REPLACED__REPLACED_NOT);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("apply_retention");
@@ -435,6 +458,8 @@ int main(void)
     tcase_add_test(tcase, only_a_copy_gives_way_to_a_copy);
     tcase_add_test(tcase, a_period_ends_by_the_time_of_the_leader);
     tcase_add_test(tcase, a_legal_hold_outlasts_the_period);
+    tcase_add_test(tcase,
+                   a_directory_is_replaced_only_from_its_mark_until_a_rename);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
