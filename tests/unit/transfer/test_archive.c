@@ -243,9 +243,15 @@ START_TEST(an_error_on_one_backup_keeps_only_what_that_may_need)
 {
     struct backup_id id;
 
-    add("FiFF");
+    add("FFiFF");
     ck_assert_int_eq(prune(0), 0);
-    id = archive.backups[1].manifest.id;
+    id = archive.backups[0].manifest.id; /* its deletion is interrupted */
+    ck_assert_int_eq(archive.store->put(
+                         archive.store,
+                         manifest_name(id, MANIFEST_EXPIRED).text, "", 0, &msg),
+                     0);
+    remove_file(manifest_name(id, MANIFEST_COMPLETE));
+    id = archive.backups[2].manifest.id;
     remove_file(manifest_name(id, MANIFEST_COMPLETE));
     ck_assert_int_eq(
         archive.store->put(archive.store,
