@@ -66,14 +66,17 @@ static const struct action *draw(const struct action *actions,
 static void run_lane(void *context)
 {
     struct action_lane *own = context;
-    struct lane *lane = lane_new(own->name, own->gap_ns, actions_end_ns);
+    struct rng rng = rng_named(own->name, UINT64_MAX);
     unsigned n_actions = 0;
     uint64_t used = 0;
-    struct rng rng;
+    struct lane *lane;
 
     for (const struct action *a = own->actions; a->name != NULL; a++) {
         used |= (uint64_t)choose_flag(a->name, a->percent) << n_actions++;
     }
+    /* The first burst would otherwise always find an empty filesystem. */
+    action_sleep((int64_t)rng_below(&rng, 2 * own->gap_ns));
+    lane = lane_new(own->name, own->gap_ns, actions_end_ns);
     while (used != 0 && lane_next(lane, &rng)) {
         const struct action *action = draw(own->actions, n_actions, used, &rng);
         struct step *step;

@@ -43,7 +43,7 @@ void administrator_prepare(void)
 
 void administrator_start(void)
 {
-    int64_t gap_ns = choose_scale("command.gap_ms", 3000, 12000) * MILLISECOND;
+    int64_t gap_ns = choose_scale("command.gap_ms", 6000, 20000) * MILLISECOND;
     const struct action_lane lanes[] = {
         { "admin.nodes", node_commands, gap_ns, false, NULL },
         { "admin.settings", setting_commands, gap_ns, false, NULL },
