@@ -154,7 +154,7 @@ static int open_directories(struct block_store *store,
     init_parts(store, options, segments_fd);
     rc = space_init(&store->space, store->dir_fd, options->reserve);
     if (rc == 0) {
-        rc = row_cache_init(&store->rows);
+        rc = row_cache_init(&store->rows, ROW_CACHE_SLOTS);
     }
     if (rc < 0) {
         close_parts(store);

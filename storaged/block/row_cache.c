@@ -3,14 +3,10 @@
 #include <errno.h>
 #include <stdlib.h>
 
-/* A power of two, more than ROW_CACHE_LOCKS: enough for the blocks that a page
- * cache holds. */
-#define N_SLOTS (1u << 20)
-
 /* The slot and the tag use different bits of the hash. */
-static size_t slot_of(uint64_t hash)
+static size_t slot_of(const struct row_cache *cache, uint64_t hash)
 {
-    return (size_t)(hash >> 32) % N_SLOTS;
+    return (uint32_t)(hash >> 32) % cache->n_slots;
 }
 
 static uint32_t tag_of(uint64_t hash)
@@ -18,9 +14,10 @@ static uint32_t tag_of(uint64_t hash)
     return (uint32_t)hash;
 }
 
-int row_cache_init(struct row_cache *cache)
+int row_cache_init(struct row_cache *cache, uint32_t n_slots)
 {
-    cache->slots = calloc(N_SLOTS, sizeof *cache->slots);
+    cache->n_slots = n_slots;
+    cache->slots = calloc(n_slots, sizeof *cache->slots);
     for (size_t i = 0; i < ROW_CACHE_LOCKS; i++) {
         (void)pthread_mutex_init(&cache->locks[i], NULL);
     }
@@ -38,7 +35,7 @@ void row_cache_close(struct row_cache *cache)
 void row_cache_put(struct row_cache *cache, const struct index_row *row)
 {
     uint64_t hash = index_key_hash(&row->key);
-    size_t slot = slot_of(hash);
+    size_t slot = slot_of(cache, hash);
 
     (void)pthread_mutex_lock(&cache->locks[slot % ROW_CACHE_LOCKS]);
     cache->slots[slot] =
@@ -51,7 +48,7 @@ bool row_cache_find(struct row_cache *cache,
                     struct index_row *ret_row)
 {
     uint64_t hash = index_key_hash(key);
-    size_t slot = slot_of(hash);
+    size_t slot = slot_of(cache, hash);
     struct row_slot found;
 
     (void)pthread_mutex_lock(&cache->locks[slot % ROW_CACHE_LOCKS]);

@@ -16,6 +16,9 @@
 
 #define ROW_CACHE_LOCKS 64u
 
+/* Enough for the blocks that a page cache holds. */
+#define ROW_CACHE_SLOTS (1u << 20)
+
 struct row_slot {
     uint64_t place;  /* 0: empty */
     uint32_t length; /* of the block */
@@ -24,12 +27,13 @@ struct row_slot {
 
 struct row_cache {
     struct row_slot *slots; /* owned */
+    uint32_t n_slots;
     /* slot i uses lock i % ROW_CACHE_LOCKS */
     pthread_mutex_t locks[ROW_CACHE_LOCKS];
 };
 
 /* Call row_cache_close() even after a failure. Errors: -ENOMEM */
-MUST_CHECK int row_cache_init(struct row_cache *cache);
+MUST_CHECK int row_cache_init(struct row_cache *cache, uint32_t n_slots);
 void row_cache_close(struct row_cache *cache);
 
 void row_cache_put(struct row_cache *cache, const struct index_row *row);

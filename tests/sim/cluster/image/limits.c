@@ -6,6 +6,7 @@
 
 #include "storaged/block/direct_buf.h"
 #include "storaged/block/direct_io.h"
+#include "storaged/block/row_cache.h"
 #include "storaged/block/segment_set_internal.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/session/lease_quota.h"
@@ -105,6 +106,15 @@ WRAP(object_runs_plan);
 WRAP(direct_io_suits_put);
 WRAP(direct_io_suits_get);
 WRAP(direct_buf_set_limit);
+WRAP(row_cache_init);
+
+/* At its usual size, it would be half of the memory that a run touches. */
+int __wrap_row_cache_init(struct row_cache *cache, uint32_t n_slots)
+{
+    uint32_t n = (uint32_t)choose_scale("limit.cached_rows", 1, 4096);
+
+    return __real_row_cache_init(cache, MIN(n, n_slots));
+}
 
 void __wrap_segment_set_init(struct segment_set *set,
                              int dir_fd,

@@ -231,7 +231,7 @@ START_TEST(row_cache_knows_what_was_put_and_nothing_else)
     struct index_row row;
     unsigned n_known = 0;
 
-    ck_assert_int_eq(row_cache_init(&cache), 0);
+    ck_assert_int_eq(row_cache_init(&cache, ROW_CACHE_SLOTS), 0);
     for (uint32_t i = 0; i < 100000; i++) {
         row = (struct index_row){ fixture_key(i / 64 + 1, i % 64, i % 6), i + 1,
                                   i + 2, false };
