@@ -12,9 +12,10 @@
 #include "tests/sim/cluster/audit/verdict.h"
 #include "tests/sim/cluster/net/network.h"
 
-#define N_FILES    5u
-#define WOUNDS_MAX 40u
+#define N_FILES    6u
+#define WOUNDS_MAX 60u
 #define FILE_MIN   20000
+#define FILE_SMALL 50000
 #define FILE_MAX   (2 << 20)
 
 /* failures.md promises "within seconds". */
@@ -60,9 +61,8 @@ struct steady {
 
 static void store_files(struct steady *steady, struct program *program)
 {
-    int64_t size_max = MIN(4 * (int64_t)sim_cluster.k * sim_cluster.unit +
-                               4 * (int64_t)FILE_MIN,
-                           FILE_MAX);
+    int64_t size_max = MIN(
+        3 * (int64_t)sim_cluster.k * sim_cluster.unit + FILE_SMALL, FILE_MAX);
 
     for (unsigned i = 0; i < N_FILES; i++) {
         struct sample *file = &steady->files[i];
@@ -71,7 +71,10 @@ static void store_files(struct steady *steady, struct program *program)
         (void)snprintf(file->path, sizeof file->path,
                        CHURN_DIRECTORY "/sample-%u", i);
         content = rng_named(file->path, 0);
-        file->size = (size_t)rng_scale(&steady->rng, FILE_MIN, size_max);
+        file->size =
+            (size_t)(i % 2 == 0
+                         ? rng_scale(&steady->rng, FILE_MIN, FILE_SMALL)
+                         : rng_scale(&steady->rng, size_max / 2, size_max));
         if (!churn_store(program, file->path, file->size, &content)) {
             sim_fail("call fails without a fault", "cannot store %s",
                      file->path);
@@ -199,7 +202,8 @@ static void wound_copy(struct steady *steady, const struct copy *copy)
 {
     enum damage_type type =
         rng_one_in(&steady->rng, 2) ? DAMAGE_ROT : DAMAGE_SECTOR;
-    uint64_t offset = copy->offset + rng_below(&steady->rng, copy->size);
+    uint64_t offset =
+        copy->offset + (uint64_t)rng_scale(&steady->rng, 1, copy->size - 1);
     const struct damage *damage =
         disk_damage_at(copy->node->machine, copy->path, offset, type);
 
@@ -214,21 +218,35 @@ static void wound_copy(struct steady *steady, const struct copy *copy)
     }
 }
 
+/* Most stripes lose few blocks or none, and some nearly all. */
+static void wound_stripe(struct steady *steady,
+                         const struct counted *object,
+                         unsigned stripe)
+{
+    uint64_t percent = rng_one_in(&steady->rng, 6) ? 90 : 20;
+
+    for (size_t i = 0; i < object->n_copies && steady->n_wounds < WOUNDS_MAX;
+         i++) {
+        const struct copy *copy = &object->copies[i];
+
+        if (copy->stripe == stripe &&
+            (steady->sound & node_bit(copy->node)) != 0 &&
+            rng_below(&steady->rng, 100) < percent) {
+            wound_copy(steady, copy);
+        }
+    }
+}
+
 static void wound_files(struct steady *steady)
 {
     struct sim_census *census = sim_census_take();
-    uint64_t rarity = (uint64_t)choose_scale("steady.rarity", 2, 12);
 
     for (unsigned i = 0; i < N_FILES; i++) {
         const struct counted *object =
             sim_census_find(census, steady->files[i].object);
 
-        for (size_t j = 0; object != NULL && j < object->n_copies; j++) {
-            if (steady->n_wounds < WOUNDS_MAX &&
-                (steady->sound & node_bit(object->copies[j].node)) != 0 &&
-                rng_one_in(&steady->rng, rarity)) {
-                wound_copy(steady, &object->copies[j]);
-            }
+        for (unsigned j = 0; object != NULL && j < object->n_stripes; j++) {
+            wound_stripe(steady, object, j);
         }
     }
     sim_census_free(census);
