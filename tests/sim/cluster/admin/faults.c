@@ -115,6 +115,8 @@ void faults_start(void)
         { "fault.network", network_faults, gap_ns, true, is_calm },
         { "fault.disks", disk_faults, gap_ns * 3 / 2, true, is_calm },
     };
+    const struct action_lane sessions = { "fault.sessions", session_faults,
+                                          3 * SECOND, false, NULL };
 
     weather.calm_percent = choose("weather.calm_percent", 10, 40);
     weather.storm_percent = choose("weather.storm_percent", 0, 60);
@@ -127,5 +129,8 @@ void faults_start(void)
         if (choose_flag(lanes[i].name, 75)) {
             actions_start(&lanes[i]);
         }
+    }
+    if (choose_flag(sessions.name, 30)) {
+        actions_start(&sessions);
     }
 }

@@ -15,6 +15,7 @@ void faults_start(void);
 
 extern const struct action node_faults[];
 extern const struct action mount_faults[];
+extern const struct action session_faults[];
 extern const struct action network_faults[];
 extern const struct action disk_faults[];
 

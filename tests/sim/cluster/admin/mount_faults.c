@@ -1,6 +1,7 @@
 /* Faults of mounts and gateways. */
 #include "tests/sim/cluster/admin/command.h"
 #include "tests/sim/cluster/admin/faults.h"
+#include "tests/sim/cluster/net/network.h"
 
 #define EVICT_NS (20 * SECOND)
 
@@ -59,6 +60,27 @@ static bool suspend(struct rng *rng)
     event_end(event);
     trace(TRACE_STEPS, "fault ends: %s is suspended", process->name);
     process_resume(process);
+    return true;
+}
+
+/* Its programs go on until the session has expired, and beyond. */
+static bool isolate(struct rng *rng)
+{
+    struct process *process = fault_pick_mount(rng)->process;
+    struct link_fault cut = { .from = process->machine, .loss_percent = 100 };
+    struct event *event;
+
+    if (!fault_catch(process, rng)) {
+        return false;
+    }
+    trace(TRACE_STEPS, "fault: %s is isolated", process->name);
+    event = event_begin(EVENT_NETWORK, process->machine);
+    network_add_fault(&cut);
+    process_resume(process);
+    action_sleep(rng_scale(rng, 15 * SECOND, 20 * SECOND));
+    network_remove_fault(&cut);
+    event_end(event);
+    trace(TRACE_STEPS, "fault ends: %s is isolated", process->name);
     return true;
 }
 
@@ -130,5 +152,13 @@ const struct action mount_faults[] = {
     { "fault.mount_evict", 10, 2, evict },
     { "fault.mount_clock", 30, 40, step_clock },
     { "admin.drop_mount_caches", 50, 30, drop_caches },
+    { 0 },
+};
+
+/* These stall all programs, so only some runs have many of them. */
+const struct action session_faults[] = {
+    { "fault.session_kill", 50, 100, kill_mount },
+    { "fault.session_suspend", 70, 50, suspend },
+    { "fault.session_isolation", 70, 50, isolate },
     { 0 },
 };
