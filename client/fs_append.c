@@ -18,6 +18,7 @@
 #include <sys/queue.h>
 
 #include "common/clock.h"
+#include "common/mix64.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
@@ -96,6 +97,15 @@ static int acquire(const struct fs_caller *caller, struct append_lock *lock)
     return rc;
 }
 
+/* Like the kernel's lock owners, this is spread over 64 bits. The time sets it
+ * apart from those of an earlier process of the mount. */
+static uint64_t new_owner(void)
+{
+    static _Atomic uint64_t n_owners;
+
+    return mix64(mix64((uint64_t)clock_boot_ns()) + n_owners++);
+}
+
 /* A lock that is not held yet; release() frees it. Errors: -ENOMEM */
 static int new_lock(const struct fs_file *handle, struct append_lock **ret_lock)
 {
@@ -112,7 +122,7 @@ static int new_lock(const struct fs_file *handle, struct append_lock **ret_lock)
     lock->holder.handle = handle->locks.handle;
     gabion__lock_file__init(&lock->lock);
     lock->lock.ino = inode_number(inode);
-    lock->lock.owner = (uintptr_t)lock; /* unique while the lock exists */
+    lock->lock.owner = new_owner();
     lock->lock.whole = true;
     lock->lock.type = FILE_LOCK_EXCLUSIVE;
     lock->lock.first = FS_APPEND_BYTE;

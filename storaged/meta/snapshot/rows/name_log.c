@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/random.h>
+#include <unistd.h>
 
 #include "common/clock.h"
 #include "common/mix64.h"
@@ -25,10 +27,11 @@ struct name_ring {
 
 void name_log_init(struct name_log *log)
 {
-    uint64_t first =
-        mix64(mix64((uint64_t)clock_real_ns()) ^ (uintptr_t)log) / 2 +
-        NAME_LOG_RECORDS;
+    uint64_t first = mix64((uint64_t)clock_real_ns());
 
+    /* The time remains if the kernel has no entropy yet. */
+    (void)TEMP_FAILURE_RETRY(getrandom(&first, sizeof first, GRND_NONBLOCK));
+    first = first / 2 + NAME_LOG_RECORDS;
     *log =
         (struct name_log){ .first = first, .committed = first, .next = first };
     (void)pthread_mutex_init(&log->lock, NULL);
