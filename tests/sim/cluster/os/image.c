@@ -23,7 +23,6 @@ static struct {
     const char *bytes; /* mapped */
     size_t copied_size;
     const ElfW(Phdr) * code; /* NULL: it is not shared */
-    size_t locals_size;
 } original;
 
 static struct image *copies;
@@ -43,7 +42,6 @@ static void read_segments(void)
             /* A thread's variables begin as zeros. */
             assert(segment->p_filesz == 0);
             assert(segment->p_memsz <= THREAD_LOCALS_MAX);
-            original.locals_size = segment->p_memsz;
         }
     }
 }
@@ -111,13 +109,9 @@ struct image *image_load(void)
     struct image *image = find_unused();
 
     image->handle = dlopen(image->path, RTLD_LAZY | RTLD_LOCAL);
-    /* Looking up one thread-local variable allocates them all. */
-    if (image->handle == NULL || dlsym(image->handle, "image_local") == NULL ||
-        dlinfo(image->handle, RTLD_DI_TLS_DATA, &image->locals) != 0) {
+    if (image->handle == NULL) {
         sim_fail("image", "%s", dlerror());
     }
-    assert(image->locals != NULL);
-    image->locals_size = original.locals_size;
     if (original.code != NULL) {
         share_code(image, original.code);
     }

@@ -6,9 +6,7 @@
 #include <stddef.h>
 
 struct image {
-    void *handle; /* owned: of dlopen(3); NULL: not in use */
-    void *locals; /* borrowed: its _Thread_local variables */
-    size_t locals_size;
+    void *handle;       /* owned: of dlopen(3); NULL: not in use */
     char *path;         /* owned: of the copy */
     struct image *next; /* owned */
 };

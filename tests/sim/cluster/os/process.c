@@ -41,8 +41,6 @@ void process_enter(void)
         stdout = process->out;
         stderr = process->err;
         environ = process->environment;
-        memcpy(process->image->locals, thread_self()->locals,
-               process->image->locals_size);
     }
 }
 
@@ -54,8 +52,6 @@ void process_leave(void)
         stdout = own.out;
         stderr = own.err;
         environ = own.environment;
-        memcpy(thread_self()->locals, process->image->locals,
-               process->image->locals_size);
     }
 }
 

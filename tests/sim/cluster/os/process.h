@@ -103,8 +103,8 @@ ssize_t process_write(int fd, const void *bytes, size_t size);
 _Noreturn void process_exit(int status);
 void processes_kill_on(const struct machine *machine);
 
-/* Around the current thread's turn: exchange what the C library and the image
- * keep in global and thread-local variables. */
+/* Around the current thread's turn: exchange what the C library keeps in
+ * global variables. */
 void process_enter(void);
 void process_leave(void);
 

@@ -43,8 +43,9 @@ struct thread {
     char name[16];
     void (*run)(void *context);
     void *context;
-    struct posix_thread *posix;      /* borrowed; NULL: none yet */
-    char locals[THREAD_LOCALS_MAX];  /* the image's _Thread_local variables */
+    struct posix_thread *posix; /* borrowed; NULL: none yet */
+    _Alignas(max_align_t) char locals
+        [THREAD_LOCALS_MAX];         /* the image's _Thread_local variables */
     void *specific[THREAD_KEYS_MAX]; /* for pthread_getspecific(3) */
 };
 
