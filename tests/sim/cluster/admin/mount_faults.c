@@ -1,9 +1,13 @@
 /* Faults of mounts and gateways. */
+#include <sys/param.h>
+
 #include "tests/sim/cluster/admin/command.h"
 #include "tests/sim/cluster/admin/faults.h"
 #include "tests/sim/cluster/net/network.h"
+#include "tests/sim/cluster/work/call.h"
 
-#define EVICT_NS (20 * SECOND)
+#define CHANGE_NS (3 * SECOND)
+#define EVICT_NS  (20 * SECOND)
 
 /* End the event once the client is up, or with all faults. */
 static void await_mount(struct mount *mount, struct event *event)
@@ -13,14 +17,35 @@ static void await_mount(struct mount *mount, struct event *event)
     event_end(event);
 }
 
-static bool kill_mount(struct rng *rng)
+/* Pause a mount, often one that has unsaved changes. NULL: it has ended. */
+static struct mount *catch_mount(struct rng *rng)
 {
     struct mount *mount = fault_pick_mount(rng);
-    struct process *process = mount->process;
+    int64_t until_ns = now_ns() + MIN(CHANGE_NS, actions_left_ns());
+    const struct mount *changer = NULL;
+
+    if (rng_one_in(rng, 3)) {
+        return fault_catch(mount->process, rng) ? mount : NULL;
+    }
+    for (int64_t n = rng_scale(rng, 2, 40); n > 0; n--) {
+        changer = calls_await_change(until_ns);
+    }
+    for (unsigned i = 0; i < mounts_count(); i++) {
+        mount = mounts_get(i) == changer ? mounts_get(i) : mount;
+    }
+    action_sleep(rng_scale(rng, MICROSECOND, 100 * MILLISECOND));
+    process_pause(mount->process);
+    return mount->process->is_alive ? mount : NULL;
+}
+
+static bool kill_mount(struct rng *rng)
+{
+    struct mount *mount = catch_mount(rng);
+    struct process *process = mount != NULL ? mount->process : NULL;
     bool kills_all = rng_one_in(rng, 5);
     struct event *event;
 
-    if (!fault_catch(process, rng)) {
+    if (mount == NULL) {
         return false;
     }
     trace(TRACE_STEPS, "fault: %s is killed%s", mount->name,
@@ -48,10 +73,11 @@ static bool pause_mount(struct rng *rng)
 /* For about as long as a session lasts. */
 static bool suspend(struct rng *rng)
 {
-    struct process *process = fault_pick_mount(rng)->process;
+    const struct mount *mount = catch_mount(rng);
+    struct process *process = mount != NULL ? mount->process : NULL;
     struct event *event;
 
-    if (!fault_catch(process, rng)) {
+    if (mount == NULL) {
         return false;
     }
     trace(TRACE_STEPS, "fault: %s is suspended", process->name);
@@ -66,15 +92,17 @@ static bool suspend(struct rng *rng)
 /* Its programs go on until the session has expired, and beyond. */
 static bool isolate(struct rng *rng)
 {
-    struct process *process = fault_pick_mount(rng)->process;
-    struct link_fault cut = { .from = process->machine, .loss_percent = 100 };
+    const struct mount *mount = catch_mount(rng);
+    struct process *process = mount != NULL ? mount->process : NULL;
+    struct link_fault cut = { .loss_percent = 100 };
     struct event *event;
 
-    if (!fault_catch(process, rng)) {
+    if (mount == NULL) {
         return false;
     }
     trace(TRACE_STEPS, "fault: %s is isolated", process->name);
     event = event_begin(EVENT_NETWORK, process->machine);
+    cut.from = mount->machine;
     network_add_fault(&cut);
     process_resume(process);
     action_sleep(rng_scale(rng, 15 * SECOND, 20 * SECOND));

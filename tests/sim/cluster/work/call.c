@@ -16,6 +16,8 @@
 #define WRITEBACK_NS (3 * SECOND)
 
 static struct call *newest_change;
+static struct wait_queue changed;
+static const struct mount *changer;
 
 int64_t call_tick(void)
 {
@@ -88,7 +90,15 @@ void call_end(struct call *call, enum outcome outcome)
     if (mount->kind == MOUNT_GATEWAY || mount->options.sync ||
         (!mount->options.leases && call->file == NULL)) {
         call->safe_ns = MIN(call->safe_ns, call->end_ns);
+    } else {
+        changer = mount;
+        thread_wake_all(&changed);
     }
+}
+
+const struct mount *calls_await_change(int64_t until_ns)
+{
+    return thread_wait(&changed, until_ns) ? changer : NULL;
 }
 
 int64_t call_deadline_ns(const struct call *call)

@@ -88,6 +88,9 @@ void calls_sync(const struct call *sync,
 /* `failed` has reported that data of `file` could not be stored. */
 void calls_fail(const struct call *failed, const struct inode *file);
 
+/* Wait for a change that may be only in its mount. Returns that, or NULL. */
+const struct mount *calls_await_change(int64_t until_ns);
+
 /* Save the changes that writeback has had time for. Call it every second. */
 void calls_age(void);
 
