@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "tests/sim/cluster/admin/command.h"
+#include "tests/sim/cluster/admin/faults.h"
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/disk/disk.h"
 
@@ -232,6 +233,7 @@ void cluster_form(void)
         configure(&c->nodes[i]);
         service_enable(&c->nodes[i]);
     }
+    faults_disturb_formation();
     services_await();
     (void)gabion_require(FORM_NS, "status");
 }

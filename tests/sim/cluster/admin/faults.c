@@ -2,11 +2,13 @@
 
 #include <sys/param.h>
 
-#define SPELL_NS (5 * SECOND)
-#define CATCH_NS SECOND
-#define MONTH_NS (SECOND * 3600 * 24 * 30)
+#define FORMATION_NS (2 * SECOND)
+#define SPELL_NS     (5 * SECOND)
+#define CATCH_NS     SECOND
+#define MONTH_NS     (SECOND * 3600 * 24 * 30)
 
 static struct {
+    int64_t gap_ns;         /* between faults of the network */
     uint64_t calm_percent;  /* of the spells */
     uint64_t storm_percent; /* of the others: their faults are anywhere */
     uint64_t long_one_in;
@@ -105,32 +107,44 @@ bool fault_step_clock(struct machine *machine, struct rng *rng)
     return true;
 }
 
-void faults_start(void)
+static void choose_weather(void)
 {
-    int64_t gap_ns = choose_scale("weather.gap_ms", 150, 600) * MILLISECOND *
-                     (choose_flag("weather.mild", 12) ? 15 : 1);
-    const struct action_lane lanes[] = {
-        { "fault.nodes", node_faults, gap_ns * 2, true, is_calm },
-        { "fault.mounts", mount_faults, gap_ns * 3, true, is_calm },
-        { "fault.network", network_faults, gap_ns, true, is_calm },
-        { "fault.disks", disk_faults, gap_ns * 3 / 2, true, is_calm },
-    };
-    const struct action_lane sessions = { "fault.sessions", session_faults,
-                                          3 * SECOND, false, NULL };
-
+    weather.gap_ns = choose_scale("weather.gap_ms", 60, 250) * MILLISECOND *
+                     (choose_flag("weather.mild", 12) ? 30 : 1);
     weather.calm_percent = choose("weather.calm_percent", 10, 40);
     weather.storm_percent = choose("weather.storm_percent", 0, 60);
-    weather.long_one_in = choose_scale("weather.long_one_in", 6000, 60000) *
-                              MILLISECOND / gap_ns +
-                          1;
+    weather.long_one_in =
+        choose_scale("weather.long_gap_s", 8, 80) * SECOND / weather.gap_ns + 1;
     weather.brief_ns_max =
         choose_scale("weather.brief_ms", 200, 3000) * MILLISECOND;
+}
+
+void faults_disturb_formation(void)
+{
+    const struct action_lane lane = { "fault.formation", node_faults,
+                                      80 * MILLISECOND, true, NULL };
+
+    choose_weather();
+    if (choose_flag(lane.name, 15)) {
+        actions_init(now_ns() + FORMATION_NS);
+        actions_start(&lane);
+        actions_await();
+    }
+}
+
+void faults_start(void)
+{
+    int64_t gap_ns = weather.gap_ns;
+    const struct action_lane lanes[] = {
+        { "fault.nodes", node_faults, gap_ns * 3, true, is_calm },
+        { "fault.mounts", mount_faults, gap_ns * 4, true, is_calm },
+        { "fault.network", network_faults, gap_ns, true, is_calm },
+        { "fault.disks", disk_faults, gap_ns * 2, true, is_calm },
+    };
+
     for (size_t i = 0; i < sizeof lanes / sizeof *lanes; i++) {
-        if (choose_flag(lanes[i].name, 75)) {
+        if (choose_flag(lanes[i].name, 80)) {
             actions_start(&lanes[i]);
         }
-    }
-    if (choose_flag(sessions.name, 30)) {
-        actions_start(&sessions);
     }
 }

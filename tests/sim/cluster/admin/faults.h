@@ -9,6 +9,8 @@
 #include "tests/sim/cluster/mount/mount.h"
 #include "tests/sim/cluster/run/report.h"
 
+/* Call both, in this order. The first returns once its faults have ended. */
+void faults_disturb_formation(void);
 void faults_start(void);
 
 /* ------------------------------------------------- for the tables of faults */

@@ -43,7 +43,7 @@ static void prepare(void)
 
 static void work_under_faults(void)
 {
-    int64_t length_ns = choose_scale("run.seconds", 25, 80) * SECOND;
+    int64_t length_ns = choose_scale("run.seconds", 22, 60) * SECOND;
     int64_t end_ns = now_ns() + length_ns;
 
     begin_phase("work", length_ns);
