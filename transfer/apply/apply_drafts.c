@@ -140,7 +140,7 @@ static int relink(const struct batch *batch, const struct draft *draft)
         batch->names->subject = name;
         rc = snapshot_find_attr(apply->goal->meta, &parent);
         if (rc == 0 && name != draft->name) {
-            rc = apply_publish(apply, batch->names, body, name, draft->inode);
+            rc = apply_install(apply, batch->names, body, name, draft->inode);
         }
         if (rc == 0) {
             const struct stream_inode old = properties_of_attr(&parent.attr);
@@ -172,7 +172,7 @@ static int publish(const struct batch *batch, const struct draft *draft)
     body.properties = &properties;
     batch->names->subject = draft->name;
     if (rc == 0) {
-        rc = apply_publish(batch->apply, batch->names, body, draft->name,
+        rc = apply_install(batch->apply, batch->names, body, draft->name,
                            draft->occupant);
     }
     free(properties.annotation.data);

@@ -77,7 +77,7 @@ void apply_count_data(struct apply *apply,
 
 /* Queue `body`, which lacks its place and condition, for a name of the goal. It
  * replaces `occupant`, which may be NULL. */
-MUST_CHECK int apply_publish(const struct apply *apply,
+MUST_CHECK int apply_install(const struct apply *apply,
                              struct op_queue *queue,
                              struct bulk_publication body,
                              const struct tree_name *name,

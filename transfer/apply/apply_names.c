@@ -196,7 +196,7 @@ static struct fs_name goal_place(const struct apply *apply,
 
 /* A locked version with an anchor keeps its name there, as below a newer one.
  */
-int apply_publish(const struct apply *apply,
+int apply_install(const struct apply *apply,
                   struct op_queue *queue,
                   struct bulk_publication body,
                   const struct tree_name *name,
@@ -249,7 +249,7 @@ static int add_name(const struct apply *apply,
     }
     rc = is_retained ? add_pins(apply, queue, to) : 0;
     if (rc == 0) {
-        rc = apply_publish(apply, queue, body, to,
+        rc = apply_install(apply, queue, body, to,
                            name->occupant != NULL ? name->occupant->inode
                                                   : NULL);
     }
