@@ -10,15 +10,16 @@ subdir('image')
 subdir('admin')
 subdir('mount')
 subdir('work')
+subdir('features')
 subdir('audit')
 subdir('undone')
 
 image_parts = [static_library('image_own', image_sources, dependencies: [storaged, fusefs])]
-foreach program : ['storaged', 'ctl']
+foreach program : ['storaged', 'ctl', 'transfer']
   image_parts += static_library(program + '_main', meson.project_source_root() / program / 'main.c',
     c_args: [version_arg, '-Dmain=@0@_main'.format(program), '-Wno-missing-prototypes'], dependencies: [storaged, ctl])
 endforeach
-product = [storaged_lib, fusefs_lib, client_lib, ctl_lib, cli_lib, cluster_lib, generated_lib, common_lib]
+product = [storaged_lib, transfer_lib, fusefs_lib, client_lib, ctl_lib, cli_lib, cluster_lib, generated_lib, common_lib]
 static_sqlite = sqlite3.get_variable('libdir') / 'libsqlite3.a'
 link_options = custom_target(input: image_parts + product, output: 'link-options', capture: true,
   command: [find_program('image/link-options'), '@INPUT@', static_sqlite], depend_files: 'image/pure-functions')

@@ -6,6 +6,7 @@
 #include "tests/sim/cluster/admin/faults.h"
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/audit/audit.h"
+#include "tests/sim/cluster/features/features.h"
 #include "tests/sim/cluster/work/work.h"
 
 /* Most waits within a phase have a shorter bound of their own. */
@@ -38,6 +39,7 @@ static void prepare(void)
     mounts_set_seeds(sim_cluster.seeds);
     mounts_start();
     work_prepare();
+    features_prepare();
     administrator_prepare();
 }
 
@@ -50,6 +52,7 @@ static void work_under_faults(void)
     actions_init(end_ns);
     audit_start(end_ns);
     work_start(end_ns);
+    features_start(end_ns);
     administrator_start();
     faults_start();
     actions_await();
@@ -61,6 +64,7 @@ static void recover(void)
     services_await();
     administrator_finish();
     work_finish();
+    features_finish();
     audit_recovery();
 }
 
@@ -93,9 +97,11 @@ static void verify_and_remove(void)
     }
     await_mount(fresh);
     work_verify(fresh);
+    features_verify(fresh);
 
     begin_phase("removal", 0);
     work_remove(fresh);
+    features_remove(fresh);
     unmount(fresh);
     audit_emptiness();
 }

@@ -2,6 +2,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <glob.h>
+#include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -28,6 +29,7 @@ typedef int compare_fn(const struct dirent64 **a, const struct dirent64 **b);
 REPLACE(fopen64);
 REPLACE(fdopen);
 REPLACE(fileno);
+REPLACE(dprintf);
 REPLACE(opendir);
 REPLACE(fdopendir);
 REPLACE(readdir64);
@@ -96,6 +98,21 @@ FILE *sim_fopen64(const char *path, const char *mode)
 
     assert(strpbrk(mode, "a+") == NULL);
     return fd >= 0 ? sim_fdopen(fd, mode) : NULL;
+}
+
+__attribute__((format(printf, 2, 3))) int sim_dprintf(int fd,
+                                                      const char *format,
+                                                      ...)
+{
+    char text[256];
+    va_list args;
+    int n;
+
+    va_start(args, format);
+    n = vsnprintf(text, sizeof text, format, args);
+    va_end(args);
+    assert((size_t)n < sizeof text);
+    return (int)sim_write(fd, text, n);
 }
 
 int sim_fileno(FILE *file)

@@ -2,4 +2,5 @@ image_sources += files(
   'grpc_log.c',
   'limits.c',
   'thread_start.c',
+  'transfer.c',
 )

@@ -55,6 +55,8 @@ REPLACE(sem_init);
 REPLACE(sem_destroy);
 REPLACE(sem_post);
 REPLACE(sem_wait);
+REPLACE(sem_trywait);
+REPLACE(sem_getvalue);
 
 /* ------------------------------------------------------------------ mutexes */
 
@@ -256,4 +258,22 @@ int sim_sem_post(sem_t *semaphore)
 int sim_sem_wait(sem_t *semaphore)
 {
     return count((struct counter *)semaphore, 1, INT32_MAX, -1);
+}
+
+int sim_sem_trywait(sem_t *semaphore)
+{
+    struct counter *counter = (struct counter *)semaphore;
+
+    if (counter->n == 0) {
+        errno = EAGAIN;
+        return -1;
+    }
+    counter->n--;
+    return 0;
+}
+
+int sim_sem_getvalue(sem_t *semaphore, int *ret_value)
+{
+    *ret_value = ((struct counter *)semaphore)->n;
+    return 0;
 }

@@ -24,6 +24,7 @@ REPLACE(__assert_fail);
 REPLACE(execve);
 REPLACE(sigtimedwait);
 REPLACE(sigaction);
+REPLACE(signal);
 REPLACE(pthread_sigmask);
 REPLACE(setenv);
 REPLACE(unsetenv);
@@ -91,6 +92,12 @@ int sim_sigaction(int signo,
 {
     (void)signo, (void)action, (void)ret_old;
     return 0;
+}
+
+sighandler_t sim_signal(int signo, sighandler_t handler)
+{
+    (void)signo, (void)handler;
+    return SIG_DFL;
 }
 
 int sim_pthread_sigmask(int how, const sigset_t *signals, sigset_t *ret_old)
@@ -189,6 +196,9 @@ long sim_sysconf(int name)
 {
     if (name == _SC_NPROCESSORS_ONLN) {
         return choose_scale("cpu.cores", 1, 16);
+    }
+    if (name == _SC_PHYS_PAGES) {
+        return 1 << 20;
     }
     assert(name == _SC_PAGESIZE);
     return sysconf(name);

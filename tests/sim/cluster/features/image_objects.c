@@ -1,0 +1,240 @@
+#include "tests/sim/cluster/features/image_objects.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/fs_whole.h"
+
+#define N_PARTS 3u
+
+static const struct fs_condition if_absent = { .kind = FS_IF_ABSENT };
+
+/* An empty S3 object record (proto/annotation.proto). */
+static const uint8_t record[] = { 0x08, 0x01, 0x1a, 0x00 };
+static const struct fs_properties annotated = { .mode = 0644,
+                                                .annotation = {
+                                                    record, sizeof record } };
+
+static struct fs_condition if_still(const struct fs_info *info)
+{
+    return (struct fs_condition){ FS_IF_CONTENT, info->ino,
+                                  info->content_version };
+}
+
+static int find_directory(struct client *client,
+                          const char *path,
+                          uint64_t *ret_ino)
+{
+    return fs_whole_walk(client, fs_root(client), path + 1, strlen(path + 1),
+                         ret_ino);
+}
+
+static int put(struct client *client,
+               struct fs_name name,
+               struct fs_condition condition,
+               const uint8_t *bytes,
+               size_t size,
+               struct fs_info *ret_info)
+{
+    struct fs_draft *draft = NULL;
+    int rc = fs_draft_new(client, name.parent, &draft);
+
+    rc = rc != 0 ? rc : fs_draft_write(draft, bytes, size);
+    rc = rc != 0
+             ? rc
+             : fs_draft_publish(draft, name, condition, &annotated, ret_info);
+    fs_draft_free(draft);
+    return rc;
+}
+
+/* --------------------------------------------------------- multipart upload */
+
+static void join_parts(struct episode *episode,
+                       struct client *client,
+                       struct fs_name name,
+                       const uint8_t *bytes,
+                       size_t part_size)
+{
+    static const char *const names[N_PARTS] = { "1", "2", "3" };
+    const struct fs_name upload = { name.parent, "upload" };
+    struct fs_range ranges[N_PARTS];
+    struct fs_info directory = { 0 };
+    struct fs_draft *draft = NULL;
+
+    MUST(episode, fs_whole_mkdir(client, upload, &annotated, NULL, &directory));
+    for (unsigned i = 0; i < N_PARTS; i++) {
+        const struct fs_name part = { directory.ino, names[i] };
+        struct fs_info info = { 0 };
+
+        MUST(episode, put(client, part, if_absent, bytes + i * part_size,
+                          part_size, &info));
+        ranges[i] =
+            (struct fs_range){ info.ino, info.content_version, 0, part_size };
+    }
+    MUST(episode, fs_draft_new(client, name.parent, &draft));
+    MUST(episode, fs_draft_append(draft, ranges, N_PARTS));
+    EXPECT(episode,
+           fs_draft_publish(draft, upload, if_absent, &annotated, NULL),
+           FS_CONDITION_FAILED);
+    MUST(episode, fs_draft_publish(draft, name, if_absent, &annotated, NULL));
+    fs_draft_free(draft);
+
+    MUST(episode, fs_whole_lookup(client, upload, &directory));
+    EXPECT(episode, fs_whole_rmdir(client, upload, &directory), -ENOTEMPTY);
+    MUST(episode, fs_whole_remove_all(client, directory.ino, names, N_PARTS));
+    MUST(episode, fs_whole_rmdir(client, upload, &directory));
+    fs_info_clear(&directory);
+}
+
+int objects_assemble(struct client *client, void *argument)
+{
+    struct episode *episode = argument;
+    size_t part_size = (size_t)rng_scale(&episode->rng, 2000, 600000);
+    size_t size = N_PARTS * part_size;
+    uint8_t *bytes = episode_bytes(episode, size);
+    uint8_t *found = episode_bytes(episode, size);
+    struct fs_name first = { 0, "first" };
+    struct fs_name whole = { 0, "whole" };
+    struct fs_reader *reader = NULL;
+    struct fs_info info = { 0 };
+
+    MUST(episode, find_directory(client, episode->path, &first.parent));
+    whole.parent = first.parent;
+    join_parts(episode, client, first, bytes, part_size);
+    MUST(episode, fs_whole_lookup(client, first, &info));
+    MUST(episode, fs_whole_link(client, &info, whole, if_absent));
+    EXPECT(episode, fs_whole_relink(client, &info, first, if_absent),
+           FS_CONDITION_FAILED);
+
+    MUST(episode, fs_reader_open(client, first, FS_ANY_SPAN, &reader));
+    MUST(episode, put(client, first, if_still(&info), found, 1, NULL));
+    EXPECT(episode, fs_whole_remove(client, first, if_still(&info), NULL),
+           FS_CONDITION_FAILED);
+    for (size_t at = 0; at < size; at += part_size) {
+        MUST(episode, fs_reader_read(reader, at, found + at, part_size));
+    }
+    episode_claim(episode, info.size == size && memcmp(found, bytes, size) == 0,
+                  "wrong data", "%zu bytes", size);
+    fs_reader_close(reader);
+    fs_info_clear(&info);
+    free(found);
+    free(bytes);
+    return 0;
+}
+
+/* ---------------------------------------------------- retention and quotas */
+
+int objects_retain(struct client *client, void *argument)
+{
+    struct episode *episode = argument;
+    struct fs_retain retain = { .retention.hold = FS_HOLD_ON };
+    struct fs_name name = { 0, "file" };
+    struct fs_info info = { 0 };
+    int64_t agreed_ns = 0;
+
+    MUST(episode,
+         find_directory(client, episode_path(episode, "locked"), &name.parent));
+    retain.retention.anchor = name.parent;
+    MUST(episode, fs_whole_pin(client, name.parent));
+    MUST(episode, put(client, name, if_absent, record, sizeof record, &info));
+    MUST(episode, fs_whole_retain(client, &info, &retain));
+    EXPECT(episode, fs_whole_remove(client, name, if_still(&info), NULL),
+           -EPERM);
+
+    MUST(episode, fs_agreed_time(client, &agreed_ns));
+    retain.retention.mode = FS_RETENTION_COMPLIANCE;
+    retain.retention.until_ms = (agreed_ns + 3 * SECOND) / MILLISECOND;
+    retain.sets_period = true;
+    MUST(episode, fs_whole_retain(client, &info, &retain));
+    return 0;
+}
+
+int objects_release(struct client *client, void *argument)
+{
+    const struct fs_retain off = { .retention.hold = FS_HOLD_OFF };
+    struct fs_name name = { 0, "file" };
+    struct fs_info info = { 0 };
+    int rc =
+        find_directory(client, episode_path(argument, "locked"), &name.parent);
+
+    rc = rc != 0 ? rc : fs_whole_lookup(client, name, &info);
+    rc = rc != 0 ? rc : fs_whole_retain(client, &info, &off);
+    fs_info_clear(&info);
+    return rc;
+}
+
+int objects_unpin(struct client *client, void *argument)
+{
+    struct fs_info info = { 0 };
+    uint64_t ino = 0;
+    int rc = find_directory(client, episode_path(argument, "locked"), &ino);
+
+    rc = rc != 0 ? rc : fs_whole_loosen_pin(client, ino);
+    rc = rc != 0 ? rc : fs_whole_stat(client, ino, &info);
+    rc = rc != 0 ? rc : fs_whole_end_pin(client, ino, info.loose_pin);
+    fs_info_clear(&info);
+    return rc;
+}
+
+int objects_charge(struct client *client, void *argument)
+{
+    const struct episode *episode = argument;
+    struct fs_growth growth = { .uid = episode->uid,
+                                .gid = episode->uid,
+                                .size = 1 };
+    struct quota_charge *charge = NULL;
+    int rc = find_directory(client, episode_path(episode, "limited"),
+                            &growth.directory);
+
+    rc = rc != 0 ? rc : fs_whole_charge(client, &growth, &charge);
+    fs_whole_end_charge(charge);
+    return rc;
+}
+
+/* ----------------------------------------------------------------- counters */
+
+static int raise_counter(struct client *client,
+                         struct counter *counter,
+                         struct fs_name name)
+{
+    static const uint8_t zeros[256];
+    unsigned least = counter->n_done;
+    struct fs_info info;
+    int rc = counter->is_annotation ? fs_whole_stat(client, name.parent, &info)
+                                    : fs_whole_lookup(client, name, &info);
+    size_t value = counter->is_annotation ? info.annotation.size : info.size;
+    const struct fs_annotate change = { .expected = info.annotation,
+                                        .properties.annotation = {
+                                            zeros, value + 1 } };
+
+    if (rc != 0 && rc != -ENOENT) {
+        return rc;
+    }
+    episode_claim(counter->episode, value >= least && value <= counter->n_tried,
+                  "wrong value", "%zu is not from %u to %u", value, least,
+                  counter->n_tried);
+    counter->n_tried++;
+    rc = counter->is_annotation
+             ? fs_whole_annotate(client, name.parent, &change)
+             : put(client, name, value > 0 ? if_still(&info) : if_absent, zeros,
+                   value + 1, NULL);
+    counter->n_done += rc == 0;
+    counter->n_tried -= rc == FS_CONDITION_FAILED;
+    fs_info_clear(&info);
+    return rc;
+}
+
+int objects_count(struct client *client, void *argument)
+{
+    struct counter *counter = argument;
+    struct fs_name name = { 0, "counter" };
+    struct fs_mutex *mutex = NULL;
+    int rc = find_directory(client, counter->episode->path, &name.parent);
+
+    if (rc == 0 && counter->takes_mutex) {
+        rc = fs_whole_lock(client, name.parent, 1, true, &mutex);
+    }
+    rc = rc != 0 ? rc : raise_counter(client, counter, name);
+    fs_whole_unlock(mutex);
+    return rc == FS_CONDITION_FAILED && !counter->takes_mutex ? 0 : rc;
+}

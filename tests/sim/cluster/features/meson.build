@@ -1,0 +1,14 @@
+sim_sources += files(
+  'copies.c',
+  'episode.c',
+  'features.c',
+  'inheritance.c',
+  'keeping.c',
+  'large.c',
+  'manifest.c',
+  'objects.c',
+  'quotas.c',
+)
+image_sources += files(
+  'image_objects.c',
+)

@@ -1,0 +1,24 @@
+/* `gabion` executes gabion-transfer, which is in the same image. */
+#include <assert.h>
+#include <stdint.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "ctl/util/program.h"
+#include "tests/sim/cluster/os/replace.h"
+
+int transfer_main(int argc, char **argv);
+
+REPLACE(program_exec);
+
+void sim_program_exec(const char *folder, const char *name, char *const *argv)
+{
+    int argc = 0;
+
+    (void)name;
+    assert(strcmp(folder, "transfer") == 0);
+    while (argv[argc] != NULL) {
+        argc++;
+    }
+    _exit(transfer_main(argc, (char **)(uintptr_t)argv));
+}
