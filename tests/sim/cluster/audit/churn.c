@@ -62,7 +62,7 @@ static void write_on(void *context)
     unsigned number = churn.n_started++;
     struct rng rng = rng_named("churn", number);
     struct program *program = program_new(context, 0);
-    size_t size = (size_t)choose("churn.size", 60000, 100000);
+    size_t size = (size_t)choose("churn.size", 64000, 80000);
     bool removes = choose_flag("churn.removes", 30);
     unsigned n_names = choose_flag("churn.accumulates", 40) ? 1000 : 1;
 
@@ -74,7 +74,7 @@ static void write_on(void *context)
             (void)sys_unlink(program, path);
         }
         free(path);
-        thread_sleep((int64_t)rng_below(&rng, (uint64_t)churn.gap_ns));
+        thread_sleep(churn.gap_ns);
     }
     program_free(program);
     churn.n_running--;
@@ -85,7 +85,7 @@ void churn_start(int64_t gap_ns)
 {
     churn.gap_ns = gap_ns;
     churn.is_stopping = false;
-    churn.n_running = (unsigned)choose("churn.writers", 1, 3);
+    churn.n_running = (unsigned)choose("churn.writers", 1, 2);
     for (unsigned i = 0; i < churn.n_running; i++) {
         (void)thread_start(NULL, "churn", write_on, churn.mount);
     }

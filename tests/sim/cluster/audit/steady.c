@@ -14,6 +14,7 @@
 
 #define N_FILES    6u
 #define WOUNDS_MAX 60u
+#define N_HOPS     8u
 #define FILE_MIN   20000
 #define FILE_SMALL 50000
 #define FILE_MAX   (2 << 20)
@@ -51,7 +52,7 @@ struct steady {
 
     const struct sim_node *down; /* borrowed, or NULL */
     const struct sim_node *slow; /* borrowed, or NULL */
-    struct link_fault links[HOSTS_MAX];
+    struct link_fault links[HOSTS_MAX * N_HOPS];
     unsigned n_links;
     unsigned sound;         /* the nodes that are neither down nor slow */
     struct event *slowness; /* borrowed */
@@ -129,18 +130,33 @@ static char *is_stored(const struct claim *claim,
 
 /* --------------------------------------------------------------- conditions */
 
-/* Clients are close to all nodes, but one host is far from the others. */
+/* A node that has no condition yet, if there is one. */
+static const struct sim_node *take_node(struct steady *steady)
+{
+    const struct sim_node *node;
+
+    do {
+        node = cluster_pick(&steady->rng);
+    } while (steady->sound != 0 && (steady->sound & node_bit(node)) == 0);
+    steady->sound &= ~node_bit(node);
+    return node;
+}
+
+/* Clients are close to all nodes, but one host is far from the others. The sum
+ * of several random delays is nearly constant. */
 static void delay_links(struct steady *steady)
 {
-    const struct machine *far = cluster_pick(&steady->rng)->machine;
-    int64_t delay_ns = choose("steady.delay_ms", 20, 300) * MILLISECOND;
+    const struct machine *far = take_node(steady)->machine;
+    int64_t delay_ns = choose("steady.hop_ms", 40, 100) * MILLISECOND;
 
-    for (; steady->n_links < sim_cluster.n_hosts; steady->n_links++) {
+    for (; steady->n_links < sim_cluster.n_hosts * N_HOPS; steady->n_links++) {
         struct link_fault *link = &steady->links[steady->n_links];
 
-        *link = (struct link_fault){ .from = far,
-                                     .to = sim_cluster.hosts[steady->n_links],
-                                     .delay_ns = delay_ns };
+        *link = (struct link_fault){
+            .from = far,
+            .to = sim_cluster.hosts[steady->n_links / N_HOPS],
+            .delay_ns = delay_ns
+        };
         network_add_fault(link);
     }
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
@@ -153,29 +169,29 @@ static void delay_links(struct steady *steady)
 
 static void begin_conditions(struct steady *steady)
 {
-    steady->sound = claim_latest()->up;
-    if (choose_flag("steady.down", 40) &&
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        steady->sound |= cluster_has(&sim_cluster.nodes[i]) ? 1u << i : 0;
+    }
+    if (choose_flag("steady.down", 50) &&
         claim_latest()->n_losable[DOMAIN_NODE] > 0) {
-        steady->down = cluster_pick(&steady->rng);
-        steady->sound &= ~node_bit(steady->down);
+        steady->down = take_node(steady);
         report_count("fault.steady.down");
         trace(TRACE_STEPS, "steady: node %u is down", steady->down->id);
         service_stop(steady->down);
     }
-    if (choose_flag("steady.slow", 50)) {
-        steady->slow = cluster_pick(&steady->rng);
-        steady->sound &= ~node_bit(steady->slow);
+    if (choose_flag("steady.slow", 35)) {
+        steady->slow = take_node(steady);
         report_count("fault.steady.slow");
         trace(TRACE_STEPS, "steady: the disk of node %u is slow",
               steady->slow->id);
         steady->slowness = event_begin(EVENT_DISK_SLOW, steady->slow->machine);
         disk_begin_fault(steady->slow->disk, DISK_SLOW, &steady->rng);
     }
-    if (choose_flag("steady.delay", 30)) {
+    if (choose_flag("steady.delay", 55)) {
         delay_links(steady);
     }
     if (choose_flag("steady.churn", 70)) {
-        churn_start(choose("steady.gap_ms", 50, 300) * MILLISECOND);
+        churn_start(choose("steady.gap_ms", 80, 160) * MILLISECOND);
         thread_sleep(3 * SECOND);
     }
 }
