@@ -47,6 +47,10 @@ static char *find_weak_stripe(struct recovery *recovery,
 {
     const unsigned *nodes = claim->domains[DOMAIN_NODE];
 
+    /* fsck reports such a block even if another node has a surplus copy. */
+    for (size_t i = 0; i < object->n_copies; i++) {
+        recovery->has_latent_damage |= object->copies[i].state == COPY_LATENT;
+    }
     for (unsigned i = 0; i < object->n_stripes; i++) {
         struct spread intact = spread_of(object, i, COPY_INTACT);
         struct spread counted = spread_of(object, i, recovery->states);
@@ -57,10 +61,8 @@ static char *find_weak_stripe(struct recovery *recovery,
         if (!spread_survives(&intact, object->k, ALL_NODES, nodes, 0) &&
             may_be_lost(object)) {
             recovery->has_loss = true;
-        } else if (spread_survives(&counted, object->k, claim->up, nodes,
-                                   object->m)) {
-            recovery->has_latent_damage = true;
-        } else {
+        } else if (!spread_survives(&counted, object->k, claim->up, nodes,
+                                    object->m)) {
             return counted_describe(object, i);
         }
     }
