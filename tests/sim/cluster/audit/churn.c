@@ -2,8 +2,12 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "tests/sim/cluster/run/report.h"
+
+/* With several, the rate does not fall when the cluster is slow. */
+#define N_WRITERS 8u
 
 #define MOUNT_NS (60 * SECOND)
 
@@ -11,6 +15,8 @@ static struct {
     struct mount *mount; /* borrowed */
     unsigned n_mounts;
     int64_t gap_ns;
+    int64_t turn_ns; /* the last that a writer has taken */
+    struct wait_queue waiting;
     unsigned n_started;
     unsigned n_running;
     bool is_stopping;
@@ -57,6 +63,14 @@ bool churn_store(struct program *program,
     return sys_close(program, fd) == 0 && is_stored;
 }
 
+static bool await_turn(void)
+{
+    churn.turn_ns = MAX(churn.turn_ns + churn.gap_ns, now_ns());
+    (void)thread_wait(&churn.waiting,
+                      churn.is_stopping ? now_ns() : churn.turn_ns);
+    return !churn.is_stopping;
+}
+
 static void write_on(void *context)
 {
     unsigned number = churn.n_started++;
@@ -64,18 +78,15 @@ static void write_on(void *context)
     struct program *program = program_new(context, 0);
     size_t size = (size_t)choose("churn.size", 64000, 80000);
     bool removes = choose_flag("churn.removes", 30);
-    unsigned n_names = choose_flag("churn.accumulates", 40) ? 1000 : 1;
+    char *path = sim_format(CHURN_DIRECTORY "/churn-%u", number);
 
-    for (unsigned i = 0; !churn.is_stopping; i++) {
-        char *path =
-            sim_format(CHURN_DIRECTORY "/churn-%u-%u", number, i % n_names);
-
-        if (churn_store(program, path, size, &rng) && removes) {
+    while (await_turn()) {
+        if (removes) {
             (void)sys_unlink(program, path);
         }
-        free(path);
-        thread_sleep(churn.gap_ns);
+        (void)churn_store(program, path, size, &rng);
     }
+    free(path);
     program_free(program);
     churn.n_running--;
     thread_wake_all(&churn.ended);
@@ -84,8 +95,9 @@ static void write_on(void *context)
 void churn_start(int64_t gap_ns)
 {
     churn.gap_ns = gap_ns;
+    churn.turn_ns = 0;
     churn.is_stopping = false;
-    churn.n_running = (unsigned)choose("churn.writers", 1, 2);
+    churn.n_running = N_WRITERS;
     for (unsigned i = 0; i < churn.n_running; i++) {
         (void)thread_start(NULL, "churn", write_on, churn.mount);
     }
@@ -94,6 +106,7 @@ void churn_start(int64_t gap_ns)
 void churn_stop(void)
 {
     churn.is_stopping = true;
+    thread_wake_all(&churn.waiting);
     while (churn.n_running > 0) {
         (void)thread_wait(&churn.ended, NEVER);
     }

@@ -9,8 +9,7 @@
 /* Mount, and create the directory. Returns a program for the caller. */
 struct program *churn_prepare(void);
 
-/* Start as many writers as the seed chooses. Each pauses for `gap_ns`
- * between two files. Their errors are ignored. */
+/* Replace a file every `gap_ns`. Errors are ignored. */
 void churn_start(int64_t gap_ns);
 void churn_stop(void);
 

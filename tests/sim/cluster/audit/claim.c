@@ -53,8 +53,9 @@ static struct claimed_shard parse_shard(const json_t *json)
             shard.newest = index;
         }
     }
+    shard.leader = (unsigned)number(json, "leader");
     shard.is_serving =
-        number(json, "leader") != 0 &&
+        shard.leader != 0 &&
         __builtin_popcount(shard.up) > __builtin_popcount(shard.replicas) / 2;
     return shard;
 }

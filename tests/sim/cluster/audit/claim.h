@@ -17,6 +17,7 @@ enum domain {
 struct claimed_shard {
     bool is_healthy;
     bool is_serving; /* it has a leader and a majority */
+    unsigned leader; /* its node's id, or 0 */
     unsigned replicas;
     unsigned up;
     int64_t applied; /* by the replica that has come furthest */

@@ -45,6 +45,7 @@ struct wound {
 struct steady {
     struct rng rng;
     struct sample files[N_FILES];
+    unsigned shard; /* of the files */
     struct wound wounds[WOUNDS_MAX];
     unsigned n_wounds;
     enum finder finder;
@@ -117,6 +118,7 @@ static char *is_stored(const struct claim *claim,
                 file->object.session = (uint64_t)session;
                 file->object.serial =
                     (uint64_t)of_first_extent(database, file, "serial");
+                steady->shard = shard;
                 n_found++;
             }
         }
@@ -130,14 +132,25 @@ static char *is_stored(const struct claim *claim,
 
 /* --------------------------------------------------------------- conditions */
 
-/* A node that has no condition yet, if there is one. */
+/* Whether the shard of the files keeps its leader and a sound majority. */
+static bool can_spare(const struct steady *steady, const struct sim_node *node)
+{
+    const struct claimed_shard *shard = &claim_latest()->shards[steady->shard];
+    unsigned left = steady->sound & ~node_bit(node);
+
+    return left != steady->sound && node->id != shard->leader &&
+           __builtin_popcount(shard->replicas & left) >
+               __builtin_popcount(shard->replicas) / 2;
+}
+
+/* It is mostly one whose condition leaves the writers at their full speed. */
 static const struct sim_node *take_node(struct steady *steady)
 {
     const struct sim_node *node;
 
     do {
         node = cluster_pick(&steady->rng);
-    } while (steady->sound != 0 && (steady->sound & node_bit(node)) == 0);
+    } while (!can_spare(steady, node) && !rng_one_in(&steady->rng, 20));
     steady->sound &= ~node_bit(node);
     return node;
 }
@@ -172,27 +185,30 @@ static void begin_conditions(struct steady *steady)
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
         steady->sound |= cluster_has(&sim_cluster.nodes[i]) ? 1u << i : 0;
     }
-    if (choose_flag("steady.down", 50) &&
+    if (choose_flag("steady.down", 60) &&
         claim_latest()->n_losable[DOMAIN_NODE] > 0) {
         steady->down = take_node(steady);
         report_count("fault.steady.down");
         trace(TRACE_STEPS, "steady: node %u is down", steady->down->id);
+        if (choose_flag("steady.maintenance", 75)) {
+            (void)gabion_require(SETUP_NS, "node maintenance %u",
+                                 steady->down->id);
+        }
         service_stop(steady->down);
     }
-    if (choose_flag("steady.slow", 35)) {
+    if (choose_flag("steady.slow", 25)) {
         steady->slow = take_node(steady);
         report_count("fault.steady.slow");
         trace(TRACE_STEPS, "steady: the disk of node %u is slow",
               steady->slow->id);
         steady->slowness = event_begin(EVENT_DISK_SLOW, steady->slow->machine);
         disk_begin_fault(steady->slow->disk, DISK_SLOW, &steady->rng);
-    }
-    if (choose_flag("steady.delay", 55)) {
+    } else if (choose_flag("steady.delay", 70)) {
         delay_links(steady);
     }
     if (choose_flag("steady.churn", 70)) {
         churn_start(choose("steady.gap_ms", 80, 160) * MILLISECOND);
-        thread_sleep(3 * SECOND);
+        thread_sleep(4 * SECOND);
     }
 }
 
