@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "tests/sim/cluster/disk/damage.h"
 #include "tests/sim/cluster/disk/file_io.h"
 #include "tests/sim/cluster/disk/pages.h"
 #include "tests/sim/cluster/mount/hooks.h"
@@ -97,6 +98,7 @@ ssize_t sim_write(int fd, const void *bytes, size_t size)
     ssize_t n;
 
     if (fd == STDOUT_FILENO || fd == STDERR_FILENO) {
+        damage_check_log(bytes, size);
         return process_write(fd, bytes, size);
     }
     if (fusefs_is_device(fd)) {

@@ -2,6 +2,7 @@
 
 #include <fnmatch.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "tests/sim/cluster/disk/journal.h"
@@ -216,6 +217,50 @@ void damage_note_write(const struct vnode *file, uint64_t from, uint64_t end)
     for (struct damage *d = candidates(file); d != NULL; d = d->next) {
         if (d->vnode == file && from <= d->offset && end_of(d) <= end) {
             damage_undo(d);
+        }
+    }
+}
+
+/* ------------------------------------------------------------ false reports */
+
+static bool may_have_damage(struct machine *machine, unsigned kinds)
+{
+    for (const struct disk *disk = files_root(machine)->volume->disk;
+         disk != NULL; disk = disk->next) {
+        if (disk->has_lost_data) {
+            return true;
+        }
+        for (const struct damage *d = disk->damages; d != NULL; d = d->next) {
+            if ((d->kind & kinds) != 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* design/integrity.md: "a crash or a power failure does not look like damage".
+ * Otherwise a power cut of all nodes could cost all replicas. */
+void damage_check_log(const char *line, size_t size)
+{
+    static const struct {
+        const char *words;
+        unsigned kinds;
+    } reports[] = {
+        { "database is damaged file=", FILE_INDEX | FILE_RAFT | FILE_SHARD },
+        { "the Raft log is damaged", FILE_RAFT },
+        { "the metadata of this node is lost", FILE_RAFT },
+        { "blocks are lost segment=", FILE_SEGMENT },
+        { "superblock was missing or damaged", FILE_IDENTITY },
+        { "damaged saved cluster map", FILE_IDENTITY },
+    };
+
+    for (size_t i = 0; i < sizeof reports / sizeof *reports; i++) {
+        const char *words = reports[i].words;
+
+        if (memmem(line, size, words, strlen(words)) != NULL &&
+            !may_have_damage(process_self()->machine, reports[i].kinds)) {
+            sim_fail("damage without a cause", "%.*s", (int)size - 1, line);
         }
     }
 }

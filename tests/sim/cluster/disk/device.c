@@ -133,6 +133,7 @@ char *device_statistics(const void *context)
 void disk_begin_fault(struct disk *disk, enum disk_fault fault, struct rng *rng)
 {
     disk->n_faults[fault]++;
+    disk->has_lost_data |= fault == DISK_FLAKY || fault == DISK_DEAD;
     if (fault == DISK_FULL) {
         uint64_t available = disk_available(disk);
         uint64_t left = rng_one_in(rng, 3)
@@ -165,6 +166,7 @@ void disk_replace(struct disk *disk)
         damage_undo(d);
     }
     disk_drop_cache(disk);
+    disk->has_lost_data = true;
     disk->volume = volume_new(disk);
     disk->volume->root->parent = above;
 }
