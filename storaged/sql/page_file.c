@@ -337,11 +337,17 @@ static int remember_frame(void *context, uint32_t number, const uint8_t *frame)
     uint32_t sum = checksum_crc32c(frame + WAL_FRAME_HEADER_SIZE, PAGE_BYTES);
     int rc = table_set(&file->frames, number, sum);
 
+    /* The sync of a checkpoint can have failed too: see scan_wal(). */
+    (void)posix_fadvise(file->fd, page_offset(page_frame_number(frame)),
+                        PAGE_BYTES, POSIX_FADV_DONTNEED);
+
     return rc != 0 ? rc
                    : table_set(&file->frame_pages, number,
                                page_frame_number(frame));
 }
 
+/* After a failed sync, the page cache keeps frames that the disk lacks. They
+ * are evicted, or SQLite would recover them and append to a log with a gap. */
 static int scan_wal(struct page_file *file, struct page_wal *ret_wal)
 {
     int fd = open(file->wal_path, O_RDONLY | O_CLOEXEC);
@@ -351,6 +357,7 @@ static int scan_wal(struct page_file *file, struct page_wal *ret_wal)
     if (fd < 0) {
         return errno == ENOENT ? 0 : -errno;
     }
+    (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
     rc = page_wal_scan(fd, remember_frame, file, ret_wal);
     (void)close(fd);
     return rc == -EBADMSG
