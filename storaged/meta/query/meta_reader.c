@@ -462,6 +462,12 @@ int meta_reader_run(struct meta_reader *reader,
     return meta_reader_run_in(reader, 0, body, check, request, reply);
 }
 
+/* SQLite ends a transaction in which the disk has failed. */
+static bool is_in_transaction(const struct meta_reader *reader)
+{
+    return sqlite3_get_autocommit(reader->sql.handle) == 0;
+}
+
 int meta_reader_run_in(struct meta_reader *reader,
                        uint64_t snapshot,
                        reader_body body,
@@ -487,11 +493,14 @@ int meta_reader_run_in(struct meta_reader *reader,
         reader->snapshot = 0;
         reader->is_running = false;
     }
-    if (check != NULL && snapshot == 0 &&
+    if (check != NULL && snapshot == 0 && is_in_transaction(reader) &&
         !meta_reader_saw_no_locks(reader, epoch)) {
         int check_rc = check(reader, request, reply);
 
         rc = check_rc != 0 ? check_rc : rc;
+    }
+    if (!is_in_transaction(reader)) {
+        return rc != 0 ? rc : -EIO;
     }
     end_rc = meta_sql_run(reader->sql.statements[READ_END]);
     return end_rc != 0 ? end_rc : rc;

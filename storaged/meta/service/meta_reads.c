@@ -336,13 +336,15 @@ static void reply_failure(struct rpc_request *rpc, int rc)
     static struct log_limit limit;
     uint64_t dropped;
 
-    if (rc == -EREMCHG) {
-        meta_reply_not_leader(rpc, 0);
-        return;
-    }
-    if (rc != -EINVAL && log_limit_allow(&limit, 60000, &dropped)) {
+    if (rc != -EREMCHG && rc != -EINVAL &&
+        log_limit_allow(&limit, 60000, &dropped)) {
         log_error("metadata read failed method=%s error=\"%s\"",
                   rpc_request_method(rpc)->path, err_text(rc));
+    }
+    /* If the disk has failed, another replica will soon take over. */
+    if (rc == -EREMCHG || rc == -EIO) {
+        meta_reply_not_leader(rpc, 0);
+        return;
     }
     meta_reply_error(rpc, -rc,
                      rc == -EINVAL ? "a request field is out of range" : NULL);
