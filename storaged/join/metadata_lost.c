@@ -19,9 +19,13 @@
 
 static const char text[] = "This node has metadata, in the directory meta.\n";
 
-static bool exists(const struct superblock *superblock, const char *name)
+/* Errors: -ENOENT; others of access(2), after which it may still exist */
+static int find(const struct superblock *superblock, const char *name)
 {
-    return faccessat(superblock_directory(superblock), name, F_OK, 0) == 0;
+    if (faccessat(superblock_directory(superblock), name, F_OK, 0) == 0) {
+        return 0;
+    }
+    return errno == ENOTDIR ? -ENOENT : -errno;
 }
 
 /* Blocks are stored only once the cluster has formed. They show that the node
@@ -55,10 +59,15 @@ static bool has_blocks(const struct superblock *superblock)
  */
 int metadata_lost_check(struct superblock *superblock, struct errmsg *msg)
 {
-    int rc;
+    int rc = find(superblock, LOG);
 
-    if (exists(superblock, LOG) ||
-        !(exists(superblock, MARK) || has_blocks(superblock))) {
+    if (rc != 0 && rc != -ENOENT) {
+        errmsg_set(msg, "cannot examine %s in the data directory: %s", LOG,
+                   err_text(rc));
+        return rc;
+    }
+    if (rc == 0 ||
+        (find(superblock, MARK) == -ENOENT && !has_blocks(superblock))) {
         return 0;
     }
     rc = formation_file_leave(superblock_directory(superblock), msg);
@@ -92,7 +101,7 @@ bool metadata_lost_has_damaged_marker(const struct superblock *superblock)
 int metadata_lost_write_marker(const struct superblock *superblock,
                                struct errmsg *msg)
 {
-    int rc = exists(superblock, MARK) &&
+    int rc = find(superblock, MARK) == 0 &&
                      !metadata_lost_has_damaged_marker(superblock)
                  ? 0
                  : fd_replace_file(superblock_directory(superblock), MARK, text,

@@ -101,13 +101,14 @@ int metadata_bootstrap(const char *dir,
 {
     char *path = metadata_log_path(dir);
     char *temporary = NULL;
-    int rc = 0;
+    int rc;
 
     if (path == NULL || asprintf(&temporary, "%s.founding", path) < 0) {
         free(path);
         return -ENOMEM;
     }
-    if (access(path, F_OK) != 0) {
+    rc = access(path, F_OK) == 0 ? 0 : -errno;
+    if (rc == -ENOENT) {
         meta_create_remove(temporary);
         rc = fill(temporary, node, bootstrap, msg);
         if (rc == 0) { /* closing the log has left no write-ahead log */
@@ -116,6 +117,8 @@ int metadata_bootstrap(const char *dir,
         if (rc != 0 && msg->text[0] == '\0') {
             errmsg_set(msg, "cannot create %s: %s", path, err_text(rc));
         }
+    } else if (rc != 0) {
+        errmsg_set(msg, "cannot examine %s: %s", path, err_text(rc));
     }
     free(temporary);
     free(path);

@@ -266,16 +266,23 @@ struct content {
     bool is_read[REDO_LOG_SIZE / BLOCK]; /* false: missing or unreadable */
 };
 
-static void read_blocks(int fd, struct content *content)
+/* Errors: -EIO the disk has failed, so the file may well be intact */
+static int read_blocks(int fd, struct content *content)
 {
     ssize_t size = fd_pread_all(fd, content->bytes, REDO_LOG_SIZE, 0);
 
     for (uint32_t offset = 0; offset < REDO_LOG_SIZE; offset += BLOCK) {
-        content->is_read[offset / BLOCK] =
-            size >= (ssize_t)offset + BLOCK ||
-            bad_sector_pread(fd, content->bytes + offset, BLOCK, offset) ==
-                BLOCK;
+        ssize_t n =
+            size >= (ssize_t)offset + BLOCK
+                ? (ssize_t)BLOCK
+                : bad_sector_pread(fd, content->bytes + offset, BLOCK, offset);
+
+        if (n == -EIO) {
+            return -EIO;
+        }
+        content->is_read[offset / BLOCK] = n == BLOCK;
     }
+    return 0;
 }
 
 /* Read what the disk has: after a failed sync, or an exit between a write and
@@ -290,7 +297,9 @@ static int read_durable(const char *name, struct content *content)
     }
     rc = fdatasync(fd) == 0 ? 0 : -EIO;
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
-    read_blocks(fd, content);
+    if (rc == 0) {
+        rc = read_blocks(fd, content);
+    }
     (void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
     (void)close(fd);
     return rc;
@@ -364,7 +373,7 @@ static int check_complete(const char *path,
         return is_short || (seal.salt == salt && seal.n_frames > n) ? -EBADMSG
                                                                     : 0;
     }
-    rc = rc == -ENOENT || rc == -EIO ? 0 : rc; /* the seal claims nothing */
+    rc = rc == -ENOENT ? 0 : rc; /* the seal claims nothing */
     if (rc != 0 || !is_short) {
         return rc;
     }

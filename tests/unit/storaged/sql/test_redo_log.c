@@ -173,6 +173,16 @@ START_TEST(a_file_that_ends_within_its_last_sector_is_extended)
 }
 END_TEST
 
+/* A directory can be opened and synced, but every read of it fails. */
+START_TEST(a_failed_disk_is_not_damage)
+{
+    ck_assert_int_eq(write_records(1), 1);
+    ck_assert_int_eq(unlink(log_name), 0);
+    ck_assert_int_eq(symlink(dir, log_name), 0);
+    ck_assert_int_eq(replay(), -EIO);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("redo_log");
@@ -184,6 +194,7 @@ int main(void)
     tcase_add_test(tcase, an_unreported_alignment_does_not_fail_writes);
     tcase_add_test(tcase, a_lost_sector_is_damage_only_if_it_was_acknowledged);
     tcase_add_test(tcase, a_file_that_ends_within_its_last_sector_is_extended);
+    tcase_add_test(tcase, a_failed_disk_is_not_damage);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

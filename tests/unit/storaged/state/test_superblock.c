@@ -13,6 +13,7 @@
 
 #include "common/clock.h"
 #include "storaged/join/metadata_lost.h"
+#include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/state/superblock.h"
 #include "tests/run_suite.h"
 
@@ -161,6 +162,25 @@ START_TEST(who_has_lost_the_metadata_is_somebody_else)
     ck_assert_uint_ne(second, first);
     put_file("meta/raft.db", "");
     ck_assert_uint_eq(start(true), second);
+}
+END_TEST
+
+/* A loop of links stands for a disk that fails. */
+START_TEST(a_log_that_cannot_be_examined_is_not_lost)
+{
+    const struct metadata_bootstrap_info bootstrap = { .joins = true };
+    struct superblock *superblock = NULL;
+    struct errmsg msg = { "" };
+    uint64_t first = start(true);
+
+    ck_assert_int_eq(mkdir(in_dir("meta"), 0755), 0);
+    ck_assert_int_eq(symlink("raft.db", in_dir("meta/raft.db")), 0);
+    ck_assert_int_eq(superblock_open(dir, CLUSTER, NODE, &superblock, &msg), 0);
+    ck_assert_int_eq(metadata_lost_check(superblock, &msg), -ELOOP);
+    ck_assert_uint_eq(superblock_incarnation(superblock), first);
+    superblock_close(superblock);
+    ck_assert_int_eq(metadata_bootstrap(in_dir("meta"), NODE, &bootstrap, &msg),
+                     -ELOOP);
 }
 END_TEST
 
@@ -348,6 +368,7 @@ int main(void)
     tcase_add_test(tcase, an_empty_directory_is_taken_and_found_again);
     tcase_add_test(tcase, an_incarnation_lasts_as_long_as_its_directory);
     tcase_add_test(tcase, who_has_lost_the_metadata_is_somebody_else);
+    tcase_add_test(tcase, a_log_that_cannot_be_examined_is_not_lost);
     tcase_add_test(tcase, leftovers_of_a_start_cut_short_are_no_obstacle);
     tcase_add_test(tcase, another_cluster_is_refused);
     tcase_add_test(tcase, another_node_is_refused);
