@@ -67,6 +67,33 @@ static bool fail_all(struct rng *rng)
                   rng);
 }
 
+/* A starting node decides which of its files are damaged or lost. */
+static bool fail_during_start(struct rng *rng)
+{
+    const struct sim_node *node = fault_pick_node(rng);
+    struct disk *disk = pick_disk(node, rng);
+    struct process *process;
+    struct event *event;
+
+    if (!service_is_up(node)) {
+        return false;
+    }
+    trace(TRACE_STEPS, "fault: node %u is killed", node->id);
+    process_kill(node->process);
+    action_sleep(50 * MICROSECOND);
+    process = node->process;
+    if (fault_catch(process, rng)) {
+        process_resume(process);
+    }
+    trace(TRACE_STEPS, "fault: %s is dead for a moment", path_of(node, disk));
+    event = event_begin(EVENT_DISK_FAILING | EVENT_NODE_POWER, node->machine);
+    disk_begin_fault(disk, DISK_DEAD, rng);
+    action_sleep(rng_scale(rng, 10 * MICROSECOND, 50 * MILLISECOND));
+    disk_end_fault(disk, DISK_DEAD);
+    event_end(event);
+    return true;
+}
+
 /* All disks are left with about the same space. */
 static bool fill_cluster(struct rng *rng)
 {
@@ -204,6 +231,7 @@ const struct action disk_faults[] = {
     { "fault.disk_hung", 65, 70, hang },
     { "fault.disk_flaky", 30, 10, fail_writes },
     { "fault.disk_dead", 30, 10, fail_all },
+    { "fault.disk_dead_at_start", 25, 15, fail_during_start },
     { "fault.block_rot", 50, 30, rot_block },
     { "fault.block_sector", 50, 30, break_block },
     { "fault.metadata_rot", 30, 8, rot_metadata },

@@ -64,6 +64,7 @@ static struct damage *inflict(struct vnode *file,
     };
     damage->kind = file_kind_of(damage->path);
     disk->damages = damage;
+    disk->harmed_kinds |= damage->kind;
     if (type == DAMAGE_ROT) {
         pages_flip(file, offset, damage->bit);
     } else {
@@ -227,13 +228,8 @@ static bool may_have_damage(struct machine *machine, unsigned kinds)
 {
     for (const struct disk *disk = files_root(machine)->volume->disk;
          disk != NULL; disk = disk->next) {
-        if (disk->has_lost_data) {
+        if ((disk->harmed_kinds & kinds) != 0) {
             return true;
-        }
-        for (const struct damage *d = disk->damages; d != NULL; d = d->next) {
-            if ((d->kind & kinds) != 0) {
-                return true;
-            }
         }
     }
     return false;

@@ -133,7 +133,10 @@ char *device_statistics(const void *context)
 void disk_begin_fault(struct disk *disk, enum disk_fault fault, struct rng *rng)
 {
     disk->n_faults[fault]++;
-    disk->has_lost_data |= fault == DISK_FLAKY || fault == DISK_DEAD;
+    if (fault == DISK_FLAKY || fault == DISK_DEAD) {
+        /* The Raft log relies on no write that has failed. */
+        disk->harmed_kinds |= FILE_ANY & ~FILE_RAFT;
+    }
     if (fault == DISK_FULL) {
         uint64_t available = disk_available(disk);
         uint64_t left = rng_one_in(rng, 3)
@@ -166,7 +169,7 @@ void disk_replace(struct disk *disk)
         damage_undo(d);
     }
     disk_drop_cache(disk);
-    disk->has_lost_data = true;
+    disk->harmed_kinds = FILE_ANY;
     disk->volume = volume_new(disk);
     disk->volume->root->parent = above;
 }

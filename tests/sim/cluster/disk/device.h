@@ -26,7 +26,7 @@ struct disk {
     size_t folio_pages; /* the page cache reads so many pages together */
     int64_t latency_ns;
 
-    bool has_lost_data; /* other than by a power cut */
+    unsigned harmed_kinds; /* of files: not counting power cuts */
     unsigned n_faults[N_DISK_FAULTS];
     uint64_t taken;          /* DISK_FULL: bytes of the other program */
     int64_t delay_ns;        /* DISK_SLOW */

@@ -162,7 +162,7 @@ static void remove_tree(struct vnode *dir, const char *path)
     }
     if (place.vnode->volume == place.dir->volume &&
         place.vnode->entries == NULL) {
-        place.dir->volume->disk->has_lost_data = true;
+        place.dir->volume->disk->harmed_kinds = FILE_ANY;
         journal_link(&place, NULL);
         journal_commit(place.dir->volume, UINT64_MAX);
     }
