@@ -69,47 +69,48 @@ static int count_replica(struct rpc_client *rpc,
     return rc == -EREMCHG ? 0 : rc;
 }
 
-/* Whether the node leads the shard and reports that all its blocks are on the
- * nodes that this map assigns. */
-static bool reports_all_placed(struct rpc_client *rpc,
-                               const struct cluster_map *map,
-                               uint32_t shard,
-                               uint32_t node)
+/* Returns 0 if the node leads the shard and reports that all its blocks are on
+ * the nodes that this map assigns. Errors: as node_usage_check_placed() */
+static int check_report(struct rpc_client *rpc,
+                        const struct cluster_map *map,
+                        uint32_t shard,
+                        uint32_t node)
 {
     struct rpc_peer *peer;
     struct rpc_call call;
-    bool is_home = false;
+    int rc = -EBUSY;
 
     if (rpc_client_node(rpc, node, cluster_map_node(map, node)->address,
                         &peer) != 0) {
-        return false;
+        return rc;
     }
     if (query_replica(rpc, peer, map->id, shard, &call) == 0) {
         const Gabion__ShardStatsReply *reply =
             (const Gabion__ShardStatsReply *)call.reply;
 
-        is_home = reply->leads && reply->n_repair == 0 &&
-                  reply->layout == cluster_map_layout(map);
-    }
-    rpc_call_clear(&call);
-    return is_home;
-}
-
-bool node_usage_all_placed(struct rpc_client *rpc,
-                           const struct cluster_map *map)
-{
-    bool is_home = true;
-
-    for (size_t i = 0; i < map->n_shards && is_home; i++) {
-        const struct cluster_shard *shard = &map->shards[i];
-
-        is_home = false;
-        for (size_t j = 0; j < shard->n_replicas && !is_home; j++) {
-            is_home =
-                reports_all_placed(rpc, map, shard->id, shard->replicas[j]);
+        if (reply->leads && reply->n_repair == reply->n_lost &&
+            reply->layout == cluster_map_layout(map)) {
+            rc = reply->n_lost == 0 ? 0 : -ENODATA;
         }
     }
-    return is_home;
+    rpc_call_clear(&call);
+    return rc;
+}
+
+int node_usage_check_placed(struct rpc_client *rpc,
+                            const struct cluster_map *map)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < map->n_shards && rc == 0; i++) {
+        const struct cluster_shard *shard = &map->shards[i];
+
+        rc = -EBUSY;
+        for (size_t j = 0; j < shard->n_replicas && rc == -EBUSY; j++) {
+            rc = check_report(rpc, map, shard->id, shard->replicas[j]);
+        }
+    }
+    return rc;
 }
 
 int node_usage_query(struct rpc_client *rpc,

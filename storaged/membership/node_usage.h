@@ -1,7 +1,6 @@
 /* The blocks and replicas that a node still stores, as it reports them. */
 #pragma once
 
-#include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"
@@ -21,8 +20,9 @@ MUST_CHECK int node_usage_query(struct rpc_client *rpc,
                                 const struct cluster_node *node,
                                 struct node_usage *ret_usage);
 
-/* Whether all shard leaders report that every block of every object is on its
- * assigned node ("home"), so that copies on other nodes are not needed. May
- * block for a few seconds. */
-bool node_usage_all_placed(struct rpc_client *rpc,
-                           const struct cluster_map *map);
+/* Check that all shard leaders report that every block of every object is on
+ * its assigned node ("home"), so that copies on other nodes are not needed. May
+ * block for a few seconds.
+ * Errors: -EBUSY not yet; -ENODATA a shard has only unreadable objects left */
+MUST_CHECK int node_usage_check_placed(struct rpc_client *rpc,
+                                       const struct cluster_map *map);

@@ -314,6 +314,17 @@ void planner_nodes_declare_dead(struct planner *planner,
 
 /* ----------------------------------------------------------- change a node */
 
+/* Waiting does not help such files. Returns -EBUSY. */
+static int refuse_for_lost_files(uint32_t id, struct errmsg *msg)
+{
+    errmsg_set(msg,
+               "some files are unreadable, and node %" PRIu32
+               " may have blocks of them: bring back all nodes that have their "
+               "disks, or delete the files that 'gabion fsck' lists as lost",
+               id);
+    return -EBUSY;
+}
+
 /* Check that the node holds no data that is still needed. Errors include
  * -EAGAIN: its replicas are reassigned and about to be removed. */
 static int check_empty(struct planner *planner,
@@ -329,8 +340,9 @@ static int check_empty(struct planner *planner,
         return 0;
     }
     if (node->is_dead) {
-        if (node_usage_all_placed(planner->job.host->rpc, map)) {
-            return 0;
+        rc = node_usage_check_placed(planner->job.host->rpc, map);
+        if (rc != -EBUSY) {
+            return rc == 0 ? 0 : refuse_for_lost_files(id, msg);
         }
         errmsg_set(msg,
                    "the data of node %" PRIu32
@@ -347,9 +359,15 @@ static int check_empty(struct planner *planner,
                    id, err_text(rc));
         return rc;
     }
-    if (cluster_map_count_replicas(map, id) > 0 ||
-        (holdings.n_blocks > 0 &&
-         !node_usage_all_placed(planner->job.host->rpc, map))) {
+    if (cluster_map_count_replicas(map, id) > 0) {
+        rc = -EBUSY;
+    } else if (holdings.n_blocks > 0) {
+        rc = node_usage_check_placed(planner->job.host->rpc, map);
+    }
+    if (rc == -ENODATA) {
+        return refuse_for_lost_files(id, msg);
+    }
+    if (rc != 0) {
         errmsg_set(msg,
                    "node %" PRIu32 " still has %" PRIu64 " blocks and %" PRIu32
                    " metadata replicas: drain it with 'gabion node drain' and "

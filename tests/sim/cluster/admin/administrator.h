@@ -17,6 +17,10 @@ void administrator_start(void);
  * begun, and restore the settings. */
 void administrator_finish(void);
 
+/* Remove the nodes that are to go. With `has_files`, lost files may prevent
+ * that. */
+void node_commands_remove(bool has_files);
+
 /* ------------------------------------------------ for the tables of commands
  */
 

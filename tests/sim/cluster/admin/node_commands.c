@@ -151,7 +151,7 @@ const struct action node_commands[] = {
 
 /* A drain is refused while too many other nodes count as dead, and once the
  * node is removed. */
-static void complete_removal(struct sim_node *node)
+static void complete_removal(struct sim_node *node, bool has_files)
 {
     int64_t until_ns = now_ns() + SETTLE_NS;
     const struct process *removal;
@@ -159,6 +159,12 @@ static void complete_removal(struct sim_node *node)
     while (
         (removal = gabion_run(SETTLE_NS, "node remove %u", node->id))->status !=
         0) {
+        /* operations.md. The other checks decide whether any may be lost. */
+        if (has_files &&
+            strstr(removal->last_error, "files are unreadable") != NULL) {
+            report_count("admin.removal_postponed");
+            return;
+        }
         if (now_ns() > until_ns) {
             sim_fail("node is not removed", "%s", removal->last_error);
         }
@@ -167,6 +173,19 @@ static void complete_removal(struct sim_node *node)
         thread_sleep(RETRY_NS);
     }
     discard(node);
+}
+
+void node_commands_remove(bool has_files)
+{
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        struct sim_node *node = &sim_cluster.nodes[i];
+
+        if (!node->is_removed &&
+            (node == leaving ||
+             (node->is_lost && choose_flag("admin.remove_lost", 50)))) {
+            complete_removal(node, has_files);
+        }
+    }
 }
 
 void node_commands_finish(void)
@@ -190,13 +209,5 @@ void node_commands_finish(void)
         add_on(cluster_add_host(), &rng);
     }
     services_await();
-    if (leaving != NULL) {
-        complete_removal(leaving);
-    }
-    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
-        if (sim_cluster.nodes[i].is_lost &&
-            choose_flag("admin.remove_lost", 50)) {
-            complete_removal(&sim_cluster.nodes[i]);
-        }
-    }
+    node_commands_remove(true);
 }

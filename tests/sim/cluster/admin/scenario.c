@@ -104,6 +104,7 @@ static void verify_and_remove(void)
     features_remove(fresh);
     unmount(fresh);
     audit_emptiness();
+    node_commands_remove(false);
 }
 
 void scenario_run(void)
