@@ -16,7 +16,7 @@ struct sim_node {
     struct disk *disk;       /* borrowed: mounted at `data` */
     struct disk *ssd;        /* borrowed: mounted at `metadata`, or NULL */
     struct process *process; /* borrowed: the latest; NULL: never started */
-    bool is_lost;            /* its disks are gone, and it never returns */
+    bool is_lost;            /* its disks are gone, and it stays down */
     bool is_removed;         /* from the cluster map */
 };
 

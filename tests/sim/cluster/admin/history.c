@@ -1,14 +1,10 @@
 #include "tests/sim/cluster/admin/history.h"
 
 #include <assert.h>
-#include <sys/param.h>
 #include <sys/queue.h>
 
 #include "tests/sim/cluster/os/timer.h"
 #include "tests/sim/cluster/run/report.h"
-
-/* For an election, a new connection and the next heartbeat. */
-#define RECOVERY_NS (5 * SECOND)
 
 struct event {
     unsigned kinds;
@@ -54,32 +50,6 @@ bool events_between(unsigned kinds,
          event != NULL && event->begin_ns <= to_ns;
          event = STAILQ_NEXT(event, link)) {
         if (matches(event, kinds, machine) && event->end_ns >= from_ns) {
-            return true;
-        }
-    }
-    return false;
-}
-
-bool events_may_cut_off(const struct machine *machine,
-                        int64_t length_ns,
-                        int64_t from_ns,
-                        int64_t to_ns)
-{
-    /* The latest period that such events cover without a gap. */
-    int64_t begin_ns = 0;
-    int64_t end_ns = -1;
-
-    for (const struct event *event = STAILQ_FIRST(&events); event != NULL;
-         event = STAILQ_NEXT(event, link)) {
-        if (!matches(event, EVENT_OUTAGE, NULL) &&
-            !matches(event, EVENT_MOUNT_PAUSED | EVENT_MOUNT_DOWN, machine)) {
-            continue;
-        }
-        if (event->begin_ns > end_ns) {
-            begin_ns = event->begin_ns;
-        }
-        end_ns = MAX(end_ns, MIN(event->end_ns, now_ns()) + RECOVERY_NS);
-        if (end_ns >= from_ns && begin_ns + length_ns <= MIN(end_ns, to_ns)) {
             return true;
         }
     }

@@ -40,11 +40,3 @@ bool events_between(unsigned kinds,
                     const struct machine *machine,
                     int64_t from_ns,
                     int64_t to_ns);
-
-/* Whether, at some time from `from_ns` to `to_ns`, a client on `machine` may
- * have been paused or without a shard for `length_ns`. Each fault counts for a
- * few seconds longer, for elections and new connections. */
-bool events_may_cut_off(const struct machine *machine,
-                        int64_t length_ns,
-                        int64_t from_ns,
-                        int64_t to_ns);

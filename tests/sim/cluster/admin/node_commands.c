@@ -188,6 +188,19 @@ void node_commands_remove(bool has_files)
     }
 }
 
+/* durability.md and mount.md: with `hard`, a mount waits for each node of the
+ * cluster that may have a block. So the node returns with empty disks, as in
+ * hosts.md, "Replace a host". */
+static void replace_for_hard_mounts(struct sim_node *node)
+{
+    for (unsigned i = 0; i < mounts_count(); i++) {
+        if (node->is_lost && !node->is_removed && mounts_get(i)->options.hard) {
+            node->is_lost = false;
+            service_enable(node);
+        }
+    }
+}
+
 void node_commands_finish(void)
 {
     struct rng rng = rng_named("last additions", 0);
@@ -210,4 +223,8 @@ void node_commands_finish(void)
     }
     services_await();
     node_commands_remove(true);
+    for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
+        replace_for_hard_mounts(&sim_cluster.nodes[i]);
+    }
+    services_await();
 }

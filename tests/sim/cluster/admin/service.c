@@ -22,7 +22,7 @@
 #define DISK_EVENTS (EVENT_DISK_FULL | EVENT_DISK_SLOW | EVENT_DISK_FAILING)
 
 struct service {
-    struct sim_node *node; /* borrowed */
+    struct sim_node *node; /* borrowed; NULL: it is not supervised */
     unsigned n_holds;
     unsigned n_executions; /* since the service was started */
     unsigned n_repairs;    /* restarts that only damage explains */
@@ -151,6 +151,7 @@ static void supervise(void *context)
         }
         if (!cluster_has(node)) {
             event_end(down);
+            service->node = NULL;
             return;
         }
         thread_sleep(status == EXIT_NODE ? RESTART_NS : 0);
@@ -159,8 +160,10 @@ static void supervise(void *context)
 
 void service_enable(struct sim_node *node)
 {
-    service_of(node)->node = node;
-    (void)thread_start(NULL, "systemd", supervise, service_of(node));
+    if (service_of(node)->node == NULL) {
+        service_of(node)->node = node;
+        (void)thread_start(NULL, "systemd", supervise, service_of(node));
+    }
 }
 
 void service_hold(const struct sim_node *node)
