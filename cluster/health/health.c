@@ -43,6 +43,24 @@ static void exclude_non_members(struct shard_status *shard,
     }
 }
 
+/* A node whose block store has failed serves its replicas until it restarts. */
+static void exclude_failed_nodes(const struct cluster_status *status,
+                                 struct shard_status *shard)
+{
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const struct node_status *node = &status->nodes[i];
+
+        for (size_t j = 0; !node->up && j < shard->n_replicas; j++) {
+            struct replica_status *replica = &shard->replicas[j];
+
+            if (replica->up && replica->node == node->id) {
+                replica->up = false;
+                replica->failure = node->failure;
+            }
+        }
+    }
+}
+
 /* While the group changes, its voters are not the replicas of the map. Only the
  * voters that are certain to be up count then. */
 int health_count_losable_replicas(const struct shard_status *shard)
@@ -63,7 +81,8 @@ int health_count_losable_replicas(const struct shard_status *shard)
 
 /* A shard is at risk if it has no leader, or if one more failure would cost it
  * its quorum. */
-static void assess_shard(struct shard_status *shard,
+static void assess_shard(const struct cluster_status *status,
+                         struct shard_status *shard,
                          const struct cluster_shard *place)
 {
     size_t majority = shard->n_replicas / 2 + 1;
@@ -77,6 +96,7 @@ static void assess_shard(struct shard_status *shard,
         }
     }
     exclude_non_members(shard, place);
+    exclude_failed_nodes(status, shard);
     for (size_t i = 0; i < shard->n_replicas; i++) {
         struct replica_status *replica = &shard->replicas[i];
 
@@ -194,7 +214,7 @@ void health_assess(struct cluster_status *status)
     for (size_t i = 0; i < status->n_shards; i++) {
         struct shard_status *shard = &status->shards[i];
 
-        assess_shard(shard, &status->map->shards[i]);
+        assess_shard(status, shard, &status->map->shards[i]);
         include(status,
                 (struct assessment){ shard->health,
                                      health_count_losable_replicas(shard) });

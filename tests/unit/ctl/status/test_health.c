@@ -112,6 +112,18 @@ START_TEST(damage_counts_before_a_shard_knows_of_it)
 }
 END_TEST
 
+START_TEST(a_replica_is_down_with_its_node)
+{
+    struct cluster_status status;
+
+    fakes[0].id = 9; /* which only the reply about the node shows */
+    collect(&status);
+    ck_assert(!status.nodes[0].up);
+    ck_assert_uint_eq(status.shards[0].n_up, status.shards[0].n_replicas - 1);
+    status_clear(&status);
+}
+END_TEST
+
 START_TEST(a_failing_disk_is_named)
 {
     fakes[2].disk_is_failing = true;
@@ -195,6 +207,7 @@ int main(void)
     tcase_add_test(tcase, a_weak_coding_is_named_and_healthy_only_if_chosen);
     tcase_add_test(tcase, only_voters_are_redundancy);
     tcase_add_test(tcase, damage_counts_before_a_shard_knows_of_it);
+    tcase_add_test(tcase, a_replica_is_down_with_its_node);
     tcase_add_test(tcase, a_failing_disk_is_named);
     tcase_add_test(tcase, repair_waits_for_the_last_replica);
     tcase_add_test(tcase, two_spellings_are_one_host);
