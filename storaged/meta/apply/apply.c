@@ -31,7 +31,7 @@
 bool apply_is_fatal(int rc)
 {
     return rc == -EIO || rc == -ENOSPC || rc == -EBADMSG || rc == -ENOMEM ||
-           rc == -ENOEXEC;
+           rc == -ENOEXEC || rc == -EREMCHG; /* see meta_sql_fail() */
 }
 
 static void result_free(Gabion__OpResult *result)
