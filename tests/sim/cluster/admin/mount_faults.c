@@ -23,17 +23,18 @@ static struct mount *catch_mount(struct rng *rng)
     struct mount *mount = fault_pick_mount(rng);
     int64_t until_ns = now_ns() + MIN(CHANGE_NS, actions_left_ns());
     const struct mount *changer = NULL;
+    bool is_of_data = rng_one_in(rng, 4);
 
-    if (rng_one_in(rng, 3)) {
+    if (rng_one_in(rng, 4)) {
         return fault_catch(mount->process, rng) ? mount : NULL;
     }
-    for (int64_t n = rng_scale(rng, 2, 40); n > 0; n--) {
-        changer = calls_await_change(until_ns);
+    for (int64_t n = rng_scale(rng, 1, 12); n > 0; n--) {
+        changer = calls_await_change(is_of_data, until_ns);
     }
     for (unsigned i = 0; i < mounts_count(); i++) {
         mount = mounts_get(i) == changer ? mounts_get(i) : mount;
     }
-    action_sleep(rng_scale(rng, MICROSECOND, 100 * MILLISECOND));
+    action_sleep(rng_scale(rng, 10 * MICROSECOND, 200 * MILLISECOND));
     process_pause(mount->process);
     return mount->process->is_alive ? mount : NULL;
 }

@@ -45,6 +45,7 @@ struct actor {
     unsigned n_unreadable;       /* reads that were allowed to fail */
 
     /* What it keeps from one step to the next. */
+    unsigned top; /* the index of the top directory in which it works */
     struct handle files[ACTOR_FILES];
     struct handle directory;
     struct handle log;

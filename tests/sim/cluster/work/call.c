@@ -15,8 +15,11 @@
 /* For a commit and a sync, beyond `writeback_time`. */
 #define WRITEBACK_NS (3 * SECOND)
 
+/* A call that returns so soon has not reached a node. */
+#define LOCAL_NS (100 * MICROSECOND)
+
 static struct call *newest_change;
-static struct wait_queue changed;
+static struct wait_queue changed[2]; /* by whether it is a change of data */
 static const struct mount *changer;
 
 int64_t call_tick(void)
@@ -90,15 +93,15 @@ void call_end(struct call *call, enum outcome outcome)
     if (mount->kind == MOUNT_GATEWAY || mount->options.sync ||
         (!mount->options.leases && call->file == NULL)) {
         call->safe_ns = MIN(call->safe_ns, call->end_ns);
-    } else {
+    } else if (call->end_ns - call->begin_ns < LOCAL_NS) {
         changer = mount;
-        thread_wake_all(&changed);
+        thread_wake_all(&changed[call->file != NULL]);
     }
 }
 
-const struct mount *calls_await_change(int64_t until_ns)
+const struct mount *calls_await_change(bool is_of_data, int64_t until_ns)
 {
-    return thread_wait(&changed, until_ns) ? changer : NULL;
+    return thread_wait(&changed[is_of_data], until_ns) ? changer : NULL;
 }
 
 int64_t call_deadline_ns(const struct call *call)

@@ -89,7 +89,7 @@ void calls_sync(const struct call *sync,
 void calls_fail(const struct call *failed, const struct inode *file);
 
 /* Wait for a change that may be only in its mount. Returns that, or NULL. */
-const struct mount *calls_await_change(int64_t until_ns);
+const struct mount *calls_await_change(bool is_of_data, int64_t until_ns);
 
 /* Save the changes that writeback has had time for. Call it every second. */
 void calls_age(void);

@@ -278,6 +278,20 @@ static void read_whole(struct actor *actor)
     }
 }
 
+/* As an editor does that saves in place. */
+static void edit(struct actor *actor)
+{
+    struct handle file;
+
+    if (open_file(actor, O_RDWR, &file)) {
+        data_read(actor, &file, WHOLE_FILE);
+        thread_sleep(rng_scale(&actor->rng, 30 * MILLISECOND, 4 * SECOND));
+        write_some(actor, &file);
+        (void)handle_sync(actor, &file);
+        (void)handle_close(actor, &file);
+    }
+}
+
 static void rewrite(struct actor *actor)
 {
     struct handle file;
@@ -376,6 +390,7 @@ static struct kind {
     { "fsync_directory", 1, .take = sync_directory },
     { "create", 3, .take = create },
     { "read_whole", 3, .take = read_whole, .suits_gateway = true },
+    { "edit", 3, .take = edit },
     { "rewrite", 1, .take = rewrite },
     { "append", 2, .take = append },
     { "write_and_rename", 3, .take = write_and_rename },

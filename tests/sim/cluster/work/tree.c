@@ -12,7 +12,7 @@ static struct handle root = { .path = WORK_DIRECTORY, .fd = -1 };
 static struct top tops[TOPS_MAX];
 static unsigned n_tops;
 static unsigned n_names;
-static unsigned loyalty; /* one of this many picks is not the preferred one */
+static unsigned loyalty; /* an actor moves at one of this many picks */
 
 static struct handle make_permanent(const struct place *place,
                                     struct inode *inode)
@@ -55,7 +55,7 @@ void tree_create(struct actor *actor)
                     sys_mkdir(actor->program, root.path, INITIAL_MODE));
     n_tops = (unsigned)choose("work.directories", 2, TOPS_MAX);
     n_names = (unsigned)choose("work.names", 1, 3);
-    loyalty = (unsigned)choose_scale("work.loyalty", 1, 12);
+    loyalty = (unsigned)choose_scale("work.loyalty", 2, 30);
     for (unsigned i = 0; i < n_tops; i++) {
         const char name[] = { 't', (char)('0' + i), '\0' };
 
@@ -92,9 +92,10 @@ const struct top *tree_get(unsigned index)
 
 const struct top *tree_pick_top(struct actor *actor)
 {
-    return &tops[actor_one_in(actor, loyalty)
-                     ? actor_pick(actor, n_tops)
-                     : actor->mount->machine->number % n_tops];
+    if (actor_one_in(actor, loyalty)) {
+        actor->top = actor_pick(actor, n_tops);
+    }
+    return &tops[actor->top];
 }
 
 const struct handle *tree_pick_directory(struct actor *actor)

@@ -28,7 +28,7 @@ struct top {
 unsigned tree_count(void);
 const struct top *tree_get(unsigned index);
 
-/* In some runs each mount prefers its own, and so keeps its leases longer. */
+/* An actor stays with one for a while, so that its mount takes leases. */
 const struct top *tree_pick_top(struct actor *actor);
 
 /* A top directory, or the one that the actor has open. */
