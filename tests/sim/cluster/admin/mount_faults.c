@@ -23,13 +23,13 @@ static struct mount *catch_mount(struct rng *rng)
     struct mount *mount = fault_pick_mount(rng);
     int64_t until_ns = now_ns() + MIN(CHANGE_NS, actions_left_ns());
     const struct mount *changer = NULL;
-    bool is_of_data = rng_one_in(rng, 4);
+    enum change_kind kind = (enum change_kind)rng_below(rng, N_CHANGE_KINDS);
 
     if (rng_one_in(rng, 4)) {
         return fault_catch(mount->process, rng) ? mount : NULL;
     }
-    for (int64_t n = rng_scale(rng, 1, 12); n > 0; n--) {
-        changer = calls_await_change(is_of_data, until_ns);
+    for (int64_t n = rng_scale(rng, 1, 5); n > 0; n--) {
+        changer = calls_await_change(kind, until_ns);
     }
     for (unsigned i = 0; i < mounts_count(); i++) {
         mount = mounts_get(i) == changer ? mounts_get(i) : mount;
@@ -83,7 +83,7 @@ static bool suspend(struct rng *rng)
     }
     trace(TRACE_STEPS, "fault: %s is suspended", process->name);
     event = event_begin(EVENT_MOUNT_PAUSED, process->machine);
-    action_sleep(rng_scale(rng, 12 * SECOND, 22 * SECOND));
+    action_sleep(rng_scale(rng, 14 * SECOND, 22 * SECOND));
     event_end(event);
     trace(TRACE_STEPS, "fault ends: %s is suspended", process->name);
     process_resume(process);

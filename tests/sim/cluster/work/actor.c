@@ -69,14 +69,18 @@ struct call *actor_begin(struct actor *actor, const char *format, ...)
 
 /* A descriptor that can write also reports earlier errors of writeback
  * (durability.md, "Errors of writeback"). */
+static bool is_writer(const struct handle *handle)
+{
+    return handle != NULL && (handle->flags & O_ACCMODE) != O_RDONLY;
+}
+
 static bool follows(unsigned kinds,
                     const struct call *call,
                     const struct handle *handle)
 {
-    bool is_writer = handle != NULL && (handle->flags & O_ACCMODE) != O_RDONLY;
-
-    return events_between(
-        kinds, NULL, is_writer ? 0 : call->begin_ns - AFTERMATH_NS, now_ns());
+    return events_between(kinds, NULL,
+                          is_writer(handle) ? 0 : call->begin_ns - AFTERMATH_NS,
+                          now_ns());
 }
 
 static bool is_explained(const struct call *call,
@@ -105,9 +109,10 @@ static bool is_explained(const struct call *call,
     case EACCES: /* clients.md, "Evicting a mount" */
         return events_between(EVENT_EVICTION, mount->machine, since_ns,
                               now_ns());
-    case EIO:
-        return follows(delays, call, handle) ||
-               contact_may_have_expired(mount, since_ns - AFTERMATH_NS) ||
+    case EIO: /* a brief pause, a respawn or an upgrade causes none */
+        return follows(EVENT_OUTAGE, call, handle) ||
+               contact_may_have_expired(
+                   mount, is_writer(handle) ? 0 : since_ns - AFTERMATH_NS) ||
                (handle != NULL && handle->inode != NULL &&
                 calls_may_be_unreadable(handle->inode));
     default:
@@ -180,8 +185,9 @@ bool handle_sync(struct actor *actor, struct handle *handle)
                  call->text);
     }
     calls_sync(call, inode, handle->clean_ns);
-    if (handle->has_written && !handle->has_failed) {
-        inode->needed_ns = MAX(inode->needed_ns, handle->opened_ns);
+    if (handle->named_ns > inode->needed_ns && !handle->has_failed) {
+        inode->needed_ns = handle->named_ns;
+        inode->needed_by = actor->mount;
     }
     return true;
 }

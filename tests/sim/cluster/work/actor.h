@@ -16,6 +16,7 @@ struct handle {
     int flags;
     int64_t opened_ns; /* when open(2) began */
     int64_t clean_ns;  /* since when it is open and no fsync has failed */
+    int64_t named_ns;  /* that of the inode before the last write */
     bool is_creator;
     bool has_written;
     bool has_failed;

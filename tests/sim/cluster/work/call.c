@@ -19,7 +19,7 @@
 #define LOCAL_NS (100 * MICROSECOND)
 
 static struct call *newest_change;
-static struct wait_queue changed[2]; /* by whether it is a change of data */
+static struct wait_queue changed[N_CHANGE_KINDS];
 static const struct mount *changer;
 
 int64_t call_tick(void)
@@ -65,9 +65,10 @@ void call_mark_change(struct call *call)
         return;
     }
     call->is_change = true;
+    report_count("work.change");
     call->dirty_ns = call->begin_ns;
-    for (const struct call *old = newest_change; old != NULL;
-         old = old->older) {
+    for (const struct call *old = newest_change;
+         old != NULL && call->file != NULL; old = old->older) {
         if (is_buffered(old, call, call->file)) {
             call->dirty_ns = old->begin_ns;
         }
@@ -95,13 +96,15 @@ void call_end(struct call *call, enum outcome outcome)
         call->safe_ns = MIN(call->safe_ns, call->end_ns);
     } else if (call->end_ns - call->begin_ns < LOCAL_NS) {
         changer = mount;
-        thread_wake_all(&changed[call->file != NULL]);
+        thread_wake_all(&changed[call->file != NULL ? CHANGE_OF_DATA
+                                 : call->is_removal ? CHANGE_REMOVAL
+                                                    : CHANGE_OTHER]);
     }
 }
 
-const struct mount *calls_await_change(bool is_of_data, int64_t until_ns)
+const struct mount *calls_await_change(enum change_kind kind, int64_t until_ns)
 {
-    return thread_wait(&changed[is_of_data], until_ns) ? changer : NULL;
+    return thread_wait(&changed[kind], until_ns) ? changer : NULL;
 }
 
 int64_t call_deadline_ns(const struct call *call)
@@ -131,6 +134,9 @@ bool call_is_at_risk(struct call *call)
             call->life != call->mount->n_losses ||
             contact_may_have_expired(call->mount, call->begin_ns) ||
             may_be_stuck(call);
+        if (call->is_at_risk) {
+            report_count("work.change_at_risk");
+        }
     }
     return call->is_at_risk;
 }

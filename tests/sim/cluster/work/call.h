@@ -38,6 +38,7 @@ struct call {
     /* The rest is for changes. The caller sets the first group. */
     const struct inode *file; /* whose data it changes, which is not atomic */
     bool is_copy;             /* it may share the blocks of another file */
+    bool is_removal;          /* it may take a name from an inode */
     bool is_unopposed;        /* no conflict can refuse it */
     bool destroys_data;       /* it waits even for a shard that is down */
     bool is_fenced;           /* it is made under an expired lock */
@@ -88,8 +89,15 @@ void calls_sync(const struct call *sync,
 /* `failed` has reported that data of `file` could not be stored. */
 void calls_fail(const struct call *failed, const struct inode *file);
 
+enum change_kind {
+    CHANGE_OF_DATA,
+    CHANGE_REMOVAL,
+    CHANGE_OTHER,
+    N_CHANGE_KINDS,
+};
+
 /* Wait for a change that may be only in its mount. Returns that, or NULL. */
-const struct mount *calls_await_change(bool is_of_data, int64_t until_ns);
+const struct mount *calls_await_change(enum change_kind kind, int64_t until_ns);
 
 /* Save the changes that writeback has had time for. Call it every second. */
 void calls_age(void);

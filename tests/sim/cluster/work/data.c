@@ -174,6 +174,7 @@ struct call *data_write(struct actor *actor,
     char *bytes = sim_alloc(size);
     int rc;
 
+    handle->named_ns = inode->named_ns;
     /* Unlike the other changes, a write always moves the mtime. */
     inode->attributes[ATTRIBUTE_MTIME].newest->is_optional = false;
     set_all(inode->reaches, call, (struct span){ 0, span.end }, 1);

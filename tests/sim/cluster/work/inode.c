@@ -100,6 +100,7 @@ struct inode *inode_identify(const struct call *call, const struct stat *stat)
         inode->ino = stat->st_ino;
         trace(TRACE_STEPS, "#%u is inode %lu", inode->tag, inode->ino);
     }
+    inode_note_name(inode, call);
     return inode;
 }
 
@@ -127,12 +128,14 @@ void inodes_note_removal(struct version *version)
 
     *removal = (struct removal){ version, removals };
     removals = removal;
+    version->call->is_removal = true;
 }
 
 bool inode_may_be_removed(const struct inode *inode, int64_t since_ns)
 {
     for (const struct removal *r = removals; r != NULL; r = r->next) {
-        if (call_deadline_ns(r->version->call) > since_ns &&
+        if ((call_deadline_ns(r->version->call) > since_ns ||
+             r->version->call->mount == inode->needed_by) &&
             cell_may_replace(r->version, inode->tag)) {
             return true;
         }
@@ -144,4 +147,11 @@ bool inode_may_be_gone(const struct inode *inode, int rc)
 {
     return (rc == -ENOENT || rc == -ESTALE) &&
            (call_is_at_risk(inode->creation) || inode_may_be_removed(inode, 0));
+}
+
+void inode_note_name(struct inode *inode, const struct call *call)
+{
+    if (call->moment == NULL && call->begin_ns > inode->named_ns) {
+        inode->named_ns = call->begin_ns;
+    }
 }

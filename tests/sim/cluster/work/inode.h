@@ -36,8 +36,11 @@ struct inode {
     bool is_private;       /* it was created under a private name */
     bool is_new;           /* its creator has not closed it */
     unsigned n_links;      /* calls of link(2) that have begun */
-    /* It had a name at this time, and data was synced through that name. */
+    int64_t named_ns; /* a call that began then has found it under a name */
+    /* After it had a name at this time, this mount has written and synced it.
+     */
     int64_t needed_ns;
+    const struct mount *needed_by; /* borrowed */
     /* It must survive a conflict, if only under another name. */
     bool is_promised;
     struct cell attributes[N_ATTRIBUTES];
@@ -66,9 +69,11 @@ struct cell *inode_entry(struct inode *directory, const char *name);
 /* The version takes a name from the inode that it replaces. */
 void inodes_note_removal(struct version *version);
 
-/* Whether a call that had not returned by `since_ns` may remove a name of it.
- */
+/* Whether a call may remove a name of it. One that had returned by `since_ns`
+ * counts only if `needed_by` has made it. */
 bool inode_may_be_removed(const struct inode *inode, int64_t since_ns);
+
+void inode_note_name(struct inode *inode, const struct call *call);
 
 /* Whether `rc` may mean that the inode was removed, or its creation lost. */
 bool inode_may_be_gone(const struct inode *inode, int rc);

@@ -84,10 +84,14 @@ static struct values find_listed(const struct call *call,
 {
     for (int i = 0; i < n; i++) {
         if (strcmp(entries[i].name, name) == 0) {
-            const struct inode *inode =
+            struct inode *inode =
                 call->moment == NULL ? inode_by_number(entries[i].ino) : NULL;
 
-            return inode != NULL ? values_of(inode->tag) : VALUES_NONZERO;
+            if (inode == NULL) {
+                return VALUES_NONZERO;
+            }
+            inode_note_name(inode, call);
+            return values_of(inode->tag);
         }
     }
     return values_of(0);
