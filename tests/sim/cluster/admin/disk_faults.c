@@ -9,6 +9,9 @@
 
 #define LOSS_EVENTS (EVENT_DAMAGE | EVENT_NODE_POWER)
 
+/* Writes may lack a node for this long, until the administrator adds one. */
+#define SHORTAGE_NS (15 * SECOND)
+
 static struct disk *pick_disk(const struct sim_node *node, struct rng *rng)
 {
     return rng_one_in(rng, 2) && node->ssd != NULL ? node->ssd : node->disk;
@@ -210,7 +213,9 @@ static bool lose_node(struct rng *rng)
     struct event *event;
 
     if (!service_is_up(node) || cluster_size() < sim_cluster.n_nodes ||
-        cluster_size() <= sim_cluster.n_needed || !audit_permits_loss(node)) {
+        (cluster_size() <= sim_cluster.n_needed &&
+         actions_left_ns() > SHORTAGE_NS) ||
+        !audit_permits_loss(node)) {
         return false;
     }
     trace(TRACE_STEPS, "fault: node %u is lost", node->id);
