@@ -115,8 +115,9 @@ int object_writer_new(struct objio *objio,
     writer->id = *id;
     writer->codec = codec;
     writer->place = objio_take_place(objio);
-    writer->nodes = placement_nodes(writer->place.placement, id);
     writer->n_nodes = placement_width(writer->place.placement);
+    memcpy(writer->nodes, placement_nodes(writer->place.placement, id),
+           writer->n_nodes * sizeof *writer->nodes);
     writer->n_blocks = policy->k + policy->m;
     (void)pthread_mutex_init(&writer->lock, NULL);
     *ret_writer = writer;
@@ -577,11 +578,45 @@ static void start_best_puts(struct put *put, int64_t now_ms)
     }
 }
 
+static void add_spare_locked(struct object_writer *writer, uint32_t id)
+{
+    uint32_t n = writer->n_nodes;
+
+    for (uint32_t i = 0; i < n; i++) {
+        if (writer->nodes[i] == id) {
+            return;
+        }
+    }
+    if (n < PLACEMENT_WIDTH_MAX) {
+        writer->nodes[n] = id;
+        writer->n_nodes = n + 1;
+    }
+}
+
+/* Nodes that have joined since the object began may have replaced some that
+ * will never return. */
+static void add_new_spares(struct object_writer *writer)
+{
+    struct placement *newest = objio_take_place(writer->objio).placement;
+    const uint32_t *list = placement_nodes(newest, &writer->id);
+
+    (void)pthread_mutex_lock(&writer->lock);
+    for (uint32_t i = 0; i < placement_width(newest); i++) {
+        add_spare_locked(writer, list[i]);
+    }
+    (void)pthread_mutex_unlock(&writer->lock);
+    placement_unref(newest);
+}
+
 static int store(struct put *put)
 {
     int64_t now_ms = clock_mono_ms();
+    int64_t late_ms = now_ms + PUT_GRACE_MS;
 
     for (;;) {
+        if (put->lacks_nodes || now_ms >= late_ms) {
+            add_new_spares(put->writer);
+        }
         if (put->writer->is_cancelled) {
             put->deadline_ms = now_ms;
         }

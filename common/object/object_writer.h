@@ -34,8 +34,9 @@ struct object_writer {
     uint32_t key_version;     /* 0: not encrypted */
     const struct ec *codec;   /* borrowed */
     struct objio_place place; /* at creation; holds a reference */
-    const uint32_t *nodes;    /* borrowed: ids in placement order */
-    uint32_t n_nodes;
+    /* Ids in placement order. Later spares are appended under `lock`. */
+    uint32_t nodes[PLACEMENT_WIDTH_MAX];
+    _Atomic uint32_t n_nodes;
     uint32_t n_blocks; /* k + m */
     uint64_t stream;   /* see object_writer_join_stream() */
     bool makes_room;   /* see object_writer_use_reserve() */

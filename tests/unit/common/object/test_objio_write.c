@@ -373,6 +373,37 @@ START_TEST(sync_does_without_one_node_but_not_two)
 }
 END_TEST
 
+START_TEST(a_put_that_lacks_nodes_uses_those_that_have_joined)
+{
+    struct cluster *c = new_cluster(7, &ec42);
+    struct placement_node nodes[6];
+    struct placement *older;
+
+    for (uint32_t i = 0; i < 6; i++) {
+        nodes[i] = (struct placement_node){ .id = i + 1, .weight = 1 };
+    }
+    ck_assert_int_eq(placement_new(nodes, 6, 6, &older), 0);
+    objio_set_placement(c->objio, older, LAYOUT - 1);
+    begin_object(c, STRIPE);
+    block_fake_set_mode(c->fake, 1, FAKE_DOWN);
+    block_fake_set_mode(c->fake, 2, FAKE_DOWN);
+    set_timeout(c, SHORT_MS);
+    ck_assert_int_ne(put_stripe(c, 0), 0);
+
+    objio_set_placement(c->objio, c->placement, LAYOUT);
+    set_timeout(c, LONG_MS);
+    ck_assert_int_eq(put_stripe(c, 0), 0);
+    ck_assert_int_eq(object_writer_sync(c->writer), 0);
+    ck_assert_uint_eq(object_writer_layout(c->writer), 0);
+    block_fake_set_mode(c->fake, 1, FAKE_UP);
+    block_fake_set_mode(c->fake, 2, FAKE_UP);
+    block_fake_lose(c->fake, 3);
+    expect_readable(c);
+    placement_unref(older);
+    free_cluster(c);
+}
+END_TEST
+
 /* The object is plain, or compressed and encrypted. */
 START_TEST(blocks_of_nodes_that_are_declared_dead_are_rebuilt)
 {
@@ -560,6 +591,7 @@ int main(void)
     tcase_add_test(writes,
                    an_object_keeps_the_placement_that_it_was_begun_with);
     tcase_add_test(writes, two_of_six_down_fail_in_time_and_recover_after);
+    tcase_add_test(writes, a_put_that_lacks_nodes_uses_those_that_have_joined);
     tcase_add_test(writes, a_put_waits_for_nodes_that_come_back);
     tcase_add_loop_test(
         writes, a_node_that_is_behind_is_waited_for_with_patience, 0, 2);
