@@ -218,7 +218,7 @@ int data_repair_open(const char *dir,
     int rc = superblock_open(dir, cluster, node, &superblock, &why);
 
     evidence_init(&evidence, dir, cluster);
-    if ((rc == -EBADMSG || rc == -ENOTEMPTY || rc == -EIO) &&
+    if ((rc == -EBADMSG || rc == -ENOTEMPTY) &&
         (evidence.formation != NULL || evidence.map != NULL ||
          has_never_joined(dir))) {
         rc = rebuild_superblock(dir, &identity, &evidence, &superblock, &why);

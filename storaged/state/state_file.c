@@ -21,6 +21,7 @@
 
 #include "common/checksum.h"
 #include "common/fd_io.h"
+#include "storaged/state/bad_sector.h"
 
 #define FORMAT     1u
 #define MAGIC_SIZE 7u
@@ -62,7 +63,7 @@ int state_file_save(int dir, const char *name, const ProtobufCMessage *message)
 /* -------------------------------------------------------------------- read */
 
 /* Read a whole file; the caller frees `*ret_data`. Errors: -EBADMSG the size is
- * invalid */
+ * invalid, or it has a bad sector */
 static int read_file(int dir,
                      const char *name,
                      char **ret_data,
@@ -87,7 +88,7 @@ static int read_file(int dir,
         rc = data != NULL ? 0 : -ENOMEM;
     }
     if (rc == 0) {
-        ssize_t n = fd_read_all(fd, data, (size_t)stat.st_size);
+        ssize_t n = bad_sector_pread(fd, data, (size_t)stat.st_size, 0);
 
         rc = n < 0 ? (int)n : n == stat.st_size ? 0 : -EBADMSG;
     }
@@ -177,5 +178,5 @@ int state_file_load_in(const char *dir,
 
 bool state_file_is_damage(int rc)
 {
-    return rc == -EBADMSG || rc == -EINVAL || rc == -EIO;
+    return rc == -EBADMSG || rc == -EINVAL;
 }

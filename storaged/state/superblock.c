@@ -27,6 +27,7 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/fd_io.h"
+#include "storaged/state/bad_sector.h"
 #include "storaged/state/data_dir.h"
 #include "storaged/state/disk_probe.h"
 #include "storaged/state/state_file.h"
@@ -55,7 +56,7 @@ struct superblock {
 /* ------------------------------------------------------------------- files */
 
 /* Read all of a file that fits `text` with a NUL. Errors: -EBADMSG it does
- * not fit; -ENOENT and others of open(2) and read(2). */
+ * not fit, or has a bad sector; -EIO; -ENOENT and others of open(2). */
 static int read_text(int dir, const char *name, char text[TEXT_MAX])
 {
     int fd = openat(dir, name, O_RDONLY | O_CLOEXEC);
@@ -65,9 +66,9 @@ static int read_text(int dir, const char *name, char text[TEXT_MAX])
     if (fd < 0) {
         return -errno;
     }
-    n = read(fd, text, TEXT_MAX);
+    n = bad_sector_pread(fd, text, TEXT_MAX, 0);
     if (n < 0) {
-        rc = -errno;
+        rc = (int)n;
     } else if (n == TEXT_MAX) {
         rc = -EBADMSG;
     } else {

@@ -248,7 +248,8 @@ void damage_check_log(const char *line, size_t size)
         { "the metadata of this node is lost", FILE_RAFT },
         { "blocks are lost segment=", FILE_SEGMENT },
         { "superblock was missing or damaged", FILE_IDENTITY },
-        { "damaged saved cluster map", FILE_IDENTITY },
+        { "damaged file of the data directory file=formation", FILE_IDENTITY },
+        { "damaged file of the data directory file=map", FILE_IDENTITY },
     };
 
     for (size_t i = 0; i < sizeof reports / sizeof *reports; i++) {

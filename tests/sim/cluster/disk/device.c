@@ -134,8 +134,8 @@ void disk_begin_fault(struct disk *disk, enum disk_fault fault, struct rng *rng)
 {
     disk->n_faults[fault]++;
     if (fault == DISK_FLAKY || fault == DISK_DEAD) {
-        /* The Raft log relies on no write that has failed. */
-        disk->harmed_kinds |= FILE_ANY & ~FILE_RAFT;
+        /* The Raft log and the small files rely on no failed write. */
+        disk->harmed_kinds |= FILE_ANY & ~(FILE_RAFT | FILE_IDENTITY);
     }
     if (fault == DISK_FULL) {
         uint64_t available = disk_available(disk);
