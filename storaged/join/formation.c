@@ -173,7 +173,10 @@ static enum problem adopt(struct formation *formation,
     if (choice != NULL) {
         choice->joins = joins;
     }
-    if (save_choice(formation, choice) && joins) {
+    if (!save_choice(formation, choice)) {
+        return NO_CHOICE; /* or this node would choose a list of its own */
+    }
+    if (joins) {
         log_warn("the cluster was formed without this data directory, waiting "
                  "for replicas to be assigned dir=%s",
                  formation->dir);

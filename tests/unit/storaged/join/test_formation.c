@@ -584,6 +584,22 @@ START_TEST(the_choice_holds_when_the_conf_is_changed)
 }
 END_TEST
 
+START_TEST(a_list_that_cannot_be_saved_is_fetched_again)
+{
+    for (size_t i = 0; i < N_NODES; i++) {
+        start(i);
+    }
+    check_formed();
+    stop(2);
+    run("cd %s && rm formation && mkdir formation.tmp", data_dir(2));
+    start(2);
+    pause_ms(300);
+    ck_assert_int_eq(formation_state(hosts[2].formation), FORMATION_WAITING);
+    run("rmdir %s/formation.tmp", data_dir(2));
+    check_formed();
+}
+END_TEST
+
 START_TEST(a_damaged_file_is_refused)
 {
     struct formation *formation = NULL;
@@ -679,6 +695,7 @@ int main(void)
     tcase_add_test(tcase, a_node_of_another_cluster_is_not_counted);
     tcase_add_test(tcase, nodes_with_different_confs_found_nothing);
     tcase_add_test(tcase, the_choice_holds_when_the_conf_is_changed);
+    tcase_add_test(tcase, a_list_that_cannot_be_saved_is_fetched_again);
     tcase_add_test(tcase, a_damaged_file_is_refused);
     tcase_add_test(tcase, a_file_of_another_directory_is_refused);
     tcase_add_test(tcase, replicas_have_ids_of_their_own);
