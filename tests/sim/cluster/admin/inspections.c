@@ -3,9 +3,11 @@
 
 #include "tests/sim/cluster/admin/administrator.h"
 #include "tests/sim/cluster/admin/cluster.h"
+#include "tests/sim/cluster/admin/history.h"
 #include "tests/sim/cluster/disk/disk.h"
 
-#define BACKUPS "/backups"
+#define FSCK_ERRORS 1
+#define BACKUPS     "/backups"
 
 static bool may_hold_data;
 
@@ -33,12 +35,26 @@ static bool scrub(struct rng *rng)
     return administrator_attend(gabion_start("scrub --now"), rng);
 }
 
-static bool check(struct rng *rng)
+static bool check_data(struct rng *rng)
 {
-    static const char *const options[] = { "", "--quick", "--metadata" };
-
     return administrator_attend(
-        gabion_start("fsck --json %s", PICK(rng, options)), rng);
+        gabion_start("fsck --json %s", rng_one_in(rng, 2) ? "--quick" : ""),
+        rng);
+}
+
+/* recovery.md: fsck works while the filesystem is in use. Faults can keep it
+ * from finishing, but only a faulty disk can give it errors to find. */
+static bool check_metadata(struct rng *rng)
+{
+    struct process *fsck = gabion_start("fsck --metadata");
+    bool is_done = administrator_attend(fsck, rng);
+
+    if (fsck->status == FSCK_ERRORS &&
+        !events_between(EVENT_DAMAGE | EVENT_DISK_FAILING, NULL, 0, now_ns())) {
+        sim_fail("fsck finds errors in use", "%s %s", fsck->output,
+                 fsck->last_error);
+    }
+    return is_done;
 }
 
 /* This is the program that `gabion backup` executes. recovery.md: the copy is
@@ -70,7 +86,8 @@ static bool back_up(struct rng *rng)
 const struct action inspections[] = {
     { "admin.query", 70, 100, query },
     { "admin.scrub", 40, 40, scrub },
-    { "admin.fsck", 50, 40, check },
+    { "admin.fsck", 40, 30, check_data },
+    { "admin.fsck_metadata", 60, 60, check_metadata },
     { "admin.backup", 40, 40, back_up },
     { 0 },
 };
