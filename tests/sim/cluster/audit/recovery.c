@@ -188,11 +188,11 @@ static void compare_shard(unsigned shard)
     }
 }
 
-static void check_with_fsck(bool has_loss)
+static void check_with_fsck(bool may_lack_blocks)
 {
     const struct process *fsck = gabion_run(COMMAND_NS, "fsck");
 
-    if (has_loss && fsck->status > 0) {
+    if (may_lack_blocks && fsck->status > 0) {
         fsck = gabion_run(COMMAND_NS, "fsck --metadata");
     }
     if (fsck->status != 0) {
@@ -277,6 +277,40 @@ static char *find_leftover_rows(const struct claim *claim, unsigned shard)
     return problem;
 }
 
+static bool has_grace_period(const struct claim *claim)
+{
+    bool has = false;
+
+    for (unsigned i = 0; !has && i < claim->n_shards; i++) {
+        sqlite3 *database =
+            database_of_shard(&sim_cluster.nodes[claim->shards[i].newest], i);
+
+        has = database != NULL &&
+              database_number(
+                  database,
+                  "SELECT 1 FROM meta, orphan WHERE key LIKE 'expired:%'") == 1;
+        (void)sqlite3_close(database);
+    }
+    return has;
+}
+
+/* Whether the nodes have no garbage, orphans or surplus copies. */
+static bool has_only_live_blocks(const struct claim *claim,
+                                 const struct sim_census *census)
+{
+    int64_t n_live = 0;
+
+    for (size_t i = 0; i < census->n_objects; i++) {
+        const struct counted *object = &census->objects[i];
+
+        if (object->state == COUNTED_GARBAGE) {
+            return false;
+        }
+        n_live += (int64_t)object->n_stripes * (object->k + object->m);
+    }
+    return claim->n_blocks <= n_live;
+}
+
 /* verdict_condition */
 static char *is_empty(const struct claim *claim,
                       const struct sim_census *census,
@@ -310,12 +344,31 @@ static char *is_empty(const struct claim *claim,
     return problem;
 }
 
+/* verdict_condition */
+static char *is_empty_but_for_grace(const struct claim *claim,
+                                    const struct sim_census *census,
+                                    void *context)
+{
+    return claim->is_settled && claim_has_shards_healed(claim->begin_ns - 1) &&
+                   has_only_live_blocks(claim, census) &&
+                   has_grace_period(claim)
+               ? NULL
+               : is_empty(claim, census, context);
+}
+
+/* Idle time is expensive, so only some seeds wait for minutes. */
 void audit_emptiness(void)
 {
+    bool is_patient = choose_flag("audit.patient", 15);
+
     if (choose_flag("fault.steady", 30)) {
         steady_check();
     }
+    if (!is_patient) {
+        (void)gabion_require(COMMAND_NS, "config set orphan_after 2s");
+    }
     verdict_await("space is not freed",
-                  FREEING_NS + 3 * sim_cluster.orphan_after_ns, is_empty, NULL);
-    check_with_fsck(false);
+                  FREEING_NS + 3 * sim_cluster.orphan_after_ns,
+                  is_patient ? is_empty : is_empty_but_for_grace, NULL);
+    check_with_fsck(claim_latest()->n_blocks > 0);
 }
