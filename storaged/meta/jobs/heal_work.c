@@ -562,13 +562,12 @@ static bool restore_on(struct heal_work *work, struct heal_node *node)
     return true;
 }
 
-/* The blocks to restore: those missing from a reachable assigned node that can
- * be copied or rebuilt. */
+/* Of the `restorable` blocks, those whose assigned node is reachable. */
 static uint32_t find_wanted(const struct heal_work *work,
-                            const struct heal_object *object)
+                            const struct heal_object *object,
+                            uint32_t restorable)
 {
     uint32_t width = placement_width(work->placement);
-    uint32_t restorable = find_restorable(object, object->no_reply);
     uint32_t wanted = 0;
 
     for (uint32_t i = 0; i < object->stored.k + object->stored.m && i < width;
@@ -606,16 +605,13 @@ static int restore_on_slow(struct heal_work *work)
     return finish_calls(work);
 }
 
-int heal_work_restore(struct heal_work *work)
+static int restore_wanted(struct heal_work *work)
 {
     size_t n;
     struct heal_node *nodes = heal_nodes_all(work->nodes, &n);
     bool is_done = false;
     int rc = 0;
 
-    for (size_t i = 0; i < work->n; i++) {
-        work->objects[i].wanted = find_wanted(work, &work->objects[i]);
-    }
     work->has_progressed = false;
     while (rc == 0 && !is_done) {
         if (work->has_progressed && work->should_yield(work->context)) {
@@ -635,4 +631,42 @@ int heal_work_restore(struct heal_work *work)
     return rc != 0 || clock_mono_ms() < work->productive_until_ms
                ? rc
                : restore_on_slow(work);
+}
+
+/* Another node may reach a source that this one cannot. But if the source is
+ * down, each attempt blocks all repair on that node until it times out. So
+ * these objects go last and singly, up to the first failure. */
+static int restore_doubtful(struct heal_work *work)
+{
+    for (size_t i = 0; i < work->n; i++) {
+        work->objects[i].wanted = 0;
+    }
+    for (size_t i = 0; i < work->n && !work->should_yield(work->context); i++) {
+        struct heal_object *object = &work->objects[i];
+        uint32_t doubtful = find_restorable(object, object->no_reply) &
+                            ~find_restorable(object, 0);
+
+        object->wanted = find_wanted(work, object, doubtful);
+        if (object->wanted != 0) {
+            int rc = restore_wanted(work);
+
+            if (rc != 0 || !work->has_progressed) {
+                return rc;
+            }
+        }
+    }
+    return 0;
+}
+
+int heal_work_restore(struct heal_work *work)
+{
+    int rc;
+
+    for (size_t i = 0; i < work->n; i++) {
+        struct heal_object *object = &work->objects[i];
+
+        object->wanted = find_wanted(work, object, find_restorable(object, 0));
+    }
+    rc = restore_wanted(work);
+    return rc != 0 ? rc : restore_doubtful(work);
 }

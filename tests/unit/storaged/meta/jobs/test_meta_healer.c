@@ -26,8 +26,9 @@ static struct healing {
     bool lies;                  /* it answers for more than it was asked */
     bool fails;                 /* it cannot restore anything */
     unsigned n_restored;
-    uint32_t source;   /* that it was told last */
-    uint64_t instance; /* 0: it does not report one */
+    unsigned n_requests; /* in which those were */
+    uint32_t source;     /* that it was told last */
+    uint64_t instance;   /* 0: it does not report one */
     uint64_t previous;
     uint64_t last; /* the next three as in NodeStatsReply */
     uint64_t intact_end;
@@ -135,6 +136,7 @@ static void restore_blocks(struct rpc_request *rpc, void *context)
                 healing->held[serial_of(block->object)] |= 1u << block->index;
             }
         }
+        healing->n_requests++;
         reply.result = results;
         reply.n_result = request->n_block;
         reply.bytes = 32768 * request->n_block;
@@ -406,6 +408,27 @@ static void await_restored(unsigned n)
         ck_assert(look_again(deadline_ms));
     }
 }
+
+/* Each might take a whole timeout, but here the restoring nodes succeed. */
+START_TEST(objects_that_need_an_unresponsive_node_are_tried_singly)
+{
+    unsigned n = 0;
+
+    fake_stop(&fixture.fakes[0]);
+    for (uint64_t i = 1; i < OBJECTS_MAX; i++) {
+        if (home(i, 0) == 1 || home(i, 1) == 1 || home(i, 2) == 1) {
+            write_object(i, home(i, 0) == 1 ? 5 : 6);
+            n++;
+        }
+    }
+    ck_assert_uint_gt(n, FIXTURE_NODES);
+    await_restored(n);
+    for (size_t i = 0; i < FIXTURE_NODES; i++) {
+        ck_assert_uint_eq(healings[i].n_requests, healings[i].n_restored);
+    }
+    fake_start(&fixture.fakes[0]);
+}
+END_TEST
 
 /* Write object 1, whose block 1 is restored. Its batch then waits for the home
  * of block 2, which is busy. */
@@ -724,6 +747,8 @@ int main(void)
     tcase_add_test(tcase, busy_nodes_and_old_maps_are_waited_for);
     tcase_add_test(tcase, a_node_that_is_down_holds_up_only_its_own_objects);
     tcase_add_test(tcase, what_cannot_be_restored_is_told);
+    tcase_add_test(tcase,
+                   objects_that_need_an_unresponsive_node_are_tried_singly);
     tcase_add_test(tcase, a_node_that_cannot_restore_is_asked_again);
     tcase_add_test(tcase, an_answer_of_a_wrong_length_counts_for_nothing);
     tcase_add_test(tcase,
