@@ -68,15 +68,30 @@ static bool confirms_removal(struct replica_manager *manager,
     return is_removed;
 }
 
+/* A leader that the map no longer lists stays until all listed replicas vote.
+ * If one of those waits for the place of this replica, every node is queried.
+ */
 static bool is_removed(struct replica_manager *manager,
                        const struct cluster_map *map,
                        const struct cluster_shard *shard,
                        const struct raft_view *view)
 {
+    uint32_t self = manager->config.announce.node;
+    bool has_successor = cluster_shard_replica_on(shard, self) != 0;
+
     for (size_t i = 0; i < shard->n_replicas; i++) {
-        if (shard->replicas[i] != manager->config.announce.node &&
+        if (shard->replicas[i] != self &&
             confirms_removal(manager, map, shard->replicas[i], shard->id,
                              view)) {
+            return true;
+        }
+    }
+    for (size_t i = 0;
+         has_successor && i < map->n_nodes && !should_abort(manager); i++) {
+        const struct cluster_node *node = &map->nodes[i];
+
+        if (!node->is_dead && cluster_shard_replica_on(shard, node->id) == 0 &&
+            confirms_removal(manager, map, node->id, shard->id, view)) {
             return true;
         }
     }
