@@ -6,8 +6,9 @@
 #include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/work/call.h"
 
-#define CHANGE_NS (3 * SECOND)
-#define EVICT_NS  (20 * SECOND)
+#define SESSION_NS (15 * SECOND)
+#define CHANGE_NS  (3 * SECOND)
+#define EVICT_NS   (20 * SECOND)
 
 /* End the event once the client is up, or with all faults. */
 static void await_mount(struct mount *mount, struct event *event)
@@ -34,7 +35,7 @@ static struct mount *catch_mount(struct rng *rng)
     for (unsigned i = 0; i < mounts_count(); i++) {
         mount = mounts_get(i) == changer ? mounts_get(i) : mount;
     }
-    action_sleep(rng_scale(rng, 10 * MICROSECOND, 200 * MILLISECOND));
+    action_sleep(rng_scale(rng, MICROSECOND, 200 * MILLISECOND));
     process_pause(mount->process);
     return mount->process->is_alive ? mount : NULL;
 }
@@ -71,7 +72,23 @@ static bool pause_mount(struct rng *rng)
     return fault_pause(fault_pick_mount(rng)->process, EVENT_MOUNT_PAUSED, rng);
 }
 
-/* For about as long as a session lasts. */
+/* The other mounts resume their work at the expiry. A return in the midst of
+ * that makes the late changes race with theirs. */
+static void outlast_session(struct rng *rng)
+{
+    int64_t until_ns;
+
+    if (rng_one_in(rng, 4)) {
+        action_sleep(rng_scale(rng, 12 * SECOND, 22 * SECOND));
+        return;
+    }
+    action_sleep(SESSION_NS);
+    until_ns = now_ns() + MIN(CHANGE_NS, actions_left_ns());
+    for (int64_t n = rng_scale(rng, 1, 30); n > 0; n--) {
+        (void)calls_await_change(CHANGE_OF_DATA, until_ns);
+    }
+}
+
 static bool suspend(struct rng *rng)
 {
     const struct mount *mount = catch_mount(rng);
@@ -83,7 +100,7 @@ static bool suspend(struct rng *rng)
     }
     trace(TRACE_STEPS, "fault: %s is suspended", process->name);
     event = event_begin(EVENT_MOUNT_PAUSED, process->machine);
-    action_sleep(rng_scale(rng, 14 * SECOND, 22 * SECOND));
+    outlast_session(rng);
     event_end(event);
     trace(TRACE_STEPS, "fault ends: %s is suspended", process->name);
     process_resume(process);

@@ -38,7 +38,7 @@ struct call {
     /* The rest is for changes. The caller sets the first group. */
     const struct inode *file; /* whose data it changes, which is not atomic */
     bool is_copy;             /* it may share the blocks of another file */
-    bool is_removal;          /* it may take a name from an inode */
+    bool is_removal;          /* it removes or replaces a shared name */
     bool is_unopposed;        /* no conflict can refuse it */
     bool destroys_data;       /* it waits even for a shard that is down */
     bool is_fenced;           /* it is made under an expired lock */

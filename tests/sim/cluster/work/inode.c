@@ -128,7 +128,6 @@ void inodes_note_removal(struct version *version)
 
     *removal = (struct removal){ version, removals };
     removals = removal;
-    version->call->is_removal = true;
 }
 
 bool inode_may_be_removed(const struct inode *inode, int64_t since_ns)

@@ -259,6 +259,7 @@ bool names_remove(struct actor *actor,
     int rc;
 
     call->destroys_data = place->is_private;
+    call->is_removal = !place->is_private;
     inodes_note_removal(version);
     if (actor->program != NULL) {
         rc = (is_directory ? sys_rmdir : sys_unlink)(actor->program,
@@ -336,6 +337,7 @@ bool names_rename(struct actor *actor,
             : cell_set(from->cell, call, 0);
 
     if (flags == 0) {
+        call->is_removal = !cell_possible(to->cell, call).has_zero;
         inodes_note_removal(target);
     }
     if (!end_rename(actor, call, from, to, flags,
