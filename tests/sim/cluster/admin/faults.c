@@ -141,10 +141,15 @@ void faults_start(void)
         { "fault.network", network_faults, gap_ns, true, is_calm },
         { "fault.disks", disk_faults, gap_ns * 2, true, is_calm },
     };
+    const struct action_lane sessions = { "fault.sessions", session_faults,
+                                          3 * SECOND, false, NULL };
 
     for (size_t i = 0; i < sizeof lanes / sizeof *lanes; i++) {
         if (choose_flag(lanes[i].name, 80)) {
             actions_start(&lanes[i]);
         }
+    }
+    if (choose_flag(sessions.name, 30)) {
+        actions_start(&sessions);
     }
 }

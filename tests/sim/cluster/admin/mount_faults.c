@@ -6,7 +6,7 @@
 #include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/work/call.h"
 
-#define SESSION_NS (15 * SECOND)
+#define SESSION_NS (15200 * MILLISECOND) /* until the reaper has acted */
 #define CHANGE_NS  (3 * SECOND)
 #define EVICT_NS   (20 * SECOND)
 
