@@ -156,6 +156,8 @@ void fs_recover(struct arena *arena, Gabion__SavedMount *saved)
         saved->inode[i]->kernel_size = UINT64_MAX;
         saved->inode[i]->was_owned = true;
         saved->inode[i]->attr_ms = SHARED_LEASE_TERM_MS;
+        /* A rename in progress may have looked up that name. */
+        saved->inode[i]->name_used_ms = saved->inode[i]->name[0] != '\0';
     }
     /* The losses that no fsync has reported are in `lost_ino`. */
     saved->error_seq = saved->session != NULL ? saved->session->n_lost : 0;

@@ -95,7 +95,6 @@ static void load_content_locked(struct inode *inode,
     pages->append_end = saved->append_end;
     inode->generation = saved->generation;
     inode->was_written = saved->was_written;
-    inode->name.is_moving = saved->is_moving;
     inode->names_until_ms = saved->names_ms > 0 ? now_ms + saved->names_ms : 0;
 }
 
@@ -107,6 +106,8 @@ static void load_locked(struct inode *inode, const Gabion__SavedInode *saved)
     inode->attr.mode = saved->mode;
     inode->attr.allocated = saved->allocated;
     inode->pages.kernel_size = saved->kernel_size;
+    inode->name.is_moving |=
+        saved->content != NULL && saved->content->is_moving;
     if (saved->lookups > inode->lookups) {
         inode_lookups_add_locked(inode, saved->lookups - inode->lookups);
     }
@@ -135,7 +136,8 @@ int inode_load(struct inode_table *table, const Gabion__SavedInode *saved)
     if (rc != 0) {
         return rc;
     }
-    if (saved->name[0] != '\0') {
+    /* A later entry, for an open file, may have an older name. */
+    if (saved->name[0] != '\0' && inode_info(inode).name_hash == 0) {
         inode_name_set(inode, saved->found_in, saved->name);
     }
     (void)pthread_mutex_lock(&table->lock);

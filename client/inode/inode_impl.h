@@ -204,6 +204,9 @@ bool inode_is_untouched_locked(const struct inode *inode,
 /* inode_lookups.c -----------------------------------------------------------
  */
 
+/* If the kernel has the inode, store it with its name in the ledger. */
+void inode_update_ledger_locked(const struct inode *inode);
+
 /* Raise and lower the kernel's lookup count by `n`. */
 void inode_lookups_add_locked(struct inode *inode, uint64_t n);
 void inode_lookups_drop_locked(struct inode *inode, uint64_t n);

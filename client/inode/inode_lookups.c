@@ -68,20 +68,38 @@ static size_t take_surplus_locked(struct inode_table *table,
     return n;
 }
 
+void inode_update_ledger_locked(const struct inode *inode)
+{
+    Gabion__SavedContent content;
+    Gabion__SavedInode saved;
+
+    if (inode->lookups == 0 || inode->table->ledger == NULL) {
+        return;
+    }
+    gabion__saved_inode__init(&saved);
+    saved.ino = inode->ino;
+    saved.mode = inode->attr.mode & S_IFMT;
+    if (inode->name.text != NULL) {
+        saved.found_in = inode->found_in;
+        saved.name = inode->name.text;
+    }
+    if (inode->name.is_moving) {
+        gabion__saved_content__init(&content);
+        content.is_moving = true;
+        saved.content = &content;
+    }
+    ledger_put(inode->table->ledger, LEDGER_KEY(LEDGER_INODES, inode->ino, 0),
+               &saved.base);
+}
+
 void inode_lookups_add_locked(struct inode *inode, uint64_t n)
 {
     struct inode_table *table = inode->table;
 
-    if (inode->lookups == 0 && table->ledger != NULL) {
-        Gabion__SavedInode saved;
-
-        gabion__saved_inode__init(&saved);
-        saved.ino = inode->ino;
-        saved.mode = inode->attr.mode & S_IFMT;
-        ledger_put(table->ledger, LEDGER_KEY(LEDGER_INODES, inode->ino, 0),
-                   &saved.base);
-    }
     inode->lookups += n;
+    if (inode->lookups == n) {
+        inode_update_ledger_locked(inode);
+    }
     unlist_locked(inode);
     TAILQ_INSERT_TAIL(&table->recent, inode, recent_link);
     table->n_recent++;

@@ -23,6 +23,7 @@ static void set_locked(struct inode *inode, uint64_t parent, const char *name)
     size_t stem =
         length > WAL_SUFFIX_LENGTH ? length - WAL_SUFFIX_LENGTH : length;
     bool is_index = strcmp(name + stem, "-shm") == 0;
+    uint64_t old_hash = inode->name.hash;
 
     if (inode->name.text == NULL || strcmp(inode->name.text, name) != 0) {
         free(inode->name.text);
@@ -33,6 +34,9 @@ static void set_locked(struct inode *inode, uint64_t parent, const char *name)
     if (is_index || strcmp(name + stem, "-wal") == 0) {
         inode->name.is_wal_index = is_index;
         inode->name.database = (uint32_t)hash_buffer(parent, name, stem) | 1u;
+    }
+    if (inode->name.hash != old_hash) {
+        inode_update_ledger_locked(inode);
     }
 }
 
@@ -150,6 +154,7 @@ void inode_name_set_moving(struct inode_table *table,
 
     if (inode != NULL) {
         inode->name.is_moving = is_moving;
+        inode_update_ledger_locked(inode);
     }
 }
 

@@ -1,11 +1,15 @@
 /* An alias goes to the calls that need one, and to no others. */
+#include <sys/mman.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include <check.h>
 
 #include "common/clock.h"
 #include "tests/run_suite.h"
 
+#include "client/fs_handover.h"
+#include "client/inode/inode_handover.h"
 #include "client/inode/inode_name.h"
 #include "client/name/rename_guard.h"
 
@@ -109,6 +113,39 @@ START_TEST(renames_and_creates_move_no_directory)
 }
 END_TEST
 
+START_TEST(a_successor_knows_the_names_of_the_kernel)
+{
+    int fd = memfd_create("ledger", MFD_CLOEXEC);
+    struct arena arena = { 0 };
+    Gabion__SavedMount *saved;
+    struct ledger *ledger;
+
+    ck_assert_int_eq(ledger_create(fd, &ledger), 0);
+    inode_table_set_ledger(table, ledger);
+    begin(_i == 0 ? S_IFREG : S_IFDIR, SYSTEM_CALL_OTHER);
+    inode_lookup_add(inode);
+    inode_name_move(table, 7, 1, "moved");
+    if (_i == 2) {
+        GETS(2, "new", MOVE); /* which the kernel may fail to do */
+    }
+    saved = ledger_read(ledger, &arena);
+    tear_down();
+
+    set_up();
+    fs_recover(&arena, saved);
+    ck_assert_int_eq(inode_load(table, saved->inode[0]), 0);
+    call.kind = SYSTEM_CALL_RENAME;
+    if (_i == 3) {
+        GETS(1, "moved", PASS);
+    } else {
+        GETS(2, "new", ALIAS);
+    }
+    arena_close(&arena);
+    ledger_close(ledger);
+    (void)close(fd);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("rename_guard");
@@ -119,6 +156,7 @@ int main(void)
     tcase_add_loop_test(tcase, other_calls_get_the_inode, 0, 2);
     tcase_add_test(tcase, a_failed_move_is_not_tried_again_in_that_call);
     tcase_add_loop_test(tcase, renames_and_creates_move_no_directory, 0, 2);
+    tcase_add_loop_test(tcase, a_successor_knows_the_names_of_the_kernel, 0, 4);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
