@@ -61,6 +61,18 @@ struct steady {
 
 /* -------------------------------------------------------------------- files */
 
+/* The stripes keep their width, but get more parity than the default. */
+static void strengthen_policy(struct program *program)
+{
+    char *policy = sim_format("ec:%u+%u", sim_cluster.k - 1, sim_cluster.m + 1);
+
+    if (sys_setxattr(program, CHURN_DIRECTORY, "gabion.policy", policy,
+                     strlen(policy), 0) != 0) {
+        sim_fail("call fails without a fault", "cannot set %s", policy);
+    }
+    free(policy);
+}
+
 static void store_files(struct steady *steady, struct program *program)
 {
     int64_t size_max = MIN(
@@ -257,6 +269,10 @@ static void wound_stripe(struct steady *steady,
 {
     uint64_t percent = rng_one_in(&steady->rng, 6) ? 90 : 20;
 
+    if (choose_flag("steady.mild", 25)) {
+        percent = 5;
+    }
+
     for (size_t i = 0; i < object->n_copies && steady->n_wounds < WOUNDS_MAX;
          i++) {
         const struct copy *copy = &object->copies[i];
@@ -421,6 +437,9 @@ void steady_check(void)
                                  "steady.finder", FINDER_FSCK, FINDER_READER) };
     struct program *program = churn_prepare();
 
+    if (sim_cluster.k > 1 && choose_flag("steady.policy", 30)) {
+        strengthen_policy(program);
+    }
     store_files(&steady, program);
     verdict_await("redundancy does not return", SETUP_NS, is_stored, &steady);
     begin_conditions(&steady);
