@@ -157,6 +157,29 @@ int health_count_losable_blocks(const struct repair_status *repair)
     return MIN(repair->margin, n_known);
 }
 
+/* A leader reports the least margin of its queued objects, but not their
+ * policies. A margin that is full for one policy is reduced for a stronger one.
+ */
+static bool may_lack_parity(const struct cluster_status *status)
+{
+    for (size_t i = 0; i < status->n_shards; i++) {
+        const struct replica_status *leader = status->shards[i].leader;
+
+        if (leader == NULL || leader->n_repair == 0) {
+            continue;
+        }
+        for (uint32_t k = 1; k <= EC_K_MAX; k++) {
+            for (int m = 0; m <= (int)EC_M_MAX; m++) {
+                if (m > leader->margin &&
+                    (leader->policies[k] & 1u << m) != 0) {
+                    return true;
+                }
+            }
+        }
+    }
+    return false;
+}
+
 /* A dead node matters until it has been replaced. A node that has never started
  * holds no blocks. */
 static struct assessment assess_blocks(const struct cluster_status *status)
@@ -178,7 +201,7 @@ static struct assessment assess_blocks(const struct cluster_status *status)
     } else if (is_reduced || has_alarm) {
         blocks.health = HEALTH_DEGRADED;
     } else if (repair->n_unchecked_shards + repair->n_unverified > 0 ||
-               repair->n_searching_shards > 0) {
+               repair->n_searching_shards > 0 || may_lack_parity(status)) {
         blocks.health = HEALTH_UNKNOWN;
     }
     return blocks;

@@ -371,6 +371,19 @@ START_TEST(files_that_bear_less_are_what_counts)
 }
 END_TEST
 
+START_TEST(a_stronger_policy_needs_its_own_margin)
+{
+    struct cluster_status status;
+
+    fakes[1].policy = policy_pack(1, 4);
+    fakes[1].n_repair = 1;
+    fakes[1].margin = _i;
+    collect(&status);
+    ck_assert_int_eq(status.health, _i < 4 ? HEALTH_UNKNOWN : HEALTH_GOOD);
+    status_clear(&status);
+}
+END_TEST
+
 START_TEST(who_leads_in_the_highest_term_is_believed)
 {
     struct cluster_status status;
@@ -520,6 +533,7 @@ int main(void)
     tcase_add_test(tcase, blocks_on_dead_nodes_are_not_at_home);
     tcase_add_loop_test(tcase, files_that_bear_less_are_what_counts, 0,
                         sizeof mixtures / sizeof mixtures[0]);
+    tcase_add_loop_test(tcase, a_stronger_policy_needs_its_own_margin, 2, 5);
     tcase_add_test(tcase, who_leads_in_the_highest_term_is_believed);
     tcase_add_test(tcase, a_replica_far_behind_is_told);
     tcase_add_test(tcase, replica_not_at_work_is_told);
