@@ -2,6 +2,7 @@
 
 #include <sys/param.h>
 
+#include "tests/sim/cluster/admin/backups.h"
 #include "tests/sim/cluster/admin/history.h"
 
 #define PATIENCE_NS (20 * SECOND)
@@ -64,7 +65,7 @@ void administrator_finish(void)
     struct event *event = event_begin(EVENT_CHANGE, NULL);
 
     setting_commands_finish();
-    inspections_finish();
+    backups_release();
     shard_commands_finish();
     node_commands_finish();
     event_end(event);

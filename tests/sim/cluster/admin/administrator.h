@@ -32,7 +32,6 @@ extern const struct action inspections[];
 void node_commands_finish(void);
 void setting_commands_finish(void);
 void shard_commands_finish(void);
-void inspections_finish(void);
 
 /* Set a policy of the programs' directory. */
 bool setting_commands_set_policy(struct rng *rng);

@@ -1,15 +1,9 @@
 /* Commands that examine or back up the cluster while it is in use. */
-#include <string.h>
-
 #include "tests/sim/cluster/admin/administrator.h"
-#include "tests/sim/cluster/admin/cluster.h"
+#include "tests/sim/cluster/admin/backups.h"
 #include "tests/sim/cluster/admin/history.h"
-#include "tests/sim/cluster/disk/disk.h"
 
 #define FSCK_ERRORS 1
-#define BACKUPS     "/backups"
-
-static bool may_hold_data;
 
 static bool query(struct rng *rng)
 {
@@ -57,44 +51,11 @@ static bool check_metadata(struct rng *rng)
     return is_done;
 }
 
-/* This is the program that `gabion backup` executes. recovery.md: the copy is
- * consistent, whatever happens meanwhile. */
-static bool back_up(struct rng *rng)
-{
-    const char *path = BACKUPS "/last";
-    const char *keep = rng_one_in(rng, 2) ? "--keep=5" : "--keep=3600";
-    const char *const argv[] = {
-        "gabion-storaged",          "--backup", path, "", keep,
-        cluster_pick(rng)->address, NULL
-    };
-    struct process *backup;
-    bool is_done;
-
-    may_hold_data = true;
-    files_mkdir(sim_cluster.console, BACKUPS);
-    trace(TRACE_STEPS, "gabion backup %s %s", path, keep);
-    backup = process_run(sim_cluster.console, "backup", "storaged_main", argv);
-    is_done = administrator_change(backup, rng);
-    if (strstr(backup->output, "inconsistencies") != NULL) {
-        sim_fail("backup is inconsistent", "%s %s", backup->output,
-                 backup->last_error);
-    }
-    files_remove(sim_cluster.console, BACKUPS);
-    return is_done;
-}
-
 const struct action inspections[] = {
     { "admin.query", 70, 100, query },
     { "admin.scrub", 40, 40, scrub },
     { "admin.fsck", 40, 30, check_data },
     { "admin.fsck_metadata", 60, 60, check_metadata },
-    { "admin.backup", 40, 40, back_up },
+    { "admin.backup", 40, 40, backups_attempt },
     { 0 },
 };
-
-void inspections_finish(void)
-{
-    if (may_hold_data) {
-        (void)gabion_require(SETTLE_NS, "backup --release");
-    }
-}

@@ -1,6 +1,7 @@
 sim_sources += files(
   'action.c',
   'administrator.c',
+  'backups.c',
   'cluster.c',
   'command.c',
   'disk_faults.c',

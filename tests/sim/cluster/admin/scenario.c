@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "tests/sim/cluster/admin/administrator.h"
+#include "tests/sim/cluster/admin/backups.h"
 #include "tests/sim/cluster/admin/faults.h"
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/audit/audit.h"
@@ -89,12 +90,16 @@ static void unmount(struct mount *mount)
 /* The new mount has no caches, so it shows what the nodes have. */
 static void verify_and_remove(void)
 {
-    struct mount *fresh = mount_new("fresh", MOUNT_PLAIN);
+    struct mount *fresh;
 
     begin_phase("verification", 0);
     for (unsigned i = 0; i < mounts_count(); i++) {
         unmount(mounts_get(i));
     }
+    if (choose_flag("admin.restore", 6)) {
+        backups_restore();
+    }
+    fresh = mount_new("fresh", MOUNT_PLAIN);
     await_mount(fresh);
     work_verify(fresh);
     features_verify(fresh);
