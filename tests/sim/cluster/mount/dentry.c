@@ -1,5 +1,6 @@
 /* The kernel's cache of names. */
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -87,6 +88,8 @@ void dentry_set(struct knode *parent,
     struct dentry *dentry = sim_alloc(sizeof *dentry + strlen(name) + 1);
 
     if (knode != NULL && S_ISDIR(knode->attr.mode)) {
+        trace(TRACE_FILES, "FUSE directory %#" PRIx64 " is %#" PRIx64 "/%s",
+              knode->id, parent->id, name);
         drop(LIST_FIRST(&knode->names));
         knode_unref(knode->parent);
         knode->parent = knode_ref(parent);
@@ -120,6 +123,8 @@ int dentry_splice(struct knode *parent,
     }
     if (knode != NULL && knode->parent != NULL && knode->parent != parent &&
         (parent->kernel->is_renaming || knode->parent->n_lockers < 0)) {
+        trace(TRACE_FILES, "FUSE directory %#" PRIx64 " cannot be moved",
+              knode->id);
         return -ESTALE;
     }
     dentry_set(parent, name, knode, until_ns);
