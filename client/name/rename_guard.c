@@ -190,11 +190,14 @@ static void set_last_locked(struct rename_guard *guard,
     }
 }
 
+/* A use proves the move only right after its lookup, and if no other thread has
+ * begun another. Otherwise it may come through a descriptor. */
 static void note_use_locked(struct rename_guard *guard,
                             struct thread *thread,
                             uint64_t ino)
 {
-    if (thread->move.ino == ino) {
+    if (thread->move.ino == ino && thread->last.ino == ino &&
+        thread->last.hash == inode_info_of(guard->inodes, ino).name_hash) {
         inode_name_set_moving(guard->inodes, ino, false);
         thread->move.ino = 0;
     }

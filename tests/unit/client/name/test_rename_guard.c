@@ -18,6 +18,7 @@ static struct rename_guard *guard;
 static struct inode *inode;
 static Gabion__Attr attr;
 static struct system_call call;
+static uint32_t caller;
 
 static struct system_call probe(uint32_t thread)
 {
@@ -27,7 +28,7 @@ static struct system_call probe(uint32_t thread)
 
 static enum rename_guard_verdict look_up(uint64_t parent, const char *name)
 {
-    const struct rename_guard_lookup lookup = { .thread = 1,
+    const struct rename_guard_lookup lookup = { .thread = caller,
                                                 .parent = parent,
                                                 .name = name,
                                                 .began_ms = clock_mono_ms(),
@@ -58,6 +59,7 @@ static void begin(uint32_t mode, enum system_call_kind kind)
 
 static void set_up(void)
 {
+    caller = 1;
     ck_assert_int_eq(inode_table_new(1000, 0, &table), 0);
     ck_assert_int_eq(rename_guard_new(table, &guard), 0);
     ck_assert_int_eq(inode_get(table, 7, &inode), 0);
@@ -101,6 +103,18 @@ START_TEST(a_failed_move_is_not_tried_again_in_that_call)
     GETS(2, "new", MOVE);
     rename_guard_note_getattr(guard, 1, 7);
     GETS(2, "new", PASS);
+}
+END_TEST
+
+START_TEST(only_the_latest_move_can_be_confirmed)
+{
+    begin(S_IFDIR, SYSTEM_CALL_OTHER);
+    GETS(2, "new", MOVE);
+    caller = 2;
+    GETS(3, "newer", MOVE);
+    rename_guard_note_getattr(guard, 1, 7);
+    call.kind = SYSTEM_CALL_RENAME;
+    GETS(3, "newer", ALIAS);
 }
 END_TEST
 
@@ -155,6 +169,7 @@ int main(void)
     tcase_add_loop_test(tcase, a_rename_never_gets_one_inode_twice, 0, 4);
     tcase_add_loop_test(tcase, other_calls_get_the_inode, 0, 2);
     tcase_add_test(tcase, a_failed_move_is_not_tried_again_in_that_call);
+    tcase_add_test(tcase, only_the_latest_move_can_be_confirmed);
     tcase_add_loop_test(tcase, renames_and_creates_move_no_directory, 0, 2);
     tcase_add_loop_test(tcase, a_successor_knows_the_names_of_the_kernel, 0, 4);
     suite_add_tcase(suite, tcase);
