@@ -135,8 +135,28 @@ static void add_open_inode(struct arena *arena,
     inode->content->has_stale_pages = true;
 }
 
+static int compare_inode(const void *ino, const void *element)
+{
+    return compare_numbers(ino, &(*(Gabion__SavedInode *const *)element)->ino);
+}
+
+/* Each alias has a reference, and gets a FORGET of its own. */
+static void count_aliases(Gabion__SavedMount *saved)
+{
+    for (size_t i = 0; i < saved->n_alias && saved->n_inode > 0; i++) {
+        Gabion__SavedInode **inode =
+            bsearch(&saved->alias[i]->ino, saved->inode, saved->n_inode,
+                    sizeof(Gabion__SavedInode *), compare_inode);
+
+        if (inode != NULL) {
+            (*inode)->lookups++;
+        }
+    }
+}
+
 void fs_recover(struct arena *arena, Gabion__SavedMount *saved)
 {
+    count_aliases(saved);
     for (size_t i = 0; i < saved->n_file_locks; i++) {
         assign_locks(arena, saved, saved->file_locks[i]);
     }
@@ -152,7 +172,7 @@ void fs_recover(struct arena *arena, Gabion__SavedMount *saved)
     /* The kernel forgets an inode all at once, so its FORGET covers this count.
      */
     for (size_t i = 0; i < saved->n_inode; i++) {
-        saved->inode[i]->lookups = 1;
+        saved->inode[i]->lookups++;
         saved->inode[i]->kernel_size = UINT64_MAX;
         saved->inode[i]->was_owned = true;
         saved->inode[i]->attr_ms = SHARED_LEASE_TERM_MS;

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/hash_table.h"
 #include "common/thread/lock_guard.h"
@@ -116,6 +117,9 @@ int alias_load(const Gabion__SavedAlias *saved)
                              .ino = saved->ino,
                              .n_opens = saved->n_opens };
     LOCK_GUARD(&lock);
+    /* Its id is not used again, because a FORGET of it may be queued. */
+    n_added =
+        MAX(n_added, ((saved->node - hash_u64(saved->ino)) & ~ALIAS_BIT) + 1);
     insert_locked(alias);
     return 0;
 }

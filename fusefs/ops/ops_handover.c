@@ -115,6 +115,21 @@ int ops_save(struct ops_context *ops,
     return rc;
 }
 
+/* A crash may have lost its FORGET, or the reply to its lookup. */
+static int load_alias(const struct ops_context *ops,
+                      const Gabion__SavedAlias *alias,
+                      bool is_after_crash)
+{
+    int rc = alias_load(alias);
+
+    if (rc == 0 && is_after_crash &&
+        fuse_lowlevel_notify_inval_inode(ops->session, alias->node, -1, 0) ==
+            -ENOENT) {
+        fs_forget(ops->client, alias_remove(alias->node), 1);
+    }
+    return rc;
+}
+
 int ops_load(struct ops_context *ops,
              const Gabion__SavedMount *saved,
              struct arena *arena,
@@ -141,7 +156,7 @@ int ops_load(struct ops_context *ops,
         rc = handles_add(ops->client, handles[i], &handles[i].number);
     }
     for (size_t i = 0; rc == 0 && i < saved->n_alias; i++) {
-        rc = alias_load(saved->alias[i]);
+        rc = load_alias(ops, saved->alias[i], saved->is_after_crash);
     }
     for (size_t i = 0; rc == 0 && i < saved->n_request; i++) {
         rc = intake_park(ops->channel.intake, saved->request[i].data,

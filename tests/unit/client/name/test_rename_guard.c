@@ -146,8 +146,12 @@ START_TEST(a_successor_knows_the_names_of_the_kernel)
     tear_down();
 
     set_up();
+    SAVED_ADD(&arena, saved, alias, saved_alias)->ino = 7;
     fs_recover(&arena, saved);
     ck_assert_int_eq(inode_load(table, saved->inode[0]), 0);
+    inode_put(inode);
+    inode_forget(table, 7, 1); /* only the alias */
+    ck_assert_int_eq(inode_get(table, 7, &inode), 0);
     call.kind = SYSTEM_CALL_RENAME;
     if (_i == 3) {
         GETS(1, "moved", PASS);
