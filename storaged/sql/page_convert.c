@@ -184,6 +184,19 @@ static int rewrite(const char *path)
     return rc;
 }
 
+static bool has_bad_sector(const char *path, const char *suffix)
+{
+    char *name = sqlite3_mprintf("%s%s", path, suffix);
+    int fd = name != NULL ? open(name, O_RDONLY | O_CLOEXEC) : -1;
+    bool has = fd >= 0 && bad_sector_is_in(fd, 0, UINT64_MAX);
+
+    if (fd >= 0) {
+        (void)close(fd);
+    }
+    sqlite3_free(name);
+    return has;
+}
+
 int page_convert(const char *path, bool is_protected)
 {
     struct page_seal seal;
@@ -203,7 +216,12 @@ int page_convert(const char *path, bool is_protected)
     if (page_seal_remove(path) != 0) {
         return -EIO;
     }
-    return has_trailers ? restamp(path) : rewrite(path);
+    rc = has_trailers ? restamp(path) : rewrite(path);
+    /* An unchecked connection cannot tell a bad sector from a failed disk. */
+    return rc == -EIO &&
+                   (has_bad_sector(path, "-wal") || has_bad_sector(path, ""))
+               ? -EBADMSG
+               : rc;
 }
 
 /* An unchecked connection that closes without a checkpoint leaves it behind. */
