@@ -104,6 +104,7 @@ struct node {
     struct rpc_server *server; /* owned */
     struct access_wrapper wrappers[RPC_BINDINGS_MAX];
     bool is_started;
+    _Atomic int meta_error; /* of open_meta(), after the start */
 };
 
 /* --------------------------------------------------------------- components */
@@ -262,9 +263,9 @@ static void on_bootstrapped(void *context,
     struct node *node = context;
     struct errmsg msg = { "" };
 
-    if (open_meta(node, state, list, &msg) != 0) {
-        log_error("cannot open the metadata, restart the node error=\"%s\"",
-                  msg.text);
+    node->meta_error = open_meta(node, state, list, &msg);
+    if (node->meta_error != 0) {
+        log_error("cannot open the metadata error=\"%s\"", msg.text);
     }
 }
 
@@ -712,6 +713,10 @@ enum data_fault node_check(struct node *node, struct errmsg *msg)
         db_scrubber_needs_restart(node->databases)) {
         errmsg_set(msg, "the Raft log or the block index is damaged");
         fault = DATA_FAULT_DAMAGE;
+    } else if (fault == DATA_FAULT_NONE && node->meta_error != 0) {
+        errmsg_set(msg, "cannot open the metadata: %s",
+                   err_text(node->meta_error));
+        fault = DATA_FAULT_SPORADIC;
     }
     return fault;
 }
