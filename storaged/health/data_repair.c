@@ -1,16 +1,21 @@
 #include "storaged/health/data_repair.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "common/log.h"
 #include "storaged/join/formation_file.h"
 #include "storaged/join/metadata_lost.h"
+#include "storaged/state/disk_probe.h"
 #include "storaged/state/state_file.h"
 
 #define FORMATION "formation"
@@ -103,12 +108,48 @@ static bool exists(const char *dir, const char *name)
     return access(path, F_OK) == 0 || (errno != ENOENT && errno != ENOTDIR);
 }
 
+/* Whether `name` is missing, or a directory whose entries all match. */
+static bool has_only(const char *dir, const char *name, const char *pattern)
+{
+    char path[PATH_MAX];
+    struct dirent **entries = NULL;
+    bool do_all_match;
+    int n;
+
+    (void)snprintf(path, sizeof path, "%s/%s", dir, name);
+    n = scandir(path, &entries, NULL, NULL);
+    do_all_match = n >= 0 || errno == ENOENT;
+    for (int i = 0; i < n; i++) {
+        do_all_match &= fnmatch(pattern, entries[i]->d_name, FNM_EXTMATCH) == 0;
+        free(entries[i]);
+    }
+    free(entries);
+    return do_all_match;
+}
+
+/* Whether the first start has ended before it had made all directories. Only
+ * a link to another disk is made before `blocks`. */
+static bool is_unfinished(const char *dir)
+{
+    char meta[PATH_MAX];
+    struct stat status;
+
+    (void)snprintf(meta, sizeof meta, "%s/meta", dir);
+    return exists(dir, "superblock") &&
+           (lstat(meta, &status) != 0 || S_ISLNK(status.st_mode)) &&
+           has_only(dir, ".",
+                    "@(.|..|superblock?(.tmp)|lock|blocks|meta|lost+"
+                    "found|" DISK_PROBE_NAME ")") &&
+           has_only(dir, "blocks/segments", "@(.|..)");
+}
+
 /* Whether a node has initialized the directory but has never joined a cluster
  * with it. It then holds no metadata and no vote, so a new incarnation is safe.
  */
 static bool has_never_joined(const char *dir)
 {
-    return exists(dir, "blocks/segments") && exists(dir, "meta") &&
+    return ((exists(dir, "blocks/segments") && exists(dir, "meta")) ||
+            is_unfinished(dir)) &&
            !exists(dir, RAFT_LOG) && !exists(dir, "founded") &&
            !exists(dir, FORMATION) && !exists(dir, MAP);
 }

@@ -180,6 +180,9 @@ static int open_victim(struct errmsg *msg)
 static const char *const early_damages[] = {
     "rm superblock",
     OVERWRITE("superblock", 24, "x"),
+    /* The first start has failed early. */
+    "rm -r meta && echo damaged > superblock",
+    "rm -r meta blocks && echo damaged > superblock",
     /* Clients may store blocks before the node has joined. */
     "rm superblock && echo > blocks/segments/data",
 };
