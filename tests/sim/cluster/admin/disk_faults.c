@@ -1,6 +1,7 @@
 /* Faults of disks. Stored data is destroyed whenever the audit finds that the
  * other disks have just enough to rebuild it. */
 #include <inttypes.h>
+#include <stdlib.h>
 
 #include "tests/sim/cluster/admin/faults.h"
 #include "tests/sim/cluster/admin/service.h"
@@ -129,11 +130,31 @@ static bool drop_cache(struct rng *rng)
 
 /* ------------------------------------------------------------------- damage */
 
+static void note_file(void *context, const struct file_info *info)
+{
+    (void)info;
+    *(bool *)context = true;
+}
+
+static bool has_file(const struct sim_node *node, const char *name)
+{
+    char *path = sim_format("%s/%s", node->data, name);
+    bool has = false;
+
+    files_list(node->machine, path, note_file, &has);
+    free(path);
+    return has;
+}
+
 /* failures.md, "Damaged metadata": a node needs one of the files that identify
  * its cluster. */
-static unsigned spare_identity(const struct disk *disk, unsigned kinds)
+static unsigned spare_identity(const struct sim_node *node, unsigned kinds)
 {
-    for (const struct damage *old = disk_damages(disk); old != NULL;
+    if (!has_file(node, "formation") && !has_file(node, "map") &&
+        (has_file(node, "founded") || has_file(node, "meta/raft.db"))) {
+        return kinds & ~(unsigned)FILE_IDENTITY;
+    }
+    for (const struct damage *old = disk_damages(node->disk); old != NULL;
          old = old->next) {
         if (old->kind == FILE_IDENTITY && old->gone_ns == NEVER) {
             return kinds & ~(unsigned)FILE_IDENTITY;
@@ -150,7 +171,7 @@ static bool destroy(enum damage_type type, unsigned kinds, struct rng *rng)
     bool is_survived = kinds == FILE_SEGMENT ? audit_permits_block_loss(node)
                                              : audit_permits_loss(node);
     const struct damage *damage =
-        is_survived ? disk_damage(disk, type, spare_identity(disk, kinds), rng)
+        is_survived ? disk_damage(disk, type, spare_identity(node, kinds), rng)
                     : NULL;
     struct event *event;
 
