@@ -7,7 +7,7 @@
 #include "tests/sim/cluster/work/call.h"
 
 #define SESSION_NS (15200 * MILLISECOND) /* until the reaper has acted */
-#define CHANGE_NS  (3 * SECOND)
+#define CHANGE_NS  (5 * SECOND)
 #define EVICT_NS   (20 * SECOND)
 
 /* End the event once the client is up, or with all faults. */
@@ -23,15 +23,16 @@ static struct mount *catch_mount(struct rng *rng)
 {
     struct mount *mount = fault_pick_mount(rng);
     int64_t until_ns = now_ns() + MIN(CHANGE_NS, actions_left_ns());
-    const struct mount *changer = NULL;
-    enum change_kind kind = (enum change_kind)rng_below(rng, N_CHANGE_KINDS);
+    const struct mount *changer;
+    enum change_kind kind =
+        rng_one_in(rng, 3) ? CHANGE_REMOVAL
+                           : (enum change_kind)rng_below(rng, N_CHANGE_KINDS);
 
     if (rng_one_in(rng, 4)) {
         return fault_catch(mount->process, rng) ? mount : NULL;
     }
-    for (int64_t n = rng_scale(rng, 1, 5); n > 0; n--) {
-        changer = calls_await_change(kind, until_ns);
-    }
+    action_sleep(rng_scale(rng, 200 * MILLISECOND, SECOND));
+    changer = calls_await_change(kind, until_ns);
     for (unsigned i = 0; i < mounts_count(); i++) {
         mount = mounts_get(i) == changer ? mounts_get(i) : mount;
     }
@@ -84,7 +85,7 @@ static void outlast_session(struct rng *rng)
     }
     action_sleep(SESSION_NS);
     until_ns = now_ns() + MIN(CHANGE_NS, actions_left_ns());
-    for (int64_t n = rng_scale(rng, 1, 30); n > 0; n--) {
+    for (int64_t n = rng_scale(rng, 3, 60); n > 0; n--) {
         (void)calls_await_change(CHANGE_OF_DATA, until_ns);
     }
 }

@@ -41,8 +41,10 @@ static struct handle *pick_file(struct actor *actor)
 
 static void reopen(struct actor *actor, struct handle *file)
 {
+    struct place place = tree_pick_news(actor);
+
     (void)handle_close(actor, file);
-    (void)open_file(actor, O_RDWR, file);
+    (void)names_open(actor, &place, O_RDWR, file);
 }
 
 static void read_some(struct actor *actor, struct handle *file)
@@ -160,7 +162,9 @@ static void unlink_name(struct actor *actor)
 {
     struct place place = tree_pick_place(actor, false);
 
-    (void)names_remove(actor, &place, false);
+    if (names_remove(actor, &place, false)) {
+        tree_note_change(actor, &place);
+    }
 }
 
 static void make_symlink(struct actor *actor)
@@ -179,8 +183,11 @@ static void rename_any(struct actor *actor, bool is_directory)
     while (to.cell == from.cell) {
         to = tree_pick_place(actor, is_directory);
     }
-    (void)names_rename(actor, &from, &to,
-                       flags[actor_pick(actor, sizeof flags / sizeof *flags)]);
+    if (names_rename(actor, &from, &to,
+                     flags[actor_pick(actor, sizeof flags / sizeof *flags)]) &&
+        !is_directory) {
+        tree_note_change(actor, &to);
+    }
 }
 
 static void rename_file(struct actor *actor)
@@ -263,7 +270,9 @@ static void create(struct actor *actor)
 {
     struct place place = tree_pick_place(actor, false);
 
-    (void)write_new(actor, &place);
+    if (write_new(actor, &place)) {
+        tree_note_change(actor, &place);
+    }
 }
 
 static void read_whole(struct actor *actor)
@@ -281,11 +290,12 @@ static void read_whole(struct actor *actor)
 /* As an editor does that saves in place. */
 static void edit(struct actor *actor)
 {
+    struct place place = tree_pick_news(actor);
     struct handle file;
 
-    if (open_file(actor, O_RDWR, &file)) {
+    if (names_open(actor, &place, O_RDWR | O_CREAT, &file)) {
         data_read(actor, &file, WHOLE_FILE);
-        thread_sleep(rng_scale(&actor->rng, 30 * MILLISECOND, 4 * SECOND));
+        thread_sleep(rng_scale(&actor->rng, 30 * MILLISECOND, 2 * SECOND));
         write_some(actor, &file);
         (void)handle_sync(actor, &file);
         (void)handle_close(actor, &file);
@@ -319,6 +329,8 @@ static void write_and_rename(struct actor *actor)
 
     if (!write_new(actor, &draft) || !names_rename(actor, &draft, &place, 0)) {
         (void)names_remove(actor, &draft, false);
+    } else {
+        tree_note_change(actor, &place);
     }
 }
 

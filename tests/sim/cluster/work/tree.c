@@ -7,10 +7,12 @@
 #include "tests/sim/cluster/work/work.h"
 
 #define TOPS_MAX 5
+#define NEWS_MAX 4u
 
 static struct handle root = { .path = WORK_DIRECTORY, .fd = -1 };
 static struct top tops[TOPS_MAX];
 static unsigned n_tops;
+static struct place news[NEWS_MAX]; /* by machine */
 static unsigned n_names;
 static unsigned loyalty; /* an actor moves at one of this many picks */
 
@@ -112,6 +114,22 @@ struct place tree_pick_place(struct actor *actor, bool is_directory)
     };
 
     return place_in(tree_pick_directory(actor), name);
+}
+
+void tree_note_change(const struct actor *actor, const struct place *place)
+{
+    if (place->is_fixed) {
+        news[actor->mount->machine->number % NEWS_MAX] = *place;
+    }
+}
+
+struct place tree_pick_news(struct actor *actor)
+{
+    const struct place *place =
+        &news[mounts_get(actor_pick(actor, mounts_count()))->machine->number %
+              NEWS_MAX];
+
+    return place->cell != NULL ? *place : tree_pick_place(actor, false);
 }
 
 struct place tree_private_place(const struct handle *directory)

@@ -35,5 +35,10 @@ const struct top *tree_pick_top(struct actor *actor);
 const struct handle *tree_pick_directory(struct actor *actor);
 struct place tree_pick_place(struct actor *actor, bool is_directory);
 
+/* The shared file name that some mount has changed last, as a program would
+ * pick that watches for changes. */
+void tree_note_change(const struct actor *actor, const struct place *place);
+struct place tree_pick_news(struct actor *actor);
+
 /* A name that no other step uses. */
 struct place tree_private_place(const struct handle *directory);
