@@ -77,17 +77,9 @@ static bool pause_mount(struct rng *rng)
  * that makes the late changes race with theirs. */
 static void outlast_session(struct rng *rng)
 {
-    int64_t until_ns;
-
-    if (rng_one_in(rng, 4)) {
-        action_sleep(rng_scale(rng, 12 * SECOND, 22 * SECOND));
-        return;
-    }
-    action_sleep(SESSION_NS);
-    until_ns = now_ns() + MIN(CHANGE_NS, actions_left_ns());
-    for (int64_t n = rng_scale(rng, 3, 60); n > 0; n--) {
-        (void)calls_await_change(CHANGE_OF_DATA, until_ns);
-    }
+    action_sleep(rng_one_in(rng, 4)
+                     ? rng_scale(rng, 12 * SECOND, 22 * SECOND)
+                     : SESSION_NS + rng_scale(rng, 50 * MILLISECOND, SECOND));
 }
 
 static bool suspend(struct rng *rng)
