@@ -66,7 +66,7 @@ void administrator_finish(void)
 
     setting_commands_finish();
     backups_release();
-    shard_commands_finish();
     node_commands_finish();
+    shard_commands_finish();
     event_end(event);
 }
