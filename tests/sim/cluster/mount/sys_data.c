@@ -131,7 +131,22 @@ static int read_pages(struct transfer *io, size_t n_max)
     return rc;
 }
 
-/* After a failed read-ahead, Linux requests the one page that it needs. */
+/* After a failed read-ahead, Linux requests each of its pages that it needs. */
+static int read_ahead(struct transfer *io, size_t n)
+{
+    struct knode *knode = io->file->knode;
+    int rc = read_pages(io, n);
+
+    if (rc >= 0) {
+        return 0;
+    }
+    do {
+        rc = read_pages(io, 1);
+    } while (rc > 0 && --n > 0 && io->offset < MIN(io->end, knode->attr.size) &&
+             page_find(knode, io->offset / PAGE_BYTES) == NULL);
+    return rc;
+}
+
 static int read_cached(struct transfer *io)
 {
     struct knode *knode = io->file->knode;
@@ -140,8 +155,7 @@ static int read_cached(struct transfer *io)
                    knode->kernel->readahead_pages);
 
     if (page == NULL) {
-        return read_pages(io, MIN(n, REQUEST_PAGES)) >= 0 ? 0
-                                                          : read_pages(io, 1);
+        return read_ahead(io, MIN(n, REQUEST_PAGES));
     }
     if (page->is_locked) {
         (void)thread_wait(&knode->kernel->unlocked, NEVER);
