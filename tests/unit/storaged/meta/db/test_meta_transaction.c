@@ -11,6 +11,7 @@
 #include "storaged/meta/check/meta_digest.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/sql/page_cache.h"
+#include "storaged/sql/page_vfs.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
@@ -23,6 +24,7 @@ static struct meta_fixture f;
 static _Atomic int64_t now_ms; /* 0: the real clock */
 static _Atomic uint64_t n_applied;
 static atomic_bool is_stopping;
+static bool is_damaged;
 
 int64_t __wrap_clock_mono_ms(void)
 {
@@ -172,6 +174,40 @@ START_TEST(a_failed_flush_is_not_forgotten)
 }
 END_TEST
 
+__typeof__(page_vfs_is_damaged) __wrap_page_vfs_is_damaged;
+
+bool __wrap_page_vfs_is_damaged(sqlite3 *handle)
+{
+    (void)handle;
+    return is_damaged;
+}
+
+/* The other replicas apply the op, so this one must not record a refusal. */
+START_TEST(damage_fails_the_entry_and_not_the_op)
+{
+    Gabion__CloseSession body = GABION__CLOSE_SESSION__INIT;
+    Gabion__Op op = GABION__OP__INIT;
+    Gabion__Op *ops[] = { &op };
+    Gabion__Batch batch = GABION__BATCH__INIT;
+    struct apply_results results;
+    int rc;
+
+    op.session = f.session;
+    op.body_case = GABION__OP__BODY_CLOSE_SESSION;
+    op.close_session = &body;
+    batch.op = ops;
+    batch.n_op = 1;
+    batch.version = 1;
+    ck_assert_int_eq(meta_db_begin(f.db), 0);
+    ck_assert_int_eq(meta_sql_exec(&f.db->writer, "DROP TABLE session"), 0);
+    is_damaged = true;
+    rc = apply_entry(f.db, n_applied + 1, &batch, &results);
+    is_damaged = false;
+    ck_assert_int_eq(rc, -EREMCHG);
+    meta_db_rollback(f.db);
+}
+END_TEST
+
 static void *apply_until_stopped(void *context)
 {
     while (!is_stopping) {
@@ -222,6 +258,7 @@ int main(void)
                         after_a_rollback_everything_fails_until_reopening, 0,
                         N_FLUSHERS);
     tcase_add_test(tcase, a_failed_flush_is_not_forgotten);
+    tcase_add_test(tcase, damage_fails_the_entry_and_not_the_op);
     tcase_add_test(tcase,
                    a_reader_beside_a_busy_writer_sees_all_that_has_ended);
     suite_add_tcase(suite, tcase);
