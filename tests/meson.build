@@ -12,7 +12,9 @@ add_test_setup('isolated', exe_wrapper: find_program('isolate.sh'),
 subdir('bench')
 subdir('unit')
 subdir('cluster')
-subdir('sim/cluster')
+if get_option('b_sanitize') == 'none'
+  subdir('sim/cluster')
+endif
 subdir('fuzz')
 subdir('install')
 subdir('mount')

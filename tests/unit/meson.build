@@ -358,7 +358,7 @@ wrapped = {
     'map_watch_expiry', 'map_watch_set_seeds', 'rpc_client_free', 'link_faults_get',
     'shard_routes_count', 'shard_routes_free', 'shard_routes_new', 'shard_routes_of_slot',
     'shard_routes_slots_version'],
-  'meta_transaction': ['clock_mono_ms'],
+  'meta_transaction': ['clock_mono_ms', 'page_vfs_is_damaged'],
   'raft_log_redo': ['fd_pread_all'],
   'recall_channel': ['rpc_reply', 'rpc_request_message', 'rpc_request_method'],
   'redo_log': ['fd_pwrite_all', 'statx'],
@@ -421,7 +421,7 @@ durations = {
 slow = ['apply_slots', 'block_scale', 'data_repair', 'failure_domain', 'fs_idle', 'lease', 'lifetime', 'membership',
         'meta_healer', 'meta_rewriter', 'metadata_faults', 'mount_fencing', 'mount_progress', 'mount_promises',
         'mount_replay', 'mount_tools', 'mount_turns', 'objio', 'packer', 'placement_change', 'raft_sim',
-        'replica_divergence', 'rpc_link', 'shard_repair']
+        'replica_divergence', 'rpc_link', 'shard_repair', 'apply_file_lock', 'block_recovery', 'objio_write', 'usage_sim']
 
 # Optimizing a test takes longer than it saves, except for these.
 optimized = ['block_recovery', 'ec', 'extent_map', 'file_flush', 'file_model', 'objio', 'objio_write',

@@ -40,3 +40,5 @@ image = shared_module('image', 'image/locals.c', include_directories: root,
 simulation = executable('simulation', sim_sources, include_directories: root, export_dynamic: true,
   dependencies: [protobuf_c, isal, jansson, sqlite3, fast_linker])
 alias_target('simulate', simulation, image)
+test('fixed_seeds', files('fixed_seeds.sh'), args: meson.project_build_root(), depends: [simulation, image],
+  suite: 'simulation', priority: 190, timeout: 1200)

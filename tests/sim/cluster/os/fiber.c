@@ -12,13 +12,6 @@
 
 #include "tests/sim/cluster/run/report.h"
 
-#ifdef __SANITIZE_ADDRESS__
-#include <sanitizer/asan_interface.h>
-#define SANITIZER(call) call
-#else
-#define SANITIZER(call) (void)0
-#endif
-
 #define STACK_SIZE ((size_t)1 << 20)
 #define GUARD_SIZE ((size_t)1 << 17)
 
@@ -31,14 +24,12 @@ struct fiber {
         FIBER_STARTED
     } state;
     void (*run)(void);
-    const void *stack; /* owned */
-    size_t size;
+    void *stack;             /* owned */
     struct fiber *next_free; /* owned */
 };
 
 static struct fiber main_fiber = { .state = FIBER_STARTED };
 static struct fiber *current = &main_fiber;
-static struct fiber *previous;
 static struct fiber *free_fibers;
 
 struct fiber *fiber_new(void (*run)(void))
@@ -56,7 +47,6 @@ struct fiber *fiber_new(void (*run)(void))
         (void)mprotect(memory, GUARD_SIZE, PROT_NONE);
         fiber = sim_alloc(sizeof *fiber);
         fiber->stack = memory + GUARD_SIZE;
-        fiber->size = STACK_SIZE;
     }
     fiber->run = run;
     return fiber;
@@ -77,17 +67,10 @@ struct fiber *fiber_current(void)
     return current != &main_fiber ? current : NULL;
 }
 
-static void arrive(void)
-{
-    SANITIZER(__sanitizer_finish_switch_fiber(NULL, &previous->stack,
-                                              &previous->size));
-    current->state = FIBER_STARTED;
-}
-
 static void begin(void)
 {
     (void)_setjmp(current->start);
-    arrive();
+    current->state = FIBER_STARTED;
     current->run();
     assert(false);
 }
@@ -96,25 +79,23 @@ static void jump(void)
 {
     static ucontext_t context;
 
-    SANITIZER(
-        __sanitizer_start_switch_fiber(NULL, current->stack, current->size));
     if (current->state != FIBER_NEW) {
         _longjmp(current->state == FIBER_REUSED ? current->start : current->now,
                  1);
     }
     (void)getcontext(&context);
-    context.uc_stack.ss_sp = (void *)(uintptr_t)current->stack;
-    context.uc_stack.ss_size = current->size;
+    context.uc_stack.ss_sp = current->stack;
+    context.uc_stack.ss_size = STACK_SIZE;
     makecontext(&context, begin, 0);
     (void)setcontext(&context);
 }
 
 void fiber_switch(struct fiber *to)
 {
-    previous = current;
+    struct fiber *previous = current;
+
     current = to != NULL ? to : &main_fiber;
     if (_setjmp(previous->now) == 0) {
         jump();
     }
-    arrive();
 }

@@ -1,0 +1,10 @@
+#!/bin/bash
+# fixed_seeds.sh BUILD: the runs of the file `seeds`, one at a time, because other tests run beside them.
+set -u
+here=$(dirname "$0")
+status=0
+while read -r -a arguments; do
+    "$here/../../../scripts/simulate" --build "$1" --jobs 1 --no-reduce --counts "${arguments[@]}" | grep -v '^ '
+    [ "${PIPESTATUS[0]}" -eq 0 ] || status=1
+done < <(grep '^[0-9]' "$here/seeds")
+exit $status
