@@ -24,6 +24,11 @@ static_sqlite = sqlite3.get_variable('libdir') / 'libsqlite3.a'
 link_options = custom_target(input: image_parts + product, output: 'link-options', capture: true,
   command: [find_program('image/link-options'), '@INPUT@', static_sqlite], depend_files: 'image/pure-functions')
 
+if get_option('b_coverage')
+  product += custom_target(input: link_options, output: 'libreal_gcov.a',
+    command: [find_program('image/real-gcov'), '@INPUT@', '@OUTPUT@'])
+endif
+
 # The libraries are named by path, which leaves out gRPC and the shared SQLite on which they depend.
 image_args = ['-Wl,@' + link_options.full_path(), '-Wl,-Bsymbolic,-z,lazy', '-Wl,--whole-archive']
 foreach library : image_parts
