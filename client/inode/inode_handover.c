@@ -106,8 +106,10 @@ static void load_locked(struct inode *inode, const Gabion__SavedInode *saved)
     inode->attr.mode = saved->mode;
     inode->attr.allocated = saved->allocated;
     inode->pages.kernel_size = saved->kernel_size;
-    inode->name.is_moving |=
-        saved->content != NULL && saved->content->is_moving;
+    if (saved->content != NULL && saved->content->is_moving) {
+        inode->name.is_moving = true;
+        inode->name.inherited_ms = now_ms;
+    }
     if (saved->lookups > inode->lookups) {
         inode_lookups_add_locked(inode, saved->lookups - inode->lookups);
     }
@@ -146,6 +148,12 @@ int inode_load(struct inode_table *table, const Gabion__SavedInode *saved)
     inode->refs--;
     inode_release_and_unlock(inode, NULL);
     return 0;
+}
+
+int64_t inode_inherited_move_ms(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    return inode->name.inherited_ms;
 }
 
 void inode_adopt(struct inode_table *table, uint64_t ino)

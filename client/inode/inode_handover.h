@@ -16,6 +16,10 @@ void inode_table_save(struct inode_table *table,
 MUST_CHECK int inode_load(struct inode_table *table,
                           const Gabion__SavedInode *saved);
 
+/* When the inode was loaded, by clock_mono_ms(), if the kernel was then moving
+ * it (inode_name_set_moving()). Otherwise 0. */
+int64_t inode_inherited_move_ms(struct inode *inode);
+
 /* The kernel has the inode. If a crash has lost its lookup count, that becomes
  * 1. The kernel's FORGET has at least that count. */
 void inode_adopt(struct inode_table *table, uint64_t ino);

@@ -60,6 +60,7 @@ struct inode_name {
     uint64_t covered_by;
     inode_stamp stamp;     /* of that lease */
     int64_t used_until_ms; /* clock_mono_ms(); 0: no name is in use */
+    int64_t inherited_ms;  /* see inode_inherited_move_ms() */
     bool is_exclusive;     /* the kind of that lease */
     bool is_moving;        /* see inode_name_set_moving() */
     bool is_wal_index;

@@ -18,6 +18,7 @@
 #include "common/hash_table.h"
 #include "common/thread/lock_guard.h"
 
+#include "client/inode/inode_handover.h"
 #include "client/inode/inode_name.h"
 
 /* The threads that are remembered, and the names that this mount has removed.
@@ -378,6 +379,14 @@ static bool looks_like_rename(const struct history *history,
              signs->cached_until_ms >= history->walked_ms));
 }
 
+/* The history of the threads does not pass to a successor. */
+static bool may_repeat_inherited_move(const struct rename_guard_lookup *lookup)
+{
+    int64_t loaded_ms = inode_inherited_move_ms(lookup->inode);
+
+    return loaded_ms != 0 && lookup->began_ms < loaded_ms + STALL_MS;
+}
+
 /* `*ret_call` is set at least for RENAME_GUARD_MOVE. */
 static enum rename_guard_verdict decide(
     const struct rename_guard_lookup *lookup,
@@ -406,6 +415,7 @@ static enum rename_guard_verdict decide(
     }
     /* A move may fail only if the kernel will repeat the call. */
     return ret_call->kind == SYSTEM_CALL_CREATE ||
+                   may_repeat_inherited_move(lookup) ||
                    (history->failed.ino != 0 &&
                     history->failed.call_hash == ret_call->hash)
                ? RENAME_GUARD_ALIAS

@@ -152,7 +152,7 @@ START_TEST(a_successor_knows_the_names_of_the_kernel)
     inode_put(inode);
     inode_forget(table, 7, 1); /* only the alias */
     ck_assert_int_eq(inode_get(table, 7, &inode), 0);
-    call.kind = SYSTEM_CALL_RENAME;
+    call.kind = _i == 2 ? SYSTEM_CALL_OTHER : SYSTEM_CALL_RENAME;
     if (_i == 3) {
         GETS(1, "moved", PASS);
     } else {
