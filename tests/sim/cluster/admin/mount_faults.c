@@ -18,8 +18,9 @@ static void await_mount(struct mount *mount, struct event *event)
     event_end(event);
 }
 
-/* Pause a mount, often one that has unsaved changes. NULL: it has ended. */
-static struct mount *catch_mount(struct rng *rng)
+/* Pause a mount, often `delay_ns` after a change that it has not saved. NULL:
+ * it has ended. */
+static struct mount *catch_mount(int64_t delay_ns, struct rng *rng)
 {
     struct mount *mount = fault_pick_mount(rng);
     int64_t until_ns = now_ns() + MIN(CHANGE_NS, actions_left_ns());
@@ -36,14 +37,16 @@ static struct mount *catch_mount(struct rng *rng)
     for (unsigned i = 0; i < mounts_count(); i++) {
         mount = mounts_get(i) == changer ? mounts_get(i) : mount;
     }
-    action_sleep(rng_scale(rng, MICROSECOND, 200 * MILLISECOND));
+    action_sleep(delay_ns);
     process_pause(mount->process);
     return mount->process->is_alive ? mount : NULL;
 }
 
 static bool kill_mount(struct rng *rng)
 {
-    struct mount *mount = catch_mount(rng);
+    /* Meanwhile, others may see a part of its work. */
+    struct mount *mount =
+        catch_mount(rng_scale(rng, 3 * MILLISECOND, SECOND), rng);
     struct process *process = mount != NULL ? mount->process : NULL;
     bool kills_all = rng_one_in(rng, 5);
     struct event *event;
@@ -84,7 +87,8 @@ static void outlast_session(struct rng *rng)
 
 static bool suspend(struct rng *rng)
 {
-    const struct mount *mount = catch_mount(rng);
+    const struct mount *mount =
+        catch_mount(rng_scale(rng, MICROSECOND, 20 * MILLISECOND), rng);
     struct process *process = mount != NULL ? mount->process : NULL;
     struct event *event;
 
@@ -103,7 +107,8 @@ static bool suspend(struct rng *rng)
 /* Its programs go on until the session has expired, and beyond. */
 static bool isolate(struct rng *rng)
 {
-    const struct mount *mount = catch_mount(rng);
+    const struct mount *mount =
+        catch_mount(rng_scale(rng, MICROSECOND, 20 * MILLISECOND), rng);
     struct process *process = mount != NULL ? mount->process : NULL;
     struct link_fault cut = { .loss_percent = 100 };
     struct event *event;
