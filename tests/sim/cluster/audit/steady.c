@@ -16,7 +16,7 @@
 #define WOUNDS_MAX 60u
 #define N_HOPS     8u
 #define FILE_MIN   20000
-#define FILE_SMALL 50000
+#define FILE_SMALL 32000
 #define FILE_MAX   (2 << 20)
 
 /* failures.md promises "within seconds". */
@@ -242,12 +242,17 @@ static void end_conditions(struct steady *steady)
 
 /* ------------------------------------------------------------------- damage */
 
+/* A node finds bad sectors and damaged headers itself, and then scrubs. That
+ * would hide whether readers report, so half of the seeds have only rot. */
 static void wound_copy(struct steady *steady, const struct copy *copy)
 {
+    bool is_silent = choose_flag("steady.silent", 50);
     enum damage_type type =
-        rng_one_in(&steady->rng, 2) ? DAMAGE_ROT : DAMAGE_SECTOR;
+        is_silent || rng_one_in(&steady->rng, 5) ? DAMAGE_ROT : DAMAGE_SECTOR;
     uint64_t offset =
-        copy->offset + (uint64_t)rng_scale(&steady->rng, 1, copy->size - 1);
+        copy->offset +
+        (is_silent ? rng_below(&steady->rng, copy->size)
+                   : (uint64_t)rng_scale(&steady->rng, 1, copy->size - 1));
     const struct damage *damage =
         disk_damage_at(copy->node->machine, copy->path, offset, type);
 

@@ -3,7 +3,10 @@
 
 Each patch in this folder undoes the fix of one. The patched files are compiled apart from the
 working tree, and linked into another image, on which ordinary seeds run. A failure counts only if
-its seed passes without the patch. At least eight in ten faults must be found.
+its seed passes without the patch. If the patch has lines "Check: NAME", it must also be of one of
+those checks, because any change of timing may bring out another fault.
+
+At least eight in ten faults must be found.
 """
 
 import argparse
@@ -73,6 +76,7 @@ def simulate(options: list[str]) -> tuple[int, list[tuple[str, str]]]:
 
 def is_found(args: argparse.Namespace, name: str, options: list[str]) -> bool:
     image = f"--image={link_image(args.build.resolve(), name)}"
+    checks = tuple(re.findall(r"^Check: (.*)", (HERE / f"{name}.patch").read_text(), re.M))
     start = time.monotonic()
     n_seeds = 0
     while (left := int(start + args.seconds - time.monotonic())) > 0:
@@ -81,7 +85,9 @@ def is_found(args: argparse.Namespace, name: str, options: list[str]) -> bool:
         n_seeds += n
         seconds = time.monotonic() - start
         for seed, message in failures:
-            if others := simulate([*options, seed])[1]:
+            if checks and not message.startswith(checks):
+                print(f"{name}: seed {seed} fails in another way: {message}", flush=True)
+            elif others := simulate([*options, seed])[1]:
                 print(f"{name}: seed {seed} also fails without the patch: {others[0][1]}",
                       flush=True)
             elif seconds <= args.seconds:
