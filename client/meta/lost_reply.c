@@ -55,6 +55,38 @@ int lost_reply_probe(struct session *session,
     return rc == -ESTALE ? 0 : rc;
 }
 
+/* A full leader refuses an op without checking whether an earlier attempt was
+ * applied. If a probe shows that, the op needs no more space, and is sent as a
+ * granted one to get its result. */
+int lost_reply_recheck_full(struct session *session,
+                            struct meta_submission *submission,
+                            Gabion__SubmitReply **ret_reply)
+{
+    Gabion__Op *op = submission->ops[0];
+    struct meta_submission again = *submission;
+    struct probe probe = { .shard = submission->shard,
+                           .number = op->session,
+                           .n = 1,
+                           .sequences = { op->sequence } };
+    int rc;
+
+    if (submission->attempts < 2 || submission->n_ops > 1 ||
+        op->sequence == 0 || op->is_granted) {
+        return -ENOSPC;
+    }
+    rc = lost_reply_probe(session, &probe, submission->deadline_ms);
+    if (rc != 0) {
+        return rc;
+    }
+    if (probe.outcomes[0] != COMMIT_APPLIED) {
+        return probe.outcomes[0] == COMMIT_NOT_APPLIED ? -ENOSPC : -EIO;
+    }
+    op->is_granted = true;
+    rc = session_call(session, &again, ret_reply);
+    op->is_granted = false;
+    return rc;
+}
+
 /* ----------------------------------------------------------------- tickets */
 
 enum ticket_state {

@@ -222,6 +222,9 @@ static int submit_once(struct session *session,
                                            submission->ops[0])
              ? -EIO
              : session_call(session, submission, &ret_result->reply);
+    if (rc == -ENOSPC) {
+        rc = lost_reply_recheck_full(session, submission, &ret_result->reply);
+    }
     session_record_result(session, submission->ops[0],
                           rc == 0 ? ret_result->reply->result[0] : NULL);
     end_ops(session, submission, rc);

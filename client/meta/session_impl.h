@@ -418,6 +418,12 @@ MUST_CHECK int lost_reply_probe(struct session *session,
                                 struct probe *probe,
                                 int64_t deadline_ms);
 
+/* Continue a session_call() that has returned -ENOSPC, in case it has repeated
+ * an op that was applied. Returns as that function does. */
+MUST_CHECK int lost_reply_recheck_full(struct session *session,
+                                       struct meta_submission *submission,
+                                       Gabion__SubmitReply **ret_reply);
+
 /* Whether the op's failure loses nothing: the op was applied before, or what
  * it changes is gone. */
 bool lost_reply_is_no_loss(struct session *session,
