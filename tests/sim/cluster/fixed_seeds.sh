@@ -3,8 +3,8 @@
 set -u
 here=$(dirname "$0")
 status=0
-while read -r -a arguments; do
+while read -a arguments; do # a backslash continues a line
     "$here/../../../scripts/simulate" --build "$1" --jobs 1 --no-reduce --counts "${arguments[@]}" | grep -v '^ '
     [ "${PIPESTATUS[0]}" -eq 0 ] || status=1
-done < <(grep '^[0-9]' "$here/seeds")
+done < <(grep '^[^#]' "$here/seeds")
 exit $status

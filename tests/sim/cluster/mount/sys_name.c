@@ -11,7 +11,7 @@ static int create(struct program *program,
                   struct iovec argument,
                   struct knode *source)
 {
-    struct fuse_entry_out out;
+    struct fuse_entry_out out = { 0 };
     struct request request = { .out = PART(out) };
     size_t name_index = opcode == FUSE_SYMLINK ? 0 : 1;
     struct place place;
