@@ -85,6 +85,9 @@ ln -s "$mnt" "$work/inside"
 expect_error "lost with the cluster" gabion send /home --to "$work/inside/backup"
 gabion send /home --to "$work/inside/backup" --adopt
 wait_until 30 status_has "/backup are stored in this cluster" || fail "no warning in: $(gabion status)"
+status_shows '[j["location"].endswith("/backup") for j in s["backups"] if j["in_cluster"]] == [True]' ||
+    fail "in_cluster is wrong: $(gabion status --json)"
+gabion notify cat --test | contains "/backup are stored in this cluster" || fail "notifications lack the warning"
 gabion send /home --to "$work/inside/backup" --forget
 
 echo "a read-only identity"
