@@ -23,6 +23,7 @@
 /* Inodes of one shard that are yet to be changed. */
 struct batch {
     uint64_t inos[BATCH_OPS];
+    uint32_t policies[BATCH_OPS];
     size_t n;
 };
 
@@ -38,6 +39,7 @@ struct walk {
     struct batch *batches; /* owned: one for each shard */
     struct level next;     /* to be listed */
     uint64_t n_refused;
+    uint64_t n_kept_encrypted;
 };
 
 static uint32_t get_default(const struct tree_call *call)
@@ -122,7 +124,7 @@ static int flush(struct walk *walk, uint32_t shard)
         gabion__set_attr__init(&bodies[i]);
         bodies[i].ino = batch->inos[i];
         bodies[i].valid = SET_ATTR_POLICY;
-        bodies[i].policy = walk->policy;
+        bodies[i].policy = batch->policies[i];
         gabion__op__init(&ops[i]);
         ops[i].body_case = GABION__OP__BODY_SET_ATTR;
         ops[i].set_attr = &bodies[i];
@@ -150,11 +152,46 @@ static int flush_all(struct walk *walk)
     return rc;
 }
 
-static int add_inode(struct walk *walk, uint64_t ino, uint32_t mode)
+/* Converting a tree to another coding must not decrypt parts of it. `attr` is
+ * NULL if the inode's attributes are not known yet. */
+static int choose_policy(struct walk *walk,
+                         uint64_t ino,
+                         const Gabion__Attr *attr,
+                         uint32_t *ret_policy)
+{
+    const struct tree_call *call = walk->call;
+    Gabion__Attr fetched;
+    int rc = 0;
+
+    *ret_policy = walk->policy;
+    if ((walk->policy & POLICY_ENCRYPTED) != 0 || !tree_call_has(call, "R") ||
+        tree_call_has(call, "decrypt")) {
+        return 0;
+    }
+    if (attr == NULL) {
+        rc = live_tree_look_up(call, ino, wire_text(""), &fetched, walk->msg);
+        attr = &fetched;
+    }
+    if (rc == 0 && (attr->policy & POLICY_ENCRYPTED) != 0) {
+        *ret_policy = policy_encrypt(walk->policy != 0 ? walk->policy
+                                                       : get_default(call));
+        walk->n_kept_encrypted++;
+    }
+    return rc;
+}
+
+static int add_inode(struct walk *walk,
+                     uint64_t ino,
+                     uint32_t mode,
+                     const Gabion__Attr *attr)
 {
     uint32_t shard = walk->call->map->slot_shard[ino_slot(ino)];
     struct batch *batch = &walk->batches[shard];
+    int rc = choose_policy(walk, ino, attr, &batch->policies[batch->n]);
 
+    if (rc != 0) {
+        return rc;
+    }
     if (S_ISDIR(mode) && tree_call_has(walk->call, "R")) {
         if (ARRAY_GROW(&walk->next.directories, walk->next.n) != 0) {
             return -ENOMEM;
@@ -169,7 +206,7 @@ static int visit(void *walk, uint64_t directory, const Gabion__DirEntry *entry)
 {
     (void)directory;
     return S_ISREG(entry->mode) || S_ISDIR(entry->mode)
-               ? add_inode(walk, entry->ino, entry->mode)
+               ? add_inode(walk, entry->ino, entry->mode, entry->attr)
                : 0;
 }
 
@@ -177,7 +214,7 @@ static int visit(void *walk, uint64_t directory, const Gabion__DirEntry *entry)
  * inherits the new policy. */
 static int change_tree(struct walk *walk, const struct tree_path *path)
 {
-    int rc = add_inode(walk, path->ino, path->type);
+    int rc = add_inode(walk, path->ino, path->type, NULL);
 
     while (rc == 0 && (rc = flush_all(walk)) == 0 && walk->next.n > 0) {
         struct level level = walk->next;
@@ -212,6 +249,13 @@ int cluster_policy_set(const struct tree_call *call,
     if (rc == 0 && tree_call_has(call, "R") &&
         call->map->feature_level >= FEATURE_LEVEL_TRASH) {
         rc = trash_follow_policy_as(call, 0, msg);
+    }
+    if (rc == 0 && walk.n_kept_encrypted > 0) {
+        (void)fprintf(stderr,
+                      "gabion: %" PRIu64
+                      " files or directories stay encrypted, because --decrypt "
+                      "was not given\n",
+                      walk.n_kept_encrypted);
     }
     if (rc == 0 && walk.n_refused > 0) {
         errmsg_set(msg, "%" PRIu64 " files or directories could not be changed",

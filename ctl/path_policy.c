@@ -99,12 +99,37 @@ static int set_one(const char *path, const char *policy, struct errmsg *msg)
     return 0;
 }
 
+static bool encrypts(const char *policy)
+{
+    uint32_t k, m, suffixes;
+
+    return policy_parse_full(policy, &k, &m, &suffixes, NULL) == 0 &&
+           (suffixes & POLICY_ENCRYPTED) != 0;
+}
+
+static bool is_encrypted(const char *path)
+{
+    char policy[POLICY_TEXT_SIZE] = "";
+
+    return getxattr(path, NAME, policy, sizeof policy - 1) > 0 &&
+           encrypts(policy);
+}
+
+static void warn_of_decryption(const char *path, FILE *errors)
+{
+    (void)fprintf(errors,
+                  "gabion: warning: %s is no longer encrypted: to undo that, "
+                  "give it a policy with \",encrypted\", with -R\n",
+                  path);
+}
+
 /* The inodes below a directory that get a policy. */
 struct selection {
     char *root; /* borrowed */
     /* Only the files whose paths below it start with this, apart from their
      * slashes. NULL: all files and directories. */
     const char *code;
+    bool warns; /* of each tree that was encrypted */
 };
 
 static bool is_selected(const struct selection *selection, const FTSENT *entry)
@@ -123,13 +148,32 @@ static bool is_selected(const struct selection *selection, const FTSENT *entry)
     return entry->fts_info == FTS_F;
 }
 
+/* `fts_number` is 1 for an entry that a warning has covered. */
+static int set_entry(FTSENT *entry,
+                     const struct selection *selection,
+                     const char *policy,
+                     FILE *errors,
+                     struct errmsg *msg)
+{
+    bool is_covered = entry->fts_parent->fts_number != 0;
+    bool warns =
+        selection->warns && !is_covered && is_encrypted(entry->fts_path);
+    int rc = set_one(entry->fts_path, policy, msg);
+
+    if (rc == 0 && warns) {
+        warn_of_decryption(entry->fts_path, errors);
+    }
+    entry->fts_number = is_covered || (rc == 0 && warns);
+    return rc;
+}
+
 static int set_below(FTS *tree,
                      const struct selection *selection,
                      const char *policy,
                      FILE *errors,
                      struct errmsg *msg)
 {
-    const FTSENT *entry;
+    FTSENT *entry;
     uint64_t n_failed = 0;
     int first_rc = 0;
 
@@ -140,7 +184,7 @@ static int set_below(FTS *tree,
             rc = -entry->fts_errno;
             explain(entry->fts_path, entry->fts_errno, msg);
         } else if (entry->fts_level > 0 && is_selected(selection, entry)) {
-            rc = set_one(entry->fts_path, policy, msg);
+            rc = set_entry(entry, selection, policy, errors, msg);
         }
         if (rc != 0 && rc != -ENOENT) { /* removed in the meantime */
             (void)fprintf(errors, "gabion: %s\n", msg->text);
@@ -210,16 +254,8 @@ static int set_versions(const char *directory,
         end = history_escape(*c, end);
     }
     *history_escape('/', end) = '\0';
-    return set_selected((struct selection){ history, code }, policy, errors,
-                        msg);
-}
-
-static bool encrypts(const char *policy)
-{
-    uint32_t k, m, suffixes;
-
-    return policy_parse_full(policy, &k, &m, &suffixes, NULL) == 0 &&
-           (suffixes & POLICY_ENCRYPTED) != 0;
+    return set_selected((struct selection){ history, code, false }, policy,
+                        errors, msg);
 }
 
 /* A failure is no error, because a restore encrypts what it brings back. */
@@ -243,33 +279,38 @@ static void set_trash(const char *path,
     }
 }
 
-/* Set the policy of `path` to `policy`, which is "default" or text that
- * policy_parse() reads. With `recursive`, also set it on everything in the
+/* Set the policy of a path on a mount, and with -R of everything in the
  * directory. Entries that cannot be changed are reported to `errors`, and the
- * others are still changed. The directory's trash is included if `identity`, a
- * file or NULL, gives access to it.
+ * others are still changed. The directory's trash is included if the call's
+ * identity gives access to it. Scripts rely on -R to decrypt, so that only
+ * warns.
  *
  * Errors, described in `msg`: those of path_policy_get(); the setxattr(2)
  * error of one of the entries; those of trash_follow_policy() */
-static int path_policy_set(const char *path,
-                           const char *policy,
-                           bool recursive,
-                           const char *identity,
+static int path_policy_set(const struct tree_call *call,
                            FILE *errors,
                            struct errmsg *msg)
 {
+    const char *path = call->operands[0];
+    const char *policy = call->operands[1];
+    bool warns = !encrypts(policy) && !tree_call_has(call, "decrypt");
+    bool warns_of_top = warns && is_encrypted(path);
     char copy[PATH_MAX];
     int rc = set_one(path, policy, msg);
 
-    if (rc != 0 || !recursive) {
+    if (rc != 0 || !tree_call_has(call, "R")) {
         return rc;
+    }
+    if (warns_of_top) {
+        warn_of_decryption(path, errors);
     }
     if (snprintf(copy, sizeof copy, "%s", path) >= (int)sizeof copy) {
         errmsg_set(msg, "%s", err_text(ENAMETOOLONG));
         return -ENAMETOOLONG;
     }
-    rc = set_selected((struct selection){ copy, NULL }, policy, errors, msg);
-    set_trash(path, policy, identity, errors);
+    rc = set_selected((struct selection){ copy, NULL, warns && !warns_of_top },
+                      policy, errors, msg);
+    set_trash(path, policy, call->identity, errors);
     if (!encrypts(policy) || realpath(path, copy) == NULL) {
         return rc;
     }
@@ -298,6 +339,11 @@ static int check(struct tree_call *call, struct errmsg *msg)
     call->flags |= is_recursive || is_in_cluster(call->operands[0])
                        ? TREE_SEEDS_OPTIONAL
                        : TREE_LOCAL;
+    if (tree_call_has(call, "decrypt") &&
+        (policy == NULL || encrypts(policy))) {
+        return argument_refuse("--decrypt needs a policy without encryption",
+                               msg);
+    }
     if (policy != NULL) {
         return argument_check_policy(call, policy, msg);
     }
@@ -334,13 +380,8 @@ static int run_on_mount(const struct tree_call *call,
                         struct errmsg *msg)
 {
     const char *path = call->operands[0];
-    const char *policy = call->operands[1];
-    int rc = 0;
+    int rc = call->operands[1] != NULL ? path_policy_set(call, stderr, msg) : 0;
 
-    if (policy != NULL) {
-        rc = path_policy_set(path, policy, tree_call_has(call, "R"),
-                             call->identity, stderr, msg);
-    }
     return rc == 0 && wants_output(call) ? path_policy_get(path, ret_texts, msg)
                                          : rc;
 }
@@ -389,7 +430,7 @@ static int run(const struct tree_call *call, struct errmsg *msg)
 /* clang-format off */
 static const char help[] =
     "gabion policy PATH [--json]\n"
-    "gabion policy PATH POLICY [-R]\n"
+    "gabion policy PATH POLICY [-R] [--decrypt]\n"
     "\n"
     "Show or set the storage policy of a file or directory. New files inherit the\n"
     "policy of their directory. When a file's policy changes, its data is\n"
@@ -414,7 +455,9 @@ static const char help[] =
     "\n"
     "Options:\n" CLUSTER_OPTIONS
     "  -R               also set the policy of everything below the directory; with\n"
-    "                   an administrator's identity, also in its trash\n" JSON_OPTION
+    "                   an administrator's identity, also in its trash\n"
+    "  --decrypt        let -R remove encryption. Otherwise it keeps that for a path\n"
+    "                   in the cluster, and removes it with a warning on a mount\n" JSON_OPTION
     "\n"
     "Exit status: 0 success; 1 failure; 2 cluster unreachable; 3 usage error.\n"
     "\n"
@@ -432,7 +475,7 @@ const struct tree_group policy_group = {
     .flags = TREE_PRECHECKED,
     .command = { .required = { "a path on a Gabion mount or in the cluster" },
                  .n_optional = 1,
-                 .options = { "R" },
+                 .options = { "R", "decrypt" },
                  .check = check,
                  .run = run },
 };

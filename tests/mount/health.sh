@@ -49,6 +49,31 @@ check_coding() {
     cmp "$work/data" "$mnt/old/b/file"
 }
 
+check_recursion() {
+    local path
+    mkdir -p "$mnt/tree/secret"
+    gabion trash set /tree --keep 1d
+    gabion policy "$mnt/tree/secret" copies:2,encrypted
+    echo text | tee "$mnt"/tree/{plain,secret/file,secret/removed} >/dev/null
+    mv "$mnt"/tree/{secret/,}removed
+    sync "$mnt"/tree/removed
+    rm "$mnt/tree/removed"
+    sync "$mnt"/tree{,/secret}
+    set_default copies:3
+    gabion policy /tree default -R
+    gabion trash restore /tree/removed
+    for path in /tree/{secret,secret/file,removed}; do
+        has_policy "$path" copies:3,encrypted || fail "$path has $(gabion policy "$path")"
+    done
+    has_policy /tree/plain copies:3 || fail "a plain file has become encrypted"
+    gabion policy /tree/removed default -R --decrypt
+    wait_until 60 has_policy "$mnt/tree/removed" copies:3 || fail "--decrypt keeps the encryption"
+    gabion policy "$mnt/tree" default -R 2>"$work/said"
+    [ "$(grep -o '/tree.* is no longer' "$work/said")" = "/tree/secret is no longer" ] ||
+        fail "wrong warnings: $(cat "$work/said")"
+    wait_until 60 has_policy /tree/secret/file copies:3 || fail "-R on a mount keeps the encryption"
+}
+
 check_keys() {
     mkdir "$mnt/secret"
     gabion policy "$mnt/secret" default,encrypted
@@ -112,7 +137,7 @@ for id in $(node_ids); do
     echo "keys = $work/key$id" >>"$work/cluster/node$id/storaged.conf"
 done
 up_and_mount
-for part in ${PARTS:-coding keys spelling clone}; do
+for part in ${PARTS:-coding recursion keys spelling clone}; do
     echo "$part"
     "check_$part"
 done

@@ -6,6 +6,7 @@
 
 #include "cli/tree_arguments.h"
 #include "common/feature.h"
+#include "common/object/policy.h"
 #include "ctl/tree/trash.h"
 #include "ctl/tree/trash/live_tree.h"
 #include "ctl/tree/trash/trash_ops.h"
@@ -20,7 +21,21 @@ static bool needs_change(const Gabion__Attr *attr, uint32_t policy, uid_t user)
            (user == 0 || user == attr->uid);
 }
 
-static int change_items(struct trash_view *view, uint32_t policy, uid_t user)
+/* The policy for the files that are encrypted now. As in the live tree, -R
+ * keeps that unless it has --decrypt, or runs on a mount, whose call has no
+ * options. */
+static uint32_t policy_for_encrypted(const struct tree_call *call,
+                                     uint32_t policy)
+{
+    if (!tree_call_has(call, "R") || tree_call_has(call, "decrypt")) {
+        return policy;
+    }
+    return policy_encrypt(
+        policy != 0 ? policy
+                    : policy_pack(call->map->policy.k, call->map->policy.m));
+}
+
+static int change_items(struct trash_view *view, uint32_t wanted, uid_t user)
 {
     struct trash_op *ops = calloc(view->n_items + 1, sizeof *ops);
     size_t n = 0;
@@ -31,9 +46,15 @@ static int change_items(struct trash_view *view, uint32_t policy, uid_t user)
     }
     for (size_t i = 0; i < view->n_items; i++) {
         const struct trash_item *item = &view->items[i];
+        uint32_t policy = wanted;
 
-        if (trash_view_selects(view, item) &&
-            needs_change(item->entry->attr, policy, user)) {
+        if (!trash_view_selects(view, item)) {
+            continue;
+        }
+        if ((item->entry->attr->policy & POLICY_ENCRYPTED) != 0) {
+            policy = policy_for_encrypted(view->call, wanted);
+        }
+        if (needs_change(item->entry->attr, policy, user)) {
             ops[n++] = (struct trash_op){ .kind = TRASH_OP_POLICY,
                                           .value = policy,
                                           .ino = item->entry->ino,
