@@ -11,7 +11,7 @@ bool pair_is_detached(const struct cluster_map *map)
         n_dead += map->nodes[i].is_dead;
         n_alive += !map->nodes[i].is_dead && map->nodes[i].incarnation != 0;
     }
-    return map->feature_level >= FEATURE_LEVEL_COHERENCE && n_dead == 1 &&
+    return map->feature_level >= FEATURE_LEVEL_COHERENCE && n_dead > 0 &&
            n_alive == 1 && map->shards[0].n_replicas == 2;
 }
 

@@ -65,16 +65,30 @@ static bool lacks_disk(const struct task *task, const struct cluster_node *node)
            server_disks_find(task->disks, node->id) == NULL;
 }
 
+/* Whether the metadata does without a third node that has never started, or
+ * that is dead and has lost its replicas to an added one. */
+static bool is_bystander(const struct cluster_map *map,
+                         const struct cluster_node *node)
+{
+    bool is_superseded = node->is_dead;
+
+    for (size_t i = 0; i < map->n_shards; i++) {
+        is_superseded &=
+            cluster_shard_replica_on(&map->shards[i], node->id) == 0;
+    }
+    return map->n_nodes > 2 && (node->incarnation == 0 || is_superseded);
+}
+
 /* Whether the cluster is two disks of this server, each of which needs the
- * other.
- */
+ * other, and the task concerns no third node. */
 static bool is_pair(const struct task *task)
 {
     const struct cluster_map *map = task->call.map;
     size_t n = 0;
 
     for (size_t i = 0; i < map->n_nodes; i++) {
-        if (map->nodes[i].incarnation == 0 && map->n_nodes > 2) {
+        if (is_bystander(map, &map->nodes[i]) &&
+            map->nodes[i].id != task->shared->node) {
             continue;
         }
         if (!is_here(task, &map->nodes[i])) {
@@ -257,7 +271,8 @@ static uint32_t find_partner(const struct task *task, uint32_t node)
     const struct cluster_map *map = task->call.map;
 
     for (size_t i = 0; i < map->n_nodes; i++) {
-        if (map->nodes[i].id != node && !lacks_disk(task, &map->nodes[i])) {
+        if (map->nodes[i].id != node && !is_bystander(map, &map->nodes[i]) &&
+            !lacks_disk(task, &map->nodes[i])) {
             return map->nodes[i].id;
         }
     }

@@ -154,5 +154,18 @@ start a b --replace a --dashboard no
 check_files
 gabion repair >/dev/null
 gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
+
+echo "a disk is added beside a detached one, and the other old one dies"
+kill_disk a
+unplug a
+gabion disk detach a
+new_disk d
+gabion disk add d
+wait_until 120 status_has 'both nodes have all data' || fail "the new disk is not filled"
+kill_disk c
+unplug c
+gabion disk detach c
+check_files
+s3 photos/last -T "$work/cat" -m 120 --retry 5 || fail "the added disk accepts no large file"
 stop
 loads=()
