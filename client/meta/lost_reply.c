@@ -55,36 +55,57 @@ int lost_reply_probe(struct session *session,
     return rc == -ESTALE ? 0 : rc;
 }
 
-/* A full leader refuses an op without checking whether an earlier attempt was
- * applied. If a probe shows that, the op needs no more space, and is sent as a
- * granted one to get its result. */
+/* Ops that have been applied need no more space. */
+static int fetch_results(struct session *session,
+                         struct meta_submission again,
+                         Gabion__SubmitReply **ret_reply)
+{
+    bool was_granted[SEQUENCE_WINDOW_SIZE];
+    size_t n = again.n_ops;
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        was_granted[i] = again.ops[i]->is_granted;
+        again.ops[i]->is_granted = true;
+    }
+    rc = session_call(session, &again, ret_reply);
+    for (size_t i = 0; i < n; i++) {
+        again.ops[i]->is_granted = was_granted[i];
+    }
+    return rc == -ENOSPC ? -EIO : rc;
+}
+
+/* A full leader refuses a message without checking whether an earlier attempt
+ * was applied. -ENOSPC is true only if probes show that no op was. */
 int lost_reply_recheck_full(struct session *session,
                             struct meta_submission *submission,
                             Gabion__SubmitReply **ret_reply)
 {
-    Gabion__Op *op = submission->ops[0];
-    struct meta_submission again = *submission;
     struct probe probe = { .shard = submission->shard,
-                           .number = op->session,
-                           .n = 1,
-                           .sequences = { op->sequence } };
+                           .number = submission->ops[0]->session,
+                           .n = submission->n_ops };
     int rc;
 
-    if (submission->attempts < 2 || submission->n_ops > 1 ||
-        op->sequence == 0 || op->is_granted) {
+    if (submission->attempts < 2 || submission->ops[0]->sequence == 0) {
         return -ENOSPC;
     }
+    assert(probe.n <= SEQUENCE_WINDOW_SIZE);
+    for (size_t i = 0; i < probe.n; i++) {
+        probe.sequences[i] = submission->ops[i]->sequence;
+    }
     rc = lost_reply_probe(session, &probe, submission->deadline_ms);
+    for (size_t i = 0; rc == 0 && i < probe.n; i++) {
+        if (probe.outcomes[i] == COMMIT_FORGOTTEN ||
+            probe.outcomes[i] != probe.outcomes[0]) {
+            rc = -EIO;
+        }
+    }
     if (rc != 0) {
         return rc;
     }
-    if (probe.outcomes[0] != COMMIT_APPLIED) {
-        return probe.outcomes[0] == COMMIT_NOT_APPLIED ? -ENOSPC : -EIO;
-    }
-    op->is_granted = true;
-    rc = session_call(session, &again, ret_reply);
-    op->is_granted = false;
-    return rc;
+    return probe.outcomes[0] == COMMIT_APPLIED
+               ? fetch_results(session, *submission, ret_reply)
+               : -ENOSPC;
 }
 
 /* ----------------------------------------------------------------- tickets */

@@ -17,6 +17,7 @@ enum fault {
     EXPIRED_AFTER,  /* the reply is lost, and then the session */
     EXPIRED_BEFORE, /* the request is lost, and then the session */
     N_FAULTS,
+    FULL_AFTER, /* the reply is lost, and a full leader refuses the retry */
 };
 
 /* The fault that the calling thread's next message with such an op meets. */
@@ -92,6 +93,10 @@ static int submit_as_planned(struct meta_client *client,
     }
     if (planned.meanwhile != NULL) {
         planned.meanwhile();
+    }
+    if (planned.fault == FULL_AFTER) {
+        submission->attempts++;
+        return -ENOSPC;
     }
     if (planned.fault != REPLY_LOST) {
         expire_session();
@@ -321,6 +326,21 @@ START_TEST(a_mount_with_an_outdated_key_encrypts_its_data_again)
 }
 END_TEST
 
+START_TEST(an_applied_message_does_not_fail_for_lack_of_space)
+{
+    static const char *const names[] = { "f", "g" };
+
+    plan(GABION__OP__BODY_PUBLISH, FULL_AFTER, NULL);
+    (void)put(at("f"), 1, INLINE_SIZE);
+    expect_fault_has_happened();
+    expect_file(at("f"), 1, INLINE_SIZE);
+
+    (void)put(at("g"), 2, INLINE_SIZE);
+    plan(GABION__OP__BODY_REMOVE, FULL_AFTER, NULL);
+    OK(fs_whole_remove_all(one, dir, names, 2));
+    expect_fault_has_happened();
+}
+
 int main(void)
 {
     Suite *suite = suite_create("whole_faults");
@@ -334,6 +354,7 @@ int main(void)
                         only_a_staged_draft_is_published_in_the_next_session, 0,
                         N_SIZES);
     tcase_add_test(calls, a_lost_publish_still_has_its_condition);
+    tcase_add_test(calls, an_applied_message_does_not_fail_for_lack_of_space);
     tcase_add_loop_test(calls, a_draft_outlives_its_session, 0, N_SIZES);
     tcase_add_loop_test(calls,
                         an_applied_publish_does_not_report_a_missing_directory,
