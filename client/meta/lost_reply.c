@@ -89,7 +89,7 @@ int lost_reply_recheck_full(struct session *session,
     if (submission->attempts < 2 || submission->ops[0]->sequence == 0) {
         return -ENOSPC;
     }
-    assert(probe.n <= SEQUENCE_WINDOW_SIZE);
+    assert(probe.n > 0 && probe.n <= SEQUENCE_WINDOW_SIZE);
     for (size_t i = 0; i < probe.n; i++) {
         probe.sequences[i] = submission->ops[i]->sequence;
     }

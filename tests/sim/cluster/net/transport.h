@@ -11,8 +11,10 @@
 #include "tests/sim/cluster/net/network.h"
 
 /* gRPC 1.51 declares these without prototypes. */
+/* NOLINTBEGIN(readability-redundant-declaration) */
 grpc_channel_credentials *grpc_insecure_credentials_create(void);
 grpc_server_credentials *grpc_insecure_server_credentials_create(void);
+/* NOLINTEND(readability-redundant-declaration) */
 
 enum side {
     CLIENT,

@@ -397,7 +397,8 @@ void cell_fail(const char *check,
     (void)fputs(", expected ", file);
     values_print(&possible, file);
     for (const struct version *v = cell->newest;
-         v->call != NULL && n_printed < VERSIONS_PRINTED; v = v->older) {
+         v != NULL && v->call != NULL && n_printed < VERSIONS_PRINTED;
+         v = v->older) {
         if (is_relevant(v, 0, view.end_ns)) {
             (void)fputs("\n    ", file);
             values_print(&v->values, file);

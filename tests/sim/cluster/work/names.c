@@ -1,5 +1,6 @@
 #include "tests/sim/cluster/work/names.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -168,6 +169,7 @@ bool names_open(struct actor *actor,
     }
     program_peek(actor->program, fd, &stat);
     ret_handle->inode = inode_identify(call, &stat);
+    assert(ret_handle->inode != NULL);
     ret_handle->is_creator = ret_handle->inode == created;
     if (version != NULL && (ret_handle->is_creator || (flags & O_EXCL) != 0)) {
         call_end(call, CALL_DONE);

@@ -21,8 +21,9 @@ static const char *body_of(uint32_t stamp)
 
     if (!is_filled) {
         struct rng rng = rng_named("stamps", 0);
-        size_t step = choose_flag("work.compressible", 50) ? 2 * PHRASE_SIZE
-                                                           : sizeof pool;
+        size_t step = choose_flag("work.compressible", 50)
+                          ? (size_t)2 * PHRASE_SIZE
+                          : sizeof pool;
 
         rng_fill(&rng, pool, sizeof pool);
         for (size_t i = step; i + PHRASE_SIZE < sizeof pool; i += step) {
