@@ -84,6 +84,7 @@ int lost_reply_recheck_full(struct session *session,
     struct probe probe = { .shard = submission->shard,
                            .number = submission->ops[0]->session,
                            .n = submission->n_ops };
+    enum commit_outcome last;
     int rc;
 
     if (submission->attempts < 2 || submission->ops[0]->sequence == 0) {
@@ -94,9 +95,14 @@ int lost_reply_recheck_full(struct session *session,
         probe.sequences[i] = submission->ops[i]->sequence;
     }
     rc = lost_reply_probe(session, &probe, submission->deadline_ms);
+    last = probe.outcomes[probe.n - 1];
     for (size_t i = 0; rc == 0 && i < probe.n; i++) {
-        if (probe.outcomes[i] == COMMIT_FORGOTTEN ||
-            probe.outcomes[i] != probe.outcomes[0]) {
+        /* A batch may begin with an empty op, which looks like its probe. */
+        bool is_empty =
+            submission->ops[i]->body_case == GABION__OP__BODY_GIVE_LEASES;
+
+        if (last == COMMIT_FORGOTTEN ||
+            (probe.outcomes[i] != last && !is_empty)) {
             rc = -EIO;
         }
     }
