@@ -239,6 +239,7 @@ void process_terminate(struct process *process)
 
 static void end(struct process *process, int status)
 {
+    assert(process != NULL && process->is_alive);
     process->is_alive = false;
     process->status = status;
     LIST_REMOVE(process, link);
