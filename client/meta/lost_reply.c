@@ -109,7 +109,7 @@ int lost_reply_recheck_full(struct session *session,
     if (rc != 0) {
         return rc;
     }
-    return probe.outcomes[0] == COMMIT_APPLIED
+    return last == COMMIT_APPLIED
                ? fetch_results(session, *submission, ret_reply)
                : -ENOSPC;
 }
