@@ -195,6 +195,7 @@ START_TEST(damage_fails_the_entry_and_not_the_op)
     op.session = f.session;
     op.body_case = GABION__OP__BODY_CLOSE_SESSION;
     op.close_session = &body;
+    body.expired = true;
     batch.op = ops;
     batch.n_op = 1;
     batch.version = 1;
