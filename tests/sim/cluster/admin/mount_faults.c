@@ -4,7 +4,7 @@
 #include "tests/sim/cluster/admin/command.h"
 #include "tests/sim/cluster/admin/faults.h"
 #include "tests/sim/cluster/net/network.h"
-#include "tests/sim/cluster/work/call.h"
+#include "tests/sim/cluster/workload/call.h"
 
 #define SESSION_NS (15200 * MILLISECOND) /* until the reaper has acted */
 #define CHANGE_NS  (5 * SECOND)

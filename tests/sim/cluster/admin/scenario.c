@@ -8,7 +8,7 @@
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/audit/audit.h"
 #include "tests/sim/cluster/features/features.h"
-#include "tests/sim/cluster/work/work.h"
+#include "tests/sim/cluster/workload/work.h"
 
 /* Most waits within a phase have a shorter bound of their own. */
 #define PHASE_NS (900 * SECOND)

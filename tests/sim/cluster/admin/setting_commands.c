@@ -5,7 +5,7 @@
 
 #include "tests/sim/cluster/admin/administrator.h"
 #include "tests/sim/cluster/admin/cluster.h"
-#include "tests/sim/cluster/work/work.h"
+#include "tests/sim/cluster/workload/work.h"
 
 #define PARITY_MAX 3u
 

@@ -7,7 +7,7 @@
 
 #include "tests/sim/cluster/admin/command.h"
 #include "tests/sim/cluster/admin/history.h"
-#include "tests/sim/cluster/work/contact.h"
+#include "tests/sim/cluster/workload/contact.h"
 
 /* How long a fault may still make calls fail, or delay background work. */
 #define AFTERMATH_NS (40 * SECOND)

@@ -1,0 +1,215 @@
+#include "tests/sim/cluster/workload/actor.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdarg.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "tests/sim/cluster/admin/history.h"
+#include "tests/sim/cluster/workload/contact.h"
+
+/* The leases of a dead mount last for 15 s, and longer after an election. */
+#define AFTERMATH_NS (30 * SECOND)
+
+void path_join(const char *directory,
+               const char *name,
+               char ret_path[PLACE_PATH_MAX])
+{
+    int length = snprintf(ret_path, PLACE_PATH_MAX, "%s/%s", directory, name);
+
+    assert(length < (int)PLACE_PATH_MAX);
+}
+
+struct place place_in(const struct handle *directory, const char *name)
+{
+    struct place place = {
+        .directory = directory->inode,
+        .cell = inode_entry(directory->inode, name),
+        .is_fixed = directory->fd < 0,
+    };
+
+    path_join(directory->path, name, place.path);
+    return place;
+}
+
+unsigned actor_pick(struct actor *actor, unsigned n)
+{
+    return (unsigned)rng_below(&actor->rng, n);
+}
+
+bool actor_one_in(struct actor *actor, unsigned n)
+{
+    return rng_one_in(&actor->rng, n);
+}
+
+void actor_digest(struct actor *actor, uint64_t value)
+{
+    struct rng mixer = { actor->digest ^ value };
+
+    actor->digest = rng_next(&mixer);
+}
+
+struct call *actor_begin(struct actor *actor, const char *format, ...)
+{
+    struct call *call;
+    va_list arguments;
+    char *text;
+    int length;
+
+    va_start(arguments, format);
+    length = vasprintf(&text, format, arguments);
+    va_end(arguments);
+    assert(length >= 0);
+    call = call_begin(actor->mount, text);
+    call->moment = actor->moment;
+    actor->latest = call;
+    return call;
+}
+
+/* A descriptor that can write also reports earlier errors of writeback
+ * (durability.md, "Errors of writeback"). */
+static bool is_writer(const struct handle *handle)
+{
+    return handle != NULL && (handle->flags & O_ACCMODE) != O_RDONLY;
+}
+
+static bool follows(unsigned kinds,
+                    const struct call *call,
+                    const struct handle *handle)
+{
+    return events_between(kinds, NULL,
+                          is_writer(handle) ? 0 : call->begin_ns - AFTERMATH_NS,
+                          now_ns());
+}
+
+static bool is_explained(const struct call *call,
+                         const struct handle *handle,
+                         int rc)
+{
+    const unsigned delays = EVENT_ANY_FAULT & ~EVENT_CLOCK;
+    const struct mount *mount = call->mount;
+    int64_t since_ns = handle != NULL ? handle->opened_ns : call->begin_ns;
+
+    switch (-rc) {
+    case ENOTCONN: /* mount.md, "After a crash" */
+        return !mount->is_up || mount->lost_ns >= since_ns ||
+               follows(EVENT_MOUNT_DOWN, call, NULL) ||
+               (mount->n_respawns > 0 && follows(delays, call, NULL));
+    case ENOSPC: /* failures.md, "Full disks" */
+        return follows(EVENT_DISK_FULL, call, handle);
+    case EDQUOT: /* quotas.md, "At the limit" */
+        return call->is_change;
+    case ETIMEDOUT: /* failures.md, "When nodes fail" */
+    case EHOSTUNREACH:
+        return follows(delays, call, handle);
+    case ESTALE: /* durability.md, "Conflicts after a pause" */
+    case ENOENT:
+        return handle != NULL && contact_may_have_expired(mount, since_ns);
+    case EACCES: /* clients.md, "Evicting a mount" */
+        return events_between(EVENT_EVICTION, mount->machine, since_ns,
+                              now_ns());
+    case EIO: /* a brief pause, a respawn or an upgrade causes none */
+        return follows(EVENT_OUTAGE, call, handle) ||
+               contact_may_have_expired(
+                   mount, is_writer(handle) ? 0 : since_ns - AFTERMATH_NS) ||
+               (handle != NULL && handle->inode != NULL &&
+                calls_may_be_unreadable(handle->inode));
+    default:
+        return false;
+    }
+}
+
+bool actor_end(struct actor *actor,
+               struct call *call,
+               struct handle *handle,
+               int rc)
+{
+    if (rc >= 0) {
+        call_end(call, CALL_DONE);
+        return true;
+    }
+    if (!is_explained(call, handle, rc)) {
+        sim_fail("unexplained error", "%s: %s: %s", actor->mount->name,
+                 call->text, strerrorname_np(-rc));
+    }
+    actor_fail(actor, call, handle, rc);
+    return false;
+}
+
+void actor_fail(struct actor *actor,
+                struct call *call,
+                struct handle *handle,
+                int rc)
+{
+    bool is_refused = call->file == NULL && (rc == -EDQUOT || rc == -ENOSPC);
+
+    report_count("error.%s", strerrorname_np(-rc));
+    call_end(call, is_refused ? CALL_REFUSED : CALL_IN_DOUBT);
+    actor->failed = call;
+    actor->error = rc;
+    if (handle != NULL) {
+        handle->has_failed = true;
+        calls_fail(call, handle->inode);
+    }
+}
+
+void handle_init(struct handle *handle,
+                 const struct call *open,
+                 int fd,
+                 int flags)
+{
+    *handle = (struct handle){
+        .fd = fd,
+        .flags = flags,
+        .opened_ns = open->begin_ns,
+        .clean_ns = call_tick(),
+    };
+    (void)snprintf(handle->path, sizeof handle->path, "@%d", fd);
+}
+
+bool handle_sync(struct actor *actor, struct handle *handle)
+{
+    struct inode *inode = handle->inode;
+    struct call *call = actor_begin(actor, "fsync #%u", inode->tag);
+    bool is_fenced = handle->is_fenced;
+
+    if (!actor_end(actor, call, handle,
+                   sys_fsync(actor->program, handle->fd))) {
+        handle->clean_ns = now_ns();
+        return false;
+    }
+    /* durability.md, "Expired locks". */
+    if (is_fenced && handle->has_written) {
+        sim_fail("expired lock", "%s: %s has succeeded", actor->mount->name,
+                 call->text);
+    }
+    calls_sync(call, inode, handle->clean_ns);
+    if (handle->named_ns > inode->needed_ns && !handle->has_failed) {
+        inode->needed_ns = handle->named_ns;
+        inode->needed_by = actor->mount;
+    }
+    return true;
+}
+
+bool handle_close(struct actor *actor, struct handle *handle)
+{
+    struct inode *inode = handle->inode;
+    struct call *call;
+    bool is_done;
+
+    if (inode == NULL) {
+        return true;
+    }
+    call = actor_begin(actor, "close #%u", inode->tag);
+    is_done =
+        actor_end(actor, call, handle, sys_close(actor->program, handle->fd));
+    if (is_done && handle->has_written) {
+        calls_close(call, inode);
+    }
+    if (is_done && handle->is_creator) {
+        inode->is_new = false;
+    }
+    handle->inode = NULL;
+    return is_done;
+}

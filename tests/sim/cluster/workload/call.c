@@ -1,0 +1,303 @@
+#include "tests/sim/cluster/workload/call.h"
+
+#include <assert.h>
+#include <sys/param.h>
+
+#include "tests/sim/cluster/admin/history.h"
+#include "tests/sim/cluster/workload/contact.h"
+
+/* A request can outlast its call for as long as its session does. */
+#define DOUBT_NS (30 * SECOND)
+
+/* How long a fault may still delay writeback after it has ended. */
+#define AFTERMATH_NS (20 * SECOND)
+
+/* For a commit and a sync, beyond `writeback_time`. */
+#define WRITEBACK_NS (3 * SECOND)
+
+/* A call that returns so soon has not reached a node. */
+#define LOCAL_NS (100 * MICROSECOND)
+
+static struct call *newest_change;
+static struct wait_queue changed[N_CHANGE_KINDS];
+static const struct mount *changer;
+
+int64_t call_tick(void)
+{
+    time_spend(1);
+    return now_ns();
+}
+
+struct call *call_begin(const struct mount *mount, char *text)
+{
+    struct call *call = sim_alloc(sizeof *call);
+
+    *call = (struct call){
+        .mount = mount,
+        .life = mount->n_losses,
+        .begin_ns = call_tick(),
+        .end_ns = NEVER,
+        .finished_ns = NEVER,
+        .safe_ns = NEVER,
+        .synced_ns = NEVER,
+    };
+    call->text = text;
+    return call;
+}
+
+bool call_shares_mount(const struct call *a, const struct call *b)
+{
+    return a->mount == b->mount && a->life == b->life;
+}
+
+/* Whether `call` has left data of `file` in the mount of `other`. */
+static bool is_buffered(const struct call *call,
+                        const struct call *other,
+                        const struct inode *file)
+{
+    return file != NULL && call->file == file && call->finished_ns == NEVER &&
+           call->safe_ns == NEVER && call_shares_mount(call, other);
+}
+
+void call_mark_change(struct call *call)
+{
+    if (call->is_change) {
+        return;
+    }
+    call->is_change = true;
+    report_count("work.change");
+    call->dirty_ns = call->begin_ns;
+    for (const struct call *old = newest_change;
+         old != NULL && call->file != NULL; old = old->older) {
+        if (is_buffered(old, call, call->file)) {
+            call->dirty_ns = old->begin_ns;
+        }
+    }
+    call->older = newest_change;
+    newest_change = call;
+}
+
+/* durability.md, "What is durable when" and "Leased directories". */
+void call_end(struct call *call, enum outcome outcome)
+{
+    const struct mount *mount = call->mount;
+
+    assert(call->outcome == CALL_RUNNING);
+    call->outcome = outcome;
+    call->end_ns = call_tick();
+    if (outcome != CALL_DONE || !call->is_change) {
+        return;
+    }
+    if (call->file == NULL) {
+        call->finished_ns = call->end_ns;
+    }
+    if (mount->kind == MOUNT_GATEWAY || mount->options.sync ||
+        (!mount->options.leases && call->file == NULL)) {
+        call->safe_ns = MIN(call->safe_ns, call->end_ns);
+    } else if (call->end_ns - call->begin_ns < LOCAL_NS) {
+        changer = mount;
+        thread_wake_all(&changed[call->file != NULL ? CHANGE_OF_DATA
+                                 : call->is_removal ? CHANGE_REMOVAL
+                                                    : CHANGE_OTHER]);
+    }
+}
+
+const struct mount *calls_await_change(enum change_kind kind, int64_t until_ns)
+{
+    return thread_wait(&changed[kind], until_ns) ? changer : NULL;
+}
+
+int64_t call_deadline_ns(const struct call *call)
+{
+    return call->end_ns + (call->outcome == CALL_IN_DOUBT ? DOUBT_NS : 0);
+}
+
+/* consistency.md, "Several writers of one file": other clients stop waiting for
+ * data that the cluster has refused, or whose nodes have timed out. */
+static bool may_be_stuck(const struct call *call)
+{
+    int64_t from_ns = call->dirty_ns - AFTERMATH_NS;
+
+    return call->file != NULL && call->finished_ns == NEVER &&
+           (events_between(EVENT_DISK_FULL, NULL, from_ns, now_ns()) ||
+            (now_ns() - call->dirty_ns >= call->mount->options.timeout_ns &&
+             events_between(EVENT_OUTAGE | EVENT_MOUNT_PAUSED, NULL, from_ns,
+                            now_ns())));
+}
+
+bool call_is_at_risk(struct call *call)
+{
+    if (!call->is_at_risk && call->safe_ns == NEVER &&
+        call->assessed_ns != now_ns()) {
+        call->assessed_ns = now_ns();
+        call->is_at_risk =
+            call->life != call->mount->n_losses ||
+            contact_may_have_expired(call->mount, call->begin_ns) ||
+            may_be_stuck(call);
+        if (call->is_at_risk) {
+            report_count("work.change_at_risk");
+        }
+    }
+    return call->is_at_risk;
+}
+
+static void set_safe(struct call *call)
+{
+    (void)call_is_at_risk(call);
+    call->safe_ns = MIN(call->safe_ns, now_ns());
+}
+
+void call_save(struct call *call)
+{
+    if (call->outcome == CALL_DONE && !call_is_at_risk(call)) {
+        set_safe(call);
+    }
+}
+
+/* consistency.md, "Handing work to another machine". */
+static bool is_implied(const struct call *old, const struct call *seen)
+{
+    return call_shares_mount(old, seen) && old->outcome == CALL_DONE &&
+           old->finished_ns < seen->begin_ns &&
+           (old->is_unopposed ||
+            !contact_may_have_expired(old->mount, old->begin_ns)) &&
+           (seen->destroys_data ||
+            !contact_may_have_skipped(old->mount, old->begin_ns));
+}
+
+void call_reveal(struct call *call, const struct moment *moment)
+{
+    for (struct call *old = call; old != NULL; old = old->older) {
+        bool is_known = moment != NULL ? (old->snapshots & moment->bit) != 0
+                                       : old->safe_ns != NEVER;
+
+        if (is_known ||
+            (old == call ? call->file != NULL : !is_implied(old, call))) {
+            continue;
+        }
+        if (moment != NULL) {
+            old->snapshots |= moment->bit;
+        } else {
+            set_safe(old);
+        }
+    }
+}
+
+/* Data that may have been stuck may also have been discarded, with an error for
+ * another descriptor. */
+void calls_close(const struct call *close, const struct inode *file)
+{
+    for (struct call *old = newest_change; old != NULL; old = old->older) {
+        if (!is_buffered(old, close, file) || old->end_ns > close->begin_ns) {
+            continue;
+        }
+        if (old->is_unopposed) {
+            old->is_at_risk = false;
+        }
+        if (old->is_unopposed || !call_is_at_risk(old)) {
+            old->finished_ns = now_ns();
+        }
+        if (!close->mount->options.leases) {
+            call_save(old);
+        }
+    }
+}
+
+/* durability.md, "Leased directories" and "Errors of writeback". */
+void calls_sync(const struct call *sync,
+                const struct inode *inode,
+                int64_t clean_ns)
+{
+    for (struct call *old = newest_change; old != NULL; old = old->older) {
+        if (!call_shares_mount(old, sync) || old->outcome != CALL_DONE ||
+            old->end_ns > sync->begin_ns) {
+            continue;
+        }
+        if (old->file == inode && old->begin_ns > clean_ns) {
+            old->synced_ns = MIN(old->synced_ns, now_ns());
+            set_safe(old);
+        } else if (old->file == inode) {
+            call_save(old);
+        } else if (old->safe_ns == NEVER && old->finished_ns < sync->begin_ns &&
+                   !contact_may_have_skipped(sync->mount, sync->begin_ns)) {
+            call_save(old);
+            if (old->file == NULL && old->begin_ns > clean_ns) {
+                set_safe(old);
+            }
+        }
+    }
+}
+
+void calls_fail(const struct call *failed, const struct inode *file)
+{
+    for (struct call *old = newest_change; old != NULL; old = old->older) {
+        if (is_buffered(old, failed, file)) {
+            old->is_at_risk = true;
+            old->is_unopposed = false;
+        }
+    }
+}
+
+void calls_age(void)
+{
+    if (events_between(EVENT_ANY_FAULT & ~EVENT_CLOCK, NULL,
+                       now_ns() - AFTERMATH_NS, now_ns())) {
+        return;
+    }
+    for (struct call *old = newest_change; old != NULL; old = old->older) {
+        if (old->end_ns <
+            now_ns() - old->mount->options.writeback_ns - WRITEBACK_NS) {
+            call_save(old);
+            old->synced_ns = MIN(old->synced_ns, now_ns());
+        }
+    }
+}
+
+bool calls_were_at_risk(void)
+{
+    for (struct call *old = newest_change; old != NULL; old = old->older) {
+        if (call_is_at_risk(old)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* For a copy, any power cut counts, because its source may be affected. */
+bool calls_may_be_unreadable(const struct inode *file)
+{
+    for (const struct call *old = newest_change; old != NULL;
+         old = old->older) {
+        if (old->file == file &&
+            events_between(EVENT_NODE_POWER, NULL,
+                           old->is_copy ? 0 : old->begin_ns,
+                           old->is_copy ? NEVER : old->synced_ns)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void call_print_time(const char *label, int64_t ns, FILE *file)
+{
+    if (ns != NEVER) {
+        (void)fprintf(file, "%s%.6f", label, (double)ns / SECOND);
+    }
+}
+
+void call_print(struct call *call, FILE *file)
+{
+    static const char *const outcomes[] = { ", running", "", ", refused",
+                                            ", in doubt" };
+
+    call_print_time("", call->begin_ns, file);
+    call_print_time("-", call->end_ns, file);
+    (void)fprintf(file, " %s: %s", call->mount->name, call->text);
+    if (call->is_change) {
+        (void)fprintf(file, "%s%s", outcomes[call->outcome],
+                      call_is_at_risk(call) ? ", at risk" : "");
+        call_print_time(", closed ",
+                        call->file != NULL ? call->finished_ns : NEVER, file);
+        call_print_time(", safe ", call->safe_ns, file);
+    }
+}
