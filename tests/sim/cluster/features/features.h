@@ -1,5 +1,5 @@
-/* Checked workloads for the features that the model of work/ leaves out. Call
- * each function right after its counterpart in work/work.h. */
+/* Checked workloads for the features that the model leaves out. Call
+ * each function right after its counterpart in workload/work.h. */
 #pragma once
 
 #include <stdint.h>

@@ -1,4 +1,4 @@
-/* Directories and files that are larger than the model of work/ can afford. */
+/* Directories and files that are larger than the model can afford. */
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
