@@ -1,25 +1,5 @@
-client_sources = files(
-  'client.c',
-  'client_metrics.c',
-  'client_session.c',
-  'fs_annotation.c',
-  'fs_append.c',
-  'fs_attr.c',
-  'fs_cache.c',
-  'fs_change.c',
-  'fs_database.c',
-  'fs_dir.c',
-  'fs_file.c',
-  'fs_io.c',
-  'fs_lock.c',
-  'fs_lookup.c',
-  'fs_name.c',
-  'fs_policy.c',
-  'fs_quota.c',
-  'fs_rename.c',
-  'fs_setattr.c',
-  'fs_xattr.c',
-)
+client_sources = []
+subdir('ledger')
 subdir('annotation')
 subdir('meta')
 subdir('cluster')
@@ -30,6 +10,7 @@ subdir('name')
 subdir('lease')
 subdir('lock')
 subdir('quota')
+subdir('fs')
 subdir('whole')
 subdir('snapshot')
 subdir('bulk')

@@ -10,7 +10,7 @@
 #include "common/config/setting.h"
 #include "fusefs/option_list.h"
 
-#include "client/cluster/mount_source.h"
+#include "client/api/mount_source.h"
 
 /* The short options, and those that only mount(8) passes to its helpers. */
 #define LETTERS        "dfho:rVw"

@@ -16,7 +16,7 @@
 #include "common/err.h"
 #include "common/log.h"
 
-#include "client/cluster/client_config.h"
+#include "client/api/client_config.h"
 
 #define OPTIONS_DEFAULT_CONF "/etc/gabion/client.conf"
 

@@ -6,14 +6,14 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "client/meta/saved.h"
+#include "client/ledger/saved.h"
 
 #define SUCCESSION_FORMAT 1u /* MountOrigin.format */
 
 enum succession_fd {
     SUCCESSION_DEVICE,
     SUCCESSION_ORIGIN, /* a memfd with a MountOrigin */
-    SUCCESSION_LEDGER, /* a memfd: see client/meta/ledger.h */
+    SUCCESSION_LEDGER, /* a memfd: see client/ledger/ledger.h */
     SUCCESSION_PARENT, /* a socket to the process of fusefs/respawn.h */
     SUCCESSION_PEER,   /* in an upgrade: a socket to the old process */
     SUCCESSION_STATE,  /* in an upgrade: a memfd for a SavedMount */

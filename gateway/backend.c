@@ -5,7 +5,7 @@
 
 #include "common/tls/identity.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 #include "gateway/auth/users.h"
 #include "gateway/lifecycle/lifecycle.h"
 #include "gateway/memory.h"

@@ -5,8 +5,8 @@
 
 #include "common/err.h"
 
-#include "client/cluster/client_config.h"
-#include "client/cluster/client_load.h"
+#include "client/api/client_config.h"
+#include "client/api/client_load.h"
 #include "gateway/options.h"
 
 /* All members are owned. */
@@ -33,5 +33,5 @@ MUST_CHECK int backend_new(const struct gateway_options *options,
 void backend_free(struct backend *backend);
 
 /* Check that the cluster serves this gateway. Blocks while it is unreachable.
- * Errors: those of client/fs_whole.h */
+ * Errors: those of client/api/fs_whole.h */
 MUST_CHECK int backend_probe(const struct backend *backend);

@@ -9,7 +9,7 @@
 #include "common/command_line.h"
 #include "common/config/setting.h"
 
-#include "client/cluster/mount_source.h"
+#include "client/api/mount_source.h"
 #include "gateway/memory.h"
 
 #define DEFAULT_PORT 9000

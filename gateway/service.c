@@ -13,7 +13,7 @@
 #include "common/mix64.h"
 #include "common/tls/identity.h"
 
-#include "client/fs.h"
+#include "client/api/fs.h"
 #include "gateway/access_log.h"
 #include "gateway/dispatch.h"
 #include "gateway/http/server.h"

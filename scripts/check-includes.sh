@@ -11,7 +11,7 @@ bad=0
 # gabion-transfer has the command line of gabion.
 shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc,rpc/path} proto
     cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot,health})
-library=(client/{annotation,meta,cluster,data,file,inode,name,lease,lock,quota} client client/{whole,snapshot,bulk,handover})
+library=(client/{annotation,ledger,api,meta,cluster,data,file,inode,name,lease,lock,quota,fs,whole,snapshot,bulk,handover})
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)
 node=(storaged/{state,sql,access,block/segment,block,block/service}
@@ -67,10 +67,10 @@ complain "$(sources | grep -vE '^(tests|packaging)/' | xargs dirname | sort -u |
     "add this folder to the order in $0"
 forbid '^client/(data|file)/' '(proto|cluster)/' 'the file layer knows no messages'
 
-# The public headers of the client library include no private one.
-public='client/(fs|fs_whole|annotation/[a-z]+|cluster/(client_config|client_load|mount_source)'
-public+='|snapshot/snapshot_find|bulk/(bulk|bulk_change|bulk_data|changes|gather|inspect|op_queue|tree))\.h'
-complain "$(sources | grep -E "^(gateway/|transfer/|$public)" |
+# Front ends, and the public headers of the client library, include no private one.
+public='client/((api|annotation)/[a-z_]+|ledger/(ledger|saved)'
+public+='|bulk/(bulk|bulk_change|bulk_data|changes|gather|inspect|op_queue|tree))\.h'
+complain "$(sources | grep -E "^(fusefs/|gateway/|ctl/|transfer/|$public)" |
     xargs grep -HnE '^ *# *include *"client/' | grep -vE "\"$public\"" || true)" \
     'this header is private to the client library'
 complain "$(grep -rnwE 'Gabion__Op|GABION__OP__[A-Z_]+' transfer || true)" \

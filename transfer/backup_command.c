@@ -14,7 +14,7 @@
 #include "ctl/util/mirror_figures.h"
 #include "ctl/util/size_text.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 #include "transfer/apply/properties.h"
 #include "transfer/archive/archive_hold.h"
 #include "transfer/archive/archive_send.h"

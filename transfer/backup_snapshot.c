@@ -10,7 +10,7 @@
 #include "common/thread/backoff.h"
 #include "proto/wire.h"
 
-#include "client/snapshot/snapshot_find.h"
+#include "client/api/snapshot_find.h"
 #include "transfer/apply/properties.h"
 #include "transfer/stream/stream_token.h"
 

@@ -8,7 +8,7 @@
 
 #include "cluster/meta/ino.h"
 
-#include "client/snapshot/snapshot_find.h"
+#include "client/api/snapshot_find.h"
 
 #define CACHE_SIZE   (UINT64_C(128) << 20)
 #define WRITEBACK_MS 1000

@@ -7,7 +7,7 @@
 #include "cluster/snapshot/snapshot_client.h"
 #include "ctl/tree/tree_path.h"
 
-#include "client/fs.h"
+#include "client/api/fs.h"
 #include "transfer/diff/diff.h"
 
 /* How long a call waits for the cluster. */

@@ -18,9 +18,9 @@
 #include "ctl/util/json.h"
 #include "proto/wire.h"
 
+#include "client/api/fs_whole.h"
+#include "client/api/snapshot_find.h"
 #include "client/bulk/bulk.h"
-#include "client/fs_whole.h"
-#include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/succession.h"
 #include "transfer/command.h"
 #include "transfer/convert/convert.h"

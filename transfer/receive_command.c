@@ -11,7 +11,7 @@
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 #include "transfer/archive_command.h"
 #include "transfer/stream/stream_file.h"
 #include "transfer/stream_command.h"

@@ -8,8 +8,8 @@
 #include "ctl/util/json.h"
 #include "ctl/util/size_text.h"
 
+#include "client/api/snapshot_find.h"
 #include "client/bulk/bulk.h"
-#include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/apply.h"
 #include "transfer/apply/quota_check.h"
 #include "transfer/apply/succession.h"

@@ -10,7 +10,7 @@
 #include "common/container.h"
 #include "ctl/util/json.h"
 
-#include "client/snapshot/snapshot_find.h"
+#include "client/api/snapshot_find.h"
 #include "transfer/apply/properties.h"
 #include "transfer/archive_command.h"
 #include "transfer/read_hold.h"

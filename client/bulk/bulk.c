@@ -3,7 +3,7 @@
 #include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
-#include "client/client.h"
+#include "client/fs/client.h"
 #include "client/meta/meta_client_internal.h"
 #include "client/quota/quotas.h"
 

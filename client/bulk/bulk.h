@@ -17,7 +17,7 @@
 #include "common/rpc/rpc_client.h"
 #include "proto/metadata.pb-c.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 
 /* ----------------------------------------------------------------- clients */
 

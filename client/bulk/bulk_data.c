@@ -6,8 +6,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "client/client.h"
-#include "client/fs_snapshot.h"
+#include "client/api/fs_snapshot.h"
+#include "client/fs/client.h"
 
 #define PIECE_SIZE ((size_t)1 << 20)
 

@@ -10,8 +10,8 @@
 #include "common/crypto/inline_cipher.h"
 #include "common/thread/parallel.h"
 
-#include "client/client.h"
 #include "client/file/file_impl.h"
+#include "client/fs/client.h"
 
 #define OBJECTS_AT_A_TIME 8u
 

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "client/cluster/client_load.h"
+#include "client/api/client_load.h"
 
 void mount_report_init(struct mount_report *report,
                        const struct client_description *description,

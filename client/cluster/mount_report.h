@@ -8,7 +8,7 @@
 #include "common/tls/expiry.h"
 #include "proto/metadata.pb-c.h"
 
-#include "client/cluster/client_config.h"
+#include "client/api/client_config.h"
 
 /* Rates are measured over at least this long. */
 #define MOUNT_REPORT_PERIOD_MS 1000

@@ -1,4 +1,4 @@
-#include "client/cluster/mount_source.h"
+#include "client/api/mount_source.h"
 
 #include <errno.h>
 #include <stdlib.h>

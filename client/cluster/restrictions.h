@@ -9,7 +9,7 @@
 #include "cluster/map/cluster_map.h"
 #include "common/err.h"
 
-#include "client/cluster/client_config.h"
+#include "client/api/client_config.h"
 
 struct restrictions {
     uint64_t ino;          /* directory where path resolution starts */

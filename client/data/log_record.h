@@ -3,7 +3,7 @@
 #pragma once
 
 #include "client/data/stripe_log.h"
-#include "client/meta/ledger.h"
+#include "client/ledger/ledger.h"
 
 /* Record the object and its `n` files, unless it is durable. Call before its
  * commit. */

@@ -25,8 +25,8 @@
 
 #include "common/object/objio.h"
 
+#include "client/api/read_view.h"
 #include "client/data/file_types.h"
-#include "client/file/read_view.h"
 
 struct file_store_config {
     struct objio *objio;     /* borrowed */

@@ -8,9 +8,9 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "client/api/call_step.h"
 #include "client/file/file_impl.h"
 #include "client/meta/borrow.h"
-#include "client/meta/call_step.h"
 
 /* Number of pending holes at which a file is committed. */
 #define HOLES_MAX 4096u

@@ -11,7 +11,7 @@
 
 #include "client/data/log_record.h"
 #include "client/file/file_impl.h"
-#include "client/meta/ledger.h"
+#include "client/ledger/ledger.h"
 #include "client/meta/session_handover.h"
 
 struct loading {

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "client/file/file.h"
-#include "client/meta/saved.h"
+#include "client/ledger/saved.h"
 
 /* Make the saved data pending again, and list the objects that may not be
  * durable. The session and its deferred ops must have been loaded, and no other

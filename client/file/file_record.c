@@ -9,8 +9,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "client/api/call_step.h"
 #include "client/file/file_impl.h"
-#include "client/meta/call_step.h"
 
 /* Stored stripes leave the write memory, but their pieces stay until the
  * commit. A file is therefore flushed once it has this many bytes of pieces.

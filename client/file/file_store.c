@@ -10,7 +10,7 @@
 
 #include "client/file/file_handover.h"
 #include "client/file/file_impl.h"
-#include "client/meta/ledger.h"
+#include "client/ledger/ledger.h"
 
 #define CACHE_SIZE_MIN ((uint64_t)32 << 20)
 

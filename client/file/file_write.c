@@ -5,8 +5,8 @@
 
 #include "common/object/policy.h"
 
+#include "client/api/call_step.h"
 #include "client/file/file_impl.h"
-#include "client/meta/call_step.h"
 
 /* A longer write is done in pieces; each of them is all or nothing. */
 #define PIECE_MAX ((size_t)1 << 20)

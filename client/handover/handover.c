@@ -1,8 +1,8 @@
 /* Saves and loads a client, by calling each of its components. */
 #include <assert.h>
 
+#include "client/api/fs_handover.h"
 #include "client/file/file_handover.h"
-#include "client/fs_handover.h"
 #include "client/inode/inode_handover.h"
 #include "client/inode/inode_pages.h"
 #include "client/lease/lease_handover.h"

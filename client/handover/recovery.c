@@ -4,9 +4,9 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "client/fs_handover.h"
-#include "client/fs_impl.h"
-#include "client/inode/snapshot_id.h"
+#include "client/api/fs_handover.h"
+#include "client/api/snapshot_id.h"
+#include "client/fs/fs_impl.h"
 
 /* -------------------------------------------------------------------- calls */
 

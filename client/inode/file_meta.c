@@ -8,9 +8,9 @@
 #include "cluster/meta/object_info.h"
 #include "common/crypto/inline_cipher.h"
 
+#include "client/api/snapshot_id.h"
 #include "client/data/read_cache.h"
 #include "client/inode/inode_pages.h"
-#include "client/inode/snapshot_id.h"
 #include "client/meta/borrow.h"
 
 static struct file_meta_rpc *of(struct file_meta *meta)

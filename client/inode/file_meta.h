@@ -19,7 +19,7 @@ struct file_meta_rpc {
     struct inode_table *inodes;
     struct layout_cache *ahead;
     struct key_ring *keys; /* for inline data; NULL: no encryption */
-    /* file_meta.get_layout for the ids of client/inode/snapshot_id.h. */
+    /* file_meta.get_layout for the ids of client/api/snapshot_id.h. */
     int (*get_snapshot_layout)(void *context,
                                uint64_t id,
                                uint64_t offset,

@@ -82,9 +82,9 @@ struct inode_info {
     bool was_opened;       /* so the kernel may have pages of it */
     bool may_open_orphan;  /* inode_orphaned() has not released it */
     bool is_unlinked_here; /* this mount has removed its last name */
-    bool is_wal_index;     /* it is named NAME-shm: see client/fs_database.c */
-    bool was_written;      /* this mount has committed data to it */
-    uint32_t n_open;       /* handles */
+    bool is_wal_index; /* it is named NAME-shm: see client/fs/fs_database.c */
+    bool was_written;  /* this mount has committed data to it */
+    uint32_t n_open;   /* handles */
     /* Raised when a directory comes back from the trash while the kernel still
      * has it. After rmdir(2) the kernel would keep its inode empty (S_DEAD). */
     uint32_t generation;

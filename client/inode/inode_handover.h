@@ -3,7 +3,7 @@
 #pragma once
 
 #include "client/inode/inode.h"
-#include "client/meta/ledger.h"
+#include "client/ledger/ledger.h"
 
 /* List the inodes that the kernel has in the ledger, which may be NULL. */
 void inode_table_set_ledger(struct inode_table *table, struct ledger *ledger);

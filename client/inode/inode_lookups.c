@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 
 #include "client/inode/inode_impl.h"
-#include "client/meta/ledger.h"
+#include "client/ledger/ledger.h"
 
 /* Forgetting a file drops its cached pages, so files with more are kept.
  * Their inodes are small beside those pages. */

@@ -16,8 +16,8 @@
 #include "common/err.h"
 
 #include "client/inode/inode.h"
+#include "client/ledger/saved.h"
 #include "client/meta/meta_client.h"
-#include "client/meta/saved.h"
 #include "client/meta/session.h"
 
 /* Longer than the kernel may cache anything under a lease. */

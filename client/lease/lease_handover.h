@@ -3,7 +3,7 @@
 #pragma once
 
 #include "client/lease/leases.h"
-#include "client/meta/saved.h"
+#include "client/ledger/saved.h"
 
 /* `leases` may be NULL. Errors: -EAGAIN a lease is being taken or returned */
 MUST_CHECK int leases_save(struct leases *leases,

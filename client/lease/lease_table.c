@@ -15,7 +15,7 @@
 #include "common/state_machine.h"
 #include "common/thread/lock_guard.h"
 
-#include "client/meta/ledger.h"
+#include "client/ledger/ledger.h"
 
 /* A turn ends early when the mount pauses for as long as it took to get the
  * lease, within these bounds. */

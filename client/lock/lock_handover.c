@@ -6,8 +6,8 @@
 #include "common/array.h"
 #include "common/clock.h"
 
+#include "client/ledger/ledger.h"
 #include "client/lock/file_locks_internal.h"
-#include "client/meta/ledger.h"
 
 bool file_locks_are_settled(struct file_locks *locks)
 {

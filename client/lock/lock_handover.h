@@ -1,8 +1,8 @@
 /* Passing locks to another process that continues the session. */
 #pragma once
 
+#include "client/ledger/saved.h"
 #include "client/lock/file_locks.h"
-#include "client/meta/saved.h"
 
 /* Whether no request waits, and no release or end of a wait is outstanding. */
 bool file_locks_are_settled(struct file_locks *locks);

@@ -5,8 +5,8 @@
 #include <pthread.h>
 
 #include "client/file/file.h"
+#include "client/ledger/saved.h"
 #include "client/lock/lock_ranges.h"
-#include "client/meta/saved.h"
 
 /* All members are private. */
 struct lock_scope {

@@ -1,4 +1,4 @@
-#include "client/meta/call_step.h"
+#include "client/api/call_step.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -23,7 +23,7 @@
 
 #include "common/err.h"
 
-#include "client/meta/saved.h"
+#include "client/ledger/saved.h"
 
 struct commit_ticket;
 struct session;

@@ -2,8 +2,6 @@ client_sources += files(
   'borrow.c',
   'call_step.c',
   'inspect_queue.c',
-  'ledger.c',
-  'ledger_read.c',
   'lost_reply.c',
   'meta_call.c',
   'meta_client.c',

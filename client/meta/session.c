@@ -11,7 +11,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 
-#include "client/meta/call_step.h"
+#include "client/api/call_step.h"
 #include "client/meta/session_impl.h"
 
 /* The session timeout, until the shard has reported its own. */

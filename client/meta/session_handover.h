@@ -3,7 +3,7 @@
  * threads that submit an op wait. */
 #pragma once
 
-#include "client/meta/ledger.h"
+#include "client/ledger/ledger.h"
 #include "client/meta/session.h"
 
 /* Freeze the session, also after an error, and describe it.

@@ -11,7 +11,7 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
-#include "client/meta/ledger.h"
+#include "client/ledger/ledger.h"
 #include "client/meta/lost_reply.h"
 #include "client/meta/sequence_window.h"
 #include "client/meta/session.h"

@@ -8,7 +8,7 @@
 #include <errno.h>
 #include <sys/param.h>
 
-#include "client/meta/call_step.h"
+#include "client/api/call_step.h"
 #include "client/meta/session_handover.h"
 #include "client/meta/session_impl.h"
 

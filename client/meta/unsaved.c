@@ -5,8 +5,8 @@
 #include "common/memory/arena.h"
 #include "common/thread/lock_guard.h"
 
-#include "client/meta/call_step.h"
-#include "client/meta/ledger.h"
+#include "client/api/call_step.h"
+#include "client/ledger/ledger.h"
 
 struct entry {
     struct hash_link link;

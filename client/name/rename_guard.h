@@ -18,8 +18,8 @@
  * Thread-safe. */
 #pragma once
 
+#include "client/api/system_call.h"
 #include "client/inode/inode.h"
-#include "client/name/system_call.h"
 
 struct rename_guard;
 

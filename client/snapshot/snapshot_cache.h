@@ -8,8 +8,8 @@
 
 #include "common/hash_table.h"
 
+#include "client/api/snapshot_find.h"
 #include "client/meta/meta_client.h"
-#include "client/snapshot/snapshot_find.h"
 
 /* All members are private. */
 struct snapshot_cache {

@@ -38,6 +38,28 @@ int fs_snapshot_open(struct client *client, uint64_t id, struct file **ret_file)
     return file_get(client->files, id, ret_file);
 }
 
+void fs_snapshot_close(struct file *file)
+{
+    file_put(file);
+}
+
+int fs_snapshot_read(struct file *file,
+                     uint64_t offset,
+                     size_t size,
+                     void *buffer,
+                     struct read_view *view)
+{
+    return file_read_view(file, offset, size, buffer, view);
+}
+
+int fs_snapshot_seek(struct file *file,
+                     uint64_t offset,
+                     int whence,
+                     uint64_t *ret_offset)
+{
+    return file_seek(file, offset, whence, ret_offset);
+}
+
 int fs_snapshot_readlink(struct client *client,
                          uint64_t id,
                          char ret_target[PATH_MAX + 1])

@@ -1,4 +1,4 @@
-#include "client/snapshot/snapshot_find.h"
+#include "client/api/snapshot_find.h"
 
 #include <errno.h>
 #include <stdlib.h>

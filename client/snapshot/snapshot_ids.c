@@ -15,8 +15,8 @@
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 
-#include "client/inode/snapshot_id.h"
-#include "client/snapshot/snapshot_find.h"
+#include "client/api/snapshot_find.h"
+#include "client/api/snapshot_id.h"
 
 /* The bits of an id that come from the inode number. */
 #define LOW_MASK ((UINT64_C(1) << 24) - 1)

@@ -1,10 +1,10 @@
-/* What the files that implement client/fs_snapshot.h share. */
+/* What the files that implement client/api/fs_snapshot.h share. */
 #pragma once
 
 #include "common/thread/lock_guard.h"
 
-#include "client/fs_impl.h"
-#include "client/fs_snapshot.h"
+#include "client/api/fs_snapshot.h"
+#include "client/fs/fs_impl.h"
 #include "client/snapshot/snapshot_cache.h"
 #include "client/snapshot/snapshot_ids.h"
 

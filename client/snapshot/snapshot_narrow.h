@@ -1,7 +1,7 @@
 /* Finds with few RPCs which of many snapshots may contain a directory. */
 #pragma once
 
-#include "client/snapshot/snapshot_find.h"
+#include "client/api/snapshot_find.h"
 
 /* Set `*ret_view` to the part of `list` that is worth examining one by one, and
  * has `name` unless that is NULL. It borrows the snapshots. The caller frees

@@ -1,9 +1,10 @@
-/* What the files that implement client/fs_whole.h share. Not for front ends. */
+/* What the files that implement client/api/fs_whole.h share. Not for front
+ * ends. */
 #pragma once
 
+#include "client/api/fs_whole.h"
 #include "client/file/short_object.h"
-#include "client/fs_impl.h"
-#include "client/fs_whole.h"
+#include "client/fs/fs_impl.h"
 
 /* NOLINTNEXTLINE(misc-redundant-expression) */
 _Static_assert(FS_ANNOTATION_MAX == ANNOTATION_SIZE_MAX, "the shard's limit");

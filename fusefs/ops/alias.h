@@ -8,7 +8,7 @@
 
 #include "common/err.h"
 
-#include "client/meta/ledger.h"
+#include "client/ledger/ledger.h"
 
 /* Inode numbers have 63 bits. */
 #define ALIAS_BIT (UINT64_C(1) << 63)

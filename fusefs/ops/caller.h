@@ -4,7 +4,7 @@
 
 #include <stdint.h>
 
-#include "client/name/system_call.h"
+#include "client/api/system_call.h"
 
 enum caller_state {
     CALLER_UNKNOWN, /* gone, or not visible from this pid namespace */

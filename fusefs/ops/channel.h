@@ -15,7 +15,7 @@
 #include <sys/types.h>
 #include <sys/uio.h>
 
-#include "client/cluster/client_load.h"
+#include "client/api/client_load.h"
 
 /* FUSE_HAS_SYNCFS of protocol 7.47 (bit 44), as a bit of `flags2`. */
 #define CHANNEL_HAS_SYNCFS (1u << 12)

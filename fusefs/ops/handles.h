@@ -3,7 +3,7 @@
  * belongs to the process. Thread-safe. */
 #pragma once
 
-#include "client/fs_handover.h"
+#include "client/api/fs_handover.h"
 
 /* Add a copy of the handle, with a new number unless it has one.
  * Errors: -ENOMEM */

@@ -11,7 +11,7 @@
 
 #include "common/thread/lock_guard.h"
 
-#include "client/meta/call_step.h"
+#include "client/api/call_step.h"
 
 /* A signal that comes just before read(2) has no effect, so it is repeated. */
 #define SIGNAL_PAUSE_NS 1000000

@@ -10,8 +10,8 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "client/meta/ledger.h"
-#include "client/meta/saved.h"
+#include "client/ledger/ledger.h"
+#include "client/ledger/saved.h"
 
 struct fuse_in_header;
 struct intake;

@@ -1,5 +1,5 @@
 /* The operations of libfuse's low-level API. Each decodes a request, calls
- * client/fs.h and replies.
+ * client/api/fs.h and replies.
  *
  * A worker thread serves one request, from ops_begin() to the single reply, to
  * which it passes the request through ops_end(). Some replies come from a
@@ -15,8 +15,8 @@
 #include "fusefs/ops/channel.h"
 #include "fusefs/ops/handles.h"
 
-#include "client/fs_cache.h"
-#include "client/fs_snapshot.h"
+#include "client/api/fs_cache.h"
+#include "client/api/fs_snapshot.h"
 
 /* The user data of the FUSE session. */
 struct ops_context {
@@ -117,11 +117,11 @@ double ops_seconds(int64_t ms);
 struct fuse_entry_param ops_entry(const struct client *client,
                                   const struct fs_entry *entry);
 
-/* Reply with 0 or a negative errno of client/fs.h, which is mapped to one that
- * applications expect. */
+/* Reply with 0 or a negative errno of client/api/fs.h, which is mapped to one
+ * that applications expect. */
 void ops_reply_error(fuse_req_t req, int rc);
 
-/* Whether the node is one of client/fs_snapshot.h. */
+/* Whether the node is one of client/api/fs_snapshot.h. */
 bool ops_is_snapshot(fuse_req_t req, fuse_ino_t node);
 
 /* If it is, reply with `rc` and return true. */

@@ -125,8 +125,8 @@ void ops_read(fuse_req_t req,
     (void)ops_begin(req);
     if (data != NULL) {
         rc = ops_is_snapshot(req, node)
-                 ? file_read_view(handles_get(fi->fh), io.offset, size,
-                                  (uint8_t *)data, &view)
+                 ? fs_snapshot_read(handles_get(fi->fh), io.offset, size, data,
+                                    &view)
                  : fs_cache_read(ops_handle(fi), &io, data, &view);
     }
     if (rc != 0) {
@@ -248,7 +248,8 @@ void ops_lseek(fuse_req_t req,
 
     (void)ops_begin(req);
     rc = ops_is_snapshot(req, node)
-             ? file_seek(handles_get(fi->fh), (uint64_t)offset, whence, &found)
+             ? fs_snapshot_seek(handles_get(fi->fh), (uint64_t)offset, whence,
+                                &found)
              : fs_seek(ops_handle(fi), (uint64_t)offset, whence, &found);
     if (rc != 0) {
         ops_reply_error(req, rc);
@@ -322,7 +323,7 @@ void ops_release(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
 
     if (ops_is_snapshot(req, node)) {
         fs_snapshot_release(client, ops_ino(client, node));
-        file_put(file);
+        fs_snapshot_close(file);
         ops_reply_error(req, 0);
         return;
     }

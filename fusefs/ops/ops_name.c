@@ -1,5 +1,5 @@
 /* Requests that look up, create and remove names. The kernel's lookup count of
- * a node is the number of references of client/fs.h. */
+ * a node is the number of references of client/api/fs.h. */
 #include <errno.h>
 #include <string.h>
 

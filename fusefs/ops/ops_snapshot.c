@@ -45,7 +45,7 @@ void ops_snapshot_open(fuse_req_t req,
         rc = fs_snapshot_hold(caller->client, id);
     }
     if (rc != 0) {
-        file_put(file);
+        fs_snapshot_close(file);
         ops_reply_error(req, rc);
         return;
     }
@@ -54,7 +54,7 @@ void ops_snapshot_open(fuse_req_t req,
     if (!ops_reply_open(req, (struct fs_handle){ .ino = id, .object = file },
                         NULL, fi)) {
         fs_snapshot_release(caller->client, id);
-        file_put(file);
+        fs_snapshot_close(file);
     }
 }
 

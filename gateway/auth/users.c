@@ -10,7 +10,7 @@
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 #include "gateway/auth/rate_limiter.h"
 #include "gateway/protocol/date.h"
 

@@ -17,7 +17,7 @@
 
 #include "common/err.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 
 struct dir_scan {
     struct client *client; /* borrowed */

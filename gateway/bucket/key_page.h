@@ -49,7 +49,7 @@ struct key_page {
 };
 
 /* Read a page. With a limit of 0 it is empty and not truncated.
- * Errors: those of client/fs_whole.h */
+ * Errors: those of client/api/fs_whole.h */
 MUST_CHECK int key_page_read(struct arena *arena,
                              const struct key_page_query *query,
                              struct key_page *ret_page);

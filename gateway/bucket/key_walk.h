@@ -16,7 +16,7 @@
 
 #include "common/err.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 
 #define KEY_WALK_SIZE_MAX 2048u
 
@@ -60,7 +60,8 @@ void key_walk_seek(struct key_walk *walk, const char *from);
 void key_walk_expect_seek(struct key_walk *walk);
 
 /* Return the next entry. A directory that was removed counts as empty.
- * Errors: those of client/fs_whole.h, after which the walk can only be freed */
+ * Errors: those of client/api/fs_whole.h, after which the walk can only be
+ * freed */
 MUST_CHECK int key_walk_next(struct key_walk *walk,
                              struct key_entry *ret_entry);
 

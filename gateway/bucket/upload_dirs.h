@@ -6,7 +6,7 @@
 
 #include "common/err.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 
 /* The directory that contains them, for bucket_find_reserved(). */
 #define UPLOAD_DIRS_NAME "uploads"

@@ -12,7 +12,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 #include "gateway/bucket/dir_scan.h"
 #include "gateway/lifecycle/pass.h"
 #include "gateway/lifecycle/unpin.h"

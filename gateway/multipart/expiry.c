@@ -9,7 +9,7 @@
 #include "common/log.h"
 #include "common/thread/worker.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 #include "gateway/bucket/dir_scan.h"
 #include "gateway/bucket/upload_dirs.h"
 #include "gateway/multipart/upload.h"

@@ -6,7 +6,7 @@
 #include "common/memory/arena.h"
 #include "proto/annotation.pb-c.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 
 /* Return an annotation without content, in the current format. */
 Gabion__S3__Annotation *annotation_new(struct arena *arena);

@@ -1,5 +1,6 @@
 /* What a directory demands of the inodes that the gateway creates in it: their
- * encryption, group, mode and POSIX ACL. Errors are those of client/fs_whole.h.
+ * encryption, group, mode and POSIX ACL. Errors are those of
+ * client/api/fs_whole.h.
  *
  *   the directory has    a new file                 a new directory
  *   a default ACL        as open(2) with 0666       as mkdir(2) with 0777

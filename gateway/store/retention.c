@@ -3,7 +3,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 #include "gateway/protocol/date.h"
 #include "gateway/store/change.h"
 #include "gateway/store/key.h"

@@ -1,4 +1,4 @@
-/* Locked versions, as retained files (client/fs_whole.h).
+/* Locked versions, as retained files (client/api/fs_whole.h).
  *
  * A locked version has an entry in the history from the start, whose directory
  * is the file's anchor. A gateway can thus replace the file at the key's path,

@@ -1,7 +1,7 @@
 /* The names of retention modes and legal holds in S3. Pure. */
 #pragma once
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 
 /* Both return 0 for NULL or an unknown name. */
 enum fs_retention_mode retention_parse_mode(const char *name);

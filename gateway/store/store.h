@@ -16,7 +16,7 @@
 
 #include "common/err.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 
 /* The name in each bucket that no key may start with. */
 #define STORE_RESERVED_NAME ".gabion-s3"
@@ -47,6 +47,7 @@ MUST_CHECK int store_find_root(const struct store *store, uint64_t *ret_ino);
  * Errors: -ENOTDIR */
 MUST_CHECK int store_make_root(const struct store *store, uint64_t *ret_ino);
 
-/* Whether an error of client/fs_whole.h means that another client has changed
- * or removed what the call relied on, so that another attempt makes sense. */
+/* Whether an error of client/api/fs_whole.h means that another client has
+ * changed or removed what the call relied on, so that another attempt makes
+ * sense. */
 bool store_is_conflict(int rc);

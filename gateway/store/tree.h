@@ -8,7 +8,7 @@
  * directory with a property of its own (protection.h) is never pruned.
  *
  * A path consists of valid names with single slashes between them. Symbolic
- * links are not followed. Errors are those of client/fs_whole.h. */
+ * links are not followed. Errors are those of client/api/fs_whole.h. */
 #pragma once
 
 #include <stddef.h>
@@ -16,7 +16,7 @@
 
 #include "common/err.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 
 #define TREE_DIRECTORY_MODE 0755
 

@@ -23,8 +23,8 @@
 #include "common/thread/cpu_load.h"
 #include "tests/lib/fs_calls.h"
 
-#include "client/client.h"
-#include "client/fs.h"
+#include "client/api/fs.h"
+#include "client/fs/client.h"
 
 #define N_SMALL_FILES 8u
 #define LARGE_SIZE    (64u << 10)

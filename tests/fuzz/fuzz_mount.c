@@ -12,7 +12,7 @@
 #include "fusefs/options.h"
 #include "tests/fuzz/fuzz.h"
 
-#include "client/cluster/mount_source.h"
+#include "client/api/mount_source.h"
 
 #define TEXT_SIZE 4096
 

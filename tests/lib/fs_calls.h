@@ -3,7 +3,7 @@
 
 #include <string.h>
 
-#include "client/fs_impl.h"
+#include "client/fs/fs_impl.h"
 
 /* pread(2). */
 static inline int fs_read(struct fs_file *file,

@@ -1,11 +1,11 @@
-/* For tests of client/fs.h without a mount: two clients of a cluster whose
+/* For tests of client/api/fs.h without a mount: two clients of a cluster whose
  * nodes run in this process. Each test has a directory of its own. The helpers
  * fail the test on an error. */
 #pragma once
 
 #include <check.h>
 
-#include "client/fs.h"
+#include "client/api/fs.h"
 
 #define OK(call)           ck_assert_int_eq(call, 0)
 #define FAILS(call, error) ck_assert_int_eq(call, -(error))

@@ -5,7 +5,7 @@
 #include "fusefs/ops/ops.h"
 #include "tests/sim/mount/mount_sim.h"
 
-#include "client/fs_impl.h"
+#include "client/fs/fs_impl.h"
 
 /* A request, and what its reply brings. */
 struct fuse_req {

@@ -1,13 +1,13 @@
-/* For tests of client/fs_whole.h: two such clients and one that uses
- * client/fs.h as a mount does, on nodes that run in this process. Each test has
- * a directory of its own. The helpers fail the test on an error. */
+/* For tests of client/api/fs_whole.h: two such clients and one that uses
+ * client/api/fs.h as a mount does, on nodes that run in this process. Each test
+ * has a directory of its own. The helpers fail the test on an error. */
 #pragma once
 
 #include <check.h>
 
 #include "tests/lib/node_world.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 
 #define OK(call)           ck_assert_int_eq(call, 0)
 #define FAILS(call, error) ck_assert_int_eq(call, -(error))

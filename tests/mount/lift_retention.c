@@ -8,8 +8,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/fs.h"
-#include "client/fs_whole.h"
+#include "client/api/fs.h"
+#include "client/api/fs_whole.h"
 
 static int unpin(struct client *client, const char *path)
 {

@@ -10,7 +10,7 @@
 #include "cli/tree_command.h"
 #include "cluster/meta/property_table.h"
 
-#include "client/fs.h"
+#include "client/api/fs.h"
 #include "transfer/diff/diff.h"
 #include "transfer/stream/stream.h"
 

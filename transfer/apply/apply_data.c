@@ -6,10 +6,10 @@
 
 #include "cluster/meta/ino.h"
 
+#include "client/api/snapshot_find.h"
 #include "client/bulk/bulk_data.h"
 #include "client/bulk/changes.h"
 #include "client/bulk/inspect.h"
-#include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/apply_impl.h"
 
 /* Each changed range takes two requests. After this many, the rest of the file

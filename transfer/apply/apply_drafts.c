@@ -6,8 +6,8 @@
 #include "cluster/meta/ino.h"
 
 #include "client/annotation/portable.h"
+#include "client/api/snapshot_find.h"
 #include "client/bulk/bulk.h"
-#include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/apply_impl.h"
 
 #define PUBLISHED_CONTENT_VERSION 1u

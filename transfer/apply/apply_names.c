@@ -10,8 +10,8 @@
 #include "common/thread/lock_guard.h"
 #include "ctl/tree/volume.h"
 
+#include "client/api/snapshot_find.h"
 #include "client/bulk/bulk.h"
-#include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/apply_impl.h"
 
 PROPERTY_ASSERT(RETENTION, ROLLBACK, KEEP);

@@ -6,8 +6,8 @@
 #include "common/feature.h"
 #include "ctl/tree/volume.h"
 
+#include "client/api/fs_whole.h"
 #include "client/bulk/bulk.h"
-#include "client/fs_whole.h"
 #include "transfer/apply/apply_impl.h"
 
 /* Of fs_whole_lock(), plus the realm: "revive". */

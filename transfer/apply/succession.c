@@ -13,8 +13,8 @@
 #include "ctl/util/usage_text.h"
 #include "proto/wire.h"
 
+#include "client/api/snapshot_find.h"
 #include "client/bulk/bulk.h"
-#include "client/snapshot/snapshot_find.h"
 #include "transfer/apply/lineage.h"
 
 /* While slots move. */

@@ -16,8 +16,8 @@
 #include "ctl/util/usage_text.h"
 #include "proto/wire.h"
 
+#include "client/api/fs_whole.h"
 #include "client/bulk/tree.h"
-#include "client/fs_whole.h"
 #include "transfer/apply/properties.h"
 
 PROPERTY_ASSERT(QUOTA, SEND, COPY);

@@ -11,7 +11,7 @@
 #include "common/memory/arena.h"
 #include "proto/carried.pb-c.h"
 
-#include "client/fs.h"
+#include "client/api/fs.h"
 
 /* All pointers are borrowed. */
 struct carry_tree {

@@ -10,7 +10,7 @@
 #include "common/array.h"
 #include "common/checksum.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 #include "transfer/convert/convert.h"
 
 /* Of fs_whole_lock(): "converts", and "path" plus a checksum. */

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 #include "transfer/diff/diff.h"
 
 static int next_record(void *extraction, struct stream_record *ret_record)

@@ -6,7 +6,7 @@
 
 #include "cluster/snapshot/snapshot_client.h"
 
-#include "client/fs.h"
+#include "client/api/fs.h"
 
 /* All pointers are borrowed. */
 struct site_address {

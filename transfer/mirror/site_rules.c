@@ -15,9 +15,9 @@
 #include "ctl/tree/trash/trash_view.h"
 #include "ctl/util/usage_text.h"
 
+#include "client/api/fs_whole.h"
 #include "client/bulk/inspect.h"
 #include "client/bulk/tree.h"
-#include "client/fs_whole.h"
 #include "transfer/mirror/mirror_plan.h"
 
 #define CHECK_READ(id, ...)                                              \

@@ -10,7 +10,7 @@
 
 #include "common/feature.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 #include "transfer/receive/receive_impl.h"
 #include "transfer/send/send.h"
 

@@ -7,7 +7,7 @@
 
 #include "cluster/snapshot/snapshot_client.h"
 
-#include "client/fs.h"
+#include "client/api/fs.h"
 #include "transfer/stream/meter.h"
 #include "transfer/stream/stream_reader.h"
 #include "transfer/stream/stream_token.h"

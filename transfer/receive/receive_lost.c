@@ -9,7 +9,7 @@
 #include "common/terminal/path_print.h"
 #include "proto/wire.h"
 
-#include "client/snapshot/snapshot_find.h"
+#include "client/api/snapshot_find.h"
 #include "transfer/receive/receive_impl.h"
 
 /* Of the root: "SNAPSHOT/PATH", for receive_lost_attributes(). */

@@ -6,10 +6,10 @@
 #include "common/object/policy.h"
 #include "proto/wire.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 #include "transfer/receive/receive_impl.h"
 
-/* No inode has this realm (client/inode/snapshot_id.h). */
+/* No inode has this realm (client/api/snapshot_id.h). */
 #define NEW_REALM (OBJECT_REALMS_MAX - 1)
 
 static size_t parent_of(const struct stream_plan *plan, size_t node)

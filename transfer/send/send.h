@@ -5,7 +5,7 @@
 #include "common/feature.h"
 #include "proto/snapshot.pb-c.h"
 
-#include "client/fs.h"
+#include "client/api/fs.h"
 #include "transfer/stream/meter.h"
 #include "transfer/stream/stream_token.h"
 

@@ -7,8 +7,8 @@
 #include "common/array.h"
 #include "proto/wire.h"
 
+#include "client/api/snapshot_find.h"
 #include "client/bulk/changes.h"
-#include "client/snapshot/snapshot_find.h"
 #include "transfer/carry/carry_access.h"
 #include "transfer/carry/carry_rules.h"
 #include "transfer/carry/carry_users.h"

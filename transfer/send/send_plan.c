@@ -10,7 +10,7 @@
 #include "common/mix64.h"
 #include "proto/wire.h"
 
-#include "client/snapshot/snapshot_find.h"
+#include "client/api/snapshot_find.h"
 #include "transfer/diff/diff.h"
 #include "transfer/send/send_impl.h"
 

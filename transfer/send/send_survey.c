@@ -11,9 +11,9 @@
 #include "common/object/policy.h"
 #include "proto/wire.h"
 
+#include "client/api/snapshot_find.h"
 #include "client/bulk/changes.h"
 #include "client/bulk/inspect.h"
-#include "client/snapshot/snapshot_find.h"
 #include "transfer/send/send_impl.h"
 
 /* Sending so much costs less than a request for the changed ranges. */

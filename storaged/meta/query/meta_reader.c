@@ -58,7 +58,7 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_XATTR_NAMES] = "SELECT name FROM xattr WHERE ino = ?1 ORDER BY name",
     [READ_LOCK_WAIT] = META_LOCK_WAIT_CONFLICT,
     /* As META_FILE_LOCK_CONFLICT, but a mount's own lock must not hide another
-     * mount's on the same byte: see client/fs_database.c. */
+     * mount's on the same byte: see client/fs/fs_database.c. */
     [READ_FILE_LOCK] =
         "SELECT session, owner, type, first, last, pid FROM file_lock"
         " WHERE ino = ?1 AND kind = ?2 AND first <= ?6 AND last >= ?5"

@@ -14,7 +14,7 @@
 #include "tests/sim/mount/space_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
-#include "client/client.h"
+#include "client/fs/client.h"
 
 struct mount_sim *writer;
 struct mount_sim *other;

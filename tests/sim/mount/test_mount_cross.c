@@ -18,7 +18,7 @@
 #include "tests/sim/mount/shards_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
-#include "client/client.h"
+#include "client/fs/client.h"
 
 #define N_SHARDS  3u
 #define FILES     300u

@@ -15,8 +15,8 @@
 #include "tests/sim/mount/shards_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
-#include "client/client.h"
 #include "client/file/file_impl.h"
+#include "client/fs/client.h"
 #include "client/meta/session_impl.h"
 
 #define OK(call) ck_assert_int_eq((call), 0)

@@ -17,7 +17,7 @@
 #include "tests/sim/mount/space_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
-#include "client/client.h"
+#include "client/fs/client.h"
 #include "client/meta/session_promise.h"
 
 #define SMALL 300u    /* inline */

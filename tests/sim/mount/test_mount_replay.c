@@ -16,7 +16,7 @@
 #include "tests/sim/mount/shards_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
-#include "client/client.h"
+#include "client/fs/client.h"
 
 #define SMALL 300u    /* inline */
 #define LARGE 100000u /* in an object */

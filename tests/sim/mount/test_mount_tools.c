@@ -18,8 +18,8 @@
 #include "tests/sim/mount/space_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
-#include "client/client.h"
 #include "client/file/file_impl.h"
+#include "client/fs/client.h"
 #include "client/meta/session_impl.h"
 
 #define N_JOBS     6u

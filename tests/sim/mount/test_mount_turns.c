@@ -13,7 +13,7 @@
 #include "tests/sim/mount/shards_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
-#include "client/client.h"
+#include "client/fs/client.h"
 
 #define MOUNTS_MAX 8u
 

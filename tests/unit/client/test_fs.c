@@ -1,4 +1,4 @@
-/* client/fs.h: names, directories and connecting. */
+/* client/api/fs.h: names, directories and connecting. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -11,7 +11,7 @@
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
-#include "client/fs_cache.h"
+#include "client/api/fs_cache.h"
 
 /* ------------------------------------------------------------------- names */
 

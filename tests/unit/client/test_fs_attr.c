@@ -1,4 +1,4 @@
-/* client/fs.h: attributes, xattrs and policies. */
+/* client/api/fs.h: attributes, xattrs and policies. */
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -10,8 +10,8 @@
 #include "tests/lib/fs_fixture.h"
 #include "tests/run_suite.h"
 
-#include "client/client.h"
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
+#include "client/fs/client.h"
 
 START_TEST(setattr_changes_only_what_is_specified)
 {

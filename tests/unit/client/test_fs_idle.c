@@ -10,7 +10,7 @@
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
-#include "client/client.h"
+#include "client/fs/client.h"
 
 #define N_NODES  3u
 #define N_SHARDS 8u

@@ -1,4 +1,4 @@
-/* client/fs.h and client/fs_cache.h: file data, and cached pages. */
+/* client/api/fs.h and client/api/fs_cache.h: file data, and cached pages. */
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/falloc.h>
@@ -9,7 +9,7 @@
 #include "tests/lib/fs_fixture.h"
 #include "tests/run_suite.h"
 
-#include "client/fs_cache.h"
+#include "client/api/fs_cache.h"
 
 #define LARGE 100000u /* stored in an object, not inline */
 

@@ -1,4 +1,4 @@
-/* client/fs.h: file locks between two clients. */
+/* client/api/fs.h: file locks between two clients. */
 #include <errno.h>
 #include <fcntl.h>
 
@@ -6,7 +6,7 @@
 #include "tests/lib/fs_fixture.h"
 #include "tests/run_suite.h"
 
-#include "client/client.h"
+#include "client/fs/client.h"
 
 static void bind_thread(void *context)
 {

@@ -10,7 +10,7 @@
 #include "fusefs/options.h"
 #include "tests/run_suite.h"
 
-#include "client/cluster/mount_source.h"
+#include "client/api/mount_source.h"
 
 #define ARGS_MAX 12
 

@@ -62,7 +62,7 @@ void episode_claim(struct episode *episode,
              episode->path, text);
 }
 
-/* failures.md, and the errors of client/fs_whole.h. */
+/* failures.md, and the errors of client/api/fs_whole.h. */
 static bool is_due_to_fault(const struct episode *episode, int rc)
 {
     int64_t from_ns = episode->began_ns - AFTERMATH_NS;

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 
 #define N_PARTS 3u
 

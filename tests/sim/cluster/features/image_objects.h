@@ -1,4 +1,4 @@
-/* The parts of episodes that run in a gateway, on client/fs_whole.h. */
+/* The parts of episodes that run in a gateway, on client/api/fs_whole.h. */
 #pragma once
 
 #include "tests/sim/cluster/features/episode.h"

@@ -1,5 +1,5 @@
-/* Episodes of gateways (client/fs_whole.h). They do nothing in a run that has
- * no gateway. */
+/* Episodes of gateways (client/api/fs_whole.h). They do nothing in a run that
+ * has no gateway. */
 #include "tests/sim/cluster/features/image_objects.h"
 #include "tests/sim/cluster/features/manifest.h"
 

@@ -1,7 +1,7 @@
 /* The requests of a client of the kind MOUNT_GATEWAY. Paths are absolute, and
  * their directories are looked up one by one. The guarantees and errors are
- * those of client/fs_whole.h. -ENOTCONN means that the gateway is not up, or
- * has ended during the request. Any number of threads may call at once. */
+ * those of client/api/fs_whole.h. -ENOTCONN means that the gateway is not up,
+ * or has ended during the request. Any number of threads may call at once. */
 #pragma once
 
 #include "tests/sim/cluster/mount/syscall.h"

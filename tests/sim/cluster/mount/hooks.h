@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "client/name/system_call.h"
+#include "client/api/system_call.h"
 
 /* Descriptors, as in fusefs/succession.h; -1: none. */
 struct fusefs_fds {

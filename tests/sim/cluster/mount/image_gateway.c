@@ -9,9 +9,9 @@
 #include "common/log.h"
 #include "tests/sim/cluster/mount/life.h"
 
-#include "client/cluster/client_load.h"
-#include "client/cluster/mount_source.h"
-#include "client/fs_whole.h"
+#include "client/api/client_load.h"
+#include "client/api/fs_whole.h"
+#include "client/api/mount_source.h"
 
 /* The settings are those of gateway/backend.c. */
 void gateway_main(void *context)

@@ -1,6 +1,6 @@
 /* The clients. A *mount* is gabion-fusefs under a simulated kernel, and
  * programs use it through syscall.h. A *gateway* is a process that uses
- * client/fs_whole.h: see gateway.h. Each has its own machine.
+ * client/api/fs_whole.h: see gateway.h. Each has its own machine.
  *
  * A client is started again whenever it has ended and its machine is on. To
  * inject a fault, pass `process` to os/process.h, or cut the machine's power

@@ -11,7 +11,7 @@
 #include "tests/sim/cluster/mount/kernel.h"
 #include "tests/sim/cluster/run/report.h"
 
-#include "client/name/system_call.h"
+#include "client/api/system_call.h"
 
 #define DESCRIPTORS_MAX 64
 #define HELD_MAX        256u

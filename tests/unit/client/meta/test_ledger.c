@@ -10,7 +10,7 @@
 
 #include "tests/run_suite.h"
 
-#include "client/meta/ledger.h"
+#include "client/ledger/ledger.h"
 
 #define LARGE_SIZE (1u << 20)
 

@@ -8,7 +8,7 @@
 #include "common/clock.h"
 #include "tests/run_suite.h"
 
-#include "client/fs_handover.h"
+#include "client/api/fs_handover.h"
 #include "client/inode/inode_handover.h"
 #include "client/inode/inode_name.h"
 #include "client/name/rename_guard.h"

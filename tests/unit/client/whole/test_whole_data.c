@@ -1,4 +1,4 @@
-/* client/fs_whole.h: drafts and readers. */
+/* client/api/fs_whole.h: drafts and readers. */
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdlib.h>

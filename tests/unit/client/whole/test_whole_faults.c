@@ -1,4 +1,4 @@
-/* client/fs_whole.h: lost replies, expired sessions and failed nodes. */
+/* client/api/fs_whole.h: lost replies, expired sessions and failed nodes. */
 #include <string.h>
 
 #include "common/clock.h"

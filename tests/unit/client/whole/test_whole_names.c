@@ -1,4 +1,4 @@
-/* client/fs_whole.h: lookups, listings, changes of names, and mutexes. */
+/* client/api/fs_whole.h: lookups, listings, changes of names, and mutexes. */
 #include <fcntl.h>
 #include <pthread.h>
 #include <stdatomic.h>
@@ -491,7 +491,7 @@ START_TEST(a_removal_reports_whether_other_names_remain)
 }
 END_TEST
 
-/* The inode of a name in `dir` through client/fs.h, or 0. */
+/* The inode of a name in `dir` through client/api/fs.h, or 0. */
 static uint64_t look_up(const char *name)
 {
     struct fs_entry entry;

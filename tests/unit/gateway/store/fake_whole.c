@@ -9,7 +9,7 @@
 #include "common/array.h"
 #include "common/object/policy.h"
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 
 #define ROOT      1u
 #define DATA_MAX  32u

@@ -1,10 +1,11 @@
-/* client/fs_whole.h over a small filesystem in memory, for one thread. Linking
- * this replaces the functions of the client library. Clients are NULL. */
+/* client/api/fs_whole.h over a small filesystem in memory, for one thread.
+ * Linking this replaces the functions of the client library. Clients are NULL.
+ */
 #pragma once
 
 #include <stddef.h>
 
-#include "client/fs_whole.h"
+#include "client/api/fs_whole.h"
 
 struct fake_whole {
     unsigned n_changes; /* attempted so far, apart from locks */

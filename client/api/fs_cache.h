@@ -1,0 +1,163 @@
+/* Keeps a front end's own cache of attributes, listings and file pages
+ * coherent. The FUSE daemon uses this for the kernel's caches; a front end
+ * without a cache needs it only to read and append.
+ *
+ * Invalidating a page may wait for a read or write of it, so no calling thread
+ * waits for an invalidation (client/inode/inode_pages.h). A function that needs
+ * current pages takes a callback instead. That runs before the function returns
+ * if no page is stale, and otherwise on another thread. Thread-safe. */
+#pragma once
+
+#include "client/api/fs.h"
+#include "client/api/read_view.h"
+#include "client/api/system_call.h"
+
+struct fs_cache_hooks {
+    /* Drop the inode's cached attributes, without waiting for any request.
+     * Errors: -ENOENT the cache does not have the inode */
+    int (*invalidate_attr)(void *context, uint64_t ino);
+    /* Write back and drop the pages of a file from `offset` on, or the listing
+     * of a directory. Also drop the attributes. May block. */
+    void (*invalidate_data)(void *context, uint64_t ino, uint64_t offset);
+    /* Drop the references to the inodes that are not in use, without waiting
+     * for any request. Errors: any, if that is not supported */
+    int (*prune)(void *context, const uint64_t *inos, size_t n);
+    void *context; /* borrowed until fs_cache_detach() */
+};
+
+/* Register the cache, before any inode is looked up.
+ * Errors: -ENOMEM; -EAGAIN no thread */
+MUST_CHECK int fs_cache_attach(struct client *client,
+                               const struct fs_cache_hooks *hooks);
+
+/* Start no further invalidation of pages, and wait for those in progress. The
+ * cache's writes must still be served, or it must be gone. May be repeated. */
+void fs_cache_stop(struct client *client);
+
+/* fs_cache_stop(), then unregister the cache. No call may be in progress. No
+ * hook is running on return. */
+void fs_cache_detach(struct client *client);
+
+/* A name that the kernel looks up. */
+struct fs_cache_name {
+    uint64_t parent;
+    bool is_in_alias; /* the kernel has the parent as an alias */
+    const char *name; /* borrowed */
+    uint32_t thread;  /* that makes the call; 0: unknown */
+    system_call_probe *probe;
+};
+
+/* fs_lookup() for the kernel. If `*ret_is_alias` is set, it must take the entry
+ * for a different inode than any other entry, and cache nothing of that inode
+ * (client/name/rename_guard.h). */
+MUST_CHECK int fs_cache_lookup(struct client *client,
+                               const struct fs_cache_name *name,
+                               struct fs_entry *ret_entry,
+                               bool *ret_is_alias);
+
+/* fs_create() for the kernel. Additional errors, in place of -EEXIST without
+ * O_EXCL: -EISDIR; -ESTALE repeat the call (client/name/lost_creates.h) */
+MUST_CHECK int fs_cache_create(const struct fs_caller *caller,
+                               uint64_t parent,
+                               const char *name,
+                               mode_t mode,
+                               int flags,
+                               struct fs_created *ret_created);
+
+/* Call when the kernel opens the inode for `thread`, or requests its
+ * attributes. */
+void fs_cache_note_use(struct client *client, uint32_t thread, uint64_t ino);
+
+/* How the cache is to treat a file or directory that has just been opened. */
+struct fs_cache_mode {
+    bool bypass;   /* do not cache what is read or written through it */
+    bool is_valid; /* keep what is cached already */
+};
+
+/* Call after fs_open() or fs_create(). `can_map_uncached`: a file that bypasses
+ * the cache can still have shared mappings. */
+struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached);
+
+/* The cache is bypassed for the file, whatever fs_cache_open() has returned. */
+void fs_cache_bypass(struct fs_file *file);
+
+/* Free a file that was passed to fs_cache_open() but never used. */
+void fs_cache_cancel_open(struct fs_file *file);
+
+/* Whether the thread has reached a removed directory as its working directory,
+ * a bind mount or a descriptor, and another client has removed that. The call
+ * then fails with ESTALE (docs/design/client.md). `thread` may be 0. */
+bool fs_cache_is_left_behind(struct client *client,
+                             uint32_t thread,
+                             uint64_t ino);
+
+/* Whether the directory had been removed when it was opened. */
+bool fs_cache_is_removed(const struct fs_dir *dir);
+
+/* Call after fs_opendir(). */
+struct fs_cache_mode fs_cache_opendir(struct fs_dir *dir);
+
+/* Call instead, for a listing that is not cached, and that has the hidden
+ * directory of snapshots in place of ".". */
+void fs_cache_show_snapdir(struct fs_dir *dir);
+
+/* fs_getattr() before a read from the cache: `done` is called once stale pages
+ * are gone. `attr` is NULL after an error. */
+typedef void fs_attr_cb(void *context, int rc, const struct fs_attr *attr);
+void fs_cache_getattr(struct fs_file *file, fs_attr_cb *done, void *context);
+
+/* fs_getattr() for any other purpose, which may be to rewind a directory:
+ * `done` is called once a stale listing is gone. */
+void fs_cache_stat(struct client *client,
+                   uint32_t thread,
+                   uint64_t ino,
+                   fs_attr_cb *done,
+                   void *context);
+
+/* Call `done` once pages that were dirtied through mappings have been written
+ * back. Another thread gets a copy of the `size` bytes at `argument`. */
+void fs_cache_write_mapped(struct client *client,
+                           uint64_t ino,
+                           void (*done)(const void *argument),
+                           const void *argument,
+                           size_t size);
+
+/* fs_cache_write_mapped() for all files. As an exception, this waits, so the
+ * caller must not hold up any other request. Errors: -ENOMEM */
+MUST_CHECK int fs_cache_write_all_mapped(struct client *client);
+
+/* A read or write by the cache. Its flags replace those of fs_open(), which
+ * fcntl(2) may have changed since. */
+struct fs_io {
+    uint64_t offset; /* for an append: where the cache expects the end */
+    size_t size;
+    bool is_cached;    /* the data passes through the cache's pages */
+    bool no_atime;     /* a read with O_NOATIME */
+    bool is_sync;      /* a write with O_SYNC or O_DSYNC */
+    bool is_writeback; /* a write of dirty pages, of any open file */
+    bool ignores_quotas;
+    bool is_append;
+    /* An append that may be a part of a longer one. No other client appends
+     * before the next part, provided that it comes within a second. */
+    bool may_continue;
+};
+
+/* pread(2). The result is in `view`, which must be empty. It may refer
+ * to `buffer`, which has room for the whole read, and to the client's cache.
+ * After success the caller passes the data on and calls read_view_close(). */
+MUST_CHECK int fs_cache_read(struct fs_file *file,
+                             const struct fs_io *io,
+                             void *buffer,
+                             struct read_view *view);
+
+/* As fs_write(). An append is atomic with respect to those of all clients.
+ * Concurrent appends to a file must be parts of one write, and are applied in
+ * the order of their offsets. On success `done` is called with
+ * `caller->context`, once the pages that the write has bypassed are gone. After
+ * an error it is not called. */
+typedef void fs_written_cb(void *context, size_t size);
+MUST_CHECK int fs_cache_write(const struct fs_caller *caller,
+                              struct fs_file *file,
+                              const struct fs_io *io,
+                              const void *data,
+                              fs_written_cb *done);

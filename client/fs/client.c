@@ -1,0 +1,745 @@
+/* Connecting and disconnecting: creates the components of a client, and wires
+ * their callbacks to each other. */
+#include "client/fs/client.h"
+
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "cluster/calls/cluster_client.h"
+#include "cluster/map/pair.h"
+#include "cluster/time/agreed_time.h"
+#include "common/clock.h"
+#include "common/object/policy.h"
+#include "common/object/write_quorum.h"
+#include "common/thread/cpu_load.h"
+#include "common/thread/thread_pool.h"
+
+#include "client/api/fs_whole.h"
+#include "client/cluster/restrictions.h"
+#include "client/fs/fs_impl.h"
+#include "client/inode/inode_handover.h"
+#include "client/inode/inode_pages.h"
+#include "client/quota/quotas.h"
+
+/* How long to wait for the first node, which may still be booting. */
+#define CONNECT_MS 10000
+
+/* A block that takes longer to read is also reconstructed from the others. */
+#define HEDGE_MS 500
+
+/* Closed files keep their extents and inline data cached. One such file is kept
+ * per this many bytes of cache_size: four times its maximum inline size. */
+#define CACHE_PER_IDLE_FILE (4 * (uint64_t)FILE_INLINE_MAX)
+
+/* Cached names and layouts may use these fractions of cache_size, in addition
+ * to it. */
+#define NAMES_PART   4
+#define LAYOUTS_PART 16u
+
+static int find_cluster(struct client *client, struct errmsg *msg)
+{
+    const struct client_config *settings = &client->config;
+    int64_t wait_ms =
+        settings->timeout_ms < CONNECT_MS ? settings->timeout_ms : CONNECT_MS;
+    struct cluster_query query = {
+        .seeds = (const char *const *)settings->seeds,
+        .n_seeds = settings->n_seeds,
+        .deadline_ms = settings->hard ? INT64_MAX : clock_mono_ms() + wait_ms,
+    };
+    int rc = cluster_client_new(settings->identity, &client->rpc, msg);
+
+    return rc != 0
+               ? rc
+               : cluster_client_get_map(client->rpc, &query, &client->map, msg);
+}
+
+/* objio_config.find_newest, mount_keys_config.find_newest. The watch exists
+ * before the first read. */
+static void find_newest(void *context)
+{
+    struct client *client = context;
+
+    map_watch_sync(client->watch);
+}
+
+/* lease_renewer_config.recall */
+static void recall(void *client, uint32_t shard, uint64_t ino, uint32_t turn_ms)
+{
+    leases_recall(((struct client *)client)->leases, shard, ino, turn_ms);
+}
+
+/* lease_renewer_config.has_exclusive */
+static bool has_exclusive(void *client, uint32_t shard)
+{
+    return leases_any_from(((struct client *)client)->leases, shard);
+}
+
+static int open_metadata(struct client *client)
+{
+    const struct client_config *settings = &client->config;
+    struct meta_client_config config = {
+        .rpc = client->rpc,
+        .map = client->map,
+        .timeout_ms = settings->timeout_ms,
+        .hard = settings->hard,
+        .is_interrupted = client->is_interrupted,
+    };
+    int rc = meta_client_new(&config, &client->meta);
+
+    if (rc == 0) {
+        const struct name_cache_config names = {
+            .inodes = client->inodes,
+            .meta = client->meta,
+            .size_max = (size_t)client->config.cache_size / NAMES_PART,
+            .flush = client_flush_deferred,
+            .context = client,
+        };
+
+        rc = name_cache_new(&names, &client->names);
+    }
+    if (rc == 0) {
+        rc = thread_pool_new("listings", 1, &client->listings);
+    }
+    if (rc == 0) {
+        inspect_queue_init(&client->inspections, client->meta);
+        rc = lease_renewer_new(
+            &(struct lease_renewer_config){ client->meta, client->inodes,
+                                            recall, has_exclusive, client },
+            &client->renewer);
+    }
+    if (rc == 0) {
+        rc = mount_keys_new(
+            &(struct mount_keys_config){ .rpc = client->rpc,
+                                         .map = client->map,
+                                         .find_newest = find_newest,
+                                         .context = client },
+            &client->keys);
+    }
+    return rc;
+}
+
+static int open_data(struct client *client)
+{
+    struct objio_config objio = {
+        .placement = client->map->placement,
+        .layout = cluster_map_layout(client->map),
+        .timeout_ms = client->config.timeout_ms,
+        .is_hard = client->config.hard,
+        .hedge_ms = HEDGE_MS,
+        .is_cpu_bound = cpu_load_is_saturated,
+        .find_newest = find_newest,
+        .context = client,
+        .keys = mount_keys_ring(client->keys),
+    };
+    int rc = block_client_new(client->rpc, client->map, &client->blocks);
+
+    if (rc != 0) {
+        return rc;
+    }
+    objio.io = block_client_io(client->blocks);
+    return objio_new(&objio, &client->objio);
+}
+
+static void apply_limits(struct client *client, const struct cluster_map *map)
+{
+    struct cluster_limits limits = restrictions_limits(&client->config, map);
+
+    __atomic_store_n(&client->ops_max, limits.ops, __ATOMIC_RELAXED);
+    objio_set_throttled(client->objio, limits.ops != 0 || limits.bytes != 0);
+}
+
+/* Drop what is cached of the slots that have moved. */
+static void follow_slots(struct client *client, const struct cluster_map *map)
+{
+    bool has_gained[SHARDS_MAX] = { false };
+
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        if (inode_table_set_shard(client->inodes, slot,
+                                  map->slot_shard[slot])) {
+            has_gained[map->slot_shard[slot]] = true;
+        }
+    }
+    for (uint32_t shard = 0; shard < map->n_shards; shard++) {
+        if (has_gained[shard]) {
+            inode_recall_all(client->inodes, shard);
+        }
+    }
+}
+
+/* Only a restore takes shards away or undoes moves. The client cannot follow,
+ * and would find no files in the shards that it asks. */
+static void check_restored(struct client *client, const struct cluster_map *map)
+{
+    if ((map->slots_version < meta_client_slots_version(client->meta) ||
+         map->n_shards < meta_client_n_shards(client->meta)) &&
+        !__atomic_exchange_n(&client->has_lost_slots, true, __ATOMIC_RELAXED)) {
+        log_error("the cluster was restored to an earlier arrangement of its "
+                  "shards: mount it again, or restart the gateway");
+    }
+}
+
+#define DRAIN_RETRY_MS 1000
+
+/* A worker_step. The client already refuses new writes in those realms. */
+static int64_t drain(void *context)
+{
+    struct client *client = context;
+    uint64_t version = client->draining_version;
+
+    if (version > client->drained_version) {
+        if (fs_cache_write_all_mapped(client) != 0 || fs_sync(client) != 0) {
+            return DRAIN_RETRY_MS;
+        }
+        client->drained_version = version;
+    }
+    return WORKER_NO_TIMER;
+}
+
+static void note_draining(struct client *client, const struct cluster_map *map)
+{
+    client->draining_version = map->has_draining ? map->version : 0;
+    worker_wake(&client->drainer);
+}
+
+Gabion__SavedNodes *client_list_nodes(const struct cluster_map *map,
+                                      struct arena *arena)
+{
+    Gabion__SavedNodes *saved = SAVED_NEW(arena, saved_nodes);
+
+    saved->address = ARENA_NEW(arena, char *, map->n_nodes);
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        saved->address[saved->n_address++] =
+            arena_strdup(arena, map->nodes[i].address);
+    }
+    return saved;
+}
+
+/* A successor must not depend on the nodes that the mount command has named. */
+static void record_nodes(struct client *client, const struct cluster_map *map)
+{
+    struct arena arena = { 0 };
+
+    ledger_put(client->config.ledger, LEDGER_KEY(LEDGER_NODES, 0, 0),
+               &client_list_nodes(map, &arena)->base);
+    arena_close(&arena);
+}
+
+/* The caches learn of a move before any request goes to the new shard. The
+ * shards validate the map for the rest. The placement comes last, because its
+ * nodes must be known by then. */
+static int follow_map(void *context, struct cluster_map *newer)
+{
+    struct client *client = context;
+    int rc;
+
+    check_restored(client, newer);
+    if (newer->slots_version > meta_client_slots_version(client->meta)) {
+        follow_slots(client, newer);
+    }
+    client->is_draining = newer->has_draining;
+    rc = meta_client_set_map(client->meta, newer);
+    note_draining(client, newer);
+    if (rc == 0) {
+        rc = block_client_set_map(client->blocks, newer);
+    }
+    if (rc == 0) {
+        apply_limits(client, newer);
+        write_quorum_waive(client->objio, pair_is_detached(newer));
+        record_nodes(client, newer);
+        __atomic_store_n(&client->default_policy,
+                         policy_pack(newer->policy.k, newer->policy.m),
+                         __ATOMIC_RELAXED);
+        mount_keys_set_map(client->keys, newer);
+        objio_set_placement(client->objio, newer->placement,
+                            cluster_map_layout(newer));
+    }
+    return rc;
+}
+
+/* Start following the map, and create the components that query the watch. */
+static int watch_map(struct client *client)
+{
+    struct policies_config policies = { .rpc = client->rpc,
+                                        .keys = mount_keys_ring(client->keys),
+                                        .timeout_ms = client->config.timeout_ms,
+                                        .is_interrupted =
+                                            client->is_interrupted };
+    int rc;
+
+    apply_limits(client, client->map);
+    write_quorum_waive(client->objio, pair_is_detached(client->map));
+    record_nodes(client, client->map);
+    note_draining(client, client->map);
+    rc = map_watch_new(client->rpc, client->map, client->config.identity,
+                       follow_map, client, &client->watch);
+    if (rc == 0) {
+        map_watch_set_seeds(client->watch, client->config.seeds,
+                            client->config.n_seeds);
+        policies.watch = client->watch;
+        policies_init(&client->policies, &policies);
+        statfs_cache_init(&client->statfs, client->rpc, client->watch,
+                          client->meta);
+    }
+    return rc;
+}
+
+/* Record the session, so that the next client on this machine can close it if
+ * this one crashes. The successor of a crashed client only shares the marker
+ * that exists: the session would expire while it waited for a busy local disk.
+ */
+static void mark_session(struct client *client)
+{
+    int rc = session_marker_new(client->map->id, &client->mark);
+
+    if (rc == 0 && client->config.session == 0) {
+        rc = session_marker_create(client->mark, client->meta,
+                                   session_number(client->session));
+    }
+    if (rc != 0) {
+        session_marker_free(client->mark, true);
+        client->mark = NULL;
+        log_info("cannot record the session: if this mount is killed, its "
+                 "locks are held until the session times out error=\"%s\"",
+                 err_text(rc));
+    }
+}
+
+/* layout_cache_config.near */
+static size_t list_near(void *names,
+                        uint64_t ino,
+                        size_t max,
+                        uint64_t *ret_inos)
+{
+    return name_cache_near(names, ino, NAME_NEAR_DATA, max, ret_inos);
+}
+
+static int open_files(struct client *client)
+{
+    struct file_store_config config = {
+        .objio = client->objio,
+        .meta = &client->file_meta.base,
+        .session = client->session,
+        .newest_policy = &client->default_policy,
+        .policy = client->map->policy,
+        .cache_size = client->config.cache_size,
+        .writeback_ms = client->config.writeback_ms,
+        .is_interrupted = client->is_interrupted,
+    };
+    int rc;
+
+    client->file_meta.base = file_meta_rpc_calls;
+    client->file_meta.base.create_conflict = client_create_conflict;
+    client->file_meta.base.unsaved = &client->unsaved;
+    client->file_meta.base.ledger = client->config.ledger;
+    client->file_meta.meta = client->meta;
+    client->file_meta.session = client->session;
+    client->file_meta.inodes = client->inodes;
+    client->file_meta.keys = mount_keys_ring(client->keys);
+    rc = file_store_new(&config, &client->files);
+    if (rc == 0) {
+        const struct layout_cache_config layouts = {
+            .inodes = client->inodes,
+            .names = client->names,
+            .meta = client->meta,
+            .size_max = (size_t)client->config.cache_size / LAYOUTS_PART,
+            .near = list_near,
+            .files = client->files,
+        };
+
+        inode_table_set_store(client->inodes, client->files);
+        rc = layout_cache_new(&layouts, &client->file_meta.ahead);
+    }
+    return rc;
+}
+
+static int find_root(struct client *client, struct errmsg *msg)
+{
+    struct restrictions restrictions;
+    int rc =
+        restrictions_find(&client->config, client->map, &restrictions, msg);
+    char *path = rc == 0 ? strdup(restrictions.rest) : NULL;
+    char *rest = path;
+    uint64_t ino = restrictions.ino;
+
+    if (path == NULL) {
+        return rc != 0 ? rc : -ENOMEM;
+    }
+    client->is_read_only = restrictions.is_read_only;
+    client->is_squashed = restrictions.squash != GABION__SQUASH__SQUASH_NONE;
+    client->squash = restrictions.squash;
+    client->root_depth = restrictions.depth;
+    rc = fs_snapshots_init(client, ino, path, msg);
+    while (rc == 0 && client->snapshot_root == 0 && rest != NULL &&
+           *rest != '\0') {
+        const char *name = strsep(&rest, "/");
+        Gabion__Attr attr = { .ino = client->config.root, .mode = S_IFDIR };
+
+        if (attr.ino == 0) {
+            rc = meta_client_lookup(client->meta, ino, name, &attr);
+        }
+        if (rc == 0 && !S_ISDIR(attr.mode)) {
+            rc = -ENOTDIR;
+        }
+        ino = rc == 0 ? attr.ino : ino;
+        client->root_depth++;
+    }
+    if (rc != 0 && msg->text[0] == '\0') {
+        errmsg_set(msg, "cannot mount directory '/%s' of the filesystem: %s",
+                   client->config.subdir, err_text(rc));
+    }
+    client->root = ino;
+    free(path);
+    return rc != 0 ? rc : inode_get(client->inodes, ino, &client->root_inode);
+}
+
+static int open_locks(struct client *client)
+{
+    const struct file_locks_config config = {
+        .meta = client->meta,
+        .session = client->session,
+        .leases = client_has_leases(client) ? client->leases : NULL,
+        .ledger = client->config.ledger,
+        .files = client->files,
+        .inodes = client->inodes
+    };
+
+    return file_locks_new(&config, &client->locks);
+}
+
+/* leases_config.recalled: sends the leased file locks to the shard. */
+static int recalled(void *context, uint64_t ino)
+{
+    struct client *client = context;
+
+    return client->locks != NULL ? file_locks_recalled(client->locks, ino) : 0;
+}
+
+static int open_leases(struct client *client)
+{
+    const struct leases_config config = {
+        .meta = client->meta,
+        .session = client->session,
+        .inodes = client->inodes,
+        .ledger = client->config.ledger,
+        .files = client->files,
+        .names = client->names,
+        .root = client->root,
+        .feature_level = client->map->feature_level,
+        .writeback_ms = client->config.writeback_ms,
+        .is_for_writes_only = !client_has_leases(client),
+        .recalled = recalled,
+        .context = client
+    };
+    bool buffers_writes =
+        !client->config.sync_data && !client->config.whole_files_only;
+
+    return client_has_leases(client) || buffers_writes
+               ? leases_new(&config, &client->leases)
+               : 0;
+}
+
+static int open_quotas(struct client *client)
+{
+    struct quotas_config config = { .meta = client->meta,
+                                    .session = client->session,
+                                    .inodes = client->inodes,
+                                    .files = client->files,
+                                    .leases = client->leases,
+                                    .squash = client->squash,
+                                    .is_read_only = client->is_read_only,
+                                    .get_attr = fs_attr_pending,
+                                    .client = client };
+
+    return quotas_new(&config, &client->quotas);
+}
+
+static int open_read_times(struct client *client)
+{
+    const struct client_config *settings = &client->config;
+    const struct atime_writer_config config = {
+        .meta = client->meta,
+        .session = client->session,
+        .inodes = client->inodes,
+        .is_strict = settings->atime == ATIME_STRICT,
+        .no_directories = settings->nodiratime,
+    };
+
+    return !settings->read_only && !client->is_read_only &&
+                   settings->atime != ATIME_NONE
+               ? atime_writer_new(&config, &client->atimes)
+               : 0;
+}
+
+static int connect_all(struct client *client, struct errmsg *msg)
+{
+    int rc = find_cluster(client, msg);
+
+    if (rc == 0 && client->config.cluster != 0 &&
+        client->config.cluster != client->map->id) {
+        errmsg_set(msg, "the nodes now belong to another cluster");
+        rc = -EXDEV;
+    }
+    if (rc == 0) {
+        rc = open_metadata(client);
+    }
+    if (rc == 0) {
+        rc = open_data(client);
+    }
+    if (rc == 0) {
+        rc = watch_map(client);
+    }
+    if (rc == 0) {
+        agreed_time_refresh(map_watch_time(client->watch));
+        rc = client_open_session(client, msg);
+    }
+    if (rc == 0) {
+        lease_renewer_set_session(client->renewer, client->session);
+        mark_session(client);
+        rc = find_root(client, msg);
+    }
+    if (rc == 0) {
+        dir_placement_init(&client->placement, client->meta, client->session);
+        rc = open_files(client);
+    }
+    if (rc == 0) {
+        rc = open_leases(client);
+    }
+    if (rc == 0) {
+        rc = open_quotas(client);
+    }
+    if (rc == 0) {
+        rc = open_locks(client);
+    }
+    if (rc == 0) {
+        rc = fs_appends_new(client, &client->appends);
+    }
+    if (rc == 0) {
+        rc = open_read_times(client);
+    }
+    if (rc == 0) {
+        rc = worker_start(&client->drainer, "drain", drain, client, 0);
+    }
+    return rc;
+}
+
+int fs_agreed_time(struct client *client, int64_t *ret_ns)
+{
+    agreed_time_refresh(map_watch_time(client->watch));
+    return agreed_time_get(map_watch_time(client->watch), ret_ns);
+}
+
+int fs_agreed_time_cached(struct client *client, int64_t *ret_ns)
+{
+    int rc = agreed_time_get(map_watch_time(client->watch), ret_ns);
+
+    return rc == 0 ? 0 : fs_agreed_time(client, ret_ns);
+}
+
+int fs_connect(const struct client_config *config,
+               bool (*is_interrupted)(void),
+               struct client **ret_client,
+               struct errmsg *msg)
+{
+    struct client *client = calloc(1, sizeof *client);
+    int rc;
+
+    if (client == NULL) {
+        return -ENOMEM;
+    }
+    client->config = *config;
+    unsaved_init(&client->unsaved, config->ledger);
+    client->is_interrupted = is_interrupted;
+    /* The session's heartbeat thread uses the inode table. */
+    rc = inode_table_new(config->attr_ms,
+                         (size_t)config->cache_size / CACHE_PER_IDLE_FILE,
+                         &client->inodes);
+    if (rc == 0) {
+        inode_table_set_ledger(client->inodes, config->ledger);
+        rc = rename_guard_new(client->inodes, &client->renames);
+    }
+    if (rc == 0) {
+        rc = lost_creates_new(client->inodes, &client->lost_creates);
+    }
+    if (rc == 0) {
+        rc = connect_all(client, msg);
+    }
+    if (rc != 0) {
+        if (msg->text[0] == '\0') {
+            errmsg_set(msg, "cannot set up the mount: %s", err_text(rc));
+        }
+        (void)fs_disconnect(client);
+        return rc;
+    }
+    *ret_client = client;
+    return 0;
+}
+
+uint64_t fs_root(const struct client *client)
+{
+    return client->snapshot_root != 0 ? client->snapshot_root : client->root;
+}
+
+bool fs_is_read_only(const struct client *client)
+{
+    return client->is_read_only;
+}
+
+void fs_cancel_waits(struct client *client)
+{
+    fs_appends_stop(client->appends);
+    file_locks_stop(client->locks);
+}
+
+static void describe_unsaved(size_t n_names,
+                             uint64_t n_bytes,
+                             int rc,
+                             struct errmsg *msg)
+{
+    if (n_names > 0 && n_bytes > 0) {
+        errmsg_set(msg,
+                   "%llu bytes and %zu metadata changes could not be saved: %s",
+                   (unsigned long long)n_bytes, n_names, err_text(rc));
+    } else if (n_names > 0) {
+        errmsg_set(msg, "%zu metadata changes could not be saved: %s", n_names,
+                   err_text(rc));
+    } else if (n_bytes > 0) {
+        errmsg_set(msg, "%llu bytes could not be saved: %s",
+                   (unsigned long long)n_bytes, err_text(rc));
+    } else {
+        errmsg_set(msg,
+                   "cannot confirm that the latest changes are durable: %s",
+                   err_text(rc));
+    }
+}
+
+int fs_sync(struct client *client)
+{
+    uint64_t unused;
+    int names_rc = leases_sync(client->leases, NULL);
+    int rc = file_store_sync(client->files, &unused);
+
+    return rc != 0 ? rc : names_rc;
+}
+
+uint64_t fs_n_losses(struct client *client)
+{
+    return session_n_lost(client->session) + file_store_n_losses(client->files);
+}
+
+int fs_syncfs(struct client *client, struct errmsg *msg)
+{
+    uint64_t error_seq = leases_error_seq(client->leases);
+    uint64_t n_bytes = 0;
+    int names_rc = leases_sync(client->leases, &error_seq);
+    size_t n_names = names_rc != 0 ? session_n_deferred(client->session) : 0;
+    int rc = file_store_sync(client->files, &n_bytes);
+
+    rc = rc != 0 ? rc : names_rc;
+    if (rc != 0) {
+        describe_unsaved(n_names, n_bytes, rc, msg);
+    }
+    return rc;
+}
+
+static int flush_at_end(struct client *client)
+{
+    struct errmsg why;
+    int rc;
+
+    if (client->files == NULL) {
+        return 0;
+    }
+    leases_stop(client->leases);
+    rc = fs_syncfs(client, &why);
+    if (rc != 0) {
+        log_error("unmounted with data loss reason=\"%s\"", why.text);
+    }
+    return rc;
+}
+
+static int finish(struct client *client, bool awaits_writeback)
+{
+    int rc;
+    int close_rc;
+
+    if (client == NULL) {
+        return 0;
+    }
+    fs_cancel_waits(client);
+    worker_stop(&client->drainer);
+    rc = flush_at_end(client);
+    if (client->meta != NULL) {
+        meta_client_stop_retrying(client->meta);
+    }
+    if (awaits_writeback) {
+        file_store_stop(client->files);
+    }
+    inode_pages_join(client->inodes);
+    layout_cache_stop(client->file_meta.ahead);
+    thread_pool_free(client->listings);
+    fs_snapshots_stop(client->snapshots);
+    quotas_stop(client->quotas);
+    atime_writer_free(client->atimes);
+    if (client->renewer != NULL) {
+        lease_renewer_set_session(client->renewer, NULL);
+    }
+    close_rc = session_end(client->session);
+    if (close_rc != 0) {
+        log_warn("cannot close the session; it will time out error=%s",
+                 err_text(close_rc));
+    }
+    session_marker_free(client->mark, close_rc == 0);
+    return rc;
+}
+
+/* In the reverse order of connect_all(). The session has ended, so the ops that
+ * waited for dropped data are not sent (W2). */
+static void free_client(struct client *client)
+{
+    if (client == NULL) {
+        return;
+    }
+    file_store_abandon(client->files);
+    session_free(client->session);
+    quotas_free(client->quotas);
+    lease_renewer_free(client->renewer);
+    map_watch_free(client->watch);
+    leases_free(client->leases);
+    fs_appends_free(client->appends);
+    file_locks_free(client->locks);
+    inode_table_free(client->inodes);
+    file_store_free(client->files);
+    fs_snapshots_free(client->snapshots);
+    objio_free(client->objio);
+    block_client_free(client->blocks);
+    statfs_cache_close(&client->statfs);
+    mount_keys_free(client->keys);
+    meta_client_free(client->meta);
+    cluster_map_unref(client->map);
+    rpc_client_free(client->rpc);
+    lost_creates_free(client->lost_creates);
+    rename_guard_free(client->renames);
+    name_cache_free(client->names);
+    layout_cache_free(client->file_meta.ahead);
+    unsaved_close(&client->unsaved);
+    free(client);
+}
+
+int fs_disconnect(struct client *client)
+{
+    int rc = finish(client, true);
+
+    free_client(client);
+    return rc;
+}
+
+int fs_disconnect_at_exit(struct client *client)
+{
+    int rc = finish(client, false);
+
+    if (rc == 0) {
+        free_client(client);
+    }
+    return rc;
+}

@@ -1,0 +1,121 @@
+/* The components of a client: cluster connection, session, caches and file
+ * layer. Only the library sees them. */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "cluster/calls/block_client.h"
+#include "cluster/map/cluster_map.h"
+#include "common/log.h"
+#include "common/object/objio.h"
+#include "common/rpc/rpc_client.h"
+#include "common/thread/worker.h"
+
+#include "client/api/client_config.h"
+#include "client/api/fs_cache.h"
+#include "client/cluster/map_watch.h"
+#include "client/cluster/mount_keys.h"
+#include "client/cluster/mount_report.h"
+#include "client/cluster/policies.h"
+#include "client/cluster/statfs.h"
+#include "client/file/file.h"
+#include "client/inode/atime_writer.h"
+#include "client/inode/dir_placement.h"
+#include "client/inode/file_meta.h"
+#include "client/inode/inode.h"
+#include "client/inode/inode_name.h"
+#include "client/inode/lease_renewer.h"
+#include "client/inode/mapped_files.h"
+#include "client/lease/leases.h"
+#include "client/ledger/saved.h"
+#include "client/lock/file_locks.h"
+#include "client/meta/inspect_queue.h"
+#include "client/meta/meta_client.h"
+#include "client/meta/session.h"
+#include "client/meta/session_marker.h"
+#include "client/meta/unsaved.h"
+#include "client/name/lost_creates.h"
+#include "client/name/name_cache.h"
+#include "client/name/removal_series.h"
+#include "client/name/rename_guard.h"
+
+/* All members are owned, and set for the lifetime of the client. */
+struct client {
+    struct client_config config;  /* its strings are borrowed */
+    bool (*is_interrupted)(void); /* see fs_connect(); may be NULL */
+    struct fs_cache_hooks cache;  /* zeroed if the front end has no cache */
+    struct rpc_client *rpc;
+    struct cluster_map *map; /* counted: the map at mount time */
+    struct meta_client *meta;
+    struct map_watch *watch;
+    struct session *session;
+    struct session_marker *mark; /* NULL: no directory is available for it */
+    struct mount_report report;  /* used by the session's heartbeats */
+    struct mapped_files mapped;
+    struct unsaved unsaved;
+    struct block_client *blocks;
+    struct objio *objio;
+    struct file_meta_rpc file_meta;
+    struct file_store *files;
+    struct inode_table *inodes;
+    struct name_cache *names;
+    struct thread_pool *listings; /* fetches pages ahead */
+    struct rename_guard *renames;
+    struct removal_series removals;
+    struct lost_creates *lost_creates;
+    struct dir_placement placement;
+    struct inspect_queue inspections;
+    struct lease_renewer *renewer;
+    struct statfs_cache statfs;
+    struct mount_keys *keys;
+    struct policies policies;
+    struct fs_snapshots *snapshots;
+    uint64_t snapshot_root; /* id of the mounted snapshot; 0: none */
+    struct quotas *quotas;
+    struct file_locks *locks;
+    /* By inode number: until when a handle with a flock may be closing. */
+    _Atomic int64_t closing_ms[64];
+    /* Until when a mapping may predate the last lock that a shard granted. */
+    _Atomic int64_t refresh_until_ms;
+    struct fs_appends *appends;
+    struct atime_writer *atimes; /* NULL: access times are not updated */
+    struct leases *leases;       /* NULL if nothing is buffered under leases */
+    uint64_t root;               /* inode number of the mounted directory */
+    struct inode *root_inode;    /* counted: `root` is never looked up */
+    unsigned root_depth;         /* depth of `root` in the filesystem */
+    bool is_read_only;           /* the cluster grants read-only access */
+    Gabion__Squash squash; /* what the nodes do with the ids of this client */
+    bool is_squashed;      /* root squash: see cluster/meta/root_only.h */
+    uint32_t ops_max; /* atomic: the cluster's limit on this client's calls per
+                         second; 0: unlimited */
+    uint32_t default_policy; /* atomic: file_store_config.newest_policy */
+    uint64_t n_lost;         /* atomic: number of sessions that have expired */
+    bool has_lost_slots;     /* atomic: a restore has undone moves of slots */
+    /* Sends all cached changes when a map has draining realms. */
+    struct worker drainer;
+    _Atomic bool is_draining; /* set before `meta` refuses writes there */
+    _Atomic uint64_t draining_version; /* of the current map; 0: it has none */
+    _Atomic uint64_t drained_version;  /* as in MountReport */
+    struct log_limit io_errors;        /* for failed reads and writes */
+};
+
+static inline bool client_has_leases(const struct client *client)
+{
+    return client->config.leases && !client->config.sync_data;
+}
+
+/* Set `session`. Errors: those of session_open() */
+MUST_CHECK int client_open_session(struct client *client, struct errmsg *msg);
+
+/* file_meta.create_conflict, for the client's `file_meta`. */
+MUST_CHECK int client_create_conflict(struct file_meta *meta,
+                                      const struct file_origin *origin,
+                                      uint64_t *ret_ino);
+
+/* session_config.flush_deferred; the context is the client. */
+int client_flush_deferred(void *context, uint64_t ino);
+
+/* A copy of the addresses of the map's nodes. */
+Gabion__SavedNodes *client_list_nodes(const struct cluster_map *map,
+                                      struct arena *arena);

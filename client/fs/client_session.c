@@ -1,0 +1,322 @@
+/* Opens the client's session, and passes its events to the other components. */
+#include <errno.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "cluster/meta/ino.h"
+#include "cluster/time/agreed_time.h"
+#include "common/clock.h"
+#include "common/container.h"
+#include "proto/wire.h"
+
+#include "client/fs/client.h"
+#include "client/meta/session_promise.h"
+#include "client/meta/session_replay.h"
+#include "client/quota/quotas.h"
+
+/* session_config.is_open */
+static bool is_open(void *context, uint64_t ino)
+{
+    struct client *client = context;
+    bool is_held = inode_orphaned(client->inodes, ino);
+
+    if (is_held && client->quotas != NULL) {
+        quotas_note_nameless(client->quotas, ino);
+    }
+    return is_held;
+}
+
+/* session_config.is_referenced */
+static bool is_referenced(void *context, uint64_t ino)
+{
+    struct client *client = context;
+
+    return inode_info_of(client->inodes, ino).is_referenced;
+}
+
+/* session_config.alive */
+static void alive(void *context, int64_t until_ms)
+{
+    struct client *client = context;
+
+    inode_table_extend_ownership(client->inodes, until_ms);
+}
+
+/* session_config.lost */
+static void lost(void *context, uint64_t number)
+{
+    struct client *client = context;
+
+    (void)__atomic_add_fetch(&client->n_lost, 1, __ATOMIC_RELAXED);
+    session_marker_set(client->mark, number);
+    lease_renewer_session_lost(client->renewer);
+    leases_session_lost(client->leases);
+    if (client->locks != NULL) {
+        file_store_session_lost(client->files);
+        file_locks_session_lost(client->locks);
+    }
+}
+
+/* session_config.attached */
+static void attached(void *context,
+                     uint32_t shard,
+                     uint64_t number,
+                     int64_t since_ms)
+{
+    struct client *client = context;
+
+    lease_renewer_attach(client->renewer, shard, number, since_ms);
+}
+
+/* session_config.reading */
+static void reading(void *context, uint32_t shard)
+{
+    struct client *client = context;
+
+    inode_table_use_term(client->inodes, shard);
+}
+
+/* session_config.list_known */
+static void list_known(void *context, struct coarse_set *set)
+{
+    struct client *client = context;
+
+    inode_table_list(client->inodes, set);
+}
+
+/* session_config.map_seen */
+static void map_seen(void *context, uint64_t version)
+{
+    struct client *client = context;
+
+    map_watch_announce(client->watch, version);
+}
+
+/* session_config.abandoned */
+static void abandoned(void *context, uint32_t shard)
+{
+    struct client *client = context;
+
+    lease_renewer_op_abandoned(client->renewer, shard);
+}
+
+/* session_config.is_fenced */
+static bool is_fenced(void *context, const Gabion__Op *op)
+{
+    struct client *client = context;
+
+    return client->locks != NULL && file_locks_is_fenced(client->locks, op);
+}
+
+/* session_config.report */
+static Gabion__MountReport *report(void *context, uint64_t number)
+{
+    struct client *client = context;
+    struct mount_report *own = &client->report;
+
+    own->message.clock_offset_ms =
+        agreed_time_offset_ms(map_watch_time(client->watch));
+    link_faults_get(client->rpc, LINK_FAULTS_MOUNT_MAX, &own->faults);
+    own->message.drained_version = client->drained_version;
+    own->message.link_fault = own->faults.list;
+    own->message.n_link_fault = own->faults.n;
+    mapped_files_report(&client->mapped, client->inodes, &own->message);
+    return mount_report_update(own, number, map_watch_expiry(client->watch),
+                               clock_mono_ms());
+}
+
+/* session_config.reported */
+static void reported(void *context, const Gabion__HeartbeatReply *reply)
+{
+    struct client *client = context;
+
+    for (size_t i = 0; i < reply->n_shared_mapping; i++) {
+        mapped_files_note_shared(&client->mapped, reply->shared_mapping[i]);
+    }
+}
+
+/* session_config.is_evicted */
+static bool is_evicted(void *context, uint64_t number)
+{
+    struct client *client = context;
+    struct cluster_map *map = map_watch_newest(client->watch);
+    bool is_listed = cluster_map_is_evicted(map, number);
+
+    cluster_map_unref(map);
+    return is_listed ||
+           __atomic_load_n(&client->has_lost_slots, __ATOMIC_RELAXED);
+}
+
+/* session_config.is_at_rest */
+static bool is_at_rest(void *context)
+{
+    struct client *client = context;
+
+    return lease_renewer_is_idle(client->renewer) && client->locks != NULL &&
+           !file_locks_any_held(client->locks) &&
+           !file_store_has_unsaved(client->files) &&
+           session_n_deferred(client->session) == 0;
+}
+
+int client_flush_deferred(void *context, uint64_t ino)
+{
+    struct client *client = context;
+
+    return ino != 0 ? leases_flush_inode(client->leases, ino)
+                    : leases_flush(client->leases);
+}
+
+/* session_config.keep_promises */
+static int keep_promises(void *context)
+{
+    struct client *client = context;
+
+    return leases_keep_promises(client->leases);
+}
+
+/* session_config.deferred */
+static void deferred(void *context, size_t n_queued)
+{
+    struct client *client = context;
+
+    leases_op_deferred(client->leases, n_queued);
+}
+
+/* Whether another client has taken away a file that this mount had written
+ * under a temporary name. It may be the copy of one that is to be removed. */
+static bool has_lost_copy(const struct client *client,
+                          const Gabion__Op *op,
+                          int rc)
+{
+    return op->body_case == GABION__OP__BODY_RENAME && rc == -ENOENT &&
+           inode_info_of(client->inodes, op->rename->ino).was_written;
+}
+
+/* session_config.refused */
+static void refused(void *context, const Gabion__Op *op, int rc)
+{
+    struct client *client = context;
+
+    leases_op_rejected(client->leases, op, rc);
+    if (op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
+        file_store_commit_rejected(client->files,
+                                   op->commit_writes->file[0]->ino);
+    } else if (op->body_case == GABION__OP__BODY_CREATE) {
+        file_store_creation_rejected(client->files, op->create->ino);
+    } else if (has_lost_copy(client, op, rc)) {
+        session_promise_broken(client->session, 0, rc, true); /* W2 */
+    }
+}
+
+/* session_config.name_taken. The program of an open file gets errors instead.
+ */
+static bool name_taken(void *context, uint64_t parent, uint64_t ino)
+{
+    struct client *client = context;
+    bool is_used = inode_info_of(client->inodes, ino).n_open > 0;
+
+    leases_invalidate(client->leases, parent, ino);
+    return !is_used && file_store_has_promise(client->files, ino);
+}
+
+/* Only the owner gets access, because the original may have had an ACL. */
+static int create_beside(struct client *client,
+                         const struct file_origin *origin,
+                         uint64_t ino)
+{
+    Gabion__Create body = GABION__CREATE__INIT;
+    int rc = session_conflict_name(wire_text(origin->name), ino, &body.name);
+
+    if (rc != 0) {
+        return rc;
+    }
+    body.parent = origin->parent;
+    body.ino = ino;
+    body.mode = S_IFREG | 0600;
+    body.uid = origin->uid;
+    body.gid = origin->gid;
+    body.exclusive = true;
+    rc = session_submit_for_conflict(client->session, body.parent,
+                                     session_op(&body.base));
+    free(body.name.data);
+    leases_invalidate(client->leases, body.parent, ino);
+    name_cache_discard(client->names, body.parent);
+    inode_recall(client->inodes, body.parent);
+    return rc;
+}
+
+static int set_policy(struct client *client, uint64_t ino, uint32_t policy)
+{
+    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
+
+    body.ino = ino;
+    body.valid = SET_ATTR_POLICY;
+    body.policy = policy;
+    return session_submit_for_conflict(client->session, ino,
+                                       session_op(&body.base));
+}
+
+int client_create_conflict(struct file_meta *meta,
+                           const struct file_origin *origin,
+                           uint64_t *ret_ino)
+{
+    struct client *client = CONTAINER_OF(meta, struct client, file_meta.base);
+    int rc =
+        session_new_ino(client->session, ino_slot(origin->parent), ret_ino);
+
+    if (rc != 0) {
+        return rc;
+    }
+    *ret_ino = ino_in_realm(*ret_ino, ino_realm(origin->parent));
+    rc = create_beside(client, origin, *ret_ino);
+    return rc == 0 && origin->policy != 0
+               ? set_policy(client, *ret_ino, origin->policy)
+               : rc;
+}
+
+/* session_config.arrived */
+static void arrived(void *context, const uint64_t *inos, size_t n)
+{
+    struct client *client = context;
+
+    inode_deferred_done(client->inodes, inos, n);
+}
+
+int client_open_session(struct client *client, struct errmsg *msg)
+{
+    char host[256] = "";
+    struct session_config session = {
+        .meta = client->meta,
+        .host = host,
+        .wants_grants = client_has_leases(client),
+        .is_open = is_open,
+        .is_referenced = is_referenced,
+        .deferred = deferred,
+        .refused = refused,
+        .name_taken = name_taken,
+        .arrived = arrived,
+        .flush_deferred = client_flush_deferred,
+        .keep_promises = keep_promises,
+        .alive = alive,
+        .lost = lost,
+        .attached = attached,
+        .reading = reading,
+        .list_known = list_known,
+        .map_seen = map_seen,
+        .abandoned = abandoned,
+        .is_fenced = is_fenced,
+        .report = report,
+        .reported = reported,
+        .is_evicted = is_evicted,
+        .is_at_rest = is_at_rest,
+        .context = client,
+        .ops_max = &client->ops_max,
+        .unsaved = &client->unsaved,
+    };
+
+    mapped_files_init(&client->mapped);
+    mount_report_init(&client->report, &client->config.description,
+                      clock_mono_ms());
+    (void)gethostname(host, sizeof host - 1);
+    return session_open(&session, &client->session, msg);
+}

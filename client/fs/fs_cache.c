@@ -1,0 +1,432 @@
+/* Coherence of a front end's cache: see fs_cache.h. Cached pages stay valid for
+ * as long as the file keeps the data version from which they were read. */
+#include <semaphore.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+#include "common/thread/process.h"
+
+#include "client/fs/fs_impl.h"
+#include "client/inode/inode_pages.h"
+
+/* The kernel may keep one inode per this many bytes of cache_size, which is
+ * more than an inode takes here. */
+#define CACHE_PER_INODE 1024u
+
+/* ------------------------------------------------------------------- hooks */
+
+void fs_cache_invalidate_attr(const struct client *client, uint64_t ino)
+{
+    if (client->cache.invalidate_attr != NULL) {
+        (void)client->cache.invalidate_attr(client->cache.context, ino);
+    }
+}
+
+void fs_cache_invalidate_data(void *context, uint64_t ino, uint64_t offset)
+{
+    const struct client *client = context;
+
+    if (client->cache.invalidate_data != NULL) {
+        client->cache.invalidate_data(client->cache.context, ino, offset);
+    }
+}
+
+static int revalidate(struct client *client, struct inode *inode)
+{
+    Gabion__Attr attr;
+    int rc = fs_attr_get(client, inode, &attr);
+
+    if (rc == 0) {
+        (void)inode_pages_check(inode, attr.data_version);
+    }
+    return rc;
+}
+
+/* inode_pages_hooks.revalidate. A query would interrupt all other writers of
+ * the file, for pages that may not even be mapped. */
+static int revalidate_or_drop(void *context, struct inode *inode)
+{
+    struct client *client = context;
+
+    if (leases_is_divided(client->leases, inode_number(inode))) {
+        inode_pages_mark_stale(inode, 0);
+        return 0;
+    }
+    return revalidate(client, inode);
+}
+
+int fs_cache_attach(struct client *client, const struct fs_cache_hooks *hooks)
+{
+    const struct inode_pages_hooks pages = { .invalidate =
+                                                 fs_cache_invalidate_data,
+                                             .revalidate = revalidate_or_drop,
+                                             .context = client };
+
+    client->cache = *hooks;
+    inode_table_set_kernel(client->inodes, hooks->invalidate_attr, hooks->prune,
+                           hooks->context);
+    inode_table_limit_lookups(
+        client->inodes, (size_t)(client->config.cache_size / CACHE_PER_INODE));
+    return inode_pages_start(client->inodes, &pages);
+}
+
+void fs_cache_stop(struct client *client)
+{
+    inode_pages_stop(client->inodes);
+}
+
+void fs_cache_detach(struct client *client)
+{
+    fs_cache_stop(client);
+    inode_table_set_kernel(client->inodes, NULL, NULL, NULL);
+    client->cache = (struct fs_cache_hooks){ .context = NULL };
+}
+
+/* -------------------------------------------------------------------- open */
+
+/* A reader bypasses the cache if other clients keep changing the file. The
+ * kernel ignores attributes that cross a write or an invalidation, and would
+ * cut the read for which it has requested them at the old size.
+ *
+ * An appender bypasses it because the kernel would cache the data at its own
+ * idea of the end of the file, and split writes at page boundaries. Other
+ * writers do not, because their direct writes would cross mapped pages. Only a
+ * write-only file never needs a shared mapping. */
+static bool must_bypass(const struct fs_file *handle, bool can_map_uncached)
+{
+    if (!fs_is_writable(handle)) {
+        return can_map_uncached && !handle->is_new &&
+               inode_is_contended(handle->inode, handle->data_version);
+    }
+    return (handle->flags & O_APPEND) != 0 &&
+           (can_map_uncached || !fs_is_read_write(handle));
+}
+
+struct fs_cache_mode fs_cache_open(struct fs_file *file, bool can_map_uncached)
+{
+    struct client *client = file->client;
+
+    file->has_cache = true;
+    file->bypasses_cache = must_bypass(file, can_map_uncached);
+    inode_pages_open(file->inode, fs_is_read_write(file));
+    if ((file->flags & O_TRUNC) != 0) {
+        inode_pages_emptied(file->inode);
+    }
+    /* Reads from the cache do not reach the client, so the open updates the
+     * access time in their place. */
+    if (file->has_valid_pages &&
+        (file->flags & (O_ACCMODE | O_NOATIME)) == O_RDONLY &&
+        atime_writer_record(client->atimes, file->inode)) {
+        fs_cache_invalidate_attr(client, inode_number(file->inode));
+    }
+    return (struct fs_cache_mode){ .bypass = file->bypasses_cache,
+                                   .is_valid = file->has_valid_pages };
+}
+
+void fs_cache_bypass(struct fs_file *file)
+{
+    file->bypasses_cache = true;
+}
+
+/* -------------------------------------------------------------- attributes */
+
+struct getattr_result {
+    struct client *client; /* borrowed */
+    struct inode *inode;   /* borrowed */
+    Gabion__Attr attr;
+    fs_attr_cb *done;
+    void *context;
+};
+
+static void finish_getattr(const void *argument)
+{
+    const struct getattr_result *result = argument;
+    struct fs_attr attr;
+
+    fs_fill_attr(result->client, result->inode, &result->attr, &attr);
+    result->done(result->context, 0, &attr);
+}
+
+static bool is_resized(const struct getattr_result *result)
+{
+    Gabion__Attr attr = result->attr;
+
+    fs_attr_overlay(result->inode, &attr);
+    return inode_pages_are_resized(result->inode, &attr);
+}
+
+/* A change of size does not wait for an invalidation. The kernel drops its
+ * pages when it sees the new size, whereas after an invalidation it would
+ * ignore the attributes and keep the old size. */
+void fs_cache_getattr(struct fs_file *file, fs_attr_cb *done, void *context)
+{
+    struct client *client = file->client;
+    struct getattr_result result = { .client = client,
+                                     .done = done,
+                                     .context = context };
+    int rc = fs_check_handle(file);
+
+    if (rc == 0) { /* the file may be closed as soon as `done` is called */
+        rc =
+            inode_get(client->inodes, inode_number(file->inode), &result.inode);
+    }
+    if (rc != 0) {
+        done(context, rc, NULL);
+        return;
+    }
+    inode_pages_begin_getattr(result.inode);
+    rc = fs_revalidate(client, result.inode, true, &result.attr);
+    if (rc != 0) {
+        done(context, fs_stale_if_missing(rc), NULL);
+    } else if (inode_pages_check(result.inode, result.attr.data_version) ||
+               is_resized(&result)) {
+        finish_getattr(&result);
+    } else {
+        inode_pages_sync(result.inode, finish_getattr, &result, sizeof result);
+    }
+    inode_pages_end_getattr(result.inode);
+    inode_put(result.inode);
+}
+
+void fs_cache_stat(struct client *client,
+                   uint32_t thread,
+                   uint64_t ino,
+                   fs_attr_cb *done,
+                   void *context)
+{
+    struct getattr_result result = { .client = client,
+                                     .done = done,
+                                     .context = context };
+    int rc = inode_get(client->inodes, ino, &result.inode);
+
+    if (rc == 0) {
+        rc = fs_revalidate(client, result.inode, false, &result.attr);
+    }
+    if (rc == -ENOENT && fs_cache_is_left_behind(client, thread, ino)) {
+        done(context, -ESTALE, NULL);
+    } else if (rc != 0) {
+        done(context, fs_stale_unless_directory(client, ino, rc), NULL);
+    } else if (S_ISDIR(result.attr.mode) &&
+               inode_info(result.inode).n_open > 0) {
+        inode_pages_sync(result.inode, finish_getattr, &result, sizeof result);
+    } else {
+        finish_getattr(&result);
+    }
+    inode_put(result.inode);
+}
+
+/* ---------------------------------------------------------------- mappings */
+
+/* After an error all pages go, and the next access reports it. */
+void fs_cache_check_pages(struct client *client, struct inode *inode)
+{
+    if (inode_pages_are_cached(inode) && inode_cover(inode) != INODE_COVERED &&
+        revalidate(client, inode) != 0) {
+        inode_pages_mark_stale(inode, 0);
+    }
+}
+
+struct refresh {
+    struct inode_table *table; /* borrowed */
+    uint64_t *inos; /* owned: the files whose stale pages are yet to go */
+    size_t n;
+    fs_done_cb *done;
+    void *context;
+};
+
+/* Keep the files that the thread's process has mapped, and check their pages.
+ * Any other file must not delay it. */
+static void check_mapped(struct client *client,
+                         pid_t thread,
+                         struct refresh *refresh)
+{
+    struct process_maps maps = process_maps_read(thread);
+    size_t n = refresh->n;
+
+    refresh->n = 0;
+    for (size_t i = 0; i < n; i++) {
+        uint64_t ino = refresh->inos[i];
+        struct inode *inode = process_maps_has(&maps, fs_st_ino(client, ino))
+                                  ? inode_find(client->inodes, ino)
+                                  : NULL;
+
+        if (inode != NULL) {
+            fs_cache_check_pages(client, inode);
+            refresh->inos[refresh->n++] = ino;
+        }
+        inode_put(inode);
+    }
+    process_maps_free(&maps);
+}
+
+static void refresh_next(const void *argument)
+{
+    struct refresh refresh = *(const struct refresh *)argument;
+
+    while (refresh.n > 0) {
+        struct inode *inode =
+            inode_find(refresh.table, refresh.inos[--refresh.n]);
+        bool is_stale = inode != NULL && !inode_pages_check(inode, 0);
+
+        if (is_stale) {
+            inode_pages_sync(inode, refresh_next, &refresh, sizeof refresh);
+        }
+        inode_put(inode);
+        if (is_stale) {
+            return;
+        }
+    }
+    free(refresh.inos);
+    refresh.done(refresh.context, 0);
+}
+
+void fs_cache_refresh_mapped(struct client *client,
+                             struct inode *locked,
+                             pid_t thread,
+                             fs_done_cb *done,
+                             void *context)
+{
+    struct refresh refresh = { .table = client->inodes,
+                               .done = done,
+                               .context = context };
+
+    if (thread != 0) {
+        refresh.n = inode_pages_list_doubtful(locked, &refresh.inos);
+    }
+    if (refresh.n > 0) {
+        check_mapped(client, thread, &refresh);
+    }
+    inode_pages_sync(locked, refresh_next, &refresh, sizeof refresh);
+}
+
+void fs_cache_write_mapped(struct client *client,
+                           uint64_t ino,
+                           void (*done)(const void *argument),
+                           const void *argument,
+                           size_t size)
+{
+    struct inode *inode = inode_find(client->inodes, ino);
+
+    if (inode != NULL && inode_pages_mark_mapped(inode)) {
+        inode_pages_sync(inode, done, argument, size);
+    } else {
+        done(argument);
+    }
+    inode_put(inode);
+}
+
+static void post_written(const void *argument)
+{
+    (void)sem_post(*(void *const *)argument);
+}
+
+int fs_cache_write_all_mapped(struct client *client)
+{
+    sem_t written;
+    void *argument = &written;
+    uint64_t *inos;
+    size_t n;
+    int rc = inode_pages_list_mapped(client->inodes, &inos, &n);
+
+    (void)sem_init(&written, 0, 0);
+    for (size_t i = 0; i < n; i++) {
+        fs_cache_write_mapped(client, inos[i], post_written, &argument,
+                              sizeof argument);
+        while (sem_wait(&written) != 0) {
+        }
+    }
+    (void)sem_destroy(&written);
+    free(inos);
+    return rc;
+}
+
+/* ------------------------------------------------------------------- write */
+
+struct write_result {
+    const struct fs_file *appender; /* borrowed; NULL unless it is an append */
+    size_t size;
+    fs_written_cb *done;
+    void *context;
+};
+
+static void finish_write(const void *argument)
+{
+    const struct write_result *result = argument;
+
+    if (result->appender != NULL) {
+        fs_append_start_timeout(result->appender);
+    }
+    result->done(result->context, result->size);
+}
+
+/* Whether the file ends elsewhere than the cache expects after the append. */
+static bool has_other_end(const struct fs_file *handle, const struct fs_io *io)
+{
+    struct file_attr attr = { .size = 0 };
+
+    file_overlay_attr(handle->file, &attr);
+    return attr.size != io->offset + io->size;
+}
+
+/* A program stops writing at ENOSPC, but the kernel goes on with every dirty
+ * page. Each would retry all the data that is waiting for space, so one refusal
+ * also applies to the pages that follow within this time. */
+#define FULL_MS 250
+
+static int write_back(const struct fs_caller *caller,
+                      struct fs_file *handle,
+                      const struct fs_io *io,
+                      const void *data)
+{
+    struct client *client = handle->client;
+    int rc;
+
+    if (clock_mono_ms() < handle->full_until_ms) {
+        inode_pages_mark_stale(handle->inode, 0);
+        return -ENOSPC;
+    }
+    handle->has_written_back = true;
+    mapped_files_note_write(&client->mapped, client->inodes,
+                            inode_number(handle->inode),
+                            handle->is_new ? 1 : handle->data_version);
+    rc = fs_write_io(caller, handle, io, data);
+    if (rc == -ENOSPC) {
+        handle->full_until_ms = clock_mono_ms() + FULL_MS;
+    }
+    return rc;
+}
+
+/* A direct write bypasses the pages of other handles. They are dropped before
+ * it completes, or readers would see the zeros after the old end of the file. A
+ * cached write cannot wait for that, because it may have a page locked. */
+int fs_cache_write(const struct fs_caller *caller,
+                   struct fs_file *file,
+                   const struct fs_io *io,
+                   const void *data,
+                   fs_written_cb *done)
+{
+    const struct write_result result = { io->is_append ? file : NULL, io->size,
+                                         done, caller->context };
+    int rc = io->is_writeback ? write_back(caller, file, io, data)
+                              : fs_write_io(caller, file, io, data);
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (!io->is_writeback) {
+        inode_pages_extended(file->inode, io->offset + io->size);
+    }
+    if (io->is_cached && !io->is_writeback) {
+        inode_pages_fill(file->inode, UINT64_MAX);
+    }
+    if (io->is_append && has_other_end(file, io)) {
+        inode_pages_mark_stale(file->inode, 0);
+    }
+    if (file->bypasses_cache && !io->is_cached) {
+        inode_pages_mark_stale(file->inode, io->offset);
+        inode_pages_sync(file->inode, finish_write, &result, sizeof result);
+    } else {
+        finish_write(&result);
+    }
+    return 0;
+}

@@ -1,0 +1,415 @@
+/* The steps that all changes of one inode share: lock fencing, submitting or
+ * deferring the op, and dropping privileges. */
+#include <assert.h>
+
+#include "common/clock.h"
+
+#include "client/fs/fs_impl.h"
+
+/* ------------------------------------------------------------ lock fencing */
+
+/* The change is registered first, so a lock that expires after the check still
+ * fences it. */
+static int begin_change(struct client *client,
+                        uint64_t ino,
+                        struct file *file,
+                        struct fs_file *handle,
+                        bool is_writeback)
+{
+    const struct file_lock_holder *holder =
+        handle != NULL ? &handle->locks : NULL;
+    int rc = handle != NULL ? fs_check_handle(handle) : 0;
+
+    if (rc == 0) {
+        rc = session_is_evicted(client->session) ? -EIO
+                                                 : file_begin_change(file);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = holder != NULL ? file_locks_check(client->locks, ino, holder) : 0;
+    if (rc == 0) {
+        rc = file_locks_check_change(client->locks, ino, holder, is_writeback);
+    }
+    if (rc != 0) {
+        file_end_change(file);
+    }
+    return rc;
+}
+
+int fs_change_begin_open(struct fs_file *handle, bool is_writeback)
+{
+    return begin_change(handle->client, inode_number(handle->inode),
+                        handle->file, handle, is_writeback);
+}
+
+int fs_change_begin(struct client *client,
+                    uint64_t ino,
+                    struct fs_file *handle,
+                    struct file **ret_file)
+{
+    struct file *file = file_find(client->files, ino);
+    int rc = file != NULL ? begin_change(client, ino, file, handle, false) : 0;
+
+    if (rc != 0) {
+        file_put(file);
+        return rc;
+    }
+    *ret_file = file;
+    return 0;
+}
+
+void fs_change_end(struct file *file)
+{
+    if (file != NULL) {
+        file_end_change(file);
+        file_put(file);
+    }
+}
+
+/* -------------------------------------------------------------- submitting */
+
+int fs_commit_deferred_attr(struct inode *inode)
+{
+    struct file *file = inode_find_file(inode);
+    int rc = file != NULL ? file_commit_deferred_attr(file) : 0;
+
+    file_put(file);
+    return rc;
+}
+
+/* The shard alters the changes of a squashed client, which must see that. */
+bool fs_acquire_attr(struct client *client, struct inode *inode)
+{
+    uint64_t ino = inode_number(inode);
+    Gabion__Attr attr;
+
+    if (client->is_squashed) {
+        return inode_info(inode).is_owned &&
+               !inode_info_of(client->inodes, ino).has_file_lease;
+    }
+    if (!leases_acquire_inode(client->leases, ino) &&
+        S_ISDIR(inode_info(inode).mode) &&
+        !leases_acquire_early(client->leases, ino)) {
+        leases_note_change(client->leases, ino);
+    }
+    return inode_info(inode).is_owned && fs_attr_get(client, inode, &attr) == 0;
+}
+
+/* A shard does not recall a client's leases for that client's own ops, so the
+ * client marks what they change. `begun` has been marked already. */
+static void begin_effect(struct client *client,
+                         struct fs_effect *effect,
+                         const struct fs_effect *begun)
+{
+    assert((effect->parent != 0) == (effect->name != NULL));
+    if (effect->ino != 0 && effect->ino != begun->ino) {
+        (effect->is_victim ? inode_removal_begin : inode_change_begin)(
+            client->inodes, effect->ino, &effect->change);
+    }
+    if (effect->parent != 0 && effect->parent != begun->parent &&
+        !client->config.whole_files_only) {
+        inode_change_begin(client->inodes, effect->parent, &effect->directory);
+    }
+}
+
+/* A name may have referred to another inode than the cache indicated. A removed
+ * directory may come back from the trash, without its lease. */
+static void invalidate_others(struct client *client,
+                              const struct fs_effect effects[2],
+                              const Gabion__OpResult *result)
+{
+    for (size_t i = 0; i < result->n_attr; i++) {
+        uint64_t ino = result->attr[i]->ino;
+        struct inode_change change;
+
+        if (S_ISDIR(result->attr[i]->mode) && result->attr[i]->nlink == 0) {
+            leases_note_removed(client->leases, ino);
+        }
+        if (ino != 0 && ino != effects[0].ino && ino != effects[0].parent &&
+            ino != effects[1].ino && ino != effects[1].parent) {
+            inode_change_begin(client->inodes, ino, &change);
+            inode_change_end(&change, NULL);
+            inode_recall(client->inodes, ino);
+        }
+    }
+}
+
+void fs_invalidate_names(struct client *client,
+                         const struct fs_submission *submission,
+                         int rc)
+{
+    for (size_t i = 0; i < 2 && !client->config.whole_files_only; i++) {
+        const struct fs_effect *effect = &submission->effects[i];
+
+        if (effect->parent == 0) {
+            continue;
+        }
+        leases_invalidate(client->leases, effect->parent, effect->ino);
+        if (rc != -EEXIST && rc != -ENOENT && rc != -ENOTEMPTY) {
+            name_cache_note(client->names, effect->parent, effect->name,
+                            NAME_REMOVED, NULL, false);
+        }
+    }
+}
+
+int fs_submit(struct client *client, struct fs_submission *submission)
+{
+    struct fs_effect *effects = submission->effects;
+    struct session_result *result = &submission->result;
+    uint64_t ino = effects[0].parent != 0 ? effects[0].parent : effects[0].ino;
+    int rc;
+
+    assert(ino != 0 && result->reply == NULL);
+    begin_effect(client, &effects[1], &(struct fs_effect){ 0 });
+    begin_effect(client, &effects[0], &effects[1]);
+    rc = submission->n_more == 0
+             ? session_submit(client->session, ino, submission->op, result)
+             : session_submit_batch(client->session, ino, submission->op,
+                                    1 + submission->n_more, result);
+    for (size_t i = 0; i < 2; i++) {
+        inode_change_end(&effects[i].change,
+                         session_result_attr(result, effects[i].ino));
+    }
+    for (size_t i = 0; i < 2; i++) {
+        inode_change_end(&effects[i].directory,
+                         session_result_attr(result, effects[i].parent));
+    }
+    if (rc != 0) {
+        fs_invalidate_names(client, submission, rc);
+    } else if (result->reply != NULL && !client->config.whole_files_only) {
+        for (size_t i = 0; i < result->reply->n_result; i++) {
+            invalidate_others(client, effects, result->reply->result[i]);
+        }
+    }
+    return rc;
+}
+
+int fs_submit_change(struct client *client,
+                     struct inode *inode,
+                     Gabion__Op *op,
+                     Gabion__Attr *ret_attr)
+{
+    uint64_t ino = inode_number(inode);
+    struct fs_submission submission = { .op = op, .effects[0].ino = ino };
+    const Gabion__Attr *attr;
+    int rc = leases_flush(client->leases);
+
+    if (rc == 0) {
+        rc = fs_commit_deferred_attr(inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_submit(client, &submission);
+    attr = session_result_attr(&submission.result, ino);
+    if (rc == 0 && attr == NULL) {
+        rc = -EPROTO;
+    }
+    if (rc == 0 && !fs_attr_cached(inode, ret_attr)) {
+        *ret_attr = *attr;
+    }
+    session_result_clear(&submission.result);
+    return rc;
+}
+
+/* -------------------------------------------------------------------- data */
+
+void fs_end_owned(struct inode *inode, struct file *file)
+{
+    if (!inode_info(inode).is_owned) {
+        file_set_late(file);
+    }
+    inode_end_owned(inode);
+}
+
+/* Whether a cut of the file may be deferred. If so, the file knows its size,
+ * and the caller must call fs_end_owned(). */
+static bool begin_local_cut(struct client *client,
+                            struct inode *inode,
+                            struct file *file)
+{
+    uint64_t ino = inode_number(inode);
+    Gabion__Attr attr;
+
+    if (!leases_cover_files(client->leases, ino) ||
+        !leases_acquire_inode(client->leases, ino) ||
+        !inode_begin_owned(inode)) {
+        return false;
+    }
+    if (inode_attr(inode, &attr)) {
+        file_meta_revalidate(file, &attr);
+    }
+    return true;
+}
+
+/* The file cannot be flushed while a cut waits at the shard, so neither can a
+ * lease be returned. A mount with buffered writes therefore first recalls the
+ * other writers, whose own cuts may be waiting for it. */
+static int prepare_shard_cut(struct client *client, struct inode *inode)
+{
+    struct leased_write write = { .inode = inode, .bytes = BYTE_SET_ALL };
+
+    if (file_store_has_buffered(client->files, inode_number(inode))) {
+        int rc = leases_begin_write(client->leases, &write);
+
+        if (rc != 0) {
+            return rc;
+        }
+        leases_end_write(client->leases, &write);
+    }
+    return leases_flush_to_destroy(client->leases, inode_number(inode));
+}
+
+static int truncate_data(struct client *client,
+                         struct inode *inode,
+                         struct file *file,
+                         uint64_t size)
+{
+    int rc = -ERR_NEEDS_SHARD;
+
+    if (S_ISREG(inode_info(inode).mode) &&
+        begin_local_cut(client, inode, file)) {
+        rc = file_defer_truncate(file, size);
+        fs_end_owned(inode, file);
+    }
+    if (rc != -ERR_NEEDS_SHARD) {
+        return rc;
+    }
+    rc = prepare_shard_cut(client, inode);
+    return rc != 0 ? rc : file_truncate(file, size, clock_real_ns());
+}
+
+int fs_truncate_data(struct client *client,
+                     struct inode *inode,
+                     struct file *file,
+                     uint64_t size)
+{
+    int rc = call_step_begin(client->session, STEP_TRUNCATE);
+
+    return call_step_end(rc != 0 ? rc
+                                 : truncate_data(client, inode, file, size));
+}
+
+static int allocate_data(const struct fs_file *handle,
+                         uint64_t offset,
+                         uint64_t length,
+                         unsigned how)
+{
+    int rc = -ERR_NEEDS_SHARD;
+
+    if (begin_local_cut(handle->client, handle->inode, handle->file)) {
+        rc = file_defer_allocate(handle->file, offset, length, how);
+        fs_end_owned(handle->inode, handle->file);
+    }
+    if (rc != -ERR_NEEDS_SHARD) {
+        return rc;
+    }
+    rc = prepare_shard_cut(handle->client, handle->inode);
+    return rc != 0 ? rc : file_allocate(handle->file, offset, length, how);
+}
+
+int fs_allocate_data(const struct fs_file *handle,
+                     uint64_t offset,
+                     uint64_t length,
+                     unsigned how)
+{
+    int rc = call_step_begin(handle->client->session, STEP_ALLOCATE);
+
+    return call_step_end(rc != 0 ? rc
+                                 : allocate_data(handle, offset, length, how));
+}
+
+/* -------------------------------------------------------------- privileges */
+
+bool fs_is_privileged(const struct fs_caller *caller)
+{
+    return caller->uid == 0;
+}
+
+bool fs_is_in_group(const struct fs_caller *caller, gid_t gid)
+{
+    return caller->gid == gid || (caller->is_in_group != NULL &&
+                                  caller->is_in_group(caller->context, gid));
+}
+
+static int submit_mode(struct client *client,
+                       struct inode *inode,
+                       uint32_t mode)
+{
+    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
+    Gabion__Op op = session_op(&body.base);
+    Gabion__Attr attr;
+
+    body.ino = inode_number(inode);
+    body.valid = FS_SET_MODE;
+    body.mode = mode & 07777u;
+    return fs_submit_change(client, inode, &op, &attr);
+}
+
+int fs_clear_mode(struct client *client, struct inode *inode, uint32_t bits)
+{
+    return submit_mode(client, inode, inode_info(inode).mode & ~bits);
+}
+
+/* Get at least `mode` and `has_xattrs`, which another client may have changed
+ * since the file was opened. A caller that may keep the set-ID bits gains
+ * nothing from old values, and so need not wait for the end of an outage. */
+static int get_privileges(struct client *client,
+                          struct inode *inode,
+                          bool setid,
+                          Gabion__Attr *ret_attr)
+{
+    enum inode_cover cover = inode_cover(inode);
+    struct inode_info info = inode_info(inode);
+
+    if (cover == INODE_COVERED ||
+        leases_has_ranges(client->leases, inode_number(inode)) ||
+        (!setid && (cover == INODE_OVERDUE ||
+                    session_has_unreachable_shard(client->session)))) {
+        ret_attr->mode = info.mode;
+        ret_attr->has_xattrs = info.has_xattrs;
+        return 0;
+    }
+    return fs_stale_if_missing(fs_attr_get(client, inode, ret_attr));
+}
+
+/* For a set-group-ID file that is not group-executable. */
+static bool must_drop_sgid(const struct fs_caller *caller, struct inode *inode)
+{
+    Gabion__Attr attr;
+
+    if (fs_is_privileged(caller)) {
+        return false;
+    }
+    return fs_attr_get(caller->client, inode, &attr) != 0 ||
+           !fs_is_in_group(caller, attr.gid);
+}
+
+int fs_drop_privileges(const struct fs_caller *caller,
+                       struct inode *inode,
+                       bool setid)
+{
+    struct client *client = caller->client;
+    Gabion__Attr attr = GABION__ATTR__INIT;
+    int rc = get_privileges(client, inode, setid, &attr);
+    uint32_t mode = setid ? attr.mode : 0;
+    uint32_t bits = mode & S_ISUID;
+
+    if (rc != 0) {
+        return rc;
+    }
+    if ((mode & S_ISGID) != 0 &&
+        ((mode & S_IXGRP) != 0 || must_drop_sgid(caller, inode))) {
+        bits |= S_ISGID;
+    }
+    if (bits != 0) {
+        rc = submit_mode(client, inode, mode & ~bits);
+        if (rc != 0) {
+            return rc;
+        }
+        /* After a direct write the kernel would keep the old mode. */
+        fs_cache_invalidate_attr(client, inode_number(inode));
+    }
+    return attr.has_xattrs ? fs_remove_capability(client, inode) : 0;
+}

@@ -1,0 +1,427 @@
+/* Opening, flushing and closing regular files.
+ *
+ * An open gets the file's data version, under a
+ * lease or from the shard, so it sees what any client has written
+ * before. A close commits the data, unless no other client can reach the file.
+ */
+#include <stdatomic.h>
+#include <stdlib.h>
+
+#include "common/clock.h"
+
+#include "client/fs/fs_impl.h"
+#include "client/inode/inode_name.h"
+#include "client/inode/inode_pages.h"
+
+#define LOG_PERIOD_MS 5000
+
+int fs_log_failure(const struct fs_file *handle, const char *what, int rc)
+{
+    uint64_t dropped;
+
+    if (rc != 0 &&
+        log_limit_allow(&handle->client->io_errors, LOG_PERIOD_MS, &dropped)) {
+        log_error("cannot %s ino=%#llx error=%s more=%llu", what,
+                  (unsigned long long)inode_number(handle->inode), err_text(rc),
+                  (unsigned long long)dropped);
+    }
+    return rc;
+}
+
+void fs_break_handle(struct fs_file *handle)
+{
+    if (!atomic_exchange(&handle->is_broken, true)) {
+        inode_pages_count_broken(handle->inode, 1);
+    }
+}
+
+/* No write may precede the policy, which may require encryption. */
+static int check_inherited(struct fs_file *handle)
+{
+    Gabion__Attr attr;
+    int rc = fs_attr_get(handle->client, handle->inode, &attr);
+
+    if (rc == -ENOENT || (rc == 0 && attr.nlink == 0 &&
+                          !inode_info(handle->inode).may_open_orphan)) {
+        fs_break_handle(handle);
+        return -EIO;
+    }
+    if (rc == 0) {
+        file_set_policy(handle->file, attr.policy);
+        handle->is_unchecked = false;
+    }
+    return rc;
+}
+
+int fs_check_handle(struct fs_file *handle)
+{
+    if (handle->is_broken) {
+        return -EIO;
+    }
+    return handle->is_unchecked ? check_inherited(handle) : 0;
+}
+
+int fs_check_locks(struct fs_file *handle)
+{
+    int rc = session_is_evicted(handle->client->session)
+                 ? -EIO
+                 : fs_check_handle(handle);
+
+    return rc != 0
+               ? rc
+               : file_locks_check(handle->client->locks,
+                                  inode_number(handle->inode), &handle->locks);
+}
+
+/* ------------------------------------------------------------ open, create */
+
+int fs_new_handle(struct client *client,
+                  struct inode *inode,
+                  int flags,
+                  struct fs_file **ret_handle)
+{
+    struct fs_file *handle = calloc(1, sizeof *handle);
+    int rc;
+
+    if (handle == NULL) {
+        return -ENOMEM;
+    }
+    handle->client = client;
+    handle->inode = inode;
+    handle->flags = flags;
+    handle->error_seq = leases_error_seq(client->leases);
+    rc = inode_open(inode, &handle->file);
+    if (rc != 0) {
+        free(handle);
+        return rc;
+    }
+    lock_scope_init(&handle->scope);
+    (void)file_check_losses(handle->file, &handle->file_losses);
+    *ret_handle = handle;
+    return 0;
+}
+
+void fs_describe_handle(struct fs_file *handle,
+                        struct arena *arena,
+                        Gabion__SavedHandle *saved)
+{
+    saved->flags = handle->flags;
+    saved->is_broken = handle->is_broken;
+    saved->bypasses_cache = handle->bypasses_cache;
+    lock_scope_save(&handle->scope, arena, saved);
+}
+
+/* With the name, a lost lock also fences SQLite's log and journal. */
+void fs_record_handle(struct fs_file *handle, uint64_t opened_by)
+{
+    if (handle->client->config.ledger == NULL) {
+        return;
+    }
+    struct file_origin origin = inode_name_origin(handle->inode);
+    Gabion__SavedHandle saved;
+    struct arena arena = { 0 };
+
+    gabion__saved_handle__init(&saved);
+    fs_describe_handle(handle, &arena, &saved);
+    saved.number = handle->locks.handle;
+    saved.ino = inode_number(handle->inode);
+    saved.parent = origin.parent;
+    saved.name = origin.name;
+    saved.opened_by = opened_by;
+    ledger_put(handle->client->config.ledger,
+               LEDGER_KEY(LEDGER_HANDLES, saved.number, 0), &saved.base);
+    arena_close(&arena);
+}
+
+static void free_handle(struct fs_file *handle)
+{
+    if (handle->is_broken) {
+        inode_pages_count_broken(handle->inode, -1);
+    }
+    lock_scope_close(&handle->scope);
+    inode_close(handle->inode);
+    free(handle);
+}
+
+/* Fetch the attributes. For a file that is about to be read, fetch the layout
+ * instead: the attributes come with it. */
+static int fetch_attr(const struct fs_file *handle,
+                      bool will_read,
+                      Gabion__Attr *ret_attr)
+{
+    bool has_fetched = false;
+    uint64_t version = 0;
+    int rc =
+        will_read ? file_load_layout(handle->file, &has_fetched, &version) : 0;
+
+    if (rc == 0 && has_fetched) {
+        rc = fs_attr_get(handle->client, handle->inode, ret_attr);
+    }
+    if (rc == 0 && (!has_fetched || ret_attr->data_version != version)) {
+        rc = fs_attr_fetch(handle->client, handle->inode, ret_attr);
+    }
+    return rc;
+}
+
+/* Get the current attributes. An inode without a name can be opened only while
+ * this client holds it, because otherwise the shard may free it. */
+static int revalidate(const struct fs_file *handle, Gabion__Attr *ret_attr)
+{
+    struct inode *inode = handle->inode;
+    bool will_read = !fs_is_writable(handle) && !inode_info(inode).was_opened;
+    int rc = fs_attr_cached(inode, ret_attr)
+                 ? 0
+                 : fetch_attr(handle, will_read, ret_attr);
+
+    if (rc != 0) {
+        return fs_stale_if_missing(rc);
+    }
+    if (!S_ISREG(ret_attr->mode)) {
+        return S_ISDIR(ret_attr->mode) ? -EISDIR : -EINVAL;
+    }
+    if (ret_attr->is_sealed && ret_attr->nlink > 0 && fs_is_writable(handle)) {
+        return -EROFS;
+    }
+    if (ret_attr->is_retained && fs_is_writable(handle)) {
+        return -EPERM;
+    }
+    return ret_attr->nlink == 0 && !inode_info(inode).may_open_orphan ? -ESTALE
+                                                                      : 0;
+}
+
+/* Whether the front end may keep its cached pages. If they are stale, it must
+ * also request the attributes again. */
+static bool check_pages(const struct fs_file *handle)
+{
+    if (!inode_pages_check(handle->inode, handle->data_version)) {
+        fs_cache_invalidate_attr(handle->client, inode_number(handle->inode));
+        return false;
+    }
+    return inode_info(handle->inode).was_opened;
+}
+
+static int prepare_handle(const struct fs_caller *caller,
+                          struct fs_file *handle)
+{
+    Gabion__Attr attr;
+    int rc = revalidate(handle, &attr);
+
+    if (rc != 0) {
+        return rc;
+    }
+    /* An owned inode may have a new `file`. */
+    file_meta_revalidate(handle->file, &attr);
+    rc = file_drop_overtaken(handle->file, true);
+    if (rc != 0) {
+        return rc;
+    }
+    file_set_policy(handle->file, attr.policy);
+    handle->data_version = attr.data_version;
+    handle->has_valid_pages = check_pages(handle);
+    if ((handle->flags & O_TRUNC) == 0) {
+        return 0;
+    }
+    rc = fs_drop_privileges(caller, handle->inode, !caller->keeps_setid);
+    return rc != 0 ? rc
+                   : fs_truncate_data(handle->client, handle->inode,
+                                      handle->file, 0);
+}
+
+int fs_open(const struct fs_caller *caller,
+            uint64_t ino,
+            int flags,
+            struct fs_file **ret_file)
+{
+    struct fs_file *handle = NULL;
+    struct inode *inode = NULL;
+    struct file *changed = NULL;
+    int rc = 0;
+
+    if ((flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY &&
+        meta_client_is_mirrored(caller->client->meta, ino)) {
+        return -EROFS;
+    }
+    if ((flags & O_TRUNC) != 0) {
+        rc = fs_change_begin(caller->client, ino, NULL, &changed);
+    }
+    if (rc == 0) {
+        rc = inode_get(caller->client->inodes, ino, &inode);
+    }
+    if (rc == 0) {
+        rc = fs_new_handle(caller->client, inode, flags, &handle);
+    }
+    if (rc == 0) {
+        rc = prepare_handle(caller, handle);
+    }
+    if (rc == 0) {
+        *ret_file = handle;
+    } else if (handle != NULL) {
+        free_handle(handle);
+    }
+    inode_put(inode);
+    fs_change_end(changed);
+    return rc;
+}
+
+/* Attribute changes of a file with set-ID bits cannot be buffered
+ * (file_defer_attr()), because later calls may have to clear those. */
+static void mark_created(struct file *file, const Gabion__Attr *attr)
+{
+    if ((attr->mode & (S_ISUID | S_ISGID)) == 0) {
+        const struct file_attr data = fs_data_attr(attr);
+
+        file_created(file, &data);
+    }
+}
+
+int fs_create(const struct fs_caller *caller,
+              uint64_t parent,
+              const char *name,
+              mode_t mode,
+              int flags,
+              struct fs_created *ret_created)
+{
+    Gabion__Create body = GABION__CREATE__INIT;
+    struct fs_file *handle;
+    Gabion__Attr attr;
+    struct inode *inode;
+    int rc;
+
+    body.parent = parent;
+    body.mode = S_IFREG | (mode & 07777u);
+    rc = fs_create_inode(caller, &body, name, &inode, &attr);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_new_handle(caller->client, inode, flags & ~O_TRUNC, &handle);
+    if (rc == 0) {
+        handle->is_new = true;
+        file_set_policy(handle->file, attr.policy);
+        mark_created(handle->file, &attr);
+        fs_fill_entry(caller->client, inode, &attr, 0, &ret_created->entry);
+        inode_lookup_add(inode);
+        ret_created->file = handle;
+    }
+    inode_put(inode);
+    return rc;
+}
+
+void fs_cache_cancel_open(struct fs_file *file)
+{
+    inode_pages_close(file->inode, fs_is_read_write(file));
+    free_handle(file);
+}
+
+/* ----------------------------------------------------- flush, fsync, close */
+
+/* Commit the data that other clients must see after a close. A read-only handle
+ * matters only if it releases locks: other handles may have written under them.
+ */
+static int flush_on_close(const struct fs_file *handle, bool has_locks)
+{
+    int rc;
+
+    if (!fs_is_writable(handle)) {
+        return has_locks ? file_flush_keep_errors(handle->file) : 0;
+    }
+    if (session_is_evicted(handle->client->session)) {
+        rc = file_flush(handle->file);
+        return rc != 0 ? rc : -EIO; /* earlier changes may be lost */
+    }
+    inode_name_set_origin(handle->inode, handle->file);
+    rc = inode_info(handle->inode).is_owned ? file_close(handle->file)
+                                            : file_flush(handle->file);
+    if (rc != 0) {
+        file_set_late(handle->file);
+    }
+    return rc;
+}
+
+/* How long after a flush the kernel may release the handle. See fs_setlk(). */
+#define CLOSING_MS 100
+
+static void expect_close(struct fs_file *file, int64_t until_ms)
+{
+    _Atomic int64_t *closing_ms = atomic_load(&file->closing_ms);
+
+    if (closing_ms != NULL) {
+        atomic_store(closing_ms, until_ms);
+    }
+}
+
+int fs_flush(struct fs_file *file, uint64_t lock_owner)
+{
+    struct file_locks *locks = file->client->locks;
+    uint64_t ino = inode_number(file->inode);
+    bool has_locks = file_locks_has(locks, ino, lock_owner, false);
+    int rc = fs_log_failure(file, "flush", flush_on_close(file, has_locks));
+    int lock_rc = fs_lock_before_close(file, &lock_owner, has_locks);
+
+    /* Also after an error: the process may be exiting. */
+    rc = rc != 0 ? rc : lock_rc;
+    file_locks_release_owner(locks, ino, lock_owner);
+    expect_close(file, clock_mono_ms() + CLOSING_MS);
+    if (rc == 0 && fs_is_writable(file)) {
+        file_compact(file->file, true);
+    }
+    return file->is_broken || (file->has_loss && fs_is_writable(file)) ? -EIO
+                                                                       : rc;
+}
+
+int fs_sync_file(struct fs_file *handle)
+{
+    bool has_loss = atomic_exchange(&handle->has_loss, false);
+    int rc;
+
+    handle->was_synced = true;
+    file_expect_sync(handle->file);
+    rc = leases_sync(handle->client->leases, &handle->error_seq);
+    if (rc == 0) {
+        rc = file_fsync(handle->file);
+    }
+    if (rc != 0) {
+        file_set_late(handle->file);
+    }
+    has_loss |= unsaved_take_loss(&handle->client->unsaved,
+                                  inode_number(handle->inode));
+    if (file_check_losses(handle->file, &handle->file_losses) || has_loss) {
+        return -EIO;
+    }
+    return rc != 0 ? rc : fs_check_locks(handle);
+}
+
+int fs_fsync(struct fs_file *file)
+{
+    return fs_log_failure(file, "fsync", fs_sync_file(file));
+}
+
+int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
+{
+    struct file_locks *locks = file->client->locks;
+    uint64_t ino = inode_number(file->inode);
+    bool has_locks = file_locks_begin_close(locks, ino, &file->locks);
+    int rc;
+
+    expect_close(file, 0);
+    if (file->has_cache) {
+        inode_pages_close(file->inode, fs_is_read_write(file));
+    }
+    if (file->has_written_back) {
+        mapped_files_note_close(&file->client->mapped, file->client->inodes,
+                                ino);
+    }
+    rc = flush_on_close(file, has_locks);
+    rc = rc != 0 ? rc : fs_lock_before_close(file, NULL, has_locks);
+    fs_append_release(file);
+    (void)fs_log_failure(file, "write back after close", rc);
+    file_locks_close(locks, ino, &file->locks,
+                     inode_info(file->inode).n_open == 1);
+    if (rc == 0 && inode_info(file->inode).n_open == 1) {
+        leases_release_ranges(file->client->leases, ino);
+    }
+    if (closed != NULL) {
+        closed(context, rc);
+    }
+    free_handle(file);
+    return rc;
+}

@@ -1,0 +1,380 @@
+/* Reading and writing open files, and operations on ranges of them. */
+#include <linux/falloc.h>
+#include <unistd.h>
+
+#include "client/fs/fs_impl.h"
+#include "client/inode/inode_pages.h"
+#include "client/quota/quotas.h"
+
+/* -------------------------------------------------------------------- read */
+
+/* Every read revalidates the file, because direct reads and page faults do not
+ * request the attributes first. Under a lease that needs no RPC. */
+static int read_current(const struct fs_file *handle,
+                        const struct fs_io *io,
+                        void *buffer,
+                        struct read_view *view)
+{
+    Gabion__Attr attr;
+    int rc =
+        fs_stale_if_missing(fs_attr_get(handle->client, handle->inode, &attr));
+
+    if (rc != 0) {
+        return rc;
+    }
+    if (io->is_cached) {
+        inode_pages_begin_read(handle->inode);
+        inode_pages_fill(handle->inode, attr.data_version);
+    }
+    rc = file_read_view(handle->file, io->offset, io->size, buffer, view);
+    if (io->is_cached) {
+        inode_pages_end_read(handle->inode);
+    }
+    return rc;
+}
+
+int fs_cache_read(struct fs_file *file,
+                  const struct fs_io *io,
+                  void *buffer,
+                  struct read_view *view)
+{
+    int rc = fs_check_locks(file);
+
+    if (rc == 0) {
+        rc = read_current(file, io, buffer, view);
+    }
+    if (rc == 0 && !io->no_atime) {
+        (void)atime_writer_record(file->client->atimes, file->inode);
+    }
+    return fs_log_failure(file, "read", rc);
+}
+
+/* ------------------------------------------------------------------- write */
+
+/* The handle's first write may take the file's lease. A new file is either
+ * owned already, or in a directory that others use. */
+static void note_data_change(struct fs_file *handle)
+{
+    if (!__atomic_exchange_n(&handle->has_changed, true, __ATOMIC_RELAXED) &&
+        !handle->is_new && (handle->flags & O_TRUNC) == 0) {
+        (void)leases_acquire_inode(handle->client->leases,
+                                   inode_number(handle->inode));
+    }
+}
+
+int fs_commit_unleased(const struct fs_file *handle,
+                       const struct leased_write *write)
+{
+    int rc;
+
+    if (leases_may_buffer(handle->client->leases, write)) {
+        return 0;
+    }
+    if (write->cover == WRITE_UNLEASED) {
+        file_expect_sync(handle->file); /* a few pages then take one RPC */
+    }
+    rc = file_flush(handle->file);
+    if (rc != 0) {
+        file_set_late(handle->file);
+        return rc;
+    }
+    file_compact(handle->file, false);
+    return 0;
+}
+
+static bool is_synced(const struct fs_file *handle, const struct fs_io *io)
+{
+    return io->is_sync || handle->client->config.sync_data;
+}
+
+static int drop_privileges(const struct fs_caller *caller,
+                           const struct fs_file *handle,
+                           const struct fs_io *io)
+{
+    if (!io->is_writeback) {
+        return fs_drop_privileges(caller, handle->inode, !caller->keeps_setid);
+    }
+    return inode_info(handle->inode).has_xattrs
+               ? fs_remove_capability(handle->client, handle->inode)
+               : 0;
+}
+
+/* The lease comes first, because it brings the mode. Xattrs need a query, which
+ * would recall the other writers, so such a file is leased whole. */
+static int write_at(const struct fs_caller *caller,
+                    struct fs_file *handle,
+                    const struct fs_io *io,
+                    const void *data)
+{
+    struct leased_write write = {
+        .inode = handle->inode,
+        .bytes = { .first = io->offset, .end = io->offset + io->size },
+        .pattern =
+            inode_info(handle->inode).has_xattrs ? NULL : &handle->pattern,
+    };
+    int rc;
+
+    if (!byte_set_is_valid(write.bytes)) {
+        return io->size > 0 ? -EFBIG : 0;
+    }
+    rc = leases_begin_write(handle->client->leases, &write);
+    if (rc != 0) {
+        return rc;
+    }
+    rc = file_drop_overtaken(handle->file, false);
+    rc = rc != 0 ? rc : drop_privileges(caller, handle, io);
+    if (rc == 0) {
+        rc = file_write(handle->file, io->offset, io->size, data, false);
+    }
+    leases_end_write(handle->client->leases, &write);
+    return rc != 0 || is_synced(handle, io)
+               ? rc
+               : fs_commit_unleased(handle, &write);
+}
+
+static int write_data(const struct fs_caller *caller,
+                      struct fs_file *handle,
+                      const struct fs_io *io,
+                      const void *data)
+{
+    int rc = fs_check_locks(handle);
+
+    if (rc == 0 && !io->is_writeback) {
+        note_data_change(handle);
+    }
+    if (rc == 0 && io->is_append) {
+        rc = drop_privileges(caller, handle, io);
+    }
+    if (rc == 0 && !io->is_writeback) { /* file_write() skips what was done */
+        rc = call_step_begin(handle->client->session, STEP_WRITE);
+        rc = rc == STEP_WAS_DONE ? 0 : rc;
+    }
+    if (rc == 0) {
+        rc = io->is_append ? fs_append_data(caller, handle, io, data)
+                           : write_at(caller, handle, io, data);
+    }
+    if (rc == 0) {
+        file_note_writer(handle->file, io->is_writeback ? 0 : caller->pid);
+    }
+    if (rc == 0 && is_synced(handle, io)) {
+        rc = fs_sync_file(handle);
+    }
+    return rc;
+}
+
+static bool is_mirrored(const struct fs_file *handle)
+{
+    return meta_client_is_mirrored(handle->client->meta,
+                                   inode_number(handle->inode));
+}
+
+/* Follows a change that may be pending. If its volume has become read-only
+ * meanwhile, the client may already have reported that nothing is. */
+static int sync_if_mirrored(struct fs_file *handle, int rc)
+{
+    return rc == 0 && is_mirrored(handle) ? fs_sync_file(handle) : rc;
+}
+
+static int write_charged(const struct fs_caller *caller,
+                         struct fs_file *handle,
+                         const struct fs_io *io,
+                         const void *data)
+{
+    int rc = fs_change_begin_open(handle, io->is_writeback);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_log_failure(handle, "write", write_data(caller, handle, io, data));
+    rc = sync_if_mirrored(handle, rc);
+    if (rc != 0 && io->is_append) {
+        fs_append_release(handle);
+    }
+    file_end_change(handle->file);
+    return rc;
+}
+
+int fs_write_io(const struct fs_caller *caller,
+                struct fs_file *handle,
+                const struct fs_io *io,
+                const void *data)
+{
+    struct quota_charge charge = { 0 };
+    int rc =
+        io->ignores_quotas
+            ? 0
+            : fs_charge_write(handle, io->is_append ? UINT64_MAX : io->offset,
+                              io->size, UINT64_MAX, &charge);
+
+    if (rc == 0 && is_mirrored(handle) &&
+        !(io->is_writeback && handle->client->is_draining)) {
+        rc = -EROFS;
+    }
+    if (rc == 0) {
+        rc = write_charged(caller, handle, io, data);
+    } else if (io->is_append) {
+        fs_append_release(handle);
+    }
+    if (rc != 0 && io->is_writeback) {
+        /* The kernel keeps a page that it has failed to write. */
+        inode_pages_mark_stale(handle->inode, 0);
+    }
+    quota_charge_end(&charge);
+    return rc;
+}
+
+int fs_write(const struct fs_caller *caller,
+             struct fs_file *file,
+             uint64_t offset,
+             const void *data,
+             size_t size)
+{
+    const struct fs_io io = { .offset = offset,
+                              .size = size,
+                              .is_sync =
+                                  (file->flags & (O_SYNC | O_DSYNC)) != 0 };
+
+    return fs_is_writable(file) ? fs_write_io(caller, file, &io, data) : -EBADF;
+}
+
+/* ------------------------------------------------------------------ ranges */
+
+/* Space is allocated when data is written, so there is nothing to do for a mode
+ * that only reserves it: the result is 0 then. Errors: -EOPNOTSUPP */
+static int allocate_how(int mode)
+{
+    switch (mode) {
+    case 0:
+        return ALLOCATE_EXTEND;
+    case FALLOC_FL_KEEP_SIZE:
+        return 0;
+    case FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE:
+        return ALLOCATE_PUNCH;
+    case FALLOC_FL_ZERO_RANGE | FALLOC_FL_KEEP_SIZE:
+        return ALLOCATE_ZERO;
+    case FALLOC_FL_ZERO_RANGE:
+        return ALLOCATE_ZERO_EXTEND;
+    default:
+        return -EOPNOTSUPP;
+    }
+}
+
+int fs_fallocate(const struct fs_caller *caller,
+                 struct fs_file *file,
+                 int mode,
+                 uint64_t offset,
+                 uint64_t length)
+{
+    int how = allocate_how(mode);
+    int rc = fs_is_writable(file) ? fs_change_begin_open(file, false) : -EBADF;
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = how < 0 ? how : is_mirrored(file) ? -EROFS : 0;
+    if (rc == 0 && how != ALLOCATE_PUNCH) {
+        struct quota_charge charge = { 0 };
+
+        rc = fs_charge_write(file, offset, length, UINT64_MAX, &charge);
+        quota_charge_end(&charge);
+    }
+    if (rc == 0) {
+        rc = fs_drop_privileges(caller, file->inode, !fs_is_privileged(caller));
+    }
+    if (rc == 0 && how != 0) {
+        rc = fs_allocate_data(file, offset, length, (unsigned)how);
+        rc = sync_if_mirrored(file, rc);
+    }
+    if (rc == 0 && (mode & FALLOC_FL_KEEP_SIZE) == 0) {
+        inode_pages_extended(file->inode, offset + length);
+    }
+    file_end_change(file->file);
+    return rc;
+}
+
+int fs_seek(struct fs_file *file,
+            uint64_t offset,
+            int whence,
+            uint64_t *ret_offset)
+{
+    Gabion__Attr unused;
+    int rc = offset <= INT64_MAX ? fs_check_locks(file) : -ENXIO;
+
+    if (rc == 0) {
+        rc = fs_revalidate(file->client, file->inode, true, &unused);
+    }
+    return rc != 0 ? fs_stale_if_missing(rc)
+                   : file_seek(file->file, offset, whence, ret_offset);
+}
+
+/* A copy that a crash has interrupted returns the length that it had reached.
+ */
+static int copy_once(const struct fs_file *source,
+                     uint64_t source_offset,
+                     const struct fs_file *target,
+                     uint64_t target_offset,
+                     uint64_t *length)
+{
+    int rc = call_step_begin(target->client->session, STEP_WRITE);
+
+    if (rc == STEP_WAS_DONE) {
+        *length = call_step_value();
+    } else if (rc == 0) {
+        rc = file_clone(source->file, source_offset, target->file,
+                        target_offset, *length, length);
+    }
+    return call_step_end(rc);
+}
+
+int fs_copy_range(const struct fs_caller *caller,
+                  struct fs_file *source,
+                  uint64_t source_offset,
+                  struct fs_file *target,
+                  uint64_t target_offset,
+                  uint64_t *length)
+{
+    struct leased_write write = { .inode = target->inode,
+                                  .bytes = BYTE_SET_ALL };
+    struct quota_charge charge = { 0 };
+    Gabion__Attr attr;
+    int rc =
+        fs_is_writable(target) ? fs_change_begin_open(target, false) : -EBADF;
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = is_mirrored(target) ? -EROFS : fs_check_locks(source);
+    if (rc == 0) {
+        rc = fs_charge_copy(source, source_offset, target, target_offset,
+                            *length, &charge);
+    }
+    if (rc == 0) { /* as a read does, in case the bytes are copied */
+        rc = fs_attr_get(source->client, source->inode, &attr);
+    }
+    if (rc == 0) {
+        /* file_clone() must know whether it replaces data. */
+        rc = fs_attr_get(target->client, target->inode, &attr);
+    }
+    if (rc == 0) {
+        rc = fs_drop_privileges(caller, target->inode,
+                                !fs_is_privileged(caller));
+    }
+    if (rc == 0) {
+        rc = leases_begin_write(target->client->leases, &write);
+    }
+    if (rc == 0) {
+        /* A recall must not wait for the source, which may be leased too. */
+        leases_end_write(target->client->leases, &write);
+        rc = copy_once(source, source_offset, target, target_offset, length);
+        rc = rc != 0 ? rc : fs_commit_unleased(target, &write);
+        rc = rc == 0 && target->client->config.sync_data
+                 ? fs_sync_file(target)
+                 : sync_if_mirrored(target, rc);
+    }
+    if (rc == 0 && *length > 0) {
+        inode_pages_extended(target->inode, target_offset + *length);
+    }
+    quota_charge_end(&charge);
+    file_end_change(target->file);
+    return rc;
+}

@@ -1,0 +1,484 @@
+/* Creating, linking and removing names. A change is made locally if the
+ * directory is leased (client/lease/leases.h), and otherwise by its shard. */
+#include <string.h>
+
+#include "cluster/meta/ino.h"
+#include "cluster/meta/property_table.h"
+#include "cluster/meta/root_only.h"
+#include "cluster/meta/trash_series.h"
+#include "cluster/validate/validate.h"
+#include "common/clock.h"
+#include "common/feature.h"
+#include "proto/wire.h"
+
+#include "client/fs/fs_impl.h"
+#include "client/inode/layout_cache.h"
+#include "client/quota/quotas.h"
+
+PROPERTY_ASSERT(VOLUME, LINK, CONFINE);
+
+bool fs_is_dots(const char *name)
+{
+    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
+}
+
+int fs_check_name(const char *name)
+{
+    size_t length = (size_t)(strchrnul(name, '/') - name);
+
+    if (length > NAME_LENGTH_MAX) {
+        return -ENAMETOOLONG;
+    }
+    return length == 0 || name[length] != '\0' || fs_is_dots(name) ? -EINVAL
+                                                                   : 0;
+}
+
+/* ------------------------------------------------------------ cached names */
+
+void fs_note_name(struct client *client,
+                  uint64_t parent,
+                  const char *name,
+                  const Gabion__Attr *attr,
+                  const struct inode_change *change,
+                  bool is_last)
+{
+    struct name_target target = { 0 };
+
+    if (attr != NULL) {
+        target = (struct name_target){ attr->ino, attr->mode & S_IFMT };
+    }
+    name_cache_note(client->names, parent, name, target, change, is_last);
+    leases_note_name(client->leases, parent, name, target.ino, target.type);
+}
+
+/* ---------------------------------------------------------------- creating */
+
+/* Submit the op that gives the inode a name in the directory, and cache the new
+ * attributes of both. */
+static int submit_name(struct client *client,
+                       Gabion__Op *op,
+                       uint64_t parent,
+                       const char *name,
+                       struct inode *inode,
+                       Gabion__Attr *ret_attr)
+{
+    uint64_t ino = inode_number(inode);
+    struct fs_submission submission = {
+        .op = op, .effects[0] = { .parent = parent, .name = name, .ino = ino }
+    };
+    const Gabion__Attr *attr;
+    int rc = leases_flush(client->leases);
+
+    if (rc == 0) {
+        rc = fs_submit(client, &submission);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    attr = session_result_attr(&submission.result, ino);
+    if (attr == NULL) { /* it is in another shard than its directory */
+        rc = fs_attr_fetch(client, inode, ret_attr);
+    } else {
+        *ret_attr = *attr;
+    }
+    if (rc == 0) {
+        fs_note_name(client, parent, name, ret_attr,
+                     &submission.effects[0].directory, true);
+        leases_note_change(client->leases, parent);
+    } else {
+        fs_invalidate_names(client, &submission, rc);
+    }
+    session_result_clear(&submission.result);
+    return rc;
+}
+
+static unsigned choose_slot(struct client *client,
+                            const Gabion__Create *body,
+                            const char *name)
+{
+    const struct dir_slot_tree tree = {
+        .inodes = client->inodes,
+        .top = client->root,
+        .top_depth = client->root_depth,
+        .n_shards = meta_client_n_shards(client->meta),
+        .is_leased = leases_has(client->leases, body->parent),
+    };
+
+    if (client->config.dir_placement == DIR_PLACEMENT_AUTO) {
+        return dir_placement_slot(&client->placement, &tree, body->parent,
+                                  body->mode);
+    }
+    return S_ISDIR(body->mode) ? dir_slot(&tree, body->parent, name)
+                               : ino_slot(body->parent);
+}
+
+static int create_inode(const struct fs_caller *caller,
+                        Gabion__Create *body,
+                        const char *name,
+                        struct inode **ret_inode,
+                        Gabion__Attr *ret_attr)
+{
+    struct client *client = caller->client;
+    Gabion__Op op = session_op(&body->base);
+    struct quota_charge charge = { 0 };
+    int rc = fs_check_name(name);
+
+    if (rc == 0) {
+        rc = session_new_ino(client->session, choose_slot(client, body, name),
+                             &body->ino);
+        body->ino = ino_in_realm(body->ino, ino_realm(body->parent));
+    }
+    if (rc == 0) {
+        rc = inode_get(client->inodes, body->ino, ret_inode);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    removal_series_end(&client->removals, caller->pid);
+    inode_name_set(*ret_inode, body->parent, name);
+    body->name = wire_text(name);
+    body->umask = caller->umask & 0777u;
+    body->uid = caller->uid;
+    body->gid = caller->gid;
+    body->exclusive = true;
+    rc = fs_charge_create(client, body, &charge);
+    if (rc == 0) {
+        rc = leases_prepare(client->leases, body->parent, name);
+    }
+    if (rc == 0) {
+        rc = leases_apply(client->leases, op, ret_attr);
+    }
+    if (rc == -ERR_NEEDS_SHARD) {
+        rc = submit_name(client, &op, body->parent, name, *ret_inode, ret_attr);
+        if (rc == 0 && S_ISDIR(body->mode)) {
+            leases_note_new(client->leases, body->ino);
+        }
+    }
+    quota_charge_end(&charge);
+    if (rc != 0) {
+        inode_put(*ret_inode);
+        *ret_inode = NULL;
+    }
+    return rc;
+}
+
+/* Get the inode that the call has named before a crash. */
+static int find_named(struct client *client,
+                      uint64_t ino,
+                      struct inode **ret_inode,
+                      Gabion__Attr *ret_attr)
+{
+    int rc = inode_get(client->inodes, ino, ret_inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_attr_fetch(client, *ret_inode, ret_attr);
+    if (rc != 0) {
+        inode_put(*ret_inode);
+    }
+    return rc;
+}
+
+int fs_create_inode(const struct fs_caller *caller,
+                    Gabion__Create *body,
+                    const char *name,
+                    struct inode **ret_inode,
+                    Gabion__Attr *ret_attr)
+{
+    int rc = call_step_begin(caller->client->session, STEP_CREATE);
+
+    if (rc == 0) {
+        rc = create_inode(caller, body, name, ret_inode, ret_attr);
+    } else if (rc == STEP_WAS_DONE) {
+        rc = find_named(caller->client, call_step_value(), ret_inode, ret_attr);
+        if (rc == 0) {
+            inode_name_set(*ret_inode, body->parent, name);
+        }
+    }
+    call_step_set(STEP_NONE);
+    return rc;
+}
+
+static int create_entry(const struct fs_caller *caller,
+                        Gabion__Create *body,
+                        const char *name,
+                        struct fs_entry *ret_entry)
+{
+    Gabion__Attr attr;
+    struct inode *inode;
+    int rc = fs_create_inode(caller, body, name, &inode, &attr);
+
+    if (rc == 0) {
+        fs_fill_entry(caller->client, inode, &attr, 0, ret_entry);
+        inode_lookup_add(inode);
+        inode_put(inode);
+    }
+    return rc;
+}
+
+int fs_mknod(const struct fs_caller *caller,
+             uint64_t parent,
+             const char *name,
+             mode_t mode,
+             dev_t rdev,
+             struct fs_entry *ret_entry)
+{
+    Gabion__Create body = GABION__CREATE__INIT;
+
+    if (caller->client->is_squashed && root_only_node(mode, rdev)) {
+        return -EPERM;
+    }
+    body.parent = parent;
+    body.mode = mode;
+    body.rdev = rdev;
+    return create_entry(caller, &body, name, ret_entry);
+}
+
+int fs_mkdir(const struct fs_caller *caller,
+             uint64_t parent,
+             const char *name,
+             mode_t mode,
+             struct fs_entry *ret_entry)
+{
+    return fs_mknod(caller, parent, name, S_IFDIR | (mode & 07777u), 0,
+                    ret_entry);
+}
+
+int fs_symlink(const struct fs_caller *caller,
+               uint64_t parent,
+               const char *name,
+               const char *target,
+               struct fs_entry *ret_entry)
+{
+    Gabion__Create body = GABION__CREATE__INIT;
+
+    body.parent = parent;
+    body.mode = S_IFLNK | 0777u;
+    body.target = wire_text(target);
+    return create_entry(caller, &body, name, ret_entry);
+}
+
+int fs_readlink(struct client *client,
+                uint64_t ino,
+                char ret_target[PATH_MAX + 1])
+{
+    int rc = meta_client_read_link(client->meta, 0, ino, ret_target);
+    struct inode *inode = rc == 0 ? inode_find(client->inodes, ino) : NULL;
+
+    if (inode != NULL) {
+        (void)atime_writer_record(client->atimes, inode);
+        inode_put(inode);
+    }
+    return rc;
+}
+
+static int add_link(struct client *client,
+                    uint64_t ino,
+                    uint64_t parent,
+                    const char *name,
+                    struct fs_entry *ret_entry)
+{
+    Gabion__Link body = GABION__LINK__INIT;
+    Gabion__Op op = session_op(&body.base);
+    Gabion__Attr attr;
+    struct quota_arrival arrival = { 0 };
+    struct inode *inode;
+    int rc = fs_check_name(name);
+
+    if (rc == 0 && ino_realm(ino) != ino_realm(parent)) {
+        rc = -EXDEV;
+    }
+    if (rc == 0) {
+        rc = fs_charge_link(client, ino, parent, &arrival);
+    }
+    if (rc == 0) {
+        rc = inode_get(client->inodes, ino, &inode);
+    }
+    if (rc != 0) {
+        fs_end_arrival(client, &arrival, rc);
+        return rc;
+    }
+    layout_cache_prepare_rename(client->file_meta.ahead, ino);
+    body.ino = ino;
+    body.parent = parent;
+    body.name = wire_text(name);
+    rc = leases_prepare(client->leases, parent, name);
+    if (rc == 0) {
+        (void)leases_acquire_inode(client->leases, ino);
+        rc = leases_apply(client->leases, op, &attr);
+    }
+    if (rc == -ERR_NEEDS_SHARD) {
+        rc = leases_expose(client->leases, ino, parent);
+        if (rc == 0) {
+            rc = fs_commit_deferred_attr(inode);
+        }
+        if (rc == 0) {
+            rc = submit_name(client, &op, parent, name, inode, &attr);
+        }
+    }
+    fs_end_arrival(client, &arrival, rc);
+    if (rc == 0) {
+        fs_fill_entry(client, inode, &attr, 0, ret_entry);
+        inode_lookup_add(inode);
+    }
+    inode_put(inode);
+    return rc;
+}
+
+int fs_link(struct client *client,
+            uint64_t ino,
+            uint64_t parent,
+            const char *name,
+            struct fs_entry *ret_entry)
+{
+    int rc = call_step_begin(client->session, STEP_LINK);
+    struct inode *inode;
+    Gabion__Attr attr;
+
+    if (rc == 0) {
+        rc = add_link(client, ino, parent, name, ret_entry);
+    } else if (rc == STEP_WAS_DONE) {
+        rc = find_named(client, ino, &inode, &attr);
+        if (rc == 0) {
+            fs_fill_entry(client, inode, &attr, 0, ret_entry);
+            inode_lookup_add(inode);
+            inode_put(inode);
+        }
+    }
+    return call_step_end(rc);
+}
+
+/* ---------------------------------------------------------------- removing */
+
+/* Remove under leases, taking them first if that is likely to pay off.
+ * Errors: those of leases_apply() */
+static int remove_locally(struct client *client,
+                          Gabion__Op op,
+                          const char *name)
+{
+    uint64_t parent = op.unlink->parent;
+    bool is_directory = op.unlink->directory;
+    struct leases *leases = client->leases;
+    uint64_t ino;
+    int rc;
+
+    if (is_directory) {
+        leases_note_rmdir(leases);
+    }
+    rc = leases_prepare(leases, parent, name);
+    if (rc != 0) {
+        return rc;
+    }
+    leases_prepare_inode(leases, name_cache_hint(client->names, parent, name),
+                         parent, parent);
+    rc = leases_apply(leases, op, NULL);
+    if (rc == -ERR_NEEDS_SHARD && is_directory &&
+        leases_find(leases, parent, name, &ino) == 0 &&
+        leases_acquire_early(leases, ino)) {
+        rc = leases_apply(leases, op, NULL);
+    }
+    return rc;
+}
+
+/* If the file has lost its last name, stop retrying data that could not be
+ * stored. `attr` may be NULL. */
+static void discard_failed(struct client *client, const Gabion__Attr *attr)
+{
+    struct file *file = attr != NULL && attr->nlink == 0
+                            ? file_find(client->files, attr->ino)
+                            : NULL;
+
+    if (file == NULL) {
+        return;
+    }
+    if (file_has_failed(file) &&
+        !inode_discard_on_forget(client->inodes, attr->ino)) {
+        file_store_discard(client->files, attr->ino);
+    }
+    file_put(file);
+}
+
+static int remove_name(struct client *client,
+                       pid_t pid,
+                       uint64_t parent,
+                       const char *name,
+                       bool is_directory)
+{
+    Gabion__Unlink body = GABION__UNLINK__INIT;
+    Gabion__Op op = session_op(&body.base);
+    struct fs_submission submission = {
+        .op = &op,
+        .effects[0] = { .parent = parent, .name = name, .is_victim = true }
+    };
+    struct fs_effect *removal = &submission.effects[0];
+    int rc = fs_check_name(name);
+
+    body.parent = parent;
+    body.name = wire_text(name);
+    body.directory = is_directory;
+    if (session_has_trash(client->session) &&
+        session_feature_level(client->session, 0) >=
+            FEATURE_LEVEL_TRASH_SERIES) {
+        body.series_ns =
+            removal_series_extend(&client->removals, pid, clock_real_ns());
+        if (session_feature_level(client->session, 0) <
+            FEATURE_LEVEL_COHERENCE) {
+            body.series_ns = trash_series_began_ns(body.series_ns);
+        }
+    }
+    if (!is_directory) {
+        rename_guard_note_removal(client->renames, parent, name);
+    }
+    if (rc == 0) {
+        rc = file_locks_is_fenced(client->locks, &op)
+                 ? -EIO
+                 : remove_locally(client, op, name);
+    }
+    if (rc != -ERR_NEEDS_SHARD) {
+        return rc;
+    }
+    rc = is_directory ? leases_flush(client->leases)
+                      : leases_flush_to_destroy(
+                            client->leases,
+                            name_cache_hint(client->names, parent, name));
+    if (rc != 0) {
+        return rc;
+    }
+    removal->ino = name_cache_hint(client->names, parent, name);
+    op.held_open = true; /* the front end may have a reference */
+    rc = fs_submit(client, &submission);
+    if (rc == 0) {
+        fs_note_name(client, parent, name, NULL, &removal->directory, true);
+        discard_failed(client,
+                       session_result_attr(&submission.result, removal->ino));
+        session_result_clear(&submission.result);
+        leases_note_change(client->leases, parent);
+    }
+    return rc;
+}
+
+int fs_remove(struct client *client,
+              pid_t pid,
+              uint64_t parent,
+              const char *name,
+              bool is_directory)
+{
+    uint64_t ino = name_cache_hint(client->names, parent, name);
+    int rc = call_step_begin(client->session, STEP_UNLINK);
+
+    rc = call_step_end(
+        rc != 0 ? rc : remove_name(client, pid, parent, name, is_directory));
+    quotas_note_nameless(client->quotas, ino);
+    return rc;
+}
+
+int fs_unlink(struct client *client, uint64_t parent, const char *name)
+{
+    return fs_remove(client, 0, parent, name, false);
+}
+
+int fs_rmdir(struct client *client, uint64_t parent, const char *name)
+{
+    return fs_remove(client, 0, parent, name, true);
+}

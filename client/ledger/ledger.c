@@ -1,0 +1,445 @@
+/* Writing the ledger. ledger_impl.h describes its format. */
+#include "client/ledger/ledger.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "common/log.h"
+#include "common/thread/lock_guard.h"
+
+#include "client/ledger/ledger_impl.h"
+
+/* The file grows in steps of this size. It is sparse. */
+#define GROWTH ((size_t)1 << 20)
+
+#define BUFFER_ZEROS 64u
+
+#define PAGE_SIZE_MIN 4096u
+
+/* While free slots have more memory, the ledger takes none without returning as
+ * much. Otherwise each size class would keep its own peak. */
+#define SPARE_SIZE_MAX ((size_t)64 << 20)
+
+static _Noreturn void out_of_memory(void)
+{
+    log_error("out of shared memory for the state that survives a crash");
+    abort();
+}
+
+/* The compiler must keep all other stores on their side of this one. */
+static void store(struct ledger *ledger, ledger_word *word, uint64_t value)
+{
+    atomic_store_explicit(word, ledger_encode(ledger, word, value),
+                          memory_order_release);
+    atomic_signal_fence(memory_order_seq_cst);
+}
+
+/* -------------------------------------------------------------------- slots */
+
+static void set_state(struct ledger *ledger,
+                      const struct slot_entry *entry,
+                      enum slot_state state)
+{
+    store(ledger, &entry->slot->state, entry->size_class << 8 | state);
+}
+
+struct slot_entry *ledger_new_entry(struct ledger *ledger,
+                                    size_t position,
+                                    unsigned size_class)
+{
+    struct slot_entry *entry = calloc(1, sizeof *entry);
+
+    if (entry == NULL) {
+        out_of_memory();
+    }
+    entry->slot = (void *)((uint8_t *)ledger->header + position);
+    entry->size_class = size_class;
+    entry->buffer.bytes = entry->slot->bytes;
+    entry->buffer.capacity =
+        ledger_class_size(size_class) - sizeof(struct slot);
+    return entry;
+}
+
+static struct slot_entry *add_slot_locked(struct ledger *ledger,
+                                          unsigned size_class)
+{
+    struct slot_entry *entry =
+        ledger_new_entry(ledger, ledger->end, size_class);
+
+    ledger->end += ledger_class_size(size_class);
+    if (ledger->end > ledger->file_size) {
+        ledger->file_size = roundup(ledger->end, GROWTH);
+        if (ledger->file_size > LEDGER_SIZE_MAX ||
+            ftruncate(ledger->fd, (off_t)ledger->file_size) != 0) {
+            out_of_memory();
+        }
+    }
+    set_state(ledger, entry, SLOT_FREE);
+    store(ledger, &ledger->header->end, ledger->end);
+    return entry;
+}
+
+static unsigned class_for(size_t size)
+{
+    size_t needed = sizeof(struct slot) + size;
+    unsigned size_class = 0;
+
+    while (ledger_class_size(size_class + 4) < needed) {
+        size_class += 4;
+    }
+    while (ledger_class_size(size_class) < needed) {
+        size_class++;
+    }
+    assert(size_class < LEDGER_N_CLASSES);
+    return size_class;
+}
+
+static size_t spare_size_of(unsigned size_class)
+{
+    size_t size = ledger_class_size(size_class);
+
+    return size > PAGE_SIZE_MIN && size > (size_t)getpagesize() ? size : 0;
+}
+
+/* Return the pages of the first free slot of the class. */
+static void trim_slot_locked(struct ledger *ledger, unsigned size_class)
+{
+    struct slot_entry *entry = SLIST_FIRST(&ledger->free[size_class]);
+    size_t page_size = (size_t)getpagesize();
+    size_t skipped = -(uintptr_t)entry->buffer.bytes % page_size;
+    size_t n_pages = (entry->buffer.capacity - skipped) / page_size;
+
+    (void)madvise(entry->buffer.bytes + skipped, n_pages * page_size,
+                  MADV_REMOVE);
+    entry->n_mapped = 0;
+    ledger->spare_size -= spare_size_of(size_class);
+    SLIST_REMOVE_HEAD(&ledger->free[size_class], next);
+    SLIST_INSERT_HEAD(&ledger->trimmed[size_class], entry, next);
+}
+
+/* The buffers for requests are large and in constant use, so they come last. */
+static void trim_locked(struct ledger *ledger, size_t kept_size)
+{
+    unsigned size_class = class_for((size_t)getpagesize());
+
+    while (ledger->spare_size > kept_size) {
+        assert(size_class < LEDGER_N_CLASSES);
+        if (SLIST_EMPTY(&ledger->free[size_class])) {
+            size_class++;
+        } else {
+            trim_slot_locked(ledger, size_class);
+        }
+    }
+}
+
+/* The slot stays free in the shared memory. */
+static struct slot_entry *take_slot(struct ledger *ledger, size_t size)
+{
+    unsigned size_class = class_for(size);
+    size_t spare_size = spare_size_of(size_class);
+    LOCK_GUARD(&ledger->lock);
+    struct slot_entry *entry = SLIST_FIRST(&ledger->free[size_class]);
+
+    assert(ledger->damage == NULL);
+    if (entry != NULL) {
+        SLIST_REMOVE_HEAD(&ledger->free[size_class], next);
+        ledger->spare_size -= spare_size;
+        return entry;
+    }
+    if (ledger->spare_size > SPARE_SIZE_MAX + spare_size) {
+        trim_locked(ledger, ledger->spare_size - spare_size);
+    }
+    entry = SLIST_FIRST(&ledger->trimmed[size_class]);
+    if (entry == NULL) {
+        return add_slot_locked(ledger, size_class);
+    }
+    SLIST_REMOVE_HEAD(&ledger->trimmed[size_class], next);
+    return entry;
+}
+
+/* One system call costs less than a fault for each page. Linux before 5.14
+ * lacks it. */
+static void map_pages(struct slot_entry *entry, size_t size)
+{
+    uint8_t *bytes = entry->buffer.bytes;
+
+    if (size > entry->n_mapped && size > PAGE_SIZE_MIN) {
+        size_t before = (uintptr_t)bytes % (size_t)getpagesize();
+
+        if (madvise(bytes - before, before + size, MADV_POPULATE_WRITE) != 0) {
+            memset(bytes, 0, size);
+        }
+        entry->n_mapped = size;
+    }
+}
+
+void ledger_free_locked(struct ledger *ledger, struct slot_entry *entry)
+{
+    set_state(ledger, entry, SLOT_FREE);
+    SLIST_INSERT_HEAD(&ledger->free[entry->size_class], entry, next);
+    ledger->spare_size += spare_size_of(entry->size_class);
+}
+
+void ledger_trim(struct ledger *ledger)
+{
+    if (ledger != NULL) {
+        LOCK_GUARD(&ledger->lock);
+        trim_locked(ledger, 0);
+    }
+}
+
+/* ------------------------------------------------------------------ records */
+
+static struct slot_label label_of(struct ledger_key key, size_t size)
+{
+    return (struct slot_label){ .major = key.major,
+                                .minor = key.minor,
+                                .table = key.table,
+                                .size = (uint32_t)size };
+}
+
+static size_t index_of(const struct slot_label *label)
+{
+    return label->table % LEDGER_N_INDEXES;
+}
+
+static uint64_t hash_of(const struct slot_label *label)
+{
+    return hash_u64(label->major) + label->minor;
+}
+
+struct slot_entry *ledger_find_locked(const struct ledger *ledger,
+                                      const struct slot_label *label)
+{
+    HASH_TABLE_FOR_EACH_MATCH (link, &ledger->live[index_of(label)],
+                               hash_of(label)) {
+        struct slot_entry *entry = HASH_ENTRY(link, struct slot_entry, link);
+
+        if (entry->label.table == label->table &&
+            entry->label.major == label->major &&
+            entry->label.minor == label->minor) {
+            return entry;
+        }
+    }
+    return NULL;
+}
+
+static void erase_locked(struct ledger *ledger, const struct slot_label *label)
+{
+    struct slot_entry *entry = ledger_find_locked(ledger, label);
+
+    if (entry != NULL) {
+        hash_table_remove(&ledger->live[index_of(label)], &entry->link);
+        ledger_free_locked(ledger, entry);
+    }
+}
+
+void ledger_index_locked(struct ledger *ledger, struct slot_entry *entry)
+{
+    erase_locked(ledger, &entry->label);
+    hash_table_insert(&ledger->live[index_of(&entry->label)], &entry->link,
+                      hash_of(&entry->label));
+}
+
+/* `checksum` is that of the bytes. */
+static void make_live_locked(struct ledger *ledger,
+                             struct slot_entry *entry,
+                             uint32_t checksum)
+{
+    entry->label.version = ledger->version;
+    entry->slot->label = entry->label;
+    entry->slot->checksum =
+        checksum_extend_crc32c(checksum, &entry->label, sizeof entry->label);
+    set_state(ledger, entry, SLOT_LIVE);
+}
+
+static struct slot_entry *fill_slot(struct ledger *ledger,
+                                    const struct ledger_record *record)
+{
+    size_t size = record->message != NULL
+                      ? protobuf_c_message_get_packed_size(record->message)
+                      : record->size;
+    struct slot_entry *entry = take_slot(ledger, size);
+
+    entry->label = label_of(record->key, size);
+    map_pages(entry, size);
+    if (record->message != NULL) {
+        (void)protobuf_c_message_pack(record->message, entry->buffer.bytes);
+    } else if (size > 0) {
+        memcpy(entry->buffer.bytes, record->bytes, size);
+    }
+    return entry;
+}
+
+void ledger_put_all(struct ledger *ledger,
+                    const struct ledger_record *records,
+                    size_t n)
+{
+    struct slot_entry *entries[LEDGER_PUT_MAX];
+    uint32_t checksums[LEDGER_PUT_MAX];
+
+    if (ledger == NULL) {
+        return;
+    }
+    assert(n <= LEDGER_PUT_MAX);
+    for (size_t i = 0; i < n; i++) {
+        entries[i] = fill_slot(ledger, &records[i]);
+        checksums[i] =
+            checksum_crc32c(entries[i]->buffer.bytes, entries[i]->label.size);
+    }
+    LOCK_GUARD(&ledger->lock);
+    ledger->version++;
+    for (size_t i = 0; i < n; i++) {
+        make_live_locked(ledger, entries[i], checksums[i]);
+    }
+    store(ledger, &ledger->header->version, ledger->version);
+    for (size_t i = 0; i < n; i++) {
+        ledger_index_locked(ledger, entries[i]);
+    }
+}
+
+void ledger_put(struct ledger *ledger,
+                struct ledger_key key,
+                const ProtobufCMessage *message)
+{
+    const struct ledger_record record = { .key = key, .message = message };
+
+    ledger_put_all(ledger, &record, 1);
+}
+
+void ledger_erase_range(struct ledger *ledger,
+                        struct ledger_key first,
+                        uint64_t n)
+{
+    struct slot_label label = label_of(first, 0);
+
+    if (ledger == NULL || n == 0) {
+        return;
+    }
+    LOCK_GUARD(&ledger->lock);
+    for (; n > 0 && ledger->live[index_of(&label)].n_entries > 0;
+         n--, label.minor++) {
+        erase_locked(ledger, &label);
+    }
+}
+
+void ledger_erase(struct ledger *ledger, struct ledger_key key)
+{
+    ledger_erase_range(ledger, key, 1);
+}
+
+/* ------------------------------------------------------------------ buffers */
+
+struct ledger_buffer *ledger_take_buffer(struct ledger *ledger, size_t size)
+{
+    struct slot_entry *entry = take_slot(ledger, size);
+
+    map_pages(entry, size);
+    memset(entry->buffer.bytes, 0, BUFFER_ZEROS);
+    set_state(ledger, entry, SLOT_BUFFER);
+    return &entry->buffer;
+}
+
+/* The header advances first, so that the slot is at no moment ignored. */
+void ledger_seal_buffer(struct ledger *ledger,
+                        struct ledger_buffer *buffer,
+                        struct ledger_key key,
+                        size_t size)
+{
+    struct slot_entry *entry = (struct slot_entry *)buffer;
+    uint32_t checksum = checksum_crc32c(buffer->bytes, size);
+
+    assert(size <= buffer->capacity);
+    entry->label = label_of(key, size);
+    LOCK_GUARD(&ledger->lock);
+    store(ledger, &ledger->header->version, ++ledger->version);
+    make_live_locked(ledger, entry, checksum);
+    ledger_index_locked(ledger, entry);
+}
+
+void ledger_free_buffer(struct ledger *ledger, struct ledger_buffer *buffer)
+{
+    LOCK_GUARD(&ledger->lock);
+    ledger_free_locked(ledger, (struct slot_entry *)buffer);
+}
+
+/* --------------------------------------------------------------------- life */
+
+void ledger_set_faults(struct ledger *ledger, unsigned n)
+{
+    store(ledger, &ledger->header->n_faults, n);
+}
+
+int ledger_map(int fd, struct ledger **ret_ledger)
+{
+    struct ledger *ledger = calloc(1, sizeof *ledger);
+
+    if (ledger == NULL) {
+        return -ENOMEM;
+    }
+    ledger->header =
+        mmap(NULL, LEDGER_SIZE_MAX, PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
+    if (ledger->header == MAP_FAILED) {
+        free(ledger);
+        return -ENOMEM;
+    }
+    /* A core dump would fill the holes. */
+    (void)madvise(ledger->header, LEDGER_SIZE_MAX, MADV_DONTDUMP);
+    ledger->fd = fd;
+    (void)pthread_mutex_init(&ledger->lock, NULL);
+    *ret_ledger = ledger;
+    return 0;
+}
+
+int ledger_create(int fd, struct ledger **ret_ledger)
+{
+    int rc = ftruncate(fd, GROWTH) == 0 ? ledger_map(fd, ret_ledger) : -ENOMEM;
+
+    if (rc == 0) {
+        struct ledger *ledger = *ret_ledger;
+
+        ledger->file_size = GROWTH;
+        ledger->end = sizeof *ledger->header;
+        ledger->header->magic = LEDGER_MAGIC;
+        store(ledger, &ledger->header->end, ledger->end);
+        store(ledger, &ledger->header->version, 0);
+        ledger_set_faults(ledger, 0);
+    }
+    return rc;
+}
+
+static void free_entries(struct slot_list *list)
+{
+    while (!SLIST_EMPTY(list)) {
+        struct slot_entry *entry = SLIST_FIRST(list);
+
+        SLIST_REMOVE_HEAD(list, next);
+        free(entry);
+    }
+}
+
+void ledger_close(struct ledger *ledger)
+{
+    if (ledger == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < LEDGER_N_INDEXES; i++) {
+        HASH_TABLE_FOR_EACH (link, &ledger->live[i]) {
+            free(HASH_ENTRY(link, struct slot_entry, link));
+        }
+        hash_table_close(&ledger->live[i]);
+    }
+    for (size_t i = 0; i < LEDGER_N_CLASSES; i++) {
+        free_entries(&ledger->free[i]);
+        free_entries(&ledger->trimmed[i]);
+    }
+    free_entries(&ledger->inherited);
+    (void)pthread_mutex_destroy(&ledger->lock);
+    (void)munmap(ledger->header, LEDGER_SIZE_MAX);
+    free(ledger);
+}

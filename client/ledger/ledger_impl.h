@@ -1,0 +1,131 @@
+/* The format of the ledger. Private to ledger.c and ledger_read.c.
+ *
+ *     header │ slot │ slot │ ... │ unused
+ *                                ▲ header.end
+ *
+ * A slot keeps its size, and is reused for records of that size class. Every
+ * change takes effect by the store of one *word*, which has a value and a check
+ * of that value and of its own position. Zeros are not a valid word, so damage
+ * cannot make a record look erased.
+ *
+ * A put fills free slots, marks them as live with the next version, advances
+ * header.version, and then frees the slots that it replaces. A reader ignores
+ * the version that the header has not reached, and of two records with one key
+ * takes the later. A running process only writes to this memory, and has its
+ * own index. */
+#pragma once
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <sys/queue.h>
+
+#include "common/checksum.h"
+#include "common/hash_table.h"
+
+#include "client/ledger/ledger.h"
+
+#define LEDGER_MAGIC    UINT64_C(0x324744454c424147) /* "GABLEDG2" */
+#define LEDGER_SIZE_MAX ((size_t)16 << 30)           /* of address space */
+
+#define LEDGER_CHECK_BITS 24u
+#define LEDGER_VALUE_MAX  (UINT64_MAX >> LEDGER_CHECK_BITS)
+
+#define LEDGER_N_CLASSES 93u /* from 128 bytes to 1 GiB */
+#define LEDGER_ALIGNMENT 32u /* of slots */
+
+/* Each table has an index of its own, so that the small ones that every call
+ * uses stay in the processor's cache. */
+#define LEDGER_N_INDEXES 32u
+
+typedef _Atomic uint64_t ledger_word;
+
+struct ledger_header {
+    uint64_t magic;
+    ledger_word end;
+    ledger_word version; /* its low bits */
+    ledger_word n_faults;
+};
+
+enum slot_state {
+    SLOT_FREE = 1,
+    SLOT_BUFFER,
+    SLOT_LIVE
+};
+
+/* What a slot's checksum covers after the bytes. */
+struct slot_label {
+    uint64_t version;
+    uint64_t major;
+    uint64_t minor;
+    uint32_t table;
+    uint32_t size;
+};
+
+struct slot {
+    ledger_word state; /* the size class << 8 | enum slot_state */
+    uint64_t checksum;
+    struct slot_label label;
+    uint8_t bytes[];
+};
+
+/* This process's description of a slot. */
+struct slot_entry {
+    struct ledger_buffer buffer; /* first member */
+    struct slot *slot;           /* in the mapping */
+    struct slot_label label;     /* if it is live */
+    struct hash_link link;       /* if it is live */
+    SLIST_ENTRY(slot_entry) next;
+    unsigned size_class;
+    size_t n_mapped; /* bytes whose pages this process has written to */
+};
+
+SLIST_HEAD(slot_list, slot_entry);
+
+struct ledger {
+    int fd;                       /* borrowed */
+    struct ledger_header *header; /* owned: the start of the mapping */
+    const char *damage;           /* static; or NULL */
+    pthread_mutex_t lock;         /* guards all below */
+    size_t file_size;
+    size_t end;
+    uint64_t version;
+    struct hash_table live[LEDGER_N_INDEXES];   /* owned, by key */
+    struct slot_list free[LEDGER_N_CLASSES];    /* owned */
+    struct slot_list trimmed[LEDGER_N_CLASSES]; /* owned: free, without pages */
+    size_t spare_size;          /* of the slots in `free` that can be trimmed */
+    struct slot_list inherited; /* owned: buffers */
+};
+
+static inline size_t ledger_class_size(unsigned size_class)
+{
+    return (size_t)(4 + size_class % 4) * LEDGER_ALIGNMENT << size_class / 4;
+}
+
+static inline uint64_t ledger_encode(const struct ledger *ledger,
+                                     const ledger_word *word,
+                                     uint64_t value)
+{
+    uint64_t position = (uintptr_t)word - (uintptr_t)ledger->header;
+
+    value &= LEDGER_VALUE_MAX;
+    return value << LEDGER_CHECK_BITS | 1 |
+           mix64(value ^ mix64(position)) >> (64 - LEDGER_CHECK_BITS);
+}
+
+/* Map the file. Errors: as ledger_create() */
+MUST_CHECK int ledger_map(int fd, struct ledger **ret_ledger);
+
+struct slot_entry *ledger_new_entry(struct ledger *ledger,
+                                    size_t position,
+                                    unsigned size_class);
+
+/* The live entry with the key of `label`, or NULL. */
+struct slot_entry *ledger_find_locked(const struct ledger *ledger,
+                                      const struct slot_label *label);
+
+/* Enter a live entry in the index, and free the one that it replaces. */
+void ledger_index_locked(struct ledger *ledger, struct slot_entry *entry);
+
+/* Free an entry that is not in the index. */
+void ledger_free_locked(struct ledger *ledger, struct slot_entry *entry);

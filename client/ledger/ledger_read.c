@@ -1,0 +1,240 @@
+/* Verifying and reading the ledger of a dead process, which may have written
+ * anywhere in it. */
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "common/thread/lock_guard.h"
+
+#include "client/ledger/ledger_impl.h"
+
+/* ---------------------------------------------------------------- verifying */
+
+/* Returns whether the word is intact. */
+static bool decode(const struct ledger *ledger,
+                   const ledger_word *word,
+                   uint64_t *ret_value)
+{
+    *ret_value = *word >> LEDGER_CHECK_BITS;
+    return *word == ledger_encode(ledger, word, *ret_value);
+}
+
+static bool is_intact(const struct slot_entry *entry)
+{
+    return entry->label.size <= entry->buffer.capacity &&
+           entry->slot->checksum ==
+               checksum_extend_crc32c(
+                   checksum_crc32c(entry->buffer.bytes, entry->label.size),
+                   &entry->label, sizeof entry->label);
+}
+
+/* Finish or undo the put that the crash has interrupted. */
+static void add_live(struct ledger *ledger,
+                     struct slot_entry *entry,
+                     uint64_t unfinished)
+{
+    const struct slot_entry *other;
+
+    entry->label = entry->slot->label;
+    other = ledger_find_locked(ledger, &entry->label);
+    if (!is_intact(entry)) {
+        ledger->damage = "a record has a wrong checksum";
+        free(entry);
+    } else if ((entry->label.version & LEDGER_VALUE_MAX) == unfinished ||
+               (other != NULL && other->label.version > entry->label.version)) {
+        ledger_free_locked(ledger, entry);
+    } else {
+        ledger->version = MAX(ledger->version, entry->label.version);
+        ledger_index_locked(ledger, entry);
+    }
+}
+
+/* Returns the distance to the next position that may have a slot. */
+static size_t add_slot(struct ledger *ledger,
+                       size_t position,
+                       uint64_t unfinished)
+{
+    const struct slot *slot = (void *)((uint8_t *)ledger->header + position);
+    struct slot_entry *entry;
+    uint64_t value;
+
+    if (!decode(ledger, &slot->state, &value) ||
+        value >> 8 >= LEDGER_N_CLASSES ||
+        ledger_class_size((unsigned)value >> 8) > ledger->end - position) {
+        ledger->damage = "the header of a record is invalid";
+        return LEDGER_ALIGNMENT;
+    }
+    entry = ledger_new_entry(ledger, position, (unsigned)value >> 8);
+    if ((value & UINT8_MAX) == SLOT_FREE) {
+        ledger_free_locked(ledger, entry);
+    } else if ((value & UINT8_MAX) == SLOT_BUFFER) {
+        SLIST_INSERT_HEAD(&ledger->inherited, entry, next);
+    } else {
+        add_live(ledger, entry, unfinished);
+    }
+    return ledger_class_size((unsigned)value >> 8);
+}
+
+/* How much is searched for intact records if the header is not. The ledger of
+ * 0.4.0, which has none, is much larger. */
+#define SEARCH_SIZE_MAX ((size_t)256 << 20)
+
+static void verify(struct ledger *ledger)
+{
+    const struct ledger_header *header = ledger->header;
+    uint64_t version = LEDGER_VALUE_MAX;
+    uint64_t end = 0;
+    uint64_t unused;
+
+    if (ledger->file_size < sizeof *header || header->magic != LEDGER_MAGIC ||
+        !decode(ledger, &header->end, &end) || end > ledger->file_size ||
+        !decode(ledger, &header->version, &version) ||
+        !decode(ledger, &header->n_faults, &unused)) {
+        ledger->damage = "its header is invalid";
+        end = MIN(ledger->file_size, SEARCH_SIZE_MAX);
+    }
+    ledger->end = end;
+    for (size_t at = sizeof *header; at + sizeof(struct slot) <= end;) {
+        at += add_slot(ledger, at, (version + 1) & LEDGER_VALUE_MAX);
+    }
+    /* The latest records may have been erased. */
+    ledger->version += (version - ledger->version) & LEDGER_VALUE_MAX;
+}
+
+int ledger_open(int fd, struct ledger **ret_ledger)
+{
+    struct stat file;
+    int rc = fstat(fd, &file) == 0 ? ledger_map(fd, ret_ledger) : -EBADF;
+
+    if (rc == 0) {
+        (*ret_ledger)->file_size = MIN((size_t)file.st_size, LEDGER_SIZE_MAX);
+        verify(*ret_ledger);
+    }
+    return rc;
+}
+
+const char *ledger_damage(const struct ledger *ledger)
+{
+    return ledger->damage;
+}
+
+unsigned ledger_n_faults(const struct ledger *ledger)
+{
+    return (unsigned)(ledger->header->n_faults >> LEDGER_CHECK_BITS);
+}
+
+/* ------------------------------------------------------------------ reading */
+
+struct ledger_buffer *ledger_inherit_buffer(struct ledger *ledger)
+{
+    LOCK_GUARD(&ledger->lock);
+    struct slot_entry *entry = SLIST_FIRST(&ledger->inherited);
+
+    if (entry == NULL) {
+        return NULL;
+    }
+    SLIST_REMOVE_HEAD(&ledger->inherited, next);
+    return &entry->buffer;
+}
+
+static int compare_keys(const void *a, const void *b)
+{
+    const struct slot_label *x = &(*(struct slot_entry *const *)a)->label;
+    const struct slot_label *y = &(*(struct slot_entry *const *)b)->label;
+
+    if (x->table != y->table) {
+        return x->table < y->table ? -1 : 1;
+    }
+    if (x->major != y->major) {
+        return x->major < y->major ? -1 : 1;
+    }
+    return (x->minor > y->minor) - (x->minor < y->minor);
+}
+
+/* Set element `index` of an array of the field's type. Returns whether the
+ * record is valid. */
+static bool read_value(const struct slot_entry *entry,
+                       const ProtobufCFieldDescriptor *field,
+                       struct arena *arena,
+                       void *values,
+                       size_t index)
+{
+    const uint8_t *bytes = entry->buffer.bytes;
+    size_t size = entry->label.size;
+
+    switch (field->type) {
+    case PROTOBUF_C_TYPE_FIXED64:
+        ((uint64_t *)values)[index] = entry->label.major;
+        return true;
+    case PROTOBUF_C_TYPE_BYTES:
+        ((ProtobufCBinaryData *)values)[index] =
+            (ProtobufCBinaryData){ size,
+                                   (uint8_t *)arena_copy(arena, bytes, size) };
+        return true;
+    case PROTOBUF_C_TYPE_MESSAGE:
+        ((void **)values)[index] =
+            arena_unpack(arena, field->descriptor, bytes, size);
+        return ((void **)values)[index] != NULL;
+    default:
+        return false;
+    }
+}
+
+/* Fill the field of `n` records of one table. Returns whether they are valid.
+ */
+static bool read_table(struct slot_entry *const *entries,
+                       size_t n,
+                       struct arena *arena,
+                       Gabion__SavedMount *saved)
+{
+    const ProtobufCFieldDescriptor *field =
+        protobuf_c_message_descriptor_get_field(saved->base.descriptor,
+                                                entries[0]->label.table);
+    uint8_t *base = (uint8_t *)saved;
+    size_t n_valid = 0;
+    void *values;
+
+    if (field == NULL || field->label != PROTOBUF_C_LABEL_REPEATED) {
+        return field != NULL &&
+               read_value(entries[0], field, arena, base + field->offset, 0);
+    }
+    /* The largest type. That leaves room for SAVED_ADD() to add pointers. */
+    values = ARENA_NEW(arena, ProtobufCBinaryData, n);
+    for (size_t i = 0; i < n; i++) {
+        n_valid += read_value(entries[i], field, arena, values, n_valid);
+    }
+    memcpy(base + field->offset, &values, sizeof values);
+    memcpy(base + field->quantifier_offset, &n_valid, sizeof n_valid);
+    return n_valid == n;
+}
+
+Gabion__SavedMount *ledger_read(struct ledger *ledger, struct arena *arena)
+{
+    Gabion__SavedMount *saved = SAVED_NEW(arena, saved_mount);
+    LOCK_GUARD(&ledger->lock);
+    struct slot_entry **entries;
+    size_t n_live = 0;
+    size_t n = 0;
+
+    for (size_t i = 0; i < LEDGER_N_INDEXES; i++) {
+        n_live += ledger->live[i].n_entries;
+    }
+    entries = ARENA_NEW(arena, struct slot_entry *, n_live);
+    for (size_t i = 0; i < LEDGER_N_INDEXES; i++) {
+        HASH_TABLE_FOR_EACH (link, &ledger->live[i]) {
+            entries[n++] = HASH_ENTRY(link, struct slot_entry, link);
+        }
+    }
+    qsort(entries, n, sizeof(struct slot_entry *), compare_keys);
+    for (size_t first = 0, end = 0; first < n; first = end) {
+        while (end < n &&
+               entries[end]->label.table == entries[first]->label.table) {
+            end++;
+        }
+        if (!read_table(entries + first, end - first, arena, saved)) {
+            ledger->damage = "a record has an unknown format";
+        }
+    }
+    return saved;
+}

@@ -1,0 +1,4 @@
+client_sources += files(
+  'ledger.c',
+  'ledger_read.c',
+)
