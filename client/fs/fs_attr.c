@@ -255,3 +255,21 @@ int fs_getattr(struct client *client, uint64_t ino, struct fs_attr *ret_attr)
     inode_put(inode);
     return fs_stale_if_missing(rc);
 }
+
+/* The mode of `attr`, with a change that file_defer_attr() has buffered. */
+uint32_t fs_current_mode(struct inode *inode, const Gabion__Attr *attr)
+{
+    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
+    struct file_set set = { .valid = 0 };
+    Gabion__Attr latest;
+
+    if (file != NULL) {
+        file_deferred_attr(file, &set);
+        file_put(file);
+    }
+    if ((set.valid & FS_SET_MODE) != 0) {
+        return S_IFREG | set.mode;
+    }
+    /* It may have been committed since `attr` was read. */
+    return inode_attr(inode, &latest) ? latest.mode : attr->mode;
+}

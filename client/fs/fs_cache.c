@@ -1,10 +1,7 @@
 /* Coherence of a front end's cache: see fs_cache.h. Cached pages stay valid for
  * as long as the file keeps the data version from which they were read. */
-#include <semaphore.h>
-#include <stdlib.h>
 
 #include "common/clock.h"
-#include "common/thread/process.h"
 
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
@@ -14,33 +11,6 @@
 #define CACHE_PER_INODE 1024u
 
 /* ------------------------------------------------------------------- hooks */
-
-void fs_cache_invalidate_attr(const struct client *client, uint64_t ino)
-{
-    if (client->cache.invalidate_attr != NULL) {
-        (void)client->cache.invalidate_attr(client->cache.context, ino);
-    }
-}
-
-void fs_cache_invalidate_data(void *context, uint64_t ino, uint64_t offset)
-{
-    const struct client *client = context;
-
-    if (client->cache.invalidate_data != NULL) {
-        client->cache.invalidate_data(client->cache.context, ino, offset);
-    }
-}
-
-static int revalidate(struct client *client, struct inode *inode)
-{
-    Gabion__Attr attr;
-    int rc = fs_attr_get(client, inode, &attr);
-
-    if (rc == 0) {
-        (void)inode_pages_check(inode, attr.data_version);
-    }
-    return rc;
-}
 
 /* inode_pages_hooks.revalidate. A query would interrupt all other writers of
  * the file, for pages that may not even be mapped. */
@@ -52,7 +22,7 @@ static int revalidate_or_drop(void *context, struct inode *inode)
         inode_pages_mark_stale(inode, 0);
         return 0;
     }
-    return revalidate(client, inode);
+    return fs_cache_revalidate(client, inode);
 }
 
 int fs_cache_attach(struct client *client, const struct fs_cache_hooks *hooks)
@@ -213,131 +183,6 @@ void fs_cache_stat(struct client *client,
         finish_getattr(&result);
     }
     inode_put(result.inode);
-}
-
-/* ---------------------------------------------------------------- mappings */
-
-/* After an error all pages go, and the next access reports it. */
-void fs_cache_check_pages(struct client *client, struct inode *inode)
-{
-    if (inode_pages_are_cached(inode) && inode_cover(inode) != INODE_COVERED &&
-        revalidate(client, inode) != 0) {
-        inode_pages_mark_stale(inode, 0);
-    }
-}
-
-struct refresh {
-    struct inode_table *table; /* borrowed */
-    uint64_t *inos; /* owned: the files whose stale pages are yet to go */
-    size_t n;
-    fs_done_cb *done;
-    void *context;
-};
-
-/* Keep the files that the thread's process has mapped, and check their pages.
- * Any other file must not delay it. */
-static void check_mapped(struct client *client,
-                         pid_t thread,
-                         struct refresh *refresh)
-{
-    struct process_maps maps = process_maps_read(thread);
-    size_t n = refresh->n;
-
-    refresh->n = 0;
-    for (size_t i = 0; i < n; i++) {
-        uint64_t ino = refresh->inos[i];
-        struct inode *inode = process_maps_has(&maps, fs_st_ino(client, ino))
-                                  ? inode_find(client->inodes, ino)
-                                  : NULL;
-
-        if (inode != NULL) {
-            fs_cache_check_pages(client, inode);
-            refresh->inos[refresh->n++] = ino;
-        }
-        inode_put(inode);
-    }
-    process_maps_free(&maps);
-}
-
-static void refresh_next(const void *argument)
-{
-    struct refresh refresh = *(const struct refresh *)argument;
-
-    while (refresh.n > 0) {
-        struct inode *inode =
-            inode_find(refresh.table, refresh.inos[--refresh.n]);
-        bool is_stale = inode != NULL && !inode_pages_check(inode, 0);
-
-        if (is_stale) {
-            inode_pages_sync(inode, refresh_next, &refresh, sizeof refresh);
-        }
-        inode_put(inode);
-        if (is_stale) {
-            return;
-        }
-    }
-    free(refresh.inos);
-    refresh.done(refresh.context, 0);
-}
-
-void fs_cache_refresh_mapped(struct client *client,
-                             struct inode *locked,
-                             pid_t thread,
-                             fs_done_cb *done,
-                             void *context)
-{
-    struct refresh refresh = { .table = client->inodes,
-                               .done = done,
-                               .context = context };
-
-    if (thread != 0) {
-        refresh.n = inode_pages_list_doubtful(locked, &refresh.inos);
-    }
-    if (refresh.n > 0) {
-        check_mapped(client, thread, &refresh);
-    }
-    inode_pages_sync(locked, refresh_next, &refresh, sizeof refresh);
-}
-
-void fs_cache_write_mapped(struct client *client,
-                           uint64_t ino,
-                           void (*done)(const void *argument),
-                           const void *argument,
-                           size_t size)
-{
-    struct inode *inode = inode_find(client->inodes, ino);
-
-    if (inode != NULL && inode_pages_mark_mapped(inode)) {
-        inode_pages_sync(inode, done, argument, size);
-    } else {
-        done(argument);
-    }
-    inode_put(inode);
-}
-
-static void post_written(const void *argument)
-{
-    (void)sem_post(*(void *const *)argument);
-}
-
-int fs_cache_write_all_mapped(struct client *client)
-{
-    sem_t written;
-    void *argument = &written;
-    uint64_t *inos;
-    size_t n;
-    int rc = inode_pages_list_mapped(client->inodes, &inos, &n);
-
-    (void)sem_init(&written, 0, 0);
-    for (size_t i = 0; i < n; i++) {
-        fs_cache_write_mapped(client, inos[i], post_written, &argument,
-                              sizeof argument);
-        while (sem_wait(&written) != 0) {
-        }
-    }
-    (void)sem_destroy(&written);
-    free(inos);
-    return rc;
 }
 
 /* ------------------------------------------------------------------- write */

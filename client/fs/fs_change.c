@@ -1,5 +1,5 @@
-/* The steps that all changes of one inode share: lock fencing, submitting or
- * deferring the op, and dropping privileges. */
+/* The steps that all changes of one inode share: lock fencing, and submitting
+ * or deferring the op. */
 #include <assert.h>
 
 #include "common/clock.h"
@@ -320,96 +320,22 @@ int fs_allocate_data(const struct fs_file *handle,
                                  : allocate_data(handle, offset, length, how));
 }
 
-/* -------------------------------------------------------------- privileges */
-
-bool fs_is_privileged(const struct fs_caller *caller)
+int fs_commit_unleased(const struct fs_file *handle,
+                       const struct leased_write *write)
 {
-    return caller->uid == 0;
-}
+    int rc;
 
-bool fs_is_in_group(const struct fs_caller *caller, gid_t gid)
-{
-    return caller->gid == gid || (caller->is_in_group != NULL &&
-                                  caller->is_in_group(caller->context, gid));
-}
-
-static int submit_mode(struct client *client,
-                       struct inode *inode,
-                       uint32_t mode)
-{
-    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
-    Gabion__Op op = session_op(&body.base);
-    Gabion__Attr attr;
-
-    body.ino = inode_number(inode);
-    body.valid = FS_SET_MODE;
-    body.mode = mode & 07777u;
-    return fs_submit_change(client, inode, &op, &attr);
-}
-
-int fs_clear_mode(struct client *client, struct inode *inode, uint32_t bits)
-{
-    return submit_mode(client, inode, inode_info(inode).mode & ~bits);
-}
-
-/* Get at least `mode` and `has_xattrs`, which another client may have changed
- * since the file was opened. A caller that may keep the set-ID bits gains
- * nothing from old values, and so need not wait for the end of an outage. */
-static int get_privileges(struct client *client,
-                          struct inode *inode,
-                          bool setid,
-                          Gabion__Attr *ret_attr)
-{
-    enum inode_cover cover = inode_cover(inode);
-    struct inode_info info = inode_info(inode);
-
-    if (cover == INODE_COVERED ||
-        leases_has_ranges(client->leases, inode_number(inode)) ||
-        (!setid && (cover == INODE_OVERDUE ||
-                    session_has_unreachable_shard(client->session)))) {
-        ret_attr->mode = info.mode;
-        ret_attr->has_xattrs = info.has_xattrs;
+    if (leases_may_buffer(handle->client->leases, write)) {
         return 0;
     }
-    return fs_stale_if_missing(fs_attr_get(client, inode, ret_attr));
-}
-
-/* For a set-group-ID file that is not group-executable. */
-static bool must_drop_sgid(const struct fs_caller *caller, struct inode *inode)
-{
-    Gabion__Attr attr;
-
-    if (fs_is_privileged(caller)) {
-        return false;
+    if (write->cover == WRITE_UNLEASED) {
+        file_expect_sync(handle->file); /* a few pages then take one RPC */
     }
-    return fs_attr_get(caller->client, inode, &attr) != 0 ||
-           !fs_is_in_group(caller, attr.gid);
-}
-
-int fs_drop_privileges(const struct fs_caller *caller,
-                       struct inode *inode,
-                       bool setid)
-{
-    struct client *client = caller->client;
-    Gabion__Attr attr = GABION__ATTR__INIT;
-    int rc = get_privileges(client, inode, setid, &attr);
-    uint32_t mode = setid ? attr.mode : 0;
-    uint32_t bits = mode & S_ISUID;
-
+    rc = file_flush(handle->file);
     if (rc != 0) {
+        file_set_late(handle->file);
         return rc;
     }
-    if ((mode & S_ISGID) != 0 &&
-        ((mode & S_IXGRP) != 0 || must_drop_sgid(caller, inode))) {
-        bits |= S_ISGID;
-    }
-    if (bits != 0) {
-        rc = submit_mode(client, inode, mode & ~bits);
-        if (rc != 0) {
-            return rc;
-        }
-        /* After a direct write the kernel would keep the old mode. */
-        fs_cache_invalidate_attr(client, inode_number(inode));
-    }
-    return attr.has_xattrs ? fs_remove_capability(client, inode) : 0;
+    file_compact(handle->file, false);
+    return 0;
 }

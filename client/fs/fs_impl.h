@@ -1,4 +1,5 @@
-/* What the files that implement client/api/fs.h share. Not for front ends. */
+/* What the files that implement client/api/fs.h share. A file may use only the
+ * sections above its own. */
 #pragma once
 
 #include <errno.h>
@@ -71,7 +72,24 @@ static inline int fs_stale_unless_directory(const struct client *client,
                : fs_stale_if_missing(rc);
 }
 
-/* --------------------------------------------------------------- fs_attr.c */
+/* ----------------------------------------------------------- fs_front_end.c */
+
+/* Whether the caller is the superuser, or a member of the group. */
+bool fs_is_privileged(const struct fs_caller *caller);
+bool fs_is_in_group(const struct fs_caller *caller, gid_t gid);
+
+/* The callback of file_locks_acquire() for a struct fs_caller: bind the thread
+ * to the call and return whether that was interrupted, or else unbind it. */
+bool fs_wait_is_cancelled(const void *context, bool is_over);
+
+/* Invalidate the attributes in the front end's cache, if it has one. */
+void fs_cache_invalidate_attr(const struct client *client, uint64_t ino);
+
+/* Invalidate its pages from `offset` on, or its listing of a directory.
+ * `context` is the client. */
+void fs_cache_invalidate_data(void *context, uint64_t ino, uint64_t offset);
+
+/* ---------------------------------------------------------------- fs_attr.c */
 
 /* The inode number that applications see, in st_ino and d_ino. */
 ino_t fs_st_ino(const struct client *client, uint64_t ino);
@@ -108,10 +126,6 @@ MUST_CHECK int fs_attr_get(struct client *client,
                            struct inode *inode,
                            Gabion__Attr *ret_attr);
 
-/* Check the directory with these attributes (docs/design/client.md).
- * Errors: -ESTALE it has been replaced; those of fs_attr_get() */
-MUST_CHECK int fs_dir_check_replaced(struct client *client, Gabion__Attr attr);
-
 /* inode_get() and fs_attr_get(). Call inode_put(), also after an error. */
 MUST_CHECK int fs_get_inode(struct client *client,
                             uint64_t ino,
@@ -125,6 +139,7 @@ MUST_CHECK int fs_attr_pending(struct client *client,
 
 /* Apply the inode's pending changes to `attr`. */
 void fs_attr_overlay(struct inode *inode, Gabion__Attr *attr);
+uint32_t fs_current_mode(struct inode *inode, const Gabion__Attr *attr);
 
 /* fs_attr_get(), and file_drop_overtaken() if the inode is a regular file. */
 MUST_CHECK int fs_revalidate(struct client *client,
@@ -146,7 +161,40 @@ void fs_fill_entry(const struct client *client,
                    int64_t name_ms,
                    struct fs_entry *ret_entry);
 
-/* ------------------------------------------------------------- fs_change.c */
+/* -------------------------------------------------------------- fs_handle.c */
+
+/* A handle for the inode, without any check. Errors: -ENOMEM */
+MUST_CHECK int fs_new_handle(struct client *client,
+                             struct inode *inode,
+                             int flags,
+                             struct fs_file **ret_handle);
+void fs_free_handle(struct fs_file *handle);
+
+/* A crash has lost the handle's data, locks or file: all calls fail. */
+void fs_break_handle(struct fs_file *handle);
+
+/* Call before each use of a handle.
+ * Errors: -EIO it is broken; those of fs_attr_get() */
+MUST_CHECK int fs_check_handle(struct fs_file *handle);
+
+/* Errors: -EIO the locks taken through the file have expired, or the mount has
+ * been evicted; those of fs_check_handle() */
+MUST_CHECK int fs_check_locks(struct fs_file *handle);
+
+/* Log, rate-limited, that the operation `what` has failed, unless `rc` is 0.
+ * Returns `rc`. */
+int fs_log_failure(const struct fs_file *handle, const char *what, int rc);
+
+/* Describe the handle, without its locks and errors. */
+void fs_describe_handle(struct fs_file *handle,
+                        struct arena *arena,
+                        Gabion__SavedHandle *saved);
+
+/* Update the handle's record in the ledger, if it has one. `opened_by` is the
+ * call that opens it, or 0 later. */
+void fs_record_handle(struct fs_file *handle, uint64_t opened_by);
+
+/* -------------------------------------------------------------- fs_change.c */
 
 /* Begin a call that changes the inode (client/file/file_fence.c). `handle` is
  * the open file of the call, or NULL. On success the caller passes `*ret_file`,
@@ -224,9 +272,34 @@ MUST_CHECK int fs_allocate_data(const struct fs_file *handle,
                                 uint64_t length,
                                 unsigned how);
 
-/* Whether the caller is the superuser, or a member of the group. */
-bool fs_is_privileged(const struct fs_caller *caller);
-bool fs_is_in_group(const struct fs_caller *caller, gid_t gid);
+/* Call after buffering a write: commit it, unless a lease covers it (W6).
+ * Errors: those of file_flush() */
+MUST_CHECK int fs_commit_unleased(const struct fs_file *handle,
+                                  const struct leased_write *write);
+
+/* --------------------------------------------------------- fs_xattr_fetch.c */
+
+/* The buffer of getxattr(2) or listxattr(2). */
+struct xattr_output {
+    const struct fs_caller *caller; /* borrowed; only for names */
+    char *data;                     /* borrowed: `size` bytes */
+    size_t size;
+    size_t length; /* also counts the bytes that do not fit */
+};
+
+void fs_xattr_add(struct xattr_output *output, const void *data, size_t length);
+
+/* Add the value of a stored xattr. Errors: -ENODATA; those of fs_attr_get() */
+MUST_CHECK int fs_xattr_get(struct client *client,
+                            struct inode *inode,
+                            const char *name,
+                            struct xattr_output *output);
+
+/* If the inode has xattrs that are not cached, try to cache all of them, and
+ * those of its siblings. Errors: those of fs_attr_get() */
+MUST_CHECK int fs_xattr_prefetch(struct client *client, struct inode *inode);
+
+/* ---------------------------------------------------------- fs_privileges.c */
 
 /* Clear these bits of the inode's mode. */
 MUST_CHECK int fs_clear_mode(struct client *client,
@@ -241,244 +314,14 @@ MUST_CHECK int fs_drop_privileges(const struct fs_caller *caller,
                                   struct inode *inode,
                                   bool setid);
 
-/* ------------------------------------------------------------ fs_setattr.c */
-
-/* Turn the attributes that file_defer_attr() has buffered for an owned inode
- * into a deferred op, and buffer no more. Call before deferring an op that sets
- * the mode, owner or atime. Errors: -ERR_NEEDS_SHARD; those of file_flush() */
-MUST_CHECK int fs_unbuffer_attr(struct client *client, struct inode *inode);
-
-/* chmod(2), within a change that has begun. */
-MUST_CHECK int fs_chmod(const struct fs_caller *caller,
-                        struct inode *inode,
-                        mode_t mode);
-
-/* -------------------------------------------------------------- fs_xattr.c */
-
-/* The buffer of getxattr(2) or listxattr(2). */
-struct xattr_output {
-    const struct fs_caller *caller; /* borrowed; only for names */
-    char *data;                     /* borrowed: `size` bytes */
-    size_t size;
-    size_t length; /* also counts the bytes that do not fit */
-};
-
-void fs_xattr_add(struct xattr_output *output, const void *data, size_t length);
-
-/* Add those of `n` stored names that listxattr(2) shows to the caller. */
-void fs_xattr_add_names(struct xattr_output *output,
-                        const ProtobufCBinaryData *names,
-                        size_t n);
-
 /* Remove the file capabilities, if any. That is never deferred, so that no data
  * precedes it. */
 MUST_CHECK int fs_remove_capability(struct client *client, struct inode *inode);
 
-/* --------------------------------------------------------------- fs_name.c */
+/* ------------------------------------------------------------- fs_mapping.c */
 
-bool fs_is_dots(const char *name); /* "." or ".." */
-
-/* Errors: -ENAMETOOLONG; -EINVAL empty, with a slash, "." or ".." */
-MUST_CHECK int fs_check_name(const char *name);
-
-/* Create the inode and name. The caller fills in the parent, mode, device and
- * link target of `body`, and on success owns a reference to `*ret_inode`. */
-MUST_CHECK int fs_create_inode(const struct fs_caller *caller,
-                               Gabion__Create *body,
-                               const char *name,
-                               struct inode **ret_inode,
-                               Gabion__Attr *ret_attr);
-
-/* Record that a shard has made the name refer to the inode of `attr`, or has
- * removed it if that is NULL. For the rest, see name_cache_note(). */
-void fs_note_name(struct client *client,
-                  uint64_t parent,
-                  const char *name,
-                  const Gabion__Attr *attr,
-                  const struct inode_change *change,
-                  bool is_last);
-
-/* --------------------------------------------------------------- fs_file.c */
-
-/* A handle for the inode, without any check. Errors: -ENOMEM */
-MUST_CHECK int fs_new_handle(struct client *client,
-                             struct inode *inode,
-                             int flags,
-                             struct fs_file **ret_handle);
-
-/* fs_fsync() without logging. */
-MUST_CHECK int fs_sync_file(struct fs_file *handle);
-
-/* A crash has lost the handle's data, locks or file: all calls fail. */
-void fs_break_handle(struct fs_file *handle);
-
-/* Call before each use of a handle.
- * Errors: -EIO it is broken; those of fs_attr_get() */
-MUST_CHECK int fs_check_handle(struct fs_file *handle);
-
-/* Errors: -EIO the locks taken through the file have expired, or the mount has
- * been evicted; those of fs_check_handle() */
-MUST_CHECK int fs_check_locks(struct fs_file *handle);
-
-/* Log, rate-limited, that the operation `what` has failed, unless `rc` is 0.
- * Returns `rc`. */
-int fs_log_failure(const struct fs_file *handle, const char *what, int rc);
-
-/* ----------------------------------------------------------------- fs_io.c */
-
-/* Call after buffering a write: commit it, unless a lease covers it (W6).
- * Errors: those of file_flush() */
-MUST_CHECK int fs_commit_unleased(const struct fs_file *handle,
-                                  const struct leased_write *write);
-
-/* The write that fs_write() and fs_cache_write() share. */
-MUST_CHECK int fs_write_io(const struct fs_caller *caller,
-                           struct fs_file *handle,
-                           const struct fs_io *io,
-                           const void *data);
-
-/* ------------------------------------------------------------- fs_append.c */
-
-/* Errors: -ENOMEM; -EAGAIN no thread */
-MUST_CHECK int fs_appends_new(struct client *client,
-                              struct fs_appends **ret_appends);
-
-/* Stop the timer and release the retained append locks. No append may be in
- * progress or follow. Call before file_locks_stop(); may be repeated. */
-void fs_appends_stop(struct fs_appends *appends); /* NULL is allowed */
-void fs_appends_free(struct fs_appends *appends); /* stop first; may be NULL */
-
-/* Write at the current end of the file, even if other clients have moved it.
- * Errors: those of file_write() and file_locks_set(); -EINTR */
-MUST_CHECK int fs_append_data(const struct fs_caller *caller,
-                              struct fs_file *handle,
-                              const struct fs_io *io,
-                              const void *data);
-
-/* Start the timeout of a lock that the handle's last append has retained. Call
- * when the append is reported as complete. */
-void fs_append_start_timeout(const struct fs_file *handle);
-
-/* Release a lock that the handle's last append has retained, because the write
- * has failed or the file is being closed. */
-void fs_append_release(const struct fs_file *handle);
-
-/* Pass such a lock to another process, where its timeout starts with
- * fs_appends_resume(). Errors: those of file_locks_save() and file_locks_load()
- */
-MUST_CHECK int fs_append_save(const struct fs_file *handle,
-                              struct arena *arena,
-                              Gabion__SavedHandle *saved);
-MUST_CHECK int fs_append_load(const struct fs_file *handle,
-                              const Gabion__SavedHandle *saved);
-void fs_appends_resume(struct fs_appends *appends);
-
-/* ---------------------------------------------------------------- fs_dir.c */
-
-/* Pass an open directory to another process. Errors: -ENOMEM */
-void fs_dir_save(const struct fs_dir *dir, Gabion__SavedHandle *saved);
-MUST_CHECK int fs_dir_load(struct client *client,
-                           const Gabion__SavedHandle *saved,
-                           void **ret_dir);
-
-/* --------------------------------------------------------------- fs_lock.c */
-
-/* Describe the handle, without its locks and errors. */
-void fs_describe_handle(struct fs_file *handle,
-                        struct arena *arena,
-                        Gabion__SavedHandle *saved);
-
-/* Update the handle's record in the ledger, if it has one. `opened_by` is the
- * call that opens it, or 0 later. */
-void fs_record_handle(struct fs_file *handle, uint64_t opened_by);
-
-/* The inode's element of client.closing_ms. */
-_Atomic int64_t *fs_closing_ms(struct client *client, uint64_t ino);
-
-/* Before a close releases the fcntl(2) locks of `*owner`, or all locks of the
- * handle if that is NULL: secure what was written under them. `passes_on`: the
- * shard has them. Errors: those of file_store_guard() */
-MUST_CHECK int fs_lock_before_close(struct fs_file *handle,
-                                    const uint64_t *owner,
-                                    bool passes_on);
-
-/* The callback of file_locks_acquire() for a struct fs_caller: bind the thread
- * to the call and return whether that was interrupted, or else unbind it. */
-bool fs_wait_is_cancelled(const void *context, bool is_over);
-
-/* ----------------------------------------------------------- fs_database.c */
-
-/* Whether this is the lock that each user of a SQLite WAL index or of LMDB's
- * lock file holds. */
-bool fs_database_is_presence(const struct fs_file *handle,
-                             const Gabion__LockFile *lock);
-
-/* Check the result of file_locks_find() for such a lock.
- * Errors: -ENOLCK, which is logged: another mount uses the database */
-MUST_CHECK int fs_database_check_holder(const struct fs_file *handle,
-                                        const Gabion__LockFile *found);
-
-/* Call when such a lock has been granted. After an error it is released.
- * Errors: -EBUSY try again; those of file_locks_find() and
- * fs_database_check_holder() */
-MUST_CHECK int fs_database_admit(struct fs_file *handle,
-                                 const Gabion__LockFile *lock);
-
-/* Call before any lock is set. Errors: those of fs_check_locks(), if it begins
- * a transaction on a database that another mount may have taken over */
-MUST_CHECK int fs_database_check_lock(struct fs_file *handle,
-                                      const Gabion__LockFile *lock);
-
-/* ------------------------------------------------------------- fs_policy.c */
-
-#define FS_XATTR_POLICY "gabion.policy"
-
-/* Test for the extended attributes of the storage policy, set one and get one.
- */
-bool fs_is_policy_xattr(const char *name);
-MUST_CHECK int fs_set_policy_xattr(const struct fs_caller *caller,
-                                   uint64_t ino,
-                                   const char *name,
-                                   const char *value,
-                                   size_t size);
-MUST_CHECK int fs_get_policy_xattr(const struct fs_caller *caller,
-                                   uint64_t ino,
-                                   const char *name,
-                                   struct errmsg *ret_text);
-
-/* Set a policy that has been admitted. Errors: those of fs_submit_change() */
-MUST_CHECK int fs_submit_policy(struct client *client,
-                                struct inode *inode,
-                                uint32_t policy);
-
-/* --------------------------------------------------------- fs_annotation.c */
-
-/* Whether the caller sees PORTABLE_XATTR on the inode. */
-bool fs_shows_annotation(const struct fs_caller *caller,
-                         const Gabion__Attr *attr);
-
-/* Get its value, which the caller frees. Errors: -ENODATA */
-MUST_CHECK int fs_get_annotation(const struct fs_caller *caller,
-                                 uint64_t ino,
-                                 ProtobufCBinaryData *ret_value);
-
-/* Compute that value for an inspected inode, whose data `file` has. */
-MUST_CHECK int fs_export_annotation(const Gabion__InodeInfo *info,
-                                    struct file *file,
-                                    ProtobufCBinaryData *ret_value);
-
-/* Set it, with the flags of setxattr(2). Errors: -EPERM the caller is not root,
- * or the inode is retained; -EINVAL, -EEXIST, -ENODATA; -EAGAIN a gateway has
- * changed the annotation meanwhile; those of policies_admit() */
-MUST_CHECK int fs_set_annotation(const struct fs_caller *caller,
-                                 uint64_t ino,
-                                 ProtobufCBinaryData value,
-                                 int flags);
-
-/* -------------------------------------------------------------- fs_cache.c */
-
-/* Invalidate the attributes in the front end's cache, if it has one. */
-void fs_cache_invalidate_attr(const struct client *client, uint64_t ino);
+/* Mark the pages stale if the file has changed. Errors: as fs_attr_get() */
+MUST_CHECK int fs_cache_revalidate(struct client *client, struct inode *inode);
 
 /* Call `done` with 0 once the cache has no stale page of `locked`, nor of any
  * file that the thread's process has mapped. `thread` may be 0. */
@@ -491,11 +334,43 @@ void fs_cache_refresh_mapped(struct client *client,
 /* Make the next refresh drop the inode's pages, unless they are current. */
 void fs_cache_check_pages(struct client *client, struct inode *inode);
 
-/* Invalidate its pages from `offset` on, or its listing of a directory.
- * `context` is the client. */
-void fs_cache_invalidate_data(void *context, uint64_t ino, uint64_t offset);
+/* ----------------------------------------------------------------- fs_dir.c */
 
-/* -------------------------------------------------------------- fs_quota.c */
+/* Check the directory with these attributes (docs/design/client.md).
+ * Errors: -ESTALE it has been replaced; those of fs_attr_get() */
+MUST_CHECK int fs_dir_check_replaced(struct client *client, Gabion__Attr attr);
+
+/* Pass an open directory to another process. Errors: -ENOMEM */
+void fs_dir_save(const struct fs_dir *dir, Gabion__SavedHandle *saved);
+MUST_CHECK int fs_dir_load(struct client *client,
+                           const Gabion__SavedHandle *saved,
+                           void **ret_dir);
+
+/* -------------------------------------------------------------- fs_lookup.c */
+
+bool fs_is_dots(const char *name); /* "." or ".." */
+
+/* Errors: -ENAMETOOLONG; -EINVAL empty, with a slash, "." or ".." */
+MUST_CHECK int fs_check_name(const char *name);
+
+/* One lookup, and its result. */
+struct fs_lookup {
+    struct client *client; /* borrowed */
+    struct name_query query;
+    struct inode *inode; /* counted */
+    Gabion__Attr attr;   /* of the inode */
+};
+
+/* After success, pass the result to the front end with fs_lookup_finish(), or
+ * call inode_put(). Errors: those of fs_lookup() */
+MUST_CHECK int fs_lookup_begin(struct client *client,
+                               uint64_t parent,
+                               const char *name,
+                               struct fs_lookup *ret_lookup);
+void fs_lookup_finish(const struct fs_lookup *lookup,
+                      struct fs_entry *ret_entry);
+
+/* --------------------------------------------------------------- fs_quota.c */
 
 /* What each call adds to the usage. The functions begin a zeroed charge
  * (client/quota/quotas.h), which the caller ends after the change, also after
@@ -547,6 +422,174 @@ MUST_CHECK int fs_charge_rename(struct client *client,
 void fs_end_arrival(struct client *client,
                     struct quota_arrival *arrival,
                     int rc);
+
+/* ---------------------------------------------------------------- fs_name.c */
+
+/* Create the inode and name. The caller fills in the parent, mode, device and
+ * link target of `body`, and on success owns a reference to `*ret_inode`. */
+MUST_CHECK int fs_create_inode(const struct fs_caller *caller,
+                               Gabion__Create *body,
+                               const char *name,
+                               struct inode **ret_inode,
+                               Gabion__Attr *ret_attr);
+
+/* Record that a shard has made the name refer to the inode of `attr`, or has
+ * removed it if that is NULL. For the rest, see name_cache_note(). */
+void fs_note_name(struct client *client,
+                  uint64_t parent,
+                  const char *name,
+                  const Gabion__Attr *attr,
+                  const struct inode_change *change,
+                  bool is_last);
+
+/* ------------------------------------------------------------- fs_setattr.c */
+
+/* Turn the attributes that file_defer_attr() has buffered for an owned inode
+ * into a deferred op, and buffer no more. Call before deferring an op that sets
+ * the mode, owner or atime. Errors: -ERR_NEEDS_SHARD; those of file_flush() */
+MUST_CHECK int fs_unbuffer_attr(struct client *client, struct inode *inode);
+
+/* chmod(2), within a change that has begun. */
+MUST_CHECK int fs_chmod(const struct fs_caller *caller,
+                        struct inode *inode,
+                        mode_t mode);
+
+/* -------------------------------------------------------------- fs_policy.c */
+
+#define FS_XATTR_POLICY "gabion.policy"
+
+/* Test for the extended attributes of the storage policy, set one and get one.
+ */
+bool fs_is_policy_xattr(const char *name);
+MUST_CHECK int fs_set_policy_xattr(const struct fs_caller *caller,
+                                   uint64_t ino,
+                                   const char *name,
+                                   const char *value,
+                                   size_t size);
+MUST_CHECK int fs_get_policy_xattr(const struct fs_caller *caller,
+                                   uint64_t ino,
+                                   const char *name,
+                                   struct errmsg *ret_text);
+
+/* Set a policy that has been admitted. Errors: those of fs_submit_change() */
+MUST_CHECK int fs_submit_policy(struct client *client,
+                                struct inode *inode,
+                                uint32_t policy);
+
+/* ---------------------------------------------------------- fs_annotation.c */
+
+/* Whether the caller sees PORTABLE_XATTR on the inode. */
+bool fs_shows_annotation(const struct fs_caller *caller,
+                         const Gabion__Attr *attr);
+
+/* Get its value, which the caller frees. Errors: -ENODATA */
+MUST_CHECK int fs_get_annotation(const struct fs_caller *caller,
+                                 uint64_t ino,
+                                 ProtobufCBinaryData *ret_value);
+
+/* Compute that value for an inspected inode, whose data `file` has. */
+MUST_CHECK int fs_export_annotation(const Gabion__InodeInfo *info,
+                                    struct file *file,
+                                    ProtobufCBinaryData *ret_value);
+
+/* Set it, with the flags of setxattr(2). Errors: -EPERM the caller is not root,
+ * or the inode is retained; -EINVAL, -EEXIST, -ENODATA; -EAGAIN a gateway has
+ * changed the annotation meanwhile; those of policies_admit() */
+MUST_CHECK int fs_set_annotation(const struct fs_caller *caller,
+                                 uint64_t ino,
+                                 ProtobufCBinaryData value,
+                                 int flags);
+
+/* --------------------------------------------------------------- fs_xattr.c */
+
+/* Add those of `n` stored names that listxattr(2) shows to the caller. */
+void fs_xattr_add_names(struct xattr_output *output,
+                        const ProtobufCBinaryData *names,
+                        size_t n);
+
+/* -------------------------------------------------------------- fs_append.c */
+
+/* Errors: -ENOMEM; -EAGAIN no thread */
+MUST_CHECK int fs_appends_new(struct client *client,
+                              struct fs_appends **ret_appends);
+
+/* Stop the timer and release the retained append locks. No append may be in
+ * progress or follow. Call before file_locks_stop(); may be repeated. */
+void fs_appends_stop(struct fs_appends *appends); /* NULL is allowed */
+void fs_appends_free(struct fs_appends *appends); /* stop first; may be NULL */
+
+/* Write at the current end of the file, even if other clients have moved it.
+ * Errors: those of file_write() and file_locks_set(); -EINTR */
+MUST_CHECK int fs_append_data(const struct fs_caller *caller,
+                              struct fs_file *handle,
+                              const struct fs_io *io,
+                              const void *data);
+
+/* Start the timeout of a lock that the handle's last append has retained. Call
+ * when the append is reported as complete. */
+void fs_append_start_timeout(const struct fs_file *handle);
+
+/* Release a lock that the handle's last append has retained, because the write
+ * has failed or the file is being closed. */
+void fs_append_release(const struct fs_file *handle);
+
+/* Pass such a lock to another process, where its timeout starts with
+ * fs_appends_resume(). Errors: those of file_locks_save() and file_locks_load()
+ */
+MUST_CHECK int fs_append_save(const struct fs_file *handle,
+                              struct arena *arena,
+                              Gabion__SavedHandle *saved);
+MUST_CHECK int fs_append_load(const struct fs_file *handle,
+                              const Gabion__SavedHandle *saved);
+void fs_appends_resume(struct fs_appends *appends);
+
+/* ------------------------------------------------------------ fs_database.c */
+
+/* Whether this is the lock that each user of a SQLite WAL index or of LMDB's
+ * lock file holds. */
+bool fs_database_is_presence(const struct fs_file *handle,
+                             const Gabion__LockFile *lock);
+
+/* Check the result of file_locks_find() for such a lock.
+ * Errors: -ENOLCK, which is logged: another mount uses the database */
+MUST_CHECK int fs_database_check_holder(const struct fs_file *handle,
+                                        const Gabion__LockFile *found);
+
+/* Call when such a lock has been granted. After an error it is released.
+ * Errors: -EBUSY try again; those of file_locks_find() and
+ * fs_database_check_holder() */
+MUST_CHECK int fs_database_admit(struct fs_file *handle,
+                                 const Gabion__LockFile *lock);
+
+/* Call before any lock is set. Errors: those of fs_check_locks(), if it begins
+ * a transaction on a database that another mount may have taken over */
+MUST_CHECK int fs_database_check_lock(struct fs_file *handle,
+                                      const Gabion__LockFile *lock);
+
+/* ---------------------------------------------------------------- fs_lock.c */
+
+/* The inode's element of client.closing_ms. */
+_Atomic int64_t *fs_closing_ms(struct client *client, uint64_t ino);
+
+/* Before a close releases the fcntl(2) locks of `*owner`, or all locks of the
+ * handle if that is NULL: secure what was written under them. `passes_on`: the
+ * shard has them. Errors: those of file_store_guard() */
+MUST_CHECK int fs_lock_before_close(struct fs_file *handle,
+                                    const uint64_t *owner,
+                                    bool passes_on);
+
+/* ---------------------------------------------------------------- fs_file.c */
+
+/* fs_fsync() without logging. */
+MUST_CHECK int fs_sync_file(struct fs_file *handle);
+
+/* ------------------------------------------------------------------ fs_io.c */
+
+/* The write that fs_write() and fs_cache_write() share. */
+MUST_CHECK int fs_write_io(const struct fs_caller *caller,
+                           struct fs_file *handle,
+                           const struct fs_io *io,
+                           const void *data);
 
 /* ------------------------------------------------ snapshot/snapshot_node.c */
 

@@ -62,26 +62,6 @@ static void note_data_change(struct fs_file *handle)
     }
 }
 
-int fs_commit_unleased(const struct fs_file *handle,
-                       const struct leased_write *write)
-{
-    int rc;
-
-    if (leases_may_buffer(handle->client->leases, write)) {
-        return 0;
-    }
-    if (write->cover == WRITE_UNLEASED) {
-        file_expect_sync(handle->file); /* a few pages then take one RPC */
-    }
-    rc = file_flush(handle->file);
-    if (rc != 0) {
-        file_set_late(handle->file);
-        return rc;
-    }
-    file_compact(handle->file, false);
-    return 0;
-}
-
 static bool is_synced(const struct fs_file *handle, const struct fs_io *io)
 {
     return io->is_sync || handle->client->config.sync_data;

@@ -110,19 +110,6 @@ static void complete(const struct fs_caller *caller,
 
 /* ----------------------------------------------------------------- waiting */
 
-/* The thread stays bound, so an interrupt also ends its RPCs for this wait. */
-bool fs_wait_is_cancelled(const void *context, bool is_over)
-{
-    const struct fs_caller *caller = context;
-    const struct client *client = caller->client;
-
-    if (caller->bind_thread != NULL) {
-        caller->bind_thread(is_over ? NULL : caller->context);
-    }
-    return !is_over && client->is_interrupted != NULL &&
-           client->is_interrupted();
-}
-
 static bool is_wait_cancelled(struct file_lock_wait *wait)
 {
     return fs_wait_is_cancelled(

@@ -17,22 +17,6 @@
 
 PROPERTY_ASSERT(VOLUME, LINK, CONFINE);
 
-bool fs_is_dots(const char *name)
-{
-    return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;
-}
-
-int fs_check_name(const char *name)
-{
-    size_t length = (size_t)(strchrnul(name, '/') - name);
-
-    if (length > NAME_LENGTH_MAX) {
-        return -ENAMETOOLONG;
-    }
-    return length == 0 || name[length] != '\0' || fs_is_dots(name) ? -EINVAL
-                                                                   : 0;
-}
-
 /* ------------------------------------------------------------ cached names */
 
 void fs_note_name(struct client *client,

@@ -50,96 +50,6 @@ static int check_xattr_name(const char *name)
     return is_acl(name) ? 0 : -EOPNOTSUPP;
 }
 
-/* ------------------------------------------------------------- prefetching */
-
-/* Prefetching extended attributes. A program that needs those of one file
- * (chown -R, rsync -X, ls -l) probably needs those of its siblings next. */
-
-/* Number of entries of a listing that one request considers. */
-#define SIBLINGS_MAX 256u
-
-struct batch {
-    inode_stamp stamp; /* taken before the inodes were chosen */
-    size_t n;
-    uint64_t inos[XATTRS_ALSO_MAX];
-    struct inode
-        *inodes[XATTRS_ALSO_MAX]; /* counted, so that recalls reach them */
-};
-
-/* The shard does not know the deferred changes of an inode yet, so an inode
- * that has some is left out. */
-static void add_siblings(struct client *client, struct batch *batch)
-{
-    uint64_t ino = batch->inos[0];
-    uint64_t siblings[SIBLINGS_MAX];
-    size_t n = name_cache_near(client->names, ino, NAME_NEAR_SIBLINGS,
-                               SIBLINGS_MAX, siblings);
-
-    for (size_t i = 0; i < n && batch->n < XATTRS_ALSO_MAX; i++) {
-        struct inode *inode = inode_find(client->inodes, siblings[i]);
-
-        if (siblings[i] != ino && inode != NULL && inode_lacks_xattrs(inode) &&
-            !session_has_deferred(client->session, siblings[i])) {
-            batch->inos[batch->n] = siblings[i];
-            batch->inodes[batch->n++] = inode;
-        } else {
-            inode_put(inode);
-        }
-    }
-}
-
-static int fetch(struct client *client, struct batch *batch)
-{
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
-    Gabion__GetXattrReply *reply;
-    size_t next = 0;
-    int rc;
-
-    query.ino = batch->inos[0];
-    query.also = batch->inos;
-    query.n_also = batch->n;
-    rc = meta_client_get_xattr(client->meta, &query, &reply);
-    if (rc != 0) {
-        return rc;
-    }
-    /* In case its values are too large for `also`. */
-    inode_cache_xattrs(batch->inodes[0], batch->stamp, reply->name, NULL,
-                       reply->n_name);
-    for (size_t i = 0; i < batch->n && next < reply->n_also; i++) {
-        if (reply->also[next]->ino == batch->inos[i]) {
-            const Gabion__InodeXattrs *all = reply->also[next++];
-
-            inode_cache_xattrs(batch->inodes[i], batch->stamp, all->name,
-                               all->value, all->n_name);
-        }
-    }
-    gabion__get_xattr_reply__free_unpacked(reply, NULL);
-    return 0;
-}
-
-/* If the inode has xattrs that are not cached, try to cache all of them, and
- * those of its siblings. Errors: those of meta_client_get_xattr() */
-static int prefetch_xattrs(struct client *client, struct inode *inode)
-{
-    struct batch batch = { .stamp = inode_table_now(client->inodes),
-                           .n = 1,
-                           .inos = { inode_number(inode) },
-                           .inodes = { inode } };
-    int rc;
-
-    /* At a lower feature level, the node may ignore `also`. */
-    if (!inode_lacks_xattrs(inode) ||
-        !leases_cover_files(client->leases, batch.inos[0])) {
-        return 0;
-    }
-    add_siblings(client, &batch);
-    rc = fetch(client, &batch);
-    for (size_t i = 1; i < batch.n; i++) {
-        inode_put(batch.inodes[i]);
-    }
-    return rc;
-}
-
 /* ------------------------------------------------------------- set, remove */
 
 /* An access ACL changes the mode. As with chmod(2), that clears set-group-ID
@@ -170,24 +80,6 @@ static bool is_chmod(struct inode *inode, const Gabion__SetXattr *body)
            inode_xattr(inode, ACL_XATTR_ACCESS, value, &size) == -ENODATA;
 }
 
-/* The mode of `attr`, with a change that file_defer_attr() has buffered. */
-static uint32_t current_mode(struct inode *inode, const Gabion__Attr *attr)
-{
-    struct file *file = S_ISREG(attr->mode) ? inode_find_file(inode) : NULL;
-    struct file_set set = { .valid = 0 };
-    Gabion__Attr latest;
-
-    if (file != NULL) {
-        file_deferred_attr(file, &set);
-        file_put(file);
-    }
-    if ((set.valid & FS_SET_MODE) != 0) {
-        return S_IFREG | set.mode;
-    }
-    /* It may have been committed since `attr` was read. */
-    return inode_attr(inode, &latest) ? latest.mode : attr->mode;
-}
-
 static int chmod_by_acl(const struct fs_caller *caller,
                         struct inode *inode,
                         const ProtobufCBinaryData *acl)
@@ -197,7 +89,7 @@ static int chmod_by_acl(const struct fs_caller *caller,
 
     return rc != 0 ? rc
                    : fs_chmod(caller, inode,
-                              (current_mode(inode, &attr) & 07000u) |
+                              (fs_current_mode(inode, &attr) & 07000u) |
                                   acl_mode(acl->data, acl->len));
 }
 
@@ -217,7 +109,7 @@ static int change_locally(const struct fs_caller *caller,
         !fs_acquire_attr(client, inode)) {
         return -ERR_NEEDS_SHARD;
     }
-    rc = prefetch_xattrs(client, inode);
+    rc = fs_xattr_prefetch(client, inode);
     if (rc == 0 && !inode_list_xattrs(inode, NULL, NULL)) {
         rc = inode_fetch_xattr(inode, client->meta, NULL, NULL);
     }
@@ -348,75 +240,10 @@ int fs_removexattr(const struct fs_caller *caller,
 
 /* --------------------------------------------------------------- get, list */
 
-void fs_xattr_add(struct xattr_output *output, const void *data, size_t length)
-{
-    if (length > 0 && output->length + length <= output->size) {
-        memcpy(output->data + output->length, data, length);
-    }
-    output->length += length;
-}
-
 static int output_finish(const struct xattr_output *output, size_t *ret_length)
 {
     *ret_length = output->length;
     return output->size == 0 || output->length <= output->size ? 0 : -ERANGE;
-}
-
-static int get_value(struct client *client,
-                     struct inode *inode,
-                     const char *name,
-                     struct xattr_output *output)
-{
-    uint8_t value[INODE_XATTR_VALUE_MAX];
-    size_t length;
-    Gabion__Attr attr;
-    int rc = fs_attr_get(client, inode, &attr);
-
-    if (rc != 0) {
-        return rc;
-    }
-    rc = attr.has_xattrs ? inode_xattr(inode, name, value, &length) : -ENODATA;
-    if (rc == -EAGAIN) {
-        rc = prefetch_xattrs(client, inode);
-        if (rc != 0) {
-            return rc;
-        }
-        rc = inode_xattr(inode, name, value, &length);
-    }
-    if (rc == 0) {
-        fs_xattr_add(output, value, length);
-    } else if (rc == -EAGAIN) {
-        Gabion__GetXattrReply *reply;
-
-        rc = inode_fetch_xattr(inode, client->meta, name, &reply);
-        if (rc == 0) {
-            fs_xattr_add(output, reply->value.data, reply->value.len);
-            gabion__get_xattr_reply__free_unpacked(reply, NULL);
-        }
-    }
-    /* A local chmod(2) does not update the cached or stored ACL. */
-    if (rc == 0 && is_access_acl(name) && output->length <= output->size &&
-        acl_check((uint8_t *)output->data, output->length) == 0) {
-        acl_chmod((uint8_t *)output->data, output->length,
-                  current_mode(inode, &attr));
-    }
-    return rc;
-}
-
-int fs_remove_capability(struct client *client, struct inode *inode)
-{
-    Gabion__RemoveXattr body = GABION__REMOVE_XATTR__INIT;
-    Gabion__Op op = session_op(&body.base);
-    struct xattr_output none = { .size = 0 };
-    Gabion__Attr attr;
-    int rc = get_value(client, inode, FS_XATTR_CAPABILITY, &none);
-
-    body.ino = inode_number(inode);
-    body.name = wire_text(FS_XATTR_CAPABILITY);
-    if (rc == 0) {
-        rc = fs_submit_change(client, inode, &op, &attr);
-    }
-    return rc == -ENODATA ? 0 : rc;
 }
 
 int fs_getxattr(const struct fs_caller *caller,
@@ -446,7 +273,7 @@ int fs_getxattr(const struct fs_caller *caller,
         rc = check_xattr_name(name);
         rc = rc != 0 ? rc : inode_get(caller->client->inodes, ino, &inode);
         if (rc == 0) {
-            rc = get_value(caller->client, inode, name, &output);
+            rc = fs_xattr_get(caller->client, inode, name, &output);
             inode_put(inode);
         }
     }
@@ -494,7 +321,7 @@ int fs_listxattr(const struct fs_caller *caller,
         fs_xattr_add(&output, PORTABLE_XATTR, sizeof PORTABLE_XATTR);
     }
     if (rc == 0 && attr.has_xattrs) {
-        rc = prefetch_xattrs(caller->client, inode);
+        rc = fs_xattr_prefetch(caller->client, inode);
         if (rc == 0 && !inode_list_xattrs(inode, add_name, &output)) {
             rc = inode_fetch_xattr(inode, caller->client->meta, NULL, &reply);
         }

@@ -470,3 +470,6 @@ foreach source, shared : unit_tests
 endforeach
 
 test('durability', files('test_durability.py'), suite: 'extended', priority: 20, timeout: 300)
+
+test('call_order', find_program('call_order.sh'), suite: 'unit',
+  args: [client_lib, meson.project_source_root() / 'client/fs'])

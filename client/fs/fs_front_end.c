@@ -1,0 +1,42 @@
+/* Calls back into the front end: to its cache, and about its callers. */
+#include "client/fs/fs_impl.h"
+
+void fs_cache_invalidate_attr(const struct client *client, uint64_t ino)
+{
+    if (client->cache.invalidate_attr != NULL) {
+        (void)client->cache.invalidate_attr(client->cache.context, ino);
+    }
+}
+
+void fs_cache_invalidate_data(void *context, uint64_t ino, uint64_t offset)
+{
+    const struct client *client = context;
+
+    if (client->cache.invalidate_data != NULL) {
+        client->cache.invalidate_data(client->cache.context, ino, offset);
+    }
+}
+
+/* The thread stays bound, so an interrupt also ends its RPCs for this wait. */
+bool fs_wait_is_cancelled(const void *context, bool is_over)
+{
+    const struct fs_caller *caller = context;
+    const struct client *client = caller->client;
+
+    if (caller->bind_thread != NULL) {
+        caller->bind_thread(is_over ? NULL : caller->context);
+    }
+    return !is_over && client->is_interrupted != NULL &&
+           client->is_interrupted();
+}
+
+bool fs_is_privileged(const struct fs_caller *caller)
+{
+    return caller->uid == 0;
+}
+
+bool fs_is_in_group(const struct fs_caller *caller, gid_t gid)
+{
+    return caller->gid == gid || (caller->is_in_group != NULL &&
+                                  caller->is_in_group(caller->context, gid));
+}
