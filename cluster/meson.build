@@ -8,6 +8,7 @@ cluster_sources = files(
   'calls/leader_call.c',
   'calls/leader_search.c',
   'calls/map_follow.c',
+  'calls/routes.c',
   'health/cluster_status.c',
   'health/health.c',
   'health/host_tolerance.c',

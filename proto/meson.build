@@ -1,8 +1,10 @@
 protoc_c = find_program('protoc-c')
 
 generated = []
+schemas = []
 foreach p : ['annotation', 'block', 'carried', 'changes', 'cluster', 'handover', 'metadata', 'raft',
              'snapshot', 'usage']
+  schemas += files(p + '.proto')
   generated += custom_target(p + '.pb-c',
     input: p + '.proto',
     output: [p + '.pb-c.c', p + '.pb-c.h'],
@@ -12,7 +14,8 @@ foreach p : ['annotation', 'block', 'carried', 'changes', 'cluster', 'handover',
 endforeach
 generated += custom_target('services.pb-c',
   input: ['compile-services', 'services.proto'],
-  output: ['services.pb-c.c', 'services.pb-c.h'],
+  output: ['services.pb-c.c', 'services.pb-c.h', 'stubs.pb-c.h'],
+  depend_files: schemas,
   command: [find_program('python3'), '@INPUT@', '@OUTPUT@'])
 
 # Generated code is not ours to mend: without warnings, in a library of its own.

@@ -450,6 +450,34 @@ int meta_client_call(struct meta_client *client,
     return read_once(client, 0, call, request, ret_reply);
 }
 
+static int send_to_inode(struct stub_route route,
+                         const struct rpc_method *method,
+                         ProtobufCMessage *request,
+                         ProtobufCMessage **ret_reply)
+{
+    return meta_client_read(route.context, route.target, method, request,
+                            ret_reply);
+}
+
+struct stub_route meta_to_inode(struct meta_client *client, uint64_t ino)
+{
+    return (struct stub_route){ send_to_inode, client, ino };
+}
+
+static int send_to_shard(struct stub_route route,
+                         const struct rpc_method *method,
+                         ProtobufCMessage *request,
+                         ProtobufCMessage **ret_reply)
+{
+    return meta_client_call(route.context, (uint32_t)route.target, method,
+                            request, ret_reply);
+}
+
+struct stub_route meta_to_shard(struct meta_client *client, uint32_t shard)
+{
+    return (struct stub_route){ send_to_shard, client, shard };
+}
+
 /* ------------------------------------------------------------- attributes */
 
 int meta_client_find_name(struct meta_client *client,

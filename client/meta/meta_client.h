@@ -26,6 +26,7 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/route.h"
 
 struct meta_client;
 
@@ -110,6 +111,13 @@ MUST_CHECK int meta_client_await_slots(const struct meta_client *client,
 /* The functions below return attributes by value. All other replies are
  * messages that the caller frees with
  * protobuf_c_message_free_unpacked(&reply->base, NULL). */
+
+/* The routes of reads (proto/route.h): to the shard of an inode, or to a given
+ * shard, which may fail with -ERR_SLOT_MOVED. They also set the request's
+ * session. The caller validates the reply, unless the method is ListByName,
+ * FindLock, GetXattr or one that a function below sends. */
+struct stub_route meta_to_inode(struct meta_client *client, uint64_t ino);
+struct stub_route meta_to_shard(struct meta_client *client, uint32_t shard);
 
 /* Send any read to the shard of an inode, or to a given shard, which may fail
  * with -ERR_SLOT_MOVED. They set the request's cluster, shard and session.

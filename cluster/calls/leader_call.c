@@ -27,12 +27,17 @@ static const void *field(const ProtobufCMessage *message, const char *name)
     return (const char *)message + offset_of(message, name);
 }
 
+void leader_call_set_cluster(ProtobufCMessage *request, uint64_t cluster)
+{
+    memcpy((char *)request + offset_of(request, "cluster"), &cluster,
+           sizeof cluster);
+}
+
 void leader_call_address(ProtobufCMessage *request,
                          const struct cluster_map *map,
                          uint32_t shard)
 {
-    memcpy((char *)request + offset_of(request, "cluster"), &map->id,
-           sizeof map->id);
+    leader_call_set_cluster(request, map->id);
     memcpy((char *)request + offset_of(request, "shard"), &shard, sizeof shard);
 }
 

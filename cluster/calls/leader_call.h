@@ -18,9 +18,11 @@ struct leader_call {
     const struct rpc_method *method;
     const ProtobufCMessage *request; /* borrowed, with cluster and shard */
     int64_t deadline_ms;             /* clock_mono_ms() */
+    int64_t timeout_ms;              /* of each call, if `deadline_ms` is 0 */
     int64_t attempt_ms;              /* the timeout at each node; 0: a second */
     uint32_t first_node;             /* the presumed leader, or 0 */
     uint32_t *replier; /* may be NULL; set to the node that has replied, or 0 */
+    struct errmsg *msg; /* borrowed, for routes.h; may be NULL */
 
     /* Called before each attempt; returns true to cancel the call. May be NULL.
      */
@@ -51,6 +53,9 @@ int leader_call_error(const ProtobufCMessage *reply, const char **ret_detail);
 void leader_call_address(ProtobufCMessage *request,
                          const struct cluster_map *map,
                          uint32_t shard);
+
+/* Set the field `cluster`, which the request must have. */
+void leader_call_set_cluster(ProtobufCMessage *request, uint64_t cluster);
 
 /* The field `leader` of a reply. */
 uint32_t leader_call_hint(const ProtobufCMessage *reply);

@@ -116,6 +116,50 @@ int map_change(struct leader_call *call,
     return rc;
 }
 
+void map_change_explain(int rc, const char *action, struct errmsg *msg)
+{
+    if (rc == -EACCES) {
+        errmsg_set(msg,
+                   "permission denied: this command needs an administrator's "
+                   "identity: give --identity, or set GABION_IDENTITY");
+    } else {
+        errmsg_set(msg,
+                   "cannot %s: metadata shard 0 has no reachable leader: see "
+                   "gabion status",
+                   action);
+    }
+}
+
+static int send_to_planner(struct stub_route route,
+                           const struct rpc_method *method,
+                           ProtobufCMessage *request,
+                           ProtobufCMessage **ret_reply)
+{
+    const struct leader_call *call = route.context;
+    struct backoff backoff = backoff_until(clock_mono_ms() + CALL_MS, PAUSE_MS);
+    uint32_t replier;
+    struct stub_route leader =
+        TO_LEADER(call->rpc, call->map, .deadline_ms = backoff.deadline_ms,
+                  .replier = &replier, .msg = call->msg);
+    int rc;
+
+    do {
+        replier = 0;
+        rc = leader.send(leader, method, request, ret_reply);
+    } while (rc == -EAGAIN && backoff_wait(&backoff) == 0);
+    if (rc == 0) {
+        await_nodes(call->rpc, call->map);
+    } else if (replier == 0) {
+        map_change_explain(rc, "change the cluster map", call->msg);
+    }
+    return rc;
+}
+
+struct stub_route to_planner(struct leader_call *call)
+{
+    return (struct stub_route){ send_to_planner, call, 0 };
+}
+
 int map_change_check_level(const struct cluster_map *map, struct errmsg *msg)
 {
     if (map->feature_level < FEATURE_LEVEL_ADMINISTRATION) {

@@ -1,7 +1,7 @@
 /* Requesting changes of the cluster map. */
 #pragma once
 
-#include "cluster/calls/leader_call.h"
+#include "cluster/calls/routes.h"
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
 
@@ -23,6 +23,18 @@ MUST_CHECK int map_change_call(const struct leader_call *call,
 MUST_CHECK int map_change(struct leader_call *call,
                           ProtobufCMessage **ret_reply,
                           struct errmsg *msg);
+
+/* The route to the leader of shard 0, which stores the cluster map. It retries
+ * after -EAGAIN. After a change it waits, for a few seconds at most, until all
+ * reachable nodes have the new map.
+ * Errors, described in `call->msg`: those of leader_call_run() */
+struct stub_route to_planner(struct leader_call *call);
+#define TO_PLANNER(rpc, map, why) \
+    to_planner(LEADER_CALL(rpc, map, .msg = (why)))
+
+/* Explain why an administrator's call to shard 0 has had no reply. `action` is
+ * a phrase such as "list the mounts". */
+void map_change_explain(int rc, const char *action, struct errmsg *msg);
 
 /* Check that all nodes support Administer and ListMounts.
  * Errors: -EOPNOTSUPP, described in `msg` */
