@@ -8,6 +8,8 @@ cli_sources = files(
   'tree_arguments.c',
   'tree_command.c',
 )
+subdir('output')
+subdir('admin')
 
-cli_lib = static_library('cli', cli_sources, dependencies: cluster)
-cli = declare_dependency(link_with: cli_lib, dependencies: cluster)
+cli_lib = static_library('cli', cli_sources, dependencies: [client, jansson])
+cli = declare_dependency(link_with: cli_lib, dependencies: [client, jansson])

@@ -6,13 +6,13 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "cli/admin/cluster_time.h"
+#include "cli/admin/map_change.h"
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
 #include "common/log.h"
 #include "ctl/create.h"
 #include "ctl/tree/realm.h"
-#include "ctl/util/cluster_time.h"
-#include "ctl/util/map_change.h"
 #include "proto/services.pb-c.h"
 
 /* Complete `request` for the client `role` and send it. `*ret_number` is the

@@ -4,11 +4,11 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "cli/output/json.h"
 #include "cli/tree_command.h"
 #include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "ctl/util/json.h"
 
 struct client_new {
     const char *name;

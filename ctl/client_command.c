@@ -5,6 +5,7 @@
 #include <pwd.h>
 #include <string.h>
 
+#include "cli/admin/cluster_time.h"
 #include "cli/argument_values.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
@@ -12,7 +13,6 @@
 #include "cluster/validate/validate.h"
 #include "common/config.h"
 #include "common/tls/role.h"
-#include "ctl/util/cluster_time.h"
 
 /* clang-format off */
 static const char help[] =

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "cli/admin/map_change.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/stored_coding.h"
 #include "common/array.h"
@@ -12,7 +13,6 @@
 #include "common/op_flags.h"
 #include "ctl/tree/trash.h"
 #include "ctl/tree/trash/live_tree.h"
-#include "ctl/util/map_change.h"
 #include "ctl/util/shard_call.h"
 #include "ctl/util/shard_session.h"
 #include "proto/services.pb-c.h"

@@ -9,19 +9,19 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/admin/cluster_time.h"
+#include "cli/admin/map_change.h"
+#include "cli/admin/newest_map.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cli/local_cluster.h"
+#include "cli/output/json.h"
 #include "cluster/map/cluster_admins.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
 #include "common/tls/identity.h"
 #include "ctl/create.h"
-#include "ctl/util/cluster_time.h"
-#include "ctl/util/json.h"
-#include "ctl/util/map_change.h"
-#include "ctl/util/newest_map.h"
 
 #define PATIENCE_MS 4000
 #define POLL_MS     200

@@ -2,12 +2,12 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "cli/admin/newest_map.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cli/tree_arguments.h"
 #include "common/buf.h"
 #include "common/log.h"
-#include "ctl/util/newest_map.h"
 #include "ctl/util/program.h"
 
 /* clang-format off */

@@ -5,10 +5,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/map_change.h"
+#include "cli/output/json.h"
 #include "common/config.h"
 #include "ctl/node.h"
-#include "ctl/util/json.h"
-#include "ctl/util/map_change.h"
 #include "ctl/util/node_name.h"
 
 #define DURATION_S_DEFAULT 3600u

@@ -3,13 +3,13 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cli/admin/map_change.h"
+#include "cli/admin/mount_list.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/thread/backoff.h"
-#include "ctl/status/mount_list.h"
-#include "ctl/util/map_change.h"
 
 #define FETCH_MS 10000 /* longer than an election */
 

@@ -5,13 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/cluster_time.h"
+#include "cli/admin/map_change.h"
 #include "cli/local_cluster.h"
+#include "cli/output/json.h"
 #include "cluster/map/cluster_space.h"
 #include "ctl/join.h"
-#include "ctl/util/cluster_time.h"
 #include "ctl/util/host_alias.h"
-#include "ctl/util/json.h"
-#include "ctl/util/map_change.h"
 #include "ctl/util/node_name.h"
 #include "proto/services.pb-c.h"
 

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/admin/cluster_time.h"
 #include "cli/argument_values.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
@@ -14,7 +15,6 @@
 #include "ctl/maintenance.h"
 #include "ctl/node.h"
 #include "ctl/status/node_list.h"
-#include "ctl/util/cluster_time.h"
 
 #define STATS_TIMEOUT_MS 3000
 

@@ -10,15 +10,15 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/newest_map.h"
 #include "cli/argument_values.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cli/output/json.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
-#include "ctl/util/json.h"
-#include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
 #include "ctl/util/shard_session.h"
 #include "proto/services.pb-c.h"

@@ -8,9 +8,9 @@
 
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cli/output/json.h"
 #include "common/terminal/progress.h"
 #include "ctl/fsck/scrub_replicas.h"
-#include "ctl/util/json.h"
 #include "ctl/util/shard_call.h"
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"

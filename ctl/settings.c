@@ -2,13 +2,13 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cli/admin/map_change.h"
 #include "cli/command_list.h"
 #include "cli/consent.h"
 #include "cli/help_options.h"
+#include "cli/output/json.h"
 #include "cluster/map/cluster_settings.h"
 #include "common/object/policy.h"
-#include "ctl/util/json.h"
-#include "ctl/util/map_change.h"
 
 #define LINE_SIZE 256u
 

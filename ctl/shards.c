@@ -9,6 +9,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "cli/admin/map_change.h"
+#include "cli/admin/newest_map.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cluster/map/cluster_slots.h"
@@ -16,8 +18,6 @@
 #include "common/clock.h"
 #include "common/config.h"
 #include "ctl/status/slot_balance.h"
-#include "ctl/util/map_change.h"
-#include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
 #include "proto/services.pb-c.h"
 

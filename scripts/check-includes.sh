@@ -19,7 +19,7 @@ node=(storaged/{state,sql,access,block/segment,block,block/service}
     storaged/meta/db+storaged/meta/snapshot/rows+storaged/meta/usage/rows
     storaged/meta/{trash/rows,slots,apply,query,check,shard,session,txn,trash,jobs,usage,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
-tool=(cli ctl/{util,host,tree,tree/trash,status,fsck,dashboard,notify} ctl ctl/server)
+tool=(cli cli/{output,admin} ctl/{util,host,tree,tree/trash,status,fsck,dashboard,notify} ctl ctl/server)
 transfer=(transfer/{stream,diff,apply,convert,carry,send,receive,store,archive,extract,mirror} transfer)
 
 sources() {
@@ -81,7 +81,7 @@ home '(jerasure|gf_complete|reed_sol|galois)' '^common/object/ec\.c'
 home 'openssl' '^(common/(tls|crypto)/|tests/)'
 home 'isa-l' '^(common/(checksum|object/ec)\.c|tests/sim/)'
 home 'zstd' '^(common/object/compression|transfer/stream/frame)\.c'
-home 'jansson' '^(ctl|gateway/(auth|access)|tests)/'
+home 'jansson' '^(cli|ctl|gateway/(auth|access)|tests)/'
 home 'microhttpd' '^(common/metrics_http\.c|(tests/unit/)?gateway/http/|ctl/dashboard/web_server\.c)'
 home 'gnutls' '^gateway/http/exchange\.c'
 home 'expat' '^(gateway/protocol/xml_reader|transfer/store/s3_document)\.c'

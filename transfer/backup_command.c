@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "cli/local_path.h"
+#include "cli/output/mirror_figures.h"
+#include "cli/output/size_text.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/backup_job.h"
 #include "cluster/snapshot/snapshot_rules.h"
@@ -11,8 +13,6 @@
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/snapshot.h"
-#include "ctl/util/mirror_figures.h"
-#include "ctl/util/size_text.h"
 
 #include "client/api/fs_whole.h"
 #include "transfer/apply/properties.h"

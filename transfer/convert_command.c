@@ -10,12 +10,12 @@
 #include <string.h>
 
 #include "cli/consent.h"
+#include "cli/output/json.h"
 #include "cluster/meta/ino.h"
 #include "common/checksum.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/volume.h"
-#include "ctl/util/json.h"
 #include "proto/wire.h"
 
 #include "client/api/fs_whole.h"

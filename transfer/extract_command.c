@@ -7,9 +7,9 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "cli/output/json.h"
+#include "cli/output/size_text.h"
 #include "common/terminal/path_print.h"
-#include "ctl/util/json.h"
-#include "ctl/util/size_text.h"
 
 #include "transfer/archive/archive_rebuild.h"
 #include "transfer/archive_command.h"

@@ -5,11 +5,11 @@
 #include <stdatomic.h>
 #include <string.h>
 
+#include "cli/admin/newest_map.h"
 #include "cli/tree_arguments.h"
 #include "common/buf.h"
 #include "common/command_line.h"
 #include "common/log.h"
-#include "ctl/util/newest_map.h"
 
 #include "client/bulk/bulk.h"
 #include "transfer/command.h"

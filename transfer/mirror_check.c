@@ -4,11 +4,11 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/output/json.h"
+#include "cli/output/mirror_figures.h"
+#include "cli/output/size_text.h"
 #include "cluster/usage/usage_client.h"
 #include "common/terminal/path_print.h"
-#include "ctl/util/json.h"
-#include "ctl/util/mirror_figures.h"
-#include "ctl/util/size_text.h"
 
 #include "transfer/mirror/mirror_compare.h"
 #include "transfer/mirror_work.h"

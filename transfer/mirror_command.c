@@ -6,14 +6,14 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/output/json.h"
+#include "cli/output/mirror_hold.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
 #include "common/feature.h"
 #include "ctl/tree/snapshot.h"
 #include "ctl/tree/volume.h"
-#include "ctl/util/json.h"
-#include "ctl/util/mirror_hold.h"
 
 #include "transfer/apply/properties.h"
 #include "transfer/mirror/mirror_plan.h"

@@ -2,11 +2,11 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cli/output/json.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/property_table.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "ctl/tree/snapshot.h"
-#include "ctl/util/json.h"
 
 #include "transfer/carry/carry_locks.h"
 #include "transfer/mirror_work.h"

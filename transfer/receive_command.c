@@ -4,12 +4,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/output/json.h"
+#include "cli/output/size_text.h"
 #include "common/config.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/volume.h"
-#include "ctl/util/json.h"
-#include "ctl/util/size_text.h"
 
 #include "client/api/fs_whole.h"
 #include "transfer/archive_command.h"

@@ -5,9 +5,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cli/output/json.h"
 #include "common/array.h"
 #include "common/terminal/path_print.h"
-#include "ctl/util/json.h"
 
 const char *const report_change_names[REPORT_CHANGES] = { "removed", "added",
                                                           "renamed",

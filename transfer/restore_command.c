@@ -4,9 +4,9 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cli/output/json.h"
+#include "cli/output/size_text.h"
 #include "common/terminal/path_print.h"
-#include "ctl/util/json.h"
-#include "ctl/util/size_text.h"
 
 #include "client/api/snapshot_find.h"
 #include "client/bulk/bulk.h"

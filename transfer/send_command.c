@@ -6,9 +6,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/output/json.h"
 #include "cluster/meta/ino.h"
 #include "common/container.h"
-#include "ctl/util/json.h"
 
 #include "client/api/snapshot_find.h"
 #include "transfer/apply/properties.h"

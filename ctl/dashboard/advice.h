@@ -1,9 +1,9 @@
 /* What is wrong with a cluster, and what its operator should do. Pure. */
 #pragma once
 
+#include "cli/output/json.h"
 #include "ctl/dashboard/history.h"
 #include "ctl/dashboard/sample.h"
-#include "ctl/util/json.h"
 
 /* List the problems in a sample, the most severe first. Each is an object
  * {severity, problem, action, commands: [{command, purpose}]}. The texts begin

@@ -8,9 +8,9 @@
 
 #include <stdint.h>
 
+#include "cli/output/json.h"
 #include "common/err.h"
 #include "ctl/dashboard/sample.h"
-#include "ctl/util/json.h"
 
 #define HISTORY_ACTIVITY_S   900
 #define HISTORY_CAPACITY_S   (INT64_C(30) * 86400)

@@ -3,8 +3,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/output/usage_text.h"
 #include "cluster/meta/ino.h"
-#include "ctl/util/usage_text.h"
 
 #define TIMEOUT_MS 2000
 #define ROWS_MAX   1000u

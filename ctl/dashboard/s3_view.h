@@ -2,8 +2,8 @@
  * returned JSON arrays. */
 #pragma once
 
+#include "cli/output/json.h"
 #include "ctl/status/status.h"
-#include "ctl/util/json.h"
 
 /* Access keys are left out, because the page may need no login. */
 json_t *s3_view_users(const struct cluster_map *map);

@@ -5,12 +5,12 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/admin/mount_list.h"
 #include "cluster/calls/cluster_client.h"
 #include "cluster/map/link_faults.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "ctl/dashboard/s3_view.h"
-#include "ctl/status/mount_list.h"
 #include "ctl/status/node_list.h"
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"

@@ -9,6 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cli/output/json.h"
 #include "cluster/map/cluster_space.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
@@ -17,7 +18,6 @@
 #include "ctl/dashboard/repair_progress.h"
 #include "ctl/status/space_use.h"
 #include "ctl/status/status.h"
-#include "ctl/util/json.h"
 
 /* What a sample knows about a node besides its `struct node_status`. */
 struct node_sample {

@@ -2,9 +2,9 @@
  * page, and may change in any release. */
 #pragma once
 
+#include "cli/output/json.h"
 #include "ctl/dashboard/history.h"
 #include "ctl/dashboard/sample.h"
-#include "ctl/util/json.h"
 
 /* Describe the cluster. `before` is the previous sample, or NULL. The result
  * shares the arrays of `history`. Returns NULL if memory runs out. */

@@ -6,9 +6,9 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cli/output/json.h"
 #include "common/err.h"
 #include "ctl/fsck/object_check.h"
-#include "ctl/util/json.h"
 
 /* A byte range of a file whose state is not DATA_INTACT. */
 struct file_range {

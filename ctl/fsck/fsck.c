@@ -4,12 +4,12 @@
 #include <inttypes.h>
 #include <time.h>
 
+#include "cli/admin/newest_map.h"
+#include "cli/output/json.h"
 #include "common/err.h"
 #include "ctl/fsck/compare_shards.h"
 #include "ctl/fsck/fsck_data.h"
 #include "ctl/fsck/usage_audit.h"
-#include "ctl/util/json.h"
-#include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"

@@ -6,6 +6,8 @@
 #include <string.h>
 #include <time.h>
 
+#include "cli/admin/newest_map.h"
+#include "cli/output/size_text.h"
 #include "cluster/calls/block_client.h"
 #include "cluster/validate/validate.h"
 #include "common/array.h"
@@ -17,9 +19,7 @@
 #include "ctl/fsck/page_check.h"
 #include "ctl/fsck/quick_check.h"
 #include "ctl/status/status.h"
-#include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
-#include "ctl/util/size_text.h"
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"
 

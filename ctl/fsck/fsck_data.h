@@ -8,10 +8,10 @@
 #include <stdbool.h>
 #include <stdio.h>
 
+#include "cli/output/json.h"
 #include "cluster/map/cluster_map.h"
 #include "common/rpc/rpc_client.h"
 #include "ctl/fsck/fsck.h"
-#include "ctl/util/json.h"
 
 /* Check all objects and report damage to the nodes and shards, which repair it.
  * Prints the result to `file` or, with `options->json`, adds it to the JSON

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cli/admin/newest_map.h"
 #include "ctl/fsck/object_states.h"
-#include "ctl/util/newest_map.h"
 #include "ctl/util/shard_session.h"
 
 /* Ops in one request. Each lends one object, so that it fails alone. */

@@ -2,7 +2,7 @@
 
 #include <inttypes.h>
 
-#include "ctl/util/size_text.h"
+#include "cli/output/size_text.h"
 
 bool bottleneck_describe(const struct cluster_space *space,
                          const struct cluster_map *map,

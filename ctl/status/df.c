@@ -2,14 +2,14 @@
 
 #include <sys/param.h>
 
+#include "cli/output/json.h"
+#include "cli/output/size_text.h"
 #include "cluster/map/cluster_space.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "ctl/status/bottleneck.h"
 #include "ctl/status/space_use.h"
 #include "ctl/status/status.h"
-#include "ctl/util/json.h"
-#include "ctl/util/size_text.h"
 
 #define STATS_TIMEOUT_MS 2000
 

@@ -6,12 +6,12 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cli/output/size_text.h"
 #include "cluster/health/host_tolerance.h"
 #include "cluster/map/failure_domain.h"
 #include "common/mix64.h"
 #include "common/object/policy.h"
 #include "common/rpc_address.h"
-#include "ctl/util/size_text.h"
 
 /* The map that the nodes will agree on. */
 static int place(const struct cluster_map *conf, struct cluster_map **ret_map)

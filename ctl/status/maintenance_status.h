@@ -3,8 +3,8 @@
 
 #include <stdio.h>
 
+#include "cli/output/json.h"
 #include "cluster/map/cluster_map.h"
-#include "ctl/util/json.h"
 
 /* Print a line for each group of nodes whose maintenance ends together. */
 void maintenance_status_print(const struct cluster_map *map, FILE *file);

@@ -5,7 +5,6 @@ ctl_sources += files(
   'forecast.c',
   'repair_wait.c',
   'maintenance_status.c',
-  'mount_list.c',
   'node_list.c',
   'slot_balance.c',
   'space_use.c',

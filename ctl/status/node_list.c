@@ -2,10 +2,10 @@
 
 #include <inttypes.h>
 
+#include "cli/output/json.h"
+#include "cli/output/size_text.h"
 #include "common/rpc_address.h"
 #include "ctl/status/maintenance_status.h"
-#include "ctl/util/json.h"
-#include "ctl/util/size_text.h"
 
 /* Whether every block is on its assigned node. */
 static bool is_all_in_place(const struct cluster_status *status)

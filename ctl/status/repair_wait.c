@@ -5,12 +5,12 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "cli/admin/newest_map.h"
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/terminal/progress.h"
 #include "ctl/status/status.h"
-#include "ctl/util/newest_map.h"
 #include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"

@@ -1,8 +1,8 @@
 #include "ctl/status/space_use.h"
 
+#include "cli/output/size_text.h"
+#include "cli/output/usage_text.h"
 #include "common/terminal/path_print.h"
-#include "ctl/util/size_text.h"
-#include "ctl/util/usage_text.h"
 
 #define TIMEOUT_MS 2000
 

@@ -1,8 +1,8 @@
 /* What takes the cluster's space, for `gabion df` and the dashboard. */
 #pragma once
 
+#include "cli/output/json.h"
 #include "ctl/status/status.h"
-#include "ctl/util/json.h"
 #include "proto/usage.pb-c.h"
 
 struct space_use {

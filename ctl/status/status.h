@@ -6,10 +6,10 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cli/output/json.h"
+#include "cli/output/mirror_figures.h"
 #include "cluster/health/cluster_status.h"
 #include "cluster/health/repair_status.h"
-#include "ctl/util/json.h"
-#include "ctl/util/mirror_figures.h"
 
 /* Call status_query(), and correct this process's clock by those of the nodes.
  * Errors: those of status_query() */

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "ctl/status/mount_list.h"
+#include "cli/admin/mount_list.h"
 
 /* Replacing the authority's certificate affects every machine, so its warning
  * comes earlier. packaging/monitoring/alerts.yml has the same periods. */

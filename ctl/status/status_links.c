@@ -6,10 +6,10 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cli/output/json.h"
 #include "cluster/health/node_set.h"
 #include "cluster/map/link_faults.h"
 #include "common/rpc/path/path_watch.h"
-#include "ctl/util/json.h"
 
 /* The rest is in the JSON output. */
 #define WARNINGS_MAX 16u

@@ -2,6 +2,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cli/output/json.h"
+#include "cli/output/size_text.h"
 #include "cluster/health/host_tolerance.h"
 #include "cluster/map/cluster_slots.h"
 #include "common/object/policy.h"
@@ -14,8 +16,6 @@
 #include "ctl/status/status_slow.h"
 #include "ctl/status/status_space.h"
 #include "ctl/util/backup_figures.h"
-#include "ctl/util/json.h"
-#include "ctl/util/size_text.h"
 
 /* Followers are always a few log entries behind. More than this is reported. */
 #define LAG_MAX 1000u

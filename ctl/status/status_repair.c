@@ -2,9 +2,9 @@
  * how many more failures the cluster tolerates. */
 #include <inttypes.h>
 
+#include "cli/output/size_text.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_disks.h"
-#include "ctl/util/size_text.h"
 
 /* Subtract the lost objects. The counts come from peers and may disagree. */
 static uint64_t without(uint64_t n, uint64_t n_lost)

@@ -2,9 +2,9 @@
 
 #include <inttypes.h>
 
+#include "cli/output/json.h"
 #include "common/rpc_address.h"
 #include "ctl/status/status_disks.h"
-#include "ctl/util/json.h"
 
 static struct errmsg describe(const struct node_status *node,
                               const Gabion__SlowPart *part)

@@ -2,6 +2,7 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cli/output/mirror_hold.h"
 #include "cluster/health/host_tolerance.h"
 #include "cluster/health/key_status.h"
 #include "cluster/health/node_set.h"
@@ -18,7 +19,6 @@
 #include "ctl/status/status_links.h"
 #include "ctl/status/status_slow.h"
 #include "ctl/util/backup_figures.h"
-#include "ctl/util/mirror_hold.h"
 
 static void check_alarm(const struct node_status *node,
                         status_warning_cb *report,

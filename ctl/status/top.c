@@ -6,11 +6,11 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "cli/admin/mount_list.h"
+#include "cli/admin/newest_map.h"
+#include "cli/output/size_text.h"
 #include "common/clock.h"
 #include "ctl/status/activity.h"
-#include "ctl/status/mount_list.h"
-#include "ctl/util/newest_map.h"
-#include "ctl/util/size_text.h"
 
 #define PERIOD_MS  1000
 #define TIMEOUT_MS 3000

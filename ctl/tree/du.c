@@ -6,13 +6,13 @@
 
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cli/output/size_text.h"
+#include "cli/output/usage_text.h"
 #include "cluster/meta/ino.h"
 #include "common/config.h"
 #include "common/sorted.h"
 #include "common/terminal/path_print.h"
 #include "ctl/tree/tree_path.h"
-#include "ctl/util/size_text.h"
-#include "ctl/util/usage_text.h"
 
 #define DEPTH_MAX 64u
 

@@ -2,15 +2,15 @@
 
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cli/output/json.h"
+#include "cli/output/mirror_figures.h"
+#include "cli/output/size_text.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/terminal/path_print.h"
 #include "common/text/path.h"
 #include "ctl/tree/tree_path.h"
-#include "ctl/util/json.h"
-#include "ctl/util/mirror_figures.h"
-#include "ctl/util/size_text.h"
 
 /* clang-format off */
 static const char help[] =

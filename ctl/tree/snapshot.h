@@ -1,10 +1,10 @@
 /* `gabion snapshot`. The functions are those of struct tree_command. */
 #pragma once
 
+#include "cli/output/json.h"
 #include "cli/tree_command.h"
 #include "cluster/snapshot/shard_calls.h"
 #include "cluster/snapshot/snapshot_client.h"
-#include "ctl/util/json.h"
 
 /* snapshot_edit.c */
 int snapshot_run_create(const struct tree_call *call, struct errmsg *msg);

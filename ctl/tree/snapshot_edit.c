@@ -5,11 +5,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/output/size_text.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
 #include "ctl/tree/snapshot.h"
 #include "ctl/tree/tree_path.h"
-#include "ctl/util/size_text.h"
 
 /* One command. Release it with finish(). */
 struct edit {

@@ -7,16 +7,16 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cli/admin/map_change.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cli/output/json.h"
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "common/terminal/path_print.h"
 #include "common/text/path.h"
 #include "ctl/tree/tree_path.h"
-#include "ctl/util/json.h"
-#include "ctl/util/map_change.h"
 #include "proto/services.pb-c.h"
 
 /* clang-format off */

@@ -1,8 +1,8 @@
 #include "ctl/util/backup_figures.h"
 
+#include "cli/output/mirror_figures.h"
 #include "cluster/snapshot/backup_job.h"
 #include "common/terminal/path_print.h"
-#include "ctl/util/mirror_figures.h"
 
 void backup_figures_print(const Gabion__ListSnapshotsReply *list, FILE *file)
 {

@@ -2,7 +2,7 @@
  * dashboard. `list` is a list of schedules, or NULL. */
 #pragma once
 
-#include "ctl/util/json.h"
+#include "cli/output/json.h"
 #include "proto/snapshot.pb-c.h"
 
 /* Print a line for each backup job, or add "backups", if there is a job. */

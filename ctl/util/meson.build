@@ -1,17 +1,9 @@
 ctl_sources += files(
   'backup_figures.c',
-  'cluster_time.c',
   'host_alias.c',
-  'json.c',
-  'map_change.c',
-  'mirror_figures.c',
-  'mirror_hold.c',
-  'newest_map.c',
   'node_name.c',
   'node_wait.c',
   'program.c',
   'shard_call.c',
   'shard_session.c',
-  'size_text.c',
-  'usage_text.c',
 )

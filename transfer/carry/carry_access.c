@@ -4,10 +4,10 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cli/admin/map_change.h"
 #include "cluster/map/cluster_admins.h"
 #include "cluster/map/cluster_reuse.h"
 #include "ctl/client.h"
-#include "ctl/util/map_change.h"
 #include "proto/services.pb-c.h"
 
 static bool is_name_revoked(const struct cluster_map *map, const char *name)

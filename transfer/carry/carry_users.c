@@ -2,8 +2,8 @@
 
 #include <errno.h>
 
+#include "cli/admin/map_change.h"
 #include "cluster/map/cluster_aliases.h"
-#include "ctl/util/map_change.h"
 #include "proto/services.pb-c.h"
 
 static void add(struct arena *arena,

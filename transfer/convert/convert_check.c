@@ -2,11 +2,11 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cli/output/size_text.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/usage/usage_client.h"
 #include "common/text/path.h"
-#include "ctl/util/size_text.h"
 
 #include "client/bulk/bulk.h"
 #include "transfer/convert/convert.h"

@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <poll.h>
 
+#include "cli/admin/mount_list.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
-#include "ctl/status/mount_list.h"
 
 #define DRAIN_MS 60000
 #define POLL_MS  200

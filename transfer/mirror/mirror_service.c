@@ -8,12 +8,12 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/output/json.h"
+#include "cli/output/mirror_figures.h"
+#include "cli/output/size_text.h"
 #include "common/clock.h"
 #include "ctl/tree/mirror.h"
 #include "ctl/tree/tree_path.h"
-#include "ctl/util/json.h"
-#include "ctl/util/mirror_figures.h"
-#include "ctl/util/size_text.h"
 
 #include "transfer/mirror/mirror_pull.h"
 

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/map_change.h"
 #include "cluster/calls/cluster_client.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
@@ -12,7 +13,6 @@
 #include "common/config.h"
 #include "common/text/path.h"
 #include "ctl/tree/tree_path.h"
-#include "ctl/util/map_change.h"
 #include "proto/services.pb-c.h"
 
 #include "client/bulk/bulk.h"

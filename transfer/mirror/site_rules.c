@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cli/output/usage_text.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/property_table.h"
 #include "common/array.h"
@@ -13,7 +14,6 @@
 #include "common/text/path.h"
 #include "ctl/tree/snapshot.h"
 #include "ctl/tree/trash/trash_view.h"
-#include "ctl/util/usage_text.h"
 
 #include "client/api/fs_whole.h"
 #include "client/bulk/inspect.h"

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cli/output/json.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/trash_key.h"
 #include "cluster/snapshot/snapshot_rules.h"
@@ -14,7 +15,6 @@
 #include "ctl/tree/trash.h"
 #include "ctl/tree/trash/trash_plan.h"
 #include "ctl/tree/volume.h"
-#include "ctl/util/json.h"
 
 /* An S3 gateway removes the parts of an upload when it has joined them. */
 #define S3_UPLOADS "/.gabion-s3/uploads/"

@@ -9,7 +9,10 @@
 #include <sys/stat.h>
 #include <time.h>
 
+#include "cli/admin/cluster_time.h"
 #include "cli/consent.h"
+#include "cli/output/json.h"
+#include "cli/output/size_text.h"
 #include "cluster/meta/grace.h"
 #include "common/clock.h"
 #include "common/config.h"
@@ -17,9 +20,6 @@
 #include "common/thread/backoff.h"
 #include "ctl/tree/trash.h"
 #include "ctl/tree/trash/trash_view.h"
-#include "ctl/util/cluster_time.h"
-#include "ctl/util/json.h"
-#include "ctl/util/size_text.h"
 
 #define KEEP_S_MAX (3650u * 86400u)
 

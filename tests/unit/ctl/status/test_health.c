@@ -6,10 +6,10 @@
 
 #include <check.h>
 
+#include "cli/output/mirror_hold.h"
 #include "cluster/health/host_tolerance.h"
 #include "common/object/policy.h"
 #include "ctl/status/repair_wait.h"
-#include "ctl/util/mirror_hold.h"
 #include "tests/lib/status_fixture.h"
 #include "tests/run_suite.h"
 

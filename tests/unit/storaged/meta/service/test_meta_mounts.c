@@ -4,9 +4,9 @@
 
 #include <check.h>
 
+#include "cli/admin/map_change.h"
+#include "cli/admin/mount_list.h"
 #include "common/clock.h"
-#include "ctl/status/mount_list.h"
-#include "ctl/util/map_change.h"
 #include "ctl/util/shard_call.h"
 #include "ctl/util/shard_session.h"
 #include "proto/services.pb-c.h"

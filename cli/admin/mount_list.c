@@ -1,4 +1,4 @@
-#include "ctl/status/mount_list.h"
+#include "cli/admin/mount_list.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -6,10 +6,10 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/admin/map_change.h"
+#include "cli/output/size_text.h"
 #include "cluster/calls/leader_call.h"
 #include "cluster/meta/ino.h"
-#include "ctl/util/map_change.h"
-#include "ctl/util/size_text.h"
 #include "proto/services.pb-c.h"
 
 /* Two heartbeats are overdue, or one of an idle mount. */

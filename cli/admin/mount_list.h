@@ -5,10 +5,10 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cli/output/json.h"
 #include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "ctl/util/json.h"
 #include "proto/metadata.pb-c.h"
 
 /* Query the list, until `deadline_ms` (clock_mono_ms()). Every entry has a

@@ -1,4 +1,4 @@
-#include "ctl/util/mirror_hold.h"
+#include "cli/output/mirror_hold.h"
 
 #include <ctype.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-#include "ctl/util/map_change.h"
+#include "cli/admin/map_change.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -1,4 +1,4 @@
-#include "ctl/util/mirror_figures.h"
+#include "cli/output/mirror_figures.h"
 
 #include <inttypes.h>
 

@@ -4,7 +4,7 @@
  *
  *     "a\u0000dce9"   becomes  "a\udce9"
  *     "\u0000#123"    becomes  123 */
-#include "ctl/util/json.h"
+#include "cli/output/json.h"
 
 #include <inttypes.h>
 #include <stdbool.h>

@@ -1,4 +1,4 @@
-#include "ctl/util/cluster_time.h"
+#include "cli/admin/cluster_time.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-#include "ctl/util/newest_map.h"
+#include "cli/admin/newest_map.h"
 
 #include <errno.h>
 

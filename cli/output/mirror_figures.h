@@ -1,8 +1,8 @@
 /* The recovery points of a cluster's mirrors, for status and the dashboard. */
 #pragma once
 
+#include "cli/output/json.h"
 #include "common/config.h"
-#include "ctl/util/json.h"
 
 struct mirror_figures {
     uint64_t n_mirrors;

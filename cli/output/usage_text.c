@@ -1,4 +1,4 @@
-#include "ctl/util/usage_text.h"
+#include "cli/output/usage_text.h"
 
 #include <errno.h>
 #include <grp.h>

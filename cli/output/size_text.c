@@ -1,4 +1,4 @@
-#include "ctl/util/size_text.h"
+#include "cli/output/size_text.h"
 
 #include <stddef.h>
 #include <stdio.h>

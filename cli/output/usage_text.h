@@ -3,8 +3,8 @@
 
 #include <limits.h>
 
+#include "cli/output/json.h"
 #include "cluster/usage/usage_client.h"
-#include "ctl/util/json.h"
 
 #define USAGE_TIMEOUT_MS 10000
 
