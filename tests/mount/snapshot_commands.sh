@@ -65,6 +65,27 @@ done
 expect_listed /a 's["freed_bytes"]' $((3 << 20))
 gabion snapshot delete /a@one --dry-run | grep "would free 3.00 MiB"
 
+echo "a volume that moves meanwhile, alone or with its parent, is complete or absent"
+mkdir "$mnt/visited"
+gabion volume create /b/alone
+write b/alone/f 1
+while [ ! -e "$work/taken" ]; do
+    mv "$mnt"/b/{alone,deep} "$mnt/visited"
+    mv "$mnt"/visited/{alone,deep} "$mnt/b"
+done &
+mover=$!
+for n in $(seq 8); do
+    gabion snapshot create /visited "v$n"
+done >/dev/null
+touch "$work/taken"
+wait $mover
+for n in $(seq 8); do
+    for volume in "$mnt/visited/.snapshots/v$n"/{alone,deep/other}; do
+        [ ! -e "$volume" ] || [ -s "$volume/f" ] || fail "$volume is empty"
+    done
+    gabion snapshot delete "/visited@v$n" >/dev/null
+done
+
 echo "holds and locks"
 gabion snapshot hold /a@one audit
 expect_error "is held" gabion snapshot delete /a@one

@@ -14,12 +14,13 @@
 #include "common/log.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
-#define ATTEMPTS     3 /* while shards or realms are added */
+#define ATTEMPTS     3 /* while shards or realms are added, or realms move */
 #define DIRECTORY_MS 10000
 
 struct taking {
     struct snapshotter *snapshotter; /* borrowed */
     Gabion__Snapshot snapshot;       /* owns only its realms */
+    struct realm_place *places;      /* owned */
     struct cluster_pause pause;
     bool is_undo;
     unsigned n_captures; /* each may have left a snapshot in some shards */
@@ -106,15 +107,17 @@ static size_t count_shards_and_realms(const struct cluster_map *map)
     return n;
 }
 
-/* Errors: -EAGAIN a shard or realm has been added, and may have been missed */
-static int capture(struct taking *taking, struct errmsg *msg)
+/* Errors: -EAGAIN a shard or realm has been added or a realm has moved, and may
+ * have been missed. No move can fail the last attempt. */
+static int capture(struct taking *taking, bool is_last, struct errmsg *msg)
 {
     struct snapshotter *snapshotter = taking->snapshotter;
     size_t n_before = count_shards_and_realms(snapshotter->map);
     int rc;
 
     free(taking->snapshot.realm);
-    rc = snapshot_realms_find(snapshotter, &taking->snapshot);
+    rc = snapshot_realms_find(snapshotter, &taking->snapshot, taking->places,
+                              is_last);
     if (rc == 0) {
         rc = check_catalog(taking, msg);
     }
@@ -126,6 +129,10 @@ static int capture(struct taking *taking, struct errmsg *msg)
     }
     if (rc == 0 && count_shards_and_realms(snapshotter->map) != n_before) {
         errmsg_set(msg, "shards or volumes keep being added: try again");
+        rc = -EAGAIN;
+    }
+    if (rc == 0 && !snapshot_realms_confirm(snapshotter, &taking->snapshot,
+                                            taking->places)) {
         rc = -EAGAIN;
     }
     return rc;
@@ -191,7 +198,7 @@ static int take(struct taking *taking, uint32_t lock_s, struct errmsg *msg)
     int rc = -EAGAIN;
 
     for (int i = 0; i < ATTEMPTS && rc == -EAGAIN; i++) {
-        rc = capture(taking, msg);
+        rc = capture(taking, i == ATTEMPTS - 1, msg);
     }
     if (rc == 0) {
         rc = check_directory(taking, msg);
@@ -211,13 +218,15 @@ int snapshot_take(struct snapshotter *snapshotter,
     struct taking taking = {
         .snapshotter = snapshotter,
         .snapshot = *wanted,
+        .places = calloc(MAP_CLIENTS_MAX + 1, sizeof *taking.places),
         .is_undo = is_undo,
         .pause = { .calls = &snapshotter->calls,
                    .prepare = choose_number,
                    .capture = begin_epochs,
                    .context = &taking },
     };
-    int rc = snapshotter_load_map(snapshotter);
+    int rc =
+        taking.places != NULL ? snapshotter_load_map(snapshotter) : -ENOMEM;
 
     if (rc == 0 && !is_undo) {
         rc = snapshot_nodes_check_space(snapshotter, msg);
@@ -237,5 +246,6 @@ int snapshot_take(struct snapshotter *snapshotter,
         atomic_store(&snapshotter->may_differ, true);
     }
     free(taking.snapshot.realm);
+    free(taking.places);
     return rc;
 }

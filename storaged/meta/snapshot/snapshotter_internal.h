@@ -86,10 +86,29 @@ MUST_CHECK int backup_jobs_change(struct catalog *catalog,
                                   const Gabion__ChangeSnapshotRequest *request,
                                   struct errmsg *msg);
 
+/* What the attempts at one snapshot know of a realm. It begins as zeros. */
+struct realm_place {
+    bool is_needed; /* an attempt may have missed it, so later ones cover it */
+    uint64_t
+        root; /* 0 unless this attempt has found it outside the directory */
+    uint64_t parent;    /* of that root; 0: it has no name */
+    int64_t arrived_ns; /* of that root, as in Attr */
+};
+
 /* snapshot_realms.c: set the realms that a snapshot of its directory must
- * cover. The caller frees `snapshot->realm`. */
+ * cover. The caller frees `snapshot->realm`. `places` has MAP_CLIENTS_MAX + 1
+ * elements, one for each realm. With `covers_all`, no realm within that of the
+ * directory is left out. */
 MUST_CHECK int snapshot_realms_find(struct snapshotter *snapshotter,
-                                    Gabion__Snapshot *snapshot);
+                                    Gabion__Snapshot *snapshot,
+                                    struct realm_place *places,
+                                    bool covers_all);
+
+/* snapshot_realms.c: whether the realms that were left out are outside the
+ * directory in the snapshot, which the shards have now taken. */
+bool snapshot_realms_confirm(struct snapshotter *snapshotter,
+                             const Gabion__Snapshot *snapshot,
+                             struct realm_place *places);
 
 /* snapshot_realms.c: read the parent of a directory in the snapshot `number`,
  * or now if that is 0. Errors: -ENOENT there is no such directory, and
