@@ -183,3 +183,15 @@ struct system_call caller_system_call(uint32_t tid)
     }
     return parse_call(text);
 }
+
+bool caller_is_umount(uint32_t tid)
+{
+    FILE *file = process_open((pid_t)tid, "comm");
+    char name[16] = "";
+
+    if (file != NULL) {
+        name[fread(name, 1, sizeof name - 1, file)] = '\0';
+        (void)fclose(file);
+    }
+    return strcmp(name, "umount\n") == 0;
+}

@@ -2,6 +2,7 @@
  * Thread-safe. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "client/api/system_call.h"
@@ -21,3 +22,6 @@ enum caller_state caller_state(uint32_t tid);
  * process, belongs to the kernel or io_uring, or runs a 32-bit program. Waits
  * until the thread sleeps, for about a second at most. */
 system_call_probe caller_system_call;
+
+/* Whether the thread is visible and belongs to umount(8). */
+bool caller_is_umount(uint32_t tid);

@@ -1,6 +1,7 @@
 /* GETATTR, SETATTR and STATFS. */
 #include <errno.h>
 
+#include "fusefs/ops/caller.h"
 #include "fusefs/ops/ops.h"
 
 _Static_assert(FS_SET_MODE == FUSE_SET_ATTR_MODE &&
@@ -108,12 +109,18 @@ void ops_setattr(fuse_req_t req,
                           sizeof request);
 }
 
+/* umount(8) calls statfs(2) only to learn the type of the filesystem. The
+ * kernel reports "fuse" without the subtype, so umount.fuse.gabion would not
+ * run. If the call fails, umount(8) reads the full type from the mount table.
+ */
 void ops_statfs(fuse_req_t req, fuse_ino_t node)
 {
     struct client *client = ops_begin(req);
     struct statvfs stat;
     uint64_t ino = ops_ino(client, node);
-    int rc = fs_statfs(client, fs_is_snapshot(ino) ? 0 : ino, &stat);
+    int rc = caller_is_umount((uint32_t)fuse_req_ctx(req)->pid)
+                 ? -EOPNOTSUPP
+                 : fs_statfs(client, fs_is_snapshot(ino) ? 0 : ino, &stat);
 
     if (rc != 0) {
         ops_reply_error(req, rc);

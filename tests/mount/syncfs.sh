@@ -39,6 +39,10 @@ echo "without loop devices"
 mount "$mnt"
 [ "$(findmnt -no FSTYPE "$mnt")" = fuse.gabion ] || fail "findmnt: $(findmnt "$mnt")"
 umount "$mnt"
+
+echo "umount runs the helper even if mount(8) has recorded no option"
+mount -t gabion "$source" "$mnt"
+LIBMOUNT_DEBUG=cxt umount "$mnt" 2>&1 | contains "umount.fuse.gabion .*\.\. found" || fail "umount skips the helper"
 if [ ! -e /dev/loop-control ] || ! printf '6.18\n%s\n' "$(uname -r)" | sort -CV; then
     echo "the rest needs loop devices and Linux 6.18"
     exit 0
