@@ -179,28 +179,23 @@ int fs_charge_xattr(struct client *client,
 
 /* Charge the quotas that an inode enters by a name in `to`. */
 static int charge_arrival(struct client *client,
-                          uint64_t ino,
+                          const Gabion__Attr *attr,
                           uint64_t to,
                           bool is_link,
                           struct quota_arrival *arrival)
 {
     struct quota_amount amount = { 0, 0 };
-    Gabion__Attr attr;
-    bool has_links;
-    int rc = fs_attr_pending(client, ino, &attr);
+    bool has_links = has_full_usage(client) && (is_link || attr->nlink > 1);
+    int rc = 0;
 
-    if (rc != 0) {
-        return rc;
+    if (S_ISDIR(attr->mode)) {
+        rc = quotas_total(client->quotas, attr->ino, &amount);
     }
-    has_links = has_full_usage(client) && (is_link || attr.nlink > 1);
-    if (S_ISDIR(attr.mode)) {
-        rc = quotas_total(client->quotas, ino, &amount);
-    }
-    if (S_ISDIR(attr.mode) || !has_links) {
-        amount = quota_add(amount, quota_amount_of(&attr));
+    if (S_ISDIR(attr->mode) || !has_links) {
+        amount = quota_add(amount, quota_amount_of(attr));
     }
     if (rc == 0 && has_links) {
-        rc = quotas_find_links(client->quotas, &attr, to, &arrival->list);
+        rc = quotas_find_links(client->quotas, attr, to, &arrival->list);
     }
     for (size_t i = 0; i < arrival->list.n; i++) {
         amount = quota_add(amount, arrival->list.links[i].amount);
@@ -213,13 +208,16 @@ int fs_charge_link(struct client *client,
                    uint64_t parent,
                    struct quota_arrival *arrival)
 {
+    Gabion__Attr attr;
     int rc = quotas_find_gained(client->quotas,
                                 inode_info_of(client->inodes, ino).found_in,
                                 parent, &arrival->charge);
 
-    return rc != 0 || arrival->charge.set.n == 0
-               ? rc
-               : charge_arrival(client, ino, parent, true, arrival);
+    if (rc != 0 || arrival->charge.set.n == 0) {
+        return rc;
+    }
+    rc = fs_attr_pending(client, ino, &attr);
+    return rc != 0 ? rc : charge_arrival(client, &attr, parent, true, arrival);
 }
 
 int fs_charge_rename(struct client *client,
@@ -228,17 +226,20 @@ int fs_charge_rename(struct client *client,
                      uint64_t new_parent,
                      struct quota_arrival *arrival)
 {
-    struct fs_entry entry;
+    struct fs_lookup lookup;
     int rc = quotas_find_gained(client->quotas, parent, new_parent,
                                 &arrival->charge);
 
     if (rc != 0 || arrival->charge.set.n == 0) {
         return rc;
     }
-    rc = fs_lookup(client, parent, name, &entry);
+    /* fs_lookup() would record that the kernel has the inode under this name.
+     */
+    rc = fs_lookup_begin(client, parent, name, &lookup);
     if (rc == 0) {
-        rc = charge_arrival(client, entry.ino, new_parent, false, arrival);
-        fs_forget(client, entry.ino, 1);
+        fs_attr_overlay(lookup.inode, &lookup.attr);
+        rc = charge_arrival(client, &lookup.attr, new_parent, false, arrival);
+        inode_put(lookup.inode);
     }
     return rc;
 }

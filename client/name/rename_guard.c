@@ -289,13 +289,13 @@ bool rename_guard_has_just_found(struct rename_guard *guard,
            clock_mono_ms() - found->last_ms < STEP_MS;
 }
 
-uint64_t rename_guard_find_moved(struct rename_guard *guard,
-                                 uint32_t thread,
-                                 uint64_t parent,
-                                 const char *name,
-                                 uint64_t ino)
+/* The directory that the thread has found under the name, 0 for its alias, or
+ * else `ino`. */
+static uint64_t find_in_history(struct rename_guard *guard,
+                                uint32_t thread,
+                                uint64_t hash,
+                                uint64_t ino)
 {
-    uint64_t hash = inode_name_hash(parent, name);
     LOCK_GUARD(&guard->lock);
     const struct thread *found = use_locked(guard, thread);
     const struct resolved *old =
@@ -308,6 +308,27 @@ uint64_t rename_guard_find_moved(struct rename_guard *guard,
         return ino;
     }
     return old->is_alias ? 0 : old->ino;
+}
+
+/* The history misses what the kernel has taken from its cache, and an inode's
+ * record misses that its entry was replaced. If the two disagree, the kernel
+ * may have either directory in either parent, as after an unconfirmed move. */
+uint64_t rename_guard_find_moved(struct rename_guard *guard,
+                                 uint32_t thread,
+                                 uint64_t parent,
+                                 const char *name,
+                                 uint64_t ino)
+{
+    uint64_t hash = inode_name_hash(parent, name);
+    uint64_t moved = find_in_history(guard, thread, hash, ino);
+    struct inode_info info = inode_info_of(guard->inodes, ino);
+
+    if (S_ISDIR(info.mode) && info.found_in != 0 &&
+        (moved == ino) != (info.name_hash == hash)) {
+        inode_name_set_moving(guard->inodes, ino, true);
+        inode_name_set_moving(guard->inodes, moved, true);
+    }
+    return moved;
 }
 
 void rename_guard_note_removal(struct rename_guard *guard,

@@ -84,7 +84,8 @@ void rename_guard_note_removal(struct rename_guard *guard,
 
 /* The inode whose entry the kernel moves when the thread renames the name,
  * which now refers to `ino`. That is another one if the name has been replaced
- * since its lookup, and 0 for the alias of a directory. */
+ * since its lookup, and 0 for the alias of a directory. If that is uncertain,
+ * the next lookup of each candidate counts as a move. */
 uint64_t rename_guard_find_moved(struct rename_guard *guard,
                                  uint32_t thread,
                                  uint64_t parent,

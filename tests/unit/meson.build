@@ -377,7 +377,8 @@ wrapped += { 'lease_writeback': wrapped['leases'] }
 wrapped += { 'mount_fencing': wrapped['mount_sim'] }
 wrapped += { 'name_cache': ['meta_client_attr_is_partial', 'meta_client_find_name', 'meta_client_get_attrs',
   'meta_client_peek_name', 'meta_client_round_trip_ms', 'meta_client_read_dir', 'meta_client_shard'] }
-wrapped += { 'mount_inodes': wrapped['mount_sim'] }
+wrapped += { 'mount_inodes': wrapped['mount_sim'] + [
+  'map_watch_has_level', 'quotas_find_gained', 'quotas_total'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }
 wrapped += { 'mount_progress': wrapped['mount_order'] + [
   'file_order_change', 'file_store_hand_over', 'lock_scope_is_ended_by',

@@ -28,6 +28,8 @@
 #include "tests/sim/mount/thread_sim.h"
 
 #include "client/file/file_impl.h"
+#include "client/fs/fs_impl.h"
+#include "client/quota/quotas.h"
 
 #define OK(call) ck_assert_int_eq(call, 0)
 
@@ -645,6 +647,68 @@ START_TEST(data_of_a_removed_leased_file_reaches_its_other_readers)
 }
 END_TEST
 
+/* ------------------------------------------------------------------- quotas */
+
+static bool has_full_quota; /* at the target of every rename */
+
+__typeof__(quotas_find_gained) __wrap_quotas_find_gained;
+__typeof__(quotas_total) __wrap_quotas_total;
+__typeof__(map_watch_has_level) __wrap_map_watch_has_level;
+
+bool __wrap_map_watch_has_level(struct map_watch *watch, uint32_t feature_level)
+{
+    (void)watch;
+    (void)feature_level;
+    return true;
+}
+
+int __wrap_quotas_find_gained(struct quotas *quotas,
+                              uint64_t from,
+                              uint64_t to,
+                              struct quota_charge *charge)
+{
+    (void)quotas;
+    charge->set.n = has_full_quota && from != to;
+    return 0;
+}
+
+int __wrap_quotas_total(struct quotas *quotas,
+                        uint64_t directory,
+                        struct quota_amount *ret_total)
+{
+    (void)quotas;
+    (void)directory;
+    (void)ret_total;
+    return -EDQUOT;
+}
+
+/* The rename guard relies on the parent in which the kernel has a directory. */
+START_TEST(charging_a_rename_moves_no_entry_of_the_kernel)
+{
+    struct quota_arrival arrival = { 0 };
+    struct client *client;
+    struct fs_entry moved;
+    struct fs_entry parent;
+
+    begin(1, 1);
+    client = callers[0].client;
+    OK(mount_sim_mkdir(mounts[0], "e"));
+    OK(fs_lookup(client, client->root, "d", &parent));
+    OK(fs_lookup(client, client->root, "e", &moved));
+    OK(fs_rename(&callers[1], client->root, "e", parent.ino, "e", 0));
+    has_full_quota = true;
+    ck_assert_int_eq(
+        fs_charge_rename(client, parent.ino, "e", client->root, &arrival),
+        -EDQUOT);
+    has_full_quota = false;
+    ck_assert_uint_eq(inode_info_of(client->inodes, moved.ino).found_in,
+                      client->root);
+    fs_forget(client, moved.ino, 1);
+    fs_forget(client, parent.ino, 1);
+    end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("mount_inodes");
@@ -669,6 +733,7 @@ int main(void)
     tcase_add_loop_test(cases, a_replayed_mtime_does_not_hide_newer_data, 0, 3);
     tcase_add_test(cases, a_truncation_does_not_overtake_a_copy);
     tcase_add_test(cases, an_idle_lease_is_released);
+    tcase_add_test(cases, charging_a_rename_moves_no_entry_of_the_kernel);
     tcase_add_test(cases,
                    data_of_a_removed_leased_file_reaches_its_other_readers);
     tcase_set_timeout(cases, 240);

@@ -127,6 +127,17 @@ START_TEST(renames_and_creates_move_no_directory)
 }
 END_TEST
 
+/* Another mount has moved the directory to the name that is being renamed, so
+ * the kernel moves the entry of that name's previous inode. */
+START_TEST(a_rename_of_a_replaced_name_confirms_no_move)
+{
+    begin(S_IFDIR, SYSTEM_CALL_CREATE);
+    inode_name_move(table, rename_guard_find_moved(guard, 1, 2, "other", 7), 3,
+                    "new");
+    GETS(3, "new", ALIAS);
+}
+END_TEST
+
 START_TEST(a_successor_knows_the_names_of_the_kernel)
 {
     int fd = memfd_create("ledger", MFD_CLOEXEC);
@@ -176,6 +187,7 @@ int main(void)
     tcase_add_test(tcase, only_the_latest_move_can_be_confirmed);
     tcase_add_loop_test(tcase, renames_and_creates_move_no_directory, 0, 2);
     tcase_add_loop_test(tcase, a_successor_knows_the_names_of_the_kernel, 0, 4);
+    tcase_add_test(tcase, a_rename_of_a_replaced_name_confirms_no_move);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
