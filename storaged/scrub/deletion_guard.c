@@ -8,6 +8,13 @@
 #include "common/log.h"
 #include "storaged/membership/verdict_quorum.h"
 
+/* The saved variables, in this order. */
+enum variable {
+    VAR_HELD,
+    VAR_DELETED,
+    N_VARS
+};
+
 /* The objects of one call of deletion_guard_filter(). */
 struct batch {
     struct queried_object *objects; /* borrowed */
@@ -116,6 +123,36 @@ static void raise_alarm(struct deletion_guard *guard, uint64_t n_blocks)
     guard->n_held = guard->n_counted;
 }
 
+void deletion_guard_load(struct deletion_guard *guard,
+                         struct block_store *store)
+{
+    struct block_store_stats stats;
+    uint64_t vars[N_VARS];
+
+    if (block_store_get_variables(store, BLOCK_VAR_ALARM, N_VARS, vars) == 0 &&
+        vars[VAR_HELD] > 0 && block_store_stats(store, &stats) == 0) {
+        guard->n_counted = guard->n_saved = vars[VAR_HELD];
+        guard->n_deleted = vars[VAR_DELETED];
+        raise_alarm(guard, stats.n_blocks);
+    }
+}
+
+int deletion_guard_save(struct deletion_guard *guard, struct block_store *store)
+{
+    const uint64_t vars[N_VARS] = {
+        [VAR_HELD] = guard->n_held, [VAR_DELETED] = guard->n_deleted
+    };
+    int rc = 0;
+
+    if (guard->n_held != guard->n_saved) {
+        rc = block_store_set_variables(store, BLOCK_VAR_ALARM, vars, N_VARS);
+    }
+    if (rc == 0) {
+        guard->n_saved = guard->n_held;
+    }
+    return rc;
+}
+
 void deletion_guard_begin_pass(struct deletion_guard *guard)
 {
     guard->n_counted = 0;
@@ -126,6 +163,11 @@ void deletion_guard_begin_pass(struct deletion_guard *guard)
         guard->n_deleted = 0;
         end_alarm(guard, "an administrator allowed the deletion");
     }
+}
+
+void deletion_guard_note_skipped(struct deletion_guard *guard)
+{
+    guard->is_incomplete = true;
 }
 
 int deletion_guard_filter(struct deletion_guard *guard,

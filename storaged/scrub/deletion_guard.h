@@ -11,8 +11,8 @@
  * the node's blocks. Otherwise the node raises the alarm and deletes no orphan
  * until an administrator allows it or a complete pass finds a plausible number.
  *
- * The state is in memory: a node that restarts counts again. All functions are
- * for the inventory's thread unless they state otherwise. */
+ * The alarm is saved in the block index, so it outlasts a restart. All
+ * functions are for the inventory's thread unless they state otherwise. */
 #pragma once
 
 #include <stdatomic.h>
@@ -40,7 +40,17 @@ struct deletion_guard {
     bool is_incomplete; /* this pass has an object without a verdict */
     _Atomic uint64_t n_held; /* by the alarm; 0: there is no alarm */
     atomic_bool is_allowed;  /* an administrator has ended the alarm */
+    uint64_t n_saved;        /* `n_held` in the block index */
 };
+
+/* Raise the saved alarm, if there is one, before the first pass. If the index
+ * has lost it, the first complete pass counts the orphans again. */
+void deletion_guard_load(struct deletion_guard *guard,
+                         struct block_store *store);
+
+/* Save the alarm if it has changed. Errors: those of block_store.h */
+MUST_CHECK int deletion_guard_save(struct deletion_guard *guard,
+                                   struct block_store *store);
 
 /* Whether `map` assigns the block to a node other than this one. */
 bool deletion_guard_is_misplaced(const struct deletion_guard *guard,
@@ -49,6 +59,9 @@ bool deletion_guard_is_misplaced(const struct deletion_guard *guard,
 
 /* Begin a pass of the inventory. The previous one need not have ended. */
 void deletion_guard_begin_pass(struct deletion_guard *guard);
+
+/* Record that this pass skips blocks which the alarm may hold. */
+void deletion_guard_note_skipped(struct deletion_guard *guard);
 
 /* Reset to 0 the verdicts that would delete some of `blocks` and must not be
  * acted on yet. `objects` are the objects of the blocks, at most

@@ -283,6 +283,9 @@ static void begin_pass(struct inventory *inventory,
     }
     inventory->at = inventory->progress.final_to;
     inventory->end = old_place(inventory, limit_ms);
+    if (inventory->end == 0) { /* no block is old yet, as after a restart */
+        deletion_guard_note_skipped(&inventory->guard);
+    }
     inventory->needs_recheck = false;
     inventory->is_running = true;
     inventory->began_ms = clock_mono_ms();
@@ -362,6 +365,9 @@ static void save_progress(struct inventory *inventory, bool is_urgent)
     int rc = inventory_progress_save(
         &inventory->progress, inventory->config.store, is_urgent, now_s());
 
+    if (rc == 0) {
+        rc = deletion_guard_save(&inventory->guard, inventory->config.store);
+    }
     if (rc != 0) {
         log_debug("cannot save the progress of the inventory error=%s",
                   err_text(rc));
@@ -418,6 +424,7 @@ int inventory_new(const struct inventory_config *config,
     }
     inventory->config = *config;
     inventory->guard.node = config->node;
+    deletion_guard_load(&inventory->guard, config->store);
     if (inventory_progress_load(&inventory->progress, config->store, now_s()) !=
         0) {
         inventory_progress_reset(&inventory->progress, now_s());

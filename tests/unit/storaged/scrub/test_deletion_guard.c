@@ -273,6 +273,28 @@ static void await_pass(uint64_t serial)
     WAIT_UNTIL(fixture_check(store, &key, 0, SIZE) != 0);
 }
 
+/* The held blocks alone would be few enough to delete. */
+START_TEST(the_alarm_outlasts_a_restart)
+{
+    struct deletion_guard before = { .n_held = 1,
+                                     .n_deleted = DELETION_ALLOWANCE };
+    struct block_key key = fixture_key(2, 0, 0);
+
+    start_replicas(unanimous);
+    ck_assert_int_eq(fixture_put(store, &key, 0, SIZE), 0);
+    ck_assert_int_eq(deletion_guard_save(&before, store), 0);
+    start_inventory();
+    WAIT_UNTIL(held_blocks() == 0 || count_queries() >= 3);
+    ck_assert_uint_eq(held_blocks(), 1);
+    ck_assert_uint_eq(stored_blocks(), 1);
+    restart_inventory();
+    inventory_allow_deletion(inventory);
+    WAIT_UNTIL(stored_blocks() == 0);
+    restart_inventory();
+    ck_assert_uint_eq(held_blocks(), 0);
+}
+END_TEST
+
 START_TEST(a_restart_does_not_repeat_the_inventory)
 {
     struct block_key key = fixture_key(1, 0, 0);
@@ -546,6 +568,7 @@ int main(void)
     tcase_add_test(tcase,
                    damage_is_reported_again_when_the_object_is_committed);
     tcase_add_test(tcase, the_alarm_does_not_expire);
+    tcase_add_test(tcase, the_alarm_outlasts_a_restart);
     tcase_add_loop_test(tcase, few_orphans_are_deleted_while_a_shard_is_down, 0,
                         2);
     tcase_add_test(tcase,
