@@ -15,6 +15,32 @@
 
 /* ------------------------------------------------------------ command line */
 
+static int check_command(const struct daemon_command *command,
+                         unsigned n_remedies,
+                         struct errmsg *msg)
+{
+    if (command->config == NULL) {
+        errmsg_set(msg, "--config FILE is required: see --help");
+        return -EINVAL;
+    }
+    if (*command->config == '\0') {
+        errmsg_set(msg, "--config needs the path of a file");
+        return -EINVAL;
+    }
+    if (command->shards != NULL && command->action != DAEMON_RECOVER) {
+        errmsg_set(msg, "--shards requires --recover: see --help");
+        return -EINVAL;
+    }
+    if (n_remedies > 0 && (n_remedies > 1 || command->shards != NULL ||
+                           command->action != DAEMON_RECOVER)) {
+        errmsg_set(
+            msg, "--accept-older-log and --discard-replicas require --recover, "
+                 "and exclude each other and --shards: see --help");
+        return -EINVAL;
+    }
+    return 0;
+}
+
 int daemon_command_parse(int argc,
                          char *const *argv,
                          struct daemon_command *ret_command,
@@ -24,12 +50,15 @@ int daemon_command_parse(int argc,
         { "config", required_argument, NULL, 'c' },
         { "recover", no_argument, NULL, 'r' },
         { "shards", required_argument, NULL, 's' },
+        { "accept-older-log", no_argument, NULL, 'a' },
+        { "discard-replicas", no_argument, NULL, 'd' },
         { "local-nodes", required_argument, NULL, 'l' },
         { "help", no_argument, NULL, 'h' },
         { "version", no_argument, NULL, 'v' },
         { 0 },
     };
     struct command_line line;
+    unsigned n_remedies = 0;
     int key;
 
     *ret_command = (struct daemon_command){ .action = DAEMON_RUN };
@@ -44,6 +73,12 @@ int daemon_command_parse(int argc,
             break;
         case 's':
             ret_command->shards = line.value;
+            break;
+        case 'a':
+        case 'd':
+            ret_command->remedy =
+                key == 'a' ? REMEDY_ACCEPT_OLDER : REMEDY_DISCARD;
+            n_remedies++;
             break;
         case 'l':
             ret_command->local_nodes = line.value;
@@ -61,22 +96,7 @@ int daemon_command_parse(int argc,
             return -EINVAL;
         }
     }
-    if (key < 0) {
-        return key;
-    }
-    if (ret_command->config == NULL) {
-        errmsg_set(msg, "--config FILE is required: see --help");
-        return -EINVAL;
-    }
-    if (*ret_command->config == '\0') {
-        errmsg_set(msg, "--config needs the path of a file");
-        return -EINVAL;
-    }
-    if (ret_command->shards != NULL && ret_command->action != DAEMON_RECOVER) {
-        errmsg_set(msg, "--shards requires --recover: see --help");
-        return -EINVAL;
-    }
-    return 0;
+    return key < 0 ? key : check_command(ret_command, n_remedies, msg);
 }
 
 /* clang-format off */
@@ -112,6 +132,7 @@ const char *daemon_recover_usage(void)
 {
     return
 "gabion recover --config FILE [--shards LIST]\n"
+"gabion recover --config FILE --accept-older-log | --discard-replicas\n"
 "\n"
 "Recover a metadata shard that has permanently lost its quorum (a majority of its\n"
 "replicas) and is therefore unavailable. Never recover a shard that has a quorum,\n"
@@ -134,6 +155,12 @@ const char *daemon_recover_usage(void)
 "Options:\n"
 "  --config FILE  the node's storaged.conf\n"
 "  --shards LIST  comma-separated shard numbers, or all\n"
+"  --accept-older-log\n"
+"                 instead, continue with a Raft log that has lost its last\n"
+"                 writes; only if a power failure has done that to all nodes\n"
+"  --discard-replicas\n"
+"                 instead, move this node's replicas aside, so that it gets\n"
+"                 new ones; for a node that was rolled back or copied\n"
 "  --help         show this help\n"
 "\n"
 "Exit status: 0 success; 1 usage or configuration error; 2 failure, for example\n"

@@ -16,6 +16,13 @@ enum daemon_action {
     DAEMON_VERSION,
 };
 
+/* What `gabion recover` does to the Raft log as a whole. */
+enum log_remedy {
+    REMEDY_NONE,
+    REMEDY_ACCEPT_OLDER,
+    REMEDY_DISCARD
+};
+
 /* The command line. */
 struct daemon_command {
     enum daemon_action action;
@@ -23,6 +30,7 @@ struct daemon_command {
     /* RECOVER: the shards to recover; NULL: only list them. Borrowed from
      * argv. */
     const char *shards;
+    enum log_remedy remedy;  /* RECOVER, without `shards` */
     const char *local_nodes; /* RUN: as in struct node_config */
 };
 

@@ -467,10 +467,12 @@ static int run_within_budget(const struct process *process,
 
 static int recover_node(const struct daemon_options *options,
                         const struct cluster_map *map,
-                        const char *shards)
+                        const struct daemon_command *command)
 {
     struct errmsg msg = { "" };
-    int rc = offline_recover(options, map, shards, &msg);
+    int rc = command->remedy != REMEDY_NONE
+                 ? offline_remedy(options, map, command->remedy, &msg)
+                 : offline_recover(options, map, command->shards, &msg);
 
     return rc == 0
                ? EXIT_STOPPED
@@ -496,7 +498,7 @@ static int run(const struct process *process,
     } else {
         log_set_level(options.log_level);
         status = command->action == DAEMON_RECOVER
-                     ? recover_node(&options, map, command->shards)
+                     ? recover_node(&options, map, command)
                      : run_within_budget(process, &options, map);
     }
     cluster_map_unref(map);

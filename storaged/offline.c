@@ -53,6 +53,26 @@ int offline_recover(const struct daemon_options *options,
     return finish(options->data, superblock, rc, msg);
 }
 
+int offline_remedy(const struct daemon_options *options,
+                   const struct cluster_map *map,
+                   enum log_remedy remedy,
+                   struct errmsg *msg)
+{
+    const char *data = options->data;
+    struct superblock *superblock = NULL;
+    int rc = superblock_open(data, map->id, options->id, &superblock, msg);
+
+    if (rc == 0) {
+        rc = remedy == REMEDY_DISCARD
+                 ? db_files_discard(data, superblock, map, options->id, msg)
+                 : db_files_accept_older(data, map->id, msg);
+    }
+    rc = finish(data, superblock, rc, msg);
+    return rc != 0 || remedy == REMEDY_DISCARD
+               ? rc
+               : offline_recover(options, map, NULL, msg);
+}
+
 int offline_restore(const struct daemon_options *options,
                     const struct cluster_map *map,
                     struct restore *restore,

@@ -19,6 +19,12 @@ MUST_CHECK int offline_recover(const struct daemon_options *options,
                                const char *shards,
                                struct errmsg *msg);
 
+/* Run db_files_accept_older() and list the replicas, or db_files_discard(). */
+MUST_CHECK int offline_remedy(const struct daemon_options *options,
+                              const struct cluster_map *map,
+                              enum log_remedy remedy,
+                              struct errmsg *msg);
+
 /* Run restore_run(). The caller sets `backup` and `keep_ms` of `restore`; this
  * function sets the other members. Further errors: those of
  * mount_record_check() for the disk of the metadata. */

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -9,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/fd_io.h"
 #include "common/log.h"
 #include "storaged/block/index_place.h"
 #include "storaged/raft/log/raft_log.h"
@@ -20,6 +22,9 @@
 #include "storaged/state/state_file.h"
 
 #define SHARDS "meta/shard-*.db"
+
+/* The name of a directory `damaged-TIME` while its files move back. */
+#define RETURNING "damaged-returning"
 
 /* With fewer replicas, the others are no majority without this one. */
 #define REPLICAS_MIN 3u
@@ -96,30 +101,31 @@ int db_files_convert(const char *data,
     return rc;
 }
 
-/* Whether a shard of `map` depends on the replica on `node` for its quorum. */
-static bool is_needed_in(const struct cluster_map *map, uint32_t node)
+static size_t fewest_replicas_in(const struct cluster_map *map, uint32_t node)
 {
+    size_t fewest = SIZE_MAX;
+
     for (size_t i = 0; i < map->n_shards; i++) {
         const struct cluster_shard *shard = &map->shards[i];
 
         for (size_t j = 0; j < shard->n_replicas; j++) {
-            if (shard->replicas[j] == node &&
-                shard->n_replicas < REPLICAS_MIN) {
-                return true;
+            if (shard->replicas[j] == node && shard->n_replicas < fewest) {
+                fewest = shard->n_replicas;
             }
         }
     }
-    return false;
+    return fewest;
 }
 
-static bool is_needed(struct superblock *superblock,
-                      const struct cluster_map *map,
-                      uint32_t node)
+/* The lowest number of replicas among the shards that have one on `node`. */
+static size_t fewest_replicas(struct superblock *superblock,
+                              const struct cluster_map *map,
+                              uint32_t node)
 {
     struct cluster_map *saved = NULL;
     ProtobufCMessage *message = NULL;
     struct errmsg why = { "" };
-    bool needed;
+    size_t fewest;
 
     if (state_file_load(superblock_directory(superblock), "map",
                         &gabion__cluster_map__descriptor, &message,
@@ -130,9 +136,9 @@ static bool is_needed(struct superblock *superblock,
         }
         protobuf_c_message_free_unpacked(message, NULL);
     }
-    needed = is_needed_in(saved != NULL ? saved : map, node);
+    fewest = fewest_replicas_in(saved != NULL ? saved : map, node);
     cluster_map_unref(saved);
-    return needed;
+    return fewest;
 }
 
 static int move_into(const char *directory, const char *path)
@@ -149,7 +155,10 @@ static int move_into(const char *directory, const char *path)
 }
 
 /* The log moves first: after a crash it is missing, and the rest follows. */
-static int move_all(const char *data, const char *log, const glob_t *shards)
+static int move_all(const char *data,
+                    const char *log,
+                    const glob_t *shards,
+                    const char *state)
 {
     char *directory;
     int rc;
@@ -163,17 +172,18 @@ static int move_all(const char *data, const char *log, const glob_t *shards)
         rc = move_into(directory, shards->gl_pathv[i]);
     }
     if (rc == 0) {
-        log_error("the Raft log is damaged or missing: the replicas of this "
+        log_error("the Raft log is %s: the replicas of this "
                   "node have been moved aside and will be rebuilt. Delete the "
                   "directory once the cluster is healthy directory=%s",
-                  directory);
+                  state, directory);
     }
     free(directory);
     return rc;
 }
 
-/* Move the log and the shard databases aside, if anything of them is left. */
-static int set_aside(const char *data, const char *log)
+/* Move the log and the shard databases aside, if anything of them is left.
+ * `state` describes the log in the message. */
+static int set_aside(const char *data, const char *log, const char *state)
 {
     glob_t shards = { 0 };
     glob_t remains = { 0 };
@@ -186,7 +196,7 @@ static int set_aside(const char *data, const char *log)
                   GLOB_BRACE, &remains);
     }
     if (rc == 0 && shards.gl_pathc + remains.gl_pathc > 0) {
-        rc = move_all(data, log, &shards);
+        rc = move_all(data, log, &shards, state);
     }
     globfree(&remains);
     globfree(&shards);
@@ -222,19 +232,141 @@ int db_files_check_log(const char *data,
         return -ENOMEM;
     }
     rc = verify_log(log, map->id);
-    if (rc == -EBADMSG && is_needed(superblock, map, node)) {
+    if (rc == -EBADMSG &&
+        fewest_replicas(superblock, map, node) < REPLICAS_MIN) {
         errmsg_set(msg,
                    "%s is damaged, and a shard has too few other replicas to "
                    "rebuild it: use 'gabion recover' on another "
                    "node, 'gabion restore' or 'gabion extract'",
                    log);
     } else if (rc != 0) {
-        rc = rc == -EBADMSG || rc == -ENOENT ? set_aside(data, log) : rc;
+        rc = rc == -EBADMSG || rc == -ENOENT
+                 ? set_aside(data, log, "damaged or missing")
+                 : rc;
         if (rc != 0) {
             errmsg_set(msg, "cannot check the Raft log %s: %s", log,
                        err_text(rc));
         }
     }
     free(log);
+    return rc;
+}
+
+/* ------------------------------------------------------- for gabion recover */
+
+int db_files_discard(const char *data,
+                     struct superblock *superblock,
+                     const struct cluster_map *map,
+                     uint32_t node,
+                     struct errmsg *msg)
+{
+    char *log;
+    int rc;
+
+    if (fewest_replicas(superblock, map, node) == 1) {
+        errmsg_set(msg, "this node has the only replica of a shard: nothing "
+                        "has been changed");
+        return -EPERM;
+    }
+    if (asprintf(&log, "%s/" DB_FILES_LOG, data) < 0) {
+        return -ENOMEM;
+    }
+    rc = set_aside(data, log, "discarded");
+    free(log);
+    return rc;
+}
+
+static int remove_all(const char *directory, const char *pattern)
+{
+    glob_t paths = { 0 };
+    int rc = find(directory, pattern, 0, &paths);
+
+    for (size_t i = 0; i < paths.gl_pathc && rc == 0; i++) {
+        rc = unlink(paths.gl_pathv[i]) == 0 ? 0 : -errno;
+    }
+    globfree(&paths);
+    return rc;
+}
+
+/* Unless the node has new replicas, remove its empty log, and rename the newest
+ * directory with a log that was moved aside to `returning`. */
+static int choose_returning(const char *data, const char *returning)
+{
+    glob_t shards = { 0 };
+    glob_t logs = { 0 };
+    int rc = find(data, SHARDS, 0, &shards);
+
+    if (rc == 0) {
+        rc = find(data, "meta/damaged-[0-9]*/raft.db", 0, &logs);
+    }
+    if (rc == 0 && shards.gl_pathc == 0 && logs.gl_pathc > 0) {
+        rc = remove_all(data, DB_FILES_LOG "*");
+        if (rc == 0) {
+            char *newest = logs.gl_pathv[logs.gl_pathc - 1];
+
+            *strrchr(newest, '/') = '\0';
+            rc = rename(newest, returning) == 0 ? fd_sync_parent(returning)
+                                                : -errno;
+        }
+    }
+    globfree(&logs);
+    globfree(&shards);
+    return rc;
+}
+
+/* Undo set_aside(). Errors: -ENOENT there is nothing to undo */
+static int bring_back(const char *data)
+{
+    char meta[PATH_MAX];
+    char returning[PATH_MAX];
+    glob_t files = { 0 };
+    int rc;
+
+    (void)snprintf(meta, sizeof meta, "%s/meta", data);
+    (void)snprintf(returning, sizeof returning, "%s/meta/" RETURNING, data);
+    rc = access(returning, F_OK) == 0 ? 0 : choose_returning(data, returning);
+    if (rc == 0) {
+        rc = find(returning, "*", 0, &files);
+    }
+    for (size_t i = 0; i < files.gl_pathc && rc == 0; i++) {
+        rc = move_into(meta, files.gl_pathv[i]);
+    }
+    globfree(&files);
+    return rc == 0 && rmdir(returning) != 0 ? -errno : rc;
+}
+
+/* The log's seals go last, because an intact log ends a repeated command. */
+static int unseal(const char *data, const char *log)
+{
+    int rc = remove_all(data, SHARDS PAGE_SEAL_SUFFIX);
+
+    if (rc == 0) {
+        rc = remove_all(data, DB_FILES_LOG "*" PAGE_SEAL_SUFFIX);
+    }
+    return rc != 0 ? rc : fd_sync_parent(log);
+}
+
+int db_files_accept_older(const char *data,
+                          uint64_t cluster,
+                          struct errmsg *msg)
+{
+    char log[PATH_MAX];
+    int rc = bring_back(data);
+
+    (void)snprintf(log, sizeof log, "%s/" DB_FILES_LOG, data);
+    if (rc == 0 || rc == -ENOENT) {
+        rc = verify_log(log, cluster);
+    }
+    if (rc == -EBADMSG) {
+        rc = unseal(data, log);
+        rc = rc != 0 ? rc : verify_log(log, cluster);
+    }
+    if (rc == -EBADMSG || rc == -ENOENT) {
+        errmsg_set(msg,
+                   "%s is missing, or has lost more than its last writes: "
+                   "continue with the other nodes, or use 'gabion restore' or "
+                   "'gabion extract'",
+                   log);
+    }
     return rc;
 }

@@ -37,3 +37,25 @@ MUST_CHECK int db_files_check_log(const char *data,
                                   const struct cluster_map *map,
                                   uint32_t node,
                                   struct errmsg *msg);
+
+/* Move the replicas aside as if their log were damaged. The arguments are those
+ * of db_files_check_log().
+ *
+ * Errors: -EPERM, described in `msg`: a shard has no other replica; errors of
+ * the disk */
+MUST_CHECK int db_files_discard(const char *data,
+                                struct superblock *superblock,
+                                const struct cluster_map *map,
+                                uint32_t node,
+                                struct errmsg *msg);
+
+/* Accept databases that have lost their last writes, by removing their seals.
+ * If the replicas have been moved aside and the node has no new ones, they
+ * return first. An intact log stays as it is, and an interrupted call can be
+ * repeated.
+ *
+ * Errors, described in `msg`: -ENOENT the log is missing; -EBADMSG it has other
+ * damage. Also errors of the disk */
+MUST_CHECK int db_files_accept_older(const char *data,
+                                     uint64_t cluster,
+                                     struct errmsg *msg);

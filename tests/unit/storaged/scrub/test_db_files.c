@@ -132,6 +132,18 @@ START_TEST(a_log_that_has_lost_a_recorded_turn_moves_aside)
     file_damage_run("cd %s/meta && test ! -e raft.db -a ! -e raft.db-redo"
                     " -a ! -e raft.db-redo-seal -a -e damaged-*/shard-0.db",
                     data_dir(0));
+
+    /* As after a command that was interrupted. */
+    file_damage_run("cd %s/meta && mv damaged-* damaged-returning && mv "
+                    "damaged-*/raft.db .",
+                    data_dir(0));
+    db_scrubber_free(
+        scrubber); /* it would create seals, as in a running node */
+    ck_assert_int_eq(db_files_accept_older(data_dir(0), CLUSTER, &msg), 0);
+    ck_assert_int_eq(db_scrubber_new(data_dir(0), &scrubber), 0);
+    ck_assert_int_eq(check(), 0);
+    file_damage_run("cd %s/meta && test -e raft.db -a -e shard-0.db",
+                    data_dir(0));
 }
 END_TEST
 
@@ -144,6 +156,27 @@ START_TEST(a_damaged_log_stays_if_no_others_can_replace_it)
     ck_assert_int_eq(check(), -EBADMSG);
     ck_assert_ptr_nonnull(strstr(msg.text, path));
     ck_assert_int_eq(access(path, F_OK), 0);
+}
+END_TEST
+
+START_TEST(an_only_replica_is_not_discarded)
+{
+    close_log();
+    map->shards[0].n_replicas = 1;
+    map->shards[0].replicas[0] = 1;
+    ck_assert_int_eq(db_files_discard(data_dir(0), superblock, map, 1, &msg),
+                     -EPERM);
+    ck_assert_int_eq(access(path, F_OK), 0);
+}
+END_TEST
+
+START_TEST(a_log_with_a_damaged_page_is_not_accepted)
+{
+    close_log();
+    damage(DAMAGE_FLIP);
+    ck_assert_int_eq(check(), 0);
+    ck_assert_int_eq(db_files_accept_older(data_dir(0), CLUSTER, &msg),
+                     -EBADMSG);
 }
 END_TEST
 
@@ -281,6 +314,8 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 300);
     tcase_add_test(tcase, an_intact_log_stays);
+    tcase_add_test(tcase, an_only_replica_is_not_discarded);
+    tcase_add_test(tcase, a_log_with_a_damaged_page_is_not_accepted);
     tcase_add_loop_test(tcase, a_damaged_log_moves_aside_with_the_shards, 0,
                         N_DAMAGES);
     tcase_add_test(tcase, a_log_that_has_lost_a_recorded_turn_moves_aside);
