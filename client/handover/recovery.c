@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "common/sorted.h"
+
 #include "client/api/fs_handover.h"
 #include "client/api/snapshot_id.h"
 #include "client/fs/fs_impl.h"
@@ -42,18 +44,10 @@ void fs_recover_calls(struct ledger *ledger,
 
 /* -------------------------------------------------------------------- locks */
 
-static int compare_numbers(const void *a, const void *b)
-{
-    uint64_t x = *(const uint64_t *)a;
-    uint64_t y = *(const uint64_t *)b;
-
-    return (x > y) - (x < y);
-}
-
 static int compare_handle(const void *number, const void *element)
 {
-    return compare_numbers(number,
-                           &(*(Gabion__SavedHandle *const *)element)->number);
+    return sorted_compare_u64(
+        number, &(*(Gabion__SavedHandle *const *)element)->number);
 }
 
 static Gabion__SavedHandle *find_handle(const Gabion__SavedMount *saved,
@@ -116,7 +110,7 @@ static bool is_lost(const Gabion__SavedMount *saved, uint64_t ino)
 {
     return saved->n_lost_ino > 0 &&
            bsearch(&ino, saved->lost_ino, saved->n_lost_ino, sizeof ino,
-                   compare_numbers) != NULL;
+                   sorted_compare_u64) != NULL;
 }
 
 /* The inode may be listed already. The later entry adds to the earlier. */
@@ -137,7 +131,8 @@ static void add_open_inode(struct arena *arena,
 
 static int compare_inode(const void *ino, const void *element)
 {
-    return compare_numbers(ino, &(*(Gabion__SavedInode *const *)element)->ino);
+    return sorted_compare_u64(ino,
+                              &(*(Gabion__SavedInode *const *)element)->ino);
 }
 
 /* Each alias has a reference, and gets a FORGET of its own. */
@@ -212,7 +207,7 @@ static void list_losses(struct arena *arena, Gabion__SavedMount *saved)
             inos[n++] = saved->op[i]->ino[0];
         }
     }
-    qsort(inos, n, sizeof *inos, compare_numbers);
+    qsort(inos, n, sizeof *inos, sorted_compare_u64);
     saved->lost_ino = inos;
     saved->n_lost_ino = n;
 }

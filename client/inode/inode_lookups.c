@@ -106,32 +106,28 @@ void inode_lookups_add_locked(struct inode *inode, uint64_t n)
     state_move(&inode_kernel_machine, &inode->kernel_state, KERNEL_RECENT);
 }
 
-void inode_lookup_add(struct inode *inode)
+static void prune_and_unlock(struct inode_table *table, bool is_early)
 {
-    struct inode_table *table = inode->table;
     uint64_t surplus[BATCH_MAX];
-    size_t n_surplus;
+    size_t n_surplus = take_surplus_locked(table, is_early, surplus);
 
-    (void)pthread_mutex_lock(&table->lock);
-    inode_lookups_add_locked(inode, 1);
-    n_surplus = take_surplus_locked(table, false, surplus);
     (void)pthread_mutex_unlock(&table->lock);
     if (n_surplus > 0) {
         (void)inode_prune_from_kernel(table, surplus, n_surplus);
     }
 }
 
+void inode_lookup_add(struct inode *inode)
+{
+    (void)pthread_mutex_lock(&inode->table->lock);
+    inode_lookups_add_locked(inode, 1);
+    prune_and_unlock(inode->table, false);
+}
+
 void inode_table_expect_lookups(struct inode_table *table)
 {
-    uint64_t surplus[BATCH_MAX];
-    size_t n_surplus;
-
     (void)pthread_mutex_lock(&table->lock);
-    n_surplus = take_surplus_locked(table, true, surplus);
-    (void)pthread_mutex_unlock(&table->lock);
-    if (n_surplus > 0) {
-        (void)inode_prune_from_kernel(table, surplus, n_surplus);
-    }
+    prune_and_unlock(table, true);
 }
 
 void inode_lookups_drop_locked(struct inode *inode, uint64_t n)
