@@ -1,4 +1,31 @@
-/* Saves and loads a client, by calling each of its components. */
+/* Saves and loads a client, by calling each of its components. The invariants
+ * H1 to H6 are in docs/design/handover.md.
+ *
+ * In an upgrade, the new process connects with a session of its own, and closes
+ * that in fs_stand_by(). The old one makes most changes durable in
+ * fs_prepare_save(), while it still serves. Once the front end has no call in
+ * progress, fs_save() flushes the rest, freezes the session, and describes the
+ * session, the handles with their locks, the leases and the inodes.
+ *
+ * fs_load() builds these in the new process: first the session, then the
+ * inodes, then the handles that refer to them. The session stays frozen, so the
+ * shards notice nothing. The old process now calls fs_abandon(). Only then does
+ * fs_resume() take over the leases, thaw the session and start the workers.
+ *
+ * After a crash, recovery.c supplies the description. It also has deferred ops
+ * and pending data, which load_changes() queues and fs_send_recovered() sends.
+ *
+ * What can go wrong:
+ *
+ * - Data is still pending, an op is in flight, or a lock or lease is changing.
+ *   fs_save() thaws the session and returns -EAGAIN, and its caller retries.
+ * - fs_load() fails, for example because the client's identity or the shards
+ *   have changed. It undoes nothing, because its process exits. The old process
+ *   goes on after fs_thaw() (H1). After a crash, another successor starts.
+ * - fs_resume() fails. The old process cannot go on any more, so this counts as
+ *   a crash of the new one.
+ * - The session expires meanwhile. The successor learns that from a shard, and
+ *   loses its locks and leases as any client would. */
 #include <assert.h>
 
 #include "client/api/fs_handover.h"
@@ -43,6 +70,7 @@ void fs_handle_record(struct client *client, const struct fs_handle *handle)
 {
     Gabion__SavedHandle saved;
 
+    assert(handle->number != 0); /* a lock with handle 0 gets released */
     if (!handle->is_directory && !fs_is_snapshot(handle->ino)) {
         struct fs_file *file = handle->object;
 
@@ -87,6 +115,8 @@ static int save_file(struct fs_file *file,
     uint64_t losses = file->file_losses;
     int rc = fs_append_save(file, arena, saved);
 
+    assert(saved->ino == inode_number(file->inode));
+    assert(file->has_cache); /* load_file() assumes that */
     fs_describe_handle(file, arena, saved);
     saved->error_seq = file->error_seq;
     saved->has_loss = file->has_loss || file_check_losses(file->file, &losses);
@@ -135,6 +165,7 @@ int fs_save(struct client *client,
 {
     int rc = file_store_try_sync(client->files); /* it limits the pause */
 
+    assert(saved->session == NULL && saved->n_handle == 0);
     rc = rc != 0 ? rc : fs_sync(client);
     if (rc == 0) {
         rc = has_pending_data(client)
@@ -182,6 +213,7 @@ void fs_find_leaders(struct client *client)
 
 void fs_stand_by(struct client *client)
 {
+    assert(session_n_deferred(client->session) == 0); /* they would be lost */
     session_stand_by(client->session);
     lease_renewer_session_lost(client->renewer);
     for (uint32_t i = 0; i < meta_client_n_shards(client->meta); i++) {
@@ -299,6 +331,9 @@ static int load_changes(struct client *client, const Gabion__SavedMount *saved)
 {
     int rc = 0;
 
+    /* The loaded changes must be the oldest. */
+    assert(session_n_deferred(client->session) == 0 &&
+           !has_pending_data(client));
     for (size_t i = 0; rc == 0 && i < saved->n_op; i++) {
         rc = load_op(client, saved->op[i]);
     }
@@ -339,8 +374,11 @@ int fs_load(struct client *client,
             struct fs_handle *ret_handles,
             struct errmsg *msg)
 {
-    int rc = saved->session != NULL ? load_session(client, saved, msg) : 0;
+    int rc;
 
+    /* The kernel's caches are still those of the old process. */
+    assert(client->cache.invalidate_attr == NULL);
+    rc = saved->session != NULL ? load_session(client, saved, msg) : 0;
     if (rc != 0) {
         return rc;
     }
@@ -402,6 +440,7 @@ static void resume_cache(struct client *client, const Gabion__SavedMount *saved)
 static int resume_session(struct client *client,
                           const Gabion__SavedMount *saved)
 {
+    assert(saved->n_lease == 0 || client->leases != NULL); /* load_session() */
     leases_load_files(client->leases, saved);
     for (size_t i = 0; i < saved->n_lease; i++) {
         leases_load(client->leases, saved->lease[i],

@@ -1,6 +1,29 @@
 /* Turns the records of a crashed process into what fs_save() would have
- * written, so that fs_load() serves both. The ledger does not follow the
- * kernel's caches, so all that these have counts as stale. */
+ * written, so that fs_load() serves both.
+ *
+ * The successor gets the records from ledger_read(), with each table sorted by
+ * its key, and asks the kernel which requests still await a reply. It will
+ * repeat those calls. fs_recover_calls() keeps their steps, so that none is
+ * done twice. It drops the handles that they have opened, which the kernel
+ * never got.
+ *
+ * fs_recover() then adds what the ledger does not follow. It moves each lock
+ * from the record of its file to its handle, marks the handles of files that
+ * have lost changes, and gives each inode a lookup count. All attributes in the
+ * kernel, and the pages of all open files, count as stale.
+ *
+ * What can go wrong:
+ *
+ * - The crash has interrupted a close, so that a lock has no handle. If a shard
+ *   may have the lock, assign_locks() leaves it for the successor to release.
+ * - The ledger is damaged, or one successor after another has crashed on it.
+ *   fs_drop_changes() then runs first, and drops the session with all changes
+ *   and locks (H6). It breaks each handle that can write, had a lock, or
+ * belongs to a file that is known to have lost changes. Any record may be
+ * missing, so no function here relies on finding one.
+ * - The successor crashes too. Only fs_recover_calls() changes the ledger, and
+ *   it erases only what the next successor would drop as well. */
+#include <assert.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -19,6 +42,7 @@ void fs_recover_calls(struct ledger *ledger,
 {
     size_t n = 0;
 
+    assert(!saved->is_after_crash); /* no dropped handle may have got locks */
     for (size_t i = 0; i < saved->n_outcome; i++) {
         Gabion__SavedOutcome *outcome = saved->outcome[i];
 
@@ -68,6 +92,7 @@ static void add_lock(struct arena *arena,
     Gabion__SavedLocks **locks =
         lock->is_for_append ? &handle->append_lock : &handle->locks;
 
+    assert(lock->handle == handle->number);
     if (*locks == NULL) {
         *locks = SAVED_NEW(arena, saved_locks);
     }
@@ -151,13 +176,15 @@ static void count_aliases(Gabion__SavedMount *saved)
 
 void fs_recover(struct arena *arena, Gabion__SavedMount *saved)
 {
-    count_aliases(saved);
+    assert(!saved->is_after_crash); /* or it would count the lookups twice */
+    count_aliases(saved);           /* while the inodes are still sorted */
     for (size_t i = 0; i < saved->n_file_locks; i++) {
         assign_locks(arena, saved, saved->file_locks[i]);
     }
     for (size_t i = 0; i < saved->n_handle; i++) {
         Gabion__SavedHandle *handle = saved->handle[i];
 
+        assert(i == 0 || saved->handle[i - 1]->number <= handle->number);
         handle->has_loss = is_lost(saved, handle->ino);
         handle->was_synced = handle->locks != NULL;
         if (!fs_is_snapshot(handle->ino)) {
@@ -215,6 +242,7 @@ static void list_losses(struct arena *arena, Gabion__SavedMount *saved)
 /* An intact change may depend on one that is missing, so all are dropped. */
 void fs_drop_changes(struct arena *arena, Gabion__SavedMount *saved)
 {
+    assert(saved->damage != NULL && !saved->is_after_crash); /* H6 */
     list_losses(arena, saved);
     for (size_t i = 0; i < saved->n_file_locks; i++) {
         assign_locks(arena, saved, saved->file_locks[i]);

@@ -1,5 +1,31 @@
+/* How a write of another mount reaches a program that has the file cached here.
+ *
+ * The READ that filled the pages has noted their data version in
+ * inode_pages_fill(). The write recalls this mount's lease, so the kernel sends
+ * a GETATTR before the next read. Its handler fetches the attributes, and
+ * inode_pages_check() finds that the version has changed. If the size has too,
+ * the kernel drops the pages itself. Otherwise inode_pages_sync() queues the
+ * reply as a waiter, and starts the inode's one thread. run_invalidations()
+ * drops the pages in invalidate_locked(), and then calls the waiters.
+ *
+ * For a mapping, scan() takes the place of the GETATTR. visit_locked() queues
+ * an inode without a lease for revalidate_locked(), and a later scan starts the
+ * same thread for the stale pages.
+ *
+ * What can go wrong:
+ *
+ * - The file changes again during an invalidation. A waiter that arrives
+ *   meanwhile is left for the thread's next round, which checks the pages
+ * again.
+ * - The kernel blocks the invalidation. Only this inode's waiters are delayed.
+ * - The shard is unreachable. A mapping keeps its pages, and the revalidation
+ * is repeated after RETRY_MS. It is not repeated for a file that is gone.
+ * - There is no memory or no thread for a waiter. It is called at once, so its
+ *   read may see old data. The pages still count as stale, and the scanner or
+ *   the next request invalidates them. */
 #include "client/inode/inode_pages.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -126,12 +152,14 @@ void inode_pages_open(struct inode *inode, bool is_read_write)
 void inode_pages_close(struct inode *inode, bool is_read_write)
 {
     LOCK_GUARD(&inode->table->lock);
+    assert(!is_read_write || inode->pages.n_read_write > 0);
     inode->pages.n_read_write -= is_read_write;
 }
 
 void inode_pages_count_broken(struct inode *inode, int change)
 {
     LOCK_GUARD(&inode->table->lock);
+    assert(inode->pages.n_broken + change >= 0);
     inode->pages.n_broken += change;
 }
 
@@ -177,6 +205,7 @@ void inode_pages_begin_read(struct inode *inode)
 void inode_pages_end_read(struct inode *inode)
 {
     LOCK_GUARD(&inode->table->lock);
+    assert(inode->pages.n_reading > 0);
     inode->pages.n_reading--;
 }
 
@@ -189,6 +218,7 @@ void inode_pages_begin_getattr(struct inode *inode)
 void inode_pages_end_getattr(struct inode *inode)
 {
     LOCK_GUARD(&inode->table->lock);
+    assert(inode->pages.n_getattrs > 0);
     inode->pages.n_getattrs--;
 }
 
@@ -314,6 +344,7 @@ static void put_locked(struct inode *inode)
 {
     struct inode_table *table = inode->table;
 
+    assert(inode->refs > 0);
     inode->refs--;
     inode_release_and_unlock(inode, NULL);
     (void)pthread_mutex_lock(&table->lock);
@@ -328,6 +359,7 @@ static void invalidate_locked(struct inode *inode)
     struct inode_pages *pages = &inode->pages;
     uint64_t offset = is_outdated_locked(inode) ? 0 : pages->marked_from;
 
+    assert(pages->has_thread && !pages->is_invalidating);
     pages->is_cached = pages->is_cached && offset > 0;
     pages->cached_end = offset;
     pages->is_marked = false;
@@ -369,6 +401,7 @@ static void *run_invalidations(void *argument)
     } while (inode->pages.waiters != NULL);
     inode->pages.has_thread = false;
     put_locked(inode);
+    assert(table->pages_worker->n_invalidating > 0);
     table->pages_worker->n_invalidating--;
     (void)pthread_cond_broadcast(&table->pages_worker->changed);
     (void)pthread_mutex_unlock(&table->lock);
@@ -385,6 +418,7 @@ static bool start_invalidation_locked(struct inode *inode)
 
     if (worker != NULL && !inode->pages.has_thread &&
         pthread_create(&thread, NULL, run_invalidations, inode) == 0) {
+        assert(inode->pages.waiters == NULL);
         (void)pthread_detach(thread);
         inode->refs++;
         inode->pages.has_thread = true;
@@ -455,6 +489,7 @@ static int64_t drain_queue(void *context)
     while (!SLIST_EMPTY(&queue->inodes)) {
         struct inode *inode = SLIST_FIRST(&queue->inodes);
 
+        assert(inode->pages.is_queued);
         SLIST_REMOVE_HEAD(&queue->inodes, pages.queued_link);
         if (running_locked(table) != NULL && inode->n_open > 0) {
             revalidate_locked(inode);
@@ -471,6 +506,7 @@ static void start_revalidation_locked(struct inode *inode)
     struct pages_queue *queue =
         &table->pages_worker->queues[table->shards[ino_slot(inode->ino)]];
 
+    assert(!inode->pages.is_queued && running_locked(table) != NULL);
     if (!queue->has_thread) {
         queue->has_thread = worker_start(&queue->worker, "revalidate",
                                          drain_queue, queue, 0) == 0;
@@ -532,6 +568,7 @@ static int64_t scan(void *context)
         struct inode *inode = next;
         struct inode_pages *pages = &inode->pages;
 
+        assert(pages->is_watched);
         next = LIST_NEXT(inode, pages.watched_link);
         pages->is_watched = inode->n_open > 0 &&
                             running_locked(table) != NULL &&
@@ -554,6 +591,8 @@ static int64_t scan(void *context)
 
 static void free_worker(struct inode_table *table)
 {
+    assert(LIST_EMPTY(&table->pages_worker->watched));
+    assert(table->pages_worker->n_invalidating == 0);
     (void)pthread_cond_destroy(&table->pages_worker->changed);
     free(table->pages_worker);
     table->pages_worker = NULL;

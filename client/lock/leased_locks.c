@@ -1,8 +1,30 @@
 /* Files whose locks this mount has leased. It grants their locks locally, as
  * the kernel does for a local file, without any RPC.
  *
- * When another mount requests a lock, the shard recalls the lease. This mount
- * then registers the current locks at the shard and releases the lease. */
+ * A file's first lock finds no entry in leased_locks_set_locked(), so
+ * file_locks_set() calls leased_locks_acquire(). That adds an entry in the
+ * state CHANGING, for which other requests wait, and asks the shard for the
+ * lease. taken() makes the entry LEASED. This lock and all later ones then only
+ * change its `ranges`, and the ledger.
+ *
+ * When another mount requests a lock, the shard recalls the lease.
+ * file_locks_recalled() waits briefly for a moment without locks (DRAINING). It
+ * then registers the remaining locks at the shard, and the requests that wait
+ * for them (CHANGING), and removes the entry. held_locks.c has the locks from
+ * then on. A lease without locks also ends at the last close, or after a while.
+ *
+ * The mutex is released during RPCs. Only the thread that has made an entry
+ * CHANGING may change its ranges or free it.
+ *
+ * What can go wrong:
+ *
+ * - The lease is refused, or arrives for a session that has ended. The entry is
+ *   removed, and the caller requests its lock from the shard.
+ * - The registration fails. The entry becomes LEASED again, and the next
+ * attempt first releases whatever the shard has got.
+ * - The session expires. leased_locks_session_lost_locked() passes the locks to
+ *   lost_locks.c, which fences the file. If another thread is working on the
+ *   entry, that thread finds `is_lost` and removes it. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -57,6 +79,7 @@ struct leased_file *leased_locks_find_locked(struct file_locks *locks,
 
 static void remove_locked(struct file_locks *locks, struct leased_file *file)
 {
+    assert(file->state != LOCKS_DRAINING); /* a recall is waiting on it */
     hash_table_remove(&locks->own, &file->link);
     lock_ranges_clear(&file->ranges);
     file_locks_record_locked(locks, file->ino);
@@ -70,6 +93,7 @@ static bool is_blocked_locked(const struct file_locks *locks,
                               const struct leased_file *file,
                               const Gabion__LockFile *lock)
 {
+    assert(file->state != LOCKS_CHANGING && lock->type != FILE_LOCK_NONE);
     for (const struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits);
          wait != NULL && &wait->lock != lock; wait = TAILQ_NEXT(wait, link)) {
         const struct lock_range wanted = { .lock = wait->lock };
@@ -157,11 +181,12 @@ void leased_locks_release_locked(struct file_locks *locks,
                                  struct leased_file *file,
                                  bool is_urgent)
 {
-    assert(file->state == LOCKS_LEASED);
+    assert(file->state == LOCKS_LEASED && file->ranges == NULL);
     state_move(&machine, &file->state, LOCKS_CHANGING);
     (void)pthread_mutex_unlock(&locks->lock);
     leases_release_locks(locks->config.leases, file->ino, is_urgent);
     (void)pthread_mutex_lock(&locks->lock);
+    assert(file->state == LOCKS_CHANGING && file->ranges == NULL);
     remove_locked(locks, file);
 }
 
@@ -230,6 +255,7 @@ static void taken(void *context,
     struct file_locks *locks = taking->locks;
 
     LOCK_GUARD(&locks->lock);
+    assert(!taking->is_taken && taking->file->ranges == NULL);
     if (session_is_current(locks->config.session, session)) {
         taking->is_taken = true;
         taking->file->view.request_stamp = request_stamp;
@@ -248,6 +274,7 @@ bool leased_locks_acquire(struct file_locks *locks,
 {
     struct taking taking = { .locks = locks };
 
+    assert(lock->type != FILE_LOCK_NONE);
     if (locks->config.leases == NULL) {
         return false;
     }
@@ -313,6 +340,7 @@ static int register_locked(struct file_locks *locks,
 
     for (const struct lock_range *range = file->ranges;
          range != NULL && rc == 0; range = range->next) {
+        assert(file->state == LOCKS_CHANGING); /* so `range` stays valid */
         rc = record_held_locked(locks, &range->lock, range->holder);
         if (rc == 0) {
             (void)pthread_mutex_unlock(&locks->lock);
@@ -347,7 +375,7 @@ static void register_waits_locked(struct file_locks *locks,
         if (rc == 0) {
             rc = record_held_locked(locks, &lock, wait->holder);
         }
-        /* No wait for the file ends while it is changing. */
+        assert(file->state == LOCKS_CHANGING); /* so `wait` has not ended */
         wait = TAILQ_NEXT(wait, link);
     }
 }
