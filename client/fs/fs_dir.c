@@ -201,6 +201,7 @@ void fs_dir_save(const struct fs_dir *dir, Gabion__SavedHandle *saved)
     saved->has_loss = dir->has_loss;
     saved->bypasses_cache = !dir->is_cached;
     saved->end_cookie = end_cookie(dir);
+    saved->shows_snapdir = dir->shows_snapdir;
 }
 
 void fs_dir_record(struct fs_dir *dir, uint64_t number, uint64_t opened_by)
@@ -231,6 +232,8 @@ int fs_dir_load(struct client *client,
         dir->has_loss = saved->has_loss;
         dir->is_cached = !saved->bypasses_cache;
         dir->inherited_end = saved->end_cookie;
+        dir->shows_snapdir =
+            saved->shows_snapdir && client->config.snapdir != NULL;
         *ret_dir = dir;
     }
     return rc;

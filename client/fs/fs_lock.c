@@ -14,9 +14,6 @@
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
 
-/* Longer than the scanner of inode_pages.h takes to refresh mappings. */
-#define REFRESH_MS 5000
-
 /* A request that waits for a lock. */
 struct waiter {
     struct file_lock_wait wait;
@@ -97,7 +94,7 @@ static void complete(const struct fs_caller *caller,
         return;
     }
     if (view->attr.ino != 0) {
-        client->refresh_until_ms = now_ms + REFRESH_MS;
+        client->refresh_until_ms = now_ms + PAGES_REFRESH_MS;
         fs_attr_update(inode, view->request_stamp, &view->attr, &attr);
         (void)inode_pages_check(inode, view->attr.data_version);
     } else {

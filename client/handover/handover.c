@@ -28,6 +28,8 @@
  *   loses its locks and leases as any client would. */
 #include <assert.h>
 
+#include "common/clock.h"
+
 #include "client/api/fs_handover.h"
 #include "client/file/file_handover.h"
 #include "client/inode/inode_handover.h"
@@ -35,6 +37,7 @@
 #include "client/lease/lease_handover.h"
 #include "client/lock/lock_handover.h"
 #include "client/meta/session_handover.h"
+#include "client/name/lost_creates.h"
 #include "client/snapshot/snapshot_impl.h"
 
 void fs_describe_origin(const struct client *client,
@@ -186,6 +189,7 @@ int fs_save(struct client *client,
         return rc;
     }
     lease_renewer_save(client->renewer, saved->session);
+    lost_creates_end_all(client->lost_creates); /* no FORGET covers them */
     inode_table_save(client->inodes, arena, saved);
     snapshot_node_save_all(client, arena, saved);
     saved->n_lost_ino =
@@ -457,6 +461,7 @@ int fs_resume(struct client *client, const Gabion__SavedMount *saved)
     int rc;
 
     resume_cache(client, saved);
+    client->refresh_until_ms = clock_mono_ms() + PAGES_REFRESH_MS;
     rc = saved->session != NULL ? resume_session(client, saved) : 0;
     client->drained_version = 0; /* it has not covered the mapped pages */
     worker_wake(&client->drainer);

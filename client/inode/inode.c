@@ -367,6 +367,7 @@ bool inode_cache_attr(struct inode *inode,
     if (attr->nlink > 0 && inode_is_unlinked_here_locked(inode)) {
         state_move(&inode_link_machine, &inode->link_state, LINK_NAMED);
         inode->generation += S_ISDIR(attr->mode) && inode->lookups > 0;
+        inode_update_ledger_locked(inode);
     }
     return true;
 }
@@ -475,8 +476,11 @@ void inode_change_end(struct inode_change *change, const Gabion__Attr *attr)
     if (attr != NULL) {
         inode_set_attr_locked(inode, attr);
         inode->attr_stamp = change->began;
-        if (change->has_extents) {
+        if (change->has_extents && !inode->was_written) {
             inode->was_written = true;
+            inode_update_ledger_locked(inode);
+        }
+        if (change->has_extents) {
             inode_pages_committed_locked(inode);
         }
         file = attr->nlink == 0 ? inode_retire_file_locked(inode) : NULL;

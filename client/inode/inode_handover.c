@@ -56,7 +56,7 @@ static void save_locked(const struct inode *inode,
     saved->was_owned = inode->owned != 0;
     saved->is_unlinked_here = inode_is_unlinked_here_locked(inode);
     saved->is_released = inode->link_state == LINK_RELEASED;
-    if (inode->n_open > 0 || inode->pages.is_cached ||
+    if (inode->n_open > 0 || inode->pages.is_cached || inode->was_written ||
         S_ISDIR(inode->attr.mode)) {
         saved->content = save_content_locked(inode, arena, now_ms);
     }
@@ -93,8 +93,8 @@ static void load_content_locked(struct inode *inode,
     pages->is_marked = saved->has_stale_pages;
     pages->version = saved->pages_version;
     pages->append_end = saved->append_end;
-    inode->generation = saved->generation;
-    inode->was_written = saved->was_written;
+    inode->generation = MAX(inode->generation, saved->generation);
+    inode->was_written |= saved->was_written;
     inode->names_until_ms = saved->names_ms > 0 ? now_ms + saved->names_ms : 0;
 }
 
@@ -110,9 +110,6 @@ static void load_locked(struct inode *inode, const Gabion__SavedInode *saved)
         inode->name.is_moving = true;
         inode->name.inherited_ms = now_ms;
     }
-    if (saved->lookups > inode->lookups) {
-        inode_lookups_add_locked(inode, saved->lookups - inode->lookups);
-    }
     if (saved->name_used_ms != 0) {
         inode->name.used_until_ms = now_ms + saved->name_used_ms;
         inode->named_until_ms = inode->name.used_until_ms;
@@ -127,6 +124,9 @@ static void load_locked(struct inode *inode, const Gabion__SavedInode *saved)
                                                   : LINK_NAMED;
     if (saved->content != NULL) {
         load_content_locked(inode, saved->content, now_ms);
+    }
+    if (saved->lookups > inode->lookups) { /* last, because it is recorded */
+        inode_lookups_add_locked(inode, saved->lookups - inode->lookups);
     }
 }
 

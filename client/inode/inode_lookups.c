@@ -83,9 +83,11 @@ void inode_update_ledger_locked(const struct inode *inode)
         saved.found_in = inode->found_in;
         saved.name = inode->name.text;
     }
-    if (inode->name.is_moving) {
+    if (inode->name.is_moving || inode->was_written || inode->generation > 0) {
         gabion__saved_content__init(&content);
-        content.is_moving = true;
+        content.is_moving = inode->name.is_moving;
+        content.was_written = inode->was_written;
+        content.generation = inode->generation;
         saved.content = &content;
     }
     ledger_put(inode->table->ledger, LEDGER_KEY(LEDGER_INODES, inode->ino, 0),

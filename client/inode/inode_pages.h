@@ -22,6 +22,9 @@
 
 #include "client/inode/inode.h"
 
+/* Longer than the scanner takes to refresh mappings. */
+#define PAGES_REFRESH_MS 5000
+
 /* Both callbacks may block, and are called with no lock held. */
 struct inode_pages_hooks {
     /* Drop the kernel's pages from `offset` on, and its attributes. */

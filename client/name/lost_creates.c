@@ -133,3 +133,15 @@ void lost_creates_end(struct lost_creates *creates,
         free(lost);
     }
 }
+
+void lost_creates_end_all(struct lost_creates *creates)
+{
+    struct lost_create *lost;
+
+    (void)pthread_mutex_lock(&creates->lock);
+    LIST_FOREACH (lost, &creates->list, link) {
+        lost->until_ms = 0;
+    }
+    (void)pthread_mutex_unlock(&creates->lock);
+    lost_creates_end(creates, 0, 0);
+}

@@ -33,3 +33,6 @@ uint64_t lost_creates_find(struct lost_creates *creates,
 void lost_creates_end(struct lost_creates *creates,
                       uint32_t thread,
                       uint64_t ino);
+
+/* Drop all records, and their references to the inodes. */
+void lost_creates_end_all(struct lost_creates *creates);

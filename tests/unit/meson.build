@@ -10,6 +10,7 @@ unit_tests = {
   'client/test_fs.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_attr.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_end.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
+  'client/test_fs_handover.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_idle.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_io.c': ['lib/fs_fixture.c', 'lib/node_world.c'],
   'client/test_fs_lock.c': ['lib/fs_fixture.c', 'lib/node_world.c'],

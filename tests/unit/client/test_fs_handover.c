@@ -1,0 +1,196 @@
+/* client/api/fs_handover.h: state that no program sees until a rare moment.
+ * tests/mount/handover.sh covers the rest. `_i` is 1 for a crash. */
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "common/clock.h"
+#include "tests/lib/fs_fixture.h"
+#include "tests/lib/node_world.h"
+#include "tests/run_suite.h"
+
+#include "client/api/fs_handover.h"
+#include "client/fs/fs_impl.h"
+#include "client/inode/inode_impl.h"
+
+static struct process {
+    struct client *client;
+    struct ledger *ledger;
+    int fd;
+} processes[3];
+static size_t n_processes;
+
+/* Connect a new client, as `a`. */
+static void start_process(void)
+{
+    struct process *process = &processes[n_processes++];
+    struct client_config config = config_of(false);
+
+    process->fd = memfd_create("ledger", MFD_CLOEXEC);
+    OK(ledger_create(process->fd, &process->ledger));
+    config.ledger = process->ledger;
+    config.snapdir = ".snapshots";
+    a.client = process->client = connect_with(config);
+}
+
+static void set_up(void)
+{
+    (void)begin(0);
+    start_process();
+}
+
+static void tear_down(void)
+{
+    while (n_processes > 0) {
+        const struct process *process = &processes[--n_processes];
+
+        OK(fs_disconnect(process->client));
+        ledger_close(process->ledger);
+        OK(close(process->fd));
+    }
+}
+
+static Gabion__SavedMount *save(const struct fs_handle *handle,
+                                struct arena *arena)
+{
+    int64_t deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+
+    for (;;) {
+        Gabion__SavedMount *saved = SAVED_NEW(arena, saved_mount);
+        int rc = fs_save(a.client, handle, handle != NULL, arena, saved);
+
+        if (rc != -EAGAIN || clock_mono_ms() > deadline_ms) {
+            OK(rc);
+            fs_thaw(a.client);
+            return saved;
+        }
+        (void)usleep(1000);
+    }
+}
+
+/* Replace `a`, and the directory of `handle` unless that is NULL. Each client
+ * keeps its own session, so that all can disconnect. */
+static void hand_over(bool is_crash, struct fs_handle *handle)
+{
+    struct arena arena = { 0 };
+    struct errmsg msg = { "" };
+    Gabion__SavedMount *saved;
+
+    if (handle != NULL) {
+        fs_handle_record(a.client, handle);
+    }
+    if (is_crash) {
+        saved = ledger_read(a.client->config.ledger, &arena);
+        fs_recover(&arena, saved);
+    } else {
+        saved = save(handle, &arena);
+    }
+    if (handle != NULL) {
+        fs_closedir(handle->object);
+    }
+    saved->session = NULL;
+    start_process();
+    OK(fs_load(a.client, saved, handle, &msg));
+    OK(fs_resume(a.client, saved));
+    arena_close(&arena);
+}
+
+static struct fs_handle open_dir(uint64_t ino)
+{
+    struct fs_dir *opened;
+
+    OK(fs_opendir(a.client, ino, &opened));
+    return (struct fs_handle){ 1, ino, true, opened };
+}
+
+/* If another client takes such a file away, this one protects its originals. */
+START_TEST(a_closed_file_still_counts_as_written)
+{
+    uint64_t ino = make_file("copy", "data");
+
+    OK(fs_sync(a.client));
+    hand_over(_i, NULL);
+    hand_over(true, NULL);
+    ck_assert(inode_info_of(a.client->inodes, ino).was_written);
+}
+END_TEST
+
+/* With another generation, the kernel would fail all calls on its inode. */
+START_TEST(a_restored_directory_keeps_its_generation)
+{
+    struct fs_handle handle = open_dir(make_dir(dir, "restored"));
+    struct inode_table *table = a.client->inodes;
+    struct inode *inode = inode_find(table, handle.ino);
+    Gabion__Attr attr;
+
+    (void)pthread_mutex_lock(&table->lock);
+    attr = inode->attr;
+    inode->link_state = LINK_UNLINKED_HERE;
+    (void)pthread_mutex_unlock(&table->lock);
+    inode_put(inode);
+    inode_table_cache_attr(table, inode_table_now(table), &attr);
+    hand_over(_i, &handle);
+    hand_over(true, &handle);
+    ck_assert_uint_eq(inode_info_of(a.client->inodes, handle.ino).generation,
+                      1);
+    fs_closedir(handle.object);
+}
+END_TEST
+
+static bool note_snapdir(void *context, const struct fs_dirent *dirent)
+{
+    *(bool *)context |= strcmp(dirent->name, ".snapshots") == 0;
+    return true;
+}
+
+START_TEST(a_search_for_a_name_still_finds_the_snapshots)
+{
+    struct fs_handle handle = open_dir(dir);
+    bool is_listed = false;
+
+    fs_cache_show_snapdir(handle.object);
+    hand_over(_i, &handle);
+    OK(fs_readdir(handle.object, 0, false, note_snapdir, &is_listed));
+    fs_closedir(handle.object);
+    ck_assert(is_listed);
+}
+END_TEST
+
+START_TEST(a_lost_create_leaves_no_reference)
+{
+    uint64_t ino = make_file("taken", "");
+    struct fs_created created;
+
+    FAILS(fs_cache_create(&a, dir, "taken", 0644, O_WRONLY, &created), ESTALE);
+    hand_over(_i, NULL);
+    fs_forget(a.client, ino, 1);
+    ck_assert(!inode_info_of(a.client->inodes, ino).is_referenced);
+}
+END_TEST
+
+/* The old process may just have got a lock from a shard. */
+START_TEST(the_next_leased_locks_refresh_mappings)
+{
+    int64_t before_ms = clock_mono_ms();
+
+    hand_over(_i, NULL);
+    ck_assert(a.client->refresh_until_ms > before_ms);
+}
+END_TEST
+
+int main(void)
+{
+    const TTest *const tests[] = {
+        a_closed_file_still_counts_as_written,
+        a_restored_directory_keeps_its_generation,
+        a_search_for_a_name_still_finds_the_snapshots,
+        a_lost_create_leaves_no_reference,
+        the_next_leased_locks_refresh_mappings,
+        NULL,
+    };
+    Suite *suite = suite_create("fs_handover");
+
+    tcase_add_checked_fixture(add_fs_tests(suite, tests), set_up, tear_down);
+    return run_suite(suite);
+}
