@@ -76,6 +76,11 @@ complain "$(sources | grep -E "^(fusefs/|gateway/|ctl/|transfer/|$public)" |
 complain "$(grep -rnwE 'Gabion__Op|GABION__OP__[A-Z_]+' transfer || true)" \
     'use client/bulk/bulk_change.h instead of raw ops'
 
+# Only the modules that change or save a file's pending data see inside struct file.
+complain "$(sources | grep -vE '^(tests/|client/file/file(_(change|flush|handover|promise|record|state|write))?\.c)' |
+    xargs grep -HnF '"client/file/file_impl.h"' || true)" \
+    'struct file is opaque here: use file_view.h, file_order.h or file_state.h'
+
 home 'grpc' '^(common/rpc/|tests/)'
 home '(jerasure|gf_complete|reed_sol|galois)' '^common/object/ec\.c'
 home 'openssl' '^(common/(tls|crypto)/|tests/)'

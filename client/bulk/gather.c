@@ -10,7 +10,8 @@
 #include "common/crypto/inline_cipher.h"
 #include "common/thread/parallel.h"
 
-#include "client/file/file_impl.h"
+#include "client/data/fetch.h"
+#include "client/file/file.h"
 #include "client/fs/client.h"
 
 #define OBJECTS_AT_A_TIME 8u

@@ -31,7 +31,7 @@ static int copy_stripe(struct log_object *object,
         rc = log_object_append(object->copy, data, length, &offset);
     }
     buf_unref(buf);
-    return rc == -EIO ? -ESTALE : rc;
+    return rc == -EIO ? -ENODATA : rc;
 }
 
 /* One stripe at a time, because appends are not subject to the memory limit. */

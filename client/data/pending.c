@@ -326,7 +326,7 @@ int pending_merge_older(struct pending *pending, struct pending *older)
         pending->basis = older->basis;
     }
     pending->is_exclusive = pending->is_exclusive || older->is_exclusive;
-    pending->is_guarded = pending->is_guarded || older->is_guarded;
+    pending->is_pinned = pending->is_pinned || older->is_pinned;
     pending->promised += older->promised;
     pending->n_losses = older->n_losses;
     pending_clear(older);

@@ -33,8 +33,8 @@ struct pending {
     struct file_basis basis; /* used if some of the data is late */
     bool is_fenced;          /* its lock has expired: must not be resent */
     bool is_exclusive; /* written under an exclusive lease, which is ending */
-    bool is_guarded; /* written under a lock, and pinned: file_store_guard() */
-    uint64_t promised; /* granted bytes for it: see file_promise.c; 0: none */
+    bool is_pinned;    /* its bytes stay in memory: see file_promise.c */
+    uint64_t promised; /* the space granted for pinned data; 0: none */
     uint64_t n_losses; /* session_n_data_losses() when it began */
 };
 

@@ -1,3 +1,25 @@
+/* Appending to objects. log_object.c stores and syncs them. The bytes of one
+ * write take this path, under the lock of their file:
+ *
+ * 1. stripe_log_reserve() begins an object if the log has none, and a second
+ *    one if the bytes will not fit into the first. reserve_stripe() gives each
+ *    stripe that they touch a large enough buffer.
+ * 2. stripe_log_append() copies the bytes, and returns their location. append()
+ *    queues each stripe that becomes full, and an I/O thread stores it.
+ * 3. When a flush takes the data, stripe_log_seal() ends the object. Its short
+ *    last stripe is not sent yet, because the flush may pack it or put it
+ *    inline.
+ *
+ * Only step 1 can fail, usually because the write memory is used up. trim()
+ * then returns what was reserved, so the log is unchanged, and the writer can
+ * wait without holding memory. A flush appends with log_object_append(), which
+ * exceeds the limit instead, because only flushes free that memory.
+ *
+ * A stripe that the nodes do not take keeps its buffer. Its error reaches the
+ * file through `put_error`, and the next flush queues it again.
+ *
+ * An I/O thread reads a queued stripe without a lock, so only a stripe that is
+ * still filling may be overwritten or get another buffer. */
 #include "client/data/stripe_log.h"
 
 #include <assert.h>
@@ -33,6 +55,7 @@ static size_t choose_size(const struct log_env *env,
                           size_t length,
                           size_t index)
 {
+    assert(length > 0 && length <= env->stripe_length);
     if (index == 0 && length <= BUF_SMALL && env->stripe_length > BUF_SMALL) {
         return BUF_SMALL;
     }
@@ -77,6 +100,7 @@ static int reserve_stripe(struct log_object *object,
     struct buf *buf;
     int rc;
 
+    assert(index <= object->n_stripes);
     if (index < object->n_stripes) {
         stripe = object->stripes[index];
         if (room(stripe) >= length) {
@@ -96,6 +120,7 @@ static int reserve_stripe(struct log_object *object,
         }
         return rc;
     }
+    assert(stripe->state == STRIPE_FILLING);
     memcpy(buf->data, stripe->buf->data, stripe->length);
     (void)pthread_mutex_lock(&object->lock);
     struct buf *old = stripe->buf;
@@ -112,6 +137,7 @@ static int reserve(struct log_object *object, size_t length, bool *force)
     uint64_t end = object->size + length;
     int rc = 0;
 
+    assert(end <= object->env->object_size_max);
     for (size_t i = object->size / stripe_length;
          rc == 0 && i * stripe_length < end; i++) {
         uint64_t in_stripe = end - i * stripe_length;
@@ -128,6 +154,7 @@ static void append(struct log_object *object,
 {
     size_t stripe_length = object->env->stripe_length;
 
+    assert(object->size + length <= object->n_stripes * stripe_length);
     while (length > 0) {
         struct stripe *stripe = object->stripes[object->size / stripe_length];
         size_t n = room(stripe) - stripe->length;
@@ -177,6 +204,7 @@ static void trim_locked(struct log_object *object)
         if (stripe->state != STRIPE_FILLING || stripe->length > 0) {
             break;
         }
+        assert(object->n_unstored > object->n_queued);
         log_stripe_free(stripe);
         object->n_stripes--;
         object->n_unstored--;
@@ -242,6 +270,7 @@ int stripe_log_reserve(struct stripe_log *log, size_t length)
             return rc;
         }
     }
+    assert(log->current->env == env);
     left = env->object_size_max - log->current->size;
     if (length > left && log->next == NULL) {
         rc = begin_object(log, &log->next);
@@ -301,6 +330,7 @@ bool stripe_log_overwrite(struct stripe_log *log,
         return false;
     }
     stripe = object->stripes[start / stripe_length];
+    assert(stripe->state == STRIPE_FILLING);
     memcpy(stripe->buf->data + (offset - start), data, length);
     return true;
 }
@@ -313,6 +343,7 @@ bool stripe_log_is_at_boundary(const struct stripe_log *log, size_t length)
 
 static void end_object(struct stripe_log *log)
 {
+    assert(!log->is_counted || log->env->is_large);
     if (log->is_counted) {
         write_memory_remove_stream(log->env->memory, log->env->stripe_buf_size);
         log->is_counted = false;
@@ -322,6 +353,7 @@ static void end_object(struct stripe_log *log)
         log_object_unref(log->current);
         log->current = NULL;
     }
+    assert(log->next == NULL || log->next->size == 0);
     log_object_unref(log->next);
     log->next = NULL;
 }

@@ -141,7 +141,7 @@ MUST_CHECK int log_object_rebuild(struct log_object *object);
  * for the files of `pool` (common/object_id.h). The object owns the copy, and
  * the next call continues with it, so retries take no more space.
  *
- * Errors: -ESTALE  Too many blocks of the object are lost to read it.
+ * Errors: -ENODATA  Too many blocks of the object are lost to read it.
  *         Those of objio_read(), log_object_wait() and log_object_sync(). */
 MUST_CHECK int log_copy_get(struct log_object *object,
                             uint32_t pool,

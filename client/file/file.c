@@ -6,6 +6,15 @@
 
 #include "client/file/file_impl.h"
 
+const struct state_machine file_age_machine = {
+    "file_age",
+    { [AGE_UNKNOWN] = { "unknown", STATE_BIT(AGE_NEW) | STATE_BIT(AGE_OLD) },
+      [AGE_NEW] = { "new", STATE_BIT(AGE_NEW_WITH_OPS) | STATE_BIT(AGE_OLD) },
+      [AGE_NEW_WITH_OPS] = { "new_with_ops",
+                             STATE_BIT(AGE_NEW_WITH_OPS) | STATE_BIT(AGE_OLD) },
+      [AGE_OLD] = { "old", STATE_BIT(AGE_OLD) } }
+};
+
 static struct file *new_file(struct file_store *store, uint64_t ino)
 {
     struct file *file = calloc(1, sizeof *file);
@@ -16,30 +25,37 @@ static struct file *new_file(struct file_store *store, uint64_t ino)
     file->store = store;
     file->ino = ino;
     file->refs = 1;
-    file->since = OP_POSITION_NONE;
-    file->active_since = OP_POSITION_NONE;
+    file->order.file = file;
+    file->order.store = store;
+    file->order.since = OP_POSITION_NONE;
+    file->order.active_since = OP_POSITION_NONE;
     file->removed_at = OP_POSITION_NONE;
-    file->loading_offset = LOADING_NONE;
+    file->view = (struct file_view){ .store = store,
+                                     .ino = ino,
+                                     .lock = &file->lock,
+                                     .active = &file->active,
+                                     .flushing = &file->flushing,
+                                     .loading_offset = LOADING_NONE };
     file->log.env = &store->env;
     file->log.pool = file_pool(file);
     file->log.put_error = &file->put_error;
-    (void)pthread_mutex_init(&file->flush_lock, NULL);
+    (void)pthread_mutex_init(&file->order.flush_lock, NULL);
     (void)pthread_mutex_init(&file->lock, NULL);
-    (void)pthread_cond_init(&file->changed, NULL);
+    (void)pthread_cond_init(&file->view.changed, NULL);
     return file;
 }
 
 static void free_file(struct file *file)
 {
-    assert(!file_is_dirty_locked(file));
+    assert(!file_is_dirty(file));
     file_check_locked(file);
     stripe_log_seal(&file->log);
     pending_clear(&file->active);
-    layout_map_clear(&file->layout);
-    extent_map_clear(&file->inlined.ranges);
-    (void)pthread_cond_destroy(&file->changed);
+    layout_map_clear(&file->view.layout);
+    extent_map_clear(&file->view.inlined.ranges);
+    (void)pthread_cond_destroy(&file->view.changed);
     (void)pthread_mutex_destroy(&file->lock);
-    (void)pthread_mutex_destroy(&file->flush_lock);
+    (void)pthread_mutex_destroy(&file->order.flush_lock);
     free(file);
 }
 
@@ -69,6 +85,12 @@ struct file *file_find(struct file_store *store, uint64_t ino)
     return get(store, ino, false);
 }
 
+struct file *file_ref_locked(struct file *file)
+{
+    file->refs++;
+    return file;
+}
+
 void file_put(struct file *file)
 {
     bool last;
@@ -87,182 +109,29 @@ void file_put(struct file *file)
     }
 }
 
-/* Append to the list of dirty files. The store's lock is held. */
-static void link_dirty(struct file *file)
+struct file_view *file_view(struct file *file)
 {
-    file->dirty_since_ms = clock_mono_ms();
-    TAILQ_INSERT_TAIL(&file->store->dirty, file, dirty_link);
-    worker_wake_in(&file->store->writeback, FILE_STORE_TICK_MS);
+    return &file->view;
 }
 
-void file_set_dirty_locked(struct file *file)
+struct file_order *file_order(struct file *file)
 {
-    struct file_store *store = file->store;
-
-    if (file->active_since == OP_POSITION_NONE) {
-        file->active_since = session_last_deferred(store->config.session);
-        file->active.n_losses = session_n_data_losses(store->config.session);
-    }
-    if (file_is_dirty_locked(file)) {
-        return;
-    }
-    state_move(&file_dirty_machine, &file->dirty_state, DIRTY_OPEN);
-    file_set_base_locked(file);
-    LOCK_GUARD(&store->lock);
-    file->refs++;
-    file->dirty_number = ++store->n_dirtied;
-    file->since = file->active_since;
-    link_dirty(file);
-    file_check_locked(file);
+    return &file->order;
 }
 
-void file_mark_closed_dirty_locked(struct file *file)
+uint32_t file_pool(const struct file *file)
 {
-    if (file->dirty_state == DIRTY_OPEN) {
-        state_move(&file_dirty_machine, &file->dirty_state, DIRTY_CLOSED);
-        file->store->n_left++;
-    }
+    return file->store->config.meta->pool(file->store->config.meta, file->ino);
 }
 
-void file_renew_since_locked(struct file *file)
+uint32_t file_shard(const struct file *file)
 {
-    LOCK_GUARD(&file->store->lock);
-    file->since = file->active_since;
+    return object_pool_shard(file_pool(file));
 }
 
-void file_restart_age_locked(struct file *file)
+uint32_t file_policy(const struct file *file)
 {
-    struct file_store *store = file->store;
-
-    assert(file_is_dirty_locked(file));
-    LOCK_GUARD(&store->lock);
-    TAILQ_REMOVE(&store->dirty, file, dirty_link);
-    link_dirty(file);
-}
-
-void file_set_clean_locked(struct file *file)
-{
-    struct file_store *store = file->store;
-
-    if (!file_is_dirty_locked(file)) {
-        return;
-    }
-    if (file->dirty_state == DIRTY_CLOSED) {
-        store->n_left--;
-    }
-    assert(pending_is_empty(&file->active));
-    pending_clear(&file->active);
-    file_trim_promise_locked(file);
-    file_order_release_locked(file);
-    free(file->origin);
-    file->origin = NULL;
-    state_move(&file_dirty_machine, &file->dirty_state, DIRTY_NO);
-    file_unstick_locked(file);
-    file_record_locked(file);
-    file->active_since = OP_POSITION_NONE;
-    LOCK_GUARD(&store->lock);
-    file->since = OP_POSITION_NONE;
-    file->order.is_interleaved = false;
-    file->order.is_frozen = false;
-    file->order.may_retry = false;
-    TAILQ_REMOVE(&store->dirty, file, dirty_link);
-    assert(file->refs > 1);
-    file->refs--;
-    file_check_locked(file);
-}
-
-void file_unstick_locked(struct file *file)
-{
-    if (file_is_stuck(file)) {
-        state_move_atomic(&file_flushed_machine, &file->flushed_state,
-                          FLUSHED_FAILED);
-    }
-}
-
-/* The size with the pending data, if the committed data has `size`. */
-static uint64_t overlay_size_locked(const struct file *file, uint64_t size)
-{
-    if (!file->flushing.is_fenced) {
-        size = pending_file_size(&file->flushing, size);
-    }
-    return pending_file_size(&file->active, size);
-}
-
-uint64_t file_size_locked(const struct file *file)
-{
-    return overlay_size_locked(
-        file, file_has_attr_locked(file) ? file->attr.size : 0);
-}
-
-int64_t file_ctime_locked(const struct file *file)
-{
-    return MAX(file->attr.ctime_ns, file->flushing.set.ctime_ns);
-}
-
-int file_take_error_locked(struct file *file)
-{
-    int rc = file->is_gone ? -EIO : file->lost_error;
-    int put_error = atomic_exchange(&file->put_error, 0);
-
-    if (put_error != 0) {
-        file_set_conditional_locked(file);
-    }
-    file->lost_error = 0;
-    return rc != 0 ? rc : put_error;
-}
-
-void file_set_attr_locked(struct file *file, const struct file_attr *attr)
-{
-    if (!file_has_attr_locked(file) ||
-        attr->data_version >= file->attr.data_version) {
-        file->attr = *attr;
-    }
-    if (!file_has_attr_locked(file)) {
-        state_move(&file_known_machine, &file->known_state, KNOWN_ATTR);
-    }
-}
-
-/* Holes count as data, so that the layout need not be known. The rest of the
- * last block counts because the kernel reads whole pages: an unreadable append
- * there would make the bytes before it unreadable too. */
-bool file_replaces_locked(const struct file *file, uint64_t offset)
-{
-    return !file_has_attr_locked(file) || offset < file->truncated_size ||
-           (file->attr.allocated > 0 &&
-            offset - offset % FILE_BLOCK_SIZE < file->attr.size);
-}
-
-void file_set_base_locked(struct file *file)
-{
-    file->base = (struct file_basis){
-        .is_late = true,
-        .data_version =
-            file_has_attr_locked(file) ? file->attr.data_version : UINT64_MAX,
-        .mtime_ns = file->attr.mtime_ns,
-        .attr_version = file->attr.attr_version,
-    };
-}
-
-static void set_late(struct pending *pending, const struct file_basis *base)
-{
-    if (!pending->basis.is_late && !pending_is_empty(pending)) {
-        pending->basis = *base;
-    }
-}
-
-void file_set_conditional_locked(struct file *file)
-{
-    if (file->base.data_version == UINT64_MAX) {
-        file_set_base_locked(file);
-    }
-    set_late(&file->active, &file->base);
-    set_late(&file->flushing, &file->base);
-    file_record_locked(file);
-}
-
-bool file_has_failed(const struct file *file)
-{
-    return file->flushed_state != FLUSHED_OK;
+    return file->policy;
 }
 
 bool file_check_losses(struct file *file, uint64_t *n_seen)
@@ -277,15 +146,15 @@ bool file_check_losses(struct file *file, uint64_t *n_seen)
 void file_created(struct file *file, const struct file_attr *attr)
 {
     LOCK_GUARD(&file->lock);
-    if (!file_has_attr_locked(file) && attr->size == 0) {
-        file_set_attr_locked(file, attr);
-        if (layout_map_punch(&file->layout, 0, UINT64_MAX) == 0) {
-            file_begin_layout_locked(file, attr);
+    if (!file_view_has_attr(&file->view) && attr->size == 0) {
+        file_view_set_attr(&file->view, attr);
+        if (layout_map_punch(&file->view.layout, 0, UINT64_MAX) == 0) {
+            file_view_begin_layout(&file->view, attr);
         }
         if (file->age_state == AGE_UNKNOWN) {
             state_move(&file_age_machine, &file->age_state, AGE_NEW);
         }
-        file->inlined.is_known = true;
+        file->view.inlined.is_known = true;
     }
 }
 
@@ -302,46 +171,16 @@ void file_expect_stream(struct file *file, uint64_t size)
 void file_revalidate(struct file *file, const struct file_attr *attr)
 {
     LOCK_GUARD(&file->lock);
-    if (!file_has_attr_locked(file) ||
-        attr->data_version > file->attr.data_version) {
-        file_set_attr_locked(file, attr);
+    if (!file_view_has_attr(&file->view) ||
+        attr->data_version > file->view.attr.data_version) {
+        file_view_set_attr(&file->view, attr);
     }
-    file->attr.attr_version = MAX(file->attr.attr_version, attr->attr_version);
+    file->view.attr.attr_version =
+        MAX(file->view.attr.attr_version, attr->attr_version);
     /* During a flush the new version may be that flush's own. The flush then
      * updates the layout, unless it is needed earlier. */
-    if (!file_is_flushing_locked(file)) {
-        file_drop_old_layout_locked(file);
-    }
-}
-
-void file_overlay_attr(struct file *file, struct file_attr *attr)
-{
-    uint64_t pending;
-    uint64_t hidden;
-
-    LOCK_GUARD(&file->lock);
-    file->attr.ctime_ns = MAX(file->attr.ctime_ns, attr->ctime_ns);
-    if (file_has_attr_locked(file) &&
-        file->attr.data_version > attr->data_version) {
-        *attr = file->attr;
-    }
-    hidden = MAX(pending_hidden_bytes(&file->active, attr->size),
-                 file->flushing.is_fenced
-                     ? 0
-                     : pending_hidden_bytes(&file->flushing, attr->size));
-    attr->allocated = MIN(attr->allocated, attr->size - hidden);
-    attr->size = overlay_size_locked(file, attr->size);
-    pending = file->active.map.bytes + file->flushing.map.bytes;
-    if (pending > 0) {
-        /* An estimate: overwritten bytes count twice, but never beyond what the
-         * file can have. */
-        attr->allocated += pending;
-        attr->allocated = MIN(attr->allocated, attr->size);
-    }
-    if (file->active.mtime_ns != 0) {
-        attr->mtime_ns = file->active.mtime_ns;
-    } else if (file->flushing.mtime_ns != 0) {
-        attr->mtime_ns = file->flushing.mtime_ns;
+    if (!file_is_flushing(file)) {
+        file_view_drop_old_layout(&file->view);
     }
 }
 
@@ -353,16 +192,16 @@ bool file_defer_attr(struct file *file,
         return false;
     }
     LOCK_GUARD(&file->lock);
-    bool is_held =
-        file->age_state == AGE_NEW && !file->is_gone &&
-        (!file->is_closed || (is_alone && file_order_hold_locked(file)));
+    bool is_held = file->age_state == AGE_NEW && !file->is_gone &&
+                   (!file->is_closed ||
+                    (is_alone && file_order_hold_locked(&file->order)));
 
     if (is_held) {
-        pending_set(&file->active, set, file_ctime_locked(file));
+        pending_set(&file->active, set, file_view_ctime(&file->view));
         file_set_dirty_locked(file);
     }
     if (is_held && file->is_closed) {
-        file_mark_closed_dirty_locked(file);
+        file_leave_dirty_locked(file);
     }
     file_record_locked(file);
     return is_held;
@@ -374,16 +213,17 @@ bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns)
                                   .mtime_ns = mtime_ns,
                                   .ctime_ns = ctime_ns };
 
-    if (file->since == OP_POSITION_NONE || file_order_promise(file) != 0) {
+    if (file->order.since == OP_POSITION_NONE ||
+        file_order_promise(file) != 0) {
         return false;
     }
     LOCK_GUARD(&file->lock);
-    bool is_held = file_is_dirty_locked(file) && file_order_hold_locked(file);
+    bool is_held = file_is_dirty(file) && file_order_hold_locked(&file->order);
 
     if (is_held) {
-        pending_set(&file->active, &set, file_ctime_locked(file));
+        pending_set(&file->active, &set, file_view_ctime(&file->view));
         file_set_dirty_locked(file);
-        file_mark_closed_dirty_locked(file);
+        file_leave_dirty_locked(file);
     }
     file_record_locked(file);
     return is_held;
@@ -411,7 +251,7 @@ void file_mtime_was_set(struct file *file)
     int rc;
 
     /* A commit in flight carries an mtime, which must reach the shard first. */
-    LOCK_GUARD(&file->flush_lock);
+    LOCK_GUARD(&file->order.flush_lock);
     rc = file_resolve_held(file);
     LOCK_GUARD(&file->lock);
     if (rc != 0) {
@@ -419,4 +259,52 @@ void file_mtime_was_set(struct file *file)
     }
     file->active.mtime_ns = 0;
     file_record_locked(file);
+}
+
+/* ------------------------------------------------------------ expired locks */
+
+/* A lock can expire between the check that admits a request and the moment at
+ * which the request takes effect. Requests that change a file are therefore
+ * bracketed by file_begin_change() and file_end_change(), and file_fence()
+ * fails all that are in progress. What has already been sent belongs to the
+ * expired session, and the shard refuses it. Thread-safe; no call blocks. */
+int file_begin_change(struct file *file)
+{
+    LOCK_GUARD(&file->lock);
+    int rc = file->is_fenced || file->is_gone ? -EIO : 0;
+
+    file->n_changes += rc == 0;
+    return rc;
+}
+
+void file_end_change(struct file *file)
+{
+    LOCK_GUARD(&file->lock);
+    assert(file->n_changes > 0);
+    if (--file->n_changes == 0) {
+        file->is_fenced = false;
+    }
+}
+
+void file_fence(struct file *file)
+{
+    uint64_t size;
+
+    LOCK_GUARD(&file->lock);
+    file->is_fenced = file->n_changes > 0;
+    /* The calling thread may be the one that commits `flushing`, so that is
+     * only marked. */
+    file->flushing.is_fenced = file_is_flushing(file);
+    size = file->active.map.bytes;
+    if (size > 0 || file->active.set.valid != 0) {
+        file_discarded_locked(file, size, "lock expired");
+        file->lost_error = -EIO;
+    }
+    file_discard_active_locked(file);
+}
+
+bool file_is_fenced(struct file *file)
+{
+    LOCK_GUARD(&file->lock);
+    return file->is_fenced;
 }

@@ -245,7 +245,7 @@ void file_note_writer(struct file *file, pid_t thread);
 
 /* Whether any process has written to the file after the writer's moment, and
  * has not flushed it. */
-bool file_is_written_after(const struct file *file, struct file_writer writer);
+bool file_is_written_after(struct file *file, struct file_writer writer);
 
 /* Commit pending data, making it visible to other mounts. Errors from
  * background writeback are reported here, once, like close(2) on NFS. */
@@ -379,6 +379,14 @@ MUST_CHECK int file_read_view(struct file *file,
                               uint8_t *buffer,
                               struct read_view *view);
 
+struct fetch_piece;
+
+/* fetch_pieces(), retried for as long as objio_must_retry() requires.
+ * Errors: also -EINTR */
+MUST_CHECK int file_store_fetch(struct file_store *store,
+                                struct fetch_piece *pieces,
+                                size_t n);
+
 /* Start reading the object's chunk at `offset`, as a guess (read_cache.h). */
 void file_store_guess(struct file_store *store,
                       const struct object_info *object,
@@ -405,7 +413,7 @@ bool file_defer_mtime(struct file *file, int64_t mtime_ns, int64_t ctime_ns);
  * more. Returns false if a commit in progress has some of it. */
 bool file_stop_deferring_attr(struct file *file);
 
-/* ------------------------------------------- expired locks: file_fence.c */
+/* ------------------------------------------------------------ expired locks */
 
 /* Register a request that changes the file. Call before checking its locks.
  * Errors: -EIO  Fenced requests are still in progress, or the file does not

@@ -29,38 +29,14 @@ static int changed_locked(struct file *file,
                           uint64_t to,
                           const struct file_attr *attr)
 {
-    struct map_extent first;
-    int rc = 0;
+    int rc = from < to ? pending_drop_range(&file->active, from, to) : 0;
 
-    if (from < to && file->attr.allocated > 0 &&
-        file->attr.size > file->truncated_size) {
-        file->truncated_size = file->attr.size;
-    }
-    if (from < to) {
-        rc = pending_drop_range(&file->active, from, to);
-    }
     if (from == 0 && to == UINT64_MAX) {
         file->active.basis.is_late = false; /* none of that data is left */
         file_unstick_locked(file);
         file->put_error = 0;
     }
-    if (file_has_layout_locked(file) &&
-        attr->data_version != file->layout_version) {
-        /* The version increment must come from this change. If the change had
-         * no effect, it came from another mount. */
-        bool has_effect =
-            !file_has_attr_locked(file) || attr->size != file->attr.size ||
-            (extent_map_find(&file->layout.extents, from, &first) &&
-             first.offset < to);
-
-        if (has_effect && attr->data_version == file->layout_version + 1 &&
-            layout_map_punch(&file->layout, from, to) == 0) {
-            file->layout_version = attr->data_version;
-        } else {
-            file_drop_layout_locked(file);
-        }
-    }
-    file_set_attr_locked(file, attr);
+    file_view_cut(&file->view, from, to, attr);
     file_set_base_locked(file);
     file_record_cut_locked(file, from, to, 0);
     return rc;
@@ -76,14 +52,16 @@ static int prepare_change_held(struct file *file)
     (void)pthread_mutex_lock(&file->lock);
     has_cuts = pending_has_cuts(&file->active);
     (void)pthread_mutex_unlock(&file->lock);
-    return rc == 0 && has_cuts ? file_flush_held(file) : rc;
+    return rc == 0 && has_cuts
+               ? file_flush_held(file, FLUSH_COMMIT, LOG_WAIT_FULL).error
+               : rc;
 }
 
 /* A crash right after the op would leave pending data that it has not cut. The
  * call must then be repeated, so the op is not its step. */
 static void check_step_held(const struct file *file)
 {
-    if (file->since != OP_POSITION_NONE) {
+    if (file->order.since != OP_POSITION_NONE) {
         call_step_set(STEP_NONE);
     }
 }
@@ -107,7 +85,7 @@ int file_truncate(struct file *file, uint64_t size, int64_t mtime_ns)
     if (rc != 0) {
         return rc;
     }
-    LOCK_GUARD(&file->flush_lock);
+    LOCK_GUARD(&file->order.flush_lock);
     /* A truncation that leaves nothing of data that cannot be stored replaces
      * the pending cuts, and does not wait for them. */
     is_replacing = size == 0 && file_has_failed(file);
@@ -153,7 +131,7 @@ int file_allocate(struct file *file,
     if (rc != 0) {
         return rc;
     }
-    LOCK_GUARD(&file->flush_lock);
+    LOCK_GUARD(&file->order.flush_lock);
     rc = prepare_change_held(file);
     if (rc == 0) {
         check_step_held(file);
@@ -165,7 +143,7 @@ int file_allocate(struct file *file,
                             how == ALLOCATE_EXTEND ? offset : offset + length,
                             &attr);
         if (file->active.mtime_ns != 0) {
-            pending_touch(&file->active, file_ctime_locked(file));
+            pending_touch(&file->active, file_view_ctime(&file->view));
         }
         file_record_locked(file);
     }
@@ -184,7 +162,7 @@ struct cut {
 /* The end of the data beneath `active`, at most. */
 static uint64_t older_end_locked(const struct file *file)
 {
-    return MAX(file->attr.size, file->flushing.end);
+    return MAX(file->view.attr.size, file->flushing.end);
 }
 
 /* Whether the cut removes older data that is not hidden yet. */
@@ -204,9 +182,10 @@ static bool hides_more_locked(const struct file *file, const struct cut *cut)
 static bool must_flush_first(struct file *file, const struct cut *cut)
 {
     LOCK_GUARD(&file->lock);
-    return file_is_dirty_locked(file) && hides_more_locked(file, cut) &&
+    return file_is_dirty(file) && hides_more_locked(file, cut) &&
            !file->store->is_failing &&
-           (file->since < session_last_deferred(file->store->config.session) ||
+           (file->order.since <
+                session_last_deferred(file->store->config.session) ||
             file->active.holes.count >= HOLES_MAX);
 }
 
@@ -219,7 +198,7 @@ static bool is_urgent_locked(const struct file *file, const struct cut *cut)
            !pending_has_cuts(&file->flushing) &&
            (file->store->is_failing ||
             MIN(MIN(cut->to, older_end_locked(file)) - cut->from,
-                file->attr.allocated) > FREED_MAX);
+                file->view.attr.allocated) > FREED_MAX);
 }
 
 /* Whether the shard is certain to accept the cut, and it can wait for all
@@ -232,8 +211,8 @@ static bool can_promise_locked(struct file *file, const struct cut *cut)
         (file->active.basis.is_late && !drops_all) ||
         !session_promise(file->store->config.session, file_shard(file), 0,
                          hides_more_locked(file, cut) &&
-                             file->attr.allocated > 0) ||
-        !file_order_hold_locked(file)) {
+                             file->view.attr.allocated > 0) ||
+        !file_order_hold_locked(&file->order)) {
         return false;
     }
     file_set_dirty_locked(file); /* only a flush ends the hold */
@@ -260,8 +239,8 @@ static int cut_locked(struct file *file, const struct cut *cut)
     if (rc != 0) {
         return rc;
     }
-    if (cut->from < hidden_end && file->attr.allocated > 0) {
-        file->truncated_size = MAX(file->truncated_size, file->attr.size);
+    if (cut->from < hidden_end) {
+        file_view_note_removal(&file->view);
     }
     if (cut->from == 0 && cut->to == UINT64_MAX) {
         file->put_error = 0; /* that data is no longer needed */
@@ -274,13 +253,13 @@ static int cut_locked(struct file *file, const struct cut *cut)
      * may have late data in that range (W3). */
     if (cut->from < cut->to && !file_is_new_locked(file) &&
         !pending_has_cuts(active) && active->map.bytes == 0) {
-        active->end = file_size_locked(file);
+        active->end = file_view_size(&file->view);
         active->sets_size = true;
     }
-    pending_touch(active, file_ctime_locked(file));
+    pending_touch(active, file_view_ctime(&file->view));
     active->set.valid |= SET_ATTR_MTIME;
     file_note_change_locked(file, cut->from);
-    file_mark_closed_dirty_locked(file);
+    file_leave_dirty_locked(file);
     file_record_cut_locked(file, cut->from, cut->to, hidden_end);
     return 0;
 }
@@ -294,7 +273,7 @@ static int defer_cut(struct file *file, const struct cut *cut)
     if (rc != 0 || file->is_fenced) {
         return rc != 0 ? rc : -EIO;
     }
-    return file_has_attr_locked(file) && !is_urgent_locked(file, cut) &&
+    return file_view_has_attr(&file->view) && !is_urgent_locked(file, cut) &&
                    can_promise_locked(file, cut)
                ? cut_locked(file, cut)
                : -ERR_NEEDS_SHARD;
@@ -358,14 +337,14 @@ static int copy_bytes(struct file *source,
 /* Flush for an operation that needs the extents at the shard. */
 static int flush_first(struct file *file)
 {
-    LOCK_GUARD(&file->flush_lock);
-    return file_flush_held(file);
+    LOCK_GUARD(&file->order.flush_lock);
+    return file_flush_held(file, FLUSH_COMMIT, LOG_WAIT_FULL).error;
 }
 
 static bool replaces(struct file *file, uint64_t offset)
 {
     LOCK_GUARD(&file->lock);
-    return file_replaces_locked(file, offset);
+    return file_view_is_replaced_at(&file->view, offset);
 }
 
 /* Whether the range may contain data. Shared extents must not overwrite any:
@@ -400,8 +379,8 @@ static int share_extents(struct file *source,
     if (rc != 0) {
         return rc;
     }
-    LOCK_GUARD(&file->flush_lock);
-    rc = file_flush_held(file);
+    LOCK_GUARD(&file->order.flush_lock);
+    rc = file_flush_held(file, FLUSH_COMMIT, LOG_WAIT_FULL).error;
     if (rc == 0) {
         /* The source's blocks may not be durable yet. */
         rc = unsynced_add_clone(&file->store->unsynced, source->ino, file->ino);
@@ -411,8 +390,8 @@ static int share_extents(struct file *source,
     }
     if (rc == 0) {
         LOCK_GUARD(&file->lock);
-        file_drop_layout_locked(file);
-        file_set_attr_locked(file, &attr);
+        file_view_drop_layout(&file->view);
+        file_view_set_attr(&file->view, &attr);
         file_set_base_locked(file);
         state_move(&file_age_machine, &file->age_state, AGE_OLD);
     }
@@ -432,7 +411,8 @@ static bool should_share(struct file *source,
     uint64_t size;
 
     (void)pthread_mutex_lock(&source->lock);
-    size = file_has_attr_locked(source) ? file_size_locked(source) : UINT64_MAX;
+    size = file_view_has_attr(&source->view) ? file_view_size(&source->view)
+                                             : UINT64_MAX;
     (void)pthread_mutex_unlock(&source->lock);
 
     /* A copy is written back with other files. A clone waits for up to three

@@ -1,20 +1,42 @@
-/* The flush entry points: grouping files into batches, and reporting errors to
- * the right callers. */
+/* The calls that flush one file. A program's fsync takes this path:
+ *
+ * 1. file_fsync() reaches flush_in_order(), which first has
+ *    file_store_commit_older() commit all that the file must not overtake.
+ * 2. flush_alone() takes the flush_lock. Writes continue meanwhile.
+ * 3. file_flush_held() and repeat() call flush_batch_run(), which stores and
+ *    commits the data and leaves a result in the item.
+ * 4. flush_and_report() returns that error, or else one of an earlier flush
+ *    that has lost data.
+ * 5. file_fsync() syncs the blocks that earlier flushes have committed
+ *    unsynced.
+ *
+ * file_close() usually does none of this. It promises the data, which
+ * background writeback brings to step 3 through flush_list(). If the data
+ * cannot be promised, the close takes steps 1 to 4.
+ *
+ * flush_rule_of() decides what follows from each outcome. In this file:
+ *
+ * - After FLUSH_RESTART, repeat() tries again at once, with synced blocks.
+ *   After ATTEMPTS_MAX attempts the call fails with -EIO.
+ * - After FLUSH_NOT_READY it pauses and tries again, until it times out.
+ * - After FLUSH_UNREACHABLE it tries again only on a `hard` mount.
+ * - After FLUSH_POSTPONED, flush_in_order() begins again at step 1.
+ * - If promised data is refused, as by a full shard, file_flush_held() stops
+ *   the mount's later removals, because the data may be a copy of what they
+ *   remove.
+ *
+ * A failed flush leaves the data pending, unless the outcome is FLUSH_LOST or
+ * the data's lock has expired. A flush for another purpose does not wait behind
+ * one that waits for nodes: see file_lock_unless_stalled(). */
 #include <assert.h>
 #include <errno.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
 
-#include "client/file/flush_batch.h"
-
-/* Bounds of one commit. */
-#define BATCH_EXTENTS_MAX 16384u
-#define BATCH_INLINE_MAX  (1u << 20)
+#include "client/file/file_impl.h"
 
 /* Attempts of one flush: the file and the session may have changed, and its
  * objects may have been refused. */
@@ -36,181 +58,8 @@
 #define BACKLOG_SIZE_MAX  (768u << 10)
 #define BACKLOG_FILES_MAX 64u
 
-bool file_error_is_transient(int rc)
+struct flush_load file_add_load(struct file *file, struct flush_load sum)
 {
-    return rc == -ETIMEDOUT || rc == -EHOSTUNREACH || rc == -EINTR;
-}
-
-/* The errno for applications. */
-static int user_error(int rc)
-{
-    return rc == FLUSH_POSTPONED ||
-                   (rc != -ENOENT && flush_error_is_permanent(rc))
-               ? -EIO
-               : rc;
-}
-
-int file_flush_combine(int first_rc, int rc)
-{
-    return first_rc == 0 || file_error_is_transient(rc) ||
-                   (rc == FLUSH_POSTPONED && !file_error_is_transient(first_rc))
-               ? rc
-               : first_rc;
-}
-
-/* Whether the data has been refused, or its nodes have timed out. It may then
- * be retried for any length of time, so it becomes late (W3). A mere stall does
- * not count, or a brief outage would fail the writers of a shared file. */
-static bool cannot_be_stored(const struct flush_item *item)
-{
-    return item->rc == -ENOSPC || item->rc == -EDQUOT ||
-           (item->rc == FLUSH_STALLED && item->file->put_error != 0);
-}
-
-/* Flush the items, and record whether commits currently succeed. */
-static void run(struct file_store *store,
-                struct flush_item *items,
-                size_t n,
-                enum flush_how how,
-                enum log_wait wait)
-{
-    flush_batch_run(store, items, n, how, wait);
-    for (size_t i = 0; i < n; i++) {
-        int rc = items[i].rc;
-
-        if (cannot_be_stored(&items[i])) {
-            file_set_late(items[i].file);
-        }
-        if ((items[i].is_taken || rc != 0) && !items[i].is_dropped) {
-            store->is_failing =
-                rc != 0 && rc != -ERESTART && !flush_error_is_permanent(rc);
-        }
-    }
-}
-
-/* Flush until the result is one for the caller. */
-static void repeat(struct flush_item *item,
-                   enum flush_how how,
-                   enum log_wait wait)
-{
-    struct file *file = item->file;
-    struct backoff backoff = backoff_until(INT64_MAX, PAUSE_MS);
-
-    for (unsigned i = 0; i < ATTEMPTS_MAX;) {
-        *item = (struct flush_item){ .file = file,
-                                     .must_sync = i > 0 || item->was_refused,
-                                     .was_refused = item->was_refused };
-        run(file->store, item, 1, how, wait);
-        if (item->rc == -EBUSY) {
-            backoff.deadline_ms =
-                MIN(backoff.deadline_ms, clock_mono_ms() + PAUSES_MS);
-            if (backoff_wait(&backoff) == 0) {
-                continue;
-            }
-            item->rc = -ETIMEDOUT;
-        }
-        if (item->rc == -ERESTART) {
-            i++;
-        } else if (!objio_must_retry(file->store->config.objio, item->rc)) {
-            return;
-        }
-    }
-    item->rc = -EIO;
-}
-
-/* As file_flush_held(), with the shard's own errors. */
-static int flush_one(struct file *file, enum flush_how how, enum log_wait wait)
-{
-    struct flush_item item = { .file = file };
-
-    repeat(&item, how, wait);
-    assert(item.rc != FLUSH_STALLED || !item.is_promised); /* W1 */
-    if (item.rc != 0 && item.rc != FLUSH_POSTPONED &&
-        (item.is_promised || !item.is_taken) &&
-        !file_error_is_transient(item.rc) &&
-        !flush_error_is_permanent(item.rc)) {
-        file_promise_refused(file, item.rc);
-    }
-    return item.rc;
-}
-
-int file_flush_held(struct file *file)
-{
-    return user_error(flush_one(file, FLUSH_COMMIT, LOG_WAIT_FULL));
-}
-
-/* Record the error for the file's next caller. */
-static void note_error(struct file *file, int rc)
-{
-    LOCK_GUARD(&file->lock);
-    if (flush_error_is_permanent(rc)) {
-        file->lost_error = user_error(rc);
-    } else if (rc != -EINTR && rc != FLUSH_STALLED &&
-               rc != FLUSH_POSTPONED) { /* those concern only this caller */
-        file->put_error = rc;
-    }
-}
-
-/* Whether to flush a file again on its own, after its batch. The error of a
- * batch does not identify the file. A full shard accepts the commit that frees
- * the blocks of a removed file, unless other data comes with it. */
-static bool needs_own_flush(const struct flush_item *item)
-{
-    int rc = item->rc;
-
-    return rc == -ERESTART || rc == FLUSH_POSTPONED || rc == -EBUSY ||
-           flush_error_is_permanent(rc) ||
-           (rc == -ENOSPC && item->is_dropped) ||
-           (rc != 0 && item->is_pinned && !file_error_is_transient(rc)) ||
-           objio_must_retry(item->file->store->config.objio, rc);
-}
-
-/* Flush the files of the items, whose flush_locks are held. Returns -ERESTART
- * if the session was lost, because late data is grouped differently. */
-static int flush_batch(struct file_store *store,
-                       struct flush_item *items,
-                       size_t n,
-                       enum flush_how how)
-{
-    uint64_t number = session_number(store->config.session);
-    int batch_rc = 0;
-
-    if (n > 1) {
-        run(store, items, n, how, LOG_WAIT_BRIEF);
-        if (session_number(store->config.session) != number) {
-            return -ERESTART;
-        }
-    }
-    for (size_t i = 0; i < n; i++) {
-        int rc = items[i].rc;
-
-        if (n == 1 || needs_own_flush(&items[i])) {
-            rc =
-                file_error_is_transient(batch_rc) || batch_rc == FLUSH_POSTPONED
-                    ? batch_rc
-                    : flush_one(items[i].file, how, LOG_WAIT_BRIEF);
-        }
-        if (rc != 0) {
-            note_error(items[i].file, rc);
-        }
-        batch_rc = file_flush_combine(
-            batch_rc, rc == FLUSH_POSTPONED ? rc : user_error(rc));
-    }
-    return batch_rc;
-}
-
-/* What files add to a commit. */
-struct load {
-    uint32_t policy; /* of their bytes: what is short shares an object */
-    size_t n_extents;
-    size_t inline_size;
-};
-
-/* The batch's load with the file added. */
-static struct load add_load(struct file *file, const struct load *load)
-{
-    struct load sum = *load;
-
     LOCK_GUARD(&file->lock);
     sum.n_extents += file->active.map.count + file->active.holes.count + 1;
     sum.inline_size += file->active.small_size;
@@ -222,83 +71,22 @@ static struct load add_load(struct file *file, const struct load *load)
     return sum;
 }
 
-static bool is_too_much(const struct load *load)
-{
-    return load->n_extents > BATCH_EXTENTS_MAX ||
-           load->inline_size > BATCH_INLINE_MAX;
-}
-
-/* A batch being assembled. */
-struct choice {
-    struct flush_item *items; /* borrowed */
-    size_t n_items;
-    struct load load;
-    uint64_t oldest;     /* `since` of its files */
-    uint64_t limit;      /* files that became dirty later are excluded */
-    uint64_t skipped;    /* another such limit: `since` of the skipped files */
-    uint64_t last;       /* for file_order_freeze() */
-    bool is_interleaved; /* one of its files is */
-    bool may_wait; /* for a busy file, which an interleaved one may follow */
-};
-
-/* The file's flush_lock is held. Returns false, and releases it, if the file is
- * skipped. */
-static bool choose(struct choice *choice, struct file *file)
-{
-    uint64_t since = file->since;
-
-    if (!file_order_freeze(file, choice->last)) {
-        (void)pthread_mutex_unlock(&file->flush_lock);
-        return false;
-    }
-    choice->is_interleaved |= file->order.is_interleaved;
-    if (since < choice->oldest || file->order.is_interleaved) {
-        choice->oldest = MIN(choice->oldest, since);
-        choice->limit =
-            session_message_limit(file->store->config.session, file->ino,
-                                  choice->oldest, choice->is_interleaved);
-    }
-    choice->load = add_load(file, &choice->load);
-    choice->items[choice->n_items++] = (struct flush_item){ .file = file };
-    return true;
-}
-
-/* Lock one more file of the batch's shard.
- * Errors: -EBUSY another thread has it; -EAGAIN it belongs to another pool or
- * policy; -E2BIG the batch ends before it */
-static int lock_next(const struct choice *choice, struct file *file)
-{
-    struct load sum = add_load(file, &choice->load);
-    uint64_t since = file->since;
-
-    if (since != OP_POSITION_NONE &&
-        since > MIN(choice->limit, choice->skipped)) {
-        return -E2BIG;
-    }
-    if (file_pool(file) != file_pool(choice->items[0].file) ||
-        sum.policy != choice->load.policy) {
-        return -EAGAIN;
-    }
-    if (is_too_much(&sum)) {
-        return -E2BIG;
-    }
-    return pthread_mutex_trylock(&file->flush_lock) == 0 ? 0 : -EBUSY;
-}
-
 bool file_lock_unless_stalled(struct file *file)
 {
     struct file_store *store = file->store;
     bool is_stalled = false;
     int64_t until_ms = clock_mono_ms();
 
-    while (!is_stalled && !clock_mutex_lock(&file->flush_lock, until_ms)) {
+    while (!is_stalled &&
+           !clock_mutex_lock(&file->order.flush_lock, until_ms)) {
         (void)pthread_mutex_lock(&file->lock);
         is_stalled = file->storing_since_ms != 0 &&
                      file_store_is_stalled(store, file->storing_since_ms);
         if (is_stalled) {
+            assert(file->state == FILE_FLUSHING);
             assert(file->promised == 0); /* W1 */
             file_left_behind_locked(file);
-            file_order_release_locked(file);
+            file_order_release_locked(&file->order);
         }
         (void)pthread_mutex_unlock(&file->lock);
         until_ms = clock_mono_ms() + LOCK_POLL_MS;
@@ -306,174 +94,141 @@ bool file_lock_unless_stalled(struct file *file)
     return !is_stalled;
 }
 
-/* In reverse, so that a thread that waits for the first finds all unlocked. */
-static void unlock_batch(const struct flush_item *items, size_t n)
+/* Make attempts until the result is one for the caller. */
+static void repeat(struct flush_item *item,
+                   enum flush_how how,
+                   enum log_wait wait)
 {
-    while (n > 0) {
-        (void)pthread_mutex_unlock(&items[--n].file->flush_lock);
-    }
-}
+    struct file *file = item->file;
+    struct backoff backoff = backoff_until(INT64_MAX, PAUSE_MS);
 
-/* Choose files of one pool and policy for a batch, and lock them. Blocks only
- * for the first file's lock. No file overtakes an older one of its shard, so
- * that a crash loses only the latest writes. Entries that have stalled are set
- * to NULL. Returns the entry of a busy file that the batch needs, or NULL. */
-static struct file **try_batch(struct file **files,
-                               size_t n,
-                               struct choice *choice,
-                               bool *ret_has_stalled)
-{
-    uint32_t shard = 0;
+    for (unsigned n_restarts = 0; n_restarts < ATTEMPTS_MAX;) {
+        bool was_refused = item->was_refused;
 
-    for (size_t i = 0; i < n && choice->n_items < FLUSH_FILES_MAX; i++) {
-        struct file *file = files[i];
-        int rc = 0;
-
-        if (file == NULL ||
-            (choice->n_items > 0 && file_shard(file) != shard)) {
+        *item = flush_item_of(file);
+        item->must_sync = n_restarts > 0 || was_refused;
+        item->was_refused = was_refused;
+        flush_batch_run(file->store, item, 1, how, wait);
+        assert(file->state != FILE_FLUSHING);
+        switch (flush_rule_of(item->result.outcome).retry) {
+        case RETRY_NEVER:
+            return;
+        case RETRY_AT_ONCE:
+            n_restarts++;
             continue;
-        }
-        if (choice->n_items == 0 && !file_lock_unless_stalled(file)) {
-            files[i] = NULL;
-            *ret_has_stalled = true;
-            continue;
-        }
-        if (choice->n_items == 0) {
-            shard = file_shard(file);
-        } else {
-            rc = lock_next(choice, file);
-        }
-        if (rc == 0) {
-            files[i] = choose(choice, file) ? file : NULL;
-        } else if (rc == -EBUSY && choice->is_interleaved && choice->may_wait) {
-            return &files[i];
-        } else if (rc == -E2BIG || file->order.hold != HOLD_NONE) {
+        case RETRY_AFTER_PAUSE:
+            backoff.deadline_ms =
+                MIN(backoff.deadline_ms, clock_mono_ms() + PAUSES_MS);
+            if (backoff_wait(&backoff) == 0) {
+                continue;
+            }
+            item->result = flush_result_of(-ETIMEDOUT);
             break;
-        } else {
-            uint64_t since = file->since;
-
-            choice->skipped = MIN(choice->skipped, since);
+        case RETRY_IF_HARD:
+            break;
+        }
+        if (!objio_must_retry(file->store->config.objio, item->result.error)) {
+            return;
         }
     }
-    return NULL;
+    item->result = flush_result_for(FLUSH_FAILED);
 }
 
-/* As try_batch(), waiting for busy files. The chosen entries are set to NULL.
- */
-static size_t choose_batch(const struct file_list *left,
-                           struct flush_item *ret_items,
-                           bool *ret_has_stalled)
+struct flush_result file_flush_held(struct file *file,
+                                    enum flush_how how,
+                                    enum log_wait wait)
 {
-    for (size_t n_waits = 0;; n_waits++) {
-        struct choice choice = { .items = ret_items,
-                                 .oldest = OP_POSITION_NONE,
-                                 .limit = OP_POSITION_NONE,
-                                 .skipped = OP_POSITION_NONE,
-                                 .last = left->last,
-                                 .may_wait = n_waits < ATTEMPTS_MAX };
-        struct file **busy =
-            try_batch(left->files, left->n, &choice, ret_has_stalled);
+    struct flush_item item = flush_item_of(file);
 
-        if (busy == NULL) {
-            for (size_t i = 0, n = 0; n < choice.n_items; i++) {
-                if (left->files[i] == ret_items[n].file) {
-                    left->files[i] = NULL;
-                    n++;
-                }
-            }
-            return choice.n_items;
-        }
-        unlock_batch(ret_items, choice.n_items);
-        if (file_lock_unless_stalled(*busy)) {
-            (void)pthread_mutex_unlock(&(*busy)->flush_lock);
-        } else {
-            *busy = NULL;
-            *ret_has_stalled = true;
-        }
+    assert(file->state != FILE_FLUSHING && how != FLUSH_DEFER);
+    repeat(&item, how, wait);
+    assert(item.result.outcome != FLUSH_STALLED || !item.is_promised); /* W1 */
+    /* Data that is still in doubt was not taken, but may be promised. */
+    if (flush_rule_of(item.result.outcome).is_refusal &&
+        (item.is_promised || !item.is_taken)) {
+        file_promise_refused(file, item.result.error);
     }
+    return item.result;
 }
 
-int file_flush_many(struct file_store *store,
-                    const struct file_list *list,
-                    enum flush_how how)
+/* `last`: for file_order_freeze(). */
+static struct flush_result flush_alone(struct file *file,
+                                       uint64_t last,
+                                       enum flush_how how)
 {
-    struct flush_item items[FLUSH_FILES_MAX];
-    struct file_list left = *list;
-    bool has_stalled = false;
-    size_t n_items;
-    int first_rc = 0;
+    LOCK_GUARD(&file->order.flush_lock);
+    assert(file_is_in_doubt(file) == (file->ticket != NULL));
+    return file_order_freeze(&file->order, last)
+               ? file_flush_held(file, how, LOG_WAIT_FULL)
+               : flush_result_of(0);
+}
 
-    left.files = calloc(list->n + 1, sizeof(struct file *));
-    if (left.files == NULL) {
-        return -ENOMEM;
+struct flush_result file_flush_waiting(struct file *file,
+                                       uint64_t last,
+                                       enum flush_how how)
+{
+    struct flush_result result = flush_alone(file, last, how);
+
+    file_note_result(file, result);
+    return result;
+}
+
+int file_store_commit_older(struct file *file, uint64_t *ret_last)
+{
+    struct file_store *store = file->store;
+    struct file_selection wanted = { .shard = file_shard(file),
+                                     .also = file,
+                                     .omits_stuck = true };
+    struct file_list list;
+    int rc;
+
+    *ret_last = file->order.follows;
+    if (file->order.since == OP_POSITION_NONE) {
+        return 0;
     }
-    memcpy(left.files, list->files, list->n * sizeof(struct file *));
-    while ((n_items = choose_batch(&left, items, &has_stalled)) > 0) {
-        uint32_t pool = file_pool(items[0].file);
-        int rc = flush_batch(store, items, n_items, how);
-
-        unlock_batch(items, n_items);
-        if (rc == -ERESTART) {
-            memcpy(left.files, list->files, left.n * sizeof(struct file *));
-            continue;
-        }
-        /* The shard is unreachable: its other files would time out as well. */
-        for (size_t i = 0; file_error_is_transient(rc) && i < left.n; i++) {
-            if (left.files[i] != NULL && file_pool(left.files[i]) == pool) {
-                left.files[i] = NULL;
-            }
-        }
-        first_rc = file_flush_combine(first_rc, rc);
-        if (rc == FLUSH_POSTPONED) {
-            break; /* later files must not overtake that one */
-        }
+    wanted.before = session_last_deferred_on(store->config.session, file->ino,
+                                             OP_POSITION_NONE);
+    (void)pthread_mutex_lock(&file->lock);
+    if (store->promised > file->promised &&
+        file_view_is_destroyed_by(&file->view, &file->active)) {
+        wanted.shard = UINT32_MAX;
+        wanted.below_number = file->order.dirty_number;
     }
-    free(left.files);
-    return file_flush_combine(first_rc, has_stalled ? FLUSH_STALLED : 0);
-}
-
-/* With the shard's own errors. `last`: for file_order_freeze(). */
-static int flush_alone(struct file *file, uint64_t last, enum flush_how how)
-{
-    LOCK_GUARD(&file->flush_lock);
-    return file_order_freeze(file, last) ? flush_one(file, how, LOG_WAIT_FULL)
-                                         : 0;
-}
-
-int file_flush_waiting(struct file *file, uint64_t last, enum flush_how how)
-{
-    int rc = flush_alone(file, last, how);
-
-    if (rc != 0) {
-        note_error(file, rc);
+    (void)pthread_mutex_unlock(&file->lock);
+    list = file_list_collect(store, wanted);
+    *ret_last = list.last;
+    if (list.n > 0 && list.files[list.n - 1] == file &&
+        (list.n == 1 || !file->order.is_interleaved)) {
+        file_put(list.files[--list.n]); /* the caller flushes it */
     }
-    return user_error(rc);
+    rc = flush_list(store, list, FLUSH_COMMIT, LOG_WAIT_BRIEF).error;
+    return file_error_is_transient(rc) ? rc : 0;
 }
 
-/* ---------------------------------------------------------- one file's own */
-
-/* With the shard's own errors. No lock is held. */
-static int flush_in_order(struct file *file, enum flush_how how)
+/* No lock is held. */
+static struct flush_result flush_in_order(struct file *file, enum flush_how how)
 {
-    int rc = FLUSH_POSTPONED;
+    struct flush_result result = flush_result_for(FLUSH_POSTPONED);
 
-    for (unsigned i = 0; i < ATTEMPTS_MAX && rc == FLUSH_POSTPONED; i++) {
+    for (unsigned i = 0; i < ATTEMPTS_MAX && result.outcome == FLUSH_POSTPONED;
+         i++) {
         uint64_t last;
+        int rc = file_store_commit_older(file, &last);
 
-        rc = file_store_commit_older(file, &last);
-        if (rc == 0) {
-            rc = flush_alone(file, last, how);
-        }
+        result = rc == 0 ? flush_alone(file, last, how) : flush_result_of(rc);
     }
-    return rc;
+    assert((result.outcome == FLUSH_OK) == (result.error == 0));
+    return result;
 }
+
+/* ---------------------------------------------------- the calls of programs */
 
 /* Flush, and report any error to the caller, including earlier background
  * errors. */
 static int flush_and_report(struct file *file, enum flush_how how)
 {
     uint64_t number = file->order.write_number;
-    int rc = user_error(flush_in_order(file, how));
+    int rc = flush_in_order(file, how).error;
     int earlier_rc;
 
     (void)atomic_compare_exchange_strong(&file->order.write_number, &number, 0);
@@ -493,12 +248,30 @@ int file_flush(struct file *file)
 
 int file_flush_keep_errors(struct file *file)
 {
-    int rc = flush_in_order(file, FLUSH_COMMIT);
+    struct flush_result result = flush_in_order(file, FLUSH_COMMIT);
 
-    if (flush_error_is_permanent(rc)) {
-        note_error(file, rc);
+    if (result.outcome == FLUSH_LOST) {
+        file_note_result(file, result);
     }
-    return user_error(rc);
+    return result.error;
+}
+
+int file_store_commit_closed(struct file_store *store, uint64_t ino)
+{
+    struct file *file = file_find(store, ino);
+    bool is_due;
+    int rc;
+
+    if (file == NULL) {
+        return 0;
+    }
+    (void)pthread_mutex_lock(&file->lock);
+    assert(!file->is_left || store->n_left > 0);
+    is_due = file->is_left || (file->is_closed && file_is_dirty(file));
+    (void)pthread_mutex_unlock(&file->lock);
+    rc = is_due ? file_flush(file) : 0;
+    file_put(file);
+    return rc;
 }
 
 void file_expect_sync(struct file *file)
@@ -529,10 +302,11 @@ static void limit_backlog(struct file_store *store, uint32_t shard)
 int file_close(struct file *file)
 {
     bool is_promised;
-    int rc = file->since != OP_POSITION_NONE && file->order.hold == HOLD_NONE
-                 ? session_order_await_turn(file->store->config.session,
-                                            file_shard(file))
-                 : 0;
+    int rc =
+        file->order.since != OP_POSITION_NONE && file->order.hold == HOLD_NONE
+            ? session_order_await_turn(file->store->config.session,
+                                       file_shard(file))
+            : 0;
 
     if (file_error_is_transient(rc)) {
         return rc;
@@ -541,7 +315,7 @@ int file_close(struct file *file)
     is_promised = file_promise_locked(file);
     if (is_promised) {
         file->is_closed = true;
-        file_mark_closed_dirty_locked(file);
+        file_leave_dirty_locked(file);
         file_record_locked(file);
         rc = file_take_error_locked(file);
     }
@@ -558,7 +332,7 @@ int file_commit_deferred_attr(struct file *file)
     struct file_set set;
 
     file_deferred_attr(file, &set);
-    return set.valid != 0 ? user_error(flush_in_order(file, FLUSH_COMMIT)) : 0;
+    return set.valid != 0 ? flush_in_order(file, FLUSH_COMMIT).error : 0;
 }
 
 int file_fsync(struct file *file)
@@ -590,18 +364,19 @@ int file_sync_to_replace(struct file *file)
  * data that could not be committed in this way is still pending. */
 static int defer_commit(struct file *file)
 {
-    struct flush_item item = { .file = file };
+    struct flush_item item = flush_item_of(file);
     bool is_new;
 
-    LOCK_GUARD(&file->flush_lock);
+    LOCK_GUARD(&file->order.flush_lock);
     (void)pthread_mutex_lock(&file->lock);
+    assert(file->state != FILE_FLUSHING);
     is_new = file_is_new_locked(file) &&
              pending_logged_bytes(&file->active) <= FILE_INLINE_WRITE_MAX;
     (void)pthread_mutex_unlock(&file->lock);
     if (is_new) {
-        run(file->store, &item, 1, FLUSH_DEFER, LOG_WAIT_BRIEF);
+        flush_batch_run(file->store, &item, 1, FLUSH_DEFER, LOG_WAIT_BRIEF);
     }
-    return item.rc == -ERESTART ? 0 : user_error(item.rc);
+    return item.result.outcome == FLUSH_RESTART ? 0 : item.result.error;
 }
 
 int file_prepare_replace(struct file *file, uint64_t *ret_version)
@@ -612,22 +387,7 @@ int file_prepare_replace(struct file *file, uint64_t *ret_version)
         rc = file_sync_to_replace(file);
     }
     LOCK_GUARD(&file->lock);
-    *ret_version = file_has_attr_locked(file) ? file->attr.data_version : 0;
+    *ret_version =
+        file_view_has_attr(&file->view) ? file->view.attr.data_version : 0;
     return rc;
-}
-
-void file_store_commit_rejected(struct file_store *store, uint64_t ino)
-{
-    struct file *file = file_find(store, ino);
-
-    if (file == NULL) {
-        return;
-    }
-    (void)pthread_mutex_lock(&file->lock);
-    file_discarded_locked(file, file->attr.allocated,
-                          "the shard rejected the deferred commit");
-    file->lost_error = -EIO;
-    file_drop_attr_locked(file);
-    (void)pthread_mutex_unlock(&file->lock);
-    file_put(file);
 }

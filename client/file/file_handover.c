@@ -1,7 +1,7 @@
 /* The bytes of the saved pieces are written to new objects. A generation that
- * was being flushed becomes one that is in doubt, and file_outcome.c takes it
- * from there. Nothing here changes the records of a file, so the next process
- * can start again if this one dies too. */
+ * was being flushed becomes one that is in doubt, and file_resolve_held() takes
+ * it from there. Nothing here changes the records of a file, so the next
+ * process can start again if this one dies too. */
 #include "client/file/file_handover.h"
 
 #include <assert.h>
@@ -124,7 +124,7 @@ static void load_members(struct pending *pending,
     pending->set.ctime_ns = saved->ctime_ns;
     pending->is_fenced = saved->is_fenced;
     pending->n_losses = saved->n_losses;
-    pending->is_guarded = saved->is_guarded;
+    pending->is_pinned = saved->is_guarded || saved->promised > 0;
     pending->promised = saved->promised;
 }
 
@@ -179,21 +179,19 @@ static int load_flushing_locked(const struct loading *loading,
                                 struct file *file,
                                 const Gabion__SavedFile *saved)
 {
+    struct commit_ticket *ticket;
     int rc = load_generation_locked(loading, file, saved->flushing,
                                     saved->active_piece);
 
-    rc = rc != 0 ? rc : load_ticket(loading, saved->commit, &file->ticket);
+    rc = rc != 0 ? rc : load_ticket(loading, saved->commit, &ticket);
     if (rc != 0) {
         return rc;
     }
     file_begin_flush_locked(file);
-    file->active_since = saved->active_since;
+    file->order.active_since = saved->active_since;
     file->recorded.commit = saved->commit;
     file->ticket_version = saved->commit_version;
-    state_move_atomic(&file_flushed_machine, &file->flushed_state,
-                      FLUSHED_FAILED);
-    state_move(&file_flushing_machine, &file->flushing_state,
-               FLUSHING_IN_DOUBT);
+    file_set_in_doubt_locked(file, ticket);
     return 0;
 }
 
@@ -204,13 +202,13 @@ static void load_order_locked(struct file *file, const Gabion__SavedFile *saved)
     struct file_store *store = file->store;
     uint64_t op_position = MAX(saved->since, saved->op_position);
 
-    file->active_since = saved->since;
+    file->order.active_since = saved->since;
     file_set_dirty_locked(file);
     if (saved->is_closed) {
-        file_mark_closed_dirty_locked(file);
+        file_leave_dirty_locked(file);
     }
     /* If another shard is open, the hold had ended before the crash. */
-    if (saved->has_hold && !file_order_hold_locked(file)) {
+    if (saved->has_hold && !file_order_hold_locked(&file->order)) {
         log_debug("the file's shard is not open ino=%#llx",
                   (unsigned long long)file->ino);
     }
@@ -221,7 +219,7 @@ static void load_order_locked(struct file *file, const Gabion__SavedFile *saved)
     file_note_writer(file, 0);
     file->removed_at = saved->removed_at;
     LOCK_GUARD(&store->lock);
-    file->dirty_number = saved->dirty_number;
+    file->order.dirty_number = saved->dirty_number;
     file->order.follows = saved->follows;
     file->order.op_position = saved->op_position;
     file->order.is_interleaved = saved->is_interleaved;
@@ -245,12 +243,12 @@ static int load_data(const struct loading *loading,
 
     LOCK_GUARD(&file->lock);
     if (saved->has_attr) {
-        file_set_attr_locked(file, &attr);
+        file_view_set_attr(&file->view, &attr);
     }
     load_order_locked(file, saved);
     file->base = load_basis(saved->basis);
     file->policy = saved->policy;
-    file->truncated_size = saved->truncated_size;
+    file->view.truncated_size = saved->truncated_size;
     file->promise_shard = file_shard(file);
     file->recorded = (struct file_recorded){ .first = saved->first_piece,
                                              .split = saved->first_piece,

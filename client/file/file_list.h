@@ -1,12 +1,7 @@
 /* Choosing the dirty files of a flush. Private to this folder. */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-struct file;
-struct file_store;
+#include "client/file/file.h"
 
 /* A selection of dirty files. */
 struct file_selection {
@@ -21,6 +16,9 @@ struct file_selection {
     bool has_open_shard; /* private: with promises whose slot has moved */
 };
 
+#define FILES_ALL_DIRTY \
+    ((struct file_selection){ .shard = UINT32_MAX, .before = OP_POSITION_NONE })
+
 /* Files, each with a reference. */
 struct file_list {
     struct file **files; /* owned; NULL: out of memory */
@@ -33,4 +31,11 @@ struct file_list {
  * oldest first. The caller releases the list. */
 struct file_list file_list_collect(struct file_store *store,
                                    struct file_selection wanted);
+
+/* Add the dirty files that were written after the writer's moment. Errors:
+ * -ENOMEM */
+MUST_CHECK int file_list_written(struct file_store *store,
+                                 struct file_writer writer,
+                                 struct file_list *list);
+
 void file_list_release(struct file_list list);

@@ -13,9 +13,9 @@
  * 2. It must carry the changes that created its own files. So files are
  *    flushed in order of `since`, together with older ones (file_list.c).
  * 3. The changes between the files of one commit fit into one message
- *    (file_flush.c).
+ *    (flush_list.c).
  * 4. The data of a removed file is dropped only if no message lies between
- *    the data and the removal (flush_batch.c, file_store_discard()).
+ *    the data and the removal (file_may_drop(), file_store_discard()).
  *
  * The invariant is waived for data that cannot be stored and has not been
  * promised (file_promise.c).
@@ -30,9 +30,12 @@
  *    chosen its files, the later change waits until the promises are kept.
  * 7. It also waits until that flush has succeeded, because a retry takes the
  *    file's newer data too, but no further files. */
+#include "client/file/file_order.h"
+
+#include <assert.h>
 #include <sys/param.h>
 
-#include "common/thread/lock_guard.h"
+#include "common/clock.h"
 
 #include "client/file/flush_batch.h"
 
@@ -42,33 +45,80 @@
 #define FEW_SMALL_FILES 192u
 #define FEW_BYTES       (512u << 10)
 
-uint32_t file_pool(const struct file *file)
+static const struct state_machine file_hold_machine = {
+    "file_hold",
+    { [HOLD_NONE] = { "none", STATE_BIT(HOLD_ACTIVE) },
+      [HOLD_ACTIVE] = { "active",
+                        STATE_BIT(HOLD_TAKEN) | STATE_BIT(HOLD_NONE) },
+      [HOLD_TAKEN] = { "taken", STATE_BIT(HOLD_NONE) } }
+};
+
+/* ----------------------------------------------------------- the dirty list */
+
+static void append_locked(struct file_order *order)
 {
-    return file->store->config.meta->pool(file->store->config.meta, file->ino);
+    order->dirty_since_ms = clock_mono_ms();
+    TAILQ_INSERT_TAIL(&order->store->dirty, order, dirty_link);
+    worker_wake_in(&order->store->writeback, FILE_STORE_TICK_MS);
 }
 
-uint32_t file_shard(const struct file *file)
+void file_order_join_locked(struct file_order *order)
 {
-    return object_pool_shard(file_pool(file));
+    order->dirty_number = ++order->store->n_dirtied;
+    order->since = order->active_since;
+    append_locked(order);
+}
+
+void file_order_leave_locked(struct file_order *order)
+{
+    order->active_since = OP_POSITION_NONE;
+    order->since = OP_POSITION_NONE;
+    order->is_interleaved = false;
+    order->is_frozen = false;
+    order->may_retry = false;
+    TAILQ_REMOVE(&order->store->dirty, order, dirty_link);
+}
+
+void file_order_restart_timer(struct file_order *order)
+{
+    LOCK_GUARD(&order->store->lock);
+    assert(order->since != OP_POSITION_NONE);
+    TAILQ_REMOVE(&order->store->dirty, order, dirty_link);
+    append_locked(order);
+}
+
+void file_order_expedite(struct file_order *order)
+{
+    LOCK_GUARD(&order->store->lock);
+    if (order->dirty_since_ms != 0) {
+        order->dirty_since_ms = 0;
+        worker_wake(&order->store->writeback);
+    }
+}
+
+void file_order_renew_locked(struct file_order *order)
+{
+    LOCK_GUARD(&order->store->lock);
+    order->since = order->active_since;
 }
 
 /* ------------------------------------------------------------------ changes */
 
 /* Whether one commit can have all dirty files of this one's shard. */
-static bool fits_one_commit_locked(const struct file *file)
+static bool fits_one_commit_locked(const struct file_order *order)
 {
-    const struct file_store *store = file->store;
+    const struct file_store *store = order->store;
     size_t room = store->promised <= FEW_BYTES ? FEW_SMALL_FILES : FEW_FILES;
-    uint32_t pool = file_pool(file);
+    const struct file_order *other;
+    uint32_t pool = file_pool(order->file);
 
-    for (const struct file *other = TAILQ_FIRST(&store->dirty); other != NULL;
-         other = TAILQ_NEXT(other, dirty_link)) {
-        uint32_t other_pool = file_pool(other);
+    TAILQ_FOREACH (other, &store->dirty, dirty_link) {
+        uint32_t other_pool = file_pool(other->file);
 
         if (object_pool_shard(other_pool) == object_pool_shard(pool) &&
-            !file_is_stuck(other) &&
+            !file_is_stuck(other->file) &&
             (room-- == 0 || other_pool != pool ||
-             other->policy != file->policy)) {
+             file_policy(other->file) != file_policy(order->file))) {
             return false;
         }
     }
@@ -76,38 +126,38 @@ static bool fits_one_commit_locked(const struct file *file)
 }
 
 /* Returns whether the file's next commit can follow these promises. */
-static bool follow(struct file *file, const struct session_order *now)
+static bool follow(struct file_order *order, const struct session_order *now)
 {
-    struct file_order *order = &file->order;
-    LOCK_GUARD(&file->store->lock);
-    bool interleaves =
-        file->since != OP_POSITION_NONE && now->shard == file_shard(file);
+    LOCK_GUARD(&order->store->lock);
+    bool interleaves = order->since != OP_POSITION_NONE &&
+                       now->shard == file_shard(order->file);
 
     if (order->is_frozen || order->may_retry ||
-        (interleaves && !(now->has_few_ops && fits_one_commit_locked(file)))) {
+        (interleaves && !(now->has_few_ops && fits_one_commit_locked(order)))) {
         return false;
     }
     order->follows = MAX(order->follows, now->last);
-    file->store->followed = MAX(file->store->followed, now->last);
+    order->store->followed = MAX(order->store->followed, now->last);
     order->op_position = MAX(order->op_position, now->op_position);
     order->is_interleaved = order->is_interleaved || interleaves;
     return true;
 }
 
 /* The latest promise that the file's next commit is certain not to precede. */
-static uint64_t covered(const struct file *file)
+static uint64_t covered(const struct file_order *order)
 {
-    return MAX(file->order.follows, file->order.own);
+    return MAX(order->follows, order->own);
 }
 
 int file_order_change(struct file *file)
 {
-    struct session *session = file->store->config.session;
+    struct file_order *order = file_order(file);
+    struct session *session = order->store->config.session;
     const struct session_order now = session_order_get(session);
     int rc = 0;
 
-    if (now.shard != SESSION_NO_SHARD && now.last > covered(file) &&
-        !follow(file, &now)) {
+    if (now.shard != SESSION_NO_SHARD && now.last > covered(order) &&
+        !follow(order, &now)) {
         rc = session_order_flush(session);
     }
     return file_error_is_transient(rc) ? rc : 0;
@@ -115,55 +165,55 @@ int file_order_change(struct file *file)
 
 int file_order_promise(struct file *file)
 {
-    int rc =
-        session_order_await_turn(file->store->config.session, file_shard(file));
+    int rc = session_order_await_turn(file_order(file)->store->config.session,
+                                      file_shard(file));
 
     return file_error_is_transient(rc) ? rc : file_order_change(file);
 }
 
-bool file_order_hold_locked(struct file *file)
+bool file_order_hold_locked(struct file_order *order)
 {
-    struct session *session = file->store->config.session;
-    uint64_t next = covered(file) + 1;
+    struct session *session = order->store->config.session;
+    uint64_t next = covered(order) + 1;
 
-    if (!session_order_hold(session, file_shard(file))) {
+    if (!session_order_hold(session, file_shard(order->file))) {
         return false;
     }
-    file_order_release_locked(file);
-    state_move_atomic(&file_hold_machine, &file->order.hold, HOLD_ACTIVE);
+    file_order_release_locked(order);
+    state_move_atomic(&file_hold_machine, &order->hold, HOLD_ACTIVE);
     if (session_order_get(session).last == next) {
-        file->order.own = next;
+        order->own = next;
     }
     return true;
 }
 
-void file_order_release_locked(struct file *file)
+void file_order_release_locked(struct file_order *order)
 {
-    if (file->order.hold != HOLD_NONE) {
-        state_move_atomic(&file_hold_machine, &file->order.hold, HOLD_NONE);
-        session_order_release(file->store->config.session);
+    if (order->hold != HOLD_NONE) {
+        state_move_atomic(&file_hold_machine, &order->hold, HOLD_NONE);
+        session_order_release(order->store->config.session);
     }
 }
 
 /* ------------------------------------------------------------------ commits */
 
-bool file_order_freeze(struct file *file, uint64_t last)
+bool file_order_freeze(struct file_order *order, uint64_t last)
 {
-    LOCK_GUARD(&file->store->lock);
-    bool is_wanted = file->order.follows <= last || file_has_failed(file);
+    LOCK_GUARD(&order->store->lock);
+    bool is_wanted = order->follows <= last || file_has_failed(order->file);
 
-    file->order.is_frozen = file->order.is_frozen || is_wanted;
+    order->is_frozen = order->is_frozen || is_wanted;
     return is_wanted;
 }
 
-void file_order_taken_locked(struct file *file)
+void file_order_taken_locked(struct file_order *order)
 {
-    if (file->order.hold == HOLD_ACTIVE) {
-        state_move_atomic(&file_hold_machine, &file->order.hold, HOLD_TAKEN);
+    if (order->hold == HOLD_ACTIVE) {
+        state_move_atomic(&file_hold_machine, &order->hold, HOLD_TAKEN);
     }
-    LOCK_GUARD(&file->store->lock);
-    file->order.is_frozen = false;
-    file->order.may_retry = true;
+    LOCK_GUARD(&order->store->lock);
+    order->is_frozen = false;
+    order->may_retry = true;
 }
 
 static bool is_taken(const struct file *file,
@@ -183,17 +233,17 @@ static uint64_t find_left_behind(const struct flush_item *items,
                                  size_t n,
                                  bool only_promised)
 {
-    struct file_store *store = items[0].file->store;
+    struct file_store *store = items[0].order->store;
     uint32_t shard = file_shard(items[0].file);
     uint64_t since = OP_POSITION_NONE;
+    const struct file_order *order;
 
     LOCK_GUARD(&store->lock);
-    for (const struct file *file = TAILQ_FIRST(&store->dirty); file != NULL;
-         file = TAILQ_NEXT(file, dirty_link)) {
-        if (file->since < since && file_shard(file) == shard &&
-            (!only_promised || file->promised > 0) &&
-            !is_taken(file, items, n)) {
-            since = file->since;
+    TAILQ_FOREACH (order, &store->dirty, dirty_link) {
+        if (order->since < since && file_shard(order->file) == shard &&
+            (!only_promised || file_is_promised(order->file)) &&
+            !is_taken(order->file, items, n)) {
+            since = order->since;
         }
     }
     return since;
@@ -201,15 +251,16 @@ static uint64_t find_left_behind(const struct flush_item *items,
 
 void file_store_dirty_since(struct file_store *store, uint64_t *ret_since)
 {
+    const struct file_order *order;
+
     for (size_t i = 0; i < SHARDS_MAX; i++) {
         ret_since[i] = OP_POSITION_NONE;
     }
     LOCK_GUARD(&store->lock);
-    for (const struct file *file = TAILQ_FIRST(&store->dirty); file != NULL;
-         file = TAILQ_NEXT(file, dirty_link)) {
-        uint64_t *since = &ret_since[file_shard(file)];
+    TAILQ_FOREACH (order, &store->dirty, dirty_link) {
+        uint64_t *since = &ret_since[file_shard(order->file)];
 
-        *since = MIN(*since, file->since);
+        *since = MIN(*since, order->since);
     }
 }
 
@@ -217,28 +268,28 @@ uint64_t file_order_position(const struct flush_item *items,
                              size_t n,
                              uint64_t now)
 {
-    struct session *session = items[0].file->store->config.session;
+    struct session *session = items[0].order->store->config.session;
     uint64_t behind = find_left_behind(items, n, false);
     uint64_t followed = 0;
     uint64_t oldest = now;
     uint64_t op_position;
 
     for (size_t i = 0; i < n; i++) {
-        oldest = MIN(oldest, items[i].file->since);
-        followed = MAX(followed, items[i].file->order.op_position);
+        oldest = MIN(oldest, items[i].order->since);
+        followed = MAX(followed, items[i].order->op_position);
     }
-    op_position = session_message_limit(session, items[0].file->ino, oldest,
+    op_position = session_message_limit(session, items[0].view->ino, oldest,
                                         followed > oldest);
     followed = MIN(MIN(followed, now), op_position);
     /* The change at `behind` could be sent, but it probably creates that
      * file. */
     op_position = MIN(MIN(op_position, now), behind > 0 ? behind - 1 : 0);
     for (size_t i = 0; i < n; i++) {
-        uint64_t since = items[i].is_taken ? items[i].file->since : 0;
+        uint64_t since = items[i].is_taken ? items[i].order->since : 0;
         uint64_t needed =
             since <= behind
                 ? since
-                : session_last_deferred_on(session, items[i].file->ino, since);
+                : session_last_deferred_on(session, items[i].view->ino, since);
 
         op_position = MAX(op_position, needed);
     }
@@ -247,4 +298,26 @@ uint64_t file_order_position(const struct flush_item *items,
         op_position = MAX(op_position, MIN(followed, behind));
     }
     return op_position;
+}
+
+/* ------------------------------------------------------------------ writers */
+
+struct file_writer file_store_writer(struct file_store *store, pid_t thread)
+{
+    return (struct file_writer){
+        thread, store->n_writes, session_order_get(store->config.session).last
+    };
+}
+
+bool file_is_written_after(struct file *file, struct file_writer writer)
+{
+    return file_order(file)->write_number > writer.after;
+}
+
+void file_note_writer(struct file *file, pid_t thread)
+{
+    struct file_order *order = file_order(file);
+
+    order->write_thread = thread;
+    order->write_number = ++order->store->n_writes;
 }

@@ -1,22 +1,29 @@
-/* The pending data of closed files, and the invariants W1 to W3 of
+/* Pinned, promised and late data: the invariants W1 to W3 of
  * docs/design/write-back.md as they apply to file data.
  *
- * A close that does not commit *promises* the file's pending data. Promised
- * data has granted space at its shard, and stays in memory until it is
- * committed. It can therefore be committed inline if the nodes fail after the
- * close, and under new ids if its objects have been refused.
+ * *Pinned* data stays in memory until it is committed. It can therefore be
+ * committed inline if the nodes fail, and under new ids if its objects have
+ * been refused. An unlock pins the data that its program has written under the
+ * lock, so that the lock never passes on without it.
  *
- * An unlock *guards* the data that its program has written under the lock. That
- * data also stays in memory, so that the lock never passes on without it. */
+ * A close that does not commit *promises* the file's pending data. Promised
+ * data is pinned, and also has granted space at its shard.
+ *
+ * Data is *late* once other clients may write to its file. The shard commits it
+ * only if none has. Otherwise it is *overtaken*, and is discarded. */
 #include <assert.h>
 #include <sys/param.h>
 
-#include "common/array.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/process.h"
 
+#include "client/file/file_conflict.h"
 #include "client/file/file_impl.h"
+#include "client/meta/session_replay.h"
+
+/* How long small writes go inline after a lock has been handed over. */
+#define FILE_HAND_OVER_MS 1000
 
 /* ---------------------------------------------------------------- promising */
 
@@ -66,24 +73,31 @@ bool file_promise_locked(struct file *file)
     if (file->promised == 0) {
         file->promise_shard = file_shard(file);
     }
-    if (!is_certain_locked(file) || !file_is_dirty_locked(file) ||
-        !file_order_hold_locked(file) ||
-        !session_promise(file->store->config.session, file->promise_shard, more,
-                         file_destroys_locked(file, &file->active))) {
+    if (!is_certain_locked(file) || !file_is_dirty(file) ||
+        !file_order_hold_locked(&file->order) ||
+        !session_promise(
+            file->store->config.session, file->promise_shard, more,
+            file_view_is_destroyed_by(&file->view, &file->active))) {
         return false;
     }
     file->promised += more;
     file->store->promised += more;
     file->active.promised = active;
     file->flushing.promised = flushing;
+    file->active.is_pinned = active > 0;
+    file->flushing.is_pinned = flushing > 0;
     file_trim_promise_locked(file);
     return true;
 }
 
+bool file_is_promised(const struct file *file)
+{
+    return file->promised > 0;
+}
+
 bool file_is_pinned_locked(const struct file *file)
 {
-    return file->promised > 0 || file->active.is_guarded ||
-           file->flushing.is_guarded;
+    return file->active.is_pinned || file->flushing.is_pinned;
 }
 
 bool file_outgrows_promise_locked(const struct file *file, size_t length)
@@ -109,25 +123,7 @@ void file_trim_promise_locked(struct file *file)
     }
 }
 
-/* ----------------------------------------------------------------- guarding */
-
-struct file_writer file_store_writer(struct file_store *store, pid_t thread)
-{
-    return (struct file_writer){
-        thread, store->n_writes, session_order_get(store->config.session).last
-    };
-}
-
-bool file_is_written_after(const struct file *file, struct file_writer writer)
-{
-    return file->order.write_number > writer.after;
-}
-
-void file_note_writer(struct file *file, pid_t thread)
-{
-    file->order.write_thread = thread;
-    file->order.write_number = ++file->store->n_writes;
-}
+/* ---------------------------------------------------------------- unlocking */
 
 /* Whether the shard responds, and has room for the pending data. */
 static bool has_room_locked(const struct file *file)
@@ -147,11 +143,11 @@ static bool is_all_promised(struct file *file)
 {
     LOCK_GUARD(&file->lock);
     return (file->active.promised > 0 || pending_is_empty(&file->active)) &&
-           (file->flushing.promised > 0 || !file_is_flushing_locked(file));
+           (file->flushing.promised > 0 || !file_is_flushing(file));
 }
 
 /* During a known outage, only a few pages may be added to the shard. */
-static bool guard(struct file *file)
+static bool pin(struct file *file)
 {
     uint64_t limit = log_outage_is_likely(&file->store->outage)
                          ? FILE_INLINE_WRITE_MAX
@@ -163,31 +159,10 @@ static bool guard(struct file *file)
         !pending_pin(&file->active) || !pending_pin(&file->flushing)) {
         return false;
     }
-    file->active.is_guarded = !pending_is_empty(&file->active);
-    file->flushing.is_guarded = file_is_flushing_locked(file);
+    file->active.is_pinned |= !pending_is_empty(&file->active);
+    file->flushing.is_pinned = file_is_flushing(file);
     file_record_locked(file);
     return true;
-}
-
-/* Add the dirty files with a later write to the list. Errors: -ENOMEM */
-static int list_written(struct file_store *store,
-                        struct file_writer writer,
-                        struct file_list *list)
-{
-    struct file *file;
-
-    LOCK_GUARD(&store->lock);
-    TAILQ_FOREACH (file, &store->dirty, dirty_link) {
-        if (!file_is_written_after(file, writer)) {
-            continue;
-        }
-        if (ARRAY_GROW(&list->files, list->n) != 0) {
-            return -ENOMEM;
-        }
-        file->refs++;
-        list->files[list->n++] = file;
-    }
-    return 0;
 }
 
 int file_store_guard(struct file_store *store,
@@ -195,7 +170,7 @@ int file_store_guard(struct file_store *store,
                      bool must_commit)
 {
     struct file_list list = { .n = 0 };
-    int rc = list_written(store, writer, &list);
+    int rc = file_list_written(store, writer, &list);
 
     for (size_t i = 0; i < list.n && rc == 0; i++) {
         struct file *file = list.files[i];
@@ -203,14 +178,60 @@ int file_store_guard(struct file_store *store,
 
         if (!is_all_promised(file) &&
             (thread == 0 || process_is_same(thread, writer.thread)) &&
-            (!guard(file) || must_commit)) {
+            (!pin(file) || must_commit)) {
             file->urgent_until_ms = clock_mono_ms() + FILE_HAND_OVER_MS;
             rc = file_flush_keep_errors(file);
-            rc = file->since != OP_POSITION_NONE ? rc : 0;
+            rc = file->order.since != OP_POSITION_NONE ? rc : 0;
         }
     }
     file_list_release(list);
     return rc;
+}
+
+/* The data of an open file may have been written under the lock. A few pages go
+ * inline, which needs no storage nodes. Returns whether to flush the file. */
+static bool prepare_hand_over(struct file *file, uint64_t flushed)
+{
+    struct session *session = file->store->config.session;
+    bool is_leased = session_feature_level(session, file_shard(file)) >=
+                     FEATURE_LEVEL_COHERENCE; /* W6 */
+    bool is_down =
+        session_order_reach(session, file_shard(file)) == SESSION_IS_DOWN;
+    bool has_failed = file->ino == flushed && file_has_failed(file);
+
+    if (file->promised == 0) {
+        file->urgent_until_ms = clock_mono_ms() + FILE_HAND_OVER_MS;
+    }
+    if (!is_leased) {
+        file_store_disowned(file->store, file->ino);
+    }
+    if (has_failed || (is_down && !is_leased)) {
+        file_set_late(file);
+    }
+    return !is_down && !has_failed;
+}
+
+int file_store_hand_over(struct file_store *store, uint64_t flushed)
+{
+    const struct file_selection wanted = { .shard = UINT32_MAX,
+                                           .before = OP_POSITION_NONE,
+                                           .omits_stuck = true };
+    struct file_list list = file_list_collect(store, wanted);
+    size_t n = list.n;
+    int rc;
+
+    list.n = 0;
+    for (size_t i = 0; i < n; i++) {
+        if (prepare_hand_over(list.files[i], flushed)) {
+            list.files[list.n++] = list.files[i];
+        } else {
+            file_put(list.files[i]);
+        }
+    }
+    rc = flush_list(store, list, FLUSH_COMMIT, LOG_WAIT_BRIEF).error;
+    return file_error_is_transient(rc)
+               ? rc
+               : session_order_flush(store->config.session);
 }
 
 /* ----------------------------------------------------------------- refusals */
@@ -219,8 +240,8 @@ void file_promise_refused(struct file *file, int rc)
 {
     LOCK_GUARD(&file->lock);
     if (file->promised > 0) {
-        session_promise_broken(file->store->config.session, file->since, rc,
-                               false);
+        session_promise_broken(file->store->config.session, file->order.since,
+                               rc, false);
         file->store->refusal_rc = rc;
         file->store->n_refused += !file->is_refused;
         file->is_refused = true;
@@ -232,80 +253,43 @@ int file_store_refusal(struct file_store *store)
     return store->n_refused > 0 ? store->refusal_rc : 0;
 }
 
-bool file_destroys_locked(const struct file *file,
-                          const struct pending *pending)
-{
-    return (!file_has_attr_locked(file) || file->attr.allocated > 0) &&
-           pending_changes_below(pending, file_has_attr_locked(file)
-                                              ? file->attr.size
-                                              : UINT64_MAX);
-}
-
 void file_note_change_locked(struct file *file, uint64_t offset)
 {
-    if (offset < file->attr.size) {
-        file->dirty_number = ++file->store->n_dirtied;
+    if (offset < file->view.attr.size) {
+        file->order.dirty_number = ++file->store->n_dirtied;
     }
 }
 
 /* Other promises are certain to be kept, unless they are late too or have been
  * refused. */
-int file_check_destroy_locked(const struct file *file)
+struct flush_result file_check_destroy_locked(const struct file *file)
 {
     struct file_store *store = file->store;
-    int rc = 0;
+    struct flush_result result = { .outcome = FLUSH_OK };
+    const struct file_order *other;
 
     if (session_n_data_losses(store->config.session) >
         file->flushing.n_losses) {
-        return -ECANCELED;
+        return flush_result_lost(
+            "they would overwrite data after an earlier change was lost");
     }
     if (store->n_refused == 0 && !file->flushing.basis.is_late) {
-        return 0;
+        return result;
     }
     LOCK_GUARD(&store->lock);
-    for (const struct file *other = TAILQ_FIRST(&store->dirty); other != NULL;
-         other = TAILQ_NEXT(other, dirty_link)) {
-        if (other->promised == 0 || other->dirty_number >= file->dirty_number) {
+    TAILQ_FOREACH (other, &store->dirty, dirty_link) {
+        if (!file_is_promised(other->file) ||
+            other->dirty_number >= file->order.dirty_number) {
             continue;
         }
-        if (other->is_refused) {
-            rc = store->refusal_rc;
-        } else if (rc == 0 && file->flushing.basis.is_late) {
-            rc = FLUSH_POSTPONED;
+        if (other->file->is_refused) {
+            return flush_result_of(store->refusal_rc);
+        }
+        if (file->flushing.basis.is_late) {
+            result = flush_result_for(FLUSH_POSTPONED);
         }
     }
-    return rc;
-}
-
-void file_set_gone_locked(struct file *file)
-{
-    file->is_gone = true;
-    file_drop_attr_locked(file);
-}
-
-void file_store_creation_rejected(struct file_store *store, uint64_t ino)
-{
-    struct file *file = file_find(store, ino);
-
-    if (file != NULL) {
-        uint64_t size;
-
-        (void)pthread_mutex_lock(&file->lock);
-        size = file->active.map.bytes + file->flushing.map.bytes;
-        if (size > 0 && file->promised == 0) { /* its name was promised (W2) */
-            session_promise_broken(store->config.session, file->since, -EIO,
-                                   true);
-        }
-        file_discarded_locked(file, size,
-                              "the shard rejected the file's creation");
-        pending_discard(&file->active);
-        file->flushing.is_fenced = file_is_flushing_locked(file);
-        file_trim_promise_locked(file);
-        file_set_gone_locked(file);
-        file_record_locked(file);
-        (void)pthread_mutex_unlock(&file->lock);
-        file_put(file);
-    }
+    return result;
 }
 
 bool file_store_has_promise(struct file_store *store, uint64_t ino)
@@ -318,6 +302,35 @@ bool file_store_has_promise(struct file_store *store, uint64_t ino)
 }
 
 /* ---------------------------------------------------------------- late data */
+
+void file_set_base_locked(struct file *file)
+{
+    file->base = (struct file_basis){
+        .is_late = true,
+        .data_version = file_view_has_attr(&file->view)
+                            ? file->view.attr.data_version
+                            : UINT64_MAX,
+        .mtime_ns = file->view.attr.mtime_ns,
+        .attr_version = file->view.attr.attr_version,
+    };
+}
+
+static void set_late(struct pending *pending, const struct file_basis *base)
+{
+    if (!pending->basis.is_late && !pending_is_empty(pending)) {
+        pending->basis = *base;
+    }
+}
+
+void file_set_late_locked(struct file *file)
+{
+    if (file->base.data_version == UINT64_MAX) {
+        file_set_base_locked(file);
+    }
+    set_late(&file->active, &file->base);
+    set_late(&file->flushing, &file->base);
+    file_record_locked(file);
+}
 
 static bool is_buffered(const struct pending *pending)
 {
@@ -345,7 +358,7 @@ void file_store_disowned(struct file_store *store, uint64_t ino)
     if (file != NULL) {
         (void)pthread_mutex_lock(&file->lock);
         file->active.is_exclusive = !pending_is_empty(&file->active);
-        file->flushing.is_exclusive = file_is_flushing_locked(file);
+        file->flushing.is_exclusive = file_is_flushing(file);
         (void)pthread_mutex_unlock(&file->lock);
         file_put(file);
     }
@@ -354,13 +367,191 @@ void file_store_disowned(struct file_store *store, uint64_t ino)
 void file_left_behind_locked(struct file *file)
 {
     if (file->active.is_exclusive || file->flushing.is_exclusive ||
-        file->dirty_state == DIRTY_CLOSED) {
-        file_set_conditional_locked(file);
+        file->is_left) {
+        file_set_late_locked(file);
     }
 }
 
 void file_set_late(struct file *file)
 {
     LOCK_GUARD(&file->lock);
-    file_set_conditional_locked(file);
+    file_set_late_locked(file);
+}
+
+void file_unlocked(struct file *file)
+{
+    LOCK_GUARD(&file->lock);
+    if (file_has_failed(file)) {
+        file_set_late_locked(file);
+    }
+}
+
+/* ----------------------------------------------------------- overtaken data */
+
+void file_set_origin(struct file *file, const struct file_origin *origin)
+{
+    LOCK_GUARD(&file->lock);
+    if (file_is_dirty(file) && file->origin == NULL) {
+        file->origin = malloc(sizeof *origin);
+    }
+    if (file->origin != NULL) {
+        *file->origin = *origin;
+    }
+}
+
+int file_keep_conflict_held(struct file *file)
+{
+    struct file_origin origin = { .parent = 0 };
+    bool is_due;
+    int rc;
+
+    (void)pthread_mutex_lock(&file->lock);
+    assert(file->state == FILE_FLUSHING);
+    is_due = file->flushing.promised > 0 && !file->flushing.is_fenced;
+    if (file->origin != NULL) {
+        origin = *file->origin;
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    if (!is_due) {
+        return 0;
+    }
+    rc = file->flushing.map.count > 0 ? file_conflict_save(file, &origin) : 0;
+    if (rc != 0) {
+        return file_error_is_transient(rc) ? rc : 0;
+    }
+    session_count_conflict(file->store->config.session);
+    LOCK_GUARD(&file->lock);
+    file->flushing.promised = 0;
+    file->flushing.is_pinned = false;
+    file_trim_promise_locked(file);
+    return 0;
+}
+
+/* `active` is promised, and has conflicted. Try to keep it, then discard it.
+ * flush_lock is held too; the file's lock is released meanwhile.
+ * Errors: as file_keep_conflict_held(); the data is still pending */
+static int drop_conflict_locked(struct file *file)
+{
+    int rc;
+
+    file_begin_flush_locked(file);
+    (void)pthread_mutex_unlock(&file->lock);
+    rc = file_keep_conflict_held(file);
+    (void)pthread_mutex_lock(&file->lock);
+    if (rc == 0 || file->flushing.is_fenced) {
+        file_discarded_locked(file, file->flushing.map.bytes,
+                              "another client has written to the file since");
+        file->lost_error = -EIO;
+        pending_discard(&file->flushing);
+        file->flushing.n_losses =
+            session_n_data_losses(file->store->config.session);
+        file_record_locked(file);
+    }
+    file_redirty_locked(file); /* a flush must still wait for its objects */
+    file_end_flush_locked(file);
+    return rc;
+}
+
+static bool may_be_overtaken_locked(const struct file *file,
+                                    const struct pending *pending)
+{
+    return pending->basis.is_late && !pending_is_empty(pending) &&
+           file->view.attr.data_version > pending->basis.data_version &&
+           file->view.attr.data_version > file->checked_version;
+}
+
+/* The new version may only be a move of the data. The shard decides that, for
+ * an empty commit with the condition of `active`. flush_lock is held. */
+static int drop_overtaken_held(struct file *file)
+{
+    struct file_meta *meta = file->store->config.meta;
+    struct file_write probe = { .ino = file->ino };
+    const struct file_commit commit = { .writes = &probe, .n_writes = 1 };
+    struct file_attr attr = { 0 };
+    int rc;
+
+    (void)pthread_mutex_lock(&file->lock);
+    if (may_be_overtaken_locked(file, &file->active)) {
+        probe.basis = file->active.basis;
+    }
+    (void)pthread_mutex_unlock(&file->lock);
+    if (!probe.basis.is_late) {
+        return 0;
+    }
+    rc = meta->commit(meta, &commit, &attr);
+    if (rc != 0 && rc != -EUCLEAN && rc != -ESTALE) {
+        return rc;
+    }
+    LOCK_GUARD(&file->lock);
+    if (rc == 0) {
+        file->checked_version = attr.data_version;
+    } else if (file->active.basis.is_late &&
+               file->active.basis.data_version == probe.basis.data_version) {
+        if (file->active.promised > 0) {
+            return drop_conflict_locked(file);
+        }
+        file_discarded_locked(file, file->active.map.bytes,
+                              "another client has written to the file since");
+        file->lost_error = -EIO;
+        file_discard_active_locked(file);
+    }
+    return 0;
+}
+
+/* Whether the file has changed beneath pending data whose session may have
+ * expired unnoticed. Such data is not marked as late yet. */
+static bool needs_session_check_locked(const struct file *file)
+{
+    return file_is_dirty(file) &&
+           file->view.attr.data_version > file->base.data_version &&
+           clock_boot_ms() >= session_alive_until(file->store->config.session);
+}
+
+/* A commit of an expired session causes file_store_session_lost(). */
+static int check_session_held(struct file *file)
+{
+    struct file_attr unused;
+    bool is_needed;
+
+    (void)pthread_mutex_lock(&file->lock);
+    is_needed = needs_session_check_locked(file);
+    (void)pthread_mutex_unlock(&file->lock);
+    return is_needed ? file_fetch_attr(file, &unused, NULL) : 0;
+}
+
+bool file_may_be_overtaken_locked(const struct file *file)
+{
+    return needs_session_check_locked(file) ||
+           may_be_overtaken_locked(file, &file->active) ||
+           may_be_overtaken_locked(file, &file->flushing);
+}
+
+bool file_may_be_overtaken(struct file *file)
+{
+    LOCK_GUARD(&file->lock);
+    return file_may_be_overtaken_locked(file);
+}
+
+int file_drop_overtaken(struct file *file, bool waits_for_nodes)
+{
+    struct session *session = file->store->config.session;
+    uint64_t number;
+    int rc;
+
+    if (!file_may_be_overtaken(file)) {
+        return 0;
+    }
+    if (waits_for_nodes) {
+        (void)pthread_mutex_lock(&file->order.flush_lock);
+    } else if (!file_lock_unless_stalled(file)) {
+        return 0;
+    }
+    do { /* a commit that finds its session expired fails */
+        number = session_number(session);
+        rc = file_resolve_held(file);
+        rc = rc != 0 ? rc : check_session_held(file);
+        rc = rc != 0 ? rc : drop_overtaken_held(file);
+    } while (rc == -EIO && session_number(session) != number);
+    (void)pthread_mutex_unlock(&file->order.flush_lock);
+    return rc;
 }

@@ -7,7 +7,8 @@
 
 #include "common/array.h"
 
-#include "client/file/file_impl.h"
+#include "client/file/file_state.h"
+#include "client/file/file_view.h"
 
 /* A shorter run of an object does not load its chunk even in a sequential read,
  * because most of the chunk might be wasted. It is read from a chunk that
@@ -23,11 +24,12 @@
 
 /* One file_read() in progress. */
 struct read {
-    struct file *file;
+    struct file *file;      /* borrowed */
+    struct file_view *view; /* borrowed: the file's */
     uint64_t offset;
-    size_t length;          /* cut at the end of the file */
-    uint8_t *target;        /* borrowed */
-    struct read_view *view; /* borrowed; NULL: everything goes to target */
+    size_t length;            /* cut at the end of the file */
+    uint8_t *target;          /* borrowed */
+    struct read_view *result; /* borrowed; NULL: everything goes to target */
     struct readahead_advice advice;
     bool is_current; /* the layout was fetched again, so its objects exist */
     struct fetch_piece *pieces; /* owned: what must come from nodes */
@@ -55,7 +57,7 @@ static bool get_info(const struct source *source, struct object_info *ret_info)
 static enum read_hint choose_hint_locked(const struct read *read,
                                          const struct file_piece *range)
 {
-    uint64_t size = file_size_locked(read->file);
+    uint64_t size = file_view_size(read->view);
 
     if (range->run >= RUN_MIN) {
         return read->advice.is_sequential ? READ_SEQUENTIAL : READ_ISOLATED;
@@ -80,7 +82,7 @@ static int want_object(struct read *read,
     info.may_be_deleted = !read->is_current;
     while (length > 0) {
         size_t n = MIN(length, chunk - offset % chunk);
-        bool use_cache = may_cache && read_cache_admit(read->file->store->cache,
+        bool use_cache = may_cache && read_cache_admit(read->view->store->cache,
                                                        &info, offset, n, hint);
 
         if (ARRAY_GROW(&read->pieces, read->n_pieces) != 0) {
@@ -138,8 +140,8 @@ static int resolve_locked(struct read *read)
         uint8_t *target = read->target + done;
         struct file_piece piece;
 
-        file_find_locked(read->file, read->offset + done,
-                         read->offset + read->length, &piece);
+        file_view_find(read->view, read->offset + done,
+                       read->offset + read->length, &piece);
         assert(!piece.is_unknown);
         if (piece.source != NULL) {
             rc = take_source(read, &piece, target);
@@ -177,30 +179,29 @@ static void add_ahead(struct read *read, const struct file_piece *range)
  * fetched for that. Returns whether the lock was released. */
 static bool collect_ahead_locked(struct read *read)
 {
-    struct file *file = read->file;
+    struct file_view *view = read->view;
     uint64_t start;
     uint64_t end;
     bool has_unlocked = false;
     int rc = 0;
 
-    readahead_record(&file->readahead, read->offset, read->length,
-                     read_cache_ahead_max(file->store->cache), &read->advice);
-    read->need = read->advice.is_guess
-                     ? READ_GUESS
-                     : read_cache_stream_need(file->store->cache,
-                                              file_size_locked(file));
+    readahead_record(&view->readahead, read->offset, read->length,
+                     read_cache_ahead_max(view->store->cache), &read->advice);
+    read->need =
+        read->advice.is_guess
+            ? READ_GUESS
+            : read_cache_stream_need(view->store->cache, file_view_size(view));
     start = read->advice.ahead_from;
-    end = MIN(read->advice.ahead_to, file_size_locked(file));
+    end = MIN(read->advice.ahead_to, file_view_size(view));
     while (rc == 0 && start < end) {
         struct file_piece piece;
 
-        file_find_locked(file, start, end, &piece);
-        if (piece.is_unknown &&
-            (has_unlocked || !file_has_layout_locked(file))) {
+        file_view_find(view, start, end, &piece);
+        if (piece.is_unknown && (has_unlocked || !file_view_has_layout(view))) {
             break;
         }
         if (piece.is_unknown) {
-            rc = file_load_layout_locked(file, start, end - start);
+            rc = file_view_load(view, start, end - start);
             has_unlocked = true;
             continue;
         }
@@ -216,11 +217,11 @@ static bool collect_ahead_locked(struct read *read)
  * be fetched, the new part must not read as a hole. */
 static void cut_locked(struct read *read, size_t length)
 {
-    const struct file *file = read->file;
-    bool is_outgrown = file_has_layout_locked(file) &&
-                       file->layout_version < file->attr.data_version &&
-                       file->fetched_size < file->attr.size;
-    uint64_t size = is_outgrown ? file->fetched_size : file_size_locked(file);
+    const struct file_view *view = read->view;
+    bool is_outgrown = file_view_has_layout(view) &&
+                       view->layout_version < view->attr.data_version &&
+                       view->fetched_size < view->attr.size;
+    uint64_t size = is_outgrown ? view->fetched_size : file_view_size(view);
 
     read->length = read->offset < size ? MIN(length, size - read->offset) : 0;
 }
@@ -230,12 +231,12 @@ static bool needs_layout_locked(const struct read *read)
 {
     uint64_t end = read->offset + read->length;
     uint64_t offset =
-        layout_map_first_unknown(&read->file->layout, read->offset, end);
+        layout_map_first_unknown(&read->view->layout, read->offset, end);
 
     while (offset < end) {
         struct file_piece piece;
 
-        file_find_locked(read->file, offset, end, &piece);
+        file_view_find(read->view, offset, end, &piece);
         if (piece.is_unknown) {
             return true;
         }
@@ -244,35 +245,26 @@ static bool needs_layout_locked(const struct read *read)
     return false;
 }
 
-/* The lock is released meanwhile. */
-static int drop_overtaken_locked(struct file *file)
-{
-    int rc;
-
-    (void)pthread_mutex_unlock(&file->lock);
-    rc = file_drop_overtaken(file, true);
-    (void)pthread_mutex_lock(&file->lock);
-    file_drop_old_layout_locked(file);
-    return rc;
-}
-
 /* Fetch the layout that a read of `length` bytes needs, and cut the read. Any
  * fetch may bring another client's write, which late data must not hide. */
 static int load_locked(struct read *read, size_t length)
 {
-    struct file *file = read->file;
+    struct file_view *view = read->view;
     uint64_t checked_version = 0;
     int rc = 0;
 
-    file_drop_old_layout_locked(file);
+    file_view_drop_old_layout(view);
     while (rc == 0) {
         cut_locked(read, length);
-        if (file->attr.data_version > checked_version &&
-            file_may_be_overtaken_locked(file)) {
-            checked_version = file->attr.data_version;
-            rc = drop_overtaken_locked(file);
-        } else if (!file_has_attr_locked(file) || needs_layout_locked(read)) {
-            rc = file_load_layout_locked(file, read->offset, length);
+        if (view->attr.data_version > checked_version &&
+            file_may_be_overtaken_locked(read->file)) {
+            checked_version = view->attr.data_version;
+            (void)pthread_mutex_unlock(view->lock);
+            rc = file_drop_overtaken(read->file, true);
+            (void)pthread_mutex_lock(view->lock);
+            file_view_drop_old_layout(view);
+        } else if (!file_view_has_attr(view) || needs_layout_locked(read)) {
+            rc = file_view_load(view, read->offset, length);
         } else {
             break;
         }
@@ -283,11 +275,11 @@ static int load_locked(struct read *read, size_t length)
 /* Copy what is in memory, collect what to read and what to read ahead. */
 static int prepare(struct read *read, size_t length, uint64_t *ret_version)
 {
-    struct file *file = read->file;
+    struct file_view *view = read->view;
     int rc;
 
-    LOCK_GUARD(&file->lock);
-    *ret_version = file->layout_version;
+    LOCK_GUARD(view->lock);
+    *ret_version = view->layout_version;
     rc = load_locked(read, length);
     if (rc == 0 && read->length > 0 && collect_ahead_locked(read)) {
         rc = load_locked(read, length);
@@ -328,7 +320,7 @@ void file_store_guess(struct file_store *store,
 /* Extend the view to `length` bytes with those in the read's target. */
 static void extend_view(const struct read *read, size_t length)
 {
-    struct read_view *view = read->view;
+    struct read_view *view = read->result;
 
     if (length > view->length) {
         assert(view->n_iov < sizeof view->iov / sizeof *view->iov);
@@ -349,9 +341,9 @@ void read_view_close(struct read_view *view)
 /* Add the piece to the view if the cache has its chunk or is loading it. */
 static bool add_to_view(struct read *read, struct fetch_piece *piece)
 {
-    struct read_cache *cache = read->file->store->cache;
+    struct read_cache *cache = read->view->store->cache;
     struct read_chunk *chunk;
-    struct read_view *view = read->view;
+    struct read_view *view = read->result;
 
     /* The target may need an entry before the slices, and one after them. */
     if (view == NULL || view->n_chunks == READ_VIEW_CHUNKS_MAX ||
@@ -377,7 +369,7 @@ static bool add_to_view(struct read *read, struct fetch_piece *piece)
 
 static int fetch(struct read *read)
 {
-    struct file_store *store = read->file->store;
+    struct file_store *store = read->view->store;
     size_t n_left = 0;
     int rc;
 
@@ -389,10 +381,10 @@ static int fetch(struct read *read)
         }
     }
     rc = file_store_fetch(store, read->pieces, n_left);
-    if (read->view != NULL && rc == 0) {
+    if (read->result != NULL && rc == 0) {
         extend_view(read, read->length);
-    } else if (read->view != NULL) {
-        read_view_close(read->view);
+    } else if (read->result != NULL) {
+        read_view_close(read->result);
     }
     return rc;
 }
@@ -401,13 +393,13 @@ static int fetch(struct read *read)
  * and deleted by another mount or by the shard. */
 static bool has_changed(const struct read *read, uint64_t version)
 {
-    struct file *file = read->file;
+    struct file_view *view = read->view;
 
-    LOCK_GUARD(&file->lock);
-    if (!file_has_layout_locked(file) || file->layout_version == version) {
-        file_drop_layout_locked(file);
-        return file_load_layout_locked(file, read->offset, read->length) == 0 &&
-               file->layout_version != version;
+    LOCK_GUARD(view->lock);
+    if (!file_view_has_layout(view) || view->layout_version == version) {
+        file_view_drop_layout(view);
+        return file_view_load(view, read->offset, read->length) == 0 &&
+               view->layout_version != version;
     }
     return true;
 }
@@ -445,7 +437,9 @@ int file_read(struct file *file,
               uint8_t *target,
               size_t *ret_length)
 {
-    struct read read = { .file = file, .offset = offset };
+    struct read read = { .file = file,
+                         .view = file_view(file),
+                         .offset = offset };
     int rc;
 
     read.target = target;
@@ -462,7 +456,9 @@ int file_read_view(struct file *file,
                    uint8_t *buffer,
                    struct read_view *view)
 {
-    struct read read = { .file = file, .offset = offset, .view = view };
+    struct read read = {
+        .file = file, .view = file_view(file), .offset = offset, .result = view
+    };
 
     read.target = buffer;
     return run_read(&read, length);

@@ -59,7 +59,7 @@ static Gabion__SavedPending *save_pending(const struct pending *pending,
     saved->ctime_ns = pending->set.ctime_ns;
     saved->is_small = pending->small != NULL;
     saved->is_fenced = pending->is_fenced;
-    saved->is_guarded = pending->is_guarded;
+    saved->is_guarded = pending->is_pinned;
     saved->promised = pending->promised;
     saved->n_losses = pending->n_losses;
     if (pending->basis.is_late) {
@@ -88,20 +88,20 @@ static void save_members_locked(const struct file *file,
     saved->commit = file->recorded.commit;
     saved->commit_version = saved->commit != 0 ? file->ticket_version : 0;
     saved->policy = file->policy;
-    saved->since = file->since;
-    saved->active_since = file->active_since;
+    saved->since = file->order.since;
+    saved->active_since = file->order.active_since;
     saved->removed_at = file->removed_at;
-    saved->dirty_number = file->dirty_number;
+    saved->dirty_number = file->order.dirty_number;
     saved->follows = file->order.follows;
     saved->op_position = file->order.op_position;
     saved->is_interleaved = file->order.is_interleaved;
     saved->has_hold = file->order.hold != HOLD_NONE;
-    saved->is_closed = file->dirty_state == DIRTY_CLOSED;
-    saved->has_attr = file_has_attr_locked(file);
-    saved->size = file->attr.size;
-    saved->allocated = file->attr.allocated;
-    saved->data_version = file->attr.data_version;
-    saved->truncated_size = file->truncated_size;
+    saved->is_closed = file->is_left;
+    saved->has_attr = file_view_has_attr(&file->view);
+    saved->size = file->view.attr.size;
+    saved->allocated = file->view.attr.allocated;
+    saved->data_version = file->view.attr.data_version;
+    saved->truncated_size = file->view.truncated_size;
     if (file->origin != NULL) {
         saved->parent = file->origin->parent;
         saved->name = file->origin->name;
@@ -121,13 +121,13 @@ static void put_locked(const struct file *file,
     struct generation flushing;
     uint8_t packed[RECORD_SIZE_MAX];
 
-    assert(file_is_dirty_locked(file));
+    assert(file_is_dirty(file));
     gabion__saved_file__init(&saved);
     save_members_locked(file, &saved);
     save_basis(&file->base, &basis);
     saved.basis = &basis;
     saved.active = save_pending(&file->active, &active);
-    if (file_is_flushing_locked(file)) {
+    if (file_is_flushing(file)) {
         saved.flushing = save_pending(&file->flushing, &flushing);
     }
     assert(strlen(saved.name) <= NAME_MAX);
@@ -188,7 +188,7 @@ static void add_piece_locked(struct file *file, Gabion__SavedPiece *piece)
     struct call_step_record step;
     size_t n = 1;
 
-    if (file_ledger(file) == NULL || !file_is_dirty_locked(file)) {
+    if (file_ledger(file) == NULL || !file_is_dirty(file)) {
         return;
     }
     piece->ino = file->ino;
@@ -224,6 +224,13 @@ void file_record_cut_locked(struct file *file,
     piece.cut_end = to;
     piece.hole_end = hidden_end;
     add_piece_locked(file, &piece);
+}
+
+void file_record_commit(struct file *file, uint64_t id)
+{
+    LOCK_GUARD(&file->lock);
+    file->recorded.commit = id;
+    file_record_locked(file);
 }
 
 void file_record_split_locked(struct file *file)

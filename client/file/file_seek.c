@@ -3,13 +3,13 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "client/file/file_impl.h"
+#include "client/file/file_view.h"
 
 /* One file_seek() in progress. The file's lock is held, except in fetches. */
 struct seek {
-    struct file *file; /* borrowed */
-    uint64_t size;     /* of the file when the search began */
-    int rc;            /* of a failed fetch, which ends the search */
+    struct file_view *view; /* borrowed */
+    uint64_t size;          /* of the file when the search began */
+    int rc;                 /* of a failed fetch, which ends the search */
 };
 
 /* The first data or hole byte at or after `offset`; the size if there is
@@ -19,9 +19,9 @@ static uint64_t find_byte(struct seek *seek, uint64_t offset, bool want_data)
     while (seek->rc == 0 && offset < seek->size) {
         struct file_piece piece;
 
-        file_find_locked(seek->file, offset, seek->size, &piece);
+        file_view_find(seek->view, offset, seek->size, &piece);
         if (piece.is_unknown) {
-            seek->rc = file_load_layout_locked(seek->file, offset, 1);
+            seek->rc = file_view_load(seek->view, offset, 1);
         } else if ((piece.source != NULL || piece.data != NULL) == want_data) {
             return offset;
         } else {
@@ -64,15 +64,15 @@ int file_seek(struct file *file,
               int whence,
               uint64_t *ret_offset)
 {
-    struct seek seek = { .file = file };
+    struct seek seek = { .view = file_view(file) };
     uint64_t found = 0;
 
     if (whence != SEEK_DATA && whence != SEEK_HOLE) {
         return -EINVAL;
     }
-    LOCK_GUARD(&file->lock);
-    seek.rc = file_load_layout_locked(file, offset, 1);
-    seek.size = file_size_locked(file);
+    LOCK_GUARD(seek.view->lock);
+    seek.rc = file_view_load(seek.view, offset, 1);
+    seek.size = file_view_size(seek.view);
     if (seek.rc == 0 && offset < seek.size) {
         found = whence == SEEK_DATA ? find_data_block(&seek, offset)
                                     : find_hole_block(&seek, offset);
@@ -92,11 +92,11 @@ int file_count_holes(struct file *file,
                      uint64_t length,
                      uint64_t *ret_size)
 {
-    struct seek seek = { .file = file };
+    struct seek seek = { .view = file_view(file) };
 
-    LOCK_GUARD(&file->lock);
-    seek.rc = file_load_layout_locked(file, offset, 1);
-    seek.size = MIN(file_size_locked(file), offset + length);
+    LOCK_GUARD(seek.view->lock);
+    seek.rc = file_view_load(seek.view, offset, 1);
+    seek.size = MIN(file_view_size(seek.view), offset + length);
     while (offset < seek.size) {
         uint64_t data = find_byte(&seek, offset, true);
 

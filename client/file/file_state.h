@@ -1,62 +1,92 @@
-/* The states of a struct file. Private to this folder.
+/* The write-back state of a file, and the events that a flush causes. Private
+ * to this folder. docs/design/write-back.md has the table of transitions.
  *
- * Each enum is a machine of common/state_machine.h, with its transitions in
- * file_state.c. A state changes only under the file's lock. */
+ *           write          file_take()           no result
+ *   CLEAN --------> DIRTY ------------> FLUSHING ---------> IN_DOUBT
+ *     ^              | ^                   |                   |
+ *     `--------------' `-------------------+-------------------'
+ *     nothing pending        file_finish()   file_resolve_held()
+ *
+ * On the way back to DIRTY, `flushing` joins the layout if it was committed, is
+ * discarded if it never can be, and otherwise goes back beneath `active`. */
 #pragma once
 
-#include "common/state_machine.h"
+#include "client/data/stripe_log.h"
+#include "client/file/file.h"
+#include "client/file/flush_outcome.h"
 
-struct file;
+struct flush_item;
 
-/* Whether the file is in the store's dirty list, which holds a reference. */
-enum file_dirty_state {
-    DIRTY_NO,
-    DIRTY_OPEN,  /* a close or fsync is still to come */
-    DIRTY_CLOSED /* no caller is going to flush it: counted in n_left */
+enum file_state {
+    FILE_CLEAN,
+    FILE_DIRTY,    /* all pending data is in `active` */
+    FILE_FLUSHING, /* the holder of flush_lock stores and commits `flushing` */
+    FILE_IN_DOUBT, /* the shard may or may not have committed `flushing` */
 };
 
-/* What `flushing` is. file_outcome.c has the diagram. */
-enum file_flushing_state {
-    FLUSHING_NONE,
-    FLUSHING_TAKEN,   /* the holder of flush_lock stores and commits it */
-    FLUSHING_IN_DOUBT /* its commit got no reply: see `ticket` */
+/* The guarantee that a flush provides. */
+enum flush_how {
+    FLUSH_COMMIT, /* the data is visible to other mounts */
+    FLUSH_SYNC,   /* also sync the blocks; the commit is always durable */
+    FLUSH_INLINE, /* as FLUSH_SYNC, but inline small writes: file_inline.c */
+    FLUSH_DEFER,  /* inline, with file_commit.is_deferred */
 };
 
-/* How the last flush ended. */
-enum file_flushed_state {
-    FLUSHED_OK,
-    FLUSHED_FAILED,
-    FLUSHED_STUCK /* failed; only its own calls and writeback retry it (W4) */
-};
+/* These need no lock. A stuck file is flushed only by its own calls, and in
+ * turn with the other stuck files by background writeback (W4). */
+bool file_is_in_doubt(const struct file *file);
+bool file_is_stuck(const struct file *file);
+bool file_is_promised(const struct file *file);
 
-/* What is cached of the committed file. */
-enum file_known_state {
-    KNOWN_NOTHING,
-    KNOWN_ATTR,
-    KNOWN_LAYOUT /* `attr`, and parts of the layout at layout_version */
-};
+/* As file_may_be_overtaken(), with the file's lock held. */
+bool file_may_be_overtaken_locked(const struct file *file);
 
-/* A file is *new* from its creation by this mount until its first flush. */
-enum file_age_state {
-    AGE_UNKNOWN,
-    AGE_NEW,          /* attributes can join its data: file_defer_attr() */
-    AGE_NEW_WITH_OPS, /* they no longer can: file_stop_deferring_attr() */
-    AGE_OLD
-};
+/* Keep the error of a flush for the file's next caller, if it is reported. */
+void file_note_result(struct file *file, struct flush_result result);
 
-/* Why a file keeps its shard open (session_order_hold()). */
-enum file_hold_state {
-    HOLD_NONE,
-    HOLD_ACTIVE, /* a promise has not been taken by a flush yet */
-    HOLD_TAKEN
-};
+/* Drop the pending data without a report. No lock may be held. */
+void file_drop_pending(struct file *file);
 
-extern const struct state_machine file_dirty_machine;
-extern const struct state_machine file_flushing_machine;
-extern const struct state_machine file_flushed_machine;
-extern const struct state_machine file_known_machine;
-extern const struct state_machine file_age_machine;
-extern const struct state_machine file_hold_machine;
+/* -------------------------- the steps of a flush, with only flush_lock held */
 
-/* Assert that the states agree with each other and the file's other members. */
-void file_check_locked(const struct file *file);
+/* If the file's last commit is in doubt, determine its outcome and act on it.
+ * Must precede every other change at the shard.
+ * Errors: those of commit_ticket_resolve() and file_meta.commit(); the commit
+ *         then stays in doubt. */
+MUST_CHECK int file_resolve_held(struct file *file);
+
+/* Move the pending data, if there is any, to `flushing`, and describe it in the
+ * item. Pinned data changes `*wait` to LOG_WAIT_BRIEF. */
+void file_take(struct flush_item *item,
+               enum flush_how how,
+               enum log_wait *wait);
+
+/* Whether the taken data need not be stored: the file's removal is among the
+ * ops up to `op_position`, or it is removed and data cannot be stored now. */
+bool file_may_drop(struct file *file, uint64_t op_position);
+
+/* The wait for the nodes is over. Data that has become late meanwhile needs a
+ * restart. */
+void file_end_storing(struct flush_item *item);
+
+/* Enter in the ledger that `flushing` is part of the commit `id`. */
+void file_record_commit(struct file *file, uint64_t id);
+
+/* Update the file after the shard has committed `write` and returned `attr`. */
+void file_committed(struct file *file,
+                    const struct file_write *write,
+                    const struct file_attr *attr);
+
+/* `flushing` has conflicted with another client's change. If it is promised,
+ * try to save it in a new file, which ends the promise. The caller holds only
+ * flush_lock, and discards the data afterwards.
+ * Errors: those that file_error_is_transient() matches */
+int file_keep_conflict_held(struct file *file);
+
+/* End the flush according to the item's result. `is_alone`: the batch has no
+ * other file. */
+void file_finish(const struct flush_item *item, bool is_alone);
+
+/* Call when all files of the batch have finished. Applies flush_rule.late and
+ * flush_rule.is_failing. */
+void file_conclude(const struct flush_item *item);

@@ -4,12 +4,11 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "common/feature.h"
 #include "common/object/policy.h"
 #include "common/object/stripe.h"
 
 #include "client/file/file_handover.h"
-#include "client/file/file_impl.h"
+#include "client/file/flush_batch.h"
 #include "client/ledger/ledger.h"
 
 #define CACHE_SIZE_MIN ((uint64_t)32 << 20)
@@ -28,86 +27,20 @@
 /* How long after the last write the ledger returns its free memory. */
 #define TRIM_AFTER_MS 30000
 
+/* Parameters for creating objects of a non-default policy. */
+struct policy_env {
+    struct log_env env;
+    struct hash_link link;
+};
+
 /* ---------------------------------------------------------------- writeback */
-
-static const struct file_selection all_dirty = { .shard = UINT32_MAX,
-                                                 .before = OP_POSITION_NONE };
-
-static bool has_file(const struct file_list *list, const struct file *file)
-{
-    for (size_t i = 0; i < list->n; i++) {
-        if (list->files[i] == file) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* Flush the wanted files and all promised ones singly, in the order of their
- * dirty_number, in which none has to wait for a later one. */
-static int flush_by_number(struct file_store *store,
-                           const struct file_list *wanted,
-                           enum flush_how how)
-{
-    struct file_list list = file_list_collect(store, all_dirty);
-    struct file_list one = { .n = 1, .last = list.last };
-    int rc = 0;
-
-    if (list.files == NULL) {
-        return -ENOMEM;
-    }
-    for (size_t i = 0; i < list.n && !file_error_is_transient(rc); i++) {
-        for (size_t j = i + 1; j < list.n; j++) {
-            struct file *other = list.files[j];
-
-            if (other->dirty_number < list.files[i]->dirty_number) {
-                list.files[j] = list.files[i];
-                list.files[i] = other;
-            }
-        }
-        if (list.files[i]->promised == 0 && !has_file(wanted, list.files[i])) {
-            continue;
-        }
-        one.files = &list.files[i];
-        rc = file_flush_combine(rc, file_flush_many(store, &one, how));
-    }
-    file_list_release(list);
-    return rc;
-}
-
-/* Flush and release the files; errors are noted for their next callers. */
-static int flush_list(struct file_store *store,
-                      struct file_list list,
-                      enum flush_how how,
-                      enum log_wait wait)
-{
-    int rc = list.follows_other_shard
-                 ? session_order_flush(store->config.session)
-                 : 0;
-
-    if (!file_error_is_transient(rc)) {
-        rc = list.files != NULL ? file_flush_many(store, &list, how) : -ENOMEM;
-    }
-    /* This repeats only if programs change the order meanwhile. */
-    while (rc == FLUSH_POSTPONED) {
-        rc = flush_by_number(store, &list, how);
-    }
-    if (rc == FLUSH_STALLED && wait == LOG_WAIT_FULL) {
-        rc = 0;
-        for (size_t i = 0; i < list.n && rc == 0; i++) {
-            rc = file_flush_waiting(list.files[i], list.last, how);
-        }
-    }
-    file_list_release(list);
-    return rc;
-}
 
 /* Commit a batch of the files that are dirty since `before_ms` or earlier, and
  * all older ones. `*ret_n` is their number. */
-static int commit_oldest(struct file_store *store,
-                         int64_t before_ms,
-                         enum log_wait wait,
-                         size_t *ret_n)
+static struct flush_result commit_oldest(struct file_store *store,
+                                         int64_t before_ms,
+                                         enum log_wait wait,
+                                         size_t *ret_n)
 {
     const struct file_selection wanted = { .shard = UINT32_MAX,
                                            .before_ms = before_ms,
@@ -118,38 +51,6 @@ static int commit_oldest(struct file_store *store,
 
     *ret_n = list.n;
     return flush_list(store, list, FLUSH_COMMIT, wait);
-}
-
-int file_store_commit_older(struct file *file, uint64_t *ret_last)
-{
-    struct file_store *store = file->store;
-    struct file_selection wanted = { .shard = file_shard(file),
-                                     .also = file,
-                                     .omits_stuck = true };
-    struct file_list list;
-    int rc;
-
-    *ret_last = file->order.follows;
-    if (file->since == OP_POSITION_NONE) {
-        return 0;
-    }
-    wanted.before = session_last_deferred_on(store->config.session, file->ino,
-                                             OP_POSITION_NONE);
-    (void)pthread_mutex_lock(&file->lock);
-    if (store->promised > file->promised &&
-        file_destroys_locked(file, &file->active)) {
-        wanted.shard = UINT32_MAX;
-        wanted.below_number = file->dirty_number;
-    }
-    (void)pthread_mutex_unlock(&file->lock);
-    list = file_list_collect(store, wanted);
-    *ret_last = list.last;
-    if (list.n > 0 && list.files[list.n - 1] == file &&
-        (list.n == 1 || !file->order.is_interleaved)) {
-        file_put(list.files[--list.n]); /* the caller flushes it */
-    }
-    rc = flush_list(store, list, FLUSH_COMMIT, LOG_WAIT_BRIEF);
-    return file_error_is_transient(rc) ? rc : 0;
 }
 
 static void log_failure(struct log_limit *limit, const char *what, int rc)
@@ -172,13 +73,12 @@ bool file_store_has_unsaved(struct file_store *store)
 /* The stuck file that has waited longest, with a reference; or NULL. */
 static struct file *oldest_stuck(struct file_store *store)
 {
-    struct file *file;
+    const struct file_order *order;
 
     LOCK_GUARD(&store->lock);
-    TAILQ_FOREACH (file, &store->dirty, dirty_link) {
-        if (file_is_stuck(file)) {
-            file->refs++;
-            return file;
+    TAILQ_FOREACH (order, &store->dirty, dirty_link) {
+        if (file_is_stuck(order->file)) {
+            return file_ref_locked(order->file);
         }
     }
     return NULL;
@@ -186,10 +86,10 @@ static struct file *oldest_stuck(struct file_store *store)
 
 /* Retry the stuck files in turn, and pause when one fails again. The load on
  * the nodes then does not grow with their number. */
-static int retry_stuck(struct file_store *store)
+static struct flush_result retry_stuck(struct file_store *store)
 {
     struct file *file;
-    int rc = 0;
+    struct flush_result result = { .outcome = FLUSH_OK };
 
     while (clock_mono_ms() >= store->retry_ms &&
            (file = oldest_stuck(store)) != NULL) {
@@ -197,14 +97,14 @@ static int retry_stuck(struct file_store *store)
                                                .also = file,
                                                .omits_stuck = true };
 
-        rc = flush_list(store, file_list_collect(store, wanted), FLUSH_COMMIT,
-                        LOG_WAIT_BRIEF);
+        result = flush_list(store, file_list_collect(store, wanted),
+                            FLUSH_COMMIT, LOG_WAIT_BRIEF);
         if (file_is_stuck(file)) {
             store->retry_ms = clock_mono_ms() + store->config.writeback_ms;
         }
         file_put(file);
     }
-    return rc;
+    return result;
 }
 
 /* Returns the delay until the next step of the writeback. */
@@ -229,17 +129,19 @@ static int64_t write_back(void *context)
 {
     struct file_store *store = context;
     int64_t now_ms = clock_mono_ms();
+    struct flush_result result;
     size_t n;
     int rc;
 
     do {
-        rc = commit_oldest(store, now_ms - store->config.writeback_ms,
-                           LOG_WAIT_BRIEF, &n);
-    } while (rc == 0 && n >= FLUSH_FILES_MAX);
-    rc = file_flush_combine(rc, retry_stuck(store));
-    if (rc != 0) {
+        result = commit_oldest(store, now_ms - store->config.writeback_ms,
+                               LOG_WAIT_BRIEF, &n);
+    } while (result.outcome == FLUSH_OK && n >= FLUSH_FILES_MAX);
+    result = flush_result_combine(result, retry_stuck(store));
+    if (result.outcome != FLUSH_OK) {
         log_failure(&store->flush_limit, "data writeback failed",
-                    rc == FLUSH_STALLED ? -EHOSTUNREACH : rc);
+                    result.outcome == FLUSH_STALLED ? -EHOSTUNREACH
+                                                    : result.error);
     }
     rc = unsynced_write_back(&store->unsynced, now_ms - UNSYNCED_MS_MAX);
     if (rc != 0) {
@@ -259,7 +161,7 @@ int file_store_wait_memory(struct file_store *store, uint64_t changes)
     if (write_memory_wait(store->memory, changes)) {
         return 0;
     }
-    rc = commit_oldest(store, INT64_MAX, LOG_WAIT_FULL, &n);
+    rc = commit_oldest(store, INT64_MAX, LOG_WAIT_FULL, &n).error;
     write_memory_made_room(store->memory);
     if (n == 0) {
         write_memory_wait_release(store->memory, RELEASE_WAIT_MS);
@@ -442,14 +344,14 @@ void file_store_get_stats(struct file_store *store,
 
 static uint64_t count_pending(struct file_store *store)
 {
-    struct file_list list = file_list_collect(store, all_dirty);
+    struct file_list list = file_list_collect(store, FILES_ALL_DIRTY);
     uint64_t sum = 0;
 
     for (size_t i = 0; i < list.n; i++) {
-        struct file *file = list.files[i];
+        const struct file_view *view = file_view(list.files[i]);
 
-        LOCK_GUARD(&file->lock);
-        sum += file->active.map.bytes + file->flushing.map.bytes;
+        LOCK_GUARD(view->lock);
+        sum += view->active->map.bytes + view->flushing->map.bytes;
     }
     file_list_release(list);
     return sum;
@@ -457,7 +359,7 @@ static uint64_t count_pending(struct file_store *store)
 
 void file_store_session_lost(struct file_store *store)
 {
-    struct file_list list = file_list_collect(store, all_dirty);
+    struct file_list list = file_list_collect(store, FILES_ALL_DIRTY);
 
     if (list.files == NULL) {
         log_error("out of memory: data written before the session expired may "
@@ -477,71 +379,8 @@ int file_store_commit(struct file_store *store, uint32_t shard)
                                            .omits_stuck = true };
 
     return flush_list(store, file_list_collect(store, wanted), FLUSH_COMMIT,
-                      LOG_WAIT_BRIEF);
-}
-
-/* The data of an open file may have been written under the lock. A few pages go
- * inline, which needs no storage nodes. Returns whether to flush the file. */
-static bool prepare_hand_over(struct file *file, uint64_t flushed)
-{
-    struct session *session = file->store->config.session;
-    bool is_leased = session_feature_level(session, file_shard(file)) >=
-                     FEATURE_LEVEL_COHERENCE; /* W6 */
-    bool is_down =
-        session_order_reach(session, file_shard(file)) == SESSION_IS_DOWN;
-    bool has_failed = file->ino == flushed && file_has_failed(file);
-
-    if (file->promised == 0) {
-        file->urgent_until_ms = clock_mono_ms() + FILE_HAND_OVER_MS;
-    }
-    if (!is_leased) {
-        file_store_disowned(file->store, file->ino);
-    }
-    if (has_failed || (is_down && !is_leased)) {
-        file_set_late(file);
-    }
-    return !is_down && !has_failed;
-}
-
-int file_store_hand_over(struct file_store *store, uint64_t flushed)
-{
-    const struct file_selection wanted = { .shard = UINT32_MAX,
-                                           .before = OP_POSITION_NONE,
-                                           .omits_stuck = true };
-    struct file_list list = file_list_collect(store, wanted);
-    size_t n = list.n;
-    int rc;
-
-    list.n = 0;
-    for (size_t i = 0; i < n; i++) {
-        if (prepare_hand_over(list.files[i], flushed)) {
-            list.files[list.n++] = list.files[i];
-        } else {
-            file_put(list.files[i]);
-        }
-    }
-    rc = flush_list(store, list, FLUSH_COMMIT, LOG_WAIT_BRIEF);
-    return file_error_is_transient(rc)
-               ? rc
-               : session_order_flush(store->config.session);
-}
-
-int file_store_commit_closed(struct file_store *store, uint64_t ino)
-{
-    struct file *file = file_find(store, ino);
-    bool is_due;
-    int rc;
-
-    if (file == NULL) {
-        return 0;
-    }
-    (void)pthread_mutex_lock(&file->lock);
-    is_due = file->dirty_state == DIRTY_CLOSED ||
-             (file->is_closed && file_is_dirty_locked(file));
-    (void)pthread_mutex_unlock(&file->lock);
-    rc = is_due ? file_flush(file) : 0;
-    file_put(file);
-    return rc;
+                      LOG_WAIT_BRIEF)
+        .error;
 }
 
 bool file_store_has_closed(struct file_store *store)
@@ -553,41 +392,6 @@ bool file_store_is_stalled(struct file_store *store, int64_t since_ms)
 {
     return log_outage_check_stall(&store->outage, store->config.objio,
                                   since_ms);
-}
-
-static void drop_pending(struct file *file)
-{
-    LOCK_GUARD(&file->flush_lock);
-    LOCK_GUARD(&file->lock);
-    stripe_log_seal(&file->log);
-    file_end_flush_locked(file);
-    pending_retire(&file->active);
-    pending_clear(&file->active);
-    file_set_clean_locked(file);
-}
-
-void file_store_discard(struct file_store *store, uint64_t ino)
-{
-    uint64_t now = session_last_deferred(store->config.session);
-    struct file *file = file_find(store, ino);
-    bool is_next;  /* the removal is the first change after the bytes */
-    bool was_sent; /* then only a flush can free its blocks */
-
-    if (file == NULL) {
-        return;
-    }
-    (void)pthread_mutex_lock(&file->lock);
-    file->removed_at = now;
-    file_unstick_locked(file); /* its data need not be stored now */
-    file_record_locked(file);
-    is_next = file_is_dirty_locked(file) && !file_has_failed(file) &&
-              file->since + 1 >= now;
-    was_sent = pending_was_sent(&file->active);
-    (void)pthread_mutex_unlock(&file->lock);
-    if (is_next && !was_sent) {
-        drop_pending(file);
-    }
-    file_put(file);
 }
 
 void file_store_stop(struct file_store *store)
@@ -604,9 +408,10 @@ void file_store_abandon(struct file_store *store)
     }
     file_store_stop(store);
     while (!TAILQ_EMPTY(&store->dirty)) {
-        struct file *file = file_find(store, TAILQ_FIRST(&store->dirty)->ino);
+        struct file *file =
+            file_find(store, file_view(TAILQ_FIRST(&store->dirty)->file)->ino);
 
-        drop_pending(file);
+        file_drop_pending(file);
         file_put(file);
     }
     io_window_free(store->env.window);
@@ -615,8 +420,9 @@ void file_store_abandon(struct file_store *store)
 
 int file_store_sync(struct file_store *store, uint64_t *ret_lost)
 {
-    int rc = flush_list(store, file_list_collect(store, all_dirty), FLUSH_SYNC,
-                        LOG_WAIT_FULL);
+    int rc = flush_list(store, file_list_collect(store, FILES_ALL_DIRTY),
+                        FLUSH_SYNC, LOG_WAIT_FULL)
+                 .error;
     int sync_rc = unsynced_sync(&store->unsynced, UNSYNCED_ALL);
 
     rc = rc != 0 ? rc : sync_rc;
@@ -626,10 +432,12 @@ int file_store_sync(struct file_store *store, uint64_t *ret_lost)
 
 int file_store_try_sync(struct file_store *store)
 {
-    int rc = flush_list(store, file_list_collect(store, all_dirty), FLUSH_SYNC,
-                        LOG_WAIT_BRIEF);
+    struct flush_result result =
+        flush_list(store, file_list_collect(store, FILES_ALL_DIRTY), FLUSH_SYNC,
+                   LOG_WAIT_BRIEF);
+    int rc = result.error;
 
-    if (rc == FLUSH_STALLED ||
+    if (result.outcome == FLUSH_STALLED ||
         (rc == 0 && unsynced_write_back(&store->unsynced, INT64_MAX) != 0)) {
         return -EAGAIN;
     }

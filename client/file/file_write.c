@@ -1,5 +1,26 @@
-/* Writing a file: to the small buffer if the file is small, otherwise to the
- * stripe log. */
+/* Writing to a file. A write only changes `active`, and usually needs no RPC:
+ *
+ * 1. file_write() has file_order_change() record the promises that the write
+ *    must follow, and cuts it into pieces.
+ * 2. write_piece() takes the file's lock, and calls try_write().
+ * 3. choose_place() selects write_small() while the whole file can be inline.
+ *    Otherwise write_log() overwrites bytes that have not been sent yet, or
+ *    reserves room in the stripe log and appends there.
+ * 4. try_write() makes the file dirty, and copies the bytes to the ledger.
+ * 5. limit_backlog() hastens the flush of a file with very many extents or
+ *    bytes.
+ *
+ * In three cases try_write() writes nothing. write_piece() then releases the
+ * lock, removes the obstacle, and tries again:
+ *
+ * - The file's size or first extents are not cached. It fetches them.
+ * - The write memory is used up. It waits, or flushes the oldest files. If the
+ *   nodes have refused this file's data, it fails with -ENOSPC instead.
+ * - Pinned data would grow beyond what can stay in memory. It flushes the file.
+ *
+ * A write also fails if earlier data of the file could not be stored or was
+ * lost, which is reported once, and if its lock has expired. The pieces before
+ * the failed one stay written. */
 #include <assert.h>
 #include <sys/param.h>
 
@@ -13,6 +34,11 @@
 
 /* A file that gets this many bytes between two flushes is a stream. */
 #define STREAM_SIZE_MIN ((uint64_t)32 << 20)
+
+/* Numbers of pending extents in a file at which background writeback flushes it
+ * immediately (MANY), and at which its writers must flush it (TOO_MANY). */
+#define EXTENTS_MANY     8192u
+#define EXTENTS_TOO_MANY 32768u
 
 /* Results: retry once the layout is loaded; once the file is flushed. */
 #define NEED_LAYOUT 1
@@ -47,10 +73,11 @@ static enum place place_by_content(const struct file *file, uint64_t size)
 {
     uint64_t offset = 0;
 
+    assert(size <= FILE_INLINE_MAX && file_view_has_attr(&file->view));
     while (offset < size) {
         struct file_piece piece;
 
-        file_find_locked(file, offset, size, &piece);
+        file_view_find(&file->view, offset, size, &piece);
         if (piece.is_unknown) {
             return PLACE_UNKNOWN;
         }
@@ -65,7 +92,7 @@ static enum place place_by_content(const struct file *file, uint64_t size)
 /* Where a write that ends at `end` goes. */
 static enum place choose_place(const struct file *file, uint64_t end)
 {
-    uint64_t size = file_size_locked(file);
+    uint64_t size = file_view_size(&file->view);
 
     if (end <= FILE_INLINE_MAX && file->active.small != NULL) {
         return PLACE_SMALL;
@@ -73,8 +100,8 @@ static enum place choose_place(const struct file *file, uint64_t end)
     if (MAX(size, end) > FILE_INLINE_MAX || file->active.map.count > 0) {
         return PLACE_LOG;
     }
-    return file_has_attr_locked(file) ? place_by_content(file, size)
-                                      : PLACE_UNKNOWN;
+    return file_view_has_attr(&file->view) ? place_by_content(file, size)
+                                           : PLACE_UNKNOWN;
 }
 
 static int write_small(struct file *file, const struct request *request)
@@ -82,6 +109,7 @@ static int write_small(struct file *file, const struct request *request)
     int rc = pending_reserve_small(&file->active, file->store->memory,
                                    request->offset + request->length);
 
+    assert(request->offset + request->length <= FILE_INLINE_MAX);
     return rc != 0 ? rc
                    : pending_write_small(&file->active, request->offset,
                                          request->data, request->length);
@@ -101,6 +129,7 @@ static int append(struct file *file,
         int rc;
 
         stripe_log_append(&file->log, data, length, &range);
+        assert(range.length > 0 && range.length <= length);
         extent.length = range.length;
         extent.source = &range.object->source;
         extent.source_offset = range.offset;
@@ -137,6 +166,7 @@ static bool overwrite(struct file *file, const struct request *request)
 /* Move the small buffer's data to the log, where space is reserved. */
 static int move_small(struct file *file)
 {
+    assert(file->active.small != NULL && file->log.current != NULL);
     EXTENT_MAP_FOR_EACH (extent, &file->active.map) {
         if (extent.source == file->active.small &&
             append(file, extent.offset,
@@ -228,14 +258,15 @@ static int try_write(struct file *file, struct request *request, bool append_to)
     uint64_t end;
     int rc;
 
+    assert(request->length > 0 && request->length <= PIECE_MAX);
     if (file->is_fenced) {
         return -EIO;
     }
     if (append_to) {
-        if (!file_has_attr_locked(file)) {
+        if (!file_view_has_attr(&file->view)) {
             return NEED_LAYOUT;
         }
-        request->offset = file_size_locked(file);
+        request->offset = file_view_size(&file->view);
     }
     if (request->offset > FILE_SIZE_MAX - request->length) {
         return -EFBIG;
@@ -252,23 +283,14 @@ static int try_write(struct file *file, struct request *request, bool append_to)
         file_set_dirty_locked(file);
     }
     if (rc == 0) {
-        active->end = active->end > end ? active->end : end;
-        pending_touch(active, file_ctime_locked(file));
+        assert(file_is_dirty(file) && active->map.bytes >= request->length);
+        active->end = MAX(active->end, end);
+        pending_touch(active, file_view_ctime(&file->view));
         file_note_change_locked(file, request->offset);
         file_record_write_locked(file, request->offset, request->data,
                                  request->length);
     }
     return rc;
-}
-
-/* Make background writeback flush the file immediately. */
-static void expedite(struct file *file)
-{
-    LOCK_GUARD(&file->store->lock);
-    if (file->dirty_since_ms != 0) {
-        file->dirty_since_ms = 0;
-        worker_wake(&file->store->writeback);
-    }
 }
 
 static enum file_backlog backlog_locked(const struct file *file)
@@ -290,12 +312,10 @@ static void limit_backlog(struct file *file, enum file_backlog backlog)
     if (backlog == BACKLOG_SMALL) {
         return;
     }
-    expedite(file);
+    file_order_expedite(&file->order);
     if (backlog == BACKLOG_TOO_LARGE &&
         file_store_commit_older(file, &last) == 0) {
-        int rc = file_flush_waiting(file, last, FLUSH_COMMIT);
-
-        (void)rc; /* recorded for the next call */
+        (void)file_flush_waiting(file, last, FLUSH_COMMIT);
     }
 }
 
@@ -314,10 +334,10 @@ static int write_piece(struct file *file,
 
         rc = try_write(file, request, append_to);
         if (rc == NEED_LAYOUT) {
-            rc = file_load_layout_locked(file, 0, FILE_INLINE_MAX);
+            rc = file_view_load(&file->view, 0, FILE_INLINE_MAX);
         } else if (rc == -EAGAIN && file->put_error == -ENOSPC) {
             /* Otherwise each waiting writer would retry that data in turn. */
-            file_set_conditional_locked(file);
+            file_set_late_locked(file);
             rc = -ENOSPC;
         } else if (rc == -EAGAIN || rc == NEED_FLUSH) {
             (void)pthread_mutex_unlock(&file->lock);
@@ -328,6 +348,7 @@ static int write_piece(struct file *file,
             break;
         }
     }
+    assert(rc != NEED_LAYOUT && rc != NEED_FLUSH);
     backlog = backlog_locked(file);
     (void)pthread_mutex_unlock(&file->lock);
     if (rc == 0) {
@@ -386,6 +407,7 @@ int file_write_again_locked(struct file *file,
 {
     int rc = 0;
 
+    assert(file_is_dirty(file));
     for (size_t at = 0; rc == 0 && at < length;) {
         struct request request = { offset + at, MIN(length - at, PIECE_MAX),
                                    data + at };

@@ -1,3 +1,35 @@
+/* One attempt to flush a batch of files. flush_batch_run() takes all of them
+ * through each step:
+ *
+ * 1. resolve() finds out what became of earlier commits that are in doubt.
+ * 2. file_take() moves each file's pending data to `flushing`, and
+ *    file_order_position() chooses the deferred ops that go with the commit.
+ * 3. list_objects() finds the objects that have the data, and flush_store()
+ *    puts them on the nodes. Short ones are copied into one *pack*. Each file
+ *    keeps its own bytes, so a failure leaves no dependencies between the
+ *    files.
+ * 4. commit() builds the extents, and sends them to the shard in one op.
+ * 5. file_finish() and file_conclude() move each file to its next state.
+ *
+ * Data that replaces durable data is synced in step 3, so that a power failure
+ * leaves the old data or the new. The mount's view of the file may be out of
+ * date, so a commit of unsynced blocks is conditional on the data version.
+ *
+ * An item that fails skips to step 5, and the others go on. If it was promised,
+ * keep_order() restarts them all instead. If the nodes do not take the pinned
+ * data of a single file, that data goes inline.
+ *
+ * The commit fails for all of its items, and fail_commit() finds the outcome:
+ *
+ * - The version has changed, the objects are too old, or the session has been
+ *   replaced: FLUSH_RESTART. The next attempt syncs or copies the objects.
+ * - The shard has yet to expire the objects' session, the file has moved, or
+ *   the key is outdated: FLUSH_NOT_READY.
+ * - Another client has overtaken late data: FLUSH_LOST. Promised data is first
+ *   saved in a new file (file_conflict.h).
+ * - Any other error has the outcome that flush_result_of() gives it. If the op
+ *   was sent, an earlier transmission may have been applied, so the items also
+ *   get a ticket and are in doubt. */
 #include "client/file/flush_batch.h"
 
 #include <assert.h>
@@ -7,14 +39,15 @@
 #include <sys/param.h>
 
 #include "common/array.h"
-#include "common/clock.h"
 #include "common/object/policy.h"
 #include "common/thread/lock_guard.h"
 
 #include "client/data/log_record.h"
 #include "client/file/flush_impl.h"
+#include "client/ledger/ledger.h"
+#include "client/meta/lost_reply.h"
 
-/* ------------------------------------------------------------------- taking */
+/* ------------------------------------------------------------------ objects */
 
 int flush_add_object(struct flush *flush,
                      struct log_object *log,
@@ -41,121 +74,29 @@ static struct flush_object *object_of(struct flush *flush,
     return &flush->objects[index];
 }
 
-/* Decide whether the taken data must be synced, and under which condition the
- * shard may apply it. Both follow from the same view of the file. */
-static void choose_basis_locked(const struct flush *flush,
-                                struct flush_item *item)
-{
-    struct file *file = item->file;
-
-    item->basis = file->flushing.basis;
-    EXTENT_MAP_FOR_EACH (extent, &file->flushing.map) {
-        if (extent.source->log != NULL) {
-            item->must_sync = item->must_sync || flush->how != FLUSH_COMMIT ||
-                              item->basis.is_late ||
-                              file_replaces_locked(file, extent.offset);
-            item->basis.must_match = !item->must_sync;
-            break;
-        }
-    }
-    file->ticket_version =
-        file_has_attr_locked(file) ? file->attr.data_version : 0;
-    if (!item->basis.is_late) {
-        item->basis.data_version =
-            file_has_attr_locked(file) ? file->attr.data_version : UINT64_MAX;
-        item->basis.mtime_ns = file->attr.mtime_ns;
-        item->basis.attr_version = file->attr.attr_version;
-    }
-}
-
-/* Whether the bytes are few enough to go inline, and all in memory. */
-static bool choose_inline_locked(const struct flush *flush, struct file *file)
-{
-    bool is_urgent = file->urgent_until_ms > clock_mono_ms();
-    bool is_synced =
-        flush->how == FLUSH_INLINE ||
-        (flush->how == FLUSH_COMMIT && file->removed_at == OP_POSITION_NONE &&
-         (is_urgent || file->syncs_until_ms > clock_mono_ms()));
-    const uint8_t *data;
-    size_t length;
-
-    if ((!is_synced && flush->how != FLUSH_DEFER) ||
-        file->flushing.n_objects != 1 ||
-        !log_object_is_short(file->flushing.objects[0], &data, &length) ||
-        length > FILE_INLINE_WRITE_MAX) {
-        return false;
-    }
-    if (flush->how == FLUSH_DEFER) {
-        return true;
-    }
-    file->inlined.is_synced_here = true;
-    return file_may_inline_locked(file) ||
-           (is_urgent && file->inlined.ranges.bytes == 0);
-}
-
 bool flush_is_in_pool(const struct flush_object *object)
 {
     return object_id_pool(&object->log->source.info.id) ==
            file_pool(object->item->file);
 }
 
-/* Move the file's pending bytes to `flushing`. */
-static void take(struct flush *flush, struct flush_item *item)
-{
-    struct file *file = item->file;
-
-    LOCK_GUARD(&file->lock);
-    file_order_taken_locked(file);
-    item->is_taken = item->rc == 0 && !pending_is_empty(&file->active);
-    if (item->is_taken) {
-        file_begin_flush_locked(file);
-        state_move(&file_age_machine, &file->age_state, AGE_OLD);
-        file_restart_age_locked(file);
-        choose_basis_locked(flush, item);
-        item->is_inline = choose_inline_locked(flush, file);
-        item->is_promised = file->flushing.promised > 0;
-        item->is_pinned = item->is_promised || file->flushing.is_guarded;
-        item->destroys = file_destroys_locked(file, &file->flushing);
-        item->rc = item->destroys ? file_check_destroy_locked(file) : 0;
-        if (flush->how == FLUSH_DEFER && !item->is_inline &&
-            file->flushing.n_objects > 0) {
-            flush_fail_item(item, -ERESTART);
-        }
-        flush->wait = item->is_pinned ? LOG_WAIT_BRIEF : flush->wait;
-        file->storing_since_ms =
-            flush->wait == LOG_WAIT_FULL ? clock_mono_ms() : 0;
-    }
-}
-
-/* Whether the file's data may be dropped: its removal precedes the commit, or
- * it is removed and data cannot be stored now. */
-static bool may_drop(const struct flush *flush, struct file *file)
-{
-    uint64_t removed_at;
-
-    (void)pthread_mutex_lock(&file->lock);
-    removed_at = file->removed_at;
-    (void)pthread_mutex_unlock(&file->lock);
-    return removed_at != OP_POSITION_NONE &&
-           (removed_at <= flush->op_position || flush->store->is_failing ||
-            objio_lacks_nodes(flush->store->config.objio));
-}
-
 /* Find the objects of what has been taken. */
 static void list_objects(struct flush *flush, struct flush_item *item)
 {
-    const struct pending *pending = &item->file->flushing;
+    const struct pending *pending = item->view->flushing;
 
-    if (!item->is_taken || item->is_inline || item->rc != 0) {
+    if (!item->is_taken || item->is_inline || !flush_item_is_ok(item)) {
         return;
     }
-    item->is_dropped = may_drop(flush, item->file);
+    item->is_dropped = file_may_drop(item->file, flush->op_position);
     /* Only the holder of flush_lock changes `flushing`. */
-    for (size_t i = 0; i < pending->n_objects && item->rc == 0; i++) {
-        item->rc = flush_add_object(flush, pending->objects[i], item);
+    for (size_t i = 0; i < pending->n_objects && flush_item_is_ok(item); i++) {
+        item->result =
+            flush_result_of(flush_add_object(flush, pending->objects[i], item));
     }
     EXTENT_MAP_FOR_EACH (extent, &pending->map) {
-        if (item->rc == 0 && !item->is_dropped && extent.source->log != NULL) {
+        if (flush_item_is_ok(item) && !item->is_dropped &&
+            extent.source->log != NULL) {
             object_of(flush, extent.source)->is_live = true;
         }
     }
@@ -177,6 +118,7 @@ static int emit(struct flush *flush, const struct extent *extent)
 static uint32_t name_object(struct flush *flush, struct flush_object *object)
 {
     if (object->info_index == NO_INDEX) {
+        assert(flush->n_infos < flush->n_objects);
         object->info_index = (uint32_t)flush->n_infos;
         (void)log_object_info(object->log, &flush->infos[flush->n_infos++]);
     }
@@ -187,14 +129,17 @@ static uint32_t name_object(struct flush *flush, struct flush_object *object)
 static int emit_mapped(struct flush *flush, const struct map_extent *mapped)
 {
     struct flush_object *object = object_of(flush, mapped->source);
+    const struct flush_item *item = object->item;
     struct extent extent = { .offset = mapped->offset,
                              .length = mapped->length,
                              .object_offset = mapped->source_offset };
 
+    assert(object->is_live);
     if (object->is_packed) {
         extent.object_offset += object->pack_offset;
         object = &flush->objects[flush->pack_index];
     }
+    assert(item->must_sync ? object->log->is_synced : item->basis.must_match);
     extent.object = name_object(flush, object);
     extent.source = &object->log->source;
     return emit(flush, &extent);
@@ -230,6 +175,7 @@ static void name_dropped_objects(struct flush *flush,
 
         if (object->item == item && log_object_was_sent(object->log) &&
             flush_is_in_pool(object)) {
+            assert(!object->is_live);
             flush->infos[name_object(flush, object)].missing = 0;
         }
     }
@@ -238,25 +184,27 @@ static void name_dropped_objects(struct flush *flush,
 /* Build the item's extents. Returns false if there is nothing to commit. */
 static bool build_item(struct flush *flush, struct flush_item *item)
 {
-    const struct pending *pending = &item->file->flushing;
+    const struct pending *pending = item->view->flushing;
     bool grows;
 
+    assert(item->is_taken && flush_item_is_ok(item));
     item->first_extent = flush->n_extents;
     if (item->is_dropped) {
         name_dropped_objects(flush, item);
         return true; /* an empty write, which carries the removal */
     }
     EXTENT_MAP_FOR_EACH (extent, &pending->map) {
-        flush_fail_item(item, emit_pending(flush, item, &extent));
+        flush_fail_item(item,
+                        flush_result_of(emit_pending(flush, item, &extent)));
     }
-    if (item->rc != 0) {
+    if (!flush_item_is_ok(item)) {
         flush->n_extents = item->first_extent;
         return false;
     }
     item->n_extents = flush->n_extents - item->first_extent;
-    LOCK_GUARD(&item->file->lock);
-    grows = !file_has_attr_locked(item->file) ||
-            pending->end > item->file->attr.size;
+    LOCK_GUARD(item->view->lock);
+    grows =
+        !file_view_has_attr(item->view) || pending->end > item->view->attr.size;
     return item->n_extents > 0 || grows || pending->set.valid != 0 ||
            pending_has_cuts(pending);
 }
@@ -264,17 +212,17 @@ static bool build_item(struct flush *flush, struct flush_item *item)
 /* Record that an object of the file is committed but not yet durable. If memory
  * runs out, sync it now. */
 static void note_unsynced(struct flush *flush,
-                          struct file *file,
+                          const struct flush_item *item,
                           struct log_object *log)
 {
-    int rc = unsynced_add(&flush->store->unsynced, file->ino, log);
+    int rc = unsynced_add(&flush->store->unsynced, item->view->ino, log);
 
     if (rc != 0) {
         rc = log_object_sync(log, flush->wait);
     }
     if (rc != 0) {
-        LOCK_GUARD(&file->lock);
-        file->lost_error = rc;
+        file_note_result(item->file,
+                         (struct flush_result){ FLUSH_LOST, rc, NULL });
     }
 }
 
@@ -287,7 +235,7 @@ static void objects_committed(struct flush *flush)
         struct flush_object *object = &flush->objects[i];
         const struct flush_item *item = object->item;
 
-        if (item == NULL || item->rc != 0 || item->is_dropped) {
+        if (item == NULL || !flush_item_is_ok(item) || item->is_dropped) {
             continue;
         }
         if (object->is_packed) {
@@ -296,7 +244,7 @@ static void objects_committed(struct flush *flush)
         if (object->info_index != NO_INDEX) {
             object->log->committed = true;
             if (!object->log->is_synced) {
-                note_unsynced(flush, item->file, object->log);
+                note_unsynced(flush, item, object->log);
             }
         }
     }
@@ -307,10 +255,12 @@ static void add_write(const struct flush *flush,
                       struct file_commit *commit,
                       struct file_write *ret_write)
 {
-    const struct pending *pending = &item->file->flushing;
+    const struct pending *pending = item->view->flushing;
 
+    assert(item->first_extent + item->n_extents <= flush->n_extents);
+    assert(!item->basis.is_late || !item->basis.must_match);
     *ret_write = (struct file_write){
-        .ino = item->file->ino,
+        .ino = item->view->ino,
         .extents = flush->extents + item->first_extent,
         .n_extents = item->n_extents,
         .end = item->is_dropped ? 0 : pending->end,
@@ -319,7 +269,7 @@ static void add_write(const struct flush *flush,
         .mtime_ns = pending->mtime_ns,
         .set = pending->set,
         .basis = item->basis,
-        .is_encrypted = policy_is_encrypted(item->file->policy),
+        .is_encrypted = policy_is_encrypted(file_policy(item->file)),
     };
     commit->is_promised = commit->is_promised || item->is_promised;
     if (item->destroys) {
@@ -336,14 +286,15 @@ static void record_objects(const struct flush *flush)
     for (size_t i = 0; i < flush->n_objects; i++) {
         const struct flush_object *object = &flush->objects[i];
 
-        if (!object->is_live || object->item->rc != 0) {
+        if (!object->is_live || !flush_item_is_ok(object->item)) {
             continue;
         }
         if (!object->is_packed && object->info_index != NO_INDEX) {
-            log_object_record(object->log, &object->item->file->ino, 1);
+            log_object_record(object->log, &object->item->view->ino, 1);
         } else if (object->is_packed &&
-                   (n == 0 || packed[n - 1] != object->item->file->ino)) {
-            packed[n++] = object->item->file->ino;
+                   (n == 0 || packed[n - 1] != object->item->view->ino)) {
+            assert(n < flush->n_items);
+            packed[n++] = object->item->view->ino;
         }
     }
     if (n > 0) {
@@ -361,11 +312,7 @@ static uint64_t record_commit(struct flush *flush,
     }
     flush->id = ++flush->store->n_commits;
     for (size_t i = 0; i < n; i++) {
-        struct file *file = committing[i]->file;
-
-        LOCK_GUARD(&file->lock);
-        file->recorded.commit = flush->id;
-        file_record_locked(file);
+        file_record_commit(committing[i]->file, flush->id);
     }
     record_objects(flush);
     return flush->id;
@@ -396,6 +343,7 @@ static int call_commit(struct flush *flush,
         commit.id = record_commit(flush, committing, n);
         rc = meta->commit(meta, &commit, attrs);
     }
+    assert(rc != 0 || flush->ticket == NULL);
     if (rc == 0 || flush->ticket != NULL) {
         objects_committed(flush);
     }
@@ -441,7 +389,7 @@ static bool recover_stale(const struct flush *flush, struct flush_item *item)
  * encrypts again. */
 static bool renew_keys(const struct flush *flush, struct flush_item *item)
 {
-    bool is_encrypted = policy_is_encrypted(item->file->policy);
+    bool is_encrypted = policy_is_encrypted(file_policy(item->file));
 
     for (size_t i = 0; i < flush->n_objects; i++) {
         struct log_object *log = flush->objects[i].log;
@@ -454,41 +402,31 @@ static bool renew_keys(const struct flush *flush, struct flush_item *item)
     return is_encrypted;
 }
 
-static void fail_commit(struct flush *flush, struct flush_item *item, int rc)
+/* Translate the commit's error, and prepare the item for what follows. */
+static struct flush_result fail_commit(const struct flush *flush,
+                                       struct flush_item *item,
+                                       int rc)
 {
     bool is_restart =
         rc == -ESTALE
             ? recover_stale(flush, item)
             : session_number(flush->store->config.session) != flush->session;
+    bool is_early = rc == -ERR_SLOT_MOVED ||
+                    (rc == -EINVAL && (has_object_of_lost_session(flush) ||
+                                       renew_keys(flush, item)));
 
-    if (rc == -ERR_SLOT_MOVED ||
-        (rc == -EINVAL &&
-         (has_object_of_lost_session(flush) || renew_keys(flush, item)))) {
-        rc = -EBUSY;
+    assert(rc != 0 && flush_item_is_ok(item));
+    /* struct file_commit explains these two errors. */
+    if (is_restart || rc == -ECANCELED ||
+        (rc == -EAGAIN && flush->how == FLUSH_DEFER)) {
+        return flush_result_for(FLUSH_RESTART);
     }
-    if (rc == -EUCLEAN && !is_restart && flush->n_items == 1 &&
-        !item->is_dropped) {
-        rc = file_flush_combine(rc, file_keep_conflict_held(item->file));
-    }
-    is_restart = is_restart || rc == -ECANCELED ||
-                 (rc == -EAGAIN && flush->how == FLUSH_DEFER);
-    item->rc = is_restart ? -ERESTART : rc;
-    if (flush->ticket != NULL) {
-        item->file->ticket = commit_ticket_ref(flush->ticket);
-    }
-}
+    if (rc == -EUCLEAN && flush->n_items == 1 && !item->is_dropped) {
+        int keep_rc = file_keep_conflict_held(item->file);
 
-/* The data may have outlived its lease while it was being stored. */
-static void end_storing(struct flush_item *item)
-{
-    struct file *file = item->file;
-
-    LOCK_GUARD(&file->lock);
-    file->storing_since_ms = 0;
-    if (item->is_taken && file->flushing.basis.is_late &&
-        !item->basis.is_late) {
-        flush_fail_item(item, -ERESTART);
+        rc = keep_rc != 0 ? keep_rc : rc;
     }
+    return is_early ? flush_result_for(FLUSH_NOT_READY) : flush_result_of(rc);
 }
 
 /* The commit carries the ops that follow the data of all items. If promised
@@ -498,11 +436,12 @@ static void keep_order(struct flush *flush)
     bool is_incomplete = false;
 
     for (size_t i = 0; i < flush->n_items; i++) {
-        is_incomplete = is_incomplete || (flush->items[i].rc != 0 &&
+        assert(!flush->items[i].is_promised || flush->items[i].is_pinned);
+        is_incomplete = is_incomplete || (!flush_item_is_ok(&flush->items[i]) &&
                                           flush->items[i].is_promised);
     }
     for (size_t i = 0; is_incomplete && i < flush->n_items; i++) {
-        flush_fail_item(&flush->items[i], -ERESTART);
+        flush_fail_item(&flush->items[i], flush_result_for(FLUSH_RESTART));
     }
 }
 
@@ -519,8 +458,8 @@ static void commit(struct flush *flush)
             continue;
         }
         if (flush->infos == NULL) {
-            flush_fail_item(item, -ENOMEM);
-        } else if (item->rc == 0 && build_item(flush, item)) {
+            flush_fail_item(item, flush_result_of(-ENOMEM));
+        } else if (flush_item_is_ok(item) && build_item(flush, item)) {
             committing[n++] = item;
         }
     }
@@ -528,89 +467,13 @@ static void commit(struct flush *flush)
         int rc = call_commit(flush, committing, n);
 
         for (size_t i = 0; i < n && rc != 0; i++) {
-            fail_commit(flush, committing[i], rc);
+            committing[i]->result = fail_commit(flush, committing[i], rc);
+            committing[i]->ticket = flush->ticket;
         }
     }
 }
 
 /* --------------------------------------------------------------- finishing */
-
-static const char *describe_loss(const struct flush_item *item)
-{
-    if (item->rc == -EUCLEAN) {
-        return "another client has changed or removed the file since";
-    }
-    if (item->rc == -ECANCELED) {
-        return "they would overwrite data after an earlier change was lost";
-    }
-    return item->loss != NULL ? item->loss
-                              : "the shard rejected the commit as stale";
-}
-
-/* The taken data has not been committed, and is not in doubt. */
-static void finish_failed_locked(const struct flush *flush,
-                                 struct flush_item *item)
-{
-    struct file *file = item->file;
-    uint64_t size = file->flushing.map.bytes;
-
-    if (file->is_gone) {
-        return;
-    }
-    if (file->flushing.is_fenced) {
-        file_discarded_locked(file, size, "lock expired");
-        file->lost_error = -EIO;
-    } else if (!flush_error_is_permanent(item->rc) || flush->n_items > 1) {
-        file_redirty_locked(file);
-    } else if (item->rc != -ENOENT && !item->is_dropped) {
-        file_discarded_locked(file, size, describe_loss(item));
-    }
-}
-
-static void finish_item(struct flush *flush, struct flush_item *item)
-{
-    struct file *file = item->file;
-
-    LOCK_GUARD(&file->lock);
-    if (item->rc == 0 || !file_has_failed(file)) {
-        state_move_atomic(&file_flushed_machine, &file->flushed_state,
-                          item->rc == 0 ? FLUSHED_OK : FLUSHED_FAILED);
-    }
-    file->order.may_retry = item->rc != 0 && file->since != OP_POSITION_NONE;
-    if (item->rc != 0 && item->rc != -ERESTART) {
-        file_left_behind_locked(file);
-    }
-    if (file->ticket != NULL) {
-        state_move(&file_flushing_machine, &file->flushing_state,
-                   FLUSHING_IN_DOUBT);
-        file_check_locked(file);
-        return;
-    }
-    if (item->rc != 0 && item->is_taken) {
-        finish_failed_locked(flush, item);
-    } else if (item->is_taken) {
-        /* What could not be stored before is stored now. */
-        file->put_error = 0;
-    }
-    if ((item->rc == -ENOSPC || item->rc == FLUSH_STALLED) &&
-        !file_is_pinned_locked(file) && file->active.basis.is_late) {
-        state_move_atomic(&file_flushed_machine, &file->flushed_state,
-                          FLUSHED_STUCK);
-    } else {
-        file_unstick_locked(file);
-    }
-    file_end_flush_locked(file);
-    if (file->order.hold == HOLD_TAKEN && file->promised == 0 &&
-        item->rc != -ERESTART && !file_error_is_transient(item->rc)) {
-        file_order_release_locked(file);
-    }
-    if (pending_is_empty(&file->active)) {
-        file_set_clean_locked(file);
-    } else {
-        file_renew_since_locked(file);
-        file_record_locked(file);
-    }
-}
 
 static void clean_up(struct flush *flush)
 {
@@ -633,16 +496,11 @@ static void resolve(struct flush_item *items, size_t n)
     int rc = 0;
 
     for (size_t i = 0; i < n; i++) {
-        if (items[i].file->ticket != NULL) {
+        if (file_is_in_doubt(items[i].file)) {
             rc = rc != 0 ? rc : file_resolve_held(items[i].file);
-            items[i].rc = rc;
+            items[i].result = flush_result_of(rc);
         }
     }
-}
-
-bool flush_error_is_permanent(int rc)
-{
-    return rc == -ENOENT || rc == -ESTALE || rc == -EUCLEAN || rc == -ECANCELED;
 }
 
 void flush_batch_run(struct file_store *store,
@@ -660,18 +518,19 @@ void flush_batch_run(struct file_store *store,
 
     assert(n <= FLUSH_FILES_MAX);
     assert(n == 1 || wait == LOG_WAIT_BRIEF); /* W4 */
+    assert(n == 1 || how != FLUSH_DEFER);
     /* Before the data is taken: if the session is lost from here on, the data
      * is not sent under the next one without being checked again. */
     flush->session = session_number(store->config.session);
     resolve(items, n);
     now = session_last_deferred(store->config.session);
     for (size_t i = 0; i < flush->n_items; i++) {
-        take(flush, &items[i]);
+        file_take(&items[i], how, &flush->wait);
         is_any_taken = is_any_taken || items[i].is_taken;
     }
     if (is_any_taken) {
         flush->op_position = how == FLUSH_DEFER
-                                 ? items[0].file->since
+                                 ? items[0].order->since
                                  : file_order_position(items, n, now);
     }
     for (size_t i = 0; i < flush->n_items; i++) {
@@ -679,12 +538,15 @@ void flush_batch_run(struct file_store *store,
     }
     flush_store(flush);
     for (size_t i = 0; i < flush->n_items; i++) {
-        end_storing(&items[i]);
+        file_end_storing(&items[i]);
     }
     keep_order(flush);
     commit(flush);
     for (size_t i = 0; i < flush->n_items; i++) {
-        finish_item(flush, &flush->items[i]);
+        file_finish(&items[i], n == 1);
     }
     clean_up(flush);
+    for (size_t i = 0; i < n; i++) {
+        file_conclude(&items[i]);
+    }
 }

@@ -1,65 +1,101 @@
-/* A flush of one or more files as a batch. Used only by file_flush.c.
- *
- * All files of a batch go through the same steps: take each file's pending
- * generation, pack small writes into one shared object, store, sync, commit in
- * one call, and apply the outcome. Packing copies the data, and each file keeps
- * its own until the commit, so a failed batch leaves no dependencies between
- * the files.
- *
- * Data that replaces durable data is committed only after its blocks have been
- * synced, so that a power failure leaves the old data or the new. The mount's
- * view of the file may be out of date. A commit of unsynced blocks is therefore
- * conditional on the data version, and the shard refuses it if the file has
- * changed. */
+/* Flushing files. Private to this folder. flush_list.c groups files into
+ * batches, flush_batch.c makes one attempt for a batch, and file_flush.c
+ * repeats attempts for one file. */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
+#include "client/file/file_list.h"
+#include "client/file/file_order.h"
+#include "client/file/file_state.h"
+#include "client/file/file_view.h"
 
-#include "client/file/file_impl.h"
+#define FLUSH_FILES_MAX 256u
 
-/* One file of the batch. All files must belong to the same shard. */
+/* A synced or deferred commit of at most this many bytes has them inline. */
+#define FILE_INLINE_WRITE_MAX (64u << 10)
+
+/* One file of a batch. All files must belong to the same shard. */
 struct flush_item {
-    /* Set by the caller, which zeroes the other members. */
-    struct file *file; /* borrowed; its flush_lock is held */
-    bool must_sync;    /* sync the blocks even if they replace nothing */
-    bool was_refused; /* also a result: the shard has refused objects, which are
-                         then copied */
+    struct file *file;        /* borrowed; its flush_lock is held */
+    struct file_view *view;   /* borrowed: the file's */
+    struct file_order *order; /* borrowed: the file's */
+    bool must_sync;           /* sync the blocks even if they replace nothing */
+    bool was_refused; /* the shard has refused its objects, which are copied */
 
-    /* Results. */
-    bool is_taken;    /* the file had pending data */
+    /* Set by file_take(). */
+    bool is_taken;    /* the file had pending data, which is `flushing` now */
     bool is_promised; /* that data had been promised */
-    bool is_pinned;   /* promised or guarded: it can go inline */
-    bool is_dropped;  /* the file is removed, and its data was not stored */
-    /* 0, or
-     * -ENOENT, -ESTALE, -EUCLEAN, -ECANCELED
-     *                   The data can never be committed. It has been discarded
-     *                   if the file was alone; else it is pending.
-     * FLUSH_STALLED     The data is pending, and waits for nodes.
-     * -ERESTART         The file or the session has changed. Flush again, with
-     *                   must_sync.
-     * -EBUSY            The shard does not accept the data's objects yet. Flush
-     *                   again after a pause.
-     * other errors      The data is pending or in doubt. */
-    int rc;
-
-    /* Private. */
-    bool is_inline; /* the bytes travel in the commit */
-    bool destroys;  /* it removes or overwrites committed data */
+    bool is_pinned;   /* it is in memory, so it can go inline */
+    bool is_inline;   /* the bytes travel in the commit */
+    bool destroys;    /* it removes or overwrites committed data */
     struct file_basis basis;
+
+    /* Set by the later steps. */
+    bool is_dropped; /* the file is removed, and its data was not stored */
     size_t first_extent;
     size_t n_extents;
-    const char *loss; /* why rc is -ESTALE, unless the shard has refused */
+    struct commit_ticket *ticket; /* borrowed, if its commit is in doubt */
+    struct flush_result result;
 };
 
-/* Flush the files. The outcomes are in the items. Promised data always waits
- * briefly. */
+static inline struct flush_item flush_item_of(struct file *file)
+{
+    return (struct flush_item){ .file = file,
+                                .view = file_view(file),
+                                .order = file_order(file) };
+}
+
+static inline bool flush_item_is_ok(const struct flush_item *item)
+{
+    return item->result.outcome == FLUSH_OK;
+}
+
+/* Set the item's result, unless an earlier step has failed. */
+void flush_fail_item(struct flush_item *item, struct flush_result result);
+
+/* Make one attempt to flush the files. The results are in the items. Pinned
+ * data always waits briefly. */
 void flush_batch_run(struct file_store *store,
                      struct flush_item *items,
                      size_t n,
                      enum flush_how how,
                      enum log_wait wait);
 
-/* Whether an item's data can never be committed: the file or its blocks are
- * gone, or the commit would destroy newer data or the source of lost data. */
-bool flush_error_is_permanent(int rc);
+/* Flush the files, oldest first, and release the list. No lock may be held.
+ * Each file's error is recorded for its next caller. */
+struct flush_result flush_list(struct file_store *store,
+                               struct file_list list,
+                               enum flush_how how,
+                               enum log_wait wait);
+
+/* Flush one file whose flush_lock is held, as often as flush_rule.retry
+ * requires. */
+struct flush_result file_flush_held(struct file *file,
+                                    enum flush_how how,
+                                    enum log_wait wait);
+
+/* Lock and flush one file, waiting for the nodes, and record its error for its
+ * next caller. `last`: for file_order_freeze(). */
+struct flush_result file_flush_waiting(struct file *file,
+                                       uint64_t last,
+                                       enum flush_how how);
+
+/* Commit what this file's commit must follow: earlier promises, data that was
+ * written before the namespace changes that it will carry, and all older data
+ * if it destroys any. That may commit the file too. Call before flushing the
+ * file on its own, with no lock held. `*ret_last`: for file_order_freeze().
+ * Errors: those that file_error_is_transient() matches; other errors are
+ * reported to the callers of the affected files. */
+MUST_CHECK int file_store_commit_older(struct file *file, uint64_t *ret_last);
+
+/* Take the file's flush_lock. Returns false, and leaves the file behind, if its
+ * holder waits for nodes. */
+MUST_CHECK bool file_lock_unless_stalled(struct file *file);
+
+/* What files add to a commit. */
+struct flush_load {
+    uint32_t policy; /* of their bytes: what is short shares an object */
+    size_t n_extents;
+    size_t inline_size;
+};
+
+struct flush_load file_add_load(struct file *file, struct flush_load sum);

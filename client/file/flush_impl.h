@@ -19,7 +19,7 @@ struct flush {
     struct file_store *store;
     enum flush_how how;
     enum log_wait wait;
-    struct flush_item *items; /* owned */
+    struct flush_item *items; /* borrowed */
     size_t n_items;
     struct flush_object *objects; /* owned; the tag of a log object is its index
                                      here */
@@ -43,9 +43,6 @@ MUST_CHECK int flush_add_object(struct flush *flush,
 
 /* Whether an object has the pool of its file. */
 bool flush_is_in_pool(const struct flush_object *object);
-
-/* Set the item's error, unless it has one. */
-void flush_fail_item(struct flush_item *item, int rc);
 
 /* Store the objects, and sync those that need it. Items for which that fails
  * get an error, or are marked to go inline. */

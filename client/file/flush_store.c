@@ -77,10 +77,10 @@ static void push_objects(struct flush *flush)
     }
 }
 
-void flush_fail_item(struct flush_item *item, int rc)
+void flush_fail_item(struct flush_item *item, struct flush_result result)
 {
-    if (item->rc == 0) {
-        item->rc = rc;
+    if (flush_item_is_ok(item)) {
+        item->result = result;
     }
 }
 
@@ -89,7 +89,7 @@ static void fail_packed(struct flush *flush, int rc)
 {
     for (size_t i = 0; i < flush->n_objects; i++) {
         if (flush->objects[i].is_packed) {
-            flush_fail_item(flush->objects[i].item, rc);
+            flush_fail_item(flush->objects[i].item, flush_result_of(rc));
         }
     }
 }
@@ -105,7 +105,7 @@ static void wait_objects(struct flush *flush)
         if (rc != 0 && object->item == NULL) {
             fail_packed(flush, rc);
         } else if (rc != 0 && object->is_live) {
-            flush_fail_item(object->item, rc);
+            flush_fail_item(object->item, flush_result_of(rc));
         }
     }
 }
@@ -117,11 +117,11 @@ static void move_objects(struct flush *flush)
     for (size_t i = 0; i < flush->n_objects; i++) {
         struct flush_object *object = &flush->objects[i];
 
-        if (object->is_live && !object->is_packed && object->item->rc == 0 &&
-            !flush_is_in_pool(object)) {
-            object->item->rc =
+        if (object->is_live && !object->is_packed &&
+            flush_item_is_ok(object->item) && !flush_is_in_pool(object)) {
+            object->item->result = flush_result_of(
                 log_copy_get(object->log, file_pool(object->item->file),
-                             flush->wait, &object->log);
+                             flush->wait, &object->log));
         }
     }
 }
@@ -150,7 +150,7 @@ static void sync_objects(struct flush *flush)
         struct flush_item *item = object->item;
         int rc = transient_rc;
 
-        if (!object->is_live || !item->must_sync || item->rc != 0) {
+        if (!object->is_live || !item->must_sync || !flush_item_is_ok(item)) {
             continue;
         }
         if (rc == 0) {
@@ -161,10 +161,7 @@ static void sync_objects(struct flush *flush)
         if (rc != 0 && object->is_packed) {
             fail_packed(flush, rc); /* the files still have their bytes */
         }
-        if (rc == -ESTALE) {
-            item->loss = "nodes lost the blocks before they were synced";
-        }
-        item->rc = rc;
+        item->result = flush_result_of(rc);
     }
 }
 
@@ -173,7 +170,7 @@ static bool is_one_pinned(const struct flush *flush)
 {
     const struct flush_item *item = &flush->items[0];
 
-    return flush->n_items == 1 && item->is_pinned && item->rc == 0 &&
+    return flush->n_items == 1 && item->is_pinned && flush_item_is_ok(item) &&
            !item->is_dropped && flush->n_objects > 0;
 }
 
@@ -190,9 +187,10 @@ static void store_objects(struct flush *flush)
          i++) {
         struct flush_item *item = &flush->items[i];
 
-        item->rc = item->is_taken && file_error_is_transient(item->rc)
-                       ? FLUSH_STALLED
-                       : item->rc;
+        if (item->is_taken &&
+            flush_rule_of(item->result.outcome).stops == STOPS_SHARD) {
+            item->result = flush_result_for(FLUSH_STALLED);
+        }
     }
 }
 
@@ -207,10 +205,9 @@ void flush_store(struct flush *flush)
     if (!is_hopeless) {
         store_objects(flush);
     }
-    if (is_hopeless || (is_pinned && item->rc != 0)) {
+    if (is_hopeless || (is_pinned && !flush_item_is_ok(item))) {
         item->is_inline = true;
         item->basis.must_match = false;
-        item->loss = NULL;
-        item->rc = 0;
+        item->result = flush_result_of(0);
     }
 }

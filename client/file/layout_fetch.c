@@ -7,7 +7,7 @@
  * unknown, and fills them. A page of a later version replaces the layout. */
 #include <sys/param.h>
 
-#include "client/file/file_impl.h"
+#include "client/file/file_view.h"
 
 /* A file that other mounts keep changing never yields a consistent layout.
  * After this many attempts, pages of different versions are accepted. */
@@ -32,17 +32,17 @@ struct fetch {
 };
 
 /* Extend the fetched range by one page. */
-static int fetch_page(struct file *file, struct fetch *fetch)
+static int fetch_page(struct file_view *view, struct fetch *fetch)
 {
-    struct file_meta *meta = file->store->config.meta;
+    struct file_meta *meta = view->store->config.meta;
     struct layout page = { 0 };
     uint64_t offset = fetch->end;
-    int rc = meta->get_layout(meta, file->ino, offset, fetch->limit, &page);
+    int rc = meta->get_layout(meta, view->ino, offset, fetch->limit, &page);
 
     if (rc != 0) {
         return rc;
     }
-    file->store->n_extents_fetched += page.n_extents;
+    view->store->n_extents_fetched += page.n_extents;
     if (offset == fetch->start) {
         fetch->attr = page.attr;
     }
@@ -57,13 +57,15 @@ static int fetch_page(struct file *file, struct fetch *fetch)
 }
 
 /* Fetch pages until they reach `end`. The first extent is kept whole. */
-static int fetch_pages(struct file *file, struct fetch *fetch, uint64_t end)
+static int fetch_pages(struct file_view *view,
+                       struct fetch *fetch,
+                       uint64_t end)
 {
     struct map_extent first;
     int rc;
 
     do {
-        rc = fetch_page(file, fetch);
+        rc = fetch_page(view, fetch);
     } while (rc == 0 && fetch->end < end);
     if (extent_map_find(&fetch->map, 0, &first)) {
         fetch->start = MIN(fetch->start, first.offset);
@@ -73,13 +75,13 @@ static int fetch_pages(struct file *file, struct fetch *fetch, uint64_t end)
 
 /* Choose the first page for `offset`. Shortly after a fetched range, a long
  * page continues that range, because the file is probably read sequentially. */
-static struct fetch plan_locked(const struct file *file, uint64_t offset)
+static struct fetch plan_locked(const struct file_view *view, uint64_t offset)
 {
     uint64_t start = offset - offset % PAGE_ALIGN;
     uint32_t limit = LAYOUT_PAGE_SHORT;
     struct map_extent before;
 
-    if (extent_map_find(&file->layout.complete, start - MIN(start, PAGE_ALIGN),
+    if (extent_map_find(&view->layout.complete, start - MIN(start, PAGE_ALIGN),
                         &before) &&
         map_extent_end(&before) <= offset) {
         start = map_extent_end(&before);
@@ -88,98 +90,101 @@ static struct fetch plan_locked(const struct file *file, uint64_t offset)
     return (struct fetch){ .start = start, .end = start, .limit = limit };
 }
 
-static bool can_fill_locked(const struct file *file, const struct fetch *fetch)
+static bool can_fill_locked(const struct file_view *view,
+                            const struct fetch *fetch)
 {
-    return file_has_layout_locked(file) && !fetch->is_mixed &&
-           fetch->attr.data_version >= file->layout_base &&
-           fetch->attr.data_version <= file->layout_version &&
-           file->layout.extents.count < KEPT_EXTENTS_MAX &&
-           file->layout.complete.count < KEPT_RANGES_MAX;
+    return file_view_has_layout(view) && !fetch->is_mixed &&
+           fetch->attr.data_version >= view->layout_base &&
+           fetch->attr.data_version <= view->layout_version &&
+           view->layout.extents.count < KEPT_EXTENTS_MAX &&
+           view->layout.complete.count < KEPT_RANGES_MAX;
 }
 
-static int replace_locked(struct file *file, struct fetch *fetch)
+static int replace_locked(struct file_view *view, struct fetch *fetch)
 {
-    file_drop_layout_locked(file);
-    file_set_attr_locked(file, &fetch->attr);
-    file_begin_layout_locked(file, &fetch->attr);
-    file->layout.extents = fetch->map;
+    file_view_drop_layout(view);
+    file_view_set_attr(view, &fetch->attr);
+    file_view_begin_layout(view, &fetch->attr);
+    view->layout.extents = fetch->map;
     fetch->map = (struct extent_map){ 0 };
-    return extent_map_add(&file->layout.complete, fetch->start, fetch->end);
+    return extent_map_add(&view->layout.complete, fetch->start, fetch->end);
 }
 
 /* Take over what was fetched. Errors: -ESTALE the file has changed since, and
  * `anyway` is not set; -ENOMEM */
-static int install_locked(struct file *file, struct fetch *fetch, bool anyway)
+static int install_locked(struct file_view *view,
+                          struct fetch *fetch,
+                          bool anyway)
 {
     bool is_stale =
-        fetch->is_mixed || (file_has_attr_locked(file) &&
-                            fetch->attr.data_version < file->attr.data_version);
+        fetch->is_mixed || (file_view_has_attr(view) &&
+                            fetch->attr.data_version < view->attr.data_version);
     int rc;
 
-    file_drop_old_layout_locked(file);
-    if (can_fill_locked(file, fetch)) {
-        rc = layout_map_fill(&file->layout, &fetch->map, fetch->start,
+    file_view_drop_old_layout(view);
+    if (can_fill_locked(view, fetch)) {
+        rc = layout_map_fill(&view->layout, &fetch->map, fetch->start,
                              fetch->end);
     } else if (is_stale && !anyway) {
         return -ESTALE;
     } else {
-        rc = replace_locked(file, fetch);
+        rc = replace_locked(view, fetch);
     }
     if (rc != 0) {
-        file_drop_layout_locked(file);
+        file_view_drop_layout(view);
     }
     return rc;
 }
 
 /* Fetch and install pages up to `end`; the lock is released meanwhile. */
-static int load_locked(struct file *file,
+static int load_locked(struct file_view *view,
                        struct fetch *fetch,
                        uint64_t end,
                        bool anyway)
 {
-    bool is_first = file->loading_offset == LOADING_NONE;
+    bool is_first = view->loading_offset == LOADING_NONE;
     int rc;
 
     if (is_first) {
-        file->loading_offset = fetch->start;
+        view->loading_offset = fetch->start;
     }
-    (void)pthread_mutex_unlock(&file->lock);
-    rc = fetch_pages(file, fetch, end);
-    (void)pthread_mutex_lock(&file->lock);
+    (void)pthread_mutex_unlock(view->lock);
+    rc = fetch_pages(view, fetch, end);
+    (void)pthread_mutex_lock(view->lock);
     if (is_first) {
-        file->loading_offset = LOADING_NONE;
-        (void)pthread_cond_broadcast(&file->changed);
+        view->loading_offset = LOADING_NONE;
+        (void)pthread_cond_broadcast(&view->changed);
     }
     if (rc == 0) {
-        rc = install_locked(file, fetch, anyway);
+        rc = install_locked(view, fetch, anyway);
         rc = rc == -ESTALE ? 0 : rc;
     }
     extent_map_clear(&fetch->map);
     return rc;
 }
 
-int file_load_layout_locked(struct file *file, uint64_t offset, uint64_t length)
+int file_view_load(struct file_view *view, uint64_t offset, uint64_t length)
 {
     uint64_t start = MIN(offset, FILE_SIZE_MAX - 1);
     uint64_t end = start + MIN(MAX(length, 1), FILE_SIZE_MAX - start);
     unsigned n = 0;
     int rc = 0;
 
-    file_drop_old_layout_locked(file);
+    file_view_drop_old_layout(view);
     while (rc == 0) {
-        uint64_t unknown = layout_map_first_unknown(&file->layout, start, end);
+        uint64_t unknown = layout_map_first_unknown(&view->layout, start, end);
         struct fetch fetch;
 
-        if (unknown == end && file_has_attr_locked(file)) {
+        if (unknown == end && file_view_has_attr(view)) {
             break;
         }
         /* After a change, what is known may be lost again during the fetch. */
-        fetch = plan_locked(file, n == 0 && unknown < end ? unknown : start);
-        if (file->loading_offset == fetch.start) {
-            (void)pthread_cond_wait(&file->changed, &file->lock);
-            file_drop_old_layout_locked(file);
+        fetch = plan_locked(view, n == 0 && unknown < end ? unknown : start);
+        if (view->loading_offset == fetch.start) {
+            (void)pthread_cond_wait(&view->changed, view->lock);
+            file_view_drop_old_layout(view);
         } else {
-            rc = load_locked(file, &fetch, end, ++n >= CHANGES_MAX);
+            rc = load_locked(view, &fetch, end, ++n >= CHANGES_MAX);
         }
     }
     return rc;
@@ -189,14 +194,15 @@ int file_load_layout(struct file *file,
                      bool *ret_fetched,
                      uint64_t *ret_version)
 {
+    struct file_view *view = file_view(file);
     int rc = 0;
 
-    LOCK_GUARD(&file->lock);
-    file_drop_old_layout_locked(file);
-    *ret_fetched = !file_has_layout_locked(file);
+    LOCK_GUARD(view->lock);
+    file_view_drop_old_layout(view);
+    *ret_fetched = !file_view_has_layout(view);
     if (*ret_fetched) {
-        rc = file_load_layout_locked(file, 0, 1);
+        rc = file_view_load(view, 0, 1);
     }
-    *ret_version = file->layout_version;
+    *ret_version = view->layout_version;
     return rc;
 }

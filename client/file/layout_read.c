@@ -6,7 +6,7 @@
 
 #include "common/array.h"
 
-#include "client/file/file_impl.h"
+#include "client/file/file_view.h"
 
 /* The read-ahead distance starts here, and grows with the bytes read. */
 #define AHEAD_MIN ((uint64_t)2 << 20)

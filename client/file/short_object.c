@@ -3,7 +3,7 @@
 #include <assert.h>
 #include <string.h>
 
-#include "client/file/file_impl.h"
+#include "client/file/file_store.h"
 
 /* Short objects may hold this fraction of cache_size, which is a third of the
  * write memory. */

@@ -196,7 +196,7 @@ void fs_record_handle(struct fs_file *handle, uint64_t opened_by);
 
 /* -------------------------------------------------------------- fs_change.c */
 
-/* Begin a call that changes the inode (client/file/file_fence.c). `handle` is
+/* Begin a call that changes the inode (file_begin_change()). `handle` is
  * the open file of the call, or NULL. On success the caller passes `*ret_file`,
  * which may be NULL, to fs_change_end().
  * Errors: -EIO the file is fenced because a lock on it has expired */

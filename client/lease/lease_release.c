@@ -1,6 +1,29 @@
 /* Returning leases. Each shard that has recalled one gets a worker, so that an
- * unreachable shard delays no other. Another worker returns idle leases, and
- * those of directories while too many names are cached. */
+ * unreachable shard delays no other. A recall takes this path:
+ *
+ * 1. leases_recall() marks the lease, and wakes that worker.
+ * 2. Once the mount's turn is over, end_turns() collects the lease with others
+ *    of its shard, and calls release(). No other thread changes them meanwhile.
+ * 3. stop_using() registers the file's locks at the shard, ends local changes,
+ *    and waits for those in progress.
+ * 4. release() flushes the shard (L3), and all shards if a lock passes on (W5).
+ * 5. give_part() sends GiveLeases, and lease_settle() removes the lease.
+ *
+ * Another worker, lease_trim_step(), calls release() for idle leases, and for
+ * those of directories while too many names are cached.
+ *
+ * This can go wrong:
+ *
+ * - The shard is unreachable in steps 3 to 5. The lease stays in the table
+ * (L6), but is not used, until it is idle or the shard repeats its recall. If
+ * its locks could not be registered, the mount goes on granting them.
+ * - The nodes do not take the data of an open file. The flush leaves it behind,
+ *   and the file keeps its lease until the data is committed or late (W6). The
+ *   lease of its directory is returned nevertheless.
+ * - The shard refuses data or an op. That is reported to the programs
+ *   concerned, and does not delay the return.
+ * - The inode has moved to another shard. Its lease is left for a batch of that
+ *   shard. */
 #include <assert.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -29,6 +52,7 @@ static int give(struct leases *leases,
     struct session_result result;
     int rc;
 
+    assert(n > 0 && n <= LEASE_BATCH_MAX);
     body.ino = inos;
     body.n_ino = n;
     body.kinds = kinds;
@@ -45,6 +69,7 @@ static int stop_using(struct leases *leases, const struct lease_batch *batch)
     int64_t until_ms;
     int rc = 0;
 
+    assert(batch->n > 0 && batch->n_recalled <= batch->n);
     /* Locks first: a program may need its file lease to get to the unlock. */
     for (size_t i = 0; i < batch->n_recalled && rc == 0; i++) {
         struct lease *lease = batch->leases[i];
@@ -107,6 +132,7 @@ static int give_part(struct leases *leases,
         if (lease->has_locks == has_locks && !must_keep(leases, lease->ino) &&
             meta_client_shard(leases->config.meta, lease->ino) ==
                 batch->shard) {
+            assert(lease->kind == LEASE_UNUSED); /* its use has ended */
             given[n] = lease;
             inos[n++] = lease->ino;
         }
@@ -135,10 +161,7 @@ static bool passes_locks(const struct lease_batch *batch)
 }
 
 /* The leased inodes reveal nothing about the promises for another shard, which
- * are younger than their changes (W5). A lock stands for everything.
- *
- * After an error the leases stay in the table (L6), until they are idle or
- * recalled again. */
+ * are younger than their changes (W5). A lock stands for everything. */
 static int release(struct leases *leases, const struct lease_batch *batch)
 {
     int rc = stop_using(leases, batch);
@@ -228,6 +251,7 @@ static int64_t end_turns(void *context)
     int rc = batch.n > 0 ? release(returner->leases, &batch) : 0;
     int64_t delay_ms = next_ms - clock_mono_ms();
 
+    assert(batch.n == 0 || batch.n_recalled > 0);
     if (rc != 0) {
         log_warn("cannot release a recalled lease, retrying ino=%#llx error=%s",
                  (unsigned long long)first, err_text(rc));
@@ -247,6 +271,7 @@ static void wake_returner(struct leases *leases, uint32_t shard)
         returner->is_running = worker_start(&returner->worker, "lease-return",
                                             end_turns, returner, 0) == 0;
     }
+    assert(!returner->is_running || returner->shard == shard);
     worker_wake(&returner->worker);
 }
 

@@ -15,7 +15,7 @@
  * 3. Otherwise, and below feature level 4, an op is sent again only with
  *    conditions under which it destroys nothing, and the failure of the second
  *    attempt may show that the first has succeeded. For a commit, the shard's
- *    record of the file's last writer decides (client/file/file_outcome.c). */
+ *    record of the file's last writer decides (client/file/file_state.c). */
 #pragma once
 
 #include <stdbool.h>

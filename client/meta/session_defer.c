@@ -1,16 +1,30 @@
 /* Sending deferred ops: those that have returned success to applications but
- * have not reached their shard.
+ * have not reached their shard. session_defer() has put each into its shard's
+ * queue, oldest first. From there an op takes this path:
  *
- * Each shard has a queue, oldest first. One thread at a time sends its front,
- * in messages of many ops. An op that is submitted while others are queued
- * joins the queue, and its thread sends everything up to it, so the shard
- * applies ops in call order. A sent op keeps its sequence number across
- * retries, and is applied once.
+ * 1. session_flush() reaches flush_queue(), whose thread becomes the queue's
+ *    only sender. A commit of data joins the queue there, so the shard applies
+ *    everything in call order (session_submit_writes()).
+ * 2. send_first() calls send_front() for one message after another.
+ * 3. begin_ops() gives the op a sequence number, and makes it depend on the op
+ *    before it. Nothing is thus applied after a failure until the mount has
+ *    seen it.
+ * 4. take_results() reads the reply, and complete_first() ends the promise.
  *
- * Each op of a message depends on the one before it (Op.depends_on), so nothing
- * is applied after a failure until the mount has seen it. The mount then
- * cancels what would destroy data (session_promise.c), and sends the rest as
- * new ops. */
+ * This can go wrong:
+ *
+ * - No reply arrives. The ops stay queued with their sequence numbers, so they
+ *   are applied once. The mount makes no promise for the shard until a send
+ *   succeeds. A commit leaves the queue, and is in doubt.
+ * - The shard refuses one op. complete_first() reports the loss, and cancels
+ *   what would destroy data (W2). take_back() lets the rest go as new ops.
+ * - The shard rejects the whole message, as when it is full. send_one() sends
+ *   the first op alone, which is lost only if it is rejected again.
+ * - The session has expired. session_take_over_lost() finds out which ops were
+ *   applied, and makes the others late ops of the new session (W3). A commit
+ *   fails instead, and its flush restarts.
+ * - The op's slot has moved, or another client has taken the name of a late op.
+ *   take_reply() has it sent to the new shard, or under a conflict name. */
 #include <assert.h>
 #include <errno.h>
 #include <sys/param.h>
@@ -52,6 +66,7 @@ static int begin_sending_locked(struct session *session,
         (void)clock_cond_wait(&session->room, &session->lock,
                               now_ms + SLICE_MS);
     }
+    assert(TAILQ_EMPTY(&shard->queue) == (shard->n_deferred == 0));
     shard->is_sending = true;
     shard->sending_since_ms = clock_mono_ms();
     return 0;
@@ -76,6 +91,7 @@ static void complete_first(struct session *session,
     (void)pthread_cond_broadcast(&session->room);
     (void)pthread_mutex_unlock(&session->lock);
     if (first->result != NULL) {
+        assert(!first->is_done);
         first->rc = rc;
         first->is_done = true;
         return;
@@ -130,6 +146,7 @@ static bool begin_one_locked(struct session *session,
 {
     Gabion__Op *op = deferred->op;
 
+    assert(shard->is_sending);
     while (op->sequence == 0 && is_known_locked(session, shard, deferred) &&
            sequence_window_is_full(&shard->window)) {
         if (!may_wait) {
@@ -202,6 +219,7 @@ static size_t count_applied(const Gabion__SubmitReply *reply)
 static void take_back(struct session *session, struct session_shard *shard)
 {
     LOCK_GUARD(&session->lock);
+    assert(shard->is_sending);
     for (struct deferred *next = TAILQ_FIRST(&shard->queue);
          next != NULL && next->op->sequence != 0;
          next = TAILQ_NEXT(next, link)) {
@@ -222,6 +240,7 @@ static size_t take_reply(struct session *session,
 {
     bool is_taken = false;
 
+    assert(n <= reply->n_result);
     for (size_t i = 0; i < n; i++) {
         struct deferred *first = TAILQ_FIRST(&shard->queue);
         const Gabion__OpResult *result = reply->result[i];
@@ -303,6 +322,7 @@ static int send_front(struct session *session,
     if (submission.n_ops == 0) {
         return rc; /* the caller retries under the new session */
     }
+    assert(submission.n_ops <= limit && ops[0]->depends_on == 0);
     number = ops[0]->session;
     rc = session_call(session, &submission, &reply);
     session_clear_abandoned(ops[0]);
@@ -330,6 +350,7 @@ static bool drop_cancelled(struct session *session, struct session_shard *shard)
     bool is_cancelled;
 
     (void)pthread_mutex_lock(&session->lock);
+    assert(shard->is_sending && shard->n_deferred > 0);
     is_cancelled = is_cancelled_locked(session, TAILQ_FIRST(&shard->queue));
     past = TAILQ_FIRST(&shard->queue)->past;
     (void)pthread_mutex_unlock(&session->lock);
@@ -352,6 +373,7 @@ static void protect_commit(struct session *session,
     const struct deferred *last = TAILQ_FIRST(&shard->queue);
 
     LOCK_GUARD(&session->lock);
+    assert(n > 0 && n <= shard->n_deferred);
     while (--n > 0) {
         last = TAILQ_NEXT(last, link);
     }
@@ -405,6 +427,7 @@ static int send_first(struct session *session,
             protect_commit(session, shard, n);
             rc = send_one(session, index, deadline_ms, &n_done);
         }
+        assert(n_done <= n);
         n -= n_done;
         if (rc == 0) {
             rc = session_take_over_lost(session, shard, deadline_ms);
@@ -444,6 +467,7 @@ static int flush_queue(struct session *session,
         rc = send_first(session, index, n, deadline_ms);
         (void)pthread_mutex_lock(&session->lock);
         if (own != NULL && !own->is_done) {
+            assert(rc != 0); /* or its caller would take it for applied */
             session_queue_withdraw_locked(shard, own);
         }
         assert(shard->is_sending);

@@ -34,6 +34,7 @@ unit_tests = {
   'client/file/test_file_window.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c', 'lib/file_shard.c'],
   'client/file/test_file_layout.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c', 'lib/file_shard.c'],
   'client/file/test_file_model.c': ['lib/file_fake.c', 'lib/file_nodes.c', 'lib/file_shard.c'],
+  'client/file/test_flush_outcome.c': ['lib/file_fake.c', 'lib/file_fixture.c', 'lib/file_nodes.c', 'lib/file_shard.c'],
   'client/inode/test_dir_placement.c': [],
   'client/inode/test_dir_slot.c': [],
   'client/inode/test_inode.c': [],

@@ -598,7 +598,7 @@ START_TEST(a_truncation_does_not_overtake_a_copy)
     OK(mount_sim_write(mounts[0], "d/copy", true, false,
                        (const uint8_t *)"older", 5));
     set_attr(0, "d/log", (struct fs_setattr){ .valid = FS_SET_SIZE });
-    ck_assert_uint_ge(log->file->since,
+    ck_assert_uint_ge(log->file->order.since,
                       session_last_deferred(callers[0].client->session));
     OK(fs_close(log, NULL, NULL));
     expect_text(1, "d/log", "");

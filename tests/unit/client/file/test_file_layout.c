@@ -73,7 +73,7 @@ START_TEST(opening_and_reading_fetch_one_short_page_each)
     expect_extent((MIDDLE + 100) * STRIDE, MIDDLE + 100);
     expect_extent(0, 0);
     ck_assert_uint_eq(n_fetched(), 2 * PAGE);
-    ck_assert_uint_eq(file->layout.extents.count, 2 * PAGE);
+    ck_assert_uint_eq(file->view.layout.extents.count, 2 * PAGE);
     close_files();
 }
 END_TEST

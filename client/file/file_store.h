@@ -1,0 +1,71 @@
+/* What the files of a mount share. Private to this folder. */
+#pragma once
+
+#include <pthread.h>
+#include <stdatomic.h>
+#include <sys/queue.h>
+
+#include "common/hash_table.h"
+#include "common/log.h"
+#include "common/thread/lock_guard.h"
+#include "common/thread/worker.h"
+
+#include "client/data/fetch.h"
+#include "client/data/read_cache.h"
+#include "client/data/stripe_log.h"
+#include "client/data/unsynced.h"
+#include "client/file/file.h"
+
+/* A bit for the policy of file_store_env(), which is never stored. Blocks are
+ * up to LARGE_BLOCK_FACTOR times the cluster's unit, which saves RPCs. */
+#define ENV_LARGE_BLOCKS   (1u << 31)
+#define LARGE_BLOCK_FACTOR 4u
+#define LARGE_STRIPE_MAX   (4u << 20) /* data bytes */
+
+/* How often `writeback` runs while data is dirty or not yet durable. */
+#define FILE_STORE_TICK_MS 250
+
+struct file_store {
+    struct file_store_config config;
+    struct log_env env;          /* of the configured policy; owns its window */
+    struct log_outage outage;    /* for env */
+    struct io_window *reads;     /* owned */
+    struct write_memory *memory; /* owned */
+    struct read_cache *cache;    /* owned */
+    struct unsynced unsynced;
+    int64_t retry_ms;             /* when writeback next retries a stuck file */
+    _Atomic bool is_failing;      /* the last commit attempt failed */
+    _Atomic uint64_t n_dirtied;   /* the last dirty_number */
+    _Atomic uint64_t n_writes;    /* the last write_number */
+    _Atomic uint64_t n_losses;    /* of all files, also the freed ones */
+    _Atomic int refusal_rc;       /* see file_store_refusal() */
+    _Atomic size_t n_refused;     /* files with is_refused set */
+    _Atomic uint64_t promised;    /* the sum over the files */
+    _Atomic size_t n_left;        /* files with is_left set */
+    _Atomic uint64_t short_bytes; /* buffers held by short objects */
+    _Atomic uint64_t n_cursors;   /* layout cursors that may cache */
+    _Atomic uint64_t n_extents_fetched;
+    _Atomic uint64_t n_commits;     /* the last file_commit.id */
+    _Atomic uint64_t recorded_size; /* the sum over the files */
+    int64_t trim_ms;                /* when writeback trims the ledger */
+    struct worker writeback;
+    _Atomic int64_t delayed_ms;     /* when an fsync last met closed files */
+    _Atomic int64_t eager_until_ms; /* until then, closes limit their backlog */
+    struct log_limit flush_limit;   /* for writeback failures */
+    struct log_limit sync_limit;    /* for background sync failures */
+    pthread_mutex_t lock;           /* guards all below */
+    TAILQ_HEAD(, file_order) dirty; /* counted, oldest first */
+    uint64_t followed;              /* the greatest file_order.follows */
+    struct hash_table policies;     /* owned: never shrinks */
+    struct hash_table files;        /* by inode number */
+};
+
+/* Wait until write memory may be available, flushing files to free some if
+ * necessary. No lock may be held. Errors: those of the flush, if it freed
+ * nothing */
+MUST_CHECK int file_store_wait_memory(struct file_store *store,
+                                      uint64_t changes);
+
+/* The parameters for creating objects of the policy. Borrowed; valid as long as
+ * the store. Returns NULL when out of memory. */
+const struct log_env *file_store_env(struct file_store *store, uint32_t policy);

@@ -1,0 +1,145 @@
+/* A file as the programs of this mount see it. Private to this folder.
+ *
+ * A byte is looked up, newest first, in `active` (recently written), `flushing`
+ * (being committed) and `layout` (committed). The view owns the cache of the
+ * committed file, and only reads the pending data. Every function that takes a
+ * view needs its lock held. */
+#pragma once
+
+#include "common/state_machine.h"
+
+#include "client/data/layout_map.h"
+#include "client/data/pending.h"
+#include "client/data/readahead.h"
+#include "client/file/file_store.h"
+
+#define FILE_SIZE_MAX ((uint64_t)INT64_MAX)
+
+/* The loading_offset while no thread fetches the layout. */
+#define LOADING_NONE UINT64_MAX
+
+/* What is cached of the committed file. */
+enum file_known_state {
+    KNOWN_NOTHING,
+    KNOWN_ATTR,
+    KNOWN_LAYOUT /* `attr`, and parts of the layout at layout_version */
+};
+
+/* The committed data that is inline: see file_inline.c. */
+struct file_inlined {
+    struct extent_map ranges; /* committed since the last packing */
+    uint64_t end;             /* of the last inline write */
+    int64_t pack_after_ms;    /* earliest next packing; clock_mono_ms() */
+    bool is_known;            /* little is inline apart from `ranges` */
+    bool is_synced_here;      /* has small synced writes of this mount */
+};
+
+struct file_view {
+    struct file_store *store; /* borrowed */
+    uint64_t ino;
+    pthread_mutex_t *lock;          /* borrowed: the file's; guards all below */
+    const struct pending *active;   /* borrowed */
+    const struct pending *flushing; /* borrowed */
+
+    state_id known_state;  /* enum file_known_state */
+    struct file_attr attr; /* latest from the shard */
+    struct layout_map layout;
+    uint64_t layout_version; /* data version of layout */
+    uint64_t layout_base;    /* see layout_fetch.c */
+    uint64_t fetched_size;   /* file size when layout was fetched */
+    uint64_t truncated_size; /* largest size before a local truncation */
+    uint64_t loading_offset; /* of the first page that is being fetched */
+    pthread_cond_t changed;  /* signaled when that becomes LOADING_NONE */
+    struct file_inlined inlined;
+    struct readahead readahead;
+};
+
+struct file_view *file_view(struct file *file);
+
+static inline bool file_view_has_attr(const struct file_view *view)
+{
+    return view->known_state != KNOWN_NOTHING;
+}
+
+static inline bool file_view_has_layout(const struct file_view *view)
+{
+    return view->known_state == KNOWN_LAYOUT;
+}
+
+/* The file size that applications on this mount see. If `attr` is not known,
+ * the result covers only the pending data. */
+uint64_t file_view_size(const struct file_view *view);
+
+/* The latest ctime that is known, apart from that of `active`. */
+int64_t file_view_ctime(const struct file_view *view);
+
+/* Whether data written at `offset` must be durable before it is committed,
+ * because its loss would take durable data with it. */
+bool file_view_is_replaced_at(const struct file_view *view, uint64_t offset);
+
+/* Whether the generation removes or overwrites committed data. */
+bool file_view_is_destroyed_by(const struct file_view *view,
+                               const struct pending *pending);
+
+/* The location of a contiguous range of file data. */
+struct file_piece {
+    uint64_t length;        /* of the range, in bytes */
+    struct source *source;  /* borrowed; NULL: `data`, or a hole */
+    uint64_t source_offset; /* of the first byte */
+    uint64_t run;           /* bytes in the whole extent of the source */
+    const uint8_t *data;    /* bytes in memory; NULL: `source`, or a hole */
+    bool is_unknown;        /* the layout must be loaded first */
+};
+
+/* The bytes offset..end-1 of an extent, or of a hole if that is NULL. */
+struct file_piece file_piece_of(const struct map_extent *extent,
+                                uint64_t offset,
+                                uint64_t end);
+
+/* Look up the contiguous range that starts at `offset`, up to `end`. */
+void file_view_find(const struct file_view *view,
+                    uint64_t offset,
+                    uint64_t end,
+                    struct file_piece *ret_piece);
+
+/* Fetch the attributes and the layout of a range, as far as they are not
+ * cached. Other ranges may be dropped. The file's lock must be held; it is
+ * released during the RPCs. Errors: those of get_layout(); -EPROTO; -ENOMEM */
+MUST_CHECK int file_view_load(struct file_view *view,
+                              uint64_t offset,
+                              uint64_t length);
+
+/* Store the attributes that the shard returned for a change by this mount. */
+void file_view_set_attr(struct file_view *view, const struct file_attr *attr);
+
+/* The shard has committed `write`, and returned `attr`. */
+void file_view_commit(struct file_view *view,
+                      const struct file_write *write,
+                      const struct file_attr *attr);
+
+/* The shard has removed from..to-1 (nothing if they are equal), and returned
+ * `attr`. */
+void file_view_cut(struct file_view *view,
+                   uint64_t from,
+                   uint64_t to,
+                   const struct file_attr *attr);
+
+/* Committed data is being removed. What is written in its place replaces it. */
+void file_view_note_removal(struct file_view *view);
+
+/* Start a layout, with no byte known yet, of the file as `attr` describes it.
+ * The old one must have been dropped. */
+void file_view_begin_layout(struct file_view *view,
+                            const struct file_attr *attr);
+
+void file_view_drop_layout(struct file_view *view);
+
+/* Drop the cached attributes, and the layout with them. */
+void file_view_drop_attr(struct file_view *view);
+
+/* Drop the cached layout if a later data version of the file is known. */
+void file_view_drop_old_layout(struct file_view *view);
+
+/* Note a small synced write, and return whether it may be committed inline.
+ * `is_urgent`: a lock waits for it. */
+bool file_view_admit_inline(struct file_view *view, bool is_urgent);
