@@ -423,7 +423,8 @@ static int send_first(struct session *session,
             rc =
                 send_front(session, index, next_limit(n), deadline_ms, &n_done);
         }
-        if (is_refusal(rc)) {
+        /* If ops have results, only a new session was refused. */
+        if (is_refusal(rc) && n_done == 0) {
             protect_commit(session, shard, n);
             rc = send_one(session, index, deadline_ms, &n_done);
         }

@@ -193,7 +193,11 @@ static int apply_op(struct meta_fake *fake,
     struct meta_fake_op *noted;
 
     if (op->body_case == GABION__OP__BODY_OPEN_SESSION) {
-        return open_session(fake, shard, op, result);
+        return fake->expires_at != 0 ? ENOSPC
+                                     : open_session(fake, shard, op, result);
+    }
+    if (fake->expires_at != 0 && ino_of(op) == fake->expires_at) {
+        shard->lost_session = op->session;
     }
     if (op->session <= shard->lost_session || op->session > shard->attached) {
         return ESTALE;

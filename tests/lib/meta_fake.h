@@ -83,6 +83,8 @@ struct meta_fake {
     uint64_t too_big;            /* there is no room for a message with an op
                                     of this inode; 0: there is */
     int too_big_error;           /* that is said then; 0: ENOSPC */
+    uint64_t expires_at;         /* an op of this inode finds its session lost,
+                                    and no room for a new one; 0: none */
     uint64_t far_ino;            /* what "far" stands for, at another shard */
     unsigned n_far_gone;         /* times that it is not there when asked for */
     unsigned n_far_open;         /* times that it then has no name */

@@ -620,6 +620,20 @@ START_TEST(what_the_lost_session_had_done_is_no_loss)
 }
 END_TEST
 
+START_TEST(a_refused_renewal_in_mid_message_keeps_the_rest)
+{
+    connect_to_fake(1);
+    ck_assert_int_eq(defer(10), 0);
+    ck_assert_int_eq(defer(11), 0);
+    (void)pthread_mutex_lock(&fake.lock);
+    fake.expires_at = 11;
+    (void)pthread_mutex_unlock(&fake.lock);
+    ck_assert_int_eq(session_flush(session, 0, UINT64_MAX), -ENOSPC);
+    ck_assert_uint_eq(session_n_deferred(session), 1);
+    ck_assert_uint_eq(n_refused, 0);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("session_defer");
@@ -641,6 +655,7 @@ int main(void)
     tcase_add_test(tcase, bytes_given_up_in_numbers_do_not_wedge_the_mount);
     tcase_add_test(tcase, many_ops_go_in_several_messages);
     tcase_add_test(tcase, a_refusal_is_told);
+    tcase_add_test(tcase, a_refused_renewal_in_mid_message_keeps_the_rest);
     tcase_add_test(tcase, what_has_no_room_does_not_hold_up_the_others);
     tcase_add_test(tcase, an_op_that_no_shard_takes_is_refused);
     tcase_add_test(tcase, nobody_misses_attributes_of_what_is_gone);
