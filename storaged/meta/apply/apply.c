@@ -74,6 +74,29 @@ int apply_add_attr(struct apply *apply, const struct meta_inode *inode)
     return rc;
 }
 
+struct meta_inode apply_inode_of_attr(const Gabion__Attr *attr)
+{
+    return (struct meta_inode){
+        .ino = attr->ino,
+        .mode = attr->mode,
+        .nlink = attr->nlink,
+        .uid = attr->uid,
+        .gid = attr->gid,
+        .rdev = attr->arrived_ns != 0 ? (uint64_t)attr->arrived_ns : attr->rdev,
+        .size = attr->size,
+        .allocated = attr->allocated,
+        .atime_ns = attr->atime_ns,
+        .mtime_ns = attr->mtime_ns,
+        .ctime_ns = attr->ctime_ns,
+        .data_version = attr->data_version,
+        .n_xattrs = attr->has_xattrs ? 1 : 0,
+        .has_annotation = attr->has_annotation,
+        .parent = attr->parent,
+        .policy = attr->policy,
+        .flags = meta_retention_flags(attr),
+    };
+}
+
 int apply_get_unlocked(struct apply *apply,
                        uint64_t ino,
                        struct meta_inode *ret_inode)

@@ -1,4 +1,30 @@
-/* Commits of written objects. */
+/* Applies CommitWrites, which makes written data part of files. The client has
+ * stored the blocks of the objects already; small data is in the op itself.
+ *
+ * apply_commit_writes() first checks the whole op. check_objects() enters its
+ * objects in the tally, which is in memory, and check_file() checks each file's
+ * extents, leases and versions. From then on nothing can refuse the op, so it
+ * changes all of its files or none. For each file, commit_file() calls
+ * write_data(): cut() punches the holes and sets the size, and write_extents()
+ * clears each range and inserts the new extents. commit_file() then sets the
+ * attributes, writes the inode and adds it to the result. At last the
+ * dispatcher writes the tally, and objects that no extent refers to become
+ * garbage.
+ *
+ * What can go wrong:
+ *
+ * - A transaction has locked the file, or another session has leased it or
+ * these bytes. The op gets EINPROGRESS, and the leader submits it again later.
+ * - The file has been freed. It is skipped, and has inode 0 in the result.
+ * - The shard has refused an object, whose blocks may be deleted by now
+ *   (apply_refuse.c), or the file is retained or sealed. The op gets ESTALE.
+ * - The commit is late, and another client has written the file since. The op
+ *   gets EUCLEAN, or ESTALE if it is from an old mount (apply_late.c).
+ * - A mount repeats the commit in a new session, after its data was overwritten
+ *   and became garbage. is_past() skips those extents, so the newer data stays.
+ *
+ * Publish and Clone write their extents with the last three functions. */
+#include <assert.h>
 #include <errno.h>
 
 #include "common/crypto/inline_cipher.h"
@@ -181,6 +207,7 @@ static int write_extents(struct apply *apply,
     size_t next;
     uint64_t end = 0;
 
+    assert(!apply->is_trial);
     for (size_t i = 0; i < file->n_extent; i = next) {
         uint64_t from = file->extent[i]->offset;
         int rc;
@@ -191,6 +218,7 @@ static int write_extents(struct apply *apply,
             continue;
         }
         end = run_end(apply, op, file, i, &next);
+        assert(next > i && next <= file->n_extent);
         rc = meta_cut_clear(apply->db, inode, from, end);
         for (size_t j = i; rc == 0 && j < next; j++) {
             struct meta_extent extent = to_meta_extent(op, file->extent[j]);
@@ -219,6 +247,7 @@ static int cut(struct apply *apply,
     uint64_t budget = META_CUT_ROWS_MAX;
     int rc = 0;
 
+    assert(file->end <= FILE_SIZE_MAX); /* check_file() */
     if (file->n_hole == 0 && !file->sets_size) {
         return 0;
     }
@@ -230,6 +259,7 @@ static int cut(struct apply *apply,
     for (size_t i = 0; rc == 0 && i < file->n_hole; i++) {
         const Gabion__ByteRange *hole = file->hole[i];
 
+        assert(hole->length <= FILE_SIZE_MAX - hole->offset);
         rc = meta_cut_punch(apply->db, inode, hole->offset,
                             hole->offset + hole->length, &budget);
     }
@@ -268,8 +298,10 @@ static int write_data(struct apply *apply,
     uint64_t version = inode->data_version;
     bool is_void = file->n_extent == 0 && file->n_hole == 0 &&
                    apply_file_is_void_truncation(apply, inode, file->end);
-    int rc = cut(apply, op, file, inode);
+    int rc;
 
+    assert(S_ISREG(inode->mode)); /* check_file() */
+    rc = cut(apply, op, file, inode);
     if (rc == 0) {
         rc = write_extents(apply, op, file, inode);
     }
@@ -292,6 +324,7 @@ static int set_with_data(struct apply *apply,
                          const Gabion__FileWrite *file,
                          struct meta_inode *inode)
 {
+    assert(file->set == NULL || (file->set->valid & ~VALID_WITH_BYTES) == 0);
     if (file->mtime_ns != 0) {
         inode->mtime_ns = file->mtime_ns;
     }
@@ -324,6 +357,7 @@ static int commit_file(struct apply *apply,
     struct meta_inode inode;
     int rc = apply_get_unlocked(apply, file->ino, &inode);
 
+    assert(rc != -EINPROGRESS); /* check_file() has found no lock */
     if (rc == -ENOENT) {
         return apply_add_attr(apply, NULL);
     }
@@ -356,6 +390,7 @@ int apply_commit_writes(struct apply *apply, const Gabion__CommitWrites *op)
         rc = check_file(apply, op, op->file[i]);
     }
     for (size_t i = 0; rc == 0 && i < op->n_file; i++) {
+        assert(apply->result->n_attr == i); /* clients go by position */
         rc = commit_file(apply, op, op->file[i]);
     }
     return rc;
@@ -371,6 +406,7 @@ int apply_check_content(struct apply *apply,
         rc = is_past(apply, content, file->extent[i]) ? -ESTALE : 0;
     }
     /* Otherwise a transaction's Begin would store the objects as garbage. */
+    assert(apply->is_trial);
     meta_object_tally_reset(&apply->db->tally);
     return rc;
 }
@@ -381,6 +417,7 @@ int apply_write_content(struct apply *apply,
 {
     int rc = check_objects(apply, content);
 
+    assert(inode->size == 0 && inode->allocated == 0);
     if (rc == 0) {
         rc = write_extents(apply, content, content->file[0], inode);
     }

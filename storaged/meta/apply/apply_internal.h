@@ -27,6 +27,7 @@ struct apply {
     bool is_dependency_met;   /* Op.depends_on has just succeeded */
     Gabion__OpResult *result; /* borrowed: being filled */
     bool is_done;             /* its handler has run, and succeeded */
+    bool is_trial;            /* steps are being checked: write no row */
 
     Gabion__Op *const *rest; /* borrowed: the batch from `op` on */
     size_t n_rest;
@@ -141,32 +142,11 @@ void apply_acl_close(struct apply_acl *acl);
 MUST_CHECK int apply_chmod_acl(struct apply *apply,
                                const struct meta_inode *inode);
 
-/* Namespace helpers (apply_namespace.c), also used by apply_part.c.
- *
- * Account for an entry added to or removed from a directory. The entry is a
- * subdirectory if `is_directory`. */
-void apply_count_entry(const struct apply *apply,
-                       struct meta_inode *directory,
-                       bool is_directory,
-                       int change);
-
-/* Remove one link from an inode; for a directory, its only name. The caller
- * then writes the inode with apply_put_dropped(). */
-void apply_drop_link(const struct apply *apply, struct meta_inode *inode);
-MUST_CHECK int apply_put_dropped(struct apply *apply, struct meta_inode *inode);
-
-/* Add a link in `parent`. A directory gets one only when it leaves the trash.
- */
-void apply_add_link(const struct apply *apply,
-                    struct meta_inode *inode,
-                    uint64_t parent);
-
-/* Check that the inode can get another link. Errors: -EPERM, -ENOENT,
- * -EMLINK */
-MUST_CHECK int apply_check_link(const struct meta_inode *inode);
-
 /* Whether this shard has allocated the inode number. */
 bool apply_is_reserved(const struct meta_db *db, uint64_t ino);
+
+/* The inode that these attributes describe, as far as they do. */
+struct meta_inode apply_inode_of_attr(const Gabion__Attr *attr);
 
 /* The inode that a Create op creates, before it inherits ACLs. */
 struct meta_inode apply_new_inode(const struct apply *apply,
@@ -197,7 +177,7 @@ MUST_CHECK int apply_write_content(struct apply *apply,
 void apply_mark_write(const struct apply *apply, struct meta_inode *inode);
 void apply_mark_set(const struct apply *apply, struct meta_inode *inode);
 
-/* Likewise, after apply_drop_link(). */
+/* Likewise, after the inode has lost a name. */
 void apply_mark_removal(const struct apply *apply,
                         struct meta_inode *inode,
                         bool is_late);
@@ -257,15 +237,11 @@ MUST_CHECK int apply_publish_check(struct apply *apply,
                                    const Gabion__Publish *op,
                                    const struct meta_inode *inode);
 
-/* Update the file's attributes, in memory only. */
-void apply_publish_update(const struct apply *apply,
-                          const Gabion__Publish *op,
-                          struct meta_inode *inode);
-
-/* Write the updated file with its content and annotation. */
-MUST_CHECK int apply_publish_write(struct apply *apply,
-                                   const Gabion__Publish *op,
-                                   struct meta_inode *inode);
+/* Give the checked file its name and properties. Except in a trial, also write
+ * it with its content and annotation. */
+MUST_CHECK int apply_publish_file(struct apply *apply,
+                                  const Gabion__Publish *op,
+                                  struct meta_inode *inode);
 
 /* Apply a Clone whose source is in this shard. */
 MUST_CHECK int apply_clone_local(struct apply *apply, const Gabion__Clone *op);

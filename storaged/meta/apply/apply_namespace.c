@@ -1,41 +1,45 @@
-/* Namespace ops: create, link, unlink, rename (POSIX.1-2017 mkdir(), link(),
- * unlink(), rmdir(), rename(); Linux renameat2(2)). The kernel checks
- * permissions and sticky bits (default_permissions). */
+/* Create, Link, Unlink and Rename within one shard (POSIX.1-2017 mkdir(),
+ * link(), unlink(), rmdir(), rename(); Linux renameat2(2)). The kernel has
+ * checked permissions and sticky bits. This file decides which edits an op
+ * needs, and name_edit.c makes them, as it does for transactions.
+ *
+ * Take a rename over an existing file. apply_rename() reads both directories,
+ * and get_end() reads each name with its inode. rename_if_expected() checks
+ * what a mount assumed when it deferred the op, and check_rename() checks the
+ * rules of POSIX. Nothing has changed so far, and from here on nothing can
+ * refuse the op. replace() removes the old entry, points the new one to the
+ * file, and unlinks the replaced inode. rename_ends() then moves the file's
+ * link, writes the file and the directories, and adds their attributes to the
+ * result.
+ *
+ * What can go wrong:
+ *
+ * - An inode is in another shard, or check_ring() cannot rule out a cycle
+ * within this one. The op gets ERR_CROSS_SHARD, and the leader plans a
+ * transaction.
+ * - A transaction has locked a name or inode, or another session has leased it.
+ *   The op gets EINPROGRESS, and the leader submits it again later.
+ * - A mount repeats the op in a new session. It recognizes its earlier success
+ * by the error (done_before()). If another client has changed the inode since,
+ * a late Unlink or Rename fails with EUCLEAN.
+ * - An entry refers to a missing inode, or SQLite fails. The replica stops
+ *   without committing the log entry.
+ *
+ * The order of the checks and of the writes is frozen, and differs from that of
+ * a transaction. The first failed check is the stored result, and snapshots and
+ * moves of slots number rows as they are written. test_apply_releases.c pins
+ * both. */
 #include <assert.h>
 #include <errno.h>
-#include <string.h>
 #include <sys/stat.h>
 
 #include "cluster/meta/initial_attr.h"
-#include "cluster/meta/property_table.h"
-#include "cluster/validate/validate.h"
 #include "common/op_flags.h"
-#include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/db/meta_extra.h"
-#include "storaged/meta/db/meta_retention.h"
-#include "storaged/meta/trash/rows/trash_rows.h"
-#include "storaged/meta/usage/rows/parents.h"
-
-PROPERTY_ASSERT(RETENTION, RENAME, REFUSE);
-PROPERTY_ASSERT(RETENTION, LINK, REFUSE);
-PROPERTY_ASSERT(LEGAL_HOLD, RENAME, REFUSE);
-PROPERTY_ASSERT(LEGAL_HOLD, LINK, REFUSE);
 
 /* A depth that no valid tree reaches. */
 #define DEPTH_MAX 1000000u
-
-void apply_count_entry(const struct apply *apply,
-                       struct meta_inode *directory,
-                       bool is_directory,
-                       int change)
-{
-    directory->size += (uint64_t)(int64_t)change;
-    if (is_directory) {
-        directory->nlink += (uint32_t)change;
-    }
-    directory->mtime_ns = apply->op->now_ns;
-    directory->ctime_ns = apply->op->now_ns;
-}
 
 static int add_attrs(struct apply *apply,
                      const struct meta_inode *inode,
@@ -43,43 +47,49 @@ static int add_attrs(struct apply *apply,
 {
     int rc = apply_add_attr(apply, inode);
 
+    assert(rc != 0 || apply->result->n_attr == 1); /* clients go by position */
     return rc != 0 ? rc : apply_add_attr(apply, directory);
 }
 
-/* An entry of a directory, to be changed. Errors: -ENOENT, -EINPROGRESS */
+/* Read an entry in order to change it. If the name is unused, its `ino` is 0.
+ * Errors: -EINPROGRESS */
 static int get_entry(struct apply *apply,
-                     uint64_t parent,
+                     const struct meta_inode *directory,
                      const ProtobufCBinaryData *name,
                      struct meta_dentry *ret_dentry)
 {
-    if (meta_lock_on_name(apply->db, parent, name, NULL)) {
+    assert(meta_inode_is_directory(directory) && directory->nlink > 0);
+    if (meta_lock_on_name(apply->db, directory->ino, name, NULL)) {
         return -EINPROGRESS;
     }
-    return meta_dentry_get(apply->db, parent, name, ret_dentry);
+    return name_edit_get_entry(apply, directory->ino, name, ret_dentry);
+}
+
+static struct entry_name name_of(const struct meta_dentry *dentry)
+{
+    return (struct entry_name){ dentry->parent, &dentry->name };
 }
 
 /* Check that the entry refers to `ino` (0: any). Errors: -ENOENT */
 static int check_meant(const struct meta_dentry *dentry, uint64_t ino)
 {
-    return ino == 0 || dentry->ino == ino ? 0 : -ENOENT;
+    return dentry->ino != 0 && (ino == 0 || dentry->ino == ino) ? 0 : -ENOENT;
 }
 
-/* Add a name for the inode, and write the directory. */
-static int add_name(struct apply *apply,
-                    struct meta_inode *directory,
-                    const ProtobufCBinaryData *name,
-                    const struct meta_inode *inode)
+/* Add the entry of a written inode, write the directory and set the result. */
+static int add_entry(struct apply *apply,
+                     struct meta_inode *directory,
+                     const struct meta_dentry *unused,
+                     const struct meta_inode *inode)
 {
-    struct meta_dentry dentry = { .parent = directory->ino,
-                                  .name = *name,
-                                  .ino = inode->ino,
-                                  .type = inode->mode & S_IFMT,
-                                  .cookie = directory->next_cookie };
-    int rc = meta_dentry_insert(apply->db, &dentry);
+    int rc;
 
-    directory->next_cookie++;
-    apply_count_entry(apply, directory, meta_inode_is_directory(inode), 1);
-    return rc != 0 ? rc : meta_inode_put(apply->db, directory);
+    assert(unused->ino == 0 && inode->nlink > 0);
+    rc = name_edit_set_entry(apply, directory, unused, inode->ino, inode->mode);
+    if (rc == 0) {
+        rc = meta_inode_put(apply->db, directory);
+    }
+    return rc != 0 ? rc : add_attrs(apply, inode, directory);
 }
 
 /* ---------------------------------------------------------------- create */
@@ -89,6 +99,7 @@ static int add_name(struct apply *apply,
  * know. */
 static int done_before(const struct apply *apply, uint64_t ino)
 {
+    assert(ino != 0);
     apply->result->ino = ino;
     return -EEXIST;
 }
@@ -156,35 +167,26 @@ struct meta_inode apply_new_inode(const struct apply *apply,
 {
     Gabion__Attr above = GABION__ATTR__INIT;
     Gabion__Attr attr;
+    struct meta_inode inode;
 
     above.ino = parent->ino;
     above.mode = parent->mode;
     above.gid = parent->gid;
     above.policy = parent->policy;
     initial_attr(op, &above, apply->op->now_ns, &attr);
-    return (struct meta_inode){ .ino = attr.ino,
-                                .mode = attr.mode,
-                                .nlink = attr.nlink,
-                                .uid = attr.uid,
-                                .gid = attr.gid,
-                                .rdev = attr.rdev,
-                                .size = attr.size,
-                                .atime_ns = attr.atime_ns,
-                                .mtime_ns = attr.mtime_ns,
-                                .ctime_ns = attr.ctime_ns,
-                                .data_version = attr.data_version,
-                                .parent = attr.parent,
-                                .policy = attr.policy,
-                                .next_cookie = S_ISDIR(attr.mode),
-                                .lease = S_ISDIR(attr.mode) && op->lease
-                                             ? apply->op->session
-                                             : 0 };
+    inode = apply_inode_of_attr(&attr);
+    if (meta_inode_is_directory(&inode)) {
+        inode.next_cookie = 1;
+        inode.lease = op->lease ? apply->op->session : 0;
+    }
+    return inode;
 }
 
 static int insert_symlink(struct meta_db *db, const Gabion__Create *op)
 {
     sqlite3_stmt *insert = meta_db_statement(db, META_SYMLINK_INSERT);
 
+    assert(op->target.len > 0); /* check_create() */
     meta_sql_bind(insert, (int64_t[]){ (int64_t)op->ino }, 1);
     meta_sql_bind_bytes(insert, 2, op->target.data, op->target.len);
     return meta_sql_run(insert);
@@ -192,12 +194,14 @@ static int insert_symlink(struct meta_db *db, const Gabion__Create *op)
 
 static int create_new(struct apply *apply,
                       const Gabion__Create *op,
-                      struct meta_inode *parent)
+                      struct meta_inode *parent,
+                      const struct meta_dentry *unused)
 {
     struct meta_inode inode = apply_new_inode(apply, op, parent);
     struct apply_acl acl;
     int rc = apply_inherit_acl(apply, parent, op->umask, &inode, &acl);
 
+    assert(apply_is_reserved(apply->db, op->ino));
     if (rc != 0) {
         return rc;
     }
@@ -222,10 +226,7 @@ static int create_new(struct apply *apply,
     if (rc == 0 && op->presets != NULL && op->presets->annotation.len > 0) {
         rc = meta_extra_annotate(apply->db, &inode, &op->presets->annotation);
     }
-    if (rc == 0) {
-        rc = add_name(apply, parent, &op->name, &inode);
-    }
-    return rc != 0 ? rc : add_attrs(apply, &inode, parent);
+    return rc != 0 ? rc : add_entry(apply, parent, unused, &inode);
 }
 
 int apply_create(struct apply *apply, const Gabion__Create *op)
@@ -234,50 +235,20 @@ int apply_create(struct apply *apply, const Gabion__Create *op)
     struct meta_dentry dentry;
     int rc = apply_get_directory(apply, op->parent, &parent);
 
+    if (rc == 0) {
+        rc = get_entry(apply, &parent, &op->name, &dentry);
+    }
     if (rc != 0) {
         return rc;
     }
-    rc = get_entry(apply, op->parent, &op->name, &dentry);
-    if (rc == 0) {
+    if (dentry.ino != 0) {
         return create_existing(apply, op, &parent, &dentry);
     }
-    if (rc != -ENOENT) {
-        return rc;
-    }
     rc = check_create(apply, op);
-    return rc != 0 ? rc : create_new(apply, op, &parent);
+    return rc != 0 ? rc : create_new(apply, op, &parent, &dentry);
 }
 
 /* ---------------------------------------------------------------- link */
-
-int apply_check_link(const struct meta_inode *inode)
-{
-    if (meta_inode_is_directory(inode)) {
-        return -EPERM;
-    }
-    if (inode->nlink == 0) {
-        return -ENOENT;
-    }
-    return inode->nlink < LINKS_MAX ? 0 : -EMLINK;
-}
-
-void apply_add_link(const struct apply *apply,
-                    struct meta_inode *inode,
-                    uint64_t parent)
-{
-    meta_inode_note_arrival(apply->db, inode, apply->op->now_ns);
-    if (inode->nlink == 0) {
-        inode->flags &= ~META_INODE_SEALS;
-    }
-    if (meta_inode_is_directory(inode)) {
-        assert(inode->nlink == 0 && inode->size == 0);
-        meta_retention_unpin(apply->db, inode);
-        inode->nlink = 2;
-        inode->parent = parent;
-    } else {
-        inode->nlink++;
-    }
-}
 
 int apply_link(struct apply *apply, const Gabion__Link *op)
 {
@@ -292,34 +263,24 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
     if (rc == 0) {
         rc = apply_get_mutable(apply, op->ino, &inode);
     }
+    if (rc == 0) {
+        rc = get_entry(apply, &parent, &op->name, &dentry);
+    }
     if (rc != 0) {
         return rc;
     }
-    rc = get_entry(apply, op->parent, &op->name, &dentry);
-    if (rc == 0) {
+    if (dentry.ino != 0) {
         return dentry.ino == op->ino ? done_before(apply, op->ino) : -EEXIST;
     }
-    if (rc != -ENOENT) {
-        return rc;
+    rc = name_edit_check_link(apply, &inode, &op->restores);
+    if (rc == 0) {
+        rc = name_edit_link(apply, &inode, name_of(&dentry), &op->restores,
+                            true);
     }
-    rc = op->restores.len > 0
-             ? trash_check_restore(apply->db, &inode, &op->restores)
-             : apply_check_link(&inode);
-    if (rc == 0 && op->restores.len > 0) {
-        rc = trash_take(apply->db, op->ino, &op->restores);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    apply_add_link(apply, &inode, op->parent);
-    rc = parents_add(apply->db, &inode, op->parent, &op->name);
     if (rc == 0) {
         rc = meta_inode_put(apply->db, &inode);
     }
-    if (rc == 0) {
-        rc = add_name(apply, &parent, &op->name, &inode);
-    }
-    return rc != 0 ? rc : add_attrs(apply, &inode, &parent);
+    return rc != 0 ? rc : add_entry(apply, &parent, &dentry, &inode);
 }
 
 /* ---------------------------------------------------------------- unlink */
@@ -332,41 +293,12 @@ static int get_target(struct apply *apply,
 {
     int rc;
 
+    assert(dentry->ino != 0);
     if (!meta_db_owns(apply->db, dentry->ino)) {
         return -ERR_CROSS_SHARD;
     }
     rc = apply_get_mutable(apply, dentry->ino, ret_inode);
     return rc == -ENOENT ? -EBADMSG : rc;
-}
-
-void apply_drop_link(const struct apply *apply, struct meta_inode *inode)
-{
-    inode->ctime_ns = apply->op->now_ns;
-    if (meta_inode_is_directory(inode)) {
-        inode->nlink = 0;
-        inode->parent = 0;
-    } else {
-        inode->nlink--;
-    }
-}
-
-int apply_put_dropped(struct apply *apply, struct meta_inode *inode)
-{
-    int rc = 0;
-
-    if (inode->nlink > 0) {
-        return meta_inode_put(apply->db, inode);
-    }
-    if (inode->lease != 0 && meta_inode_is_directory(inode)) {
-        rc = meta_inode_lease(apply->db, inode, 0);
-    }
-    if (rc == 0) {
-        rc = trash_check_kept(apply->db, inode->ino);
-    }
-    if (rc == -ENOENT) {
-        return apply_release(apply, inode);
-    }
-    return rc != 0 ? rc : meta_inode_put(apply->db, inode);
 }
 
 static int drop_link(struct apply *apply,
@@ -376,38 +308,22 @@ static int drop_link(struct apply *apply,
 {
     int rc;
 
-    apply_drop_link(apply, inode);
-    apply_mark_removal(apply, inode, apply_is_late(apply));
-    rc = parents_drop(apply->db, inode, dentry->parent, &dentry->name);
-    if (rc == 0) {
-        rc = trash_record(apply->db, inode, dentry->parent, &dentry->name,
-                          apply->op->now_ns, series_ns);
-    }
-    return rc != 0 ? rc : apply_put_dropped(apply, inode);
-}
-
-/* Check that a directory is empty. That is undecided while a transaction adds
- * or removes a name in it. */
-static int check_empty(const struct apply *apply,
-                       const struct meta_inode *directory)
-{
-    if (meta_lock_below(apply->db, directory->ino, NULL)) {
-        return -EINPROGRESS;
-    }
-    return directory->size > 0 ? -ENOTEMPTY : 0;
+    assert(!meta_inode_is_retained_file(inode));
+    assert(!meta_inode_is_directory(inode) || inode->size == 0);
+    rc = name_edit_unlink(apply, inode, name_of(dentry), series_ns,
+                          apply_is_late(apply));
+    return rc != 0 ? rc : name_edit_put_unlinked(apply, inode);
 }
 
 static int check_unlink(const struct apply *apply,
                         const struct meta_inode *victim,
-                        bool directory)
+                        bool expects_directory)
 {
-    if (directory && !meta_inode_is_directory(victim)) {
-        return -ENOTDIR;
-    }
-    if (!directory && meta_inode_is_directory(victim)) {
-        return -EISDIR;
-    }
-    return directory ? check_empty(apply, victim) : 0;
+    int rc = -(int)name_edit_type_error(expects_directory, victim->mode);
+
+    /* Otherwise a transaction might be about to fill an empty directory. */
+    assert(!meta_lock_below(apply->db, victim->ino, NULL));
+    return rc != 0 ? rc : name_edit_check_unlink(apply, victim, 0);
 }
 
 int apply_unlink(struct apply *apply, const Gabion__Unlink *op)
@@ -418,7 +334,7 @@ int apply_unlink(struct apply *apply, const Gabion__Unlink *op)
     int rc = apply_get_directory(apply, op->parent, &parent);
 
     if (rc == 0) {
-        rc = get_entry(apply, op->parent, &op->name, &dentry);
+        rc = get_entry(apply, &parent, &op->name, &dentry);
     }
     if (rc == 0) {
         rc = check_meant(&dentry, op->ino);
@@ -435,9 +351,8 @@ int apply_unlink(struct apply *apply, const Gabion__Unlink *op)
     if (rc != 0) {
         return rc;
     }
-    rc = meta_dentry_delete(apply->db, &dentry);
+    rc = name_edit_set_entry(apply, &parent, &dentry, 0, 0);
     if (rc == 0) {
-        apply_count_entry(apply, &parent, meta_inode_is_directory(&victim), -1);
         rc = meta_inode_put(apply->db, &parent);
     }
     if (rc == 0) {
@@ -451,22 +366,19 @@ int apply_unlink(struct apply *apply, const Gabion__Unlink *op)
 /* The source or target of a rename: a name, its directory and its inode. */
 struct rename_end {
     struct meta_inode *directory; /* borrowed: both ends' may be the same */
-    const ProtobufCBinaryData *name;
-    bool exists; /* dentry and inode are set */
     struct meta_dentry dentry;
+    bool exists; /* the name is in use, and `inode` is set */
     struct meta_inode inode;
 };
 
-static int get_end(struct apply *apply, struct rename_end *end)
+static int get_end(struct apply *apply,
+                   const ProtobufCBinaryData *name,
+                   struct rename_end *end)
 {
-    int rc = get_entry(apply, end->directory->ino, end->name, &end->dentry);
+    int rc = get_entry(apply, end->directory, name, &end->dentry);
 
-    if (rc == -ENOENT) {
-        end->exists = false;
-        return 0;
-    }
-    end->exists = true;
-    return rc != 0 ? rc : get_target(apply, &end->dentry, &end->inode);
+    end->exists = rc == 0 && end->dentry.ino != 0;
+    return end->exists ? get_target(apply, &end->dentry, &end->inode) : rc;
 }
 
 enum walk {
@@ -519,6 +431,7 @@ static int check_ring(struct apply *apply,
     enum walk walk;
     int rc;
 
+    assert(moved->exists);
     if (!meta_inode_is_directory(&moved->inode) ||
         moved->directory == to->directory) {
         return 0;
@@ -535,19 +448,6 @@ static int check_ring(struct apply *apply,
     return rc == 0 && walk != WALK_MEETS_FRIEND ? -ERR_CROSS_SHARD : rc;
 }
 
-static int check_replace(const struct apply *apply,
-                         const struct meta_inode *moved,
-                         const struct meta_inode *victim)
-{
-    if (meta_inode_is_directory(moved)) {
-        if (!meta_inode_is_directory(victim)) {
-            return -ENOTDIR;
-        }
-        return check_empty(apply, victim);
-    }
-    return meta_inode_is_directory(victim) ? -EISDIR : 0;
-}
-
 static int check_rename(struct apply *apply,
                         uint32_t flags,
                         const struct rename_end *from,
@@ -555,20 +455,20 @@ static int check_rename(struct apply *apply,
 {
     int rc;
 
-    if (!from->exists) {
-        return -ENOENT;
-    }
+    assert(from->exists && flags <= RENAME_FLAG_EXCHANGE);
     if (flags == RENAME_FLAG_NOREPLACE && to->exists) {
         return -EEXIST;
     }
     if (flags == RENAME_FLAG_EXCHANGE && !to->exists) {
         return -ENOENT;
     }
-    if (meta_inode_is_retained(&from->inode) ||
-        (flags == RENAME_FLAG_EXCHANGE && meta_inode_is_retained(&to->inode))) {
-        return -EPERM;
+    rc = name_edit_check_move(&from->inode);
+    if (rc == 0 && flags == RENAME_FLAG_EXCHANGE) {
+        rc = name_edit_check_move(&to->inode);
     }
-    rc = apply_check_late(apply, &from->inode);
+    if (rc == 0) {
+        rc = apply_check_late(apply, &from->inode);
+    }
     if (rc == 0 && to->exists) {
         rc = apply_check_late_removal(apply, &to->inode);
     }
@@ -580,88 +480,54 @@ static int check_rename(struct apply *apply,
     }
     return flags == RENAME_FLAG_EXCHANGE
                ? check_ring(apply, to, from)
-               : check_replace(apply, &from->inode, &to->inode);
+               : check_unlink(apply, &to->inode, S_ISDIR(from->inode.mode));
 }
 
-/* Update the inode of `from`, which gets the name of `to`. */
-static int move_inode(const struct apply *apply,
-                      struct rename_end *from,
-                      const struct rename_end *to)
+/* The two halves of giving the inode of `from` the name of `to`. */
+static int move_link(const struct apply *apply,
+                     struct rename_end *from,
+                     const struct rename_end *to)
 {
-    int rc = trash_note_move(apply->db, &from->inode, to->directory->ino,
-                             apply->op->now_ns);
-
-    if (rc != 0) {
-        return rc;
-    }
-    meta_inode_note_arrival(apply->db, &from->inode, apply->op->now_ns);
-    if (meta_inode_is_directory(&from->inode)) {
-        from->inode.parent = to->directory->ino;
-    }
-    return parents_move(apply->db, &from->inode,
-                        (struct entry_name){ from->directory->ino, from->name },
-                        (struct entry_name){ to->directory->ino, to->name });
+    assert(!meta_inode_is_retained(&from->inode));
+    return name_edit_move(apply, &from->inode, to->directory->ino,
+                          name_of(&from->dentry), name_of(&to->dentry));
 }
 
-/* Point the existing dentry to the inode, keeping its readdir cookie. */
-static int repoint(struct apply *apply,
-                   struct rename_end *end,
-                   const struct meta_inode *inode)
+static int point_entry(const struct apply *apply,
+                       const struct rename_end *from,
+                       const struct rename_end *to)
 {
-    end->dentry.ino = inode->ino;
-    end->dentry.type = inode->mode & S_IFMT;
-    return meta_dentry_put(apply->db, &end->dentry);
+    assert(from->exists);
+    return name_edit_set_entry(apply, to->directory, &to->dentry,
+                               from->dentry.ino, from->inode.mode);
 }
 
 static int exchange(struct apply *apply,
-                    struct rename_end *from,
-                    struct rename_end *to)
+                    struct rename_end *first,
+                    struct rename_end *second)
 {
-    bool from_is_directory = meta_inode_is_directory(&from->inode);
-    bool to_is_directory = meta_inode_is_directory(&to->inode);
-    int rc;
+    int rc = move_link(apply, second, first);
 
-    apply_count_entry(apply, from->directory, from_is_directory, -1);
-    apply_count_entry(apply, from->directory, to_is_directory, 1);
-    apply_count_entry(apply, to->directory, to_is_directory, -1);
-    apply_count_entry(apply, to->directory, from_is_directory, 1);
-    rc = move_inode(apply, to, from);
     if (rc == 0) {
-        rc = repoint(apply, to, &from->inode);
+        rc = point_entry(apply, first, second);
     }
     if (rc == 0) {
-        rc = repoint(apply, from, &to->inode);
+        rc = point_entry(apply, second, first);
     }
-    return rc != 0 ? rc : meta_inode_put(apply->db, &to->inode);
+    return rc != 0 ? rc : meta_inode_put(apply->db, &second->inode);
 }
 
 static int replace(struct apply *apply,
-                   struct rename_end *from,
+                   const struct rename_end *from,
                    struct rename_end *to)
 {
-    bool is_directory = meta_inode_is_directory(&from->inode);
-    int rc;
+    int rc = name_edit_set_entry(apply, from->directory, &from->dentry, 0, 0);
 
-    apply_count_entry(apply, from->directory, is_directory, -1);
-    apply_count_entry(apply, to->directory, is_directory, 1);
-    rc = meta_dentry_delete(apply->db, &from->dentry);
-    if (rc != 0) {
-        return rc;
+    if (rc == 0) {
+        rc = point_entry(apply, from, to);
     }
-    if (!to->exists) {
-        struct meta_dentry dentry = { .parent = to->directory->ino,
-                                      .name = *to->name,
-                                      .ino = from->inode.ino,
-                                      .type = from->dentry.type,
-                                      .cookie = to->directory->next_cookie };
-
-        to->directory->next_cookie++;
-        return meta_dentry_insert(apply->db, &dentry);
-    }
-    apply_count_entry(apply, to->directory, meta_inode_is_directory(&to->inode),
-                      -1);
-    rc = repoint(apply, to, &from->inode);
-    return rc != 0 ? rc : drop_link(apply, &to->inode, &to->dentry, 0);
+    return rc == 0 && to->exists ? drop_link(apply, &to->inode, &to->dentry, 0)
+                                 : rc;
 }
 
 static int rename_ends(struct apply *apply,
@@ -670,17 +536,16 @@ static int rename_ends(struct apply *apply,
                        struct rename_end *to)
 {
     int rc = check_rename(apply, flags, from, to);
-    bool same;
+    bool same = to->dentry.ino == from->dentry.ino;
 
-    if (rc != 0) {
-        return rc;
-    }
-    same = to->exists && to->inode.ino == from->inode.ino;
-    if (!same) {
+    /* Two copies of one directory would overwrite each other's changes. */
+    assert(from->directory == to->directory ||
+           from->directory->ino != to->directory->ino);
+    if (rc == 0 && !same) {
         rc = flags == RENAME_FLAG_EXCHANGE ? exchange(apply, from, to)
                                            : replace(apply, from, to);
         if (rc == 0) {
-            rc = move_inode(apply, from, to);
+            rc = move_link(apply, from, to);
         }
         if (rc == 0) {
             rc = meta_inode_put(apply->db, &from->inode);
@@ -708,6 +573,7 @@ static int drop_source(struct apply *apply, const Gabion__Rename *op)
 {
     Gabion__Unlink unlink = GABION__UNLINK__INIT;
 
+    assert(op->is_repeated);
     unlink.parent = op->parent;
     unlink.name = op->name;
     return apply_unlink(apply, &unlink);
@@ -739,14 +605,16 @@ static int rename_if_expected(struct apply *apply,
                               struct rename_end *from,
                               struct rename_end *to)
 {
-    if (from->exists && to->exists && op->replaces != 0 &&
-        to->inode.ino != op->replaces) {
+    if (!from->exists) {
+        return -ENOENT;
+    }
+    if (to->exists && op->replaces != 0 && to->inode.ino != op->replaces) {
         return op->is_repeated ? drop_source(apply, op) : -EEXIST;
     }
-    if (from->exists && from->inode.data_version < op->data_version) {
+    if (from->inode.data_version < op->data_version) {
         return -EUCLEAN;
     }
-    if (from->exists && op->is_repeated && !to->exists) {
+    if (op->is_repeated && !to->exists) {
         bool is_removed;
         int rc = is_target_removed(apply, op, &from->inode, &is_removed);
 
@@ -760,10 +628,8 @@ static int rename_if_expected(struct apply *apply,
 int apply_rename(struct apply *apply, const Gabion__Rename *op)
 {
     struct meta_inode directories[2];
-    struct rename_end from = { .directory = &directories[0],
-                               .name = &op->name };
-    struct rename_end to = { .directory = &directories[1],
-                             .name = &op->new_name };
+    struct rename_end from = { .directory = &directories[0] };
+    struct rename_end to = { .directory = &directories[1] };
     int rc;
 
     if (op->flags > RENAME_FLAG_EXCHANGE) {
@@ -778,13 +644,13 @@ int apply_rename(struct apply *apply, const Gabion__Rename *op)
                  : -ERR_CROSS_SHARD;
     }
     if (rc == 0) {
-        rc = get_end(apply, &from);
+        rc = get_end(apply, &op->name, &from);
     }
     if (rc == 0 && from.exists) {
         rc = check_meant(&from.dentry, op->ino);
     }
     if (rc == 0) {
-        rc = get_end(apply, &to);
+        rc = get_end(apply, &op->new_name, &to);
     }
     return rc != 0 ? rc : rename_if_expected(apply, op, &from, &to);
 }

@@ -1,14 +1,43 @@
+/* Checks and executes the steps that one shard has in a transaction.
+ *
+ * Take an unlink whose file is in this shard, and whose directory is in
+ * another. This shard's part is one step, a drop. When the Prepare is applied,
+ * part_check_prefix() calls go_through() for a *trial*. do_drop() reads the
+ * inode with get_target(), checks that it may lose a name, and has name_edit.c
+ * unlink a copy in memory. Later steps see that copy, and answer() reports it
+ * for the client's result. No row has changed. apply_intent.c then stores the
+ * steps and locks the inode. After the commit, part_execute() goes through the
+ * same steps again. This time the edits write their rows, and write_inode()
+ * writes each changed inode after the last step of its op.
+ *
+ * The coordinator's own part of a batch, and a Publish or Remove within one
+ * shard, have both passes in one log entry, and so need no locks.
+ *
+ * What can go wrong:
+ *
+ * - Another transaction has a lock, or another session a lease. The trial fails
+ *   with EINPROGRESS, and the coordinator aborts and tries again.
+ * - A name no longer refers to the inode that the plan expects. The trial fails
+ *   with EAGAIN, and the op is planned again. If the client has stated the
+ *   inode, the op fails with TxnStep.mismatch instead (do_step()).
+ * - A later op of a batch is refused. Only the ops before it are prepared.
+ * - The execution fails. It must not refuse, because other shards may have
+ *   executed their parts, and the locks have preserved what the trial found. So
+ *   a failure means a damaged database or disk, and stops the replica.
+ *
+ * Steps come from peers and from stored intents, so no assertion depends on
+ * what they contain. */
 #include "storaged/meta/apply/apply_part.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
-#include "storaged/meta/trash/rows/trash_rows.h"
-#include "storaged/meta/usage/rows/parents.h"
 
 /* An inode that steps change: in memory until all have been gone through. */
 struct work_inode {
@@ -22,10 +51,9 @@ struct work_inode {
 struct work {
     struct apply *apply; /* borrowed */
     struct meta_part_id id;
-    bool is_execution;         /* locks and conditions hold; write */
     struct work_inode *inodes; /* owned: room for one per step */
     size_t n;
-    Gabion__TxnStep *const *steps; /* borrowed */
+    const Gabion__TxnPrepare *prepare; /* borrowed */
     size_t n_earlier; /* steps of the batch's ops before the current one */
 };
 
@@ -41,36 +69,41 @@ static struct work_inode *find(struct work *work, uint64_t ino)
     return NULL;
 }
 
+/* Each step adds at most one inode. */
+static struct work_inode *add(struct work *work, struct meta_inode inode)
+{
+    assert(work->n < work->prepare->n_step);
+    work->inodes[work->n] = (struct work_inode){ .inode = inode };
+    return &work->inodes[work->n++];
+}
+
 /* The inode as earlier steps have left it. Errors: -ENOENT, -EINPROGRESS */
 static int get(struct work *work, uint64_t ino, struct work_inode **ret_inode)
 {
-    struct meta_db *db = work->apply->db;
-    struct work_inode *inode = find(work, ino);
+    struct apply *apply = work->apply;
+    struct meta_inode inode;
     int rc;
 
-    if (inode != NULL) {
-        *ret_inode = inode;
+    *ret_inode = find(work, ino);
+    if (*ret_inode != NULL) {
         return 0;
     }
-    if (!work->is_execution && meta_lock_on_inode(db, ino, &work->id)) {
+    if (apply->is_trial && meta_lock_on_inode(apply->db, ino, &work->id)) {
         return -EINPROGRESS;
     }
-    inode = &work->inodes[work->n];
-    *inode = (struct work_inode){ .is_changed = false };
-    rc = meta_inode_get(db, ino, &inode->inode);
-    if (rc == 0 && !work->is_execution) {
-        rc = apply_check_lease(work->apply, &inode->inode);
+    rc = meta_inode_get(apply->db, ino, &inode);
+    if (rc == 0 && apply->is_trial) {
+        rc = apply_check_lease(apply, &inode);
     }
     if (rc == 0) {
-        work->n++;
-        *ret_inode = inode;
+        *ret_inode = add(work, inode);
     }
     return rc;
 }
 
-/* The same of an inode that a name leads to, so that it is there: else the plan
- * is out of date. While it is locked no name in it can be, too: what is
- * reported about it stays right. */
+/* As get(), for an inode that the plan has found under a name. No name in it
+ * may be locked, so that the reported attributes stay right. Errors:
+ * -EINPROGRESS, -EUCLEAN; -EAGAIN it has no name any more */
 static int get_target(struct work *work,
                       uint64_t ino,
                       struct work_inode **ret_inode)
@@ -80,7 +113,7 @@ static int get_target(struct work *work,
     if (rc == 0 && (*ret_inode)->inode.nlink == 0) {
         rc = -ENOENT;
     }
-    if (rc == 0 && !work->is_execution &&
+    if (rc == 0 && work->apply->is_trial &&
         meta_lock_below(work->apply->db, ino, &work->id)) {
         rc = -EINPROGRESS;
     }
@@ -90,51 +123,7 @@ static int get_target(struct work *work,
     return rc == -ENOENT ? -EAGAIN : rc;
 }
 
-static struct meta_inode inode_of_attr(const Gabion__TxnInode *inserted)
-{
-    const Gabion__Attr *attr = inserted->attr;
-
-    return (struct meta_inode){
-        .ino = attr->ino,
-        .mode = attr->mode,
-        .nlink = attr->nlink,
-        .uid = attr->uid,
-        .gid = attr->gid,
-        .rdev = attr->rdev,
-        .atime_ns = attr->atime_ns,
-        .mtime_ns = attr->mtime_ns,
-        .ctime_ns = attr->ctime_ns,
-        .data_version = attr->data_version,
-        .n_xattrs = (uint32_t)(inserted->access_acl.len > 0) +
-                    (uint32_t)(inserted->default_acl.len > 0),
-        .parent = attr->parent,
-        .policy = attr->policy,
-        .next_cookie = 1,
-    };
-}
-
 /* ------------------------------------------------------------------ steps */
-
-static int write_entry(struct work *work,
-                       const Gabion__TxnStep *step,
-                       struct meta_inode *directory,
-                       struct meta_dentry *dentry)
-{
-    struct meta_db *db = work->apply->db;
-
-    if (step->new_ino == 0) {
-        return meta_dentry_delete(db, dentry);
-    }
-    dentry->ino = step->new_ino;
-    dentry->type = step->new_type;
-    if (step->old_ino != 0) {
-        return meta_dentry_put(db, dentry);
-    }
-    dentry->parent = directory->ino;
-    dentry->name = step->name;
-    dentry->cookie = directory->next_cookie++;
-    return meta_dentry_insert(db, dentry);
-}
 
 bool part_is_same_name(const Gabion__TxnStep *a, const Gabion__TxnStep *b)
 {
@@ -149,40 +138,38 @@ static int get_entry(const struct work *work,
                      const Gabion__TxnStep *step,
                      struct meta_dentry *ret_dentry)
 {
-    int rc;
-
-    *ret_dentry = (struct meta_dentry){ .ino = 0 };
+    assert(work->apply->is_trial || work->n_earlier == 0);
     for (size_t i = work->n_earlier; i-- > 0;) {
-        if (part_is_same_name(work->steps[i], step)) {
-            ret_dentry->ino = work->steps[i]->new_ino;
-            ret_dentry->type = work->steps[i]->new_type;
+        const Gabion__TxnStep *earlier = work->prepare->step[i];
+
+        if (part_is_same_name(earlier, step)) {
+            *ret_dentry = (struct meta_dentry){ .ino = earlier->new_ino,
+                                                .type = earlier->new_type };
             return 0;
         }
     }
-    rc = meta_dentry_get(work->apply->db, step->ino, &step->name, ret_dentry);
-    return rc == -ENOENT ? 0 : rc;
+    return name_edit_get_entry(work->apply, step->ino, &step->name, ret_dentry);
 }
 
 /* The other names of a directory can change while a part is prepared. Its times
  * must not go back when the part is executed after such an op. */
-static void count_entry(const struct apply *apply,
-                        const Gabion__TxnStep *step,
-                        uint32_t old_type,
-                        struct meta_inode *directory)
+static int set_entry(const struct apply *apply,
+                     const Gabion__TxnStep *step,
+                     const struct meta_dentry *old,
+                     struct meta_inode *directory)
 {
     int64_t ctime_ns = directory->ctime_ns;
+    int rc;
 
-    if (step->old_ino != 0) {
-        apply_count_entry(apply, directory, S_ISDIR(old_type), -1);
-    }
-    if (step->new_ino != 0) {
-        apply_count_entry(apply, directory, S_ISDIR(step->new_type), 1);
-    }
+    assert(old->ino == step->old_ino && step->refuse == 0);
+    rc = name_edit_set_entry(apply, directory, old, step->new_ino,
+                             step->new_type);
     if (step->prepared_ctime_ns != 0 && step->prepared_ctime_ns != ctime_ns &&
         ctime_ns > directory->ctime_ns) {
         directory->mtime_ns = ctime_ns;
         directory->ctime_ns = ctime_ns;
     }
+    return rc;
 }
 
 static int do_name(struct work *work, const Gabion__TxnStep *step)
@@ -190,7 +177,6 @@ static int do_name(struct work *work, const Gabion__TxnStep *step)
     struct apply *apply = work->apply;
     struct meta_dentry dentry;
     struct work_inode *directory;
-    uint32_t old_type;
     int rc = get(work, step->ino, &directory);
 
     if (rc == 0 && !meta_inode_is_directory(&directory->inode)) {
@@ -199,7 +185,7 @@ static int do_name(struct work *work, const Gabion__TxnStep *step)
     if (rc == 0 && directory->inode.nlink == 0) {
         rc = -ENOENT;
     }
-    if (rc == 0 && !work->is_execution &&
+    if (rc == 0 && work->apply->is_trial &&
         meta_lock_on_name(apply->db, step->ino, &step->name, &work->id)) {
         rc = -EINPROGRESS;
     }
@@ -218,13 +204,8 @@ static int do_name(struct work *work, const Gabion__TxnStep *step)
     if (step->refuse != 0 || step->old_ino == step->new_ino) {
         return -(int)step->refuse;
     }
-    old_type = dentry.type;
-    if (work->is_execution) {
-        rc = write_entry(work, step, &directory->inode, &dentry);
-    }
-    count_entry(apply, step, old_type, &directory->inode);
     directory->is_changed = true;
-    return rc;
+    return set_entry(apply, step, &dentry, &directory->inode);
 }
 
 static int do_insert(struct work *work, const Gabion__TxnStep *step)
@@ -235,98 +216,92 @@ static int do_insert(struct work *work, const Gabion__TxnStep *step)
     if (rc != -ENOENT) {
         return rc == 0 ? -EEXIST : rc;
     }
-    if (!work->is_execution && !apply_is_reserved(work->apply->db, step->ino)) {
+    if (work->apply->is_trial &&
+        !apply_is_reserved(work->apply->db, step->ino)) {
         return -EINVAL;
     }
-    inode = &work->inodes[work->n++];
-    *inode = (struct work_inode){ .inode = inode_of_attr(step->inode),
-                                  .inserted = step->inode,
-                                  .is_changed = true };
+    inode = add(work, apply_inode_of_attr(step->inode->attr));
+    inode->inode.n_xattrs = (uint32_t)(step->inode->access_acl.len > 0) +
+                            (uint32_t)(step->inode->default_acl.len > 0);
+    inode->inode.next_cookie = 1;
+    inode->inserted = step->inode;
+    inode->is_changed = true;
     return meta_inode_is_directory(&inode->inode)
                ? parents_add(work->apply->db, &inode->inode,
                              inode->inode.parent, NULL)
                : 0;
 }
 
-/* The inode's lock keeps the entry until the step is executed. An earlier op of
- * the batch that drops a name might free the inode. */
-static int leave_trash(const struct work *work,
-                       const Gabion__TxnStep *step,
-                       const struct work_inode *inode)
+static int check_link(const struct apply *apply,
+                      const Gabion__TxnStep *step,
+                      const struct work_inode *inode)
 {
-    struct meta_db *db = work->apply->db;
 
-    if (work->is_execution) {
-        return trash_take(db, step->ino, &step->restores);
+    if (meta_retention_bars_link(apply->db, &inode->inode)) {
+        return -EPERM;
     }
-    return inode->is_dropped
-               ? -ENOENT
-               : trash_check_restore(db, &inode->inode, &step->restores);
+    if (step->restores.len > 0 && !apply->is_trial) {
+        return 0; /* the inode's lock has kept its entry in the trash */
+    }
+    if (step->restores.len > 0 && inode->is_dropped) {
+        return -ENOENT; /* that earlier op of the batch might free the inode */
+    }
+    return name_edit_check_link(apply, &inode->inode, &step->restores);
 }
 
 static int do_link(struct work *work, const Gabion__TxnStep *step)
 {
+    const struct entry_name gained = { step->gained_parent,
+                                       &step->gained_name };
     struct work_inode *inode;
     int rc = get(work, step->ino, &inode);
 
     if (rc == 0) {
-        rc = meta_retention_bars_link(work->apply->db, &inode->inode) ? -EPERM
-             : step->restores.len > 0 ? leave_trash(work, step, inode)
-                                      : apply_check_link(&inode->inode);
+        rc = check_link(work->apply, step, inode);
     }
-    if (rc == 0) {
-        apply_add_link(work->apply, &inode->inode, step->gained_parent);
-        inode->is_changed = true;
+    if (rc != 0) {
+        return rc;
     }
-    return rc == 0 && work->is_execution
-               ? parents_add(work->apply->db, &inode->inode,
-                             step->gained_parent, &step->gained_name)
-               : rc;
+    inode->is_changed = true;
+    return name_edit_link(work->apply, &inode->inode, gained, &step->restores,
+                          true);
 }
 
-/* Whether the directory is empty, the entry that leaves it with this very
- * transaction counted. */
-static int check_empty(const struct work_inode *inode)
+static int check_drop(struct apply *apply,
+                      const Gabion__TxnStep *step,
+                      const struct work_inode *inode)
 {
-    return inode->is_changed || inode->inode.size > 0 ? -ENOTEMPTY : 0;
+    int rc = 0;
+
+    assert(apply->is_trial && inode->inode.nlink > 0);
+    if (step->condition != NULL) {
+        rc = apply_check_condition(apply, &inode->inode, step->condition);
+    }
+    if (rc == 0 && inode->is_changed && S_ISDIR(inode->inode.mode)) {
+        rc = -ENOTEMPTY; /* an entry that leaves with this op still counts */
+    }
+    if (rc == 0) {
+        rc = name_edit_check_unlink(apply, &inode->inode, step->parent);
+    }
+    return rc != 0 ? rc : apply_check_late_removal(apply, &inode->inode);
 }
 
 static int do_drop(struct work *work, const Gabion__TxnStep *step)
 {
+    const struct entry_name lost = { step->lost_parent, &step->lost_name };
     struct work_inode *inode;
     int rc = get_target(work, step->ino, &inode);
 
-    if (rc != 0) {
-        return rc;
-    }
-    if (step->condition != NULL && !work->is_execution) {
-        rc = apply_check_condition(work->apply, &inode->inode, step->condition);
-    }
-    if (rc == 0 && !work->is_execution) {
-        rc = meta_inode_is_directory(&inode->inode)
-                 ? check_empty(inode)
-                 : meta_retention_check_drop(work->apply->db, &inode->inode,
-                                             step->parent);
-    }
-    if (rc == 0) {
-        rc = apply_check_late_removal(work->apply, &inode->inode);
+    if (rc == 0 && work->apply->is_trial) {
+        rc = check_drop(work->apply, step, inode);
     }
     if (rc != 0) {
         return rc;
     }
-    apply_drop_link(work->apply, &inode->inode);
-    apply_mark_removal(work->apply, &inode->inode, step->n_seen > 0);
     inode->is_changed = true;
     inode->is_dropped = true;
-    if (!work->is_execution) {
-        return 0;
-    }
-    rc = parents_drop(work->apply->db, &inode->inode, step->lost_parent,
-                      &step->lost_name);
-    return rc != 0 ? rc
-                   : trash_record(work->apply->db, &inode->inode,
-                                  step->lost_parent, &step->lost_name,
-                                  work->apply->op->now_ns, step->series_ns);
+    return name_edit_unlink(work->apply, &inode->inode, lost, step->series_ns,
+                            step->n_seen > 0);
 }
 
 static int do_move(struct work *work, const Gabion__TxnStep *step)
@@ -337,25 +312,15 @@ static int do_move(struct work *work, const Gabion__TxnStep *step)
     struct work_inode *inode;
     int rc = get_target(work, step->ino, &inode);
 
+    if (rc == 0) {
+        rc = name_edit_check_move(&inode->inode);
+    }
     if (rc != 0) {
         return rc;
     }
-    if (meta_inode_is_retained(&inode->inode)) {
-        return -EPERM;
-    }
-    if (work->is_execution) {
-        rc = trash_note_move(work->apply->db, &inode->inode, step->parent,
-                             work->apply->op->now_ns);
-    }
-    meta_inode_note_arrival(work->apply->db, &inode->inode,
-                            work->apply->op->now_ns);
-    if (meta_inode_is_directory(&inode->inode)) {
-        inode->inode.parent = step->parent;
-    }
     inode->is_changed = true;
-    return rc == 0 && work->is_execution
-               ? parents_move(work->apply->db, &inode->inode, lost, gained)
-               : rc;
+    return name_edit_move(work->apply, &inode->inode, step->parent, lost,
+                          gained);
 }
 
 /* Add the new file of a Publish. An earlier step must have named it, in the
@@ -365,17 +330,15 @@ static int add_new_file(struct work *work,
                         struct work_inode **ret_file)
 {
     const struct work_inode *parent = find(work, op->parent);
+    uint32_t policy = op->properties->policy;
 
+    assert(find(work, op->ino) == NULL);
     if (parent == NULL || work->id.part != 0 ||
         work->id.coordinator != work->apply->db->id.shard) {
         return -EINVAL;
     }
-    *ret_file = &work->inodes[work->n++];
-    **ret_file = (struct work_inode){ .inode = apply_new_file(
-                                          work->apply, op->ino,
-                                          op->properties->policy != 0
-                                              ? op->properties->policy
-                                              : parent->inode.policy) };
+    policy = policy != 0 ? policy : parent->inode.policy;
+    *ret_file = add(work, apply_new_file(work->apply, op->ino, policy));
     return 0;
 }
 
@@ -401,16 +364,13 @@ static int do_publish(struct work *work, const Gabion__TxnStep *step)
     struct work_inode *file;
     int rc = get_file(work, op, &file);
 
-    if (rc == 0 && !work->is_execution) {
+    if (rc == 0 && work->apply->is_trial) {
         rc = apply_publish_check(work->apply, op, &file->inode);
     }
     if (rc != 0 || step->refuse != 0) {
         return rc != 0 ? rc : -(int)step->refuse;
     }
-    apply_publish_update(work->apply, op, &file->inode);
-    return work->is_execution
-               ? apply_publish_write(work->apply, op, &file->inode)
-               : 0;
+    return apply_publish_file(work->apply, op, &file->inode);
 }
 
 static int do_kind(struct work *work, const Gabion__TxnStep *step)
@@ -466,7 +426,7 @@ static int do_step(struct work *work, const Gabion__TxnStep *step)
     if (rc == 0) {
         rc = do_kind(work, step);
     }
-    inode = rc == 0 && !work->is_execution ? find(work, step->ino) : NULL;
+    inode = rc == 0 && work->apply->is_trial ? find(work, step->ino) : NULL;
     if (inode != NULL && apply_seal_bars_step(&inode->inode, step)) {
         return -EROFS;
     }
@@ -486,15 +446,14 @@ struct meta_part_id part_id(const Gabion__TxnPrepare *prepare)
 }
 
 static void answer(struct work *work,
-                   const Gabion__TxnPrepare *prepare,
                    size_t first,
                    size_t end,
                    struct part_attrs *ret_answers)
 {
-    bool is_own = prepare->coordinator == work->apply->db->id.shard;
+    bool is_own = work->id.coordinator == work->apply->db->id.shard;
 
     for (size_t i = first; i < end; i++) {
-        const Gabion__TxnStep *step = prepare->step[i];
+        const Gabion__TxnStep *step = work->prepare->step[i];
         const struct work_inode *inode =
             step->place != 0 ? find(work, step->ino) : NULL;
 
@@ -530,39 +489,41 @@ static int write_inserted(struct apply *apply, struct work_inode *work)
 
 static int write_inode(struct apply *apply, struct work_inode *work)
 {
+    assert(!apply->is_trial);
     if (!work->is_changed) {
         return 0;
     }
     if (work->inserted != NULL) {
         return write_inserted(apply, work);
     }
-    return work->is_dropped ? apply_put_dropped(apply, &work->inode)
+    return work->is_dropped ? name_edit_put_unlinked(apply, &work->inode)
                             : meta_inode_put(apply->db, &work->inode);
 }
 
 /* Go through the steps from `first` to before `end`, which are those of one op.
- * A check keeps its inodes for the next op, because it writes nothing. */
+ * A trial keeps its inodes for the next op, because it writes nothing. */
 static int go_through_op(struct work *work,
-                         const Gabion__TxnPrepare *prepare,
                          size_t first,
                          size_t end,
                          struct part_attrs *ret_answers)
 {
+    bool is_trial = work->apply->is_trial;
     int rc = 0;
 
-    work->n = work->is_execution ? 0 : work->n;
-    work->n_earlier = work->is_execution ? 0 : first;
+    assert(first < end && end <= work->prepare->n_step);
+    work->n = is_trial ? work->n : 0;
+    work->n_earlier = is_trial ? first : 0;
     for (size_t i = 0; i < work->n; i++) {
         work->inodes[i].is_changed = false;
     }
     for (size_t i = first; rc == 0 && i < end; i++) {
-        rc = do_step(work, prepare->step[i]);
+        rc = do_step(work, work->prepare->step[i]);
     }
-    for (size_t i = 0; work->is_execution && rc == 0 && i < work->n; i++) {
+    for (size_t i = 0; !is_trial && rc == 0 && i < work->n; i++) {
         rc = write_inode(work->apply, &work->inodes[i]);
     }
     if (rc == 0) {
-        answer(work, prepare, first, end, ret_answers);
+        answer(work, first, end, ret_answers);
     }
     return rc;
 }
@@ -581,25 +542,27 @@ size_t part_count_steps(const Gabion__TxnPrepare *prepare, uint32_t n_ops)
  * the number of steps of the ops that have succeeded. */
 static int go_through(struct apply *apply,
                       const Gabion__TxnPrepare *prepare,
-                      bool is_execution,
+                      bool is_trial,
                       struct part_attrs *ret_answers,
                       size_t *ret_n_passed)
 {
     struct work work = {
         .apply = apply,
         .id = part_id(prepare),
-        .is_execution = is_execution,
         .inodes = calloc(prepare->n_step + 1, sizeof(struct work_inode)),
-        .steps = prepare->step,
+        .prepare = prepare,
     };
     const Gabion__Op *op = apply->op;
+    int64_t n_changes = sqlite3_total_changes64(apply->db->writer.handle);
     Gabion__Op header = GABION__OP__INIT;
     size_t first = 0;
     int rc = work.inodes != NULL ? 0 : -ENOMEM;
 
+    assert(!apply->is_trial);
     memset(ret_answers, 0, sizeof *ret_answers);
     header.session = prepare->session;
     apply->op = &header;
+    apply->is_trial = is_trial;
     while (rc == 0 && first < prepare->n_step) {
         const Gabion__TxnStep *step = prepare->step[first];
         size_t end = part_count_steps(prepare, step->op);
@@ -607,12 +570,15 @@ static int go_through(struct apply *apply,
         header.now_ns = step->op != 0 ? step->now_ns : prepare->now_ns;
         header.held_open = step->op != 0 ? step->held_open : prepare->held_open;
         header.writer = step->writer;
-        header.is_late = step->n_seen > 0 && !is_execution;
+        header.is_late = step->n_seen > 0 && is_trial;
         header.seen = step->seen;
         header.n_seen = step->n_seen;
-        rc = go_through_op(&work, prepare, first, end, ret_answers);
+        rc = go_through_op(&work, first, end, ret_answers);
         first = rc == 0 ? end : first;
     }
+    assert(!is_trial ||
+           sqlite3_total_changes64(apply->db->writer.handle) == n_changes);
+    apply->is_trial = false;
     apply->op = op;
     free(work.inodes);
     *ret_n_passed = first;
@@ -642,7 +608,7 @@ int part_check(struct apply *apply,
 {
     size_t n_passed;
 
-    return go_through(apply, prepare, false, ret_answers, &n_passed);
+    return go_through(apply, prepare, true, ret_answers, &n_passed);
 }
 
 int part_check_prefix(struct apply *apply,
@@ -650,8 +616,9 @@ int part_check_prefix(struct apply *apply,
                       struct part_attrs *ret_answers)
 {
     size_t n_passed;
-    int rc = go_through(apply, prepare, false, ret_answers, &n_passed);
+    int rc = go_through(apply, prepare, true, ret_answers, &n_passed);
 
+    assert(rc != 0 || n_passed == prepare->n_step);
     if (n_passed == 0 || rc == -EINPROGRESS || apply_is_fatal(rc)) {
         return rc;
     }
@@ -664,7 +631,7 @@ int part_execute(struct apply *apply,
                  struct part_attrs *ret_answers)
 {
     size_t n_passed;
-    int rc = go_through(apply, prepare, true, ret_answers, &n_passed);
+    int rc = go_through(apply, prepare, false, ret_answers, &n_passed);
 
     return rc == 0 || apply_is_fatal(rc) ? rc : -EBADMSG;
 }
@@ -688,6 +655,7 @@ int part_add_attrs(struct apply *apply,
     Gabion__OpResult *result = apply->result;
     int rc = 0;
 
+    assert(result->n_attr == 0 && result->n_place == 0);
     if (with_places) {
         result->place = calloc(TXN_RESULTS_MAX, sizeof result->place[0]);
         if (result->place == NULL) {

@@ -44,7 +44,6 @@
 
 #include "proto/wire.h"
 #include "storaged/meta/apply/apply_part.h"
-#include "storaged/meta/db/meta_retention.h"
 
 /* ------------------------------------------------------------------- begin */
 
@@ -223,7 +222,7 @@ static int check_in_time(struct meta_db *db, const struct meta_part_id *id)
 
 int apply_txn_prepare(struct apply *apply, const Gabion__TxnPrepare *op)
 {
-    struct meta_part_id id = { op->coordinator, op->part, op->number };
+    struct meta_part_id id = part_id(op);
     Gabion__TxnPrepare *intent = NULL;
     Gabion__TxnPrepare prefix = *op;
     struct part_attrs answers;
@@ -369,29 +368,6 @@ static int check_prepared(struct apply *apply,
     return rc == 0 || apply_is_fatal(rc) ? rc : -EINVAL;
 }
 
-static struct meta_inode inode_from_attr(const Gabion__Attr *attr)
-{
-    return (struct meta_inode){
-        .ino = attr->ino,
-        .mode = attr->mode,
-        .nlink = attr->nlink,
-        .uid = attr->uid,
-        .gid = attr->gid,
-        .rdev = attr->arrived_ns != 0 ? (uint64_t)attr->arrived_ns : attr->rdev,
-        .size = attr->size,
-        .allocated = attr->allocated,
-        .atime_ns = attr->atime_ns,
-        .mtime_ns = attr->mtime_ns,
-        .ctime_ns = attr->ctime_ns,
-        .data_version = attr->data_version,
-        .n_xattrs = attr->has_xattrs ? 1 : 0,
-        .has_annotation = attr->has_annotation,
-        .parent = attr->parent,
-        .policy = attr->policy,
-        .flags = meta_retention_flags(attr),
-    };
-}
-
 /* Add the attributes that other shards have reported. */
 static void add_answers(struct part_attrs *answers,
                         Gabion__Attr *const *attrs,
@@ -401,7 +377,7 @@ static void add_answers(struct part_attrs *answers,
     for (size_t i = 0; i < n; i++) {
         if (places[i] <= TXN_RESULTS_MAX) {
             answers->is_set[places[i]] = true;
-            answers->inodes[places[i]] = inode_from_attr(attrs[i]);
+            answers->inodes[places[i]] = apply_inode_of_attr(attrs[i]);
         }
     }
 }

@@ -4,12 +4,11 @@
 #include <errno.h>
 #include <sys/stat.h>
 
-#include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/apply/apply_part.h"
+#include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/apply/whole_steps.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
-#include "storaged/meta/usage/rows/parents.h"
 
 int apply_create_draft(struct apply *apply, const Gabion__CreateDraft *op)
 {
@@ -32,22 +31,6 @@ int apply_create_draft(struct apply *apply, const Gabion__CreateDraft *op)
         rc = meta_extra_put(apply->db, &inode, &extra);
     }
     return rc != 0 ? rc : apply_add_attr(apply, &inode);
-}
-
-/* Read an entry, regardless of locks and leases, which the steps check. If the
- * name does not exist, `ret_dentry->ino` is 0. */
-static int peek(struct apply *apply,
-                uint64_t parent,
-                const ProtobufCBinaryData *name,
-                struct meta_dentry *ret_dentry)
-{
-    int rc = meta_dentry_get(apply->db, parent, name, ret_dentry);
-
-    if (rc == -ENOENT) {
-        *ret_dentry = (struct meta_dentry){ .ino = 0 };
-        return 0;
-    }
-    return rc;
 }
 
 /* Errors: -ERR_CROSS_SHARD a step belongs to another shard; those of
@@ -79,7 +62,7 @@ int apply_publish(struct apply *apply, const Gabion__Publish *op)
 {
     struct whole_steps steps;
     struct meta_dentry dentry;
-    int rc = peek(apply, op->parent, &op->name, &dentry);
+    int rc = name_edit_get_entry(apply, op->parent, &op->name, &dentry);
 
     if (rc != 0) {
         return rc;
@@ -92,7 +75,7 @@ int apply_remove(struct apply *apply, const Gabion__Remove *op)
 {
     struct whole_steps steps;
     struct meta_dentry dentry;
-    int rc = peek(apply, op->parent, &op->name, &dentry);
+    int rc = name_edit_get_entry(apply, op->parent, &op->name, &dentry);
 
     if (rc != 0) {
         return rc;
@@ -298,12 +281,16 @@ static int check_linked(struct apply *apply,
     if (inode->nlink == 0) {
         return -EIDRM;
     }
-    if (meta_inode_is_retained(inode) &&
-        (op->from_parent != 0 || op->properties != NULL)) {
+    if (meta_inode_is_retained(inode) && op->properties != NULL) {
         return -EPERM;
     }
-    rc = apply_check_version(apply, inode, op->content_version);
-    return rc != 0 || op->from_parent != 0 ? rc : apply_check_link(inode);
+    rc = op->from_parent != 0 ? name_edit_check_move(inode) : 0;
+    if (rc == 0) {
+        rc = apply_check_version(apply, inode, op->content_version);
+    }
+    return rc != 0 || op->from_parent != 0
+               ? rc
+               : name_edit_check_link(apply, inode, NULL);
 }
 
 int apply_publish_check(struct apply *apply,
@@ -317,25 +304,6 @@ int apply_publish_check(struct apply *apply,
         return check_draft(apply, inode);
     default:
         return check_linked(apply, op, inode);
-    }
-}
-
-void apply_publish_update(const struct apply *apply,
-                          const Gabion__Publish *op,
-                          struct meta_inode *inode)
-{
-    if (op->from_parent == 0) {
-        inode->nlink++;
-        inode->ctime_ns = apply->op->now_ns;
-    }
-    if (op->from_parent != 0 || op->arrives) {
-        meta_inode_note_arrival(apply->db, inode, apply->op->now_ns);
-    }
-    if (op->properties != NULL) {
-        inode->mode = S_IFREG | op->properties->mode;
-        inode->uid = op->properties->uid;
-        inode->gid = op->properties->gid;
-        inode->mtime_ns = apply->op->now_ns;
     }
 }
 
@@ -369,15 +337,6 @@ static int write_inode(struct apply *apply,
                        const Gabion__Publish *op,
                        struct meta_inode *inode)
 {
-    const struct entry_name from = { op->from_parent, &op->from_name };
-    const struct entry_name to = { op->parent, &op->name };
-    int rc = from.parent != 0
-                 ? parents_move(apply->db, inode, from, to)
-                 : parents_add(apply->db, inode, to.parent, to.name);
-
-    if (rc != 0) {
-        return rc;
-    }
     switch (op->source) {
     case GABION__PUBLISH_SOURCE__PUBLISH_NEW:
         return write_new(apply, op, inode);
@@ -405,9 +364,9 @@ static int write_acl(struct apply *apply,
     return apply_write_acl(apply, inode->ino, &acl);
 }
 
-int apply_publish_write(struct apply *apply,
-                        const Gabion__Publish *op,
-                        struct meta_inode *inode)
+static int write_published(struct apply *apply,
+                           const Gabion__Publish *op,
+                           struct meta_inode *inode)
 {
     int rc = write_acl(apply, op, inode);
 
@@ -425,4 +384,23 @@ int apply_publish_write(struct apply *apply,
     return rc != 0 ? rc
                    : meta_extra_annotate(apply->db, inode,
                                          &op->properties->annotation);
+}
+
+int apply_publish_file(struct apply *apply,
+                       const Gabion__Publish *op,
+                       struct meta_inode *inode)
+{
+    const struct entry_name from = { op->from_parent, &op->from_name };
+    const struct entry_name to = { op->parent, &op->name };
+    int rc = from.parent != 0
+                 ? name_edit_move(apply, inode, to.parent, from, to)
+                 : name_edit_link(apply, inode, to, NULL, op->arrives);
+
+    if (op->properties != NULL) {
+        inode->mode = S_IFREG | op->properties->mode;
+        inode->uid = op->properties->uid;
+        inode->gid = op->properties->gid;
+        inode->mtime_ns = apply->op->now_ns;
+    }
+    return rc != 0 || apply->is_trial ? rc : write_published(apply, op, inode);
 }

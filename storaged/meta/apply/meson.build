@@ -22,6 +22,7 @@ storaged_sources += files(
   'apply_txn.c',
   'apply_whole.c',
   'apply_xattr.c',
+  'name_edit.c',
   'op_level.c',
   'whole_steps.c',
 )

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "cluster/validate/validate.h"
+#include "storaged/meta/apply/name_edit.h"
 
 /* Positions of the attributes in the result. */
 enum place {
@@ -97,10 +98,7 @@ static uint32_t remove_error(const Gabion__Remove *op,
     if (entry == 0) {
         return ENOENT;
     }
-    if (op->directory) {
-        return S_ISDIR(entry_type) ? 0 : ENOTDIR;
-    }
-    return S_ISDIR(entry_type) ? EISDIR : 0;
+    return name_edit_type_error(op->directory, entry_type);
 }
 
 void whole_steps_of_remove(const Gabion__Remove *op,

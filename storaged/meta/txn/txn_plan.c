@@ -6,6 +6,7 @@
 
 #include "cluster/meta/op.h"
 #include "common/op_flags.h"
+#include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/apply/whole_steps.h"
 
 /* Places in the results of apply_namespace.c. */
@@ -194,7 +195,6 @@ static enum txn_need plan_unlink(const Gabion__Unlink *op,
                                  struct txn_plan *plan)
 {
     const struct txn_peek_result *here = &peeks->here;
-    bool is_directory = S_ISDIR(here->entry_type);
     Gabion__TxnStep *step;
 
     if (here->entry != 0 && shard_of(map, here->entry) == map->own) {
@@ -207,9 +207,7 @@ static enum txn_need plan_unlink(const Gabion__Unlink *op,
         step->refuse = ENOENT;
         return TXN_IS_PLANNED;
     }
-    if (is_directory != (op->directory != 0)) {
-        step->refuse = op->directory ? ENOTDIR : EISDIR;
-    }
+    step->refuse = name_edit_type_error(op->directory, here->entry_type);
     (void)add_step(plan, shard_of(map, here->entry), TXN_STEP_DROP, here->entry,
                    PLACE_INODE, false);
     return TXN_IS_PLANNED;
@@ -265,11 +263,11 @@ static uint32_t rename_error(const struct rename *rename)
     if (rename->is_exchange && victim == 0) {
         return ENOENT;
     }
-    if (rename->is_exchange || victim == 0 || victim == rename->from->entry ||
-        S_ISDIR(rename->from->entry_type) == S_ISDIR(rename->to->entry_type)) {
+    if (rename->is_exchange || victim == 0 || victim == rename->from->entry) {
         return 0;
     }
-    return S_ISDIR(rename->from->entry_type) ? ENOTDIR : EISDIR;
+    return name_edit_type_error(S_ISDIR(rename->from->entry_type),
+                                rename->to->entry_type);
 }
 
 /* The lock of directory moves has a part of its own, which must be the last to
@@ -292,21 +290,14 @@ static void add_ends(const struct rename *rename, struct txn_plan *plan)
     const Gabion__Rename *op = rename->op;
     const struct txn_peek_result *from = rename->from;
     const struct txn_peek_result *to = rename->to;
-    bool is_same = from->entry == to->entry;
+    /* If both names refer to one inode, both stay. */
+    bool stays = rename->is_exchange || from->entry == to->entry;
     Gabion__TxnStep *step;
 
-    if (is_same) { /* two names of one inode, or twice the same: stays */
-        (void)add_name(plan, rename->map,
-                       &(struct name_change){ op->parent, &op->name,
-                                              from->entry, from->entry,
-                                              from->entry_type });
-    } else {
-        (void)add_name(
-            plan, rename->map,
-            &(struct name_change){ op->parent, &op->name, from->entry,
-                                   rename->is_exchange ? to->entry : 0,
-                                   to->entry_type });
-    }
+    (void)add_name(plan, rename->map,
+                   &(struct name_change){ op->parent, &op->name, from->entry,
+                                          stays ? to->entry : 0,
+                                          to->entry_type });
     if (rename->moves_directories) {
         add_moves_lock(plan);
     }

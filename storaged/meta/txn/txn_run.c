@@ -7,18 +7,33 @@
  *               │         ▼       ▲
  *               └─────► ABORT ────┘
  *
- * A transaction carries a batch of ops, and a single op is a batch of one. It
- * normally takes a blank record and prepares all other shards at once. The
- * entry that commits has the client's ops in their order, also those within
- * this shard, so a request is applied as atomically as one without cross-shard
- * ops. That entry also makes the next blank, and forgets finished transactions.
+ * A transaction carries a batch of ops, and a single op is a batch of one. Take
+ * a rename of a file into another shard. txn_run() takes a blank record and
+ * lists the steps. go_on() has send_prepare() call all other shards at once,
+ * and txn_part_reply() counts their votes. send_commit() then submits one log
+ * entry with the client's ops in their order, also those within this shard, so
+ * the request is applied atomically. That entry also makes the next blank.
+ * commit_answered() replies to the client, and finish() has the other shards
+ * execute their steps. A later entry removes the record (send_entry()).
  *
  * An *ordered* transaction has its record from a Begin, which has prepared part
- * 0. Its other parts are prepared one after another, so that a cycle check or
- * an error holds under the locks of the earlier ones.
+ * 0. Its other parts are prepared one after another, so that a cycle check
+ * (walked()) or an error holds under the locks of the earlier ones.
  *
- * A Commit is never repeated. If its outcome is unknown, an Abort follows,
- * which fails if the transaction has committed. */
+ * What can go wrong:
+ *
+ * - A shard reports a lock, a lease or an outdated plan. The transaction
+ * aborts, which releases its locks, and the op is tried again after a delay.
+ * - A shard refuses an op. count_vote() ends a batch of stated ops there. A
+ *   planned op aborts, and gets its error only from an ordered transaction.
+ * - A reply is missing. txn_tick() repeats the call. It aborts a transaction
+ *   that is not prepared within TXN_PREPARE_MS, but repeats a Finish for ever.
+ * - The outcome of the Commit is unknown. It is never repeated. An Abort
+ *   follows, which fails if the transaction has committed. The next scan then
+ *   resumes it, and the repeated op gets its stored result.
+ * - The leader changes, and all state in this file is lost. The new leader
+ * calls txn_resume() for each record: it finishes those that have committed,
+ * and aborts the others. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -77,6 +92,7 @@ struct txn *txn_add(struct txn_coordinator *c, uint64_t number, int64_t now_ms)
 {
     struct txn *txn = number != 0 ? malloc(sizeof *txn) : NULL;
 
+    assert(c->is_leading);
     if (txn != NULL) {
         *txn = (struct txn){ .next = c->txns,
                              .number = number,
@@ -117,6 +133,7 @@ static uint64_t low_mark(const struct txn_coordinator *c)
 {
     uint64_t low = UINT64_MAX;
 
+    assert(c->txns != NULL);
     for (const struct txn *txn = c->txns; txn != NULL; txn = txn->next) {
         low = txn->number < low ? txn->number : low;
     }
@@ -133,6 +150,7 @@ static void send_prepare(struct txn_coordinator *c,
     Gabion__TxnStep *steps[TXN_BATCH_STEPS_MAX];
     Gabion__TxnPrepare prepare = GABION__TXN_PREPARE__INIT;
 
+    assert(part > 0 && part < txn->steps.n_parts);
     prepare.coordinator = c->shard;
     prepare.number = txn->number;
     prepare.part = part;
@@ -152,6 +170,8 @@ static void send_finish(struct txn_coordinator *c,
 {
     Gabion__TxnFinish finish = GABION__TXN_FINISH__INIT;
 
+    assert(txn->state == TXN_FINISH);
+    assert(part != txn->last || txn->awaited == BIT(part));
     finish.coordinator = c->shard;
     finish.number = txn->number;
     finish.part = part;
@@ -189,6 +209,7 @@ static uint64_t send_entry(struct txn_coordinator *c,
     uint64_t tag = c->last_tag + 1;
     size_t i = 0;
 
+    assert(n + FORGETS_MAX <= ENTRY_OPS_MAX);
     for (size_t j = 0; j < n; j++) {
         ops[j] = first[j];
     }
@@ -216,6 +237,7 @@ static void send_forget(struct txn_coordinator *c,
                         struct txn *txn,
                         int64_t now_ms)
 {
+    assert(txn->client_op == NULL && txn->awaited == 0);
     if (txn->state != TXN_FORGET) {
         set_state(txn, TXN_FORGET);
     }
@@ -248,6 +270,8 @@ static void send_commit(struct txn_coordinator *c,
     Gabion__Op *ops[ENTRY_OPS_MAX] = { &commit };
     size_t n = 1;
 
+    assert(txn->client_op != NULL);
+    assert(txn->awaited == 0 && txn->n_started >= txn->steps.n_parts);
     body.number = txn->number;
     if (txn->steps.is_ordered) {
         body.attr = txn->attrs;
@@ -275,6 +299,7 @@ static void send_abort(struct txn_coordinator *c, struct txn *txn)
 {
     Gabion__TxnAbort abort = GABION__TXN_ABORT__INIT;
 
+    assert(!txn->is_committed);
     abort.number = txn->number;
     abort.error = (uint32_t)txn->error;
     txn_call_own(c, &txn->tag, c->shard, GABION__OP__BODY_TXN_ABORT, &abort);
@@ -284,6 +309,7 @@ static void send_walk(struct txn_coordinator *c, struct txn *txn)
 {
     Gabion__TxnPeek peek = GABION__TXN_PEEK__INIT;
 
+    assert(txn->steps.is_ordered && txn->awaited == 0);
     peek.ino = txn->walk_ino;
     txn_call_peek(c, &txn->tag, &peek);
 }
@@ -386,6 +412,7 @@ static void answer(struct txn_coordinator *c,
                    int64_t now_ms)
 {
     if (txn->client_op != NULL) {
+        assert(txn->client_op->state == TXN_OP_TXN);
         txn_op_answer(c, txn->client_op, results, n, now_ms);
         txn->client_op = NULL;
     }
@@ -405,6 +432,7 @@ static bool keep_attrs(struct txn *txn, const Gabion__OpResult *result)
             j++;
         }
         if (j == txn->n_attrs && place >= 1 && place <= TXN_RESULTS_MAX) {
+            assert(j < TXN_RESULTS_MAX);
             txn->attrs[j] = meta_reply_copy(&result->attr[i]->base);
             if (txn->attrs[j] == NULL) {
                 return false;
@@ -422,6 +450,7 @@ static bool count_vote(struct txn *txn,
                        size_t part,
                        const Gabion__OpResult *result)
 {
+    assert(txn->state == TXN_PREPARE && txn->client_op != NULL);
     if (txn_is_transient(result->error) || result->error == ESTALE) {
         return false;
     }
@@ -467,6 +496,7 @@ static void walked(struct txn_coordinator *c,
                    int64_t now_ms,
                    const Gabion__TxnSeen *seen)
 {
+    assert(txn->next_walk < txn->client_op->plan.n_walks);
     if (seen == NULL) {
         txn->due_ms = now_ms + WALK_WAIT_MS;
     } else if (seen->attr == NULL || seen->attr->nlink == 0) {
@@ -487,6 +517,7 @@ static void commit_answered(struct txn_coordinator *c,
     bool is_ordered = txn->steps.is_ordered;
     size_t n = txn->commit_index;
 
+    assert(n <= (is_ordered ? 0 : TXN_BATCH_OPS_MAX));
     for (size_t i = 0; i < n && i < reply->n_more; i++) {
         results[i + 1] = reply->more[i];
     }
@@ -527,6 +558,8 @@ void txn_reply(struct txn_coordinator *c,
 {
     bool is_served = rc == 0 && reply->error == 0;
 
+    assert(txn->state == TXN_WALK || txn->state == TXN_COMMIT ||
+           txn->state == TXN_ABORT || txn->state == TXN_LEARN);
     txn->tag = 0;
     if (txn->state == TXN_WALK) {
         walked(c, txn, now_ms, is_served ? reply->seen : NULL);
@@ -568,6 +601,7 @@ void txn_run(struct txn_coordinator *c,
     Gabion__TxnBegin blank = blank_request(c);
     int rc;
 
+    assert(client_op->state != TXN_OP_TXN);
     if (txn == NULL && begun != NULL) {
         txn_op_back_off(c, client_op, now_ms);
         return;
@@ -578,6 +612,7 @@ void txn_run(struct txn_coordinator *c,
                      &blank);
         return;
     }
+    assert(txn->client_op == NULL && txn->steps.n == 0);
     rc =
         client_op->is_stated
             ? txn_steps_of_ops(request->op, request->n_op, &c->map, &txn->steps)
