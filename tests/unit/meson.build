@@ -207,6 +207,7 @@ unit_tests = {
   'storaged/meta/apply/test_apply_move.c': ['lib/meta_commit.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_namespace.c': ['lib/apply_world.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_refuse.c': ['lib/meta_fixture.c'],
+  'storaged/meta/apply/test_apply_releases.c': [],
   'storaged/meta/apply/test_apply_repair.c': ['lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_txn.c': ['lib/cluster_oracle.c', 'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_late.c': ['lib/meta_commit.c', 'lib/meta_fixture.c'],
@@ -434,7 +435,7 @@ optimized = ['block_recovery', 'ec', 'extent_map', 'file_flush', 'file_model', '
 database_folders = ['storaged/backup', 'storaged/meta/apply', 'storaged/meta/changes', 'storaged/meta/db',
                     'storaged/meta/history', 'storaged/meta/query', 'storaged/meta/trash', 'storaged/sql']
 database_tests = ['block_store', 'catalog', 'crossings', 'db_files', 'raft_log', 'shard_store']
-not_repeated = ['apply_file_lock', 'apply_model', 'apply_slots', 'history_model', 'redo_log']
+not_repeated = ['apply_file_lock', 'apply_model', 'apply_releases', 'apply_slots', 'history_model', 'redo_log']
 
 foreach source, shared : unit_tests
   t = fs.stem(source).substring(5) # without test_
