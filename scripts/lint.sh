@@ -32,6 +32,7 @@ scripts/setup lint
 echo "lint: includes"
 scripts/check-includes.sh
 scripts/check-clocks.sh
+scripts/check-ops.sh
 echo "lint: docs"
 scripts/check-docs
 echo "lint: format"

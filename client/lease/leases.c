@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/op.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
 
@@ -319,24 +320,13 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
 
 uint64_t lease_op_subject(const Gabion__Op *op, uint64_t *directory)
 {
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        *directory = op->create->parent;
-        return op->create->ino;
-    case GABION__OP__BODY_LINK:
-        *directory = op->link->parent;
-        return op->link->ino;
-    case GABION__OP__BODY_UNLINK:
-        *directory = op->unlink->parent;
-        return op->unlink->ino;
-    case GABION__OP__BODY_RENAME:
-        *directory = op->rename->parent;
-        return op->rename->new_parent;
-    case GABION__OP__BODY_COMMIT_WRITES:
-        return op->commit_writes->file[0]->ino;
-    default:
-        return session_op_changed_ino(op);
+    if (op_entry_name(op) != NULL && !op_has(op, OP_UNCACHED)) {
+        *directory = op_home(op);
+        return op_other_inode(op);
     }
+    return op->body_case == GABION__OP__BODY_COMMIT_WRITES
+               ? op_inode(op, 0)
+               : session_op_changed_ino(op);
 }
 
 static const char *describe_refusal(int rc)

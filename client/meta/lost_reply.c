@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/meta/op.h"
 #include "proto/wire.h"
 
 #include "client/meta/session_impl.h"
@@ -417,41 +418,6 @@ int commit_ticket_load(struct session *session,
 
 /* -------------------------------------------------------- without receipts */
 
-/* What happens if an op that has been applied is sent again. */
-enum repetition {
-    REPETITION_HARMS,      /* it may undo what others have done since */
-    REPETITION_HARMLESS,   /* it changes nothing, and may fail with any error */
-    REPETITION_RECOGNIZED, /* it fails with EEXIST */
-};
-
-static enum repetition harmless_if(bool condition)
-{
-    return condition ? REPETITION_HARMLESS : REPETITION_HARMS;
-}
-
-static enum repetition repetition_of(const Gabion__Op *op)
-{
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE_DRAFT:
-        return REPETITION_RECOGNIZED;
-    case GABION__OP__BODY_PUBLISH:
-        return op->publish->source == GABION__PUBLISH_SOURCE__PUBLISH_DRAFT
-                   ? REPETITION_RECOGNIZED
-                   : harmless_if(op->publish->condition != NULL &&
-                                 op->publish->condition->ino != 0);
-    case GABION__OP__BODY_REMOVE:
-        return harmless_if(op->remove->condition != NULL &&
-                           op->remove->condition->kind !=
-                               GABION__CONDITION_KIND__CONDITION_ANY);
-    case GABION__OP__BODY_SET_ATTR:
-        return harmless_if(op->set_attr->valid == SET_ATTR_POLICY);
-    case GABION__OP__BODY_SET_RETENTION: /* without one, it pins a directory */
-        return harmless_if(op->set_retention->retention == NULL);
-    default:
-        return harmless_if(op->body_case == GABION__OP__BODY_ANNOTATE);
-    }
-}
-
 /* The inode that the op creates with a name; 0: none. */
 static uint64_t created_by(const Gabion__Op *op)
 {
@@ -468,7 +434,7 @@ int lost_reply_resolve(struct session *session,
                        struct session_result *ret_result)
 {
     static const Gabion__OpResult forgotten = GABION__OP_RESULT__INIT;
-    enum repetition repetition = repetition_of(op);
+    enum op_repeat repetition = op_replay(op).repeat;
     Gabion__Attr attr;
     int rc = -EIO;
 
@@ -479,7 +445,7 @@ int lost_reply_resolve(struct session *session,
                                   &attr) == 0
                  ? -EEXIST
                  : -EIO;
-    } else if (repetition != REPETITION_HARMS) {
+    } else if (repetition != REPEAT_HARMS) {
         rc = session_submit_batch(session, ino, op, 1, ret_result);
     }
     if (rc == -EEXIST) {
@@ -487,9 +453,8 @@ int lost_reply_resolve(struct session *session,
         return 0;
     }
     /* A missing directory is reported before the op is recognized. */
-    return rc == 0 || (repetition == REPETITION_RECOGNIZED && rc != -ENOENT)
-               ? rc
-               : -EIO;
+    return rc == 0 || (repetition == REPEAT_RECOGNIZED && rc != -ENOENT) ? rc
+                                                                         : -EIO;
 }
 
 /* Whether the name that the op creates is given to `ino` by a later op that the
@@ -521,28 +486,24 @@ bool lost_reply_is_no_loss(struct session *session,
 {
     const Gabion__Op *op = deferred->op;
 
-    if (op->body_case == GABION__OP__BODY_SET_ATTR ||
-        op->body_case == GABION__OP__BODY_SET_XATTR ||
-        op->body_case == GABION__OP__BODY_REMOVE_XATTR) {
+    switch (op_replay(op).excuse) {
+    case EXCUSE_NONE:
+        break;
+    case EXCUSE_GONE:
         return result->error == ENOENT || result->error == ENODATA;
+    case EXCUSE_NAMED:
+        return op->is_late && result->error == EEXIST &&
+               (result->ino == op_other_inode(op) ||
+                (op->body_case == GABION__OP__BODY_CREATE &&
+                 is_name_reused(session, deferred, result->ino)));
+    case EXCUSE_REMOVED:
+        return op->is_late && result->error == ENOENT;
+    case EXCUSE_RENAMED:
+        return op->is_late && result->error == ENOENT &&
+               deferred->past == PAST_UNKNOWN;
+    case EXCUSE_OVERWRITTEN: /* the rename after it checks that */
+        return op->is_late && result->error == EUCLEAN &&
+               deferred->past == PAST_UNKNOWN;
     }
-    if (!op->is_late) {
-        return false;
-    }
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return result->error == EEXIST &&
-               (result->ino == op->create->ino ||
-                is_name_reused(session, deferred, result->ino));
-    case GABION__OP__BODY_COMMIT_WRITES: /* the rename after it checks that */
-        return result->error == EUCLEAN && deferred->past == PAST_UNKNOWN;
-    case GABION__OP__BODY_LINK:
-        return result->error == EEXIST && result->ino == op->link->ino;
-    case GABION__OP__BODY_UNLINK:
-        return result->error == ENOENT;
-    case GABION__OP__BODY_RENAME:
-        return result->error == ENOENT && deferred->past == PAST_UNKNOWN;
-    default:
-        return false;
-    }
+    return false;
 }

@@ -18,6 +18,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/op.h"
 #include "common/log.h"
 #include "proto/wire.h"
 
@@ -209,18 +210,9 @@ static bool has_deferred_commit_locked(const struct deferred *deferred)
 
 bool session_conflict_loses_data_locked(const struct deferred *deferred)
 {
-    switch (deferred->op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return S_ISLNK(deferred->op->create->mode) ||
-               has_deferred_commit_locked(deferred);
-    case GABION__OP__BODY_UNLINK:
-    case GABION__OP__BODY_RENAME:
-    case GABION__OP__BODY_SET_ATTR:
-    case GABION__OP__BODY_REMOVE_XATTR:
-        return false;
-    default:
-        return true;
-    }
+    return op_replay(deferred->op).may_lose_data ||
+           (deferred->op->body_case == GABION__OP__BODY_CREATE &&
+            has_deferred_commit_locked(deferred));
 }
 
 static bool is_worth_keeping(struct session *session,

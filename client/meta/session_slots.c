@@ -10,6 +10,7 @@
  * move only when they are replayed after a lost session. */
 #include <errno.h>
 
+#include "cluster/meta/op.h"
 #include "common/clock.h"
 
 #include "client/meta/session_impl.h"
@@ -20,18 +21,9 @@
  * is to be sent to the new shard. Some ops were made for the old one. */
 static int result_after_move(const Gabion__Op *op)
 {
-    switch (op->body_case) {
-    case GABION__OP__BODY_TAKE_LEASE:
-        return -EBUSY;
-    case GABION__OP__BODY_CLONE:
-        return -EOPNOTSUPP; /* the caller copies the data */
-    case GABION__OP__BODY_GIVE_LEASES:
-    case GABION__OP__BODY_NOTE_READS:
-    case GABION__OP__BODY_COMMIT_WRITES:
-        return -EREMOTEIO;
-    default:
-        return -ERR_SLOT_MOVED;
-    }
+    int error = op_replay(op).moved_error;
+
+    return error != 0 ? -error : -ERR_SLOT_MOVED;
 }
 
 int session_submit_routed(struct session *session,

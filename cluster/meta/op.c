@@ -5,8 +5,11 @@
 #include "cluster/meta/op.h"
 
 #include <assert.h>
+#include <errno.h>
+#include <sys/stat.h>
 
 #include "cluster/meta/op_table.h"
+#include "common/op_flags.h"
 
 _Static_assert(sizeof(Gabion__Op__BodyCase) == sizeof(int), "needs no padding");
 
@@ -53,4 +56,40 @@ uint64_t op_inode(const Gabion__Op *op, size_t i)
 {
     assert(i < op_n_inodes(op));
     OP_RETURN_CELL(OP_CLIENT_ROWS, INODE, 0);
+}
+
+const ProtobufCBinaryData *op_entry_name(const Gabion__Op *op)
+{
+    OP_RETURN_CELL(OP_NAME_ROWS, NAME, NULL);
+}
+
+uint64_t op_other_inode(const Gabion__Op *op)
+{
+    OP_RETURN_CELL(OP_NAME_ROWS, OTHER, 0);
+}
+
+static enum op_repeat harmless_if(bool condition)
+{
+    return condition ? REPEAT_HARMLESS : REPEAT_HARMS;
+}
+
+static enum op_repeat repeat_of_publish(const Gabion__Publish *op)
+{
+    return op->source == GABION__PUBLISH_SOURCE__PUBLISH_DRAFT
+               ? REPEAT_RECOGNIZED
+               : harmless_if(op->condition != NULL && op->condition->ino != 0);
+}
+
+static enum op_repeat repeat_of_remove(const Gabion__Remove *op)
+{
+    return harmless_if(op->condition != NULL &&
+                       op->condition->kind !=
+                           GABION__CONDITION_KIND__CONDITION_ANY);
+}
+
+struct op_replay op_replay(const Gabion__Op *op)
+{
+    const struct op_replay never = { REPEAT_HARMS, EXCUSE_NONE, true, 0 };
+
+    OP_RETURN_CELL(OP_CLIENT_ROWS, REPLAY, never);
 }

@@ -30,6 +30,8 @@ enum op_trait {
      * are merged. Of the rows of rare_rows.h, it may insert only cuts, extras
      * and trash entries. */
     OP_MERGES = 1 << 10,
+
+    OP_LEASES = 1 << 11, /* takes or ends leases for which sessions queue */
 };
 
 enum op_permission {
@@ -38,6 +40,33 @@ enum op_permission {
     OP_FOR_WRITERS,    /* not for read-only clients, nor in a mirror's target */
     OP_FOR_READERS,    /* for every client */
 };
+
+/* What happens if an op that has been applied is sent in another session. */
+enum op_repeat {
+    REPEAT_HARMS,      /* it may undo what others have done since */
+    REPEAT_HARMLESS,   /* it changes nothing, and may fail with any error */
+    REPEAT_RECOGNIZED, /* it fails with EEXIST */
+};
+
+/* The failure of a deferred op that loses nothing: lost_reply_is_no_loss(). */
+enum op_excuse {
+    EXCUSE_NONE,
+    EXCUSE_GONE,        /* the inode or xattr no longer exists */
+    EXCUSE_NAMED,       /* the inode has the name already */
+    EXCUSE_REMOVED,     /* the name is gone */
+    EXCUSE_RENAMED,     /* the old name is gone, perhaps by this op */
+    EXCUSE_OVERWRITTEN, /* the file has changed, perhaps after this op */
+};
+
+/* How a client treats an op that it has to send again. */
+struct op_replay {
+    enum op_repeat repeat;
+    enum op_excuse excuse;
+    bool may_lose_data; /* if it is refused after its call has returned */
+    int moved_error;    /* if its slot has moved; 0: send it to the new shard */
+};
+
+struct op_replay op_replay(const Gabion__Op *op);
 
 /* Whether the op has one of the `traits`. An unknown op has none. */
 bool op_has(const Gabion__Op *op, unsigned traits);
@@ -53,3 +82,8 @@ uint64_t op_home(const Gabion__Op *op);
 /* The inodes on which a client needs the op's permission. */
 size_t op_n_inodes(const Gabion__Op *op);
 uint64_t op_inode(const Gabion__Op *op, size_t i);
+
+/* The name that the op changes in its home directory, or NULL. The other inode
+ * of such an op is the one that it names, or a rename's new parent; or 0. */
+const ProtobufCBinaryData *op_entry_name(const Gabion__Op *op);
+uint64_t op_other_inode(const Gabion__Op *op);

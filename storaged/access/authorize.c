@@ -147,16 +147,16 @@ static void squash_attr(const struct authorizer *authorizer,
     }
 }
 
-static int check_set_attr(const struct authorizer *authorizer,
-                          Gabion__SetAttr *set)
+static int confine_set_attr(const struct authorizer *authorizer,
+                            Gabion__SetAttr *set)
 {
     squash_attr(authorizer, set);
     return 0;
 }
 
-static int check_root(const struct authorizer *authorizer,
-                      bool is_root_only,
-                      struct errmsg *why)
+static int confine_root_only(const struct authorizer *authorizer,
+                             bool is_root_only,
+                             struct errmsg *why)
 {
     if (!is_root_only ||
         authorizer->confines->squash == GABION__SQUASH__SQUASH_NONE) {
@@ -168,14 +168,14 @@ static int check_root(const struct authorizer *authorizer,
 }
 
 /* Only administrators may create a realm. */
-static int check_create(const struct authorizer *authorizer,
-                        Gabion__Create *create,
-                        struct errmsg *why)
+static int confine_create(const struct authorizer *authorizer,
+                          Gabion__Create *create,
+                          struct errmsg *why)
 {
     bool is_root_only =
         root_only_node(create->mode, create->rdev) ||
         (create->presets != NULL && create->presets->annotation.len > 0);
-    int rc = check_root(authorizer, is_root_only, why);
+    int rc = confine_root_only(authorizer, is_root_only, why);
 
     if (rc == 0 && ino_realm(create->ino) != ino_realm(create->parent)) {
         errmsg_set(why, "only administrators may create client directories");
@@ -187,9 +187,9 @@ static int check_create(const struct authorizer *authorizer,
     return rc;
 }
 
-static int check_commit(const struct authorizer *authorizer,
-                        const Gabion__CommitWrites *commit,
-                        struct errmsg *why)
+static int confine_commit(const struct authorizer *authorizer,
+                          const Gabion__CommitWrites *commit,
+                          struct errmsg *why)
 {
     int rc = 0;
 
@@ -205,31 +205,31 @@ static int check_commit(const struct authorizer *authorizer,
     return rc;
 }
 
-static int check_publish(const struct authorizer *authorizer,
-                         const Gabion__Publish *publish,
-                         struct errmsg *why)
+static int confine_publish(const struct authorizer *authorizer,
+                           const Gabion__Publish *publish,
+                           struct errmsg *why)
 {
     Gabion__FileProperties *properties = publish->properties;
     int rc = 0;
 
     if (properties != NULL) {
-        rc = check_root(authorizer, properties->annotation.len > 0, why);
+        rc = confine_root_only(authorizer, properties->annotation.len > 0, why);
         properties->uid = squash(authorizer, properties->uid);
         properties->gid = squash(authorizer, properties->gid);
         properties->mode = squash_mode(authorizer, properties->mode);
     }
     return rc == 0 && publish->content != NULL
-               ? check_commit(authorizer, publish->content, why)
+               ? confine_commit(authorizer, publish->content, why)
                : rc;
 }
 
-static int check_annotate(const struct authorizer *authorizer,
-                          const Gabion__Annotate *annotate,
-                          struct errmsg *why)
+static int confine_annotate(const struct authorizer *authorizer,
+                            const Gabion__Annotate *annotate,
+                            struct errmsg *why)
 {
     bool is_root_only =
         annotate->annotation.len > 0 || annotate->expected.len > 0;
-    int rc = check_root(authorizer, is_root_only, why);
+    int rc = confine_root_only(authorizer, is_root_only, why);
 
     if (annotate->set != NULL) {
         squash_attr(authorizer, annotate->set);
@@ -238,8 +238,8 @@ static int check_annotate(const struct authorizer *authorizer,
 }
 
 /* Inode numbers are finite, so a client gets one range at a time. */
-static int check_reserve(const Gabion__ReserveInodes *reserve,
-                         struct errmsg *why)
+static int confine_reserve(const Gabion__ReserveInodes *reserve,
+                           struct errmsg *why)
 {
     if (reserve->count <= INO_RANGE) {
         return 0;
@@ -248,9 +248,9 @@ static int check_reserve(const Gabion__ReserveInodes *reserve,
     return -EACCES;
 }
 
-static int check_lend(const struct authorizer *authorizer,
-                      const Gabion__LendObjects *lend,
-                      struct errmsg *why)
+static int confine_lend(const struct authorizer *authorizer,
+                        const Gabion__LendObjects *lend,
+                        struct errmsg *why)
 {
     int rc = 0;
 
@@ -260,8 +260,8 @@ static int check_lend(const struct authorizer *authorizer,
     return rc;
 }
 
-static int bind_session(const struct authorizer *authorizer,
-                        Gabion__OpenSession *open)
+static int confine_open_session(const struct authorizer *authorizer,
+                                Gabion__OpenSession *open)
 {
     open->client = authorizer->confines->number;
     return 0;

@@ -6,7 +6,8 @@
 
 #include "storaged/meta/apply/apply_slots.h"
 
-static int check_files(const struct meta_db *db, const Gabion__CommitWrites *op)
+static int slot_check_files(const struct meta_db *db,
+                            const Gabion__CommitWrites *op)
 {
     int rc = 0;
 
@@ -39,7 +40,7 @@ static int check_new_lease(const struct apply *apply)
 
 /* A directory that is created in a leased one gets its lease in any case: the
  * op may be deferred, so the client relies on that lease already. */
-static int check_create(struct apply *apply, const Gabion__Create *op)
+static int slot_check_create(struct apply *apply, const Gabion__Create *op)
 {
     struct meta_inode parent;
     int refusal;
@@ -62,7 +63,7 @@ static int check_create(struct apply *apply, const Gabion__Create *op)
 /* Release 0.1 sends no version, so a mount that was cut off while slots
  * moved looks like one with the current map. Without exclusive leases it defers
  * no op, and a misrouted one fails before the program sees it succeed. */
-static int check_take_lease(const struct apply *apply)
+static int slot_check_take_lease(const struct apply *apply)
 {
     bool may_be_outdated =
         apply->op->slots_version == 0 && apply->db->moved != 0;
@@ -72,15 +73,15 @@ static int check_take_lease(const struct apply *apply)
 
 /* A mount of release 0.1 may have fetched the map just before slots began
  * to move. Only such a mount requests a session with shares and no nonce. */
-static int check_open_session(struct apply *apply,
-                              const Gabion__OpenSession *op)
+static int slot_check_open_session(struct apply *apply,
+                                   const Gabion__OpenSession *op)
 {
     return apply->op->session == 0 && op->takes_shares && op->nonce == 0
                ? apply_check_legacy_mount(apply)
                : 0;
 }
 
-static int check_reserve(const struct apply *apply)
+static int slot_check_reserve(const struct apply *apply)
 {
     return apply->db->move_phase == GABION__SLOT_PHASE__SLOTS_FROZEN
                ? -EINPROGRESS
@@ -88,7 +89,7 @@ static int check_reserve(const struct apply *apply)
 }
 
 /* The coordinator could not plan an op in another shard's directory. */
-static int check_owned(const struct meta_db *db, uint64_t parent)
+static int slot_check_owned(const struct meta_db *db, uint64_t parent)
 {
     return meta_db_owns(db, parent) ? 0 : -ENOENT;
 }

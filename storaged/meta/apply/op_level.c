@@ -192,6 +192,18 @@ uint32_t apply_feature_level(const Gabion__Op *op)
     return MAX(level, whole_files_if(op->cross_shard != NULL));
 }
 
+/* Level 0 is frozen, so this list is final. */
+static bool needs_version_2(const Gabion__Op *op)
+{
+    return (op->body_case == GABION__OP__BODY_SET_ATTR &&
+            policy_is_encrypted(op->set_attr->policy)) ||
+           (op->body_case == GABION__OP__BODY_COMMIT_WRITES &&
+            has_encrypted(op->commit_writes)) ||
+           (op->body_case == GABION__OP__BODY_CLOSE_SESSION &&
+            session_number_client(op->session) != 0) ||
+           op->body_case == GABION__OP__BODY_LEAP;
+}
+
 uint32_t apply_version(const Gabion__Op *op)
 {
     uint32_t level = apply_feature_level(op);
@@ -199,18 +211,8 @@ uint32_t apply_version(const Gabion__Op *op)
     if (level != FEATURE_LEVEL_BASE) {
         return 2 + level;
     }
-    switch (op->body_case) { /* level 0 is frozen, so this list is final */
-    case GABION__OP__BODY_SET_ATTR:
-        return policy_is_encrypted(op->set_attr->policy) ? 2 : 1;
-    case GABION__OP__BODY_COMMIT_WRITES:
-        return has_encrypted(op->commit_writes) ? 2 : 1;
-    case GABION__OP__BODY_CLOSE_SESSION:
-        return session_number_client(op->session) != 0 ? 2 : 1;
-    case GABION__OP__BODY_LEAP:
-        return 2;
-    case GABION__OP__BODY_MIGRATE:
-        return op->session == 0 ? 2 + op->migrate->feature_level : 1;
-    default:
-        return 1;
+    if (op->body_case == GABION__OP__BODY_MIGRATE && op->session == 0) {
+        return 2 + op->migrate->feature_level;
     }
+    return needs_version_2(op) ? 2 : 1;
 }

@@ -4,7 +4,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "cluster/meta/op.h"
+#include "cluster/meta/op_table.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/feature.h"
@@ -45,6 +45,62 @@ static void leased(void *context, const struct meta_lease_conflict *leased)
     lease_service_block(service->lease_service, leased);
 }
 
+static void after_unblocking(struct meta_service *service, const Gabion__Op *op)
+{
+    (void)op;
+    if (serves(service)) {
+        txn_shard_wake(meta_submit_txns(service->submit));
+    }
+}
+
+static void after_mark_objects(struct meta_service *service,
+                               const Gabion__Op *op)
+{
+    healer_apply_marks(service->healer, op->mark_objects);
+}
+
+static void after_take_digest(struct meta_service *service,
+                              const Gabion__Op *op)
+{
+    replica_compare_capture(service->compare, op->take_digest->comparison);
+}
+
+static void after_set_attr(struct meta_service *service, const Gabion__Op *op)
+{
+    if ((op->set_attr->valid & SET_ATTR_POLICY) != 0) {
+        coding_search_restart(service->codings);
+    }
+}
+
+static void after_move_slots(struct meta_service *service, const Gabion__Op *op)
+{
+    coding_search_restart(service->codings);
+    if (serves(service)) {
+        meta_moves_applied(service->shard, service->sessions,
+                           service->lease_service, op->move_slots);
+    }
+}
+
+static void after_migrate(struct meta_service *service, const Gabion__Op *op)
+{
+    log_info("shard database migrated shard=%" PRIu32 " level=%" PRIu32,
+             shard_number(service->shard), op->migrate->feature_level);
+}
+
+static void after_set_map(struct meta_service *service, const Gabion__Op *op)
+{
+    (void)op;
+    snapshotter_wake(service->snapshotter);
+    publish_map(service);
+}
+
+typedef void (*after_cb)(struct meta_service *service, const Gabion__Op *op);
+
+static after_cb after_of(const Gabion__Op *op)
+{
+    OP_RETURN_CELL(OP_ROWS, AFTER, NULL);
+}
+
 /* Runs after each entry, and wakes the jobs that it may have created work for.
  */
 static void applied(void *context, const Gabion__Batch *batch)
@@ -54,44 +110,10 @@ static void applied(void *context, const Gabion__Batch *batch)
     lease_service_applied(service->lease_service, batch);
     usage_service_wake(service->usage, batch);
     for (size_t i = 0; i < batch->n_op; i++) {
-        switch (batch->op[i]->body_case) {
-        case GABION__OP__BODY_CLOSE_SESSION:
-        case GABION__OP__BODY_TXN_FINISH:
-            if (serves(service)) {
-                txn_shard_wake(meta_submit_txns(service->submit));
-            }
-            break;
-        case GABION__OP__BODY_MARK_OBJECTS:
-            healer_apply_marks(service->healer, batch->op[i]->mark_objects);
-            break;
-        case GABION__OP__BODY_TAKE_DIGEST:
-            replica_compare_capture(service->compare,
-                                    batch->op[i]->take_digest->comparison);
-            break;
-        case GABION__OP__BODY_SET_ATTR:
-            if ((batch->op[i]->set_attr->valid & SET_ATTR_POLICY) != 0) {
-                coding_search_restart(service->codings);
-            }
-            break;
-        case GABION__OP__BODY_MOVE_SLOTS:
-            coding_search_restart(service->codings);
-            if (serves(service)) {
-                meta_moves_applied(service->shard, service->sessions,
-                                   service->lease_service,
-                                   batch->op[i]->move_slots);
-            }
-            break;
-        case GABION__OP__BODY_MIGRATE:
-            log_info("shard database migrated shard=%" PRIu32 " level=%" PRIu32,
-                     shard_number(service->shard),
-                     batch->op[i]->migrate->feature_level);
-            break;
-        case GABION__OP__BODY_SET_MAP:
-            snapshotter_wake(service->snapshotter);
-            publish_map(service);
-            break;
-        default:
-            break;
+        after_cb after = after_of(batch->op[i]);
+
+        if (after != NULL) {
+            after(service, batch->op[i]);
         }
         if (op_has(batch->op[i], OP_ORPHANS)) {
             worker_wake(&service->reaper->worker);

@@ -8,6 +8,7 @@
 #include <sys/queue.h>
 
 #include "cluster/meta/byte_set.h"
+#include "cluster/meta/op.h"
 #include "common/hash_table.h"
 #include "storaged/meta/session/lease_waits.h"
 
@@ -445,29 +446,25 @@ bool lease_queue_applied(struct lease_queue *queue, const Gabion__Op *op)
     struct contest *contest;
     bool has_begun = false;
 
-    switch (op->body_case) {
-    case GABION__OP__BODY_TAKE_LEASE:
-        lock(queue);
+    if (!op_has(op, OP_LEASES)) {
+        return false;
+    }
+    lock(queue);
+    if (op->body_case == GABION__OP__BODY_TAKE_LEASE) {
         has_begun = take_locked(queue, op);
-        break;
-    case GABION__OP__BODY_GIVE_LEASES:
-        lock(queue);
+    } else if (op->body_case == GABION__OP__BODY_GIVE_LEASES) {
         for (size_t i = 0; i < op->give_leases->n_ino; i++) {
             contest = use_locked(queue, op->give_leases->ino[i], false);
             has_begun |= release_locked(queue, contest, op->session);
         }
-        break;
-    case GABION__OP__BODY_CLOSE_SESSION:
-        lock(queue);
+    } else {
+        assert(op->body_case == GABION__OP__BODY_CLOSE_SESSION);
         TAILQ_FOREACH (contest, &queue->by_age, by_age) {
             has_begun |= release_locked(queue, contest, op->session);
             if (contest->writer == op->session) {
                 contest->writer_until_ms = contest->others_until_ms;
             }
         }
-        break;
-    default:
-        return false;
     }
     unlock(queue);
     return has_begun;

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "cluster/meta/op.h"
+#include "cluster/meta/op_table.h"
 #include "common/op_flags.h"
 #include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/apply/whole_steps.h"
@@ -20,23 +20,21 @@ static uint32_t shard_of(const struct txn_map *map, uint64_t ino)
     return map->shard_of(map->context, ino);
 }
 
+static bool is_in_other_shard(const struct txn_map *map, uint64_t ino)
+{
+    return shard_of(map, ino) != map->own;
+}
+
+static bool publishes_remotely(const struct txn_map *map,
+                               const Gabion__Publish *op)
+{
+    return is_in_other_shard(map, op->ino) ||
+           (op->from_parent != 0 && is_in_other_shard(map, op->from_parent));
+}
+
 bool txn_is_remote(const Gabion__Op *op, const struct txn_map *map)
 {
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return S_ISDIR(op->create->mode) &&
-               shard_of(map, op->create->ino) != map->own;
-    case GABION__OP__BODY_LINK:
-        return shard_of(map, op->link->ino) != map->own;
-    case GABION__OP__BODY_RENAME:
-        return shard_of(map, op->rename->new_parent) != map->own;
-    case GABION__OP__BODY_PUBLISH:
-        return shard_of(map, op->publish->ino) != map->own ||
-               (op->publish->from_parent != 0 &&
-                shard_of(map, op->publish->from_parent) != map->own);
-    default:
-        return false;
-    }
+    OP_RETURN_CELL(OP_NAME_ROWS, REMOTE, false);
 }
 
 struct txn_peek_result *txn_peeks_next(struct txn_peeks *peeks)
@@ -420,28 +418,6 @@ static enum txn_need plan_rename(const Gabion__Rename *op,
 
 /* ------------------------------------------------------------------ all ops */
 
-/* The name that the op changes in the coordinator's shard, or NULL if the op
- * never involves several shards. */
-static const ProtobufCBinaryData *find_name(const Gabion__Op *op)
-{
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return &op->create->name;
-    case GABION__OP__BODY_LINK:
-        return &op->link->name;
-    case GABION__OP__BODY_UNLINK:
-        return &op->unlink->name;
-    case GABION__OP__BODY_RENAME:
-        return &op->rename->name;
-    case GABION__OP__BODY_PUBLISH:
-        return &op->publish->name;
-    case GABION__OP__BODY_REMOVE:
-        return &op->remove->name;
-    default:
-        return NULL;
-    }
-}
-
 static enum txn_need plan_op(const Gabion__Op *op,
                              const struct txn_map *map,
                              const struct txn_peeks *peeks,
@@ -449,7 +425,7 @@ static enum txn_need plan_op(const Gabion__Op *op,
                              struct txn_plan *ret_plan)
 {
     uint64_t parent = op_home(op);
-    const ProtobufCBinaryData *name = find_name(op);
+    const ProtobufCBinaryData *name = op_entry_name(op);
     int error;
 
     memset(ret_plan, 0, sizeof *ret_plan);
@@ -465,18 +441,7 @@ static enum txn_need plan_op(const Gabion__Op *op,
     if (error != 0) {
         return refuse(ret_plan, error);
     }
-    switch (op->body_case) {
-    case GABION__OP__BODY_CREATE:
-        return plan_create(op->create, map, peeks, ret_plan);
-    case GABION__OP__BODY_LINK:
-        return plan_link(op->link, map, peeks, ret_peek, ret_plan);
-    case GABION__OP__BODY_UNLINK:
-        return plan_unlink(op->unlink, map, peeks, ret_plan);
-    case GABION__OP__BODY_RENAME:
-        return plan_rename(op->rename, map, peeks, ret_peek, ret_plan);
-    default:
-        return plan_whole(op, map, &peeks->here, ret_plan);
-    }
+    OP_RETURN_CELL(OP_NAME_ROWS, PLAN, TXN_IS_SINGLE);
 }
 
 void txn_step_inherit(Gabion__TxnStep *step, const Gabion__Op *op)
