@@ -265,6 +265,16 @@ int meta_sql_row(sqlite3_stmt *statement)
     return -ENOENT;
 }
 
+void meta_sql_end_loop(const struct meta_sql_loop *loop)
+{
+    if (sqlite3_stmt_busy(loop->rows)) {
+        (void)sqlite3_reset(loop->rows);
+    }
+    if (*loop->rc == -ENOENT) {
+        *loop->rc = 0;
+    }
+}
+
 int meta_sql_run(sqlite3_stmt *statement)
 {
     int code = sqlite3_step(statement);

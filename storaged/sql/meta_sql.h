@@ -11,6 +11,7 @@
 #include <sqlite3.h>
 
 #include "common/err.h"
+#include "common/object_id.h"
 
 /* How long a connection waits for another connection's lock. All such locks are
  * held only briefly. */
@@ -65,6 +66,11 @@ MUST_CHECK int meta_sql_integer(struct meta_sql *sql,
  * database is damaged; other errors of SQLite */
 MUST_CHECK int meta_sql_check(struct meta_sql *sql);
 
+/* The two arguments `values` and `n` of a function that binds integers. */
+#define SQL_VALUES(...)               \
+    (const int64_t[]){ __VA_ARGS__ }, \
+        sizeof((int64_t[]){ __VA_ARGS__ }) / sizeof(int64_t)
+
 /* Bind integers to the parameters 1..n of a reset statement. */
 void meta_sql_bind(sqlite3_stmt *statement, const int64_t values[], size_t n);
 
@@ -79,6 +85,44 @@ void meta_sql_bind_bytes(sqlite3_stmt *statement,
  * is stepped again or reset. Returns -ENOENT after the last row. On failure,
  * and after the last row, the statement has been reset. */
 MUST_CHECK int meta_sql_row(sqlite3_stmt *statement);
+
+/* Run the following block for each row of the statement in the variable `rows`,
+ * for as long as `*rc` is 0. If it is not 0 at the start, `rows` may be NULL.
+ *
+ *     rc = meta_sql_query(sql, text, SQL_VALUES(ino), &rows);
+ *     SQL_FOR_ROWS (rows, &rc) {
+ *         rc = add_name(list, rows);
+ *     }
+ *
+ * The statement is reset however the loop is left. `*rc` is then 0 or the first
+ * error. -ENOENT, also from the block, means the end of the rows and becomes 0;
+ * a caller that must recognise the end uses meta_sql_row(). */
+#define SQL_FOR_ROWS(rows, rc) SQL_FOR_ROWS_WHILE (rows, rc, 1)
+
+/* As SQL_FOR_ROWS(), but fetch each row only if `condition` holds. */
+#define SQL_FOR_ROWS_WHILE(rows, rc, condition)                              \
+    for (const struct meta_sql_loop rows##_loop                              \
+         __attribute__((cleanup(meta_sql_end_loop), unused)) = { rows, rc }; \
+         *(rc) == 0 && (condition) && (*(rc) = meta_sql_row(rows)) == 0;)
+
+struct meta_sql_loop {
+    sqlite3_stmt *rows; /* borrowed */
+    int *rc;            /* borrowed */
+};
+
+void meta_sql_end_loop(const struct meta_sql_loop *loop);
+
+static inline uint64_t meta_sql_u64(sqlite3_stmt *row, int column)
+{
+    return (uint64_t)sqlite3_column_int64(row, column);
+}
+
+/* The object id in `column` and the one after it. */
+static inline struct object_id meta_sql_object(sqlite3_stmt *row, int column)
+{
+    return (struct object_id){ .session = meta_sql_u64(row, column),
+                               .serial = meta_sql_u64(row, column + 1) };
+}
 
 /* Run a statement that returns no rows, and reset it. A constraint violation
  * means that the database is inconsistent, and returns -EBADMSG. */

@@ -44,11 +44,11 @@ static int find_parts(sqlite3 *handle, sqlite3_stmt *expected)
     /* The model has accepted this query, so the cause is in the file. */
     int rc = code == SQLITE_ERROR ? -EBADMSG : meta_sql_errno(code);
 
-    while (rc == 0 && (rc = meta_sql_row(expected)) == 0) {
+    SQL_FOR_ROWS (expected, &rc) {
         rc = find_part(actual, expected);
     }
     (void)sqlite3_finalize(actual);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int schema_check(sqlite3 *handle, const char *schema)

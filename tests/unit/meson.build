@@ -293,6 +293,7 @@ unit_tests = {
   'storaged/scrub/test_deletion_guard.c': ['lib/block_fixture.c'],
   'storaged/sql/test_free_pages.c': ['lib/file_damage.c'],
   'storaged/sql/test_meta_replace.c': ['lib/meta_fixture.c'],
+  'storaged/sql/test_meta_sql.c': [],
   'storaged/sql/test_page_cache.c': ['lib/file_damage.c'],
   'storaged/sql/test_page_vfs.c': ['lib/file_damage.c'],
   'storaged/sql/test_redo_log.c': [],

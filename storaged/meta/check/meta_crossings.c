@@ -103,7 +103,7 @@ static int add_busy(sqlite3_stmt *insert, uint64_t ino)
     if (ino == 0) {
         return 0;
     }
-    meta_sql_bind(insert, (int64_t[]){ (int64_t)ino }, 1);
+    meta_sql_bind(insert, SQL_VALUES(ino));
     return meta_sql_run(insert);
 }
 
@@ -142,16 +142,14 @@ static int add_intents(struct meta_crossings *crossings)
     };
     struct meta_sql statements = { .handle = crossings->sql.handle };
     int rc = meta_sql_prepare(&statements, texts, 2);
+    sqlite3_stmt *intents = rc == 0 ? statements.statements[0] : NULL;
 
-    while (rc == 0) {
-        rc = meta_sql_row(statements.statements[0]);
-        if (rc == 0) {
-            rc = add_intent(statements.statements[1], statements.statements[0]);
-        }
+    SQL_FOR_ROWS (intents, &rc) {
+        rc = add_intent(statements.statements[1], intents);
     }
     statements.handle = NULL; /* is the list's */
     meta_sql_close(&statements);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 /* All statements see the same state of the shard. */
@@ -249,12 +247,12 @@ static int add_name(Gabion__ListCrossingsReply *reply, sqlite3_stmt *row)
         return -ENOMEM;
     }
     gabion__crossing_name__init(name);
-    name->ino = (uint64_t)sqlite3_column_int64(row, 2);
+    name->ino = meta_sql_u64(row, 2);
     name->type = (uint32_t)sqlite3_column_int64(row, 3);
-    name->parent = (uint64_t)sqlite3_column_int64(row, 4);
-    name->cookie = (uint64_t)sqlite3_column_int64(row, 5);
-    name->top = (uint64_t)sqlite3_column_int64(row, 6);
-    name->way = (uint64_t)sqlite3_column_int64(row, 7);
+    name->parent = meta_sql_u64(row, 4);
+    name->cookie = meta_sql_u64(row, 5);
+    name->top = meta_sql_u64(row, 6);
+    name->way = meta_sql_u64(row, 7);
     reply->name[reply->n_name++] = name;
     return 0;
 }
@@ -267,9 +265,9 @@ static int add_inode(Gabion__ListCrossingsReply *reply, sqlite3_stmt *row)
         return -ENOMEM;
     }
     gabion__crossing_inode__init(inode);
-    inode->ino = (uint64_t)sqlite3_column_int64(row, 2);
+    inode->ino = meta_sql_u64(row, 2);
     inode->type = (uint32_t)sqlite3_column_int64(row, 3);
-    inode->parent = (uint64_t)sqlite3_column_int64(row, 4);
+    inode->parent = meta_sql_u64(row, 4);
     inode->nlink = (uint32_t)sqlite3_column_int64(row, 5);
     inode->n_names = (uint32_t)sqlite3_column_int64(row, 6);
     inode->ctime_ns = sqlite3_column_int64(row, 7);
@@ -285,7 +283,7 @@ static int add(Gabion__ListCrossingsReply *reply, sqlite3_stmt *row)
     case KIND_INODE:
         return add_inode(reply, row);
     default:
-        reply->busy[reply->n_busy++] = (uint64_t)sqlite3_column_int64(row, 2);
+        reply->busy[reply->n_busy++] = meta_sql_u64(row, 2);
         return 0;
     }
 }
@@ -297,7 +295,7 @@ static int fill_page(struct meta_crossings *crossings,
     sqlite3_stmt *rows = crossings->sql.statements[0];
     uint64_t last = 0;
     size_t n = 0;
-    int rc;
+    int rc = 0;
 
     reply->name = calloc(META_CROSSINGS_PAGE, sizeof(void *));
     reply->inode = calloc(META_CROSSINGS_PAGE, sizeof(void *));
@@ -305,18 +303,17 @@ static int fill_page(struct meta_crossings *crossings,
     if (reply->name == NULL || reply->inode == NULL || reply->busy == NULL) {
         return -ENOMEM;
     }
-    meta_sql_bind(rows, (int64_t[]){ (int64_t)after, META_CROSSINGS_PAGE }, 2);
-    while ((rc = meta_sql_row(rows)) == 0) {
-        last = (uint64_t)sqlite3_column_int64(rows, 0);
+    meta_sql_bind(rows, SQL_VALUES(after, META_CROSSINGS_PAGE));
+    SQL_FOR_ROWS (rows, &rc) {
+        last = meta_sql_u64(rows, 0);
         rc = add(reply, rows);
         if (rc != 0) {
-            (void)sqlite3_reset(rows);
             return rc;
         }
         n++;
     }
     reply->next = n == META_CROSSINGS_PAGE ? last : 0;
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_crossings_page(struct meta_crossings *crossings,

@@ -56,7 +56,7 @@ static int hash_row(sqlite3_stmt *row, uint64_t *hash)
         uint64_t value = 0;
 
         if (type == SQLITE_INTEGER) {
-            value = (uint64_t)sqlite3_column_int64(row, i);
+            value = meta_sql_u64(row, i);
         } else if (type != SQLITE_NULL) {
             const void *bytes = sqlite3_column_blob(row, i);
 
@@ -85,20 +85,22 @@ static int add_rows(struct meta_digest *digest, const char *query)
 {
     uint64_t seed = mix(0, hash_bytes(query, strlen(query)));
     sqlite3_stmt *rows = NULL;
+    uint64_t n = 0;
     int rc = prepare(digest, query, &rows);
 
     digest->sum += seed;
-    for (uint64_t n = 0; rc == 0 && (rc = meta_sql_row(rows)) == 0; n++) {
+    SQL_FOR_ROWS (rows, &rc) {
         uint64_t hash = seed;
 
         rc = hash_row(rows, &hash);
         digest->sum += hash;
-        if (n % STOP_CHECK_ROWS == 0 && digest->is_stopping(digest->context)) {
+        if (n++ % STOP_CHECK_ROWS == 0 &&
+            digest->is_stopping(digest->context)) {
             rc = -ECANCELED;
         }
     }
     (void)sqlite3_finalize(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_digest_compute(struct meta_digest *digest,
@@ -112,14 +114,14 @@ int meta_digest_compute(struct meta_digest *digest,
     digest->is_stopping = is_stopping;
     digest->context = context;
     digest->sum = 0;
-    while (rc == 0 && (rc = meta_sql_row(queries)) == 0) {
+    SQL_FOR_ROWS (queries, &rc) {
         const char *query = (const char *)sqlite3_column_text(queries, 0);
 
         rc = query != NULL ? add_rows(digest, query) : -ENOMEM;
     }
     (void)sqlite3_finalize(queries);
     *ret_value = digest->sum;
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_digest_new(struct meta_db *db, struct meta_digest **ret_digest)

@@ -25,13 +25,13 @@ static int find(struct meta_db *db,
         return -ENOENT;
     }
     row = meta_db_statement(db, META_CUT_NEXT);
-    meta_sql_bind(row, (int64_t[]){ (int64_t)ino, (int64_t)from }, 2);
+    meta_sql_bind(row, SQL_VALUES(ino, from));
     rc = meta_sql_row(row);
     if (rc != 0) {
         return rc;
     }
-    ret_cut->start = (uint64_t)sqlite3_column_int64(row, 0);
-    ret_cut->end = (uint64_t)sqlite3_column_int64(row, 1);
+    ret_cut->start = meta_sql_u64(row, 0);
+    ret_cut->end = meta_sql_u64(row, 1);
     (void)sqlite3_reset(row);
     return ret_cut->start < to ? 0 : -ENOENT;
 }
@@ -66,8 +66,7 @@ static int subtract(struct meta_db *db,
             &db->history, HISTORY_CUT,
             &(struct history_key){ .ino = ino, .number = cut.end });
         if (rc == 0) {
-            rc = meta_db_run(db, META_CUT_DELETE,
-                             (int64_t[]){ (int64_t)ino, (int64_t)cut.end }, 2);
+            rc = meta_db_run(db, META_CUT_DELETE, SQL_VALUES(ino, cut.end));
         }
         if (rc == 0) {
             rc = add(db, ino, cut.start, from);
@@ -98,17 +97,14 @@ static int spend(struct meta_db *db,
         return 0;
     }
     row = meta_db_statement(db, META_CUT_COUNT);
-    meta_sql_bind(row,
-                  (int64_t[]){ (int64_t)ino, (int64_t)from, (int64_t)*to,
-                               (int64_t)*budget + 1 },
-                  4);
+    meta_sql_bind(row, SQL_VALUES(ino, from, *to, (int64_t)*budget + 1));
     rc = meta_sql_row(row);
     if (rc != 0) {
         return rc;
     }
-    n = (uint64_t)sqlite3_column_int64(row, 0);
+    n = meta_sql_u64(row, 0);
     if (n > *budget) {
-        *to = (uint64_t)sqlite3_column_int64(row, 1);
+        *to = meta_sql_u64(row, 1);
     }
     *budget -= MIN(n, *budget);
     (void)sqlite3_reset(row);

@@ -55,7 +55,7 @@ int meta_db_integer(struct meta_db *db,
     meta_sql_bind(row, values, n);
     rc = meta_sql_row(row);
     if (rc == 0 && ret_value != NULL) {
-        *ret_value = (uint64_t)sqlite3_column_int64(row, 0);
+        *ret_value = meta_sql_u64(row, 0);
     }
     (void)sqlite3_reset(row);
     return rc;
@@ -120,18 +120,18 @@ static int load_counters(struct meta_db *db)
         return rc == -ENOENT ? -EBADMSG : rc;
     }
     db->counters = (struct meta_counters){
-        .applied = (uint64_t)sqlite3_column_int64(row, 0),
-        .next_sequence = (uint64_t)sqlite3_column_int64(row, 1),
-        .next_session = (uint64_t)sqlite3_column_int64(row, 2),
-        .next_orphan = (uint64_t)sqlite3_column_int64(row, 3),
-        .n_inodes = (uint64_t)sqlite3_column_int64(row, 4),
-        .n_objects = (uint64_t)sqlite3_column_int64(row, 5),
-        .gone_below = (uint64_t)sqlite3_column_int64(row, 6),
-        .next_txn = (uint64_t)sqlite3_column_int64(row, 7),
-        .next_mark = (uint64_t)sqlite3_column_int64(row, 8),
-        .layout = (uint64_t)sqlite3_column_int64(row, 9),
-        .pass = (uint64_t)sqlite3_column_int64(row, 10),
-        .next_object = (uint64_t)sqlite3_column_int64(row, 11),
+        .applied = meta_sql_u64(row, 0),
+        .next_sequence = meta_sql_u64(row, 1),
+        .next_session = meta_sql_u64(row, 2),
+        .next_orphan = meta_sql_u64(row, 3),
+        .n_inodes = meta_sql_u64(row, 4),
+        .n_objects = meta_sql_u64(row, 5),
+        .gone_below = meta_sql_u64(row, 6),
+        .next_txn = meta_sql_u64(row, 7),
+        .next_mark = meta_sql_u64(row, 8),
+        .layout = meta_sql_u64(row, 9),
+        .pass = meta_sql_u64(row, 10),
+        .next_object = meta_sql_u64(row, 11),
     };
     (void)sqlite3_reset(row);
     return 0;
@@ -140,21 +140,20 @@ static int load_counters(struct meta_db *db)
 static int load_sessions(struct meta_db *db)
 {
     sqlite3_stmt *rows = meta_db_statement(db, META_SESSION_ALL);
-    int rc;
+    int rc = 0;
 
     db->n_sessions = 0;
-    while ((rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         struct meta_session *session =
-            meta_db_session_add(db, (uint64_t)sqlite3_column_int64(rows, 0));
+            meta_db_session_add(db, meta_sql_u64(rows, 0));
 
         if (session == NULL) {
-            (void)sqlite3_reset(rows);
             return -ENOMEM;
         }
-        session->acked = (uint64_t)sqlite3_column_int64(rows, 1);
-        session->highest = (uint64_t)sqlite3_column_int64(rows, 2);
+        session->acked = meta_sql_u64(rows, 1);
+        session->highest = meta_sql_u64(rows, 2);
     }
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 struct meta_txn *meta_db_txn(struct meta_db *db, uint64_t number)
@@ -187,23 +186,21 @@ void meta_db_txn_remove(struct meta_db *db, struct meta_txn *txn)
 static int load_txns(struct meta_db *db)
 {
     sqlite3_stmt *rows = meta_db_statement(db, META_TXN_ALL);
-    int rc;
+    int rc = 0;
 
     db->n_txns = 0;
-    while ((rc = meta_sql_row(rows)) == 0) {
-        struct meta_txn *txn =
-            meta_db_txn_add(db, (uint64_t)sqlite3_column_int64(rows, 0));
+    SQL_FOR_ROWS (rows, &rc) {
+        struct meta_txn *txn = meta_db_txn_add(db, meta_sql_u64(rows, 0));
 
         if (txn == NULL) {
-            (void)sqlite3_reset(rows);
             return -ENOMEM;
         }
         txn->state = (enum meta_txn_state)sqlite3_column_int64(rows, 1);
-        txn->session = (uint64_t)sqlite3_column_int64(rows, 2);
-        txn->sequence = (uint64_t)sqlite3_column_int64(rows, 3);
-        txn->acked = (uint64_t)sqlite3_column_int64(rows, 4);
+        txn->session = meta_sql_u64(rows, 2);
+        txn->sequence = meta_sql_u64(rows, 3);
+        txn->acked = meta_sql_u64(rows, 4);
     }
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 static int load_trash(struct meta_db *db)

@@ -10,7 +10,7 @@ int meta_dentry_get(struct meta_db *db,
     sqlite3_stmt *statement = meta_db_statement(db, META_DENTRY_GET);
     int rc;
 
-    meta_sql_bind(statement, (int64_t[]){ (int64_t)parent }, 1);
+    meta_sql_bind(statement, SQL_VALUES(parent));
     meta_sql_bind_bytes(statement, 2, name->data, name->len);
     rc = meta_sql_row(statement);
     if (rc != 0) {
@@ -19,10 +19,10 @@ int meta_dentry_get(struct meta_db *db,
     *ret_dentry = (struct meta_dentry){
         .parent = parent,
         .name = *name,
-        .ino = (uint64_t)sqlite3_column_int64(statement, 0),
+        .ino = meta_sql_u64(statement, 0),
         .type = (uint32_t)sqlite3_column_int64(statement, 1),
-        .cookie = (uint64_t)sqlite3_column_int64(statement, 2),
-        .born = (uint64_t)sqlite3_column_int64(statement, 3),
+        .cookie = meta_sql_u64(statement, 2),
+        .born = meta_sql_u64(statement, 3),
     };
     (void)sqlite3_reset(statement);
     return 0;
@@ -35,10 +35,8 @@ static int run_with_dentry(struct meta_db *db,
 {
     sqlite3_stmt *statement = meta_db_statement(db, which);
 
-    meta_sql_bind(statement,
-                  (int64_t[]){ (int64_t)dentry->parent, (int64_t)dentry->ino,
-                               dentry->type, (int64_t)dentry->cookie },
-                  4);
+    meta_sql_bind(statement, SQL_VALUES(dentry->parent, dentry->ino,
+                                        dentry->type, dentry->cookie));
     meta_sql_bind_bytes(statement, 5, dentry->name.data, dentry->name.len);
     name_log_add(&db->names, dentry->parent, &dentry->name);
     return meta_sql_run(statement);
@@ -62,11 +60,9 @@ static int keep(struct history *history, const struct meta_dentry *dentry)
         return rc;
     }
     rc = meta_sql_query(history->sql, history_tables[HISTORY_DENTRY].keep,
-                        (int64_t[]){ (int64_t)died, (int64_t)dentry->born,
-                                     (int64_t)dentry->parent,
-                                     (int64_t)dentry->ino, dentry->type,
-                                     (int64_t)dentry->cookie },
-                        6, &copy);
+                        SQL_VALUES(died, dentry->born, dentry->parent,
+                                   dentry->ino, dentry->type, dentry->cookie),
+                        &copy);
     if (rc == 0) {
         meta_sql_bind_bytes(copy, 7, dentry->name.data, dentry->name.len);
         rc = meta_sql_run(copy);
@@ -91,7 +87,7 @@ int meta_dentry_delete(struct meta_db *db, const struct meta_dentry *dentry)
     sqlite3_stmt *statement = meta_db_statement(db, META_DENTRY_DELETE);
     int rc = keep(&db->history, dentry);
 
-    meta_sql_bind(statement, (int64_t[]){ (int64_t)dentry->parent }, 1);
+    meta_sql_bind(statement, SQL_VALUES(dentry->parent));
     meta_sql_bind_bytes(statement, 2, dentry->name.data, dentry->name.len);
     name_log_add(&db->names, dentry->parent, &dentry->name);
     return rc != 0 ? rc : meta_sql_run(statement);

@@ -27,11 +27,11 @@ static uint64_t max_u64(uint64_t a, uint64_t b)
  * the inline bytes. */
 static void read_row(sqlite3_stmt *row, struct meta_extent *ret_extent)
 {
-    ret_extent->offset = (uint64_t)sqlite3_column_int64(row, 0);
-    ret_extent->length = (uint64_t)sqlite3_column_int64(row, 1);
-    ret_extent->object.session = (uint64_t)sqlite3_column_int64(row, 2);
-    ret_extent->object.serial = (uint64_t)sqlite3_column_int64(row, 3);
-    ret_extent->object_offset = (uint64_t)sqlite3_column_int64(row, 4);
+    ret_extent->offset = meta_sql_u64(row, 0);
+    ret_extent->length = meta_sql_u64(row, 1);
+    ret_extent->object.session = meta_sql_u64(row, 2);
+    ret_extent->object.serial = meta_sql_u64(row, 3);
+    ret_extent->object_offset = meta_sql_u64(row, 4);
     ret_extent->data = NULL;
 }
 
@@ -48,8 +48,7 @@ static int tally_bytes(struct meta_db *db,
 /* The epoch of the current row of META_EXTENT_BELOW. */
 static uint64_t row_born(struct meta_db *db)
 {
-    return (uint64_t)sqlite3_column_int64(
-        meta_db_statement(db, META_EXTENT_BELOW), 5);
+    return meta_sql_u64(meta_db_statement(db, META_EXTENT_BELOW), 5);
 }
 
 /* The file loses `length` bytes from `offset` on of the current row of
@@ -100,11 +99,11 @@ static int scan_range(struct meta_db *db,
 {
     sqlite3_stmt *rows = meta_db_statement(db, META_EXTENT_BELOW);
     struct meta_extent extent;
-    int rc;
+    int rc = 0;
 
     *ret_scan = (struct trim_scan){ 0 };
-    meta_sql_bind(rows, (int64_t[]){ (int64_t)ino, (int64_t)to }, 2);
-    while ((rc = meta_sql_row(rows)) == 0) {
+    meta_sql_bind(rows, SQL_VALUES(ino, to));
+    SQL_FOR_ROWS (rows, &rc) {
         uint64_t end;
         uint64_t bytes;
 
@@ -132,8 +131,7 @@ static int scan_range(struct meta_db *db,
         }
         ret_scan->inside = true;
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 /* Run a statement with the parameters (ino, a, b). */
@@ -143,8 +141,7 @@ static int run_on_range(struct meta_db *db,
                         uint64_t a,
                         uint64_t b)
 {
-    return meta_db_run(db, which,
-                       (int64_t[]){ (int64_t)ino, (int64_t)a, (int64_t)b }, 3);
+    return meta_db_run(db, which, SQL_VALUES(ino, a, b));
 }
 
 /* The statements that remove a range from one of the tables. */
@@ -249,18 +246,17 @@ int meta_extent_drop_tail(struct meta_db *db,
     int rc = history_extent_death(&db->history, ino, &died);
 
     *ret_bytes = 0;
-    meta_sql_bind(rows, (int64_t[]){ (int64_t)ino, INT64_MAX }, 2);
-    while (rc == 0 && *budget > 0 && (rc = meta_sql_row(rows)) == 0) {
+    meta_sql_bind(rows, SQL_VALUES(ino, INT64_MAX));
+    SQL_FOR_ROWS_WHILE (rows, &rc, *budget > 0) {
         read_row(rows, &extent);
         *ret_bytes += extent.length;
         rc = retire_last(db, ino, &extent, died, &scan);
         --*budget;
     }
-    (void)sqlite3_reset(rows);
-    if ((rc == 0 || rc == -ENOENT) && *ret_bytes > 0) {
+    if (rc == 0 && *ret_bytes > 0) {
         rc = trim_tables(db, &scan, ino, extent.offset, INT64_MAX);
     }
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 static int insert_rows(struct meta_db *db,
@@ -279,12 +275,9 @@ static int insert_rows(struct meta_db *db,
         return rc;
     }
     meta_sql_bind(statement,
-                  (int64_t[]){ (int64_t)ino, (int64_t)extent->offset,
-                               (int64_t)extent->length,
-                               (int64_t)extent->object.session,
-                               (int64_t)extent->object.serial,
-                               (int64_t)extent->object_offset },
-                  6);
+                  SQL_VALUES(ino, extent->offset, extent->length,
+                             extent->object.session, extent->object.serial,
+                             extent->object_offset));
     if (meta_db_epoch(db) > 0) {
         (void)sqlite3_bind_int64(statement, META_EPOCH_PARAMETER,
                                  (int64_t)born);
@@ -327,10 +320,9 @@ static int grow_inline(struct meta_db *db,
     struct meta_extent_list list = { 0 };
     uint64_t from;
     uint64_t to;
-    int rc = meta_db_integer(db, META_EXTENT_GROWABLE,
-                             (int64_t[]){ (int64_t)ino, (int64_t)extent->offset,
-                                          (int64_t)extent->length },
-                             3, &from);
+    int rc =
+        meta_db_integer(db, META_EXTENT_GROWABLE,
+                        SQL_VALUES(ino, extent->offset, extent->length), &from);
 
     if (rc == 0) {
         rc = meta_extent_collect(db, ino, from, extent->offset, &list, &to);
@@ -375,7 +367,7 @@ static int find_joinable(struct meta_db *db,
     uint64_t start = to;
     int rc = 0;
 
-    meta_sql_bind(rows, (int64_t[]){ (int64_t)ino, (int64_t)to }, 2);
+    meta_sql_bind(rows, SQL_VALUES(ino, to));
     while (rc == 0 && !is_divided && start > *from &&
            (rc = meta_sql_row(rows)) == 0) {
         uint64_t born = row_born(db);
@@ -384,7 +376,7 @@ static int find_joinable(struct meta_db *db,
         rc = history_is_seen(&db->history, ino, min_u64(born, other),
                              max_u64(born, other), &is_divided);
         if (!is_divided) {
-            start = (uint64_t)sqlite3_column_int64(rows, 0);
+            start = meta_sql_u64(rows, 0);
             *ret_born = max_u64(born, other);
         }
     }
@@ -438,13 +430,10 @@ int meta_extent_pack(struct meta_db *db,
                      uint64_t ino,
                      const struct meta_extent *extent)
 {
-    int rc = meta_db_run(db, META_EXTENT_PACK,
-                         (int64_t[]){ (int64_t)ino, (int64_t)extent->offset,
-                                      (int64_t)extent->length,
-                                      (int64_t)extent->object.session,
-                                      (int64_t)extent->object.serial,
-                                      (int64_t)extent->object_offset },
-                         6);
+    int rc = meta_db_run(
+        db, META_EXTENT_PACK,
+        SQL_VALUES(ino, extent->offset, extent->length, extent->object.session,
+                   extent->object.serial, extent->object_offset));
 
     assert(extent->object.session != 0);
     if (rc != 0 || sqlite3_changes(db->writer.handle) == 0) {
@@ -536,13 +525,12 @@ int meta_extent_collect(struct meta_db *db,
                         uint64_t *ret_to)
 {
     sqlite3_stmt *rows = meta_db_statement(db, META_EXTENT_FROM);
-    int rc;
+    int rc = 0;
 
     *ret_to = to;
-    meta_sql_bind(rows, (int64_t[]){ (int64_t)ino, (int64_t)from, (int64_t)to },
-                  3);
-    while ((rc = meta_sql_row(rows)) == 0) {
-        uint64_t offset = (uint64_t)sqlite3_column_int64(rows, 0);
+    meta_sql_bind(rows, SQL_VALUES(ino, from, to));
+    SQL_FOR_ROWS (rows, &rc) {
+        uint64_t offset = meta_sql_u64(rows, 0);
 
         if (ret_list->n == COLLECT_EXTENTS_MAX ||
             ret_list->inline_bytes >= COLLECT_INLINE_MAX) {
@@ -550,10 +538,6 @@ int meta_extent_collect(struct meta_db *db,
             break;
         }
         rc = list_add(db, ret_list, ino, from, to);
-        if (rc != 0) {
-            break;
-        }
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }

@@ -19,7 +19,7 @@ static sqlite3_stmt *statement_on(struct meta_db *db,
 
     assert(has_table(db));
     statement = meta_db_statement(db, which);
-    meta_sql_bind(statement, (int64_t[]){ (int64_t)ino }, 1);
+    meta_sql_bind(statement, SQL_VALUES(ino));
     return statement;
 }
 
@@ -47,7 +47,7 @@ int meta_extra_get(struct meta_db *db,
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
-    ret_extra->content_version -= (uint64_t)sqlite3_column_int64(row, 0);
+    ret_extra->content_version -= meta_sql_u64(row, 0);
     ret_extra->draft = (enum meta_draft)sqlite3_column_int(row, 1);
     (void)sqlite3_reset(row);
     return 0;
@@ -60,9 +60,8 @@ int meta_extra_put(struct meta_db *db,
     uint64_t offset = inode->data_version - extra->content_version;
 
     assert(has_table(db) && extra->content_version <= inode->data_version);
-    return change(
-        db, META_EXTRA_PUT,
-        (int64_t[]){ (int64_t)inode->ino, (int64_t)offset, extra->draft }, 3);
+    return change(db, META_EXTRA_PUT,
+                  SQL_VALUES(inode->ino, offset, extra->draft));
 }
 
 int meta_extra_check_annotation(struct meta_db *db,
@@ -86,8 +85,7 @@ int meta_extra_annotate(struct meta_db *db,
 
     meta_sql_bind_bytes(upsert, 2, annotation->data, annotation->len);
     meta_inode_note_annotation(db, inode, annotation->len > 0);
-    return change(db, META_EXTRA_ANNOTATE, (int64_t[]){ (int64_t)inode->ino },
-                  1);
+    return change(db, META_EXTRA_ANNOTATE, SQL_VALUES(inode->ino));
 }
 
 int meta_extra_keep_version(struct meta_db *db, uint64_t ino, uint64_t n)
@@ -95,8 +93,7 @@ int meta_extra_keep_version(struct meta_db *db, uint64_t ino, uint64_t n)
     if (!has_table(db) || n == 0) {
         return 0;
     }
-    return change(db, META_EXTRA_KEEP_VERSION,
-                  (int64_t[]){ (int64_t)ino, (int64_t)n }, 2);
+    return change(db, META_EXTRA_KEEP_VERSION, SQL_VALUES(ino, n));
 }
 
 int meta_extra_abandon_draft(struct meta_db *db, uint64_t ino)
@@ -104,14 +101,13 @@ int meta_extra_abandon_draft(struct meta_db *db, uint64_t ino)
     if (!has_table(db)) {
         return 0;
     }
-    return meta_db_run(
-        db, META_EXTRA_CHANGE_DRAFT,
-        (int64_t[]){ (int64_t)ino, META_DRAFT_OPEN, META_DRAFT_ABANDONED }, 3);
+    return meta_db_run(db, META_EXTRA_CHANGE_DRAFT,
+                       SQL_VALUES(ino, META_DRAFT_OPEN, META_DRAFT_ABANDONED));
 }
 
 int meta_extra_delete(struct meta_db *db, uint64_t ino)
 {
     return has_table(db) && rare_rows_may_exist(&db->rare, RARE_EXTRA)
-               ? change(db, META_EXTRA_DELETE, (int64_t[]){ (int64_t)ino }, 1)
+               ? change(db, META_EXTRA_DELETE, SQL_VALUES(ino))
                : 0;
 }

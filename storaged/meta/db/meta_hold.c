@@ -31,9 +31,9 @@ static int count(struct meta_db *db, const struct kept *kept, int64_t sign)
 static int keep(struct meta_db *db, struct kept kept)
 {
     uint64_t hold = 0;
-    int rc = meta_db_integer(
-        db, META_HOLD_COVERING,
-        (int64_t[]){ kept.session, kept.serial, kept.died }, 3, &hold);
+    int rc = meta_db_integer(db, META_HOLD_COVERING,
+                             SQL_VALUES(kept.session, kept.serial, kept.died),
+                             &hold);
 
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
@@ -41,7 +41,7 @@ static int keep(struct meta_db *db, struct kept kept)
     kept.hold = (int64_t)hold;
     rc = meta_db_run(
         db, META_KEPT_INSERT,
-        (int64_t[]){ kept.session, kept.serial, kept.died, kept.hold }, 4);
+        SQL_VALUES(kept.session, kept.serial, kept.died, kept.hold));
     return rc != 0 ? rc : count(db, &kept, 1);
 }
 
@@ -84,7 +84,7 @@ static int release_first(struct meta_db *db, int64_t hold)
     kept.died = sqlite3_column_int64(row, 2);
     (void)sqlite3_reset(row);
     rc = meta_db_run(db, META_KEPT_DELETE,
-                     (int64_t[]){ kept.session, kept.serial }, 2);
+                     SQL_VALUES(kept.session, kept.serial));
     if (rc == 0) {
         rc = count(db, &kept, -1);
     }
@@ -104,8 +104,7 @@ static int sweep(struct meta_db *db)
         rc = release_first(db, (int64_t)hold);
     }
     return rc != -ENOENT ? rc
-                         : meta_db_run(db, META_HOLD_DELETE,
-                                       (int64_t[]){ (int64_t)hold }, 1);
+                         : meta_db_run(db, META_HOLD_DELETE, SQL_VALUES(hold));
 }
 
 /* Run the statement of an action. Errors: -ESTALE */

@@ -22,8 +22,7 @@ int meta_inline_insert(struct meta_db *db,
     sqlite3_stmt *insert = meta_db_statement(db, META_INLINE_INSERT);
     int rc;
 
-    meta_sql_bind(insert, (int64_t[]){ (int64_t)ino, (int64_t)extent->offset },
-                  2);
+    meta_sql_bind(insert, SQL_VALUES(ino, extent->offset));
     meta_sql_bind_bytes(insert, 3, extent->data, extent->length);
     rc = meta_sql_run(insert);
     (void)sqlite3_bind_null(insert, 3);
@@ -45,7 +44,7 @@ int meta_inline_read(struct meta_db *db,
         return -EBADMSG;
     }
     row = meta_db_statement(db, META_INLINE_GET);
-    meta_sql_bind(row, (int64_t[]){ (int64_t)ino, (int64_t)offset }, 2);
+    meta_sql_bind(row, SQL_VALUES(ino, offset));
     rc = meta_sql_row(row);
     if (rc != 0) {
         return rc == -ENOENT ? -EBADMSG : rc;
@@ -92,7 +91,7 @@ int meta_inline_upgrade(struct meta_db *db)
         return rc == -ENOENT ? 0 : rc;
     }
     rc = get_position(db, META_INLINE_UPGRADE_NEXT,
-                      (int64_t[]){ range[0], range[1], UPGRADE_EXTENTS }, 3,
+                      SQL_VALUES(range[0], range[1], UPGRADE_EXTENTS),
                       &range[2]);
     is_last = rc == -ENOENT;
     if (rc == 0 || is_last) {

@@ -141,7 +141,7 @@ static int load(struct meta_db *db, uint64_t ino)
             db, is_indicated ? META_INODE_GET_ANNOTATED : META_INODE_GET);
         int rc;
 
-        meta_sql_bind(statement, (int64_t[]){ (int64_t)ino }, 1);
+        meta_sql_bind(statement, SQL_VALUES(ino));
         rc = meta_sql_row(statement);
         if (rc != 0) {
             return rc;
@@ -352,9 +352,9 @@ int meta_inode_put(struct meta_db *db, const struct meta_inode *inode)
 
 int meta_inode_put_atime(struct meta_db *db, const struct meta_inode *inode)
 {
-    int rc = meta_sql_change(
-        &db->writer, "UPDATE inode SET atime = ?2 WHERE ino = ?1",
-        (int64_t[]){ (int64_t)inode->ino, inode->atime_ns }, 2);
+    int rc = meta_sql_change(&db->writer,
+                             "UPDATE inode SET atime = ?2 WHERE ino = ?1",
+                             SQL_VALUES(inode->ino, inode->atime_ns));
 
     if (rc == 0) {
         meta_db_notify_change(db, inode->ino);
@@ -367,9 +367,7 @@ int meta_inode_lease(struct meta_db *db,
                      struct meta_inode *inode,
                      uint64_t session)
 {
-    int rc =
-        meta_db_run(db, META_INODE_LEASE,
-                    (int64_t[]){ (int64_t)inode->ino, (int64_t)session }, 2);
+    int rc = meta_db_run(db, META_INODE_LEASE, SQL_VALUES(inode->ino, session));
 
     if (rc == 0) {
         meta_db_notify_change(db, inode->ino);
@@ -393,7 +391,7 @@ int meta_inode_delete(struct meta_db *db, uint64_t ino)
     }
     rc = keep(db, ino);
     if (rc == 0) {
-        rc = meta_db_run(db, META_INODE_DELETE, (int64_t[]){ (int64_t)ino }, 1);
+        rc = meta_db_run(db, META_INODE_DELETE, SQL_VALUES(ino));
     }
     if (rc == 0) {
         meta_db_notify_change(db, ino);
@@ -459,7 +457,6 @@ int meta_inode_make_orphan(struct meta_db *db, struct meta_inode *inode)
 
     inode->orphan = db->counters.next_orphan++;
     rc = meta_db_run(db, META_ORPHAN_INSERT,
-                     (int64_t[]){ (int64_t)inode->orphan, (int64_t)inode->ino },
-                     2);
+                     SQL_VALUES(inode->orphan, inode->ino));
     return rc != 0 ? rc : meta_inode_put(db, inode);
 }

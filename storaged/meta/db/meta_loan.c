@@ -10,10 +10,8 @@ static int change(struct meta_db *db,
                   const struct meta_loan *loan)
 {
     int rc = meta_db_run(db, which,
-                         (int64_t[]){ (int64_t)loan->object.session,
-                                      (int64_t)loan->object.serial,
-                                      loan->borrower, (int64_t)loan->number },
-                         4);
+                         SQL_VALUES(loan->object.session, loan->object.serial,
+                                    loan->borrower, loan->number));
 
     return rc == 0 && sqlite3_changes(db->writer.handle) == 0 ? -ENOENT : rc;
 }
@@ -53,14 +51,13 @@ int meta_loan_end(struct meta_db *db, const struct meta_loan *loan)
 
 int meta_loan_refuse(struct meta_db *db, uint32_t owner, uint64_t number)
 {
-    return meta_db_run(db, META_LOAN_REFUSE,
-                       (int64_t[]){ owner, (int64_t)number }, 2);
+    return meta_db_run(db, META_LOAN_REFUSE, SQL_VALUES(owner, number));
 }
 
 int meta_loan_check(struct meta_db *db, uint32_t owner, uint64_t number)
 {
     int rc = meta_db_integer(db, META_LOAN_IS_REFUSED,
-                             (int64_t[]){ owner, (int64_t)number }, 2, NULL);
+                             SQL_VALUES(owner, number), NULL);
 
     return rc == 0 ? -ERR_MUST_COPY : rc == -ENOENT ? 0 : rc;
 }

@@ -103,10 +103,8 @@ int meta_lock_take(struct meta_db *db,
     }
     announce(&db->locks);
     meta_db_notify_change(db, ino);
-    meta_sql_bind(insert,
-                  (int64_t[]){ (int64_t)ino, holder->coordinator,
-                               (int64_t)holder->number, holder->part },
-                  4);
+    meta_sql_bind(insert, SQL_VALUES(ino, holder->coordinator, holder->number,
+                                     holder->part));
     meta_sql_bind_bytes(insert, 5, name != NULL ? name->data : NULL,
                         name != NULL ? name->len : 0);
     rc = meta_sql_run(insert);
@@ -126,40 +124,38 @@ int meta_lock_release(struct meta_db *db, const struct meta_part_id *holder)
         }
     }
     db->locks.n = n;
-    return meta_db_run(db, META_LOCK_DELETE,
-                       (int64_t[]){ holder->coordinator,
-                                    (int64_t)holder->number, holder->part },
-                       3);
+    return meta_db_run(
+        db, META_LOCK_DELETE,
+        SQL_VALUES(holder->coordinator, holder->number, holder->part));
 }
 
 int meta_locks_load(struct meta_db *db)
 {
     sqlite3_stmt *rows = meta_db_statement(db, META_LOCK_ALL);
-    int rc;
+    int rc = 0;
 
     db->locks.n = 0;
-    while ((rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         ProtobufCBinaryData name = { (size_t)sqlite3_column_bytes(rows, 1),
                                      (uint8_t *)(uintptr_t)sqlite3_column_blob(
                                          rows, 1) };
         struct meta_lock lock = {
-            .ino = (uint64_t)sqlite3_column_int64(rows, 0),
+            .ino = meta_sql_u64(rows, 0),
             .hash = name.len > 0 ? hash_name(&name) : 0,
             .holder = { .coordinator = (uint32_t)sqlite3_column_int64(rows, 2),
-                        .number = (uint64_t)sqlite3_column_int64(rows, 3),
+                        .number = meta_sql_u64(rows, 3),
                         .part = (uint32_t)sqlite3_column_int64(rows, 4) },
         };
 
         rc = add(&db->locks, &lock);
         if (rc != 0) {
-            (void)sqlite3_reset(rows);
             return rc;
         }
     }
     if (db->locks.n > 0) {
         announce(&db->locks);
     }
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 void meta_locks_hold(struct meta_locks *locks, bool is_held)

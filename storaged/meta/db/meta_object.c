@@ -153,10 +153,9 @@ static int add_live(struct meta_db *db, const struct meta_object_change *change)
     if (change->live == 0) {
         return 0;
     }
-    rc = meta_db_run(db, META_OBJECT_ADD_LIVE,
-                     (int64_t[]){ (int64_t)change->id.session,
-                                  (int64_t)change->id.serial, change->live },
-                     3);
+    rc = meta_db_run(
+        db, META_OBJECT_ADD_LIVE,
+        SQL_VALUES(change->id.session, change->id.serial, change->live));
     if (rc == 0 && sqlite3_changes(db->writer.handle) != 1) {
         return -EBADMSG; /* an extent on an unknown object */
     }
@@ -188,7 +187,7 @@ int meta_object_flush(struct meta_db *db)
  * commit is retried. */
 static int compare_known(sqlite3_stmt *row, const Gabion__ObjectInfo *info)
 {
-    return (uint64_t)sqlite3_column_int64(row, 0) == info->size &&
+    return meta_sql_u64(row, 0) == info->size &&
                    sqlite3_column_int64(row, 1) == info->k &&
                    sqlite3_column_int64(row, 2) == info->m &&
                    sqlite3_column_int64(row, 3) == info->unit
@@ -207,9 +206,8 @@ static int find(struct meta_db *db,
                 enum meta_statement which,
                 const struct object_id *id)
 {
-    return meta_db_integer(
-        db, which, (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2,
-        NULL);
+    return meta_db_integer(db, which, SQL_VALUES(id->session, id->serial),
+                           NULL);
 }
 
 int meta_object_is_known(struct meta_db *db, const struct object_id *id)
@@ -240,11 +238,10 @@ int meta_object_live_size(struct meta_db *db,
     bool is_garbage = false;
     int rc;
 
-    meta_sql_bind(row, (int64_t[]){ (int64_t)id->session, (int64_t)id->serial },
-                  2);
+    meta_sql_bind(row, SQL_VALUES(id->session, id->serial));
     rc = meta_sql_row(row);
     if (rc == 0) {
-        *ret_size = (uint64_t)sqlite3_column_int64(row, 0);
+        *ret_size = meta_sql_u64(row, 0);
         rc = is_dead(db, id, row, &is_garbage);
         (void)sqlite3_reset(row);
     }
@@ -292,8 +289,7 @@ int meta_object_create(struct meta_db *db, const Gabion__ObjectInfo *info)
     if (change->created != NULL) {
         return is_same(change->created, info) ? 0 : -EINVAL;
     }
-    meta_sql_bind(statement,
-                  (int64_t[]){ (int64_t)id.session, (int64_t)id.serial }, 2);
+    meta_sql_bind(statement, SQL_VALUES(id.session, id.serial));
     rc = meta_sql_row(statement);
     if (rc == -ENOENT) {
         return create_unknown(db, &id, change, info);
@@ -326,10 +322,8 @@ int meta_object_mark(struct meta_db *db,
         return 0;
     }
     return meta_db_run(db, META_REPAIR_MARK,
-                       (int64_t[]){ (int64_t)id->session, (int64_t)id->serial,
-                                    lacking, (int64_t)db->counters.next_mark++,
-                                    more },
-                       5);
+                       SQL_VALUES(id->session, id->serial, lacking,
+                                  (int64_t)db->counters.next_mark++, more));
 }
 
 /* Run a statement on the object; `*ret_changed`: it changed a row. */
@@ -338,8 +332,7 @@ static int run_on(struct meta_db *db,
                   const struct object_id *id,
                   bool *ret_changed)
 {
-    int rc = meta_db_run(
-        db, which, (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2);
+    int rc = meta_db_run(db, which, SQL_VALUES(id->session, id->serial));
 
     *ret_changed = rc == 0 && sqlite3_changes(db->writer.handle) > 0;
     return rc;
@@ -350,10 +343,8 @@ int meta_object_unmark(struct meta_db *db,
                        uint64_t mark)
 {
     bool changed;
-    int rc = meta_db_run(
-        db, META_REPAIR_UNMARK,
-        (int64_t[]){ (int64_t)id->session, (int64_t)id->serial, (int64_t)mark },
-        3);
+    int rc = meta_db_run(db, META_REPAIR_UNMARK,
+                         SQL_VALUES(id->session, id->serial, mark));
 
     if (rc != 0 || sqlite3_changes(db->writer.handle) == 0) {
         return rc;
@@ -372,10 +363,9 @@ int meta_object_refuse(struct meta_db *db, const struct object_id *id)
 /* Remember that the object was known. */
 static int remember(struct meta_db *db, const struct object_id *id)
 {
-    return meta_db_run(db, META_FORGOTTEN_INSERT,
-                       (int64_t[]){ (int64_t)id->session, (int64_t)id->serial,
-                                    (int64_t)db->counters.next_mark++ },
-                       3);
+    return meta_db_run(
+        db, META_FORGOTTEN_INSERT,
+        SQL_VALUES(id->session, id->serial, (int64_t)db->counters.next_mark++));
 }
 
 int meta_object_forget(struct meta_db *db, const struct object_id *id)
@@ -402,13 +392,13 @@ static int refuse_first(struct meta_db *db, uint64_t mark)
     bool changed;
     int rc;
 
-    meta_sql_bind(first, (int64_t[]){ (int64_t)mark }, 1);
+    meta_sql_bind(first, SQL_VALUES(mark));
     rc = meta_sql_row(first);
     if (rc != 0) {
         return rc;
     }
-    id.session = (uint64_t)sqlite3_column_int64(first, 0);
-    id.serial = (uint64_t)sqlite3_column_int64(first, 1);
+    id.session = meta_sql_u64(first, 0);
+    id.serial = meta_sql_u64(first, 1);
     (void)sqlite3_reset(first);
     rc = meta_object_refuse(db, &id);
     return rc != 0 ? rc : run_on(db, META_FORGOTTEN_DELETE, &id, &changed);

@@ -11,11 +11,11 @@ int meta_range_lease_next(sqlite3_stmt *rows,
 
     if (rc == 0) {
         *ret_lease = (struct meta_range_lease){
-            .holder = (uint64_t)sqlite3_column_int64(rows, 0),
-            .bytes.first = (uint64_t)sqlite3_column_int64(rows, 1),
-            .bytes.end = (uint64_t)sqlite3_column_int64(rows, 2),
-            .bytes.stride = (uint64_t)sqlite3_column_int64(rows, 3),
-            .bytes.length = (uint64_t)sqlite3_column_int64(rows, 4),
+            .holder = meta_sql_u64(rows, 0),
+            .bytes.first = meta_sql_u64(rows, 1),
+            .bytes.end = meta_sql_u64(rows, 2),
+            .bytes.stride = meta_sql_u64(rows, 3),
+            .bytes.length = meta_sql_u64(rows, 4),
         };
     }
     return rc;

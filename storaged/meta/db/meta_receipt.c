@@ -27,12 +27,12 @@ static int delete_session(struct meta_db *db, int64_t session)
 static int trim(struct meta_db *db, uint32_t client)
 {
     int64_t oldest = 0;
-    int rc = meta_sql_fetch(&db->writer,
-                            "SELECT session FROM receipt_session"
-                            " WHERE client = ?1"
-                            " ORDER BY number DESC LIMIT 1 OFFSET ?2",
-                            (int64_t[]){ client, META_RECEIPT_SESSIONS_MAX }, 2,
-                            &oldest);
+    int rc =
+        meta_sql_fetch(&db->writer,
+                       "SELECT session FROM receipt_session"
+                       " WHERE client = ?1"
+                       " ORDER BY number DESC LIMIT 1 OFFSET ?2",
+                       SQL_VALUES(client, META_RECEIPT_SESSIONS_MAX), &oldest);
 
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
@@ -69,7 +69,7 @@ int meta_receipt_add_session(struct meta_db *db,
         &db->writer,
         "INSERT OR REPLACE INTO receipt_session(session, client, first)"
         " VALUES (?1, ?2, ?3)",
-        (int64_t[]){ (int64_t)session->id, client, (int64_t)first }, 3);
+        SQL_VALUES(session->id, client, first));
     for (uint64_t i = first; rc == 0 && i <= last; i++) {
         rc = add_stored(db, (struct result_key){ session->id, i });
     }
@@ -87,7 +87,7 @@ int meta_receipt_add(struct meta_db *db,
         &db->writer,
         "INSERT OR IGNORE INTO receipt"
         " SELECT session, ?2 FROM receipt_session WHERE session = ?1",
-        (int64_t[]){ (int64_t)op.session, (int64_t)op.sequence }, 2);
+        SQL_VALUES(op.session, op.sequence));
 }
 
 int meta_receipt_get(struct meta_db *db,
@@ -105,7 +105,7 @@ int meta_receipt_get(struct meta_db *db,
         "SELECT (SELECT count(*) FROM receipt"
         " WHERE session = ?1 AND sequence = ?2)"
         " FROM receipt_session WHERE session = ?1 AND first <= ?2",
-        (int64_t[]){ (int64_t)op.session, (int64_t)op.sequence }, 2, &n);
+        SQL_VALUES(op.session, op.sequence), &n);
     *ret_is_applied = n > 0;
     return rc;
 }

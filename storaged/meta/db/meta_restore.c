@@ -187,7 +187,7 @@ static int put_map(struct meta_db *db, const Gabion__ClusterMap *map)
         return -ENOMEM;
     }
     (void)gabion__cluster_map__pack(map, bytes);
-    meta_sql_bind(put, (int64_t[]){ (int64_t)map->version }, 1);
+    meta_sql_bind(put, SQL_VALUES(map->version));
     meta_sql_bind_bytes(put, 2, bytes, size);
     rc = meta_sql_run(put);
     free(bytes);

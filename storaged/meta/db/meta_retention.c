@@ -29,7 +29,7 @@ void meta_retention_from_row(struct sqlite3_stmt *row,
     ret_retention->mode = (Gabion__RetentionMode)sqlite3_column_int(row, 0);
     ret_retention->until_ms = sqlite3_column_int64(row, 1);
     ret_retention->hold = (Gabion__LegalHold)sqlite3_column_int(row, 2);
-    ret_retention->anchor = (uint64_t)sqlite3_column_int64(row, 3);
+    ret_retention->anchor = meta_sql_u64(row, 3);
 }
 
 static int get(struct meta_db *db,
@@ -43,7 +43,7 @@ static int get(struct meta_db *db,
     if (!has_row(inode)) {
         return 0;
     }
-    meta_sql_bind(row, (int64_t[]){ (int64_t)inode->ino }, 1);
+    meta_sql_bind(row, SQL_VALUES(inode->ino));
     rc = meta_sql_row(row);
     if (rc != 0) {
         return rc == -ENOENT ? -EBADMSG : rc;
@@ -68,11 +68,9 @@ static int put(struct meta_db *db,
         inode->flags &= ~META_INODE_RETAINED;
     }
     return meta_db_run(db, META_RETENTION_PUT,
-                       (int64_t[]){ (int64_t)inode->ino, retention->mode,
-                                    retention->until_ms, retention->hold,
-                                    (int64_t)retention->anchor,
-                                    state->is_running },
-                       6);
+                       SQL_VALUES(inode->ino, retention->mode,
+                                  retention->until_ms, retention->hold,
+                                  retention->anchor, state->is_running));
 }
 
 int meta_retention_begin(struct meta_db *db,
@@ -258,15 +256,13 @@ int meta_retention_end_due(struct meta_db *db, int64_t agreed_ms)
     int rc = 0;
 
     meta_sql_bind(rows, &agreed_ms, 1);
-    while (n < META_RETENTION_END_MAX && (rc = meta_sql_row(rows)) == 0) {
-        uint64_t ino = (uint64_t)sqlite3_column_int64(rows, 0);
+    SQL_FOR_ROWS_WHILE (rows, &rc, n < META_RETENTION_END_MAX) {
+        uint64_t ino = meta_sql_u64(rows, 0);
 
         if (meta_slots_state(&db->slots, ino) == META_SLOT_SERVED) {
             inos[n++] = ino;
         }
     }
-    (void)sqlite3_reset(rows);
-    rc = rc == -ENOENT ? 0 : rc;
     for (size_t i = 0; rc == 0 && i < n; i++) {
         rc = end_period(db, inos[i]);
     }
@@ -278,6 +274,5 @@ int meta_retention_delete(struct meta_db *db, const struct meta_inode *inode)
     if (!has_row(inode)) {
         return 0;
     }
-    return meta_db_run(db, META_RETENTION_DELETE,
-                       (int64_t[]){ (int64_t)inode->ino }, 1);
+    return meta_db_run(db, META_RETENTION_DELETE, SQL_VALUES(inode->ino));
 }

@@ -8,16 +8,14 @@ int meta_rewrite_enqueue(struct meta_db *db,
                          uint64_t ino,
                          enum meta_rewrite_reason why)
 {
-    return meta_db_run(
-        db, META_REWRITE_ENQUEUE,
-        (int64_t[]){ (int64_t)ino, why, (int64_t)db->counters.next_mark++ }, 3);
+    return meta_db_run(db, META_REWRITE_ENQUEUE,
+                       SQL_VALUES(ino, why, (int64_t)db->counters.next_mark++));
 }
 
 int meta_rewrite_enqueue_copy(struct meta_db *db, uint64_t source, uint64_t ino)
 {
     uint64_t why;
-    int rc = meta_db_integer(db, META_REWRITE_GET,
-                             (int64_t[]){ (int64_t)source }, 1, &why);
+    int rc = meta_db_integer(db, META_REWRITE_GET, SQL_VALUES(source), &why);
 
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
@@ -41,7 +39,6 @@ int meta_rewrite_dequeue(struct meta_db *db, uint64_t ino, uint64_t mark)
 
 int meta_rewrite_note_region(struct meta_db *db, uint64_t ino, uint64_t offset)
 {
-    return meta_db_run(
-        db, META_REGION_INSERT,
-        (int64_t[]){ (int64_t)ino, (int64_t)(offset / META_REGION_SIZE) }, 2);
+    return meta_db_run(db, META_REGION_INSERT,
+                       SQL_VALUES(ino, offset / META_REGION_SIZE));
 }

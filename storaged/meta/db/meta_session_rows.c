@@ -1,7 +1,5 @@
 #include "storaged/meta/db/meta_session_rows.h"
 
-#include <errno.h>
-
 #include "storaged/meta/db/meta_db_internal.h"
 
 /* Run a statement with up to two parameters. With `ret_value`, it returns one
@@ -23,7 +21,7 @@ static int run(struct meta_db *db,
                   (size_t)sqlite3_bind_parameter_count(statement));
     rc = ret_value != NULL ? meta_sql_row(statement) : meta_sql_run(statement);
     if (rc == 0 && ret_value != NULL) {
-        *ret_value = (uint64_t)sqlite3_column_int64(statement, 0);
+        *ret_value = meta_sql_u64(statement, 0);
     }
     (void)sqlite3_finalize(statement);
     return rc;

@@ -36,16 +36,14 @@ int64_t meta_db_flush_due_ms(const struct meta_db *db)
 static int commit_locked(struct meta_db *db)
 {
     const struct meta_counters *counters = &db->counters;
-    int rc = meta_db_run(
-        db, META_COUNTERS_PUT,
-        (int64_t[]){
-            (int64_t)counters->applied, (int64_t)counters->next_sequence,
-            (int64_t)counters->next_session, (int64_t)counters->next_orphan,
-            (int64_t)counters->n_inodes, (int64_t)counters->n_objects,
-            (int64_t)counters->gone_below, (int64_t)counters->next_txn,
-            (int64_t)counters->next_mark, (int64_t)counters->layout,
-            (int64_t)counters->pass, (int64_t)counters->next_object },
-        12);
+    int rc =
+        meta_db_run(db, META_COUNTERS_PUT,
+                    SQL_VALUES(counters->applied, counters->next_sequence,
+                               counters->next_session, counters->next_orphan,
+                               counters->n_inodes, counters->n_objects,
+                               counters->gone_below, counters->next_txn,
+                               counters->next_mark, counters->layout,
+                               counters->pass, counters->next_object));
 
     if (rc == 0) {
         rc = usage_tally_flush(&db->usage);

@@ -19,7 +19,7 @@ static sqlite3_stmt *bind_key(struct meta_db *db,
 {
     sqlite3_stmt *statement = meta_db_statement(db, which);
 
-    meta_sql_bind(statement, (int64_t[]){ (int64_t)ino }, 1);
+    meta_sql_bind(statement, SQL_VALUES(ino));
     meta_sql_bind_bytes(statement, 2, name->data, name->len);
     return statement;
 }

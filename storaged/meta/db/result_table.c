@@ -61,7 +61,7 @@ static int get_stored(struct result_table *table,
     int rc = meta_sql_query(
         table->sql,
         "SELECT result FROM result WHERE session = ?1 AND sequence = ?2",
-        (int64_t[]){ (int64_t)key.session, (int64_t)key.sequence }, 2, &row);
+        SQL_VALUES(key.session, key.sequence), &row);
 
     if (rc == 0) {
         rc = meta_sql_row(row);
@@ -126,7 +126,7 @@ int result_table_trim(struct result_table *table, struct result_key last)
     }
     return meta_sql_change(
         table->sql, "DELETE FROM result WHERE session = ?1 AND sequence <= ?2",
-        (int64_t[]){ (int64_t)last.session, (int64_t)last.sequence }, 2);
+        SQL_VALUES(last.session, last.sequence));
 }
 
 int result_table_flush(struct result_table *table)
@@ -139,11 +139,8 @@ int result_table_flush(struct result_table *table)
 
     for (const struct pending_result *row = TAILQ_FIRST(&table->pending);
          rc == 0 && row != NULL; row = TAILQ_NEXT(row, order)) {
-        meta_sql_bind(insert,
-                      (int64_t[]){ (int64_t)row->key.session,
-                                   (int64_t)row->key.sequence,
-                                   (int64_t)row->acked },
-                      3);
+        meta_sql_bind(insert, SQL_VALUES(row->key.session, row->key.sequence,
+                                         row->acked));
         meta_sql_bind_bytes(insert, 4, row->packed, row->size);
         rc = meta_sql_run(insert);
     }

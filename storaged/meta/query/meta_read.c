@@ -47,15 +47,15 @@ static int lookup_name(struct meta_reader *reader,
                        const Gabion__LookupRequest *request,
                        struct meta_inode *ret_inode)
 {
-    sqlite3_stmt *row = meta_reader_statement(
-        reader, READ_LOOKUP, (int64_t[]){ (int64_t)request->parent }, 1);
+    sqlite3_stmt *row =
+        meta_reader_statement(reader, READ_LOOKUP, SQL_VALUES(request->parent));
     uint64_t lease; /* of the parent */
     int rc;
 
     meta_sql_bind_bytes(row, 2, request->name.data, request->name.len);
     rc = meta_sql_row(row);
     if (rc == 0) {
-        lease = (uint64_t)sqlite3_column_int64(row, 0);
+        lease = meta_sql_u64(row, 0);
         if (lease != 0 && lease != request->session) {
             rc = -ENOENT; /* take the slow path */
         }
@@ -107,7 +107,7 @@ static int set_next_name(struct meta_reader *reader,
         return rc == -EINPROGRESS ? -ENOENT : rc;
     }
     row = meta_reader_statement(reader, READ_NEXT_NAME,
-                                (int64_t[]){ (int64_t)request->parent }, 1);
+                                SQL_VALUES(request->parent));
     meta_sql_bind_bytes(row, 2, request->name.data, request->name.len);
     rc = meta_sql_row(row);
     if (rc != 0) {
@@ -328,8 +328,8 @@ static int add_entry(struct meta_reader *reader,
     }
     gabion__dir_entry__init(entry);
     reply->entry[reply->n_entry++] = entry;
-    entry->ino = (uint64_t)sqlite3_column_int64(row, 1);
-    entry->cookie = (uint64_t)sqlite3_column_int64(row, 2);
+    entry->ino = meta_sql_u64(row, 1);
+    entry->cookie = meta_sql_u64(row, 2);
     entry->mode = (uint32_t)sqlite3_column_int64(row, 3);
     rc = meta_reader_copy_bytes(&entry->name, row, 0);
     if (rc != 0 || !request->plus || !meta_reader_owns(reader, entry->ino) ||
@@ -374,9 +374,7 @@ static int fill_dir(struct meta_reader *reader,
     /* One extra row shows whether this is the end. */
     rows = meta_reader_statement(
         reader, request->plus ? READ_DIR_PLUS : READ_DIR,
-        (int64_t[]){ (int64_t)request->ino, (int64_t)request->after,
-                     (int64_t)request->limit + 1 },
-        3);
+        SQL_VALUES(request->ino, request->after, (int64_t)request->limit + 1));
     while ((rc = meta_sql_row(rows)) == 0 && reply->n_entry < request->limit) {
         rc = add_entry(reader, rows, request, reply);
         if (rc != 0) {
@@ -444,8 +442,7 @@ static int fill_link(struct meta_reader *reader,
     if (rc != 0 || !S_ISLNK(inode.mode)) {
         return rc != 0 ? rc : -EINVAL;
     }
-    row = meta_reader_statement(reader, READ_SYMLINK,
-                                (int64_t[]){ (int64_t)request->ino }, 1);
+    row = meta_reader_statement(reader, READ_SYMLINK, SQL_VALUES(request->ino));
     rc = meta_sql_row(row);
     if (rc == 0) {
         rc = meta_reader_copy_bytes(&reply->target, row, 0);
@@ -497,12 +494,12 @@ static int add_extent(struct meta_reader *reader,
     }
     gabion__extent__init(extent);
     reply->extent[reply->n_extent++] = extent;
-    extent->offset = (uint64_t)sqlite3_column_int64(row, 0);
-    extent->length = (uint64_t)sqlite3_column_int64(row, 1);
-    id.session = (uint64_t)sqlite3_column_int64(row, 2);
-    id.serial = (uint64_t)sqlite3_column_int64(row, 3);
+    extent->offset = meta_sql_u64(row, 0);
+    extent->length = meta_sql_u64(row, 1);
+    id.session = meta_sql_u64(row, 2);
+    id.serial = meta_sql_u64(row, 3);
     if (id.session != 0 || id.serial != 0) {
-        extent->object_offset = (uint64_t)sqlite3_column_int64(row, 4);
+        extent->object_offset = meta_sql_u64(row, 4);
     }
     if (id.session == 0) {
         extent->stream = id.serial;
@@ -523,14 +520,13 @@ static int read_object(struct meta_reader *reader,
                        Gabion__ObjectInfo *info)
 {
     sqlite3_stmt *row = meta_reader_statement(
-        reader, READ_OBJECT,
-        (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2);
+        reader, READ_OBJECT, SQL_VALUES(id->session, id->serial));
     int rc = meta_sql_row(row);
 
     if (rc != 0) {
         return rc == -ENOENT ? -EBADMSG : rc;
     }
-    info->size = (uint64_t)sqlite3_column_int64(row, 0);
+    info->size = meta_sql_u64(row, 0);
     info->k = (uint32_t)sqlite3_column_int64(row, 1);
     info->m = (uint32_t)sqlite3_column_int64(row, 2);
     info->unit = (uint32_t)sqlite3_column_int64(row, 3);
@@ -610,13 +606,14 @@ static int add_range(struct meta_reader *reader,
     /* One extra row shows whether this is the end. */
     sqlite3_stmt *rows = meta_reader_statement(
         reader, READ_EXTENTS,
-        (int64_t[]){ (int64_t)request->ino, (int64_t)MAX(from, request->offset),
-                     (int64_t)request->limit + 1 },
-        3);
-    int rc;
+        SQL_VALUES(request->ino, MAX(from, request->offset),
+                   (int64_t)request->limit + 1));
+    int rc = 0;
 
-    while ((rc = meta_sql_row(rows)) == 0 &&
-           (uint64_t)sqlite3_column_int64(rows, 0) < to) {
+    SQL_FOR_ROWS (rows, &rc) {
+        if (meta_sql_u64(rows, 0) >= to) {
+            break;
+        }
         if (reply->n_extent == request->limit ||
             page->inline_bytes >= LAYOUT_INLINE_MAX) {
             reply->end = false;
@@ -629,8 +626,7 @@ static int add_range(struct meta_reader *reader,
         clip(reply->extent[reply->n_extent - 1], from, to);
         page->inline_bytes += reply->extent[reply->n_extent - 1]->data.len;
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 /* Add the extents between the file's cuts, from the requested offset on. */

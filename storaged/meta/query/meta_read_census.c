@@ -27,11 +27,6 @@ struct table {
     bool seeks; /* the query starts again at that key */
 };
 
-static uint64_t column(sqlite3_stmt *row, int index)
-{
-    return (uint64_t)sqlite3_column_int64(row, index);
-}
-
 static void note_policy(const struct search *search,
                         uint32_t policy,
                         uint64_t ino)
@@ -44,16 +39,17 @@ static void note_policy(const struct search *search,
 
 static uint64_t visit_policy(const struct search *search, sqlite3_stmt *row)
 {
-    note_policy(search, (uint32_t)column(row, 1), column(row, 2));
-    return column(row, 0) + 1;
+    note_policy(search, (uint32_t)meta_sql_u64(row, 1), meta_sql_u64(row, 2));
+    return meta_sql_u64(row, 0) + 1;
 }
 
 static uint64_t visit_coding(const struct search *search, sqlite3_stmt *row)
 {
     note_policy(search,
-                policy_pack((uint32_t)column(row, 0), (uint32_t)column(row, 1)),
+                policy_pack((uint32_t)meta_sql_u64(row, 0),
+                            (uint32_t)meta_sql_u64(row, 1)),
                 0);
-    return column(row, 0) + 1;
+    return meta_sql_u64(row, 0) + 1;
 }
 
 /* Note the realm at bit `shift` of the key, and skip to the next wanted one.
@@ -76,18 +72,19 @@ static uint64_t pass_realm(struct realm_set *realms,
 
 static uint64_t visit_inode(const struct search *search, sqlite3_stmt *row)
 {
-    return pass_realm(search->realms, column(row, 0), INO_REALM_SHIFT);
+    return pass_realm(search->realms, meta_sql_u64(row, 0), INO_REALM_SHIFT);
 }
 
 static uint64_t visit_object(const struct search *search, sqlite3_stmt *row)
 {
-    return pass_realm(search->realms, column(row, 0), OBJECT_REALM_SHIFT);
+    return pass_realm(search->realms, meta_sql_u64(row, 0), OBJECT_REALM_SHIFT);
 }
 
 static uint64_t visit_session(const struct search *search, sqlite3_stmt *row)
 {
-    realm_set_remove(search->realms, session_number_client(column(row, 0)));
-    return column(row, 0) + 1;
+    realm_set_remove(search->realms,
+                     session_number_client(meta_sql_u64(row, 0)));
+    return meta_sql_u64(row, 0) + 1;
 }
 
 /* Live rows come before old ones, so that a row is not missed as it becomes
@@ -122,10 +119,9 @@ static int read_rows(const struct search *search, const struct table *table)
     for (unsigned i = 0; i < META_CENSUS_ROWS && rc == 0; i++) {
         if (i == 0 || table->seeks) {
             (void)sqlite3_reset(rows);
-            rc = *from > INT64_MAX
-                     ? -ENOENT
-                     : meta_sql_query(search->sql, table->query,
-                                      (int64_t[]){ (int64_t)*from }, 1, &rows);
+            rc = *from > INT64_MAX ? -ENOENT
+                                   : meta_sql_query(search->sql, table->query,
+                                                    SQL_VALUES(*from), &rows);
         }
         if (rc == 0) {
             rc = meta_sql_row(rows);
@@ -209,15 +205,17 @@ static int find_outdated(struct meta_sql *sql,
         " ON e.session = o.session AND e.serial = o.serial AND e.session <> 0"
         " LEFT JOIN inode USING (ino) WHERE k = ?1 AND m = ?2"
         " AND (o.session, o.serial) >= (?3, ?4) ORDER BY o.session, o.serial",
-        (int64_t[]){ k, m, (int64_t)search->from.session,
-                     (int64_t)search->from.serial, META_INODE_RETAINED },
-        5, &rows);
+        SQL_VALUES(k, m, search->from.session, search->from.serial,
+                   META_INODE_RETAINED),
+        &rows);
 
     while (rc == 0 && search->found == 0 && (rc = meta_sql_row(rows)) == 0) {
-        const struct object_id id = { column(rows, 0), column(rows, 1) };
-        uint32_t policy = (uint32_t)column(rows, 2);
+        const struct object_id id = { meta_sql_u64(rows, 0),
+                                      meta_sql_u64(rows, 1) };
+        uint32_t policy = (uint32_t)meta_sql_u64(rows, 2);
 
-        if (column(rows, 3) != 0 && (policy == 0 || policy_m(policy) > m)) {
+        if (meta_sql_u64(rows, 3) != 0 &&
+            (policy == 0 || policy_m(policy) > m)) {
             search->found = policy_pack(k, m);
         } else if (++*n_rows > META_OUTDATED_ROWS &&
                    object_id_compare(&id, &search->from) != 0) {

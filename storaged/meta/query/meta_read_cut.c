@@ -21,8 +21,8 @@ static int read_pair(struct meta_reader *reader,
     row = meta_reader_statement(reader, which, values, n);
     rc = meta_sql_row(row);
     if (rc == 0) {
-        *ret_first = (uint64_t)sqlite3_column_int64(row, 0);
-        *ret_second = (uint64_t)sqlite3_column_int64(row, 1);
+        *ret_first = meta_sql_u64(row, 0);
+        *ret_second = meta_sql_u64(row, 1);
         (void)sqlite3_reset(row);
     }
     return rc;
@@ -33,9 +33,8 @@ int meta_read_cut(struct meta_reader *reader,
                   uint64_t offset,
                   struct meta_cut *ret_cut)
 {
-    return read_pair(reader, READ_CUT,
-                     (int64_t[]){ (int64_t)ino, (int64_t)offset }, 2,
-                     &ret_cut->start, &ret_cut->end);
+    return read_pair(reader, READ_CUT, SQL_VALUES(ino, offset), &ret_cut->start,
+                     &ret_cut->end);
 }
 
 int meta_read_cut_file(struct meta_reader *reader,
@@ -43,6 +42,6 @@ int meta_read_cut_file(struct meta_reader *reader,
                        uint64_t *ret_ino,
                        uint64_t *ret_start)
 {
-    return read_pair(reader, READ_CUT_FILE, (int64_t[]){ (int64_t)after }, 1,
-                     ret_ino, ret_start);
+    return read_pair(reader, READ_CUT_FILE, SQL_VALUES(after), ret_ino,
+                     ret_start);
 }

@@ -13,10 +13,10 @@ static Gabion__LockFile *lock_of_row(sqlite3_stmt *row,
         gabion__lock_file__init(lock);
         lock->ino = wanted->ino;
         lock->whole = wanted->whole;
-        lock->owner = (uint64_t)sqlite3_column_int64(row, 1);
+        lock->owner = meta_sql_u64(row, 1);
         lock->type = (uint32_t)sqlite3_column_int64(row, 2);
-        lock->first = (uint64_t)sqlite3_column_int64(row, 3);
-        lock->last = (uint64_t)sqlite3_column_int64(row, 4);
+        lock->first = meta_sql_u64(row, 3);
+        lock->last = meta_sql_u64(row, 4);
         lock->pid = (uint32_t)sqlite3_column_int64(row, 5);
     }
     return lock;
@@ -28,8 +28,7 @@ int meta_reader_check_lock_lease(struct meta_reader *reader,
 {
     uint64_t holder;
     int rc = meta_reader_integer(reader, READ_FILE_LOCK_LEASE,
-                                 (int64_t[]){ (int64_t)ino, (int64_t)session },
-                                 2, &holder);
+                                 SQL_VALUES(ino, session), &holder);
 
     if (rc == 0) {
         reader->leased =
@@ -47,17 +46,14 @@ static int fill(struct meta_reader *reader,
     const Gabion__LockFile *wanted = request->lock;
     sqlite3_stmt *row = meta_reader_statement(
         reader, which,
-        (int64_t[]){ (int64_t)wanted->ino, wanted->whole,
-                     (int64_t)request->session, (int64_t)wanted->owner,
-                     (int64_t)wanted->first, (int64_t)wanted->last,
-                     wanted->type },
-        7);
+        SQL_VALUES(wanted->ino, wanted->whole, request->session, wanted->owner,
+                   wanted->first, wanted->last, wanted->type));
     int rc = meta_sql_row(row);
 
     if (rc != 0) {
         return rc;
     }
-    reply->session = (uint64_t)sqlite3_column_int64(row, 0);
+    reply->session = meta_sql_u64(row, 0);
     reply->lock = lock_of_row(row, wanted);
     (void)sqlite3_reset(row);
     return reply->lock != NULL ? 0 : -ENOMEM;
@@ -108,6 +104,6 @@ int meta_read_lock_count(struct meta_reader *reader,
                          uint64_t session,
                          uint64_t *ret_n)
 {
-    return meta_reader_integer(reader, READ_LOCK_COUNT,
-                               (int64_t[]){ (int64_t)session }, 1, ret_n);
+    return meta_reader_integer(reader, READ_LOCK_COUNT, SQL_VALUES(session),
+                               ret_n);
 }

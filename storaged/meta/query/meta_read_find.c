@@ -176,14 +176,12 @@ static int take_extent(struct meta_reader *reader,
                        const Gabion__FindExtentsRequest *request,
                        Gabion__FindExtentsReply *reply)
 {
-    struct object_id id = { (uint64_t)sqlite3_column_int64(row, 3),
-                            (uint64_t)sqlite3_column_int64(row, 4) };
+    struct object_id id = { meta_sql_u64(row, 3), meta_sql_u64(row, 4) };
     long place = id.session != 0 ? find_object(request, &id) : -1;
     Gabion__FoundExtent *extent;
 
-    reply->ino = (uint64_t)sqlite3_column_int64(
-        row, request->in_history ? COLUMN_ID : 0);
-    reply->offset = (uint64_t)sqlite3_column_int64(row, 1);
+    reply->ino = meta_sql_u64(row, request->in_history ? COLUMN_ID : 0);
+    reply->offset = meta_sql_u64(row, 1);
     if (place < 0) {
         return 0;
     }
@@ -194,11 +192,11 @@ static int take_extent(struct meta_reader *reader,
     }
     gabion__found_extent__init(extent);
     reply->extent[reply->n_extent++] = extent;
-    extent->ino = (uint64_t)sqlite3_column_int64(row, 0);
+    extent->ino = meta_sql_u64(row, 0);
     extent->offset = reply->offset;
-    extent->length = (uint64_t)sqlite3_column_int64(row, 2);
+    extent->length = meta_sql_u64(row, 2);
     extent->object = (uint32_t)place;
-    extent->object_offset = (uint64_t)sqlite3_column_int64(row, 5);
+    extent->object_offset = meta_sql_u64(row, 5);
     return sqlite3_column_count(row) > COLUMN_BORN
                ? add_snapshots(reader, row, extent)
                : 0;
@@ -240,7 +238,7 @@ static int take_name(sqlite3_stmt *row,
                      const Gabion__FindNamesRequest *request,
                      Gabion__FindNamesReply *reply)
 {
-    uint64_t ino = (uint64_t)sqlite3_column_int64(row, 2);
+    uint64_t ino = meta_sql_u64(row, 2);
     Gabion__FoundName *found;
 
     if (bsearch(&ino, request->ino, request->n_ino, sizeof ino,
@@ -255,7 +253,7 @@ static int take_name(sqlite3_stmt *row,
     gabion__found_name__init(found);
     reply->found[reply->n_found++] = found;
     found->ino = ino;
-    found->parent = (uint64_t)sqlite3_column_int64(row, 0);
+    found->parent = meta_sql_u64(row, 0);
     return wire_copy(&found->name, sqlite3_column_blob(row, 1),
                      (size_t)sqlite3_column_bytes(row, 1));
 }
@@ -273,7 +271,7 @@ static int look_through_names(sqlite3_stmt *rows,
             rc = take_name(rows, request, reply);
         }
         if (rc == 0 && i == STRETCH) {
-            reply->parent = (uint64_t)sqlite3_column_int64(rows, 0);
+            reply->parent = meta_sql_u64(rows, 0);
             return wire_copy(&reply->name, sqlite3_column_blob(rows, 1),
                              (size_t)sqlite3_column_bytes(rows, 1));
         }
@@ -287,8 +285,8 @@ static int fill_names(struct meta_reader *reader,
 {
     const Gabion__FindNamesRequest *request = request_ptr;
     Gabion__FindNamesReply *reply = reply_ptr;
-    sqlite3_stmt *rows = meta_reader_statement(
-        reader, READ_ALL_NAMES, (int64_t[]){ (int64_t)request->parent }, 1);
+    sqlite3_stmt *rows = meta_reader_statement(reader, READ_ALL_NAMES,
+                                               SQL_VALUES(request->parent));
     int rc;
 
     meta_sql_bind_bytes(rows, 2, request->name.data, request->name.len);
@@ -322,18 +320,16 @@ int meta_read_directories(struct meta_reader *reader,
                           struct meta_directory *ret_directories,
                           size_t *ret_n)
 {
-    sqlite3_stmt *rows =
-        meta_reader_statement(reader, READ_DIRECTORIES,
-                              (int64_t[]){ (int64_t)after, (int64_t)limit }, 2);
+    sqlite3_stmt *rows = meta_reader_statement(reader, READ_DIRECTORIES,
+                                               SQL_VALUES(after, limit));
     int rc = 0;
 
     *ret_n = 0;
-    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
         ret_directories[(*ret_n)++] = (struct meta_directory){
-            (uint64_t)sqlite3_column_int64(rows, 0),
-            (uint64_t)sqlite3_column_int64(rows, 1),
+            meta_sql_u64(rows, 0),
+            meta_sql_u64(rows, 1),
         };
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }

@@ -16,10 +16,10 @@ int meta_read_holds(struct meta_reader *reader, struct meta_holds *ret_holds)
     row = meta_reader_statement(reader, READ_HOLDS, NULL, 0);
     rc = meta_sql_row(row);
     if (rc == 0) {
-        ret_holds->stamp = (uint64_t)sqlite3_column_int64(row, 0);
+        ret_holds->stamp = meta_sql_u64(row, 0);
         ret_holds->left_ms_min = sqlite3_column_int64(row, 1);
         ret_holds->left_ms_max = sqlite3_column_int64(row, 2);
-        ret_holds->kept_size = (uint64_t)sqlite3_column_int64(row, 3);
+        ret_holds->kept_size = meta_sql_u64(row, 3);
         ret_holds->has_restore = sqlite3_column_int(row, 4) != 0;
         (void)sqlite3_reset(row);
     }
@@ -61,10 +61,10 @@ int meta_read_hold_stats(struct meta_reader *reader,
     row = meta_reader_statement(reader, READ_REPAIR_STATS, NULL, 0);
     rc = meta_sql_row(row);
     if (rc == 0) {
-        stats->n_repair = (uint64_t)sqlite3_column_int64(row, 0);
-        stats->n_endangered = (uint64_t)sqlite3_column_int64(row, 1);
+        stats->n_repair = meta_sql_u64(row, 0);
+        stats->n_endangered = meta_sql_u64(row, 1);
         stats->margin = sqlite3_column_int(row, 2);
-        stats->n_lost = (uint64_t)sqlite3_column_int64(row, 3);
+        stats->n_lost = meta_sql_u64(row, 3);
         (void)sqlite3_reset(row);
     }
     return rc;

@@ -12,14 +12,14 @@
 static struct meta_inline_item to_item(sqlite3_stmt *row)
 {
     return (struct meta_inline_item){
-        .ino = (uint64_t)sqlite3_column_int64(row, 0),
-        .offset = (uint64_t)sqlite3_column_int64(row, 1),
-        .length = (uint64_t)sqlite3_column_int64(row, 2),
-        .position = { .stream = (uint64_t)sqlite3_column_int64(row, 3),
-                      .position = (uint64_t)sqlite3_column_int64(row, 4) },
-        .data_version = (uint64_t)sqlite3_column_int64(row, 5),
+        .ino = meta_sql_u64(row, 0),
+        .offset = meta_sql_u64(row, 1),
+        .length = meta_sql_u64(row, 2),
+        .position = { .stream = meta_sql_u64(row, 3),
+                      .position = meta_sql_u64(row, 4) },
+        .data_version = meta_sql_u64(row, 5),
         .policy = (uint32_t)sqlite3_column_int64(row, 6),
-        .directory = (uint64_t)sqlite3_column_int64(row, 7),
+        .directory = meta_sql_u64(row, 7),
         .changed_ns = sqlite3_column_int64(row, 8),
     };
 }
@@ -38,14 +38,12 @@ int meta_read_inline_items(struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
-    rows = meta_reader_statement(
-        reader, READ_INLINE_QUEUE,
-        (int64_t[]){ (int64_t)ino, (int64_t)offset, (int64_t)limit }, 3);
-    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+    rows = meta_reader_statement(reader, READ_INLINE_QUEUE,
+                                 SQL_VALUES(ino, offset, limit));
+    SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
         ret_items[(*ret_n)++] = to_item(rows);
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_inline_of_file(struct meta_reader *reader,
@@ -64,12 +62,10 @@ int meta_read_inline_of_file(struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
-    rows = meta_reader_statement(reader, READ_INLINE_OF_FILE,
-                                 (int64_t[]){ (int64_t)ino, to - IN_ROW_SPAN,
-                                              to, META_INLINE_IN_ROW_MAX },
-                                 4);
-    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0 &&
-           (rc = ARRAY_GROW(ret_items, *ret_n)) == 0) {
+    rows = meta_reader_statement(
+        reader, READ_INLINE_OF_FILE,
+        SQL_VALUES(ino, to - IN_ROW_SPAN, to, META_INLINE_IN_ROW_MAX));
+    SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
         struct meta_inline_item item = to_item(rows);
         const void *bytes = sqlite3_column_blob(rows, 9);
 
@@ -78,10 +74,12 @@ int meta_read_inline_of_file(struct meta_reader *reader,
         if (item.is_in_row) {
             memcpy(item.bytes, bytes, item.length);
         }
-        (*ret_items)[(*ret_n)++] = item;
+        rc = ARRAY_GROW(ret_items, *ret_n);
+        if (rc == 0) {
+            (*ret_items)[(*ret_n)++] = item;
+        }
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_inline_bytes(struct meta_reader *reader,
@@ -95,8 +93,7 @@ int meta_read_inline_bytes(struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
-    row = meta_reader_statement(
-        reader, READ_INLINE, (int64_t[]){ (int64_t)ino, (int64_t)offset }, 2);
+    row = meta_reader_statement(reader, READ_INLINE, SQL_VALUES(ino, offset));
     rc = meta_sql_row(row);
     if (rc == 0) {
         rc = meta_reader_copy_bytes(ret_bytes, row, 0);
@@ -125,16 +122,13 @@ int meta_read_old_inline_items(struct meta_reader *reader,
             " WHERE session = 0 AND length > 64" /* META_INLINE_IN_ROW_MAX */
             " AND (ino, died, offset) > (?1, ?2, ?3) ORDER BY ino, died, "
             "offset",
-            (int64_t[]){ (int64_t)after->ino, (int64_t)after->died,
-                         (int64_t)after->offset },
-            3, &rows);
+            SQL_VALUES(after->ino, after->died, after->offset), &rows);
     }
-    while (rc == 0 && *ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
         ret_items[*ret_n] = to_item(rows);
-        ret_items[(*ret_n)++].died = (uint64_t)sqlite3_column_int64(rows, 9);
+        ret_items[(*ret_n)++].died = meta_sql_u64(rows, 9);
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_old_inline_bytes(struct meta_reader *reader,
@@ -146,9 +140,7 @@ int meta_read_old_inline_bytes(struct meta_reader *reader,
         &reader->sql,
         "SELECT coalesce(data, (" META_INLINE_BYTES ")) FROM old_extent"
         " WHERE ino = ?1 AND offset = ?2 AND died = ?3 AND session = 0",
-        (int64_t[]){ (int64_t)item->ino, (int64_t)item->offset,
-                     (int64_t)item->died },
-        3, &row);
+        SQL_VALUES(item->ino, item->offset, item->died), &row);
 
     if (rc == 0) {
         rc = meta_sql_row(row);

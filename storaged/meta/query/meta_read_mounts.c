@@ -1,7 +1,5 @@
 #include "storaged/meta/query/meta_read_mounts.h"
 
-#include <errno.h>
-
 #include "storaged/meta/query/meta_read_internal.h"
 
 /* The query is rare, so readers do not keep it prepared. */
@@ -18,14 +16,14 @@ int meta_read_mounts(struct meta_reader *reader,
     if (rc != SQLITE_OK) {
         return meta_sql_fail(reader->sql.handle, rc);
     }
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         const char *host = (const char *)sqlite3_column_text(rows, 1);
 
-        rc = take(context, (uint64_t)sqlite3_column_int64(rows, 0),
-                  host != NULL ? host : "", sqlite3_column_int64(rows, 2));
+        rc = take(context, meta_sql_u64(rows, 0), host != NULL ? host : "",
+                  sqlite3_column_int64(rows, 2));
     }
     (void)sqlite3_finalize(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_idle_sessions(struct meta_reader *reader,
@@ -41,11 +39,11 @@ int meta_read_idle_sessions(struct meta_reader *reader,
     if (rc != SQLITE_OK) {
         return meta_sql_fail(reader->sql.handle, rc);
     }
-    while ((rc = meta_sql_row(rows)) == 0) {
-        visit(context, (uint64_t)sqlite3_column_int64(rows, 0));
+    SQL_FOR_ROWS (rows, &rc) {
+        visit(context, meta_sql_u64(rows, 0));
     }
     (void)sqlite3_finalize(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_next_session(struct meta_reader *reader, uint64_t *ret_number)
@@ -56,6 +54,5 @@ int meta_read_next_session(struct meta_reader *reader, uint64_t *ret_number)
 int meta_read_highest_session(struct meta_reader *reader, uint64_t *ret_number)
 {
     return meta_reader_integer(reader, READ_HIGHEST_SESSION,
-                               (int64_t[]){ OBJECT_SESSION_MAX }, 1,
-                               ret_number);
+                               SQL_VALUES(OBJECT_SESSION_MAX), ret_number);
 }

@@ -43,8 +43,8 @@ static int resolve(struct meta_reader *reader,
                    const Gabion__ReadDirRequest *request,
                    Gabion__DirEntry *entry)
 {
-    sqlite3_stmt *row = meta_reader_statement(
-        reader, READ_ENTRY, (int64_t[]){ (int64_t)request->ino }, 1);
+    sqlite3_stmt *row =
+        meta_reader_statement(reader, READ_ENTRY, SQL_VALUES(request->ino));
     struct meta_inode inode;
     int rc;
 
@@ -53,9 +53,9 @@ static int resolve(struct meta_reader *reader,
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
-    entry->ino = (uint64_t)sqlite3_column_int64(row, 0);
+    entry->ino = meta_sql_u64(row, 0);
     entry->mode = (uint32_t)sqlite3_column_int64(row, 1);
-    entry->cookie = (uint64_t)sqlite3_column_int64(row, 2);
+    entry->cookie = meta_sql_u64(row, 2);
     (void)sqlite3_reset(row);
     if (!request->plus || !meta_reader_owns(reader, entry->ino)) {
         return 0;

@@ -7,15 +7,14 @@
 static struct meta_stored_object to_stored(sqlite3_stmt *row)
 {
     return (struct meta_stored_object){
-        .id = { .session = (uint64_t)sqlite3_column_int64(row, 0),
-                .serial = (uint64_t)sqlite3_column_int64(row, 1) },
-        .size = (uint64_t)sqlite3_column_int64(row, 2),
+        .id = meta_sql_object(row, 0),
+        .size = meta_sql_u64(row, 2),
         .k = (uint32_t)sqlite3_column_int64(row, 3),
         .m = (uint32_t)sqlite3_column_int64(row, 4),
         .unit = (uint32_t)sqlite3_column_int64(row, 5),
         .is_live = sqlite3_column_int64(row, 6) > 0,
         .is_marked = sqlite3_column_type(row, 7) != SQLITE_NULL,
-        .mark = (uint64_t)sqlite3_column_int64(row, 7),
+        .mark = meta_sql_u64(row, 7),
         .margin = sqlite3_column_int(row, 8),
         .missing = (uint32_t)sqlite3_column_int64(row, 9),
     };
@@ -29,11 +28,10 @@ static int read_rows(sqlite3_stmt *rows,
     int rc = 0;
 
     *ret_n = 0;
-    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
         ret_objects[(*ret_n)++] = to_stored(rows);
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 static sqlite3_stmt *select_objects(struct meta_reader *reader,
@@ -48,11 +46,8 @@ static sqlite3_stmt *select_objects(struct meta_reader *reader,
     if (after == NULL) {
         after = &first;
     }
-    return meta_reader_statement(reader, which,
-                                 (int64_t[]){ (int64_t)after->session,
-                                              (int64_t)after->serial,
-                                              (int64_t)limit, owner },
-                                 4);
+    return meta_reader_statement(
+        reader, which, SQL_VALUES(after->session, after->serial, limit, owner));
 }
 
 int meta_read_objects(struct meta_reader *reader,
@@ -92,15 +87,15 @@ int meta_read_last_object(struct meta_reader *reader,
                             "SELECT session, serial FROM object"
                             " WHERE session <= ?1"
                             " ORDER BY session DESC, serial DESC LIMIT 1",
-                            (int64_t[]){ (int64_t)session }, 1, &row);
+                            SQL_VALUES(session), &row);
 
     *ret_id = (struct object_id){ 0, 0 };
     if (rc == 0) {
         rc = meta_sql_row(row);
     }
     if (rc == 0) {
-        ret_id->session = (uint64_t)sqlite3_column_int64(row, 0);
-        ret_id->serial = (uint64_t)sqlite3_column_int64(row, 1);
+        ret_id->session = meta_sql_u64(row, 0);
+        ret_id->serial = meta_sql_u64(row, 1);
         (void)sqlite3_reset(row);
     }
     return rc == -ENOENT ? 0 : rc;
@@ -151,13 +146,11 @@ int meta_read_repairs(struct meta_reader *reader,
     if (after == NULL) {
         after = &first;
     }
-    return read_rows(meta_reader_statement(
-                         reader, READ_REPAIRS,
-                         (int64_t[]){ after->margin, (int64_t)after->id.session,
-                                      (int64_t)after->id.serial, (int64_t)limit,
-                                      (int64_t)next_mark },
-                         5),
-                     limit, ret_objects, ret_n);
+    return read_rows(
+        meta_reader_statement(reader, READ_REPAIRS,
+                              SQL_VALUES(after->margin, after->id.session,
+                                         after->id.serial, limit, next_mark)),
+        limit, ret_objects, ret_n);
 }
 
 int meta_read_marked_since(struct meta_reader *reader,
@@ -165,17 +158,16 @@ int meta_read_marked_since(struct meta_reader *reader,
                            meta_stored_object_cb *visit,
                            void *context)
 {
-    sqlite3_stmt *rows = meta_reader_statement(reader, READ_MARKED_SINCE,
-                                               (int64_t[]){ (int64_t)mark }, 1);
+    sqlite3_stmt *rows =
+        meta_reader_statement(reader, READ_MARKED_SINCE, SQL_VALUES(mark));
     int rc = 0;
 
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         const struct meta_stored_object object = to_stored(rows);
 
         rc = visit(context, &object);
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_costly_loans(struct meta_reader *reader,
@@ -192,20 +184,17 @@ int meta_read_costly_loans(struct meta_reader *reader,
         return rc == -EOPNOTSUPP ? 0 : rc;
     }
     rows = meta_reader_statement(reader, READ_COSTLY_LOANS,
-                                 (int64_t[]){ (int64_t)after->object.session,
-                                              (int64_t)after->object.serial,
-                                              after->borrower, (int64_t)limit },
-                                 4);
-    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+                                 SQL_VALUES(after->object.session,
+                                            after->object.serial,
+                                            after->borrower, limit));
+    SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
         ret_loans[(*ret_n)++] = (struct meta_loan){
-            .object = { .session = (uint64_t)sqlite3_column_int64(rows, 0),
-                        .serial = (uint64_t)sqlite3_column_int64(rows, 1) },
+            .object = meta_sql_object(rows, 0),
             .borrower = (uint32_t)sqlite3_column_int64(rows, 2),
-            .number = (uint64_t)sqlite3_column_int64(rows, 3),
+            .number = meta_sql_u64(rows, 3),
         };
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_target_layout(struct meta_reader *reader,
@@ -218,8 +207,8 @@ int meta_read_target_layout(struct meta_reader *reader,
     if (rc != 0) {
         return rc == -ENOENT ? -EBADMSG : rc;
     }
-    *ret_layout = (uint64_t)sqlite3_column_int64(row, 0);
-    *ret_pass = (uint64_t)sqlite3_column_int64(row, 1);
+    *ret_layout = meta_sql_u64(row, 0);
+    *ret_pass = meta_sql_u64(row, 1);
     (void)sqlite3_reset(row);
     return 0;
 }

@@ -20,8 +20,7 @@ int meta_read_retention(struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
-    row = meta_reader_statement(reader, READ_RETENTION,
-                                (int64_t[]){ (int64_t)inode->ino }, 1);
+    row = meta_reader_statement(reader, READ_RETENTION, SQL_VALUES(inode->ino));
     rc = meta_sql_row(row);
     if (rc == -ENOENT && reader->snapshot != 0) {
         return 0; /* the file has been freed since */
@@ -45,19 +44,18 @@ static int find_end(struct meta_reader *reader,
     sqlite3_stmt *rows =
         meta_reader_statement(reader, READ_RETENTION_END, NULL, 0);
     int64_t *until_ms = reply;
-    int rc;
+    int rc = 0;
 
     (void)request;
-    while ((rc = meta_sql_row(rows)) == 0) {
-        uint64_t ino = (uint64_t)sqlite3_column_int64(rows, 1);
+    SQL_FOR_ROWS (rows, &rc) {
+        uint64_t ino = meta_sql_u64(rows, 1);
 
         if (meta_slots_state(&reader->slots, ino) == META_SLOT_SERVED) {
             *until_ms = sqlite3_column_int64(rows, 0);
             break;
         }
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_retention_end(struct meta_reader *reader, int64_t *ret_until_ms)

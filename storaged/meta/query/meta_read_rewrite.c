@@ -12,41 +12,31 @@ int meta_read_sparse(struct meta_reader *reader,
                      size_t *ret_n)
 {
     sqlite3_stmt *rows = meta_reader_statement(
-        reader, READ_SPARSE,
-        (int64_t[]){ (int64_t)after->session, (int64_t)after->serial,
-                     (int64_t)limit },
-        3);
+        reader, READ_SPARSE, SQL_VALUES(after->session, after->serial, limit));
     int rc = 0;
 
     *ret_n = 0;
-    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
-        ret_ids[(*ret_n)++] = (struct object_id){
-            .session = (uint64_t)sqlite3_column_int64(rows, 0),
-            .serial = (uint64_t)sqlite3_column_int64(rows, 1),
-        };
+    SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
+        ret_ids[(*ret_n)++] = meta_sql_object(rows, 0);
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 static struct meta_piece to_piece(sqlite3_stmt *row)
 {
     return (struct meta_piece){
-        .ino = (uint64_t)sqlite3_column_int64(row, 0),
-        .offset = (uint64_t)sqlite3_column_int64(row, 1),
-        .length = (uint64_t)sqlite3_column_int64(row, 2),
-        .object_offset = (uint64_t)sqlite3_column_int64(row, 3),
-        .object = { .id = { .session = (uint64_t)sqlite3_column_int64(row, 4),
-                            .serial = (uint64_t)sqlite3_column_int64(row, 5) },
-                    .size = (uint64_t)sqlite3_column_int64(row, 6),
+        .ino = meta_sql_u64(row, 0),
+        .offset = meta_sql_u64(row, 1),
+        .length = meta_sql_u64(row, 2),
+        .object_offset = meta_sql_u64(row, 3),
+        .object = { .id = meta_sql_object(row, 4),
+                    .size = meta_sql_u64(row, 6),
                     .k = (uint32_t)sqlite3_column_int64(row, 7),
                     .m = (uint32_t)sqlite3_column_int64(row, 8),
                     .unit = (uint32_t)sqlite3_column_int64(row, 9),
                     .missing = (uint32_t)sqlite3_column_int64(row, 10) },
-        .live = (uint64_t)sqlite3_column_int64(row, 11),
-        .died = sqlite3_column_count(row) > 12
-                    ? (uint64_t)sqlite3_column_int64(row, 12)
-                    : 0,
+        .live = meta_sql_u64(row, 11),
+        .died = sqlite3_column_count(row) > 12 ? meta_sql_u64(row, 12) : 0,
     };
 }
 
@@ -58,11 +48,10 @@ static int read_pieces(sqlite3_stmt *rows,
     int rc = 0;
 
     *ret_n = 0;
-    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
         ret_pieces[(*ret_n)++] = to_piece(rows);
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_on_object(struct meta_reader *reader,
@@ -92,11 +81,9 @@ int meta_read_pieces(struct meta_reader *reader,
                      struct meta_piece *ret_pieces,
                      size_t *ret_n)
 {
-    return read_pieces(
-        meta_reader_statement(
-            reader, READ_PIECES,
-            (int64_t[]){ (int64_t)ino, (int64_t)offset, (int64_t)limit }, 3),
-        limit, ret_pieces, ret_n);
+    return read_pieces(meta_reader_statement(reader, READ_PIECES,
+                                             SQL_VALUES(ino, offset, limit)),
+                       limit, ret_pieces, ret_n);
 }
 
 int meta_read_next_live(struct meta_reader *reader,
@@ -109,13 +96,12 @@ int meta_read_next_live(struct meta_reader *reader,
     if (rc != 0) {
         return rc;
     }
-    row = meta_reader_statement(
-        reader, READ_NEXT_LIVE,
-        (int64_t[]){ (int64_t)after->session, (int64_t)after->serial }, 2);
+    row = meta_reader_statement(reader, READ_NEXT_LIVE,
+                                SQL_VALUES(after->session, after->serial));
     rc = meta_sql_row(row);
     if (rc == 0) {
-        ret_id->session = (uint64_t)sqlite3_column_int64(row, 0);
-        ret_id->serial = (uint64_t)sqlite3_column_int64(row, 1);
+        ret_id->session = meta_sql_u64(row, 0);
+        ret_id->serial = meta_sql_u64(row, 1);
         (void)sqlite3_reset(row);
     }
     return rc;
@@ -171,8 +157,8 @@ int meta_read_rewrite_item(struct meta_reader *reader,
                            uint64_t ino,
                            struct meta_rewrite_item *ret_note)
 {
-    sqlite3_stmt *row = meta_reader_statement(reader, READ_REWRITE_QUEUE,
-                                              (int64_t[]){ (int64_t)ino }, 1);
+    sqlite3_stmt *row =
+        meta_reader_statement(reader, READ_REWRITE_QUEUE, SQL_VALUES(ino));
     struct meta_inode inode;
     int rc = meta_sql_row(row);
 
@@ -180,9 +166,9 @@ int meta_read_rewrite_item(struct meta_reader *reader,
         return rc;
     }
     *ret_note = (struct meta_rewrite_item){
-        .ino = (uint64_t)sqlite3_column_int64(row, 0),
+        .ino = meta_sql_u64(row, 0),
         .why = (uint32_t)sqlite3_column_int64(row, 1),
-        .mark = (uint64_t)sqlite3_column_int64(row, 2),
+        .mark = meta_sql_u64(row, 2),
         .changed_ns = INT64_MIN,
     };
     (void)sqlite3_reset(row);
@@ -207,9 +193,8 @@ int meta_read_skip_unnoted(struct meta_reader *reader,
     }
     rc = meta_reader_prepare_whole(reader);
     if (rc == 0) {
-        rc = meta_reader_integer(
-            reader, READ_REGION,
-            (int64_t[]){ (int64_t)note->ino, (int64_t)number }, 2, &number);
+        rc = meta_reader_integer(reader, READ_REGION,
+                                 SQL_VALUES(note->ino, number), &number);
     }
     if (rc == 0 && *offset < number * META_REGION_SIZE) {
         *offset = number * META_REGION_SIZE;

@@ -51,19 +51,18 @@ int meta_read_stats(struct meta_reader *reader,
     gabion__shard_stats_reply__init(reply);
     rc = meta_sql_row(row);
     if (rc == 0) {
-        reply->n_inodes = (uint64_t)sqlite3_column_int64(row, 0);
-        reply->n_objects = (uint64_t)sqlite3_column_int64(row, 1);
-        reply->applied = (uint64_t)sqlite3_column_int64(row, 2);
-        reply->n_garbage = (uint64_t)sqlite3_column_int64(row, 3);
-        reply->n_sessions = (uint64_t)sqlite3_column_int64(row, 4);
-        reply->n_repair = (uint64_t)sqlite3_column_int64(row, 5);
-        reply->n_endangered = (uint64_t)sqlite3_column_int64(row, 6);
+        reply->n_inodes = meta_sql_u64(row, 0);
+        reply->n_objects = meta_sql_u64(row, 1);
+        reply->applied = meta_sql_u64(row, 2);
+        reply->n_garbage = meta_sql_u64(row, 3);
+        reply->n_sessions = meta_sql_u64(row, 4);
+        reply->n_repair = meta_sql_u64(row, 5);
+        reply->n_endangered = meta_sql_u64(row, 6);
         reply->margin = sqlite3_column_int(row, 7);
-        reply->n_lost = (uint64_t)sqlite3_column_int64(row, 8);
-        reply->layout = (uint64_t)sqlite3_column_int64(row, 9);
-        reply->n_leases = (uint64_t)sqlite3_column_int64(row, 10);
-        reply->n_rewrite = (uint64_t)sqlite3_column_int64(row, 11) +
-                           (uint64_t)sqlite3_column_int64(row, 12);
+        reply->n_lost = meta_sql_u64(row, 8);
+        reply->layout = meta_sql_u64(row, 9);
+        reply->n_leases = meta_sql_u64(row, 10);
+        reply->n_rewrite = meta_sql_u64(row, 11) + meta_sql_u64(row, 12);
         (void)sqlite3_reset(row);
         rc = read_policies(reader, reply);
     }
@@ -91,21 +90,20 @@ int meta_read_orphans(struct meta_reader *reader,
                       size_t *ret_n)
 {
     sqlite3_stmt *rows;
-    int rc = -ENOENT;
+    int rc = 0;
 
     *ret_n = 0;
     if (after > INT64_MAX) {
         return 0;
     }
-    rows = meta_reader_statement(
-        reader, READ_ORPHANS, (int64_t[]){ (int64_t)after, (int64_t)limit }, 2);
-    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
-        ret_orphans[*ret_n].number = (uint64_t)sqlite3_column_int64(rows, 0);
-        ret_orphans[*ret_n].ino = (uint64_t)sqlite3_column_int64(rows, 1);
+    rows =
+        meta_reader_statement(reader, READ_ORPHANS, SQL_VALUES(after, limit));
+    SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
+        ret_orphans[*ret_n].number = meta_sql_u64(rows, 0);
+        ret_orphans[*ret_n].ino = meta_sql_u64(rows, 1);
         ++*ret_n;
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_expired(struct meta_reader *reader,
@@ -115,14 +113,12 @@ int meta_read_expired(struct meta_reader *reader,
                       void *context)
 {
     sqlite3_stmt *rows = meta_reader_statement(reader, READ_EXPIRED, NULL, 0);
-    int rc;
+    int rc = 0;
 
-    while ((rc = meta_sql_row(rows)) == 0 &&
-           (rc = visit(context, (uint64_t)sqlite3_column_int64(rows, 0),
-                       (uint64_t)sqlite3_column_int64(rows, 1))) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
+        rc = visit(context, meta_sql_u64(rows, 0), meta_sql_u64(rows, 1));
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_garbage(struct meta_reader *reader,
@@ -138,23 +134,16 @@ int meta_read_garbage(struct meta_reader *reader,
     if (after != NULL) {
         object_id_decode(after->object, &above);
     }
-    rows = meta_reader_statement(reader, READ_GARBAGE,
-                                 (int64_t[]){ (int64_t)above.session,
-                                              (int64_t)above.serial,
-                                              (int64_t)limit },
-                                 3);
+    rows = meta_reader_statement(
+        reader, READ_GARBAGE, SQL_VALUES(above.session, above.serial, limit));
     *ret_n = 0;
-    while (*ret_n < limit && (rc = meta_sql_row(rows)) == 0) {
-        struct object_id id = {
-            .session = (uint64_t)sqlite3_column_int64(rows, 0),
-            .serial = (uint64_t)sqlite3_column_int64(rows, 1),
-        };
+    SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
+        struct object_id id = meta_sql_object(rows, 0);
 
         object_id_encode(&id, ret_objects[*ret_n].object);
         ++*ret_n;
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_next_mark(struct meta_reader *reader, uint64_t *ret_mark)
@@ -171,17 +160,16 @@ int meta_read_sessions(struct meta_reader *reader,
     sqlite3_stmt *rows = meta_reader_statement(reader, READ_SESSIONS, NULL, 0);
     uint64_t *sessions = NULL;
     size_t n = 0;
-    int rc;
+    int rc = 0;
 
-    while ((rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         rc = ARRAY_GROW(&sessions, n);
         if (rc != 0) {
             break;
         }
-        sessions[n++] = (uint64_t)sqlite3_column_int64(rows, 0);
+        sessions[n++] = meta_sql_u64(rows, 0);
     }
-    (void)sqlite3_reset(rows);
-    if (rc != -ENOENT) {
+    if (rc != 0) {
         free(sessions);
         return rc;
     }

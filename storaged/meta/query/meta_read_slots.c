@@ -131,12 +131,10 @@ static int count_inodes(struct meta_reader *reader,
                  &count);
     for (unsigned slot = 0; rc == 0 && slot < METADATA_SLOTS; slot++) {
         meta_sql_bind(count,
-                      (int64_t[]){ (int64_t)ino_make(slot, 0),
-                                   (int64_t)(ino_make(slot + 1, 0) - 1) },
-                      2);
+                      SQL_VALUES(ino_make(slot, 0), ino_make(slot + 1, 0) - 1));
         rc = meta_sql_row(count);
         if (rc == 0) {
-            reply->slot_inodes[slot] = (uint64_t)sqlite3_column_int64(count, 0);
+            reply->slot_inodes[slot] = meta_sql_u64(count, 0);
             (void)sqlite3_reset(count);
         }
     }
@@ -178,13 +176,13 @@ static int list_leases(struct meta_reader *reader,
     sqlite3_stmt *rows = NULL;
     int rc = prepare(reader, query, &rows);
 
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
-        found(context, &(struct meta_lease_conflict){
-                           .ino = (uint64_t)sqlite3_column_int64(rows, 0),
-                           .holder = (uint64_t)sqlite3_column_int64(rows, 1) });
+    SQL_FOR_ROWS (rows, &rc) {
+        found(context,
+              &(struct meta_lease_conflict){ .ino = meta_sql_u64(rows, 0),
+                                             .holder = meta_sql_u64(rows, 1) });
     }
     (void)sqlite3_finalize(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_leases(struct meta_reader *reader,

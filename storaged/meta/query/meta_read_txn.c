@@ -141,10 +141,10 @@ static int add_txn(struct txn_records *records, sqlite3_stmt *row)
     }
     txn = &records->txns[records->n_txns++];
     *txn = (struct txn_record){
-        .number = (uint64_t)sqlite3_column_int64(row, 0),
+        .number = meta_sql_u64(row, 0),
         .state = (uint32_t)sqlite3_column_int64(row, 1),
-        .session = (uint64_t)sqlite3_column_int64(row, 2),
-        .sequence = (uint64_t)sqlite3_column_int64(row, 3),
+        .session = meta_sql_u64(row, 2),
+        .sequence = meta_sql_u64(row, 3),
         .parts = gabion__txn_begin__unpack(NULL,
                                            (size_t)sqlite3_column_bytes(row, 4),
                                            sqlite3_column_blob(row, 4)),
@@ -160,7 +160,7 @@ static int add_intent(struct txn_records *records, sqlite3_stmt *row)
     records->intents[records->n_intents++] = (struct txn_intent){
         .coordinator = (uint32_t)sqlite3_column_int64(row, 0),
         .part = (uint32_t)sqlite3_column_int64(row, 2),
-        .number = (uint64_t)sqlite3_column_int64(row, 1),
+        .number = meta_sql_u64(row, 1),
     };
     return 0;
 }
@@ -169,22 +169,18 @@ static int read_rows(sqlite3_stmt *rows,
                      int (*add)(struct txn_records *records, sqlite3_stmt *row),
                      struct txn_records *records)
 {
-    int rc;
+    int rc = 0;
 
-    while ((rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         rc = add(records, rows);
-        if (rc != 0) {
-            (void)sqlite3_reset(rows);
-            return rc;
-        }
     }
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int meta_read_txns(struct meta_reader *reader, struct txn_records *ret_records)
 {
     sqlite3_stmt *intents = meta_reader_statement(
-        reader, READ_INTENTS, (int64_t[]){ reader->db->id.shard }, 1);
+        reader, READ_INTENTS, SQL_VALUES(reader->db->id.shard));
     int rc;
 
     *ret_records =

@@ -10,9 +10,8 @@ static int classify_unknown(struct meta_reader *reader,
                             const struct object_id *id,
                             uint32_t *ret_verdict)
 {
-    int rc = meta_reader_integer(
-        reader, READ_REFUSED,
-        (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2, NULL);
+    int rc = meta_reader_integer(reader, READ_REFUSED,
+                                 SQL_VALUES(id->session, id->serial), NULL);
 
     *ret_verdict = rc == 0 ? OBJECT_REFUSED : OBJECT_UNKNOWN;
     return rc == -ENOENT ? 0 : rc;
@@ -25,8 +24,7 @@ static int classify(struct meta_reader *reader,
                     uint32_t *ret_verdict)
 {
     sqlite3_stmt *row = meta_reader_statement(
-        reader, READ_HELD,
-        (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2);
+        reader, READ_HELD, SQL_VALUES(id->session, id->serial));
     int rc = meta_sql_row(row);
 
     if (rc == -ENOENT) {
@@ -77,17 +75,15 @@ int meta_read_loan_verdict(struct meta_reader *reader,
     uint32_t unused;
 
     if (rc == 0) {
-        rc = meta_reader_integer(
-            reader, READ_LOAN_REFUSAL,
-            (int64_t[]){ object_id_shard(id), (int64_t)loan }, 2, NULL);
+        rc = meta_reader_integer(reader, READ_LOAN_REFUSAL,
+                                 SQL_VALUES(object_id_shard(id), loan), NULL);
     }
     if (rc != 0 && rc != -ENOENT) {
         return rc;
     }
     unused = rc == 0 ? OBJECT_REFUSED : OBJECT_UNKNOWN;
-    rc = meta_reader_integer(
-        reader, READ_HELD,
-        (int64_t[]){ (int64_t)id->session, (int64_t)id->serial }, 2, NULL);
+    rc = meta_reader_integer(reader, READ_HELD,
+                             SQL_VALUES(id->session, id->serial), NULL);
     *ret_verdict = rc == -ENOENT ? unused : OBJECT_HEALTHY;
     return rc == -ENOENT ? 0 : rc;
 }

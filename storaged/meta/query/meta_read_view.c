@@ -115,10 +115,10 @@ static int read_realms(struct meta_reader *reader, uint64_t snapshot)
     int end_rc = -ESTALE;
     int rc = meta_sql_query(&reader->sql,
                             "SELECT realm FROM epoch_realm WHERE number = ?1",
-                            (int64_t[]){ (int64_t)snapshot }, 1, &rows);
+                            SQL_VALUES(snapshot), &rows);
 
     memset(reader->realms, 0, sizeof reader->realms);
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         unsigned realm = (unsigned)sqlite3_column_int(rows, 0);
 
         if (realm < OBJECT_REALMS_MAX) {
@@ -128,7 +128,7 @@ static int read_realms(struct meta_reader *reader, uint64_t snapshot)
         }
         end_rc = 0;
     }
-    return rc == -ENOENT ? end_rc : rc;
+    return rc != 0 ? rc : end_rc;
 }
 
 int meta_reader_view(struct meta_reader *reader, uint64_t snapshot)

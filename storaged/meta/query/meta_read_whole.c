@@ -68,8 +68,7 @@ static int set_complete(Gabion__InodeInfo *info,
         return -ENOMEM;
     }
     info->content_version =
-        inode->data_version -
-        (uint64_t)sqlite3_column_int64(row, COLUMN_VERSION_OFFSET);
+        inode->data_version - meta_sql_u64(row, COLUMN_VERSION_OFFSET);
     if (size == 0) {
         return 0;
     }
@@ -132,8 +131,8 @@ static int inspect_inode(struct meta_reader *reader,
                          uint64_t ino,
                          Gabion__InodeInfo *info)
 {
-    sqlite3_stmt *row = meta_reader_statement(reader, READ_INFO,
-                                              (int64_t[]){ (int64_t)ino }, 1);
+    sqlite3_stmt *row =
+        meta_reader_statement(reader, READ_INFO, SQL_VALUES(ino));
     struct meta_inode inode;
     int rc = meta_reader_check_home(reader, ino);
 
@@ -338,8 +337,7 @@ static int add_entry(struct meta_reader *reader,
         rc = set_complete(info, &inode, row, request->annotation_max);
         return rc != 0 ? rc : meta_read_retention(reader, &inode, info);
     }
-    return set_partial(info,
-                       (uint64_t)sqlite3_column_int64(row, COLUMN_ENTRY_INO),
+    return set_partial(info, meta_sql_u64(row, COLUMN_ENTRY_INO),
                        (uint32_t)sqlite3_column_int64(row, COLUMN_ENTRY_TYPE));
 }
 
@@ -364,8 +362,8 @@ static int fill_list(struct meta_reader *reader,
     if (reply->entry == NULL) {
         return -ENOMEM;
     }
-    rows = meta_reader_statement(reader, READ_BY_NAME,
-                                 (int64_t[]){ (int64_t)request->ino }, 1);
+    rows =
+        meta_reader_statement(reader, READ_BY_NAME, SQL_VALUES(request->ino));
     meta_sql_bind_bytes(rows, 2, start->data, start->len);
     /* One extra row shows whether this is the end. */
     while ((rc = next_entry(rows, &request->prefix)) == 0 &&

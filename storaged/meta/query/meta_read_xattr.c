@@ -24,8 +24,8 @@ static int list_xattrs(struct meta_reader *reader,
     if (*names == NULL) {
         return -ENOMEM;
     }
-    rows = meta_reader_statement(reader, READ_XATTR_NAMES,
-                                 (int64_t[]){ (int64_t)inode->ino }, 1);
+    rows =
+        meta_reader_statement(reader, READ_XATTR_NAMES, SQL_VALUES(inode->ino));
     while (*n_names < inode->n_xattrs && (rc = meta_sql_row(rows)) == 0) {
         rc = meta_reader_copy_bytes(&(*names)[(*n_names)++], rows, 0);
         if (rc != 0) {
@@ -43,8 +43,7 @@ static int read_row(struct meta_reader *reader,
                     const ProtobufCBinaryData *name,
                     ProtobufCBinaryData *value)
 {
-    sqlite3_stmt *row =
-        meta_reader_statement(reader, which, (int64_t[]){ (int64_t)ino }, 1);
+    sqlite3_stmt *row = meta_reader_statement(reader, which, SQL_VALUES(ino));
     int rc;
 
     meta_sql_bind_bytes(row, 2, name->data, name->len);

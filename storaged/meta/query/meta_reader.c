@@ -309,7 +309,7 @@ int meta_reader_integer(struct meta_reader *reader,
     int rc = meta_sql_row(row);
 
     if (rc == 0 && ret_value != NULL) {
-        *ret_value = (uint64_t)sqlite3_column_int64(row, 0);
+        *ret_value = meta_sql_u64(row, 0);
     }
     (void)sqlite3_reset(row);
     return rc;
@@ -319,8 +319,8 @@ int meta_reader_inode(struct meta_reader *reader,
                       uint64_t ino,
                       struct meta_inode *ret_inode)
 {
-    sqlite3_stmt *row = meta_reader_statement(reader, READ_INODE,
-                                              (int64_t[]){ (int64_t)ino }, 1);
+    sqlite3_stmt *row =
+        meta_reader_statement(reader, READ_INODE, SQL_VALUES(ino));
     int rc = reader->is_running ? meta_reader_check_home(reader, ino) : 0;
 
     if (rc == 0) {
@@ -385,15 +385,15 @@ int meta_reader_entry(struct meta_reader *reader,
                       const ProtobufCBinaryData *name,
                       struct meta_inode *ret_inode)
 {
-    sqlite3_stmt *row = meta_reader_statement(
-        reader, READ_ENTRY, (int64_t[]){ (int64_t)parent }, 1);
+    sqlite3_stmt *row =
+        meta_reader_statement(reader, READ_ENTRY, SQL_VALUES(parent));
     int rc;
 
     meta_sql_bind_bytes(row, 2, name->data, name->len);
     rc = meta_sql_row(row);
     if (rc == 0) {
         *ret_inode = (struct meta_inode){
-            .ino = (uint64_t)sqlite3_column_int64(row, 0),
+            .ino = meta_sql_u64(row, 0),
             .mode = (uint32_t)sqlite3_column_int64(row, 1),
         };
         (void)sqlite3_reset(row);
@@ -511,8 +511,7 @@ int meta_reader_check(struct meta_reader *reader,
                       uint64_t ino,
                       const ProtobufCBinaryData *name)
 {
-    sqlite3_stmt *row =
-        meta_reader_statement(reader, which, (int64_t[]){ (int64_t)ino }, 1);
+    sqlite3_stmt *row = meta_reader_statement(reader, which, SQL_VALUES(ino));
     int rc;
 
     if (name != NULL) {

@@ -86,10 +86,8 @@ static int add_row(struct reading *reading,
     if (rc != 0 || shift < 0) {
         return rc;
     }
-    id.session =
-        (uint64_t)sqlite3_column_int64(result, SLOT_COLUMN_SESSION + shift);
-    id.serial =
-        (uint64_t)sqlite3_column_int64(result, SLOT_COLUMN_SERIAL + shift);
+    id.session = meta_sql_u64(result, SLOT_COLUMN_SESSION + shift);
+    id.serial = meta_sql_u64(result, SLOT_COLUMN_SERIAL + shift);
     return id.session != 0 ? meta_object_tally_add(&reading->objects, &id, 0)
                            : 0;
 }
@@ -128,21 +126,20 @@ static int scan_slot(struct reading *reading,
     if (rc != 0) {
         return rc == -EAGAIN ? 0 : rc;
     }
-    meta_sql_bind(
-        rows, (int64_t[]){ (int64_t)ino_make(slot, 0), -1, -1, (int64_t)last },
-        4);
+    meta_sql_bind(rows, SQL_VALUES(ino_make(slot, 0), -1, -1, last));
     if (after != NULL) {
         slot_row_bind(rows, after, slot_table_key_size(reading->table));
     }
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0 &&
-           (!is_full(reading) || has_last_key(reading, rows))) {
+    SQL_FOR_ROWS (rows, &rc) {
+        if (is_full(reading) && !has_last_key(reading, rows)) {
+            break;
+        }
         rc = add_row(reading, reading->table, rows);
         if (rc == 0 && is_full(reading)) {
             rc = pass_row(reading, rows);
         }
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 static int scan(struct reading *reading,
@@ -192,11 +189,11 @@ static int add_change(struct reading *reading, sqlite3_stmt *change)
     }
     last_row(reading)->is_removal = true;
     slot_row_bind(rows, last_row(reading), slot_table_key_size(table));
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         rc = add_row(reading, table, rows);
     }
     reading->chunk->next->change = (uint64_t)number;
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 static int add_changes(struct reading *reading)
@@ -213,17 +210,15 @@ static int add_changes(struct reading *reading)
                     &changes);
     }
     if (rc == 0) {
-        meta_sql_bind(
-            changes,
-            (int64_t[]){ (int64_t)next->change,
-                         (int64_t)reading->rows_max * CHANGES_PER_ROW },
-            2);
+        meta_sql_bind(changes,
+                      SQL_VALUES(next->change,
+                                 (int64_t)reading->rows_max * CHANGES_PER_ROW));
     }
-    while (rc == 0 && !is_full(reading) && (rc = meta_sql_row(changes)) == 0) {
+    SQL_FOR_ROWS_WHILE (changes, &rc, !is_full(reading)) {
         rc = add_change(reading, changes);
     }
     (void)sqlite3_finalize(changes);
-    if (rc == 0 || rc == -ENOENT) {
+    if (rc == 0) {
         rc = meta_sql_integer(reading->tables.sql,
                               "SELECT coalesce(max(number), 0)"
                               " FROM slot_change",
@@ -256,13 +251,12 @@ static int add_object(Gabion__SlotChunk *chunk,
     }
     info->id.len = OBJECT_ID_SIZE;
     object_id_encode(id, info->id.data);
-    meta_sql_bind(row, (int64_t[]){ (int64_t)id->session, (int64_t)id->serial },
-                  2);
+    meta_sql_bind(row, SQL_VALUES(id->session, id->serial));
     rc = meta_sql_row(row);
     if (rc != 0) {
         return rc == -ENOENT ? -EBADMSG : rc;
     }
-    info->size = (uint64_t)sqlite3_column_int64(row, 0);
+    info->size = meta_sql_u64(row, 0);
     info->k = (uint32_t)sqlite3_column_int64(row, 1);
     info->m = (uint32_t)sqlite3_column_int64(row, 2);
     info->unit = (uint32_t)sqlite3_column_int64(row, 3);

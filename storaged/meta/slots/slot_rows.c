@@ -68,7 +68,7 @@ static int delete_rows(struct meta_db *db,
     if (rc == 0) {
         slot_row_bind(deleted, row, slot_table_key_size(row->table));
     }
-    while (rc == 0 && (rc = meta_sql_row(deleted)) == 0) {
+    SQL_FOR_ROWS (deleted, &rc) {
         int64_t columns[COLUMNS_MAX] = { 0 };
 
         for (int i = 0; i < sqlite3_column_count(deleted); i++) {
@@ -76,7 +76,7 @@ static int delete_rows(struct meta_db *db,
         }
         rc = count_row(db, row->table, columns, -1);
     }
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 /* Errors: -ENOENT the row is an extent on one of this shard's objects that has

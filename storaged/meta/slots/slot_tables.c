@@ -134,13 +134,15 @@ static int append_columns(struct meta_sql *sql,
                         table->leading, table->name);
     rc = prepare(sql, query, &names);
     sqlite3_str_appendall(text, table->leading);
-    for (*ret_n = 0; rc == 0 && (rc = meta_sql_row(names)) == 0; ++*ret_n) {
+    *ret_n = 0;
+    SQL_FOR_ROWS (names, &rc) {
+        ++*ret_n;
         if (sqlite3_column_int(names, 1) == 0) {
             sqlite3_str_appendf(text, ",%s", sqlite3_column_text(names, 0));
         }
     }
     (void)sqlite3_finalize(names);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 static void append_match(const struct table *table, sqlite3_str *text)

@@ -102,8 +102,7 @@ static int read_entry(struct page *page,
 {
     sqlite3_stmt *row;
     int rc = meta_sql_query(&page->reader->sql, find_entry,
-                            (int64_t[]){ snapshot, (int64_t)entry->parent }, 2,
-                            &row);
+                            SQL_VALUES(snapshot, entry->parent), &row);
 
     if (rc != 0) {
         return rc;
@@ -111,7 +110,7 @@ static int read_entry(struct page *page,
     meta_sql_bind_bytes(row, 3, entry->name.data, entry->name.len);
     rc = meta_sql_row(row);
     if (rc == 0) {
-        *ret_ino = (uint64_t)sqlite3_column_int64(row, 0);
+        *ret_ino = meta_sql_u64(row, 0);
         *ret_type = (uint32_t)sqlite3_column_int64(row, 1);
         (void)sqlite3_reset(row);
     }
@@ -155,21 +154,19 @@ static int add_entry(struct page *page,
 static int add_entries(struct page *page, int64_t parent, int64_t next_cookie)
 {
     sqlite3_stmt *rows = NULL;
-    int rc =
-        meta_sql_query(&page->reader->sql, changed_entries,
-                       (int64_t[]){ page->older, page->newer, parent,
-                                    (int64_t)page->cursor.cookie, next_cookie },
-                       5, &rows);
+    int rc = meta_sql_query(&page->reader->sql, changed_entries,
+                            SQL_VALUES(page->older, page->newer, parent,
+                                       page->cursor.cookie, next_cookie),
+                            &rows);
 
-    while (rc == 0 && !page->is_full && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS_WHILE (rows, &rc, !page->is_full) {
         int64_t cookie = sqlite3_column_int64(rows, 0);
 
         page->cursor.cookie = (uint64_t)cookie;
         page->is_full = --page->n_left == 0;
         rc = add_entry(page, parent, rows, cookie >= next_cookie);
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 static int append(Gabion__ChangesReply *reply, Gabion__InodeChange change)
@@ -213,9 +210,8 @@ static int compare_settings(struct page *page,
                             int64_t *ret_differs)
 {
     sqlite3_stmt *row;
-    int rc =
-        meta_sql_query(&page->reader->sql, both_annotations,
-                       (int64_t[]){ page->older, page->newer, ino }, 3, &row);
+    int rc = meta_sql_query(&page->reader->sql, both_annotations,
+                            SQL_VALUES(page->older, page->newer, ino), &row);
 
     if (rc == 0 && (rc = meta_sql_row(row)) == 0) {
         struct arena arena = { 0 };
@@ -234,9 +230,8 @@ static int add_inode(struct page *page, int64_t ino)
 {
     Gabion__InodeChange change = GABION__INODE_CHANGE__INIT;
     int64_t found[COMPARED_COLUMNS];
-    int rc =
-        meta_sql_fetch(&page->reader->sql, compare_inode,
-                       (int64_t[]){ page->older, page->newer, ino }, 3, found);
+    int rc = meta_sql_fetch(&page->reader->sql, compare_inode,
+                            SQL_VALUES(page->older, page->newer, ino), found);
 
     if (rc == 0 && S_ISDIR(found[COMPARED_MODE]) &&
         found[COMPARED_ANNOTATION] != 0) {
@@ -264,7 +259,7 @@ static int add_lock(struct page *page, int64_t ino)
     Gabion__InodeChange change = GABION__INODE_CHANGE__INIT;
     int64_t unused;
     int rc = meta_sql_fetch(&page->reader->sql, find_lock,
-                            (int64_t[]){ page->newer, ino }, 2, &unused);
+                            SQL_VALUES(page->newer, ino), &unused);
 
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
@@ -279,9 +274,8 @@ static int add_if_different(struct page *page, const char *query, int64_t ino)
 {
     Gabion__InodeChange change = GABION__INODE_CHANGE__INIT;
     int64_t type;
-    int rc =
-        meta_sql_fetch(&page->reader->sql, query,
-                       (int64_t[]){ page->older, page->newer, ino }, 3, &type);
+    int rc = meta_sql_fetch(&page->reader->sql, query,
+                            SQL_VALUES(page->older, page->newer, ino), &type);
 
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
@@ -317,16 +311,15 @@ static int add_live_locks(struct page *page)
     int rc =
         meta_sql_query(&page->reader->sql,
                        "SELECT ino FROM retention WHERE ino > ?1 ORDER BY ino",
-                       (int64_t[]){ (int64_t)page->cursor.row }, 1, &rows);
+                       SQL_VALUES(page->cursor.row), &rows);
 
-    while (rc == 0 && !page->is_full && (rc = meta_sql_row(rows)) == 0) {
-        page->cursor.row = (uint64_t)sqlite3_column_int64(rows, 0);
+    SQL_FOR_ROWS_WHILE (rows, &rc, !page->is_full) {
+        page->cursor.row = meta_sql_u64(rows, 0);
         page->is_full = --page->n_left == 0;
         rc = examine(page, (int64_t)page->cursor.row);
     }
-    (void)sqlite3_reset(rows);
     page->cursor.row = page->is_full ? page->cursor.row : 0;
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 static int add_inodes(struct page *page)
@@ -338,15 +331,15 @@ static int add_inodes(struct page *page)
     sqlite3_stmt *rows = NULL;
     int rc =
         meta_sql_query(&page->reader->sql, history_tables[HISTORY_INODE].scan,
-                       (int64_t[]){ MAX((int64_t)cursor->died, page->older + 1),
-                                    (int64_t)(cursor->row - 1), last },
-                       3, &rows);
+                       SQL_VALUES(MAX((int64_t)cursor->died, page->older + 1),
+                                  cursor->row - 1, last),
+                       &rows);
 
-    while (rc == 0 && !page->is_full && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS_WHILE (rows, &rc, !page->is_full) {
         int64_t ino = sqlite3_column_int64(rows, 3);
 
-        cursor->died = (uint64_t)sqlite3_column_int64(rows, 0);
-        cursor->row = (uint64_t)sqlite3_column_int64(rows, 1);
+        cursor->died = meta_sql_u64(rows, 0);
+        cursor->row = meta_sql_u64(rows, 1);
         if (sqlite3_column_int64(rows, 2) <= page->older) {
             rc = examine(page, ino);
         }
@@ -356,8 +349,7 @@ static int add_inodes(struct page *page)
             page->is_full = --page->n_left == 0;
         }
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 /* Let the reader cover the realms that both snapshots cover. */

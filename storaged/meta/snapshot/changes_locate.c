@@ -56,18 +56,14 @@ static int locate_inode(struct meta_reader *reader,
                          ? inode->ino != META_ROOT_INO
                          : inode->nlink;
     sqlite3_stmt *rows = NULL;
-    int rc = meta_sql_query(
-        &reader->sql, links,
-        (int64_t[]){ (int64_t)reader->snapshot, (int64_t)inode->ino }, 2,
-        &rows);
+    int rc = meta_sql_query(&reader->sql, links,
+                            SQL_VALUES(reader->snapshot, inode->ino), &rows);
 
-    while (rc == 0 && n_left <= NAMES_MAX && (rc = meta_sql_row(rows)) == 0) {
-        rc = add_location(reply, inode->ino,
-                          (uint64_t)sqlite3_column_int64(rows, 1), rows);
+    SQL_FOR_ROWS_WHILE (rows, &rc, n_left <= NAMES_MAX) {
+        rc = add_location(reply, inode->ino, meta_sql_u64(rows, 1), rows);
         n_left--;
     }
-    (void)sqlite3_reset(rows);
-    if ((rc == 0 || rc == -ENOENT) && n_left > 0) {
+    if (rc == 0 && n_left > 0) {
         rc = add_location(reply, inode->ino, n_left == 1 ? inode->parent : 0,
                           NULL);
     }
@@ -82,22 +78,19 @@ static int search_directory(struct meta_reader *reader,
                             Gabion__LocateReply *reply)
 {
     sqlite3_stmt *rows = NULL;
-    int rc =
-        meta_sql_query(&reader->sql, entries,
-                       (int64_t[]){ (int64_t)reader->snapshot, (int64_t)parent,
-                                    (int64_t)inos[0], (int64_t)inos[n - 1] },
-                       4, &rows);
+    int rc = meta_sql_query(
+        &reader->sql, entries,
+        SQL_VALUES(reader->snapshot, parent, inos[0], inos[n - 1]), &rows);
 
     /* The client lists the tree if a name is left out. */
-    while (rc == 0 && reply->n_location < LOCATIONS_MAX + NAMES_MAX &&
-           (rc = meta_sql_row(rows)) == 0) {
-        uint64_t ino = (uint64_t)sqlite3_column_int64(rows, 0);
+    SQL_FOR_ROWS_WHILE (rows, &rc,
+                        reply->n_location < LOCATIONS_MAX + NAMES_MAX) {
+        uint64_t ino = meta_sql_u64(rows, 0);
 
         if (bsearch(&ino, inos, n, sizeof *inos, sorted_compare_u64) != NULL) {
             rc = add_location(reply, ino, parent, rows);
         }
     }
-    (void)sqlite3_reset(rows);
     return rc;
 }
 

@@ -57,24 +57,21 @@ static int read_side(struct meta_reader *reader,
 {
     sqlite3_stmt *rows = meta_reader_statement(
         reader, READ_EXTENTS,
-        (int64_t[]){ (int64_t)request->ino, (int64_t)request->offset,
-                     request->limit },
-        3);
+        SQL_VALUES(request->ino, request->offset, request->limit));
     struct span extent = { 0 };
+    uint32_t n = 0;
     int rc = 0;
 
-    for (uint32_t n = 1;
-         rc == 0 && extent.end < *end && (rc = meta_sql_row(rows)) == 0; n++) {
-        extent.start = (uint64_t)sqlite3_column_int64(rows, 0);
-        extent.end = extent.start + (uint64_t)sqlite3_column_int64(rows, 1);
-        extent.born = (uint64_t)sqlite3_column_int64(rows, COLUMN_BORN);
-        if (n == request->limit) {
+    SQL_FOR_ROWS_WHILE (rows, &rc, extent.end < *end) {
+        extent.start = meta_sql_u64(rows, 0);
+        extent.end = extent.start + meta_sql_u64(rows, 1);
+        extent.born = meta_sql_u64(rows, COLUMN_BORN);
+        if (++n == request->limit) {
             *end = MIN(*end, extent.end);
         }
         rc = add_extent(reader, request->ino, extent, side);
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 /* The span that contains `offset`, which must not decrease between calls. */

@@ -47,8 +47,8 @@ struct query {
 /* Frozen slots count, because their next shard does not list them yet. */
 static bool is_here(const struct meta_reader *reader, sqlite3_stmt *row)
 {
-    enum meta_slot_state state = meta_slots_state(
-        &reader->slots, (uint64_t)sqlite3_column_int64(row, 0));
+    enum meta_slot_state state =
+        meta_slots_state(&reader->slots, meta_sql_u64(row, 0));
 
     return state == META_SLOT_SERVED || state == META_SLOT_FROZEN;
 }
@@ -97,15 +97,14 @@ static int add_rule(Gabion__ReadTrashReply *reply, sqlite3_stmt *row)
     }
     reply->rule[reply->n_rule++] = rule;
     gabion__trash_rule__init(rule);
-    rule->ino = (uint64_t)sqlite3_column_int64(row, 0);
+    rule->ino = meta_sql_u64(row, 0);
     rule->is_set = sqlite3_column_int(row, 1) != 0;
     rule->keep_s = (uint32_t)sqlite3_column_int64(row, 2);
     rule->own_keep_s = (uint32_t)sqlite3_column_int64(row, 3);
     rc = meta_reader_copy_bytes(&key, row, 5);
     if (rule->ino != META_ROOT_INO) {
-        rule->parent = trash_key_is_valid(&key)
-                           ? trash_key_parent(&key)
-                           : (uint64_t)sqlite3_column_int64(row, 4);
+        rule->parent = trash_key_is_valid(&key) ? trash_key_parent(&key)
+                                                : meta_sql_u64(row, 4);
     }
     free(key.data);
     return rc;
@@ -120,7 +119,7 @@ static int list_ancestors(struct meta_reader *reader,
 
     while (rc == 0 && ino != 0 && meta_reader_owns(reader, ino) &&
            reply->n_rule < TRASH_PAGE_MAX) {
-        meta_sql_bind(row, (int64_t[]){ (int64_t)ino }, 1);
+        meta_sql_bind(row, SQL_VALUES(ino));
         rc = meta_sql_row(row);
         if (rc == 0) {
             rc = add_rule(reply, row);
@@ -146,7 +145,7 @@ static int list_page(struct meta_reader *reader,
     if (!has_rules) {
         meta_sql_bind_bytes(rows, 3, after->key.data, after->key.len);
     }
-    while (rc == 0 && !is_last && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS_WHILE (rows, &rc, !is_last) {
         if (is_here(reader, rows)) {
             rc = has_rules ? add_rule(reply, rows)
                            : add_entry(reader, reply, rows);
@@ -154,7 +153,7 @@ static int list_page(struct meta_reader *reader,
                       sqlite3_column_int64(rows, 4) > query->now_ms;
         }
     }
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 static int list_moves(struct meta_reader *reader,
@@ -166,24 +165,23 @@ static int list_moves(struct meta_reader *reader,
         meta_sql_query(&reader->sql,
                        "SELECT parent, moved_ns FROM trash_move WHERE ino = ?1"
                        " ORDER BY number",
-                       (int64_t[]){ (int64_t)ino }, 1, &rows);
+                       SQL_VALUES(ino), &rows);
 
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         Gabion__TrashMove *move = ARRAY_GROW(&reply->move, reply->n_move) == 0
                                       ? malloc(sizeof *move)
                                       : NULL;
 
         if (move == NULL) {
-            (void)sqlite3_reset(rows);
             return -ENOMEM;
         }
         reply->move[reply->n_move++] = move;
         gabion__trash_move__init(move);
         move->ino = ino;
-        move->parent = (uint64_t)sqlite3_column_int64(rows, 0);
+        move->parent = meta_sql_u64(rows, 0);
         move->moved_ns = sqlite3_column_int64(rows, 1);
     }
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 static int list_place(struct meta_reader *reader,
@@ -246,7 +244,7 @@ static int find_undo(struct meta_reader *reader,
     int rc = meta_sql_fetch(
         &reader->sql,
         "SELECT first_ns, last_ns, beside FROM trash_undo WHERE command = ?1",
-        (int64_t[]){ (int64_t)id }, 1, row);
+        SQL_VALUES(id), row);
 
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
@@ -382,8 +380,8 @@ int trash_read_stats(struct meta_reader *reader, Gabion__ShardStatsReply *stats)
     row = meta_reader_statement(reader, READ_TRASH_TOTAL, NULL, 0);
     rc = meta_sql_row(row);
     if (rc == 0) {
-        stats->trash_entries = (uint64_t)sqlite3_column_int64(row, 0);
-        stats->trash_size = (uint64_t)sqlite3_column_int64(row, 1);
+        stats->trash_entries = meta_sql_u64(row, 0);
+        stats->trash_size = meta_sql_u64(row, 1);
         (void)sqlite3_reset(row);
     }
     return rc == -ENOENT ? -EBADMSG : rc;

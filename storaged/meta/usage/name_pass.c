@@ -38,8 +38,8 @@ static int add_entry(struct page *page, sqlite3_stmt *row)
     }
     entry = &page->entries[page->n++];
     gabion__found_name__init(&entry->found);
-    entry->found.parent = (uint64_t)sqlite3_column_int64(row, 0);
-    entry->found.ino = (uint64_t)sqlite3_column_int64(row, 1);
+    entry->found.parent = meta_sql_u64(row, 0);
+    entry->found.ino = meta_sql_u64(row, 1);
     entry->state = ENTRY_UNCHECKED;
     page->n_unchecked++;
     return meta_reader_copy_bytes(&entry->found.name, row, 3);
@@ -58,11 +58,10 @@ static int read_entries(struct usage_view *view,
     int rc = usage_sql_bind(&view->sql, USAGE_ENTRIES, &start, &rows);
 
     page->has_passed = start.integers[0] == NAME_PASS_END;
-    while (rc == 0 && page->n < page->host->rows_max &&
-           (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS_WHILE (rows, &rc, page->n < page->host->rows_max) {
         rc = add_entry(page, rows);
     }
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 /* Errors: -EALREADY; -EAGAIN slots are moving */

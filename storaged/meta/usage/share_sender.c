@@ -32,8 +32,8 @@ static void add_dirty(struct round *round,
                       const struct meta_reader *reader,
                       sqlite3_stmt *row)
 {
-    uint64_t base = (uint64_t)sqlite3_column_int64(row, 0);
-    uint64_t directory = (uint64_t)sqlite3_column_int64(row, 1);
+    uint64_t base = meta_sql_u64(row, 0);
+    uint64_t directory = meta_sql_u64(row, 1);
     Gabion__UsageShare *share = &round->shares[round->n];
 
     if (!meta_reader_owns(reader, base)) {
@@ -48,7 +48,7 @@ static void add_dirty(struct round *round,
         share->owner = sqlite3_column_int64(row, 2);
         share->bytes = sqlite3_column_int64(row, 3);
         share->files = sqlite3_column_int64(row, 4);
-        share->changed = (uint64_t)sqlite3_column_int64(row, 5);
+        share->changed = meta_sql_u64(row, 5);
         round->n++;
     }
 }
@@ -61,11 +61,10 @@ static int read_dirty(struct usage_view *view, void *argument)
                             USAGE_VALUES(INT64_MAX), &rows);
 
     round->n = round->n_local = round->n_slots = 0;
-    while (rc == 0 && round->n < round->host->rows_max &&
-           (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS_WHILE (rows, &rc, round->n < round->host->rows_max) {
         add_dirty(round, view->reader, rows);
     }
-    if (rc == 0 || rc == -ENOENT) {
+    if (rc == 0) {
         rc = usage_sql_get(&view->sql, USAGE_RECOVERY_GET, USAGE_VALUES(0), 1,
                            &round->is_recovering);
     }

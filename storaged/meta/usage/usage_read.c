@@ -80,16 +80,6 @@ void *usage_append(void *array,
     return message;
 }
 
-static uint64_t column(sqlite3_stmt *row, int index)
-{
-    return (uint64_t)sqlite3_column_int64(row, index);
-}
-
-static int end_of_rows(int rc)
-{
-    return rc == -ENOENT ? 0 : rc;
-}
-
 /* The rows of a frozen slot are still complete. */
 static int check_slot(const struct usage_view *view, uint64_t ino)
 {
@@ -110,10 +100,10 @@ static int add_owner(Gabion__DirectoryUsage *usage, sqlite3_stmt *row)
     if (owner == NULL) {
         return -ENOMEM;
     }
-    owner->uid = (uint32_t)(column(row, 0) >> 32);
-    owner->gid = (uint32_t)column(row, 0);
-    owner->bytes = column(row, 1);
-    owner->files = column(row, 2);
+    owner->uid = (uint32_t)(meta_sql_u64(row, 0) >> 32);
+    owner->gid = (uint32_t)meta_sql_u64(row, 0);
+    owner->bytes = meta_sql_u64(row, 1);
+    owner->files = meta_sql_u64(row, 2);
     return 0;
 }
 
@@ -134,12 +124,12 @@ static int add_total(struct usage_view *view,
     usage->ino = ino;
     rc = usage_sql_bind(&view->sql, USAGE_TOTALS, USAGE_VALUES((int64_t)ino),
                         &rows);
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
-        usage->bytes += column(rows, 1);
-        usage->files += column(rows, 2);
+    SQL_FOR_ROWS (rows, &rc) {
+        usage->bytes += meta_sql_u64(rows, 1);
+        usage->files += meta_sql_u64(rows, 2);
         rc = by_owner ? add_owner(usage, rows) : 0;
     }
-    return end_of_rows(rc);
+    return rc;
 }
 
 static int add_child(Gabion__UsageReply *reply, sqlite3_stmt *entry)
@@ -150,7 +140,7 @@ static int add_child(Gabion__UsageReply *reply, sqlite3_stmt *entry)
     if (child == NULL) {
         return -ENOMEM;
     }
-    child->ino = column(entry, 1);
+    child->ino = meta_sql_u64(entry, 1);
     return meta_reader_copy_bytes(&child->name, entry, 3);
 }
 
@@ -167,15 +157,17 @@ static int add_children(struct usage_view *view,
     if (rc == 0) {
         rc = usage_sql_bind(&view->sql, USAGE_ENTRIES, &start, &rows);
     }
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0 &&
-           column(rows, 0) == request->parent) {
-        rc = S_ISDIR(column(rows, 2)) ? add_child(reply, rows) : 0;
+    SQL_FOR_ROWS (rows, &rc) {
+        if (meta_sql_u64(rows, 0) != request->parent) {
+            break;
+        }
+        rc = S_ISDIR(meta_sql_u64(rows, 2)) ? add_child(reply, rows) : 0;
         if (rc == 0 && (++n_scanned == SCAN_MAX ||
                         reply->n_child == USAGE_DIRECTORIES_MAX)) {
             return meta_reader_copy_bytes(&reply->next, rows, 3);
         }
     }
-    return end_of_rows(rc);
+    return rc;
 }
 
 /* Errors: -EINPROGRESS a step changes a name of its inode without stating it */
@@ -209,15 +201,15 @@ static int read_stage(struct usage_view *view, Gabion__UsageStage *ret_stage)
     if (rc != 0 || parent == NAME_PASS_END) {
         *ret_stage = rc != 0 ? GABION__USAGE_STAGE__STAGE_COMPLETE
                              : GABION__USAGE_STAGE__STAGE_PASSED;
-        return end_of_rows(rc);
+        return rc == -ENOENT ? 0 : rc;
     }
     rc = usage_sql_bind(&view->sql, USAGE_INTENTS, USAGE_VALUES(0), &rows);
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         rc = check_intent(rows);
     }
     *ret_stage = rc == -EINPROGRESS ? GABION__USAGE_STAGE__STAGE_WAITING
                                     : GABION__USAGE_STAGE__STAGE_PASSING;
-    return rc == -EINPROGRESS ? 0 : end_of_rows(rc);
+    return rc == -EINPROGRESS ? 0 : rc;
 }
 
 static int audit(struct usage_view *view, Gabion__UsageReply *reply)
@@ -241,15 +233,15 @@ static int audit(struct usage_view *view, Gabion__UsageReply *reply)
     }
     reply->applied = position.applied;
     rc = usage_sql_bind(&view->sql, USAGE_AUDIT, USAGE_VALUES(0), &rows);
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         uint64_t hash = 0;
 
         for (int i = 1; i < sqlite3_column_count(rows); i++) {
-            hash = mix64(hash + column(rows, i));
+            hash = mix64(hash + meta_sql_u64(rows, i));
         }
-        reply->balance += column(rows, 0) * hash;
+        reply->balance += meta_sql_u64(rows, 0) * hash;
     }
-    return end_of_rows(rc);
+    return rc;
 }
 
 static int read_era(struct usage_view *view,
@@ -319,7 +311,7 @@ int usage_read_ancestors(struct usage_view *view, void *argument)
         if (rc != 0 || inode.nlink == 0 ||
             (!meta_inode_is_directory(&inode) &&
              (inode.flags & META_INODE_COUNTED) == 0)) {
-            return end_of_rows(rc);
+            return rc == -ENOENT ? 0 : rc;
         }
         ino = reply->ino[reply->n_ino++] = meta_inode_place(&inode);
     }
@@ -334,18 +326,18 @@ int usage_read_quotas(struct usage_view *view, void *argument)
     int rc =
         usage_sql_bind(&view->sql, USAGE_QUOTA_ALL, USAGE_VALUES(0), &rows);
 
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         Gabion__Quota *quota = usage_append(&reply->quota, &reply->n_quota,
                                             &gabion__quota__descriptor);
 
         if (quota == NULL) {
             return -ENOMEM;
         }
-        quota->kind = (Gabion__QuotaKind)column(rows, 0);
-        quota->id = column(rows, 1);
-        quota->bytes_max = column(rows, 2);
-        quota->files_max = column(rows, 3);
+        quota->kind = (Gabion__QuotaKind)meta_sql_u64(rows, 0);
+        quota->id = meta_sql_u64(rows, 1);
+        quota->bytes_max = meta_sql_u64(rows, 2);
+        quota->files_max = meta_sql_u64(rows, 3);
         rc = meta_reader_copy_bytes(&quota->path, rows, 4);
     }
-    return end_of_rows(rc);
+    return rc;
 }

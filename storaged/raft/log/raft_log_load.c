@@ -13,21 +13,19 @@ int raft_log_groups(struct raft_log *log, uint32_t **ret_groups, size_t *ret_n)
     sqlite3_stmt *statement = log_statement(log, LOG_REPLICA_ALL);
     uint32_t *groups = NULL;
     size_t n = 0;
-    int rc = raft_log_has_failed(log) ? -EIO : meta_sql_row(statement);
+    int rc = raft_log_has_failed(log) ? -EIO : 0;
 
-    while (rc == 0) {
+    SQL_FOR_ROWS (statement, &rc) {
         int64_t group = sqlite3_column_int64(statement, 0);
 
         rc = group >= 0 && group <= UINT32_MAX ? ARRAY_GROW(&groups, n)
                                                : -EBADMSG;
         if (rc != 0) {
-            (void)sqlite3_reset(statement);
             break;
         }
         groups[n++] = (uint32_t)group;
-        rc = meta_sql_row(statement);
     }
-    if (rc != -ENOENT || log->failed) {
+    if (rc != 0) {
         free(groups);
         return rc;
     }
@@ -74,9 +72,9 @@ static int load_replica(struct raft_log *log,
         errmsg_set(msg, "term and vote do not match their checksum");
         rc = -EBADMSG;
     }
-    saved->replica = (uint64_t)sqlite3_column_int64(statement, 0);
-    saved->term = (uint64_t)sqlite3_column_int64(statement, 1);
-    saved->vote = (uint64_t)sqlite3_column_int64(statement, 2);
+    saved->replica = meta_sql_u64(statement, 0);
+    saved->term = meta_sql_u64(statement, 1);
+    saved->vote = meta_sql_u64(statement, 2);
     (void)sqlite3_reset(statement);
     return rc;
 }
@@ -93,9 +91,9 @@ static int load_snapshot(struct raft_log *log,
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
-    snapshot->index = (uint64_t)sqlite3_column_int64(statement, 0);
-    snapshot->term = (uint64_t)sqlite3_column_int64(statement, 1);
-    snapshot->members_index = (uint64_t)sqlite3_column_int64(statement, 2);
+    snapshot->index = meta_sql_u64(statement, 0);
+    snapshot->term = meta_sql_u64(statement, 1);
+    snapshot->members_index = meta_sql_u64(statement, 2);
     if (!is_row_whole(statement, group, 3, 4) || snapshot->index == 0 ||
         raft_members_decode(sqlite3_column_blob(statement, 4),
                             (size_t)sqlite3_column_bytes(statement, 4),
@@ -115,8 +113,8 @@ static int load_entry(sqlite3_stmt *statement,
 {
     size_t size = (size_t)sqlite3_column_bytes(statement, 4);
     struct log_entry entry = {
-        .index = (uint64_t)sqlite3_column_int64(statement, 0),
-        .term = (uint64_t)sqlite3_column_int64(statement, 1),
+        .index = meta_sql_u64(statement, 0),
+        .term = meta_sql_u64(statement, 1),
         .kind = (enum entry_kind)sqlite3_column_int(statement, 2),
     };
 
@@ -144,9 +142,9 @@ static int load_entries(struct raft_log *log,
                         struct errmsg *msg)
 {
     sqlite3_stmt *statement = log_query(log, LOG_ENTRY_ALL, group);
-    int rc;
+    int rc = 0;
 
-    while ((rc = meta_sql_row(statement)) == 0) {
+    SQL_FOR_ROWS (statement, &rc) {
         struct log_entry entry;
 
         rc = ARRAY_GROW(&saved->entries, saved->n_entries);
@@ -162,8 +160,7 @@ static int load_entries(struct raft_log *log,
         }
         saved->entries[saved->n_entries++] = entry;
     }
-    (void)sqlite3_reset(statement);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int raft_log_read(struct raft_log *log,
@@ -178,9 +175,7 @@ int raft_log_read(struct raft_log *log,
     if (raft_log_has_failed(log) || log->in_turn) {
         return -EIO;
     }
-    meta_sql_bind(
-        statement,
-        (int64_t[]){ group, (int64_t)entry->index, (int64_t)entry->term }, 3);
+    meta_sql_bind(statement, SQL_VALUES(group, entry->index, entry->term));
     rc = meta_sql_row(statement);
     if (rc == 0) {
         rc = load_entry(statement, group, &stored, NULL);

@@ -95,8 +95,7 @@ static int put_new_salt(struct raft_log *log)
         return -EIO;
     }
     log->salt = log->redo != NULL ? random | 1 : 0;
-    meta_sql_bind(statement, (int64_t[]){ LOG_FORMAT_REDO, (int64_t)log->salt },
-                  2);
+    meta_sql_bind(statement, SQL_VALUES(LOG_FORMAT_REDO, log->salt));
     return meta_sql_run(statement);
 }
 
