@@ -18,6 +18,7 @@
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/feature.h"
+#include "common/sorted.h"
 #include "common/thread/backoff.h"
 #include "ctl/util/shard_call.h"
 #include "ctl/util/shard_session.h"
@@ -236,13 +237,7 @@ static int s3_user_show(const struct tree_call *call, struct errmsg *msg)
     return rc == 0 ? print_keys(call, client, &master, msg) : rc;
 }
 
-static int compare_names(const void *a, const void *b)
-{
-    const struct cluster_client_entry *x = a;
-    const struct cluster_client_entry *y = b;
-
-    return strcmp(x->name, y->name);
-}
+DEFINE_ORDER(by_name, struct cluster_client_entry, user, user->name);
 
 static void print_user(const struct cluster_client_entry *client, FILE *file)
 {
@@ -269,7 +264,7 @@ static int s3_user_list(const struct tree_call *call, struct errmsg *msg)
             users[n++] = map->clients[i];
         }
     }
-    qsort(users, n, sizeof *users, compare_names);
+    SORT(users, n, by_name);
     array = call->json ? json_array() : NULL;
     for (size_t i = 0; i < n; i++) {
         if (call->json) {

@@ -7,6 +7,7 @@
 
 #include "cli/output/json.h"
 #include "common/array.h"
+#include "common/sorted.h"
 #include "common/terminal/path_print.h"
 
 const char *const report_change_names[REPORT_CHANGES] = { "removed", "added",
@@ -120,14 +121,7 @@ struct report_counts report_count(const struct diff *diff)
     return report.counts;
 }
 
-static int compare_lines(const void *left, const void *right)
-{
-    const struct line *a = left;
-    const struct line *b = right;
-    int order = strcmp(a->path, b->path);
-
-    return order != 0 ? order : (int)a->change - (int)b->change;
-}
+DEFINE_ORDER(by_path, struct line, line, line->path, line->change);
 
 /* Tabs separate the fields, since no quoted path contains one. */
 static void print_field(const char *path, uint32_t type, FILE *file)
@@ -198,9 +192,8 @@ int report_diff(const struct diff *diff,
     struct report report = { .roots = roots };
     int rc = add_lines(&report, diff);
 
-    if (rc == 0 && report.n_lines > 0) {
-        qsort(report.lines, report.n_lines, sizeof *report.lines,
-              compare_lines);
+    if (rc == 0) {
+        SORT(report.lines, report.n_lines, by_path);
     }
     if (rc == 0 && json) {
         rc = print_json(&report, file);

@@ -8,6 +8,7 @@
 #include "cluster/meta/object_info.h"
 #include "common/array.h"
 #include "common/crypto/inline_cipher.h"
+#include "common/sorted.h"
 #include "common/thread/parallel.h"
 
 #include "client/data/fetch.h"
@@ -46,11 +47,7 @@ int gather_add(struct gather *gather,
     return 0;
 }
 
-static int compare_objects(const void *left, const void *right)
-{
-    return object_id_compare(&((const struct fetch_piece *)left)->object.id,
-                             &((const struct fetch_piece *)right)->object.id);
-}
+DEFINE_ORDER(by_object, struct fetch_piece, piece, &piece->object.id);
 
 static int read_object(void *context, size_t index)
 {
@@ -73,9 +70,9 @@ int gather_read(struct gather *gather)
     for (size_t i = 0; i < n; i++) {
         pieces[i].target = *gather->buffer + gather->places[i];
     }
-    qsort(pieces, n, sizeof *pieces, compare_objects);
+    SORT(pieces, n, by_object);
     for (size_t i = 1; i <= n; i++) {
-        if (i == n || compare_objects(&pieces[i - 1], &pieces[i]) != 0) {
+        if (i == n || by_object(&pieces[i - 1], &pieces[i]) != 0) {
             if (ARRAY_GROW(&gather->runs, gather->n_runs) != 0) {
                 return -ENOMEM;
             }

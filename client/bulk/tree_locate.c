@@ -8,6 +8,7 @@
 
 #include "cluster/meta/ino.h"
 #include "common/array.h"
+#include "common/sorted.h"
 #include "common/thread/parallel.h"
 #include "proto/changes.pb-c.h"
 #include "proto/services.pb-c.h"
@@ -135,16 +136,7 @@ static int query_shard(void *context, size_t shard)
     return rc;
 }
 
-static int compare_queries(const void *left, const void *right)
-{
-    const struct query *a = left;
-    const struct query *b = right;
-
-    if (a->parent != b->parent) {
-        return a->parent < b->parent ? -1 : 1;
-    }
-    return (a->node->ino > b->node->ino) - (a->node->ino < b->node->ino);
-}
+DEFINE_ORDER(by_parent, struct query, query, query->parent, query->node->ino);
 
 static int run_queries(struct level *level, struct queries *queries)
 {
@@ -156,7 +148,7 @@ static int run_queries(struct level *level, struct queries *queries)
         return 0;
     }
     level->current = queries;
-    qsort(queries->items, queries->n, sizeof *queries->items, compare_queries);
+    SORT(queries->items, queries->n, by_parent);
     while (rc == 0) {
         uint64_t version = meta_client_slots_version(meta);
 

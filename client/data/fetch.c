@@ -6,6 +6,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/sorted.h"
+
 /* Transferring this many unwanted bytes costs less than another RPC. */
 #define GAP_MAX ((uint64_t)16 << 10)
 
@@ -43,15 +45,7 @@ struct fetch {
 
 /* ------------------------------------------------------------------ groups */
 
-static int compare_pieces(const void *left, const void *right)
-{
-    const struct fetch_piece *a = left;
-    const struct fetch_piece *b = right;
-    int order = object_id_compare(&a->object.id, &b->object.id);
-
-    return order != 0 ? order
-                      : (a->offset > b->offset) - (a->offset < b->offset);
-}
+DEFINE_ORDER(by_place, struct fetch_piece, p, &p->object.id, p->offset);
 
 static bool is_same_chunk(const struct fetch_piece *a,
                           const struct fetch_piece *b)
@@ -212,7 +206,7 @@ int fetch_pieces(const struct fetch_env *env,
     if (fetch == NULL) {
         return -ENOMEM;
     }
-    qsort(pieces, n, sizeof *pieces, compare_pieces);
+    SORT(pieces, n, by_place);
     *fetch = (struct fetch){ .env = env, .pieces = pieces, .n = n, .refs = 1 };
     (void)pthread_mutex_init(&fetch->lock, NULL);
     (void)pthread_cond_init(&fetch->done, NULL);
@@ -238,9 +232,7 @@ void fetch_ahead(struct read_cache *cache,
     unsigned n_chunks = 0;
     size_t i = 0;
 
-    if (n > 1) {
-        qsort(pieces, n, sizeof *pieces, compare_pieces);
-    }
+    SORT(pieces, n, by_place);
     while (i < n && n_chunks < AHEAD_CHUNKS_MAX) {
         const struct fetch_piece *first = &pieces[i];
         uint64_t chunk = read_cache_chunk_size(&first->object);

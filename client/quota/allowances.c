@@ -400,9 +400,7 @@ int allowances_refresh(struct allowances *allowances)
 bool allowances_has_quota(struct allowances *allowances, uint64_t key)
 {
     LOCK_GUARD(&allowances->lock);
-    return allowances->n_keys > 0 &&
-           bsearch(&key, allowances->keys, allowances->n_keys, sizeof key,
-                   sorted_compare_u64) != NULL;
+    return SEARCH(allowances->keys, allowances->n_keys, by_u64, key) != NULL;
 }
 
 /* Take the amount from all accounts, or from none. An empty set never has it.

@@ -96,6 +96,8 @@ static int list_directory(struct search *search, uint64_t directory)
     return rc;
 }
 
+DEFINE_ORDER(by_ino, struct quota_link, link, link->ino);
+
 /* List the files of a tree that also have names outside it, each once. */
 static int walk(struct search *search, uint64_t top)
 {
@@ -109,9 +111,8 @@ static int walk(struct search *search, uint64_t top)
     if (rc != 0 || list->n == 0) {
         return rc;
     }
-    qsort(search->directories, search->n_directories, sizeof top,
-          sorted_compare_u64);
-    qsort(list->links, list->n, sizeof *list->links, sorted_compare_u64);
+    SORT(search->directories, search->n_directories, by_u64);
+    SORT(list->links, list->n, by_ino);
     for (size_t first = 0, end = 0; first < list->n; first = end) {
         while (end < list->n &&
                list->links[end].ino == list->links[first].ino) {
@@ -133,9 +134,8 @@ static int check_file(const struct search *search, uint64_t ino)
     struct quota_charge lost = { 0 };
     uint64_t place = 0;
     int rc = quotas_fetch_parent(search->quotas, ino, &place);
-    bool moves = search->n_directories > 0 &&
-                 bsearch(&place, search->directories, search->n_directories,
-                         sizeof place, sorted_compare_u64) != NULL;
+    bool moves = SEARCH(search->directories, search->n_directories, by_u64,
+                        place) != NULL;
 
     place = moves ? search->from : place;
     if (rc == 0) {

@@ -6,6 +6,7 @@
 
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
+#include "common/sorted.h"
 #include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
@@ -59,23 +60,15 @@ int snapshot_find_all(struct meta_client *meta,
     return 0;
 }
 
-static int compare_number(const void *key, const void *member)
-{
-    uint64_t a = *(const uint64_t *)key;
-    uint64_t b = (*(const Gabion__Snapshot *const *)member)->number;
-
-    return (a > b) - (a < b);
-}
+DEFINE_ORDER(by_number, Gabion__Snapshot *, snapshot, (*snapshot)->number);
 
 const Gabion__Snapshot *snapshot_find_number(
     const Gabion__ListSnapshotsReply *list,
     uint64_t number)
 {
     Gabion__Snapshot *const *found =
-        list->n_snapshot > 0
-            ? bsearch(&number, list->snapshot, list->n_snapshot,
-                      sizeof(Gabion__Snapshot *), compare_number)
-            : NULL;
+        SEARCH(list->snapshot, list->n_snapshot, by_number,
+               &(Gabion__Snapshot){ .number = number });
 
     return found != NULL ? *found : NULL;
 }

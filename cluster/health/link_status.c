@@ -6,6 +6,7 @@
 #include "cluster/map/link_faults.h"
 #include "common/array.h"
 #include "common/rpc/path/path_fault.h"
+#include "common/sorted.h"
 
 /* A node that has started shortly before a probe may not have listened yet. A
  * mount's report also ages until its next heartbeat. */
@@ -50,16 +51,7 @@ uint64_t status_link_pair(const struct link *link)
            MAX(link->from, link->to);
 }
 
-static int compare(const void *a, const void *b)
-{
-    const struct link *x = a;
-    const struct link *y = b;
-
-    if (status_link_pair(x) != status_link_pair(y)) {
-        return status_link_pair(x) < status_link_pair(y) ? -1 : 1;
-    }
-    return (x->from > y->from) - (x->from < y->from);
-}
+DEFINE_ORDER(by_pair, struct link, link, status_link_pair(link), link->from);
 
 struct links status_links_list(const struct cluster_status *status)
 {
@@ -84,9 +76,7 @@ struct links status_links_list(const struct cluster_status *status)
         add_faults(&links, n_nodes + 1 + i, mount->report->link_fault,
                    mount->report->n_link_fault, mount->idle_ms);
     }
-    if (links.n > 0) {
-        qsort(links.list, links.n, sizeof *links.list, compare);
-    }
+    SORT(links.list, links.n, by_pair);
     return links;
 }
 

@@ -14,14 +14,9 @@
 #include "cluster/map/failure_domain.h"
 #include "cluster/validate/validate.h"
 #include "common/mix64.h"
+#include "common/sorted.h"
 
-static int compare_nodes(const void *a, const void *b)
-{
-    const struct cluster_node *x = a;
-    const struct cluster_node *y = b;
-
-    return (x->id > y->id) - (x->id < y->id);
-}
+DEFINE_ORDER(by_node_id, struct cluster_node, node, node->id);
 
 static int decode_nodes(const Gabion__ClusterMap *message,
                         struct cluster_map *map)
@@ -51,17 +46,11 @@ static int decode_nodes(const Gabion__ClusterMap *message,
             return -ENOMEM;
         }
     }
-    qsort(map->nodes, map->n_nodes, sizeof *map->nodes, compare_nodes);
+    SORT(map->nodes, map->n_nodes, by_node_id);
     return 0;
 }
 
-static int compare_clients(const void *a, const void *b)
-{
-    const struct cluster_client_entry *x = a;
-    const struct cluster_client_entry *y = b;
-
-    return (x->id > y->id) - (x->id < y->id);
-}
+DEFINE_ORDER(by_client_id, struct cluster_client_entry, client, client->id);
 
 /* Returns whether there are any. */
 static bool decode_realms(const uint32_t *realms, size_t n, bool *is_listed)
@@ -146,7 +135,7 @@ static int decode_clients(const Gabion__ClusterMap *message,
             rc = decode_confines(from->confines, map, &client->confines);
         }
     }
-    qsort(map->clients, map->n_clients, sizeof *map->clients, compare_clients);
+    SORT(map->clients, map->n_clients, by_client_id);
     return rc;
 }
 
@@ -617,14 +606,11 @@ void cluster_map_unref(struct cluster_map *map)
 const struct cluster_node *cluster_map_node(const struct cluster_map *map,
                                             uint32_t id)
 {
-    struct cluster_node key = { .id = id };
-
     /* Until a node is removed, the ids usually have no gaps. */
     if (id - 1 < map->n_nodes && map->nodes[id - 1].id == id) {
         return &map->nodes[id - 1];
     }
-    return bsearch(&key, map->nodes, map->n_nodes, sizeof *map->nodes,
-                   compare_nodes);
+    return SEARCH(map->nodes, map->n_nodes, by_node_id, .id = id);
 }
 
 size_t cluster_map_count_replicas(const struct cluster_map *map, uint32_t node)
@@ -643,10 +629,7 @@ const struct cluster_client_entry *cluster_map_client(
     const struct cluster_map *map,
     uint64_t id)
 {
-    const struct cluster_client_entry key = { .id = id };
-
-    return bsearch(&key, map->clients, map->n_clients, sizeof *map->clients,
-                   compare_clients);
+    return SEARCH(map->clients, map->n_clients, by_client_id, .id = id);
 }
 
 bool cluster_map_is_within(const struct cluster_map *map,

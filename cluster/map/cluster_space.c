@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/sorted.h"
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"
 
@@ -157,14 +158,6 @@ bool cluster_space_fits_without(const struct cluster_space *space,
 
 /* ------------------------------------------------------------------ balance */
 
-static int compare_doubles(const void *a, const void *b)
-{
-    const double *x = a;
-    const double *y = b;
-
-    return (*x > *y) - (*x < *y);
-}
-
 /* List the bytes per unit of weight of the known nodes that are, or are not,
  * yet to be weighed. Returns their number. */
 static size_t list_units(const struct cluster_space *space,
@@ -199,7 +192,7 @@ uint32_t cluster_space_weigh(const struct cluster_space *space,
     if (n == 0) { /* filesystems that report no size */
         return CLUSTER_WEIGHT_DEFAULT;
     }
-    qsort(units, n, sizeof *units, compare_doubles);
+    SORT(units, n, by_double);
     weight = (double)bytes / units[n / 2] + 0.5;
     return weight < 1                    ? 1
            : weight > CLUSTER_WEIGHT_MAX ? CLUSTER_WEIGHT_MAX

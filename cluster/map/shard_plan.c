@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "cluster/validate/validate.h"
+#include "common/sorted.h"
 
 /* A node and the replicas assigned to it so far. */
 struct holder {
@@ -24,13 +25,7 @@ enum duty {
     REPLICA
 };
 
-static int compare_holders(const void *a, const void *b)
-{
-    const struct holder *x = a;
-    const struct holder *y = b;
-
-    return (x->id > y->id) - (x->id < y->id);
-}
+DEFINE_ORDER(by_id, struct holder, holder, holder->id);
 
 static uint64_t mix64(uint64_t x)
 {
@@ -154,7 +149,7 @@ int shard_plan(const struct placement_node *nodes,
                                       .host = nodes[i].host,
                                       .weight = nodes[i].weight };
     }
-    qsort(holders, n_nodes, sizeof *holders, compare_holders);
+    SORT(holders, n_nodes, by_id);
     for (uint32_t i = 0; i < n_shards; i++) {
         shards[i].id = i;
         shards[i].first_slot = i * METADATA_SLOTS / n_shards;

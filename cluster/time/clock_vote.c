@@ -2,9 +2,9 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <stdlib.h>
 
 #include "common/rpc_address.h"
+#include "common/sorted.h"
 
 struct voter {
     uint64_t host;
@@ -12,27 +12,17 @@ struct voter {
 };
 
 /* Unknown readings come last. */
-static int compare_readings(const void *left, const void *right)
-{
-    const struct clock_reading *a = ((const struct voter *)left)->reading;
-    const struct clock_reading *b = ((const struct voter *)right)->reading;
-
-    if (a->is_known != b->is_known) {
-        return a->is_known ? -1 : 1;
-    }
-    return (a->offset_ns > b->offset_ns) - (a->offset_ns < b->offset_ns);
-}
-
-static int compare_hosts(const void *left, const void *right)
-{
-    const struct voter *a = left;
-    const struct voter *b = right;
-
-    if (a->host != b->host) {
-        return a->host < b->host ? -1 : 1;
-    }
-    return compare_readings(a, b);
-}
+DEFINE_ORDER(by_reading,
+             struct voter,
+             voter,
+             !voter->reading->is_known,
+             voter->reading->offset_ns);
+DEFINE_ORDER(by_host,
+             struct voter,
+             voter,
+             voter->host,
+             !voter->reading->is_known,
+             voter->reading->offset_ns);
 
 /* List the nodes that count, and return their number. */
 static size_t list_nodes(const struct cluster_map *map,
@@ -64,7 +54,7 @@ static void merge_hosts(struct voter *voters, size_t n, struct clock_vote *vote)
 {
     size_t end = 0;
 
-    qsort(voters, n, sizeof *voters, compare_hosts);
+    SORT(voters, n, by_host);
     while (end < n) {
         size_t first = end;
         size_t n_known = 0;
@@ -90,7 +80,7 @@ static void find_largest_group(struct voter *hosts, struct clock_vote *vote)
 {
     size_t first = 0;
 
-    qsort(hosts, vote->n_replied, sizeof *hosts, compare_readings);
+    SORT(hosts, vote->n_replied, by_reading);
     for (size_t last = 0; last < vote->n_replied; last++) {
         while (first < last && !is_near(&hosts[first], &hosts[last])) {
             first++;

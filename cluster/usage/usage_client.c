@@ -10,6 +10,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/feature.h"
+#include "common/sorted.h"
 #include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
@@ -187,16 +188,11 @@ int usage_client_totals(struct usage_client *client,
     return first_rc;
 }
 
-static int compare_size(const void *first, const void *second)
-{
-    const struct usage_total *a = first;
-    const struct usage_total *b = second;
-
-    if (a->used.bytes != b->used.bytes) {
-        return a->used.bytes > b->used.bytes ? -1 : 1;
-    }
-    return strcmp(a->name, b->name);
-}
+DEFINE_ORDER(by_size,
+             struct usage_total,
+             t,
+             DESCENDING(t->used.bytes),
+             t->name);
 
 struct children {
     struct usage_total *items; /* owned */
@@ -261,8 +257,7 @@ int usage_client_children(struct usage_client *client,
             return rc;
         }
         if (children.n > n_max || children.after[0] == '\0') {
-            qsort(children.items, children.n, sizeof *children.items,
-                  compare_size);
+            SORT(children.items, children.n, by_size);
             children.n = MIN(children.n, n_max);
         }
     } while (children.after[0] != '\0');

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "common/object/placement_share.h"
+#include "common/sorted.h"
 
 #define ROW_UNIT ((uint64_t)1 << 16) /* one row, as a fixed-point number */
 #define NODES    PLACEMENT_NODES_MAX
@@ -19,19 +20,12 @@ struct rivals {
 
 /* ------------------------------------------------------------------ rounds */
 
-static int compare_nodes(const void *a, const void *b)
-{
-    const struct placement_node *x = a;
-    const struct placement_node *y = b;
-
-    if (x->zone != y->zone) {
-        return x->zone < y->zone ? -1 : 1;
-    }
-    if (x->zone != 0 && x->host != y->host) {
-        return x->host < y->host ? -1 : 1;
-    }
-    return (x->id > y->id) - (x->id < y->id);
-}
+DEFINE_ORDER(by_domain,
+             struct placement_node,
+             node,
+             node->zone,
+             node->zone != 0 ? node->host : 0,
+             node->id);
 
 /* Add the next node to the last domain, or to a new one. */
 static void add_node(struct placement_level *level, uint32_t node, bool is_new)
@@ -86,7 +80,7 @@ void placement_domains_init(struct placement_domains *domains,
     domains->n_nodes = (uint32_t)n_nodes;
     domains->width = width;
     memcpy(domains->nodes, nodes, n_nodes * sizeof *nodes);
-    qsort(domains->nodes, n_nodes, sizeof *nodes, compare_nodes);
+    SORT(domains->nodes, n_nodes, by_domain);
     for (uint32_t i = 0; i < n_nodes; i++) {
         const struct placement_node *node = &domains->nodes[i];
         bool is_new = i == 0 || node->zone == 0 || node->zone != node[-1].zone;

@@ -181,63 +181,20 @@ int crossings_add_attr(struct crossings *crossings, const Gabion__Attr *attr)
 
 /* ----------------------------------------------------------------- in order */
 
-static int compare(uint64_t a, uint64_t b)
-{
-    return (a > b) - (a < b);
-}
-
-static int compare_names(const void *a_ptr, const void *b_ptr)
-{
-    const struct name *a = a_ptr;
-    const struct name *b = b_ptr;
-    int order = compare(a->ino, b->ino);
-
-    if (order == 0) {
-        order = compare(a->parent, b->parent);
-    }
-    return order != 0 ? order : compare(a->cookie, b->cookie);
-}
-
-static int compare_inodes(const void *a, const void *b)
-{
-    return compare(((const struct inode *)a)->ino,
-                   ((const struct inode *)b)->ino);
-}
-
-static int compare_suspicions(const void *a_ptr, const void *b_ptr)
-{
-    const struct suspicion *a = a_ptr;
-    const struct suspicion *b = b_ptr;
-    int order = compare(a->ino, b->ino);
-
-    return order != 0 ? order : compare(a->rule, b->rule);
-}
-
-static void sort(void *array,
-                 size_t n,
-                 size_t size,
-                 int (*order)(const void *a, const void *b))
-{
-    if (n > 1) {
-        qsort(array, n, size, order);
-    }
-}
+DEFINE_ORDER(by_target, struct name, n, n->ino, n->parent, n->cookie);
+DEFINE_ORDER(by_ino, struct inode, inode, inode->ino);
+DEFINE_ORDER(by_subject, struct suspicion, what, what->ino, what->rule);
 
 static void sort_lists(struct crossings *crossings)
 {
-    sort(crossings->names, crossings->n_names, sizeof(struct name),
-         compare_names);
-    sort(crossings->inodes, crossings->n_inodes, sizeof(struct inode),
-         compare_inodes);
-    sort(crossings->busy, crossings->n_busy, sizeof(uint64_t),
-         sorted_compare_u64);
+    SORT(crossings->names, crossings->n_names, by_target);
+    SORT(crossings->inodes, crossings->n_inodes, by_ino);
+    SORT(crossings->busy, crossings->n_busy, by_u64);
 }
 
 static bool is_busy(const struct crossings *crossings, uint64_t ino)
 {
-    return crossings->n_busy > 0 &&
-           bsearch(&ino, crossings->busy, crossings->n_busy, sizeof ino,
-                   sorted_compare_u64) != NULL;
+    return SEARCH(crossings->busy, crossings->n_busy, by_u64, ino) != NULL;
 }
 
 /* What is known of one inode. */
@@ -485,10 +442,8 @@ static int find_cycles(struct crossings *crossings)
 static struct suspicion *find_again(const struct crossings *crossings,
                                     const struct suspicion *what)
 {
-    return crossings->fresh.n == 0
-               ? NULL
-               : bsearch(what, crossings->fresh.list, crossings->fresh.n,
-                         sizeof *what, compare_suspicions);
+    return SEARCH(crossings->fresh.list, crossings->fresh.n, by_subject,
+                  .ino = what->ino, .rule = what->rule);
 }
 
 /* Keep what is still suspected, and what has been found. */
@@ -517,8 +472,7 @@ static void confirm(struct crossings *crossings)
 /* Later rounds only confirm or clear the suspicions of the first. */
 static void end_round(struct crossings *crossings)
 {
-    sort(crossings->fresh.list, crossings->fresh.n, sizeof(struct suspicion),
-         compare_suspicions);
+    SORT(crossings->fresh.list, crossings->fresh.n, by_subject);
     if (crossings->n_rounds++ == 0) {
         crossings->retained = crossings->fresh;
         crossings->fresh = (struct suspicions){ 0 };

@@ -7,6 +7,7 @@
 
 #include "cluster/meta/ino.h"
 #include "common/array.h"
+#include "common/sorted.h"
 #include "common/terminal/path_print.h"
 
 /* The most ranges of a file that the text output lists. */
@@ -39,16 +40,7 @@ int damaged_files_add(struct damaged_files *files,
     return 0;
 }
 
-static int compare_ranges(const void *a, const void *b)
-{
-    const struct file_range *first = a;
-    const struct file_range *second = b;
-
-    if (first->ino != second->ino) {
-        return first->ino < second->ino ? -1 : 1;
-    }
-    return (first->from > second->from) - (first->from < second->from);
-}
+DEFINE_ORDER(by_position, struct file_range, range, range->ino, range->from);
 
 static void join_ranges(struct damaged_files *files)
 {
@@ -73,8 +65,7 @@ int damaged_files_group(struct damaged_files *files)
     if (files->n_ranges == 0) {
         return 0;
     }
-    qsort(files->ranges, files->n_ranges, sizeof *files->ranges,
-          compare_ranges);
+    SORT(files->ranges, files->n_ranges, by_position);
     join_ranges(files);
     files->files = calloc(files->n_ranges, sizeof *files->files);
     if (files->files == NULL) {
@@ -97,20 +88,12 @@ int damaged_files_group(struct damaged_files *files)
     return 0;
 }
 
-static int compare_ino(const void *key, const void *element)
-{
-    uint64_t ino = *(const uint64_t *)key;
-    const struct damaged_file *file = element;
-
-    return (ino > file->ino) - (ino < file->ino);
-}
+DEFINE_ORDER(by_ino, struct damaged_file, file, file->ino);
 
 struct damaged_file *damaged_files_find(const struct damaged_files *files,
                                         uint64_t ino)
 {
-    return files->n_files == 0 ? NULL
-                               : bsearch(&ino, files->files, files->n_files,
-                                         sizeof *files->files, compare_ino);
+    return SEARCH(files->files, files->n_files, by_ino, .ino = ino);
 }
 
 int damaged_file_add_path(struct damaged_file *file, char *path)

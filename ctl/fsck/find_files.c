@@ -10,6 +10,7 @@
 #include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "common/feature.h"
+#include "common/sorted.h"
 #include "ctl/util/shard_call.h"
 #include "proto/services.pb-c.h"
 
@@ -186,13 +187,7 @@ static int find_extents(struct finder *finder,
     return rc;
 }
 
-static int compare_objects(const void *a, const void *b)
-{
-    const struct object_id *first = &((const struct damaged_object *)a)->id;
-    const struct object_id *second = &((const struct damaged_object *)b)->id;
-
-    return object_id_compare(first, second);
-}
+DEFINE_ORDER(by_id, struct damaged_object, object, &object->id);
 
 /* Clones in any shard may refer to an object. */
 static void find_all_extents(struct finder *finder,
@@ -564,7 +559,7 @@ int find_files(struct rpc_client *rpc,
         .rpc = rpc, .map = map, .files = ret_files, .msg = msg
     };
 
-    qsort(objects, n_objects, sizeof *objects, compare_objects);
+    SORT(objects, n_objects, by_id);
     find_all_extents(&finder, objects, n_objects);
     name_files(&finder, FILESYSTEM_ROOT, strdup(""));
     if (map->feature_level >= FEATURE_LEVEL_HISTORY) {

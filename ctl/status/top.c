@@ -2,7 +2,6 @@
 
 #include <inttypes.h>
 #include <stdint.h>
-#include <stdlib.h>
 #include <sys/param.h>
 #include <time.h>
 
@@ -10,6 +9,7 @@
 #include "cli/admin/newest_map.h"
 #include "cli/output/size_text.h"
 #include "common/clock.h"
+#include "common/sorted.h"
 #include "ctl/status/activity.h"
 
 #define PERIOD_MS  1000
@@ -101,13 +101,7 @@ static double load_of(const Gabion__MountInfo *mount)
            (double)report->written_bytes_per_s;
 }
 
-static int compare_loads(const void *a, const void *b)
-{
-    double x = load_of(*(Gabion__MountInfo *const *)a);
-    double y = load_of(*(Gabion__MountInfo *const *)b);
-
-    return (x < y) - (x > y);
-}
+DEFINE_ORDER(by_load, Gabion__MountInfo *, mount, -load_of(*mount));
 
 void top_print_clients(Gabion__ListMountsReply *list, FILE *file)
 {
@@ -116,8 +110,7 @@ void top_print_clients(Gabion__ListMountsReply *list, FILE *file)
     if (list->n_mount == 0) {
         return;
     }
-    qsort(list->mount, list->n_mount, sizeof(Gabion__MountInfo *),
-          compare_loads);
+    SORT(list->mount, list->n_mount, by_load);
     busiest.n_mount = MIN(list->n_mount, CLIENTS_MAX);
     (void)fputs("\nbusiest clients:\n", file);
     mount_list_print(&busiest, file);

@@ -2,7 +2,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "cli/command_list.h"
 #include "cli/help_options.h"
@@ -93,15 +92,8 @@ struct owner {
     struct quota_amount used;
 };
 
-static int compare_size(const void *first, const void *second)
-{
-    const struct owner *a = first;
-    const struct owner *b = second;
-
-    return a->used.bytes != b->used.bytes
-               ? sorted_compare_u64(&b->used.bytes, &a->used.bytes)
-               : sorted_compare_u64(a, b);
-}
+DEFINE_ORDER(by_size, struct owner, o, DESCENDING(o->used.bytes), o->id);
+DEFINE_ORDER(by_id, struct owner, o, o->id);
 
 /* Sum by user or by group, the largest first. Returns the number of sums. */
 static size_t sum_owners(const Gabion__DirectoryUsage *usage,
@@ -118,7 +110,7 @@ static size_t sum_owners(const Gabion__DirectoryUsage *usage,
                                                                    : owner->gid,
                             { owner->bytes, owner->files } };
     }
-    qsort(ret_owners, usage->n_owner, sizeof *ret_owners, sorted_compare_u64);
+    SORT(ret_owners, usage->n_owner, by_id);
     for (size_t i = 0; i < usage->n_owner; i++) {
         if (n > 0 && ret_owners[n - 1].id == ret_owners[i].id) {
             ret_owners[n - 1].used =
@@ -127,7 +119,7 @@ static size_t sum_owners(const Gabion__DirectoryUsage *usage,
             ret_owners[n++] = ret_owners[i];
         }
     }
-    qsort(ret_owners, n, sizeof *ret_owners, compare_size);
+    SORT(ret_owners, n, by_size);
     return n;
 }
 

@@ -1,9 +1,9 @@
 #include "gateway/auth/signature_v2.h"
 
-#include <stdlib.h>
 #include <string.h>
 
 #include "common/encoding.h"
+#include "common/sorted.h"
 
 #include "gateway/http/text.h"
 #include "gateway/protocol/date.h"
@@ -141,14 +141,7 @@ static void add_line(struct text *text, const char *value)
 }
 
 /* Order pointers into one array of headers by name, then as they were sent. */
-static int compare_headers(const void *a, const void *b)
-{
-    const struct http_header *x = *(const struct http_header *const *)a;
-    const struct http_header *y = *(const struct http_header *const *)b;
-    int order = strcmp(x->name, y->name);
-
-    return order != 0 ? order : (x > y) - (x < y);
-}
+DEFINE_ORDER(by_name, const struct http_header *, h, (*h)->name, (uintptr_t)*h);
 
 /* Add the x-amz-* headers, including those in the query: handlers obey both. */
 static void add_amz_headers(const struct s3_request *request, struct text *text)
@@ -162,7 +155,7 @@ static void add_amz_headers(const struct s3_request *request, struct text *text)
             sorted[n++] = &request->headers[i];
         }
     }
-    qsort(sorted, n, sizeof(void *), compare_headers);
+    SORT(sorted, n, by_name);
     for (size_t i = 0; i < n; i++) {
         const char *name = sorted[i]->name;
         bool is_last = i + 1 == n || strcmp(name, sorted[i + 1]->name) != 0;

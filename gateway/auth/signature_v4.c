@@ -7,6 +7,7 @@
 
 #include "common/crypto/access_key.h"
 #include "common/encoding.h"
+#include "common/sorted.h"
 
 #include "gateway/http/text.h"
 #include "gateway/protocol/date.h"
@@ -274,14 +275,7 @@ static enum s3_error check_coverage(struct s3_request *request,
         "There were headers present in the request which were not signed");
 }
 
-static int compare_params(const void *a, const void *b)
-{
-    const struct s3_param *x = a;
-    const struct s3_param *y = b;
-    int order = strcmp(x->name, y->name);
-
-    return order != 0 ? order : strcmp(x->value, y->value);
-}
+DEFINE_ORDER(by_name, struct s3_param, param, param->name, param->value);
 
 static void add_query(const struct s3_request *request, struct text *text)
 {
@@ -297,7 +291,7 @@ static void add_query(const struct s3_request *request, struct text *text)
             encoded[n++].value = url_encode(request->arena, param->value);
         }
     }
-    qsort(encoded, n, sizeof *encoded, compare_params);
+    SORT(encoded, n, by_name);
     for (size_t i = 0; i < n; i++) {
         text_printf(text, "%s%s=%s", i > 0 ? "&" : "", encoded[i].name,
                     encoded[i].value);

@@ -1,8 +1,9 @@
 #include "gateway/object/tags.h"
 
-#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+
+#include "common/sorted.h"
 
 #include "gateway/protocol/encoding.h"
 #include "gateway/protocol/reply.h"
@@ -28,16 +29,12 @@ static bool is_valid_text(const char *text, size_t length_max)
     return true;
 }
 
-static int compare_keys(const void *a, const void *b)
-{
-    return strcmp((*(Gabion__S3__Pair *const *)a)->name,
-                  (*(Gabion__S3__Pair *const *)b)->name);
-}
+DEFINE_ORDER(by_name, Gabion__S3__Pair *, pair, (*pair)->name);
 
 static enum s3_error sort_and_check(struct s3_request *request,
                                     const struct tags *tags)
 {
-    qsort(tags->pairs, tags->n_pairs, sizeof(Gabion__S3__Pair *), compare_keys);
+    SORT(tags->pairs, tags->n_pairs, by_name);
     for (size_t i = 0; i < tags->n_pairs; i++) {
         const Gabion__S3__Pair *tag = tags->pairs[i];
 

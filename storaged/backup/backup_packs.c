@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/crypto/inline_cipher.h"
 #include "common/object/objio.h"
+#include "common/sorted.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_extent.h"
 #include "storaged/meta/db/meta_object.h"
@@ -163,14 +164,7 @@ static int copy_span(struct backup_packs *packs,
     return rc;
 }
 
-static int compare_pieces(const void *left, const void *right)
-{
-    const struct meta_piece *a = left;
-    const struct meta_piece *b = right;
-
-    return (a->object_offset > b->object_offset) -
-           (a->object_offset < b->object_offset);
-}
+DEFINE_ORDER(by_object_offset, struct meta_piece, piece, piece->object_offset);
 
 static int copy_pieces(struct backup_packs *packs, size_t n)
 {
@@ -178,7 +172,7 @@ static int copy_pieces(struct backup_packs *packs, size_t n)
     size_t next = 0;
     int rc = 0;
 
-    qsort(packs->pieces, n, sizeof *pieces, compare_pieces);
+    SORT(packs->pieces, n, by_object_offset);
     while (next < n && rc == 0) {
         size_t first = next;
         uint64_t end = 0;

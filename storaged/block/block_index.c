@@ -113,14 +113,6 @@ static const char *const statement_text[INDEX_STATEMENTS] = {
     [INDEX_DEAD_REMOVE] = "DELETE FROM dead WHERE place>=?1 AND place<?2",
 };
 
-int index_row_compare_places(const void *a, const void *b)
-{
-    uint64_t first = ((const struct index_row *)a)->place;
-    uint64_t second = ((const struct index_row *)b)->place;
-
-    return (first > second) - (first < second);
-}
-
 uint64_t index_key_hash(const struct block_key *key)
 {
     uint64_t object =

@@ -23,6 +23,7 @@
 
 #include "common/err.h"
 #include "common/object_id.h"
+#include "common/sorted.h"
 #include "storaged/block/block_store.h"
 
 struct block_index;
@@ -34,8 +35,7 @@ struct index_row {
     enum block_damage damage; /* DAMAGE_NONE in a new row */
 };
 
-/* Order two `struct index_row` by place, for qsort(3) and bsearch(3). */
-int index_row_compare_places(const void *a, const void *b);
+DEFINE_ORDER(index_row_by_place, struct index_row, row, row->place);
 
 /* A hash of a key, for tables in memory. */
 uint64_t index_key_hash(const struct block_key *key);

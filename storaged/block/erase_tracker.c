@@ -2,6 +2,8 @@
 
 #include <stdlib.h>
 
+#include "common/sorted.h"
+
 void erase_tracker_init(struct erase_tracker *erase_tracker)
 {
     *erase_tracker = (struct erase_tracker){ .rows = NULL };
@@ -33,14 +35,11 @@ void erase_tracker_end(struct erase_tracker *erase_tracker)
 
 bool erase_tracker_contains(struct erase_tracker *erase_tracker, uint64_t place)
 {
-    const struct index_row row = { .place = place };
     bool has;
 
     (void)pthread_mutex_lock(&erase_tracker->lock);
-    has =
-        erase_tracker->n_rows > 0 &&
-        bsearch(&row, erase_tracker->rows, erase_tracker->n_rows,
-                sizeof *erase_tracker->rows, index_row_compare_places) != NULL;
+    has = SEARCH(erase_tracker->rows, erase_tracker->n_rows, index_row_by_place,
+                 .place = place) != NULL;
     (void)pthread_mutex_unlock(&erase_tracker->lock);
     return has;
 }

@@ -6,6 +6,7 @@
 
 #include "common/array.h"
 #include "common/log.h"
+#include "common/sorted.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/block/block_index_dead.h"
 #include "storaged/block/block_state.h"
@@ -249,7 +250,7 @@ static int write_dead(struct index_tx *tx)
     struct block_store *store = tx->store;
     int rc = tx->needs_sync || tx->erases_first ? block_store_sync(store) : 0;
 
-    qsort(tx->dead, tx->n_dead, sizeof *tx->dead, index_row_compare_places);
+    SORT(tx->dead, tx->n_dead, index_row_by_place);
     if (rc == 0 && tx->erases_first) {
         rc = erase_now(tx);
     }

@@ -4,6 +4,8 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/sorted.h"
+
 struct entry {
     struct hash_link link;
     /* row.place is 0 unless a stored block is waiting to be indexed */
@@ -178,7 +180,7 @@ int pending_rows(struct pending *pending,
     assert(rows == NULL || n == pending->n_rows);
     (void)pthread_mutex_unlock(&pending->lock);
     if (rows != NULL) {
-        qsort(rows, n, sizeof *rows, index_row_compare_places);
+        SORT(rows, n, index_row_by_place);
     }
     *ret_rows = rows;
     *ret_n = n;

@@ -14,6 +14,7 @@
 
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/sorted.h"
 #include "storaged/block/direct_buf.h"
 #include "storaged/block/segment_set_internal.h"
 
@@ -150,22 +151,14 @@ int segment_set_add(struct segment_set *set, const struct segment_file *file)
     return rc;
 }
 
-static int compare_number(const void *key, const void *element)
-{
-    uint64_t number = *(const uint64_t *)key;
-    uint64_t other = (*(struct segment *const *)element)->number;
-
-    return (number > other) - (number < other);
-}
+DEFINE_ORDER(by_number, struct segment *, segment, (*segment)->number);
 
 /* Return the segment's element of `set->segments`, or NULL. */
 static struct segment **find_locked(const struct segment_set *set,
                                     uint64_t number)
 {
-    return set->n_segments > 0
-               ? bsearch(&number, set->segments, set->n_segments,
-                         sizeof(struct segment *), compare_number)
-               : NULL;
+    return SEARCH(set->segments, set->n_segments, by_number,
+                  &(struct segment){ .number = number });
 }
 
 struct segment *segment_set_find(struct segment_set *set, uint64_t number)

@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "common/log.h"
+#include "common/sorted.h"
 #include "storaged/block/block_index.h"
 #include "storaged/block/dead_range.h"
 #include "storaged/block/index_place.h"
@@ -34,12 +35,8 @@ static const struct segment_file *find_segment(
     const struct block_source *source,
     uint64_t number)
 {
-    const struct segment_file key = { .number = number };
-
-    return source->n_segments > 0
-               ? bsearch(&key, source->segments, source->n_segments, sizeof key,
-                         segment_file_compare)
-               : NULL;
+    return SEARCH(source->segments, source->n_segments, segment_file_by_number,
+                  .number = number);
 }
 
 /* Open the segment unless it is open. Errors: those of open(2) */

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc_address.h"
+#include "common/sorted.h"
 #include "proto/services.pb-c.h"
 
 #define DISK_QUERY_MS 500
@@ -106,14 +107,6 @@ static struct rpc_call prepare(const Gabion__GaugeRequest *request,
                               .deadline_ms = clock_mono_ms() + timeout_ms };
 }
 
-static int compare(const void *a, const void *b)
-{
-    const double *x = a;
-    const double *y = b;
-
-    return (*x > *y) - (*x < *y);
-}
-
 double pace_peers_median(const struct pace_peers *peers)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(peers->rpc);
@@ -140,7 +133,7 @@ double pace_peers_median(const struct pace_peers *peers)
         }
         rpc_call_clear(&calls[i]);
     }
-    qsort(figures, n, sizeof *figures, compare);
+    SORT(figures, n, by_double);
     return n > 0 ? figures[n / 2] : PACE_UNKNOWN;
 }
 

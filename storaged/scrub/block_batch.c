@@ -1,13 +1,10 @@
 #include "storaged/scrub/block_batch.h"
 
 #include <assert.h>
-#include <stdlib.h>
 
-static int compare_objects(const void *a, const void *b)
-{
-    return object_id_compare(&((const struct queried_object *)a)->id,
-                             &((const struct queried_object *)b)->id);
-}
+#include "common/sorted.h"
+
+DEFINE_ORDER(by_id, struct queried_object, object, &object->id);
 
 void block_batch_list_objects(struct block_batch *batch, bool is_old)
 {
@@ -18,9 +15,9 @@ void block_batch_list_objects(struct block_batch *batch, bool is_old)
         objects[i] = (struct queried_object){ .id = batch->blocks[i].key.object,
                                               .is_old = is_old };
     }
-    qsort(objects, batch->n_blocks, sizeof *objects, compare_objects);
+    SORT(objects, batch->n_blocks, by_id);
     for (size_t i = 0; i < batch->n_blocks; i++) {
-        if (n == 0 || compare_objects(&objects[i], &objects[n - 1]) != 0) {
+        if (n == 0 || by_id(&objects[i], &objects[n - 1]) != 0) {
             objects[n++] = objects[i];
         }
     }
@@ -32,18 +29,15 @@ int block_batch_query(struct block_batch *batch,
 {
     int rc = object_query_run(query, batch->objects, batch->n_objects);
 
-    qsort(batch->objects, batch->n_objects, sizeof batch->objects[0],
-          compare_objects);
+    SORT(batch->objects, batch->n_objects, by_id);
     return rc;
 }
 
 const struct queried_object *block_batch_object(const struct block_batch *batch,
                                                 const struct block_info *block)
 {
-    const struct queried_object wanted = { .id = block->key.object };
-    const struct queried_object *found =
-        bsearch(&wanted, batch->objects, batch->n_objects,
-                sizeof batch->objects[0], compare_objects);
+    const struct queried_object *found = SEARCH(
+        batch->objects, batch->n_objects, by_id, .id = block->key.object);
 
     assert(found != NULL);
     return found;

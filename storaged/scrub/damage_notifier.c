@@ -7,6 +7,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/sorted.h"
 #include "common/thread/worker.h"
 #include "storaged/scrub/block_batch.h"
 
@@ -46,21 +47,11 @@ struct walk {
     struct block_batch batch;
 };
 
-static int compare_places(const void *a, const void *b)
-{
-    uint64_t first = *(const uint64_t *)a;
-    uint64_t second = *(const uint64_t *)b;
-
-    return (first > second) - (first < second);
-}
-
 static bool is_new(const struct walk *walk, const struct block_info *block)
 {
     const struct places *known = &walk->notifier->known;
 
-    return known->n == 0 ||
-           bsearch(&block->place, known->items, known->n, sizeof *known->items,
-                   compare_places) == NULL;
+    return SEARCH(known->items, known->n, by_u64, block->place) == NULL;
 }
 
 static int add_known(struct walk *walk, const struct block_info *block)
@@ -170,10 +161,7 @@ static int run_walk(struct walk *walk)
             rc = report_batch(walk);
         }
     }
-    if (walk->known.n > 0) {
-        qsort(walk->known.items, walk->known.n, sizeof *walk->known.items,
-              compare_places);
-    }
+    SORT(walk->known.items, walk->known.n, by_u64);
     return rc;
 }
 

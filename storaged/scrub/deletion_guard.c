@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/log.h"
+#include "common/sorted.h"
 #include "storaged/membership/verdict_quorum.h"
 
 /* The saved variables, in this order. */
@@ -28,10 +29,7 @@ struct batch {
 
 /* ------------------------------------------------------------------- quorum */
 
-static int compare_with_id(const void *id, const void *object)
-{
-    return object_id_compare(id, &((const struct queried_object *)object)->id);
-}
+DEFINE_ORDER(by_id, struct queried_object, object, &object->id);
 
 bool deletion_guard_is_misplaced(const struct deletion_guard *guard,
                                  const struct cluster_map *map,
@@ -48,8 +46,7 @@ static void count_deletable(struct batch *batch,
                             const struct deletion_guard *guard)
 {
     const struct queried_object *object =
-        bsearch(&key->object, batch->objects, batch->n, sizeof *object,
-                compare_with_id);
+        SEARCH(batch->objects, batch->n, by_id, .id = key->object);
 
     assert(object != NULL);
     if (object->verdict == OBJECT_REFUSED ||

@@ -6,6 +6,7 @@
 #include "cluster/calls/leader_call.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/sorted.h"
 #include "proto/services.pb-c.h"
 
 #define CALL_MS 3000
@@ -102,16 +103,7 @@ static int query_shard(const struct object_query *object_query,
     return rc == -EHOSTUNREACH ? 0 : rc;
 }
 
-static int compare_shards(const void *a, const void *b)
-{
-    const struct queried_object *first = a;
-    const struct queried_object *second = b;
-    uint32_t shard = shard_of(first);
-    uint32_t other = shard_of(second);
-
-    return shard != other ? (shard > other) - (shard < other)
-                          : object_id_compare(&first->id, &second->id);
-}
+DEFINE_ORDER(by_shard, struct queried_object, o, shard_of(o), &o->id);
 
 int object_query_run(const struct object_query *object_query,
                      struct queried_object *objects,
@@ -121,9 +113,7 @@ int object_query_run(const struct object_query *object_query,
     size_t from = 0;
     int rc = buffer != NULL ? 0 : -ENOMEM;
 
-    if (n > 0) {
-        qsort(objects, n, sizeof *objects, compare_shards);
-    }
+    SORT(objects, n, by_shard);
     while (rc == 0 && from < n) {
         uint32_t shard = shard_of(&objects[from]);
         size_t end = from;

@@ -69,6 +69,7 @@ unit_tests = {
   'common/terminal/test_progress.c': [],
   'common/test_rpc_address.c': [],
   'common/test_slices.c': [],
+  'common/test_sorted.c': [],
   'common/test_state_machine.c': [],
   'common/test_token_bucket.c': [],
   'common/crypto/test_cipher.c': [],

@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/mix64.h"
 #include "common/object/policy.h"
+#include "common/sorted.h"
 #include "common/terminal/path_print.h"
 #include "common/thread/parallel.h"
 
@@ -186,19 +187,7 @@ static int plan_name(struct plan *plan, const struct diff_name *name)
 }
 
 /* Inodes with close numbers are in one shard, and so share messages. */
-static int compare_steps(const void *left, const void *right)
-{
-    const struct apply_step *a = left;
-    const struct apply_step *b = right;
-
-    if (a->phase != b->phase) {
-        return a->phase < b->phase ? -1 : 1;
-    }
-    if (a->rank != b->rank) {
-        return a->rank < b->rank ? -1 : 1;
-    }
-    return (a->inode->ino > b->inode->ino) - (a->inode->ino < b->inode->ino);
-}
+DEFINE_ORDER(by_phase, struct apply_step, s, s->phase, s->rank, s->inode->ino);
 
 /* The root of an empty goal has neither a type nor a name. */
 static bool is_kept_file(const struct tree *goal,
@@ -245,9 +234,7 @@ static int make_plan(struct plan *plan, const struct diff *diff)
             rc = plan_inode(plan, HASH_ENTRY(link, struct diff_inode, link));
         }
     }
-    if (plan->n_steps > 0) {
-        qsort(plan->steps, plan->n_steps, sizeof *plan->steps, compare_steps);
-    }
+    SORT(plan->steps, plan->n_steps, by_phase);
     return rc;
 }
 

@@ -4,12 +4,12 @@
  * and needs no space for what is already in place. */
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
 #include "cluster/meta/name_order.h"
 #include "common/array.h"
+#include "common/sorted.h"
 
 #include "client/bulk/bulk_data.h"
 #include "transfer/apply/apply_impl.h"
@@ -138,13 +138,7 @@ static int compare_chunk(void *context, size_t first, size_t n)
     return rc;
 }
 
-static int compare_names(const void *left, const void *right)
-{
-    uint64_t a = (*(struct diff_name *const *)left)->inode->ino;
-    uint64_t b = (*(struct diff_name *const *)right)->inode->ino;
-
-    return (a > b) - (a < b);
-}
+DEFINE_ORDER(by_ino, struct diff_name *, name, (*name)->inode->ino);
 
 static bool is_match(struct match match)
 {
@@ -165,7 +159,7 @@ static int find_matches(struct search *search)
     struct diff_name **names = search->names;
     int rc = 0;
 
-    qsort(names, search->n_names, sizeof(struct diff_name *), compare_names);
+    SORT(names, search->n_names, by_ino);
     for (size_t first = 0, end = 1; rc == 0 && end <= search->n_names; end++) {
         const struct match match = { &names[first], end - first,
                                      names[first]->inode };

@@ -8,6 +8,7 @@
 
 #include "common/array.h"
 #include "common/feature.h"
+#include "common/sorted.h"
 
 #include "client/bulk/bulk.h"
 #include "transfer/apply/apply_impl.h"
@@ -18,18 +19,10 @@ static bool is_gone_directory(const struct diff_name *name)
            !name->is_reused;
 }
 
-static uint32_t depth_of(const void *element)
-{
-    const struct diff_name *const *name = element;
-
-    return (*name)->in[DIFF_SOURCE]->parent->depth;
-}
-
-static int compare_depths(const void *left, const void *right)
-{
-    return (depth_of(left) > depth_of(right)) -
-           (depth_of(left) < depth_of(right));
-}
+DEFINE_ORDER(by_depth,
+             struct diff_name *,
+             name,
+             (*name)->in[DIFF_SOURCE]->parent->depth);
 
 /* Whether an interrupted run of the same command has parked the name. */
 static bool was_parked(const struct apply *apply, const struct tree_name *name)
@@ -93,9 +86,7 @@ int apply_find_replaced(const struct apply *apply)
             gone[n++] = &diff->names[i];
         }
     }
-    if (n > 0) {
-        qsort(gone, n, sizeof(void *), compare_depths);
-    }
+    SORT(gone, n, by_depth);
     for (size_t i = 0; rc == 0 && i < n; i++) {
         rc = classify(apply, gone[i]);
     }

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "cluster/meta/ino.h"
+#include "common/sorted.h"
 
 #include "transfer/apply/apply_impl.h"
 
@@ -42,10 +43,7 @@ static int64_t rank(const struct candidate *candidate)
 }
 
 /* Removed names first, and then added ones from the top down. */
-static int compare_candidates(const void *left, const void *right)
-{
-    return (rank(left) > rank(right)) - (rank(left) < rank(right));
-}
+DEFINE_ORDER(by_rank, struct candidate, candidate, rank(candidate));
 
 static uint64_t hash_place(uint64_t parent, const char *text)
 {
@@ -136,7 +134,7 @@ static void pair(struct reuse *reuse, struct diff_name *added)
 
 static void pair_all(struct reuse *reuse)
 {
-    qsort(reuse->all, reuse->n, sizeof *reuse->all, compare_candidates);
+    SORT(reuse->all, reuse->n, by_rank);
     for (size_t i = 0; i < reuse->n; i++) {
         const struct tree_name *from = reuse->all[i].name->in[DIFF_SOURCE];
 

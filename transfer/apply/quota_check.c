@@ -96,7 +96,7 @@ static int count_tree(struct check *check)
     HASH_TABLE_FOR_EACH (link, inodes) {
         inos[n++] = HASH_ENTRY(link, struct diff_inode, link)->ino;
     }
-    qsort(inos, n, sizeof *inos, sorted_compare_u64);
+    SORT(inos, n, by_u64);
     for (size_t i = 0; rc == 0 && i < n; i += INSPECT_QUERIES_MAX) {
         rc = count_inodes(check, &inos[i], MIN(n - i, INSPECT_QUERIES_MAX));
     }

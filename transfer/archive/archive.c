@@ -7,16 +7,11 @@
 #include <string.h>
 
 #include "common/array.h"
+#include "common/sorted.h"
 
 #define BACKUPS_MAX 100000u
 
-static int compare_backups(const void *a, const void *b)
-{
-    uint64_t first = manifest_rank(((const struct backup *)a)->manifest.id);
-    uint64_t second = manifest_rank(((const struct backup *)b)->manifest.id);
-
-    return (first > second) - (first < second);
-}
+DEFINE_ORDER(by_rank, struct backup, b, manifest_rank(b->manifest.id));
 
 static struct backup *find_id(const struct archive *archive,
                               struct backup_id id)
@@ -138,8 +133,7 @@ int archive_init(struct archive *archive,
     if (rc != 0 || archive->n_backups == 0) {
         return rc;
     }
-    qsort(archive->backups, archive->n_backups, sizeof *archive->backups,
-          compare_backups);
+    SORT(archive->backups, archive->n_backups, by_rank);
     for (size_t i = 0; rc == 0 && i < archive->n_backups; i++) {
         struct backup *backup = &archive->backups[i];
 

@@ -46,8 +46,7 @@ static int find_parts(struct store *store,
     if (listing.n_ranks == 0) {
         return rc != 0 ? rc : -EBADMSG;
     }
-    qsort(listing.ranks, listing.n_ranks, sizeof *listing.ranks,
-          sorted_compare_u64);
+    SORT(listing.ranks, listing.n_ranks, by_u64);
     for (size_t i = 0; rc == 0 && i < listing.n_ranks; i++) {
         uint64_t index = listing.ranks[i] >> 32;
 

@@ -111,9 +111,8 @@ int manifest_add_part(struct manifest *manifest, uint32_t random, size_t size)
 
 bool manifest_is_unreadable(const struct manifest *manifest, uint64_t ino)
 {
-    return manifest->n_unreadable > 0 &&
-           bsearch(&ino, manifest->unreadable, manifest->n_unreadable,
-                   sizeof ino, sorted_compare_u64) != NULL;
+    return SEARCH(manifest->unreadable, manifest->n_unreadable, by_u64, ino) !=
+           NULL;
 }
 
 int manifest_add_unreadable(struct manifest *manifest, uint64_t ino)

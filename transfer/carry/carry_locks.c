@@ -254,16 +254,13 @@ static int list_locks(struct client *client,
         }
     }
     changes_clear(&locks);
-    if (files->n > 0) {
-        qsort(files->inos, files->n, sizeof *files->inos, sorted_compare_u64);
-    }
+    SORT(files->inos, files->n, by_u64);
     return rc;
 }
 
 static bool is_listed(const struct locked_files *files, uint64_t ino)
 {
-    return files->n > 0 && bsearch(&ino, files->inos, files->n, sizeof ino,
-                                   sorted_compare_u64) != NULL;
+    return SEARCH(files->inos, files->n, by_u64, ino) != NULL;
 }
 
 static int sweep_chunk(void *context, size_t first, size_t n)

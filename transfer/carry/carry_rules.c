@@ -10,6 +10,7 @@
 #include "cluster/meta/property_table.h"
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/sorted.h"
 #include "common/text/path.h"
 #include "common/thread/backoff.h"
 #include "ctl/tree/trash.h"
@@ -47,13 +48,7 @@ struct work {
     struct rules present; /* of the whole cluster, without paths */
 };
 
-static int compare_rules(const void *left, const void *right)
-{
-    uint64_t a = ((const struct rule *)left)->key;
-    uint64_t b = ((const struct rule *)right)->key;
-
-    return (a > b) - (a < b);
-}
+DEFINE_ORDER(by_key, struct rule, rule, rule->key);
 
 static int add(struct rules *rules, uint64_t ino, Gabion__CarriedRule value)
 {
@@ -68,16 +63,12 @@ static int add(struct rules *rules, uint64_t ino, Gabion__CarriedRule value)
 
 static void sort(struct rules *rules)
 {
-    if (rules->n > 0) {
-        qsort(rules->items, rules->n, sizeof(struct rule), compare_rules);
-    }
+    SORT(rules->items, rules->n, by_key);
 }
 
 static const struct rule *find(const struct rules *rules, uint64_t key)
 {
-    return rules->n > 0 ? bsearch(&(struct rule){ .key = key }, rules->items,
-                                  rules->n, sizeof(struct rule), compare_rules)
-                        : NULL;
+    return SEARCH(rules->items, rules->n, by_key, .key = key);
 }
 
 /* ------------------------------------------------------ the cluster's rules */

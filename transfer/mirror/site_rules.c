@@ -180,7 +180,7 @@ static int read_trash_rules(struct site_rules *rules, struct errmsg *msg)
 /* -------------------------------------------------------------- directories */
 
 struct directory {
-    uint64_t ino; /* first, for sorted_compare_u64() */
+    uint64_t ino;
     uint64_t parent;
     uint32_t policy;
     bool has_subdirectories;
@@ -265,6 +265,8 @@ static int examine_chunk(void *context, size_t first, size_t n)
     return rc;
 }
 
+DEFINE_ORDER(by_ino, struct directory, directory, directory->ino);
+
 /* Replace an ascending level by the next one, and add the rules of that. */
 static int descend(struct site_rules *rules, struct level *level)
 {
@@ -283,17 +285,17 @@ static int descend(struct site_rules *rules, struct level *level)
     }
     rc = tree_list(level->tree, parents, n, note_entry, &next);
     if (rc == 0 && next.n > 0) {
-        qsort(next.items, next.n, sizeof *next.items, sorted_compare_u64);
+        SORT(next.items, next.n, by_ino);
         rc =
             parallel_for_chunks(PARALLEL_THREADS, next.n, examine_chunk, &next);
     }
     for (size_t i = 0; rc == 0 && i < next.n; i++) {
         const struct directory *item = &next.items[i];
 
-        rc = add_directory(rules, item,
-                           bsearch(&item->parent, level->items, level->n,
-                                   sizeof *item, sorted_compare_u64),
-                           tree_find(level->tree, item->ino)->names);
+        rc = add_directory(
+            rules, item,
+            SEARCH(level->items, level->n, by_ino, .ino = item->parent),
+            tree_find(level->tree, item->ino)->names);
     }
     free(parents);
     free(level->items);

@@ -74,7 +74,7 @@ static int select_inodes(struct audit *audit, const struct diff *diff)
             audit->inos[audit->n_inos++] = inode->ino;
         }
     }
-    qsort(audit->inos, audit->n_inos, sizeof *audit->inos, sorted_compare_u64);
+    SORT(audit->inos, audit->n_inos, by_u64);
     return 0;
 }
 

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "common/acl.h"
+#include "common/sorted.h"
 
 #include "client/bulk/bulk.h"
 #include "transfer/receive/receive_impl.h"
@@ -25,14 +26,7 @@ struct search {
     _Atomic uint32_t misfit; /* a node that is not as the plan specifies */
 };
 
-static int compare_items(const void *left, const void *right)
-{
-    const struct item *a = left;
-    const struct item *b = right;
-
-    return a->key != b->key ? (a->key > b->key) - (a->key < b->key)
-                            : (a->node > b->node) - (a->node < b->node);
-}
+DEFINE_ORDER(by_key, struct item, item, item->key, item->node);
 
 static int read_has_acl(struct meta_client *meta, struct receive_inode *inode)
 {
@@ -151,7 +145,7 @@ static int find_levels(struct search *search)
             };
         }
     }
-    qsort(search->items, search->n_items, sizeof(struct item), compare_items);
+    SORT(search->items, search->n_items, by_key);
     for (; rc == 0 && end < search->n_items; search->first = end) {
         while (end < search->n_items &&
                search->items[end].key == search->items[search->first].key) {
@@ -170,7 +164,7 @@ static int check_distinct(struct search *search)
     for (size_t i = 0; i < search->n_items; i++) {
         items[i].key = search->receiver->inodes[items[i].node].ino;
     }
-    qsort(items, search->n_items, sizeof *items, compare_items);
+    SORT(items, search->n_items, by_key);
     for (size_t i = 1; i < search->n_items; i++) {
         if (items[i].key == items[i - 1].key) {
             search->misfit = items[i].node;

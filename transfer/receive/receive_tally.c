@@ -182,6 +182,8 @@ static int add_set_back(const struct receiver *receiver,
     return rc;
 }
 
+DEFINE_ORDER(by_ino, struct receive_write, file, file->ino);
+
 /* Fill the empty `writes` with the foreign versions of the changed inodes. */
 static int find_writes(const struct receiver *receiver,
                        const struct diff *diff,
@@ -203,7 +205,7 @@ static int find_writes(const struct receiver *receiver,
     if (rc != 0 || writes->n == 0) {
         return rc;
     }
-    qsort(writes->files, writes->n, sizeof *writes->files, sorted_compare_u64);
+    SORT(writes->files, writes->n, by_ino);
     return run_pass(receiver, writes,
                     (struct pass){ .writer = writer, .adjust = take_foreign });
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/array.h"
+#include "common/sorted.h"
 #include "proto/wire.h"
 
 #include "client/api/snapshot_find.h"
@@ -32,13 +33,7 @@ static Gabion__ChangeScope choose_scope(const struct send_config *config)
                : GABION__CHANGE_SCOPE__SCOPE_CHANGED_LOCKS;
 }
 
-static int compare_by_goal(const void *left, const void *right)
-{
-    uintptr_t a = (uintptr_t)((const struct diff_name *)left)->in[DIFF_GOAL];
-    uintptr_t b = (uintptr_t)((const struct diff_name *)right)->in[DIFF_GOAL];
-
-    return (a > b) - (a < b);
-}
+DEFINE_ORDER(by_goal, struct diff_name, name, (uintptr_t)name->in[DIFF_GOAL]);
 
 /* Add a name that stays, unless it is among the first `n_changed`, which are
  * sorted. */
@@ -57,9 +52,8 @@ static int add_name(struct diff *diff,
     rc = rc != 0 ? rc
                  : tree_add_name(file, parent, wire_text(found->text),
                                  &name.in[DIFF_GOAL]);
-    if (rc != 0 ||
-        (n_changed > 0 && bsearch(&name, diff->names, n_changed, sizeof name,
-                                  compare_by_goal) != NULL)) {
+    if (rc != 0 || SEARCH(diff->names, n_changed, by_goal,
+                          .in[DIFF_GOAL] = name.in[DIFF_GOAL]) != NULL) {
         return rc;
     }
     if (diff_get_inode(diff, parent->ino, S_IFDIR) == NULL ||
@@ -102,9 +96,7 @@ static int add_files(struct diff *diff, struct tree *located)
         return -ENOMEM;
     }
     memcpy(files, located->wanted + 1, n * sizeof(void *));
-    if (n_changed > 0) {
-        qsort(diff->names, n_changed, sizeof *diff->names, compare_by_goal);
-    }
+    SORT(diff->names, n_changed, by_goal);
     rc = tree_locate(located);
     for (size_t i = 0; rc == 0 && i < n; i++) {
         rc = files[i]->place == TREE_INSIDE

@@ -2,12 +2,12 @@
  * ancestors. Ordering them by number gives each run the same numbering, and
  * keeps files together that share a shard and objects. */
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/mix64.h"
+#include "common/sorted.h"
 #include "proto/wire.h"
 
 #include "client/api/snapshot_find.h"
@@ -18,21 +18,8 @@ _Static_assert((int)DIFF_SOURCE == (int)STREAM_BASE &&
                    (int)DIFF_GOAL == (int)STREAM_GOAL,
                "the sides are interchangeable");
 
-static int compare_names(const void *left, const void *right)
-{
-    uint64_t a = ((const struct diff_name *)left)->inode->ino;
-    uint64_t b = ((const struct diff_name *)right)->inode->ino;
-
-    return (a > b) - (a < b);
-}
-
-static int compare_inodes(const void *left, const void *right)
-{
-    uint64_t a = ((const struct send_inode *)left)->ino;
-    uint64_t b = ((const struct send_inode *)right)->ino;
-
-    return (a > b) - (a < b);
-}
+DEFINE_ORDER(by_target, struct diff_name, name, name->inode->ino);
+DEFINE_ORDER(by_ino, struct send_inode, inode, inode->ino);
 
 static bool has_contents(const struct diff_inode *inode)
 {
@@ -150,8 +137,7 @@ static int number_inodes(struct sender *sender, struct diff *diff)
             find_locator(diff, diff_find(diff, sender->inodes[i].ino)));
     }
     if (rc == 0) {
-        qsort(sender->inodes + 1, sender->n_inodes - 1, sizeof *sender->inodes,
-              compare_inodes);
+        SORT(sender->inodes + 1, sender->n_inodes - 1, by_ino);
     }
     return rc;
 }
@@ -159,12 +145,11 @@ static int number_inodes(struct sender *sender, struct diff *diff)
 /* An unknown inode gets a number that the check of the plan refuses. */
 uint32_t send_node_of(const struct sender *sender, uint64_t ino)
 {
-    const struct send_inode key = { .ino = ino };
     const struct send_inode *found =
         ino == sender->config->root || ino == sender->config->base_root
             ? sender->inodes
-            : bsearch(&key, sender->inodes + 1, sender->n_inodes - 1,
-                      sizeof key, compare_inodes);
+            : SEARCH(sender->inodes + 1, sender->n_inodes - 1, by_ino,
+                     .ino = ino);
 
     return found != NULL ? (uint32_t)(found - sender->inodes) : UINT32_MAX;
 }
@@ -295,8 +280,8 @@ int send_plan(struct sender *sender)
     if (rc == 0 && config->n_resent > 0) {
         rc = add_resent(config, &diff);
     }
-    if (rc == 0 && diff.n_names > 0) {
-        qsort(diff.names, diff.n_names, sizeof *diff.names, compare_names);
+    if (rc == 0) {
+        SORT(diff.names, diff.n_names, by_target);
     }
     if (rc == 0) {
         rc = number_inodes(sender, &diff);

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/array.h"
+#include "common/sorted.h"
 #include "storaged/state/bad_sector.h"
 
 /* Maximum iov parts per system call, and bytes per step of a search or
@@ -49,14 +50,6 @@ bool segment_parse_name(const char *name,
     *ret_number = number;
     *ret_salt = salt;
     return true;
-}
-
-int segment_file_compare(const void *a, const void *b)
-{
-    uint64_t first = ((const struct segment_file *)a)->number;
-    uint64_t second = ((const struct segment_file *)b)->number;
-
-    return (first > second) - (first < second);
 }
 
 static int add_file(DIR *dir,
@@ -111,9 +104,7 @@ int segment_list(int dir_fd,
         rc = -errno;
     }
     (void)closedir(dir);
-    if (*n > 0) {
-        qsort(*list, *n, sizeof **list, segment_file_compare);
-    }
+    SORT(*list, *n, segment_file_by_number);
     return rc;
 }
 

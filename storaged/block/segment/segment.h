@@ -17,6 +17,7 @@
 #include <sys/uio.h>
 
 #include "common/err.h"
+#include "common/sorted.h"
 #include "storaged/block/segment/disk.h"
 #include "storaged/block/segment/record.h"
 
@@ -137,8 +138,7 @@ struct segment_file {
     uint64_t allocated; /* bytes on the disk */
 };
 
-/* Order segment files by number, for qsort(3) and bsearch(3). */
-int segment_file_compare(const void *a, const void *b);
+DEFINE_ORDER(segment_file_by_number, struct segment_file, file, file->number);
 
 /* Fill the empty array `*list` with the directory's segment files, sorted by
  * number. The caller frees it, also on failure. With `allow_partial`, an error

@@ -19,6 +19,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/sorted.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "storaged/block/block_get.h"
@@ -444,8 +445,7 @@ static void find_rows(struct read_ahead *ahead, struct turn *turn)
         turn->n_rows++;
         turn->key.stripe++;
     }
-    qsort(turn->rows, turn->n_rows, sizeof *turn->rows,
-          index_row_compare_places);
+    SORT(turn->rows, turn->n_rows, index_row_by_place);
 }
 
 /* Record that a block is read. Returns whether it was read recently. */

@@ -5,6 +5,7 @@
 
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/sorted.h"
 
 void recent_objects_init(struct recent_objects *recent)
 {
@@ -39,11 +40,6 @@ void recent_objects_add(struct recent_objects *recent,
         recent->complete_ms = now_ms + 1;
     }
     (void)pthread_mutex_unlock(&recent->lock);
-}
-
-static int compare_ids(const void *a, const void *b)
-{
-    return object_id_compare(a, b);
 }
 
 static int list_locked(const struct recent_objects *recent,
@@ -85,7 +81,7 @@ int recent_objects_list(struct recent_objects *recent,
     rc = list_locked(recent, since_ms, ret_ids, ret_n);
     (void)pthread_mutex_unlock(&recent->lock);
     if (rc == 0) {
-        qsort(*ret_ids, *ret_n, sizeof **ret_ids, compare_ids);
+        SORT(*ret_ids, *ret_n, by_object_id);
     }
     return rc;
 }

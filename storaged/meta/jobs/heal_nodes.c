@@ -7,6 +7,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rpc/path/path_watch.h"
+#include "common/sorted.h"
 #include "common/thread/backoff.h"
 
 struct heal_nodes {
@@ -82,22 +83,11 @@ struct heal_node *heal_nodes_all(struct heal_nodes *nodes, size_t *ret_n)
     return nodes->nodes;
 }
 
+DEFINE_ORDER(by_id, struct heal_node, node, node->id);
+
 struct heal_node *heal_nodes_find(struct heal_nodes *nodes, uint32_t id)
 {
-    size_t low = 0;
-    size_t high = nodes->n;
-
-    while (low < high) {
-        size_t middle = low + (high - low) / 2;
-
-        if (nodes->nodes[middle].id < id) {
-            low = middle + 1;
-        } else {
-            high = middle;
-        }
-    }
-    return low < nodes->n && nodes->nodes[low].id == id ? &nodes->nodes[low]
-                                                        : NULL;
+    return SEARCH(nodes->nodes, nodes->n, by_id, .id = id);
 }
 
 bool heal_node_is_ready(const struct heal_node *node)

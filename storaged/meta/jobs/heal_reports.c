@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "common/array.h"
+#include "common/sorted.h"
 
 #define REPORTS_MAX 65536u
 
@@ -34,11 +35,6 @@ void heal_reports_add_batch(struct heal_reports *reports,
     }
 }
 
-static int compare_ids(const void *a, const void *b)
-{
-    return object_id_compare(a, b);
-}
-
 int heal_reports_pop(struct heal_reports *reports,
                      struct shard *shard,
                      struct heal_work *work)
@@ -51,7 +47,7 @@ int heal_reports_pop(struct heal_reports *reports,
     assert(reports->n > 0);
     reports->n -= list.n_ids;
     list.ids = &reports->ids[reports->n];
-    qsort(list.ids, list.n_ids, sizeof *list.ids, compare_ids);
+    SORT(list.ids, list.n_ids, by_object_id);
     rc = SHARD_QUERY(shard, meta_read_listed_objects, &list, HEAL_BATCH, stored,
                      &n);
     work->n = 0;

@@ -10,6 +10,7 @@
 #include "common/feature.h"
 #include "common/log.h"
 #include "common/object/policy.h"
+#include "common/sorted.h"
 #include "storaged/meta/db/meta_extent.h"
 #include "storaged/meta/query/meta_read_inline.h"
 
@@ -128,23 +129,14 @@ static uint64_t group_of(const struct meta_inline_item *item)
     return (uint64_t)ino_realm(item->ino) << 32 | item->policy;
 }
 
-static int compare_items(const void *left, const void *right)
-{
-    const struct meta_inline_item *a = left;
-    const struct meta_inline_item *b = right;
-    const uint64_t keys[][2] = { { group_of(a), group_of(b) },
-                                 { a->died, b->died },
-                                 { a->directory, b->directory },
-                                 { a->ino, b->ino },
-                                 { a->offset, b->offset } };
-
-    for (size_t i = 0; i < sizeof keys / sizeof keys[0]; i++) {
-        if (keys[i][0] != keys[i][1]) {
-            return keys[i][0] < keys[i][1] ? -1 : 1;
-        }
-    }
-    return 0;
-}
+DEFINE_ORDER(by_group,
+             struct meta_inline_item,
+             item,
+             group_of(item),
+             item->died,
+             item->directory,
+             item->ino,
+             item->offset);
 
 /* -------------------------------------------------------------------- packs */
 
@@ -264,7 +256,7 @@ static int pack_window(const struct packer_scan *scan, struct window *window)
     size_t end = 0;
     int rc = 0;
 
-    qsort(window->items, window->n, sizeof *items, compare_items);
+    SORT(window->items, window->n, by_group);
     while (end < window->n && rc == 0) {
         size_t first = end;
         uint64_t bytes = 0;

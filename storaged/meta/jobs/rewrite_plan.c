@@ -2,9 +2,9 @@
 
 #include <errno.h>
 #include <stdbool.h>
-#include <stdlib.h>
 
 #include "cluster/meta/ino.h"
+#include "common/sorted.h"
 #include "storaged/meta/db/meta_extent.h"
 
 /* Pieces of a file that are read at a time. */
@@ -80,17 +80,7 @@ static bool add_object(struct rewrite_plan *plan,
     return true;
 }
 
-static int compare(const void *left, const void *right)
-{
-    const struct meta_piece *a = left;
-    const struct meta_piece *b = right;
-
-    if (a->died != b->died) {
-        return a->died < b->died ? -1 : 1;
-    }
-    return a->ino != b->ino ? (a->ino > b->ino) - (a->ino < b->ino)
-                            : (a->offset > b->offset) - (a->offset < b->offset);
-}
+DEFINE_ORDER(by_position, struct meta_piece, p, p->died, p->ino, p->offset);
 
 int rewrite_plan_objects(struct meta_reader *reader,
                          const struct objio_policy *policy,
@@ -118,7 +108,7 @@ int rewrite_plan_objects(struct meta_reader *reader,
         *ret_n += !is_full;
         is_full = is_full || plan->n == REWRITE_PIECES_MAX;
     }
-    qsort(plan->pieces, plan->n, sizeof plan->pieces[0], compare);
+    SORT(plan->pieces, plan->n, by_position);
     return rc;
 }
 

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/array.h"
+#include "common/sorted.h"
 
 #define PORTION 256u
 
@@ -13,17 +14,12 @@ void sparse_objects_close(struct sparse_objects *objects)
     *objects = (struct sparse_objects){ 0 };
 }
 
-static int compare_with_item(const void *id, const void *item)
-{
-    return object_id_compare(id, &((const struct sparse_object *)item)->id);
-}
+DEFINE_ORDER(by_id, struct sparse_object, object, &object->id);
 
 static struct sparse_object *find(const struct sparse_objects *objects,
                                   const struct object_id *id)
 {
-    return objects->n == 0 ? NULL
-                           : bsearch(id, objects->items, objects->n,
-                                     sizeof *objects->items, compare_with_item);
+    return SEARCH(objects->items, objects->n, by_id, .id = *id);
 }
 
 /* Fill the empty window. Objects that `old` lacks are due at `due_ms`. */

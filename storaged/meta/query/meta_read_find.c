@@ -241,8 +241,7 @@ static int take_name(sqlite3_stmt *row,
     uint64_t ino = meta_sql_u64(row, 2);
     Gabion__FoundName *found;
 
-    if (bsearch(&ino, request->ino, request->n_ino, sizeof ino,
-                sorted_compare_u64) == NULL) {
+    if (SEARCH(request->ino, request->n_ino, by_u64, ino) == NULL) {
         return 0;
     }
     found = malloc(sizeof *found);

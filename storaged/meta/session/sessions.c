@@ -368,7 +368,7 @@ int sessions_heartbeat(struct sessions *sessions,
             return -ENOMEM;
         }
         memcpy(copy, held, n_held * sizeof *copy);
-        qsort(copy, n_held, sizeof *copy, sorted_compare_u64);
+        SORT(copy, n_held, by_u64);
     }
     (void)pthread_mutex_lock(&sessions->lock);
     session = touch_locked(sessions, id);
@@ -722,8 +722,8 @@ static void keep_held(const struct session *session,
     for (size_t i = 0; session->n_held > 0 && i < portion->n; i++) {
         struct sessions_orphan *orphan = &portion->orphans[i];
 
-        if (bsearch(&orphan->ino, session->held, session->n_held,
-                    sizeof orphan->ino, sorted_compare_u64) != NULL) {
+        if (SEARCH(session->held, session->n_held, by_u64, orphan->ino) !=
+            NULL) {
             orphan->is_needed = true;
         }
     }

@@ -87,7 +87,7 @@ static int search_directory(struct meta_reader *reader,
                         reply->n_location < LOCATIONS_MAX + NAMES_MAX) {
         uint64_t ino = meta_sql_u64(rows, 0);
 
-        if (bsearch(&ino, inos, n, sizeof *inos, sorted_compare_u64) != NULL) {
+        if (SEARCH(inos, n, by_u64, ino) != NULL) {
             rc = add_location(reply, ino, parent, rows);
         }
     }

@@ -48,10 +48,7 @@ void quota_ledger_close(struct quota_ledger *ledger)
 
 size_t quota_ledger_find(const struct quota_ledger *ledger, uint64_t key)
 {
-    const uint64_t *found = ledger->n > 0
-                                ? bsearch(&key, ledger->keys, ledger->n,
-                                          sizeof key, sorted_compare_u64)
-                                : NULL;
+    const uint64_t *found = SEARCH(ledger->keys, ledger->n, by_u64, key);
 
     return found != NULL ? (size_t)(found - ledger->keys) : ledger->n;
 }

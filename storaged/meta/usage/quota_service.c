@@ -156,12 +156,14 @@ struct reading {
     bool measures;
 };
 
+DEFINE_ORDER(by_ino, struct usage_total, total, total->ino);
+
 static void add_to(struct reading *reading,
                    uint64_t key,
                    const Gabion__OwnerUsage *owner)
 {
-    struct usage_total *total = bsearch(&key, reading->totals, reading->n,
-                                        sizeof *total, sorted_compare_u64);
+    struct usage_total *total =
+        SEARCH(reading->totals, reading->n, by_ino, .ino = key);
 
     if (total != NULL) {
         total->used = quota_add(
