@@ -1,12 +1,9 @@
 #include "common/token_bucket.h"
 
+#include <sys/param.h>
+
 #define BURST_NS    INT64_C(1000000000)
 #define COST_NS_MAX (4 * BURST_NS)
-
-static int64_t later(int64_t a, int64_t b)
-{
-    return a > b ? a : b;
-}
 
 int64_t token_bucket_wait_ns(const struct token_bucket *token_bucket,
                              const struct token_count *cost,
@@ -15,9 +12,9 @@ int64_t token_bucket_wait_ns(const struct token_bucket *token_bucket,
     int64_t full_ns = token_bucket->ops_full_ns;
 
     if (cost->bytes > 0) {
-        full_ns = later(full_ns, token_bucket->bytes_full_ns);
+        full_ns = MAX(full_ns, token_bucket->bytes_full_ns);
     }
-    return later(full_ns - BURST_NS - now_ns, 0);
+    return MAX(full_ns - BURST_NS - now_ns, 0);
 }
 
 /* Return when the bucket will be full again after `amount` is taken. A `per_s`
@@ -29,7 +26,7 @@ static int64_t take(int64_t full_ns,
 {
     double cost_ns = per_s != 0 ? (double)amount / (double)per_s * 1e9 : 0;
 
-    return later(full_ns, now_ns) +
+    return MAX(full_ns, now_ns) +
            (cost_ns < (double)COST_NS_MAX ? (int64_t)cost_ns : COST_NS_MAX);
 }
 

@@ -1,19 +1,10 @@
 #include "common/object/stripe.h"
 
 #include <assert.h>
+#include <sys/param.h>
 
 #include "common/checksum.h"
 #include "common/object/ec.h"
-
-static uint32_t min_u32(uint32_t a, uint32_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint32_t max_u32(uint32_t a, uint32_t b)
-{
-    return a > b ? a : b;
-}
 
 bool stripe_is_valid(uint32_t k, uint32_t unit)
 {
@@ -54,8 +45,8 @@ struct block_range stripe_block_range(uint32_t block_size,
                                       uint32_t length)
 {
     uint32_t block_start = index * block_size;
-    uint32_t from = max_u32(start, block_start);
-    uint32_t to = min_u32(start + length, block_start + block_size);
+    uint32_t from = MAX(start, block_start);
+    uint32_t to = MIN(start + length, block_start + block_size);
     struct block_range range = { 0, 0 };
 
     if (from < to) {
@@ -71,7 +62,7 @@ struct block_range block_range_widen(struct block_range range,
     uint32_t from = range.start / CHECKSUM_UNIT * CHECKSUM_UNIT;
     uint32_t to = (range.start + range.length + CHECKSUM_UNIT - 1) /
                   CHECKSUM_UNIT * CHECKSUM_UNIT;
-    struct block_range wide = { from, min_u32(to, block_size) - from };
+    struct block_range wide = { from, MIN(to, block_size) - from };
 
     return wide;
 }

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "storaged/meta/db/meta_db_internal.h"
@@ -12,16 +13,6 @@
 /* What one collection may hold. */
 #define COLLECT_EXTENTS_MAX 16384u
 #define COLLECT_INLINE_MAX  (4u << 20)
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 /* Read a row of META_EXTENT_BELOW or META_EXTENT_FROM. Only the latter carries
  * the inline bytes. */
@@ -112,11 +103,10 @@ static int scan_range(struct meta_db *db,
         if (end <= from) {
             break;
         }
-        bytes = min_u64(end, to) - max_u64(extent.offset, from);
+        bytes = MIN(end, to) - MAX(extent.offset, from);
         ret_scan->bytes += bytes;
         ret_scan->has_inline |= extent.object.session == 0;
-        rc =
-            retire(db, ino, &extent, max_u64(extent.offset, from), bytes, died);
+        rc = retire(db, ino, &extent, MAX(extent.offset, from), bytes, died);
         if (rc != 0) {
             break;
         }
@@ -373,15 +363,15 @@ static int find_joinable(struct meta_db *db,
         uint64_t born = row_born(db);
         uint64_t other = start < to ? *ret_born : born;
 
-        rc = history_is_seen(&db->history, ino, min_u64(born, other),
-                             max_u64(born, other), &is_divided);
+        rc = history_is_seen(&db->history, ino, MIN(born, other),
+                             MAX(born, other), &is_divided);
         if (!is_divided) {
             start = meta_sql_u64(rows, 0);
-            *ret_born = max_u64(born, other);
+            *ret_born = MAX(born, other);
         }
     }
     (void)sqlite3_reset(rows);
-    *from = max_u64(*from, start);
+    *from = MAX(*from, start);
     return rc == -ENOENT ? -EBADMSG : rc;
 }
 
@@ -494,9 +484,9 @@ static int list_add(struct meta_db *db,
     uint64_t skip;
 
     read_row(meta_db_statement(db, META_EXTENT_FROM), &extent);
-    skip = max_u64(extent.offset, from) - extent.offset;
-    extent.length = min_u64(extent.offset + extent.length, to) -
-                    max_u64(extent.offset, from);
+    skip = MAX(extent.offset, from) - extent.offset;
+    extent.length =
+        MIN(extent.offset + extent.length, to) - MAX(extent.offset, from);
     extent.offset += skip;
     if (extent.object.session == 0) {
         int rc = copy_inline(db, ino, skip, &extent);
@@ -534,7 +524,7 @@ int meta_extent_collect(struct meta_db *db,
 
         if (ret_list->n == COLLECT_EXTENTS_MAX ||
             ret_list->inline_bytes >= COLLECT_INLINE_MAX) {
-            *ret_to = max_u64(offset, from);
+            *ret_to = MAX(offset, from);
             break;
         }
         rc = list_add(db, ret_list, ino, from, to);

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "cluster/meta/session_number.h"
 #include "common/mix64.h"
@@ -150,11 +151,6 @@ int meta_leap(struct meta_db *db, uint64_t by, uint64_t seed)
     return skip_epochs(db);
 }
 
-static uint64_t larger(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static int restart_counters(struct meta_counters *counters,
                             const struct meta_restore *restore,
                             struct meta_ids *highest)
@@ -170,9 +166,9 @@ static int restart_counters(struct meta_counters *counters,
     counters->next_session = ids.session;
     /* Mounts that have survived must open new sessions. */
     counters->gone_below = ids.session;
-    highest->sequence = larger(highest->sequence, ids.sequence);
-    highest->session = larger(highest->session, ids.session);
-    highest->object = larger(highest->object, ids.object);
+    highest->sequence = MAX(highest->sequence, ids.sequence);
+    highest->session = MAX(highest->session, ids.session);
+    highest->object = MAX(highest->object, ids.object);
     return 0;
 }
 
