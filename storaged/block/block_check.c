@@ -144,7 +144,7 @@ static int mark(struct block_store *store,
     bool is_new;
     int rc;
 
-    (void)pthread_mutex_lock(&store->index_lock);
+    LOCK_GUARD(&store->index_lock);
     is_new = find_row(store, &block->key, &row) == 0 &&
              row.place == block->place && row.damage == DAMAGE_NONE;
     rc = index_tx_begin(store, &tx);
@@ -153,7 +153,6 @@ static int mark(struct block_store *store,
         rc = index_tx_end(&tx, block_store_index_result(store, rc));
     }
     store->n_marked += rc == 0 && is_new;
-    (void)pthread_mutex_unlock(&store->index_lock);
     return rc;
 }
 

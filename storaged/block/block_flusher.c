@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/direct_buf.h"
 #include "storaged/block/index_tx.h"
@@ -73,10 +74,9 @@ static int64_t next_delay_ms(struct block_store *store)
 
 static void sync_index(struct block_store *store)
 {
-    (void)pthread_mutex_lock(&store->index_lock);
+    LOCK_GUARD(&store->index_lock);
     __atomic_store_n(&store->covered_bytes, 0, __ATOMIC_RELAXED);
     (void)block_store_index_result(store, block_index_sync(store->index));
-    (void)pthread_mutex_unlock(&store->index_lock);
 }
 
 /* A failure changes no row, so it does not count as damage to the index. */

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/thread/lock_guard.h"
 #include "storaged/block/block_index_internal.h"
 
 /* The listing queries. */
@@ -110,10 +111,9 @@ static int take_reader(struct block_index *index,
 static void return_reader(struct block_index *index,
                           struct index_reader *reader)
 {
-    (void)pthread_mutex_lock(&index->lock);
+    LOCK_GUARD(&index->lock);
     reader->next = index->idle;
     index->idle = reader;
-    (void)pthread_mutex_unlock(&index->lock);
 }
 
 int block_index_lookup(struct block_index *index,

@@ -13,6 +13,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_stamp.h"
 #include "storaged/block/index_tx.h"
@@ -314,12 +315,11 @@ static int start_workers(struct block_store *store)
 {
     int rc;
 
-    (void)pthread_mutex_lock(&store->index_lock);
+    LOCK_GUARD(&store->index_lock);
     rc = block_flusher_start(store);
     if (rc == 0) {
         rc = block_eraser_start(store);
     }
-    (void)pthread_mutex_unlock(&store->index_lock);
     return rc;
 }
 
@@ -543,11 +543,10 @@ int block_store_stats(struct block_store *store,
         .instance = store->instance,
     };
     get_counts(store, &ret_stats->counts);
-    (void)pthread_mutex_lock(&store->totals_lock);
+    LOCK_GUARD(&store->totals_lock);
     ret_stats->n_blocks = store->n_blocks;
     ret_stats->block_bytes = store->block_bytes;
     pending_add_totals(&store->pending, &ret_stats->n_blocks,
                        &ret_stats->block_bytes);
-    (void)pthread_mutex_unlock(&store->totals_lock);
     return 0;
 }

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/sorted.h"
+#include "common/thread/lock_guard.h"
 
 void erase_tracker_init(struct erase_tracker *erase_tracker)
 {
@@ -35,13 +36,9 @@ void erase_tracker_end(struct erase_tracker *erase_tracker)
 
 bool erase_tracker_contains(struct erase_tracker *erase_tracker, uint64_t place)
 {
-    bool has;
-
-    (void)pthread_mutex_lock(&erase_tracker->lock);
-    has = SEARCH(erase_tracker->rows, erase_tracker->n_rows, index_row_by_place,
-                 .place = place) != NULL;
-    (void)pthread_mutex_unlock(&erase_tracker->lock);
-    return has;
+    LOCK_GUARD(&erase_tracker->lock);
+    return SEARCH(erase_tracker->rows, erase_tracker->n_rows,
+                  index_row_by_place, .place = place) != NULL;
 }
 
 uint64_t erase_tracker_generation(const struct erase_tracker *erase_tracker)

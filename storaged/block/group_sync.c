@@ -1,5 +1,7 @@
 #include "storaged/block/group_sync.h"
 
+#include "common/thread/lock_guard.h"
+
 void group_sync_init(struct group_sync *group,
                      int (*run)(void *context),
                      void *context)
@@ -33,9 +35,8 @@ static void run_locked(struct group_sync *group)
 int group_sync_wait(struct group_sync *group)
 {
     uint64_t wanted;
-    int rc;
 
-    (void)pthread_mutex_lock(&group->lock);
+    LOCK_GUARD(&group->lock);
     wanted = group->n_begun + 1;
     while (group->n_ended < wanted) {
         if (group->running) {
@@ -44,7 +45,5 @@ int group_sync_wait(struct group_sync *group)
             run_locked(group);
         }
     }
-    rc = group->rc;
-    (void)pthread_mutex_unlock(&group->lock);
-    return rc;
+    return group->rc;
 }

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/sorted.h"
+#include "common/thread/lock_guard.h"
 
 struct entry {
     struct hash_link link;
@@ -51,7 +52,7 @@ int pending_claim(struct pending *pending,
     struct entry *entry;
     int rc = 0;
 
-    (void)pthread_mutex_lock(&pending->lock);
+    LOCK_GUARD(&pending->lock);
     entry = find_locked(pending, key);
     while (entry != NULL && entry->claimed) {
         (void)pthread_cond_wait(&pending->released, &pending->lock);
@@ -71,7 +72,6 @@ int pending_claim(struct pending *pending,
         entry->claimed = true;
         *ret_row = entry->row;
     }
-    (void)pthread_mutex_unlock(&pending->lock);
     return rc;
 }
 
@@ -90,7 +90,7 @@ size_t pending_release(struct pending *pending,
     struct entry *entry;
     size_t n_rows;
 
-    (void)pthread_mutex_lock(&pending->lock);
+    LOCK_GUARD(&pending->lock);
     entry = find_locked(pending, key);
     assert(entry != NULL && entry->claimed);
     if (row != NULL) {
@@ -101,7 +101,6 @@ size_t pending_release(struct pending *pending,
     free_if_idle_locked(pending, entry);
     n_rows = pending->n_rows;
     (void)pthread_cond_broadcast(&pending->released);
-    (void)pthread_mutex_unlock(&pending->lock);
     return n_rows;
 }
 
@@ -112,40 +111,34 @@ int pending_find(struct pending *pending,
     const struct entry *entry;
     int rc = -ENOENT;
 
-    (void)pthread_mutex_lock(&pending->lock);
+    LOCK_GUARD(&pending->lock);
     entry = find_locked(pending, key);
     if (entry != NULL && entry->row.place != 0) {
         *ret_row = entry->row;
         rc = 0;
     }
-    (void)pthread_mutex_unlock(&pending->lock);
     return rc;
 }
 
 size_t pending_count(struct pending *pending)
 {
-    size_t n_rows;
-
-    (void)pthread_mutex_lock(&pending->lock);
-    n_rows = pending->n_rows;
-    (void)pthread_mutex_unlock(&pending->lock);
-    return n_rows;
+    LOCK_GUARD(&pending->lock);
+    return pending->n_rows;
 }
 
 void pending_mark_indexed(struct pending *pending, const struct block_key *key)
 {
     struct entry *entry;
 
-    (void)pthread_mutex_lock(&pending->lock);
+    LOCK_GUARD(&pending->lock);
     entry = find_locked(pending, key);
     assert(entry != NULL && entry->claimed);
     entry->is_indexed = true;
-    (void)pthread_mutex_unlock(&pending->lock);
 }
 
 void pending_add_totals(struct pending *pending, uint64_t *n, uint64_t *bytes)
 {
-    (void)pthread_mutex_lock(&pending->lock);
+    LOCK_GUARD(&pending->lock);
     HASH_TABLE_FOR_EACH (link, &pending->entries) {
         const struct entry *entry = HASH_ENTRY(link, struct entry, link);
 
@@ -154,7 +147,6 @@ void pending_add_totals(struct pending *pending, uint64_t *n, uint64_t *bytes)
             *bytes += entry->row.length;
         }
     }
-    (void)pthread_mutex_unlock(&pending->lock);
 }
 
 int pending_rows(struct pending *pending,
@@ -191,7 +183,7 @@ void pending_drop(struct pending *pending,
                   const struct index_row *rows,
                   size_t n_rows)
 {
-    (void)pthread_mutex_lock(&pending->lock);
+    LOCK_GUARD(&pending->lock);
     for (size_t i = 0; i < n_rows; i++) {
         struct entry *entry = find_locked(pending, &rows[i].key);
 
@@ -201,5 +193,4 @@ void pending_drop(struct pending *pending,
             free_if_idle_locked(pending, entry);
         }
     }
-    (void)pthread_mutex_unlock(&pending->lock);
 }

@@ -15,6 +15,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/sorted.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/block/direct_buf.h"
 #include "storaged/block/segment_set_internal.h"
 
@@ -129,7 +130,7 @@ int segment_set_add(struct segment_set *set, const struct segment_file *file)
     struct segment *segment;
     int rc = 0;
 
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     if (set->n_segments > 0 &&
         set->segments[set->n_segments - 1]->number >= file->number) {
         rc = -EEXIST;
@@ -147,7 +148,6 @@ int segment_set_add(struct segment_set *set, const struct segment_file *file)
         set->next_trim = file->number;
         set->active = tail < set->size_max ? segment : NULL;
     }
-    (void)pthread_mutex_unlock(&set->lock);
     return rc;
 }
 
@@ -166,10 +166,9 @@ struct segment *segment_set_find(struct segment_set *set, uint64_t number)
     struct segment **found;
     struct segment *segment;
 
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     found = find_locked(set, number);
     segment = found != NULL ? *found : NULL;
-    (void)pthread_mutex_unlock(&set->lock);
     return segment;
 }
 
@@ -277,22 +276,20 @@ int segment_set_use(struct segment_set *set,
     struct segment *segment;
     int rc;
 
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     found = find_locked(set, number);
     segment = found != NULL ? *found : NULL;
     rc = segment != NULL ? use_locked(set, segment) : -ENOENT;
     if (rc == 0) {
         *ret_segment = segment;
     }
-    (void)pthread_mutex_unlock(&set->lock);
     return rc;
 }
 
 void segment_set_release(struct segment_set *set, struct segment *segment)
 {
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     release_locked(set, segment);
-    (void)pthread_mutex_unlock(&set->lock);
 }
 
 void segment_set_mark_dirty_locked(struct segment_set *set,
@@ -373,7 +370,7 @@ void segment_set_snapshot(struct segment_set *set, struct segment_chain *chain)
 {
     uint64_t first_unstable = UINT64_MAX;
 
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     for (struct segment *segment = TAILQ_FIRST(&set->changing); segment != NULL;
          segment = TAILQ_NEXT(segment, changing_link)) {
         bool is_idle;
@@ -404,7 +401,6 @@ void segment_set_snapshot(struct segment_set *set, struct segment_chain *chain)
             segment->stable = 0;
         }
     }
-    (void)pthread_mutex_unlock(&set->lock);
 }
 
 int segment_set_truncate(struct segment_set *set,
@@ -413,7 +409,7 @@ int segment_set_truncate(struct segment_set *set,
 {
     int rc = 0;
 
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     if (ftruncate(segment->fd, (off_t)tail) < 0) {
         rc = -errno;
     } else {
@@ -422,35 +418,31 @@ int segment_set_truncate(struct segment_set *set,
         segment->tail = tail;
         segment->writeback_end = tail;
     }
-    (void)pthread_mutex_unlock(&set->lock);
     return rc;
 }
 
 void segment_set_mark_synced(struct segment_set *set, struct segment *segment)
 {
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     segment->synced = segment->tail;
-    (void)pthread_mutex_unlock(&set->lock);
 }
 
 void segment_set_seal(struct segment_set *set, const struct segment *segment)
 {
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     if (set->active == segment) {
         set->active = NULL;
     }
-    (void)pthread_mutex_unlock(&set->lock);
 }
 
 void segment_set_mark_unreadable(struct segment_set *set,
                                  struct segment *segment)
 {
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     segment->unreadable = true;
     if (set->active == segment) {
         set->active = NULL;
     }
-    (void)pthread_mutex_unlock(&set->lock);
 }
 
 int segment_set_erase(struct segment_set *set,
@@ -460,9 +452,8 @@ int segment_set_erase(struct segment_set *set,
 {
     int rc = segment_erase(set->disk, segment, from, end);
 
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     segment_set_mark_dirty_locked(set, segment);
-    (void)pthread_mutex_unlock(&set->lock);
     return rc;
 }
 
@@ -623,12 +614,8 @@ static uint64_t measure_locked(struct segment_set *set, struct segment *segment)
 
 uint64_t segment_set_measure(struct segment_set *set, struct segment *segment)
 {
-    uint64_t bytes;
-
-    (void)pthread_mutex_lock(&set->lock);
-    bytes = measure_locked(set, segment);
-    (void)pthread_mutex_unlock(&set->lock);
-    return bytes;
+    LOCK_GUARD(&set->lock);
+    return measure_locked(set, segment);
 }
 
 void segment_set_remeasure(struct segment_set *set, uint64_t number)
@@ -673,7 +660,7 @@ static bool trim_locked(struct segment_set *set, struct segment *segment)
 
 void segment_set_trim_active(struct segment_set *set)
 {
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     assert(!set->is_trimming);
     if (set->fs_type == XFS_SUPER_MAGIC && set->active != NULL &&
         !set->active->dirty && set->active->n_runs == 0 &&
@@ -683,12 +670,11 @@ void segment_set_trim_active(struct segment_set *set)
         set->is_trimming = false;
         (void)pthread_cond_broadcast(&set->rolled);
     }
-    (void)pthread_mutex_unlock(&set->lock);
 }
 
 void segment_set_trim(struct segment_set *set)
 {
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     for (; set->next_trim <= set->last_number; set->next_trim++) {
         struct segment **found = find_locked(set, set->next_trim);
 
@@ -696,31 +682,25 @@ void segment_set_trim(struct segment_set *set)
             break;
         }
     }
-    (void)pthread_mutex_unlock(&set->lock);
 }
 
 void segment_set_mark_covered(struct segment_set *set, struct segment *segment)
 {
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     if (!segment->dirty) {
         (void)measure_locked(set, segment);
         set_changing_locked(set, segment, false);
     }
-    (void)pthread_mutex_unlock(&set->lock);
 }
 
 uint64_t segment_set_allocated(struct segment_set *set)
 {
-    uint64_t bytes;
-
-    (void)pthread_mutex_lock(&set->lock);
+    LOCK_GUARD(&set->lock);
     for (struct segment *segment = TAILQ_FIRST(&set->changing); segment != NULL;
          segment = TAILQ_NEXT(segment, changing_link)) {
         (void)measure_locked(set, segment);
     }
-    bytes = set->allocated;
-    (void)pthread_mutex_unlock(&set->lock);
-    return bytes;
+    return set->allocated;
 }
 
 static int check_file(const struct segment_set *set,

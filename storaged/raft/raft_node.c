@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/raft/raft_node_internal.h"
 
 /* --------------------------------------------------------------------- inbox
@@ -33,10 +34,9 @@ void node_wake_locked(struct raft_node *node)
 
 void node_notify_log_failed(struct raft_node *node)
 {
-    (void)pthread_mutex_lock(&node->inbox.lock);
+    LOCK_GUARD(&node->inbox.lock);
     node->inbox.input.log_failed = true;
     node_wake_locked(node);
-    (void)pthread_mutex_unlock(&node->inbox.lock);
 }
 
 static void post_locked(struct raft_node *node, struct node_job *job)
@@ -50,11 +50,10 @@ static void post_locked(struct raft_node *node, struct node_job *job)
 
 void node_post_job(struct raft_node *node, struct node_job *job)
 {
-    (void)pthread_mutex_lock(&node->inbox.lock);
+    LOCK_GUARD(&node->inbox.lock);
     if (node->inbox.state != NODE_STOPPED) {
         post_locked(node, job);
     }
-    (void)pthread_mutex_unlock(&node->inbox.lock);
 }
 
 int node_run_job(struct raft_node *node, struct node_job *job)
@@ -192,13 +191,12 @@ int raft_node_view(struct raft_node *node,
     const struct node_replica *replica;
     int rc = -ENOENT;
 
-    (void)pthread_mutex_lock(&node->table_lock);
+    LOCK_GUARD(&node->table_lock);
     replica = node_find(node, group);
     if (replica != NULL && replica->has_view) {
         *ret_view = replica->view;
         rc = 0;
     }
-    (void)pthread_mutex_unlock(&node->table_lock);
     return rc;
 }
 
@@ -229,12 +227,8 @@ static bool find_led_locked(const struct raft_node *node,
 
 static bool find_led(struct raft_node *node, uint32_t from, uint32_t *ret_group)
 {
-    bool any;
-
-    (void)pthread_mutex_lock(&node->table_lock);
-    any = find_led_locked(node, from, ret_group);
-    (void)pthread_mutex_unlock(&node->table_lock);
-    return any;
+    LOCK_GUARD(&node->table_lock);
+    return find_led_locked(node, from, ret_group);
 }
 
 void raft_node_resign(struct raft_node *node, int64_t deadline_ms)
@@ -247,24 +241,19 @@ void raft_node_resign(struct raft_node *node, int64_t deadline_ms)
 
         (void)refused; /* without a successor, it leads until it stops */
     }
-    (void)pthread_mutex_lock(&node->table_lock);
+    LOCK_GUARD(&node->table_lock);
     while (is_in_time && find_led_locked(node, 0, &group)) {
         is_in_time = clock_cond_wait(&node->view_changed, &node->table_lock,
                                      deadline_ms);
     }
-    (void)pthread_mutex_unlock(&node->table_lock);
 }
 
 int raft_node_groups(struct raft_node *node,
                      uint32_t **ret_groups,
                      size_t *ret_n)
 {
-    int rc;
-
-    (void)pthread_mutex_lock(&node->log_lock);
-    rc = raft_log_groups(node->log, ret_groups, ret_n);
-    (void)pthread_mutex_unlock(&node->log_lock);
-    return rc;
+    LOCK_GUARD(&node->log_lock);
+    return raft_log_groups(node->log, ret_groups, ret_n);
 }
 
 /* ---------------------------------------------------------------------- life

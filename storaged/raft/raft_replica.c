@@ -10,6 +10,7 @@
 
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/raft/raft_node_internal.h"
 #include "storaged/sql/page_scrub.h"
 
@@ -180,19 +181,17 @@ static void publish(struct node_replica *replica)
     struct raft_view view;
 
     make_view(replica, &view);
-    (void)pthread_mutex_lock(&node->table_lock);
+    LOCK_GUARD(&node->table_lock);
     replica->view = view;
     replica->has_view = true;
     (void)pthread_cond_broadcast(&node->view_changed);
-    (void)pthread_mutex_unlock(&node->table_lock);
 }
 
 static void withdraw(struct node_replica *replica)
 {
-    (void)pthread_mutex_lock(&replica->node->table_lock);
+    LOCK_GUARD(&replica->node->table_lock);
     replica->has_view = false;
     replica->wants_fail = false;
-    (void)pthread_mutex_unlock(&replica->node->table_lock);
 }
 
 static void drop_handovers(struct node_replica *replica)

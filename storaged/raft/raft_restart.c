@@ -8,6 +8,7 @@
 
 #include "common/array.h"
 #include "common/container.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/raft/raft_node_internal.h"
 
 #define COMPLAINT_PERIOD_MS 60000
@@ -137,7 +138,7 @@ static int insert(struct raft_node *node, struct node_replica *replica)
     size_t i;
     int rc;
 
-    (void)pthread_mutex_lock(&node->table_lock);
+    LOCK_GUARD(&node->table_lock);
     rc = ARRAY_RESERVE(&node->replicas, &node->replicas_capacity,
                        node->n_replicas + 1);
     if (rc == 0) {
@@ -148,7 +149,6 @@ static int insert(struct raft_node *node, struct node_replica *replica)
         node->replicas[i] = replica;
         node->n_replicas++;
     }
-    (void)pthread_mutex_unlock(&node->table_lock);
     return rc;
 }
 

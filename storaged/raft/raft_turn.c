@@ -11,6 +11,7 @@
 
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/raft/raft_message.h"
 #include "storaged/raft/raft_node_internal.h"
 
@@ -361,7 +362,7 @@ void node_notify_finished(struct raft_node *node)
     if (node->finished == NULL) {
         return;
     }
-    (void)pthread_mutex_lock(&node->inbox.lock);
+    LOCK_GUARD(&node->inbox.lock);
     while (node->finished != NULL) {
         struct node_job *job = node->finished;
 
@@ -369,7 +370,6 @@ void node_notify_finished(struct raft_node *node)
         job->is_done = true;
     }
     (void)pthread_cond_broadcast(&node->inbox.done);
-    (void)pthread_mutex_unlock(&node->inbox.lock);
 }
 
 void node_cancel_input(struct raft_node *node)
@@ -454,12 +454,11 @@ bool raft_node_claim_turn(struct raft_node *node)
     struct node_inbox *inbox = &node->inbox;
     bool is_free;
 
-    (void)pthread_mutex_lock(&inbox->lock);
+    LOCK_GUARD(&inbox->lock);
     is_free = inbox->state == NODE_RUNNING && !inbox->is_claimed;
     if (is_free) {
         inbox->is_claimed = true;
     }
-    (void)pthread_mutex_unlock(&inbox->lock);
     return is_free;
 }
 
@@ -503,7 +502,7 @@ static bool wait_for_turn(struct raft_node *node)
     struct node_inbox *inbox = &node->inbox;
     bool goes_on;
 
-    (void)pthread_mutex_lock(&inbox->lock);
+    LOCK_GUARD(&inbox->lock);
     while (!has_work_locked(node)) {
         inbox->is_waiting = true;
         inbox->wait_end_ms = inbox->is_claimed ? INT64_MAX : timer_ms(node);
@@ -516,7 +515,6 @@ static bool wait_for_turn(struct raft_node *node)
     } else {
         inbox->state = NODE_STOPPED;
     }
-    (void)pthread_mutex_unlock(&inbox->lock);
     return goes_on;
 }
 

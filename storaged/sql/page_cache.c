@@ -19,6 +19,7 @@
 #include <sqlite3.h>
 
 #include "common/hash_table.h"
+#include "common/thread/lock_guard.h"
 
 #define NO_PAGE UINT64_MAX
 
@@ -269,11 +270,10 @@ uint64_t page_cache_pinned_size(void)
     const struct cache *cache;
     uint64_t size = 0;
 
-    (void)pthread_mutex_lock(&pool.lock);
+    LOCK_GUARD(&pool.lock);
     LIST_FOREACH (cache, &pool.caches, link) {
         size += atomic_load_explicit(&cache->pinned_size, memory_order_relaxed);
     }
-    (void)pthread_mutex_unlock(&pool.lock);
     return size;
 }
 

@@ -13,6 +13,7 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/sql/page_watch.h"
 #include "storaged/state/bad_sector.h"
 
@@ -56,12 +57,8 @@ int page_file_remember(struct page_file *file,
                        uint32_t number,
                        uint32_t value)
 {
-    int rc;
-
-    (void)pthread_mutex_lock(&file->lock);
-    rc = table_set(table, number, value);
-    (void)pthread_mutex_unlock(&file->lock);
-    return rc;
+    LOCK_GUARD(&file->lock);
+    return table_set(table, number, value);
 }
 
 /* -------------------------------------------------------------------- seal */
@@ -118,9 +115,8 @@ int page_file_add_frame(struct page_file *file,
                         const uint8_t *header)
 {
     struct page_seal *seal = &file->seal;
-    int rc;
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     if (seal->is_wal_retired && seal->next_salt != 0) {
         seal->salt = seal->next_salt;
         seal->next_salt = 0;
@@ -132,44 +128,39 @@ int page_file_add_frame(struct page_file *file,
     if (page_frame_is_commit(header)) {
         file->last_commit = number;
     }
-    rc = table_set(&file->frame_pages, number, page_frame_number(header));
-    (void)pthread_mutex_unlock(&file->lock);
-    return rc;
+    return table_set(&file->frame_pages, number, page_frame_number(header));
 }
 
 void page_file_end_transaction(struct page_file *file, bool is_committed)
 {
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     if (is_committed) {
         file->n_committed = file->last_commit;
     } else {
         file->last_commit = file->n_committed;
     }
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 struct page_wal page_file_get_wal(struct page_file *file)
 {
     struct page_wal wal = { 0 };
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     if (!file->seal.is_wal_retired) {
         wal = (struct page_wal){ file->seal.salt, file->n_committed };
     }
-    (void)pthread_mutex_unlock(&file->lock);
     return wal;
 }
 
 /* A seal that cannot be written lags, which S1 allows. */
 void page_file_seal_wal(struct page_file *file, const struct page_wal *wal)
 {
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     if (wal->salt == file->seal.salt &&
         wal->n_committed > file->seal.n_frames) {
         file->seal.n_frames = wal->n_committed;
         (void)save_locked(file);
     }
-    (void)pthread_mutex_unlock(&file->lock);
 }
 
 int page_file_begin_checkpoint(struct page_file *file)
@@ -290,13 +281,12 @@ static bool awaits_checkpoint(struct page_file *file, uint32_t number)
 {
     bool awaits = false;
 
-    (void)pthread_mutex_lock(&file->lock);
+    LOCK_GUARD(&file->lock);
     if (table_get(&file->pages, number) == 0) {
         for (size_t i = 0; i < file->frame_pages.capacity && !awaits; i++) {
             awaits = file->frame_pages.values[i] == number;
         }
     }
-    (void)pthread_mutex_unlock(&file->lock);
     return awaits;
 }
 
@@ -539,7 +529,7 @@ int page_file_open(const char *path,
     struct page_file **link;
     int rc = 0;
 
-    (void)pthread_mutex_lock(&files_lock);
+    LOCK_GUARD(&files_lock);
     link = find_locked(path);
     if (*link == NULL) {
         rc = file_new(path, is_writable, link);
@@ -548,7 +538,6 @@ int page_file_open(const char *path,
         (*link)->n_connections++;
         *ret_file = *link;
     }
-    (void)pthread_mutex_unlock(&files_lock);
     return rc;
 }
 

@@ -7,6 +7,7 @@
 #include <sqlite3.h>
 
 #include "common/array.h"
+#include "common/thread/lock_guard.h"
 
 /* The locks of the index (https://sqlite.org/walformat.html). A restart of the
  * log takes all read locks from the second one on, by one call. */
@@ -51,14 +52,13 @@ int page_shm_map(struct page_shm *shm,
 {
     int code = SQLITE_OK;
 
-    (void)pthread_mutex_lock(&shm->lock);
+    LOCK_GUARD(&shm->lock);
     shm->n_users += !user->is_attached;
     user->is_attached = true;
     while (code == SQLITE_OK && shm->n_regions <= region) {
         code = add_region_locked(shm, size);
     }
     *ret_memory = code == SQLITE_OK ? shm->regions[region] : NULL;
-    (void)pthread_mutex_unlock(&shm->lock);
     return code;
 }
 
@@ -123,20 +123,19 @@ int page_shm_lock(struct page_shm *shm,
         is_open_elsewhere(fd)) {
         return SQLITE_BUSY;
     }
-    (void)pthread_mutex_lock(&shm->lock);
+    LOCK_GUARD(&shm->lock);
     if ((flags & SQLITE_SHM_UNLOCK) != 0) {
         release_locked(shm, user, mask);
     } else {
         code = acquire_locked(shm, user, mask,
                               (flags & SQLITE_SHM_EXCLUSIVE) != 0);
     }
-    (void)pthread_mutex_unlock(&shm->lock);
     return code;
 }
 
 void page_shm_unmap(struct page_shm *shm, struct page_shm_user *user)
 {
-    (void)pthread_mutex_lock(&shm->lock);
+    LOCK_GUARD(&shm->lock);
     release_locked(shm, user, ~0u);
     shm->n_users -= user->is_attached;
     user->is_attached = false;
@@ -148,5 +147,4 @@ void page_shm_unmap(struct page_shm *shm, struct page_shm_user *user)
         shm->regions = NULL;
         shm->n_regions = 0;
     }
-    (void)pthread_mutex_unlock(&shm->lock);
 }

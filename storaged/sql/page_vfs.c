@@ -9,6 +9,7 @@
 #include <sqlite3.h>
 
 #include "common/checksum.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/sql/page_file.h"
 #include "storaged/sql/vfs_shim.h"
 #include "storaged/sql/wal_vfs.h"
@@ -167,14 +168,11 @@ static int main_close(sqlite3_file *base)
 static bool was_never_written(struct page_file *file, uint32_t number)
 {
     uint8_t first[PAGE_BYTES];
-    bool is_behind;
 
-    (void)pthread_mutex_lock(&file->io_lock);
-    is_behind = number > 1 && !page_file_knows_page(file, number) &&
-                page_file_read_locked(file, 1, first) == 0 &&
-                page_count(first) > 0 && number > page_count(first);
-    (void)pthread_mutex_unlock(&file->io_lock);
-    return is_behind;
+    LOCK_GUARD(&file->io_lock);
+    return number > 1 && !page_file_knows_page(file, number) &&
+           page_file_read_locked(file, 1, first) == 0 &&
+           page_count(first) > 0 && number > page_count(first);
 }
 
 static int read_page(sqlite3_file *base, void *to, int n, sqlite3_int64 offset)
@@ -252,7 +250,6 @@ static int main_write(sqlite3_file *base,
 {
     struct page_file *file = handle_of(base)->file;
     uint8_t page[PAGE_BYTES];
-    int code;
 
     /* A first page with room for a trailer is never written without one. */
     if (offset == 0 && n == PAGE_BYTES && page_has_trailers(bytes)) {
@@ -265,10 +262,8 @@ static int main_write(sqlite3_file *base,
         return SQLITE_IOERR_WRITE;
     }
     memcpy(page, bytes, sizeof page);
-    (void)pthread_mutex_lock(&file->io_lock);
-    code = write_page_locked(base, page, (uint32_t)(offset / PAGE_BYTES + 1));
-    (void)pthread_mutex_unlock(&file->io_lock);
-    return code;
+    LOCK_GUARD(&file->io_lock);
+    return write_page_locked(base, page, (uint32_t)(offset / PAGE_BYTES + 1));
 }
 
 static int main_sync(sqlite3_file *base, int flags)
@@ -295,7 +290,7 @@ static int main_truncate(sqlite3_file *base, sqlite3_int64 size)
         return code != SQLITE_OK ? code : pass_truncate(base, size);
     }
     code = main_sync(base, SQLITE_SYNC_NORMAL);
-    (void)pthread_mutex_lock(&file->io_lock);
+    LOCK_GUARD(&file->io_lock);
     if (code == SQLITE_OK) {
         code = code_of(
             page_file_forget_locked(file, (uint32_t)(size / PAGE_BYTES)));
@@ -303,7 +298,6 @@ static int main_truncate(sqlite3_file *base, sqlite3_int64 size)
     if (code == SQLITE_OK) {
         code = pass_truncate(base, size);
     }
-    (void)pthread_mutex_unlock(&file->io_lock);
     return code;
 }
 
@@ -315,14 +309,13 @@ static void check_before_checkpoint(struct page_file *file)
     uint8_t page[PAGE_BYTES];
     uint32_t number;
 
-    (void)pthread_mutex_lock(&file->io_lock);
+    LOCK_GUARD(&file->io_lock);
     number = file->last_page != 0 ? file->last_page : file->seal.page;
     if (number != 0) {
         int rc = page_file_read_locked(file, number, page);
 
         (void)rc;
     }
-    (void)pthread_mutex_unlock(&file->io_lock);
 }
 
 static int main_file_control(sqlite3_file *base, int op, void *argument)

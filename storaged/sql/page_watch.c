@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/queue.h>
 
+#include "common/thread/lock_guard.h"
 #include "storaged/sql/page_vfs.h"
 
 struct page_watch {
@@ -93,22 +94,17 @@ bool page_watch_next(const char *directory, char path[PATH_MAX])
 
 bool page_watch_exists(const char *full_path)
 {
-    bool exists;
-
-    (void)pthread_mutex_lock(&lock);
-    exists = find_locked(full_path) != NULL;
-    (void)pthread_mutex_unlock(&lock);
-    return exists;
+    LOCK_GUARD(&lock);
+    return find_locked(full_path) != NULL;
 }
 
 void page_watch_notify(const char *full_path, const char *why)
 {
     const struct page_watch *watch;
 
-    (void)pthread_mutex_lock(&lock);
+    LOCK_GUARD(&lock);
     watch = find_locked(full_path);
     if (watch != NULL) {
         watch->damaged(watch->context, why);
     }
-    (void)pthread_mutex_unlock(&lock);
 }

@@ -14,6 +14,7 @@
 #include "common/container.h"
 #include "common/log.h"
 #include "common/rpc/rpc_metrics.h"
+#include "common/thread/lock_guard.h"
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/block/direct_io.h"
@@ -423,9 +424,8 @@ void block_service_on_stats(struct block_service *service,
 void block_service_set_conf_warning(struct block_service *service,
                                     const char *warning)
 {
-    (void)pthread_mutex_lock(&service->lock);
+    LOCK_GUARD(&service->lock);
     errmsg_set(&service->conf_warning, "%s", warning);
-    (void)pthread_mutex_unlock(&service->lock);
 }
 
 void block_service_report_alarm(struct block_service *service,

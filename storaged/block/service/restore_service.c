@@ -191,21 +191,16 @@ struct restore {
 
 static bool is_stopping(struct restore_service *service)
 {
-    bool stopping;
-
-    (void)pthread_mutex_lock(&service->lock);
-    stopping = service->stopping;
-    (void)pthread_mutex_unlock(&service->lock);
-    return stopping;
+    LOCK_GUARD(&service->lock);
+    return service->stopping;
 }
 
 static void sleep_until(struct restore_service *service, int64_t until_ms)
 {
-    (void)pthread_mutex_lock(&service->lock);
+    LOCK_GUARD(&service->lock);
     while (!service->stopping &&
            clock_cond_wait(&service->stopped, &service->lock, until_ms)) {
     }
-    (void)pthread_mutex_unlock(&service->lock);
 }
 
 /* Charge restored bytes to the limit. Returns how long to wait for them. */
@@ -581,10 +576,9 @@ uint64_t restore_service_bytes(const struct restore_service *service)
 
 void restore_service_stop(struct restore_service *service)
 {
-    (void)pthread_mutex_lock(&service->lock);
+    LOCK_GUARD(&service->lock);
     service->stopping = true;
     (void)pthread_cond_broadcast(&service->stopped);
-    (void)pthread_mutex_unlock(&service->lock);
 }
 
 void restore_service_free(struct restore_service *service)

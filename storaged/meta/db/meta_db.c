@@ -21,6 +21,7 @@
 
 #include "common/array.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
 #include "storaged/sql/page_vfs.h"
@@ -569,7 +570,7 @@ static int reset_wal(struct meta_db *db, int mode, bool *ret_is_reset)
     if (rc != 0 || atomic_load(&db->n_pins) > 0) {
         return rc;
     }
-    (void)pthread_mutex_lock(&db->writer_lock);
+    LOCK_GUARD(&db->writer_lock);
     rc = meta_db_flush_locked(db);
     if (rc == 0) {
         rc = checkpoint(db, mode, ret_is_reset);
@@ -577,7 +578,6 @@ static int reset_wal(struct meta_db *db, int mode, bool *ret_is_reset)
     if (rc == 0 && *ret_is_reset) {
         atomic_store(&db->wal_pages, 0);
     }
-    (void)pthread_mutex_unlock(&db->writer_lock);
     return rc;
 }
 
@@ -611,13 +611,12 @@ int meta_db_release_pages(struct meta_db *db,
 {
     int rc;
 
-    (void)pthread_mutex_lock(&db->writer_lock);
+    LOCK_GUARD(&db->writer_lock);
     rc = meta_db_flush_locked(db);
     if (rc == 0) {
         (void)atomic_fetch_add(&db->n_begun, 1);
         rc = free_pages_release(&db->writer, policy, ret_result);
     }
-    (void)pthread_mutex_unlock(&db->writer_lock);
     return rc;
 }
 

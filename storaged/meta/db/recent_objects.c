@@ -6,6 +6,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/sorted.h"
+#include "common/thread/lock_guard.h"
 
 void recent_objects_init(struct recent_objects *recent)
 {
@@ -26,7 +27,7 @@ void recent_objects_add(struct recent_objects *recent,
     size_t at;
     int rc = 0;
 
-    (void)pthread_mutex_lock(&recent->lock);
+    LOCK_GUARD(&recent->lock);
     at = recent->n_added % RECENT_OBJECTS_MAX;
     if (recent->n_added < RECENT_OBJECTS_MAX) {
         rc = ARRAY_GROW(&recent->entries, at);
@@ -39,7 +40,6 @@ void recent_objects_add(struct recent_objects *recent,
     } else {
         recent->complete_ms = now_ms + 1;
     }
-    (void)pthread_mutex_unlock(&recent->lock);
 }
 
 static int list_locked(const struct recent_objects *recent,

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/array.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/query/meta_read.h"
 
 /* A report is built on a poller thread, so its work is limited. */
@@ -92,39 +93,34 @@ static void add_located(struct survey *survey, const struct heal_object *object)
 
 void heal_margins_reset(struct heal_margins *margins)
 {
-    (void)pthread_mutex_lock(&margins->lock);
+    LOCK_GUARD(&margins->lock);
     begin_survey(&margins->last, 0);
-    (void)pthread_mutex_unlock(&margins->lock);
 }
 
 void heal_margins_begin_round(struct heal_margins *margins, uint64_t next_mark)
 {
-    (void)pthread_mutex_lock(&margins->lock);
+    LOCK_GUARD(&margins->lock);
     begin_survey(&margins->next, next_mark);
-    (void)pthread_mutex_unlock(&margins->lock);
 }
 
 void heal_margins_add(struct heal_margins *margins,
                       const struct heal_object *object)
 {
-    (void)pthread_mutex_lock(&margins->lock);
+    LOCK_GUARD(&margins->lock);
     add_located(&margins->next, object);
-    (void)pthread_mutex_unlock(&margins->lock);
 }
 
 void heal_margins_end_round(struct heal_margins *margins)
 {
-    (void)pthread_mutex_lock(&margins->lock);
+    LOCK_GUARD(&margins->lock);
     margins->last = margins->next;
-    (void)pthread_mutex_unlock(&margins->lock);
 }
 
 void heal_margins_amend(struct heal_margins *margins,
                         const struct heal_object *object)
 {
-    (void)pthread_mutex_lock(&margins->lock);
+    LOCK_GUARD(&margins->lock);
     add_located(&margins->last, object);
-    (void)pthread_mutex_unlock(&margins->lock);
 }
 
 /* ------------------------------------------------------------------- report */

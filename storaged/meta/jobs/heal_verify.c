@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 
 /* The state of one node of the map. */
 struct tracked {
@@ -48,9 +49,8 @@ static struct verified get_verified(struct heal_verify *verify, uint32_t node)
 {
     struct verified verified;
 
-    (void)pthread_mutex_lock(&verify->lock);
+    LOCK_GUARD(&verify->lock);
     verified = find_verified_locked(verify, node);
-    (void)pthread_mutex_unlock(&verify->lock);
     return verified;
 }
 
@@ -242,7 +242,7 @@ void heal_verify_apply(struct heal_verify *verify,
         return;
     }
     list = calloc(op->n_verified, sizeof *list);
-    (void)pthread_mutex_lock(&verify->lock);
+    LOCK_GUARD(&verify->lock);
     for (size_t i = 0; list != NULL && i < op->n_verified; i++) {
         list[i] = find_verified_locked(verify, op->verified[i]->node);
         if (list[i].instance != op->verified[i]->instance) {
@@ -253,20 +253,18 @@ void heal_verify_apply(struct heal_verify *verify,
     free(verify->verified);
     verify->verified = list;
     verify->n_verified = list != NULL ? op->n_verified : 0;
-    (void)pthread_mutex_unlock(&verify->lock);
 }
 
 uint64_t *heal_verify_list(struct heal_verify *verify, size_t *ret_n)
 {
     uint64_t *instances;
 
-    (void)pthread_mutex_lock(&verify->lock);
+    LOCK_GUARD(&verify->lock);
     instances = calloc(verify->n_verified + 1, sizeof *instances);
     *ret_n = instances != NULL ? verify->n_verified : 0;
     for (size_t i = 0; i < *ret_n; i++) {
         instances[i] = verify->verified[i].instance;
     }
-    (void)pthread_mutex_unlock(&verify->lock);
     return instances;
 }
 

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/jobs/heal_inbox.h"
 #include "storaged/meta/jobs/heal_margins.h"
 #include "storaged/meta/jobs/heal_ops.h"
@@ -92,12 +93,8 @@ void healer_get_rate(struct healer *healer,
 
 uint64_t healer_n_passes(struct healer *healer)
 {
-    uint64_t n;
-
-    (void)pthread_mutex_lock(&healer->job.lock);
-    n = healer->n_passes;
-    (void)pthread_mutex_unlock(&healer->job.lock);
-    return n;
+    LOCK_GUARD(&healer->job.lock);
+    return healer->n_passes;
 }
 
 /* ---------------------------------------------------------------- the map */
@@ -417,16 +414,14 @@ static int random_number(uint64_t *ret_number)
 
 static void set_passing(struct healer *healer, bool is_passing)
 {
-    (void)pthread_mutex_lock(&healer->job.lock);
+    LOCK_GUARD(&healer->job.lock);
     healer->is_passing = is_passing;
-    (void)pthread_mutex_unlock(&healer->job.lock);
 }
 
 static void count_pass(struct healer *healer)
 {
-    (void)pthread_mutex_lock(&healer->job.lock);
+    LOCK_GUARD(&healer->job.lock);
     healer->n_passes++;
-    (void)pthread_mutex_unlock(&healer->job.lock);
 }
 
 /* List the objects since `pass->since_ms`. If that is not possible, the pass
@@ -671,10 +666,9 @@ static bool take_pass_request(struct healer *healer)
 {
     bool is_pass_requested;
 
-    (void)pthread_mutex_lock(&healer->job.lock);
+    LOCK_GUARD(&healer->job.lock);
     is_pass_requested = healer->is_pass_requested;
     healer->is_pass_requested = false;
-    (void)pthread_mutex_unlock(&healer->job.lock);
     return is_pass_requested;
 }
 

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/meta/jobs/heal_nodes.h"
@@ -141,11 +142,10 @@ static void run_round_locked(struct instance_poll *poll)
 
 void instance_poll_refresh(struct instance_poll *poll)
 {
-    (void)pthread_mutex_lock(&poll->lock);
+    LOCK_GUARD(&poll->lock);
     if (clock_mono_ms() >= poll->next_round_ms) {
         run_round_locked(poll);
     }
-    (void)pthread_mutex_unlock(&poll->lock);
 }
 
 struct polled_instance instance_poll_get(struct instance_poll *poll,
@@ -154,7 +154,7 @@ struct polled_instance instance_poll_get(struct instance_poll *poll,
     struct polled_instance result = { 0 };
     const struct heal_node *found;
 
-    (void)pthread_mutex_lock(&poll->lock);
+    LOCK_GUARD(&poll->lock);
     found = heal_nodes_find(poll->nodes, node);
     /* A node in backoff has failed its last query. */
     if (found != NULL && found->context != NULL && found->retry_ms == 0) {
@@ -162,7 +162,6 @@ struct polled_instance instance_poll_get(struct instance_poll *poll,
 
         result = polled->is_current ? polled->result : result;
     }
-    (void)pthread_mutex_unlock(&poll->lock);
     return result;
 }
 
@@ -213,12 +212,8 @@ static int set_map_locked(struct instance_poll *poll,
 int instance_poll_set_map(struct instance_poll *poll,
                           const struct cluster_map *map)
 {
-    int rc;
-
-    (void)pthread_mutex_lock(&poll->lock);
-    rc = map->version > poll->map_version ? set_map_locked(poll, map) : 0;
-    (void)pthread_mutex_unlock(&poll->lock);
-    return rc;
+    LOCK_GUARD(&poll->lock);
+    return map->version > poll->map_version ? set_map_locked(poll, map) : 0;
 }
 
 int instance_poll_new(struct rpc_client *rpc, struct instance_poll **ret_poll)

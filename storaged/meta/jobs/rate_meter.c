@@ -1,6 +1,7 @@
 #include "storaged/meta/jobs/rate_meter.h"
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 
 /* Speed is measured over one or two of these. */
 #define STRETCH_MS 20000
@@ -21,10 +22,9 @@ void rate_meter_close(struct rate_meter *rate_meter)
 
 void rate_meter_begin(struct rate_meter *rate_meter)
 {
-    (void)pthread_mutex_lock(&rate_meter->lock);
+    LOCK_GUARD(&rate_meter->lock);
     rate_meter->now = (struct rate_interval){ .begin_ms = clock_mono_ms() };
     rate_meter->before = rate_meter->now;
-    (void)pthread_mutex_unlock(&rate_meter->lock);
 }
 
 void rate_meter_count(struct rate_meter *rate_meter,
@@ -33,14 +33,13 @@ void rate_meter_count(struct rate_meter *rate_meter,
 {
     int64_t now_ms = clock_mono_ms();
 
-    (void)pthread_mutex_lock(&rate_meter->lock);
+    LOCK_GUARD(&rate_meter->lock);
     if (now_ms - rate_meter->now.begin_ms > STRETCH_MS) {
         rate_meter->before = rate_meter->now;
         rate_meter->now = (struct rate_interval){ .begin_ms = now_ms };
     }
     rate_meter->now.bytes += bytes;
     rate_meter->now.objects += objects;
-    (void)pthread_mutex_unlock(&rate_meter->lock);
 }
 
 void rate_meter_get(struct rate_meter *rate_meter,

@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "proto/services.pb-c.h"
 #include "storaged/membership/replica_poll.h"
 #include "storaged/meta/check/meta_digest.h"
@@ -91,12 +92,11 @@ static bool is_stopping(void *context)
 static void publish(struct replica_compare *compare,
                     const struct outcome *outcome)
 {
-    (void)pthread_mutex_lock(&compare->job.lock);
+    LOCK_GUARD(&compare->job.lock);
     if (compare->outcome.comparison == outcome->comparison &&
         compare->captured == NULL) {
         compare->outcome = *outcome;
     }
-    (void)pthread_mutex_unlock(&compare->job.lock);
 }
 
 static int poll_replicas(struct replica_compare *compare,
@@ -254,9 +254,8 @@ static void submit(struct replica_compare *compare, uint64_t comparison)
         log_debug("cannot start a replica comparison error=\"%s\"",
                   err_text(rc));
     }
-    (void)pthread_mutex_lock(&compare->job.lock);
+    LOCK_GUARD(&compare->job.lock);
     compare->wanted = 0;
-    (void)pthread_mutex_unlock(&compare->job.lock);
 }
 
 /* Followers wait for twice the period, so that normally only the leader

@@ -11,6 +11,7 @@
 #include "common/array.h"
 #include "common/coarse_set.h"
 #include "common/sorted.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/session/mapped_uses.h"
 
 /* See sessions_use_quota(). */
@@ -194,15 +195,12 @@ static int add(struct sessions *sessions, uint64_t id, bool is_new)
                                .heard_ms = sessions->mono_ms(),
                                .active_ms = sessions->mono_ms(),
                                .is_requested = true };
-    int rc;
 
     if (!is_new) {
         mark_incomplete(&session, session.heard_ms);
     }
-    (void)pthread_mutex_lock(&sessions->lock);
-    rc = insert(&sessions->live, &session);
-    (void)pthread_mutex_unlock(&sessions->lock);
-    return rc;
+    LOCK_GUARD(&sessions->lock);
+    return insert(&sessions->live, &session);
 }
 
 int sessions_add(struct sessions *sessions, uint64_t id)
@@ -217,23 +215,21 @@ int sessions_add_new(struct sessions *sessions, uint64_t id)
 
 void sessions_clear(struct sessions *sessions)
 {
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     clear_table(&sessions->live);
     clear_table(&sessions->graces);
     sessions->n_writers = 0;
     sessions->attended_ms = -1;
-    (void)pthread_mutex_unlock(&sessions->lock);
 }
 
 void sessions_remove(struct sessions *sessions, uint64_t id)
 {
     const struct session *session;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     session = find_locked(sessions, id);
     sessions->n_writers -= session != NULL && session->writer_until_ms != 0;
     erase(&sessions->live, id);
-    (void)pthread_mutex_unlock(&sessions->lock);
 }
 
 /* Restart the session's timeout. NULL if it is unknown or has expired. */
@@ -252,11 +248,10 @@ size_t sessions_count(struct sessions *sessions, uint32_t client)
 {
     size_t n = 0;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     for (size_t i = 0; i < sessions->live.n; i++) {
         n += session_number_client(sessions->live.entries[i]->id) == client;
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
     return n;
 }
 
@@ -264,13 +259,12 @@ void sessions_set_quota(struct sessions *sessions, uint64_t id, uint64_t n)
 {
     struct session *session;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     session = find_locked(sessions, id);
     if (session != NULL) {
         session->room = n;
         session->recount_ms = sessions->mono_ms() + RECOUNT_MS;
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
 }
 
 int sessions_use_quota(struct sessions *sessions, uint64_t id, uint64_t n)
@@ -278,14 +272,13 @@ int sessions_use_quota(struct sessions *sessions, uint64_t id, uint64_t n)
     struct session *session;
     int rc = 0;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     session = find_locked(sessions, id);
     if (session != NULL && session->room >= n) {
         session->room -= n;
     } else if (session != NULL) {
         rc = sessions->mono_ms() >= session->recount_ms ? -EAGAIN : -ENOLCK;
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
     return rc;
 }
 
@@ -294,7 +287,7 @@ void sessions_note_ops(struct sessions *sessions, uint64_t id, size_t n)
     int64_t now_ms = sessions->mono_ms();
     struct session *session;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     session = find_locked(sessions, id);
     if (session != NULL) {
         session->active_ms = now_ms;
@@ -308,7 +301,6 @@ void sessions_note_ops(struct sessions *sessions, uint64_t id, size_t n)
             session->writer_until_ms = now_ms + SESSIONS_WRITER_MS;
         }
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
 }
 
 static void recount_writers_locked(struct sessions *sessions, int64_t now_ms)
@@ -331,26 +323,19 @@ uint32_t sessions_count_writers(struct sessions *sessions, uint64_t except)
 {
     int64_t now_ms = sessions->mono_ms();
     const struct session *own;
-    uint32_t n;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     if (now_ms >= sessions->writers_until_ms) {
         recount_writers_locked(sessions, now_ms);
     }
     own = find_locked(sessions, except);
-    n = sessions->n_writers - (own != NULL && own->writer_until_ms != 0);
-    (void)pthread_mutex_unlock(&sessions->lock);
-    return n;
+    return sessions->n_writers - (own != NULL && own->writer_until_ms != 0);
 }
 
 int sessions_touch(struct sessions *sessions, uint64_t id)
 {
-    int rc;
-
-    (void)pthread_mutex_lock(&sessions->lock);
-    rc = touch_locked(sessions, id) != NULL ? 0 : -ESTALE;
-    (void)pthread_mutex_unlock(&sessions->lock);
-    return rc;
+    LOCK_GUARD(&sessions->lock);
+    return touch_locked(sessions, id) != NULL ? 0 : -ESTALE;
 }
 
 int sessions_heartbeat(struct sessions *sessions,
@@ -393,26 +378,21 @@ void sessions_set_note(struct sessions *sessions,
     struct session *session;
     uint8_t *note;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     session = find_locked(sessions, id);
     note = session != NULL ? realloc(session->note, size + 1) : NULL;
     if (note != NULL) {
         session->note = memcpy(note, bytes, size);
         session->note_size = size;
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
 }
 
 bool sessions_note_mapped(struct sessions *sessions,
                           uint64_t mount,
                           const Gabion__MappedFile *file)
 {
-    bool is_shared;
-
-    (void)pthread_mutex_lock(&sessions->lock);
-    is_shared = mapped_uses_add(&sessions->mapped, mount, file);
-    (void)pthread_mutex_unlock(&sessions->lock);
-    return is_shared;
+    LOCK_GUARD(&sessions->lock);
+    return mapped_uses_add(&sessions->mapped, mount, file);
 }
 
 int sessions_get_note(struct sessions *sessions,
@@ -422,7 +402,7 @@ int sessions_get_note(struct sessions *sessions,
     const struct session *session;
     int rc = -ESTALE;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     session = find_locked(sessions, id);
     if (session != NULL) {
         ret_note->idle_ms = sessions->mono_ms() - session->heard_ms;
@@ -433,7 +413,6 @@ int sessions_get_note(struct sessions *sessions,
     if (rc == 0 && session->note != NULL) {
         memcpy(ret_note->bytes, session->note, session->note_size);
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
     return rc;
 }
 
@@ -443,12 +422,11 @@ void sessions_note_read(struct sessions *sessions, uint64_t id)
 {
     struct session *session;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     session = find_locked(sessions, id);
     if (session != NULL) {
         session->active_ms = sessions->mono_ms();
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
 }
 
 /* Whether the session needs only the orphans that it knows. */
@@ -463,28 +441,23 @@ static bool is_selective(const struct sessions *sessions,
 bool sessions_must_see_orphans(struct sessions *sessions, uint64_t id)
 {
     const struct session *session;
-    bool must_see;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     session = find_locked(sessions, id);
-    must_see = session == NULL ||
-               session->orphan_kept > session->orphans_seen ||
-               !is_selective(sessions, session, sessions->mono_ms());
-    (void)pthread_mutex_unlock(&sessions->lock);
-    return must_see;
+    return session == NULL || session->orphan_kept > session->orphans_seen ||
+           !is_selective(sessions, session, sessions->mono_ms());
 }
 
 void sessions_disclose(struct sessions *sessions, uint64_t id, uint64_t ino)
 {
     struct session *session;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     session = find(&sessions->graces, id);
     session = session != NULL ? session : find_locked(sessions, id);
     if (session != NULL) {
         coarse_set_add(&session->known, ino);
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
 }
 
 bool sessions_request_known(struct sessions *sessions, uint64_t id)
@@ -492,14 +465,13 @@ bool sessions_request_known(struct sessions *sessions, uint64_t id)
     struct session *session;
     bool is_requested;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     session = find_locked(sessions, id);
     is_requested = session != NULL && !session->is_complete &&
                    sessions->mono_ms() >= session->request_ms;
     if (is_requested) {
         session->is_requested = true;
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
     return is_requested;
 }
 
@@ -511,28 +483,26 @@ void sessions_complete_known(struct sessions *sessions,
 {
     struct session *session;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     session = find_locked(sessions, id);
     if (session != NULL && session->is_requested) {
         coarse_set_merge(&session->known, keys, n_keys, shift);
         session->is_requested = false;
         session->is_complete = true;
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
 }
 
 void sessions_forget_known(struct sessions *sessions)
 {
     int64_t now_ms = sessions->mono_ms();
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     for (size_t i = 0; i < sessions->live.n; i++) {
         mark_incomplete(sessions->live.entries[i], now_ms);
     }
     for (size_t i = 0; i < sessions->graces.n; i++) {
         mark_incomplete(sessions->graces.entries[i], now_ms);
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
 }
 
 /* ------------------------------------------------------------------- expiry */
@@ -565,7 +535,7 @@ size_t sessions_expired(struct sessions *sessions,
     size_t n = 0;
     int64_t now;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     now = sessions->mono_ms();
     for (size_t i = 0; i < sessions->live.n && n < max; i++) {
         struct session *session = sessions->live.entries[i];
@@ -577,7 +547,6 @@ size_t sessions_expired(struct sessions *sessions,
             ret_ids[n++] = session->id;
         }
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
     return n;
 }
 
@@ -586,7 +555,7 @@ int64_t sessions_next_expiry_ms(struct sessions *sessions)
     int64_t heard_ms = INT64_MAX;
     int64_t left = -1;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     for (size_t i = 0; i < sessions->live.n; i++) {
         heard_ms = MIN(heard_ms, sessions->live.entries[i]->heard_ms);
     }
@@ -596,7 +565,6 @@ int64_t sessions_next_expiry_ms(struct sessions *sessions)
     } else if (sessions->graces.n > 0) {
         left = sessions->expiry_ms;
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
     return left;
 }
 
@@ -631,7 +599,7 @@ void sessions_replace(struct sessions *sessions, uint64_t id, uint64_t previous)
     struct session *session;
     struct session *grace;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     session = find_locked(sessions, id);
     grace = find(&sessions->graces, previous);
     if (session != NULL && previous != 0 && session->previous != previous) {
@@ -642,7 +610,6 @@ void sessions_replace(struct sessions *sessions, uint64_t id, uint64_t previous)
         session_number_client(id) == session_number_client(previous)) {
         grace->is_replaced = true;
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
 }
 
 static bool has_lasted(const struct sessions *sessions,
@@ -659,7 +626,7 @@ size_t sessions_grace_over(struct sessions *sessions,
 {
     size_t n = 0;
 
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     for (size_t i = 0; i < sessions->graces.n && n < max; i++) {
         const struct session *grace = sessions->graces.entries[i];
 
@@ -668,15 +635,13 @@ size_t sessions_grace_over(struct sessions *sessions,
             ret_ids[n++] = grace->id;
         }
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
     return n;
 }
 
 void sessions_end_grace(struct sessions *sessions, uint64_t id)
 {
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     erase(&sessions->graces, id);
-    (void)pthread_mutex_unlock(&sessions->lock);
 }
 
 /* ------------------------------------------------------------------ orphans */
@@ -764,7 +729,7 @@ void sessions_find_needed(struct sessions *sessions,
         portion.ino_min = MIN(portion.ino_min, orphans[i].ino);
         portion.ino_max = MAX(portion.ino_max, orphans[i].ino);
     }
-    (void)pthread_mutex_lock(&sessions->lock);
+    LOCK_GUARD(&sessions->lock);
     keep_for_live_locked(sessions, &portion);
     for (size_t i = 0; i < sessions->graces.n; i++) {
         const struct session *grace = sessions->graces.entries[i];
@@ -775,5 +740,4 @@ void sessions_find_needed(struct sessions *sessions,
                              : UINT64_MAX,
                          &portion);
     }
-    (void)pthread_mutex_unlock(&sessions->lock);
 }

@@ -8,6 +8,7 @@
 
 #include "common/array.h"
 #include "common/hash_table.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/session/lease_quota.h"
 #include "storaged/meta/session/recall_waits.h"
 
@@ -118,13 +119,12 @@ int shared_leases_check(struct shared_leases *shared_leases,
 {
     int rc = -EREMCHG;
 
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     *ticket = *ticket != 0 ? *ticket : shared_leases->waits.ticket;
     if (shared_leases->changed != NULL &&
         *ticket >= shared_leases->first_ticket) {
         rc = is_waiting_locked(shared_leases, session, *ticket) ? -EAGAIN : 0;
     }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
     return rc;
 }
 
@@ -249,7 +249,7 @@ int shared_leases_take_news(struct shared_leases *shared_leases,
 {
     int rc;
 
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     rc = shared_leases->changed == NULL ? -EREMCHG
          : shared_leases->n_news == 0   ? -ENOENT
                                         : 0;
@@ -262,7 +262,6 @@ int shared_leases_take_news(struct shared_leases *shared_leases,
             holder->is_listed = false;
         }
     }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
     return rc;
 }
 
@@ -352,12 +351,11 @@ void shared_leases_acknowledge(struct shared_leases *shared_leases,
 {
     struct holder *holder;
 
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     holder = find_holder_locked(shared_leases, session);
     if (holder != NULL && number > holder->acked && number <= holder->last) {
         acknowledge_locked(shared_leases, holder, number);
     }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
 }
 
 static void list_recalled(const struct holder *holder,
@@ -378,14 +376,13 @@ int shared_leases_list_recalled(struct shared_leases *shared_leases,
     const struct holder *holder;
     int rc = 0;
 
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     holder = find_holder_locked(shared_leases, session);
     if (holder != NULL) {
         list_recalled(holder, ret_recalled);
     } else {
         rc = shared_leases->changed != NULL ? -ESTALE : -EREMCHG;
     }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
     return rc;
 }
 
@@ -419,25 +416,23 @@ static void remove_holder_locked(struct shared_leases *shared_leases,
 
 void shared_leases_open(struct shared_leases *shared_leases, uint64_t session)
 {
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     if (shared_leases->changed != NULL &&
         find_holder_locked(shared_leases, session) == NULL) {
         (void)add_holder_locked(shared_leases,
                                 session); /* else it gets no shares */
     }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
 }
 
 void shared_leases_close(struct shared_leases *shared_leases, uint64_t session)
 {
     struct holder *holder;
 
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     holder = find_holder_locked(shared_leases, session);
     if (holder != NULL) {
         remove_holder_locked(shared_leases, holder);
     }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
 }
 
 void shared_leases_set_idle(struct shared_leases *shared_leases,
@@ -446,13 +441,12 @@ void shared_leases_set_idle(struct shared_leases *shared_leases,
 {
     struct holder *holder;
 
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     holder = find_holder_locked(shared_leases, session);
     if (holder != NULL) {
         holder->is_idle = is_idle;
         holder->until_ms = is_idle ? 0 : holder->until_ms;
     }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
 }
 
 bool shared_leases_renew(struct shared_leases *shared_leases, uint64_t session)
@@ -461,7 +455,7 @@ bool shared_leases_renew(struct shared_leases *shared_leases, uint64_t session)
     int64_t now_ms;
     bool is_renewed;
 
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     now_ms = shared_leases->mono_ms();
     holder = find_holder_locked(shared_leases, session);
     if (holder != NULL && holder->acked >= holder->due) {
@@ -472,7 +466,6 @@ bool shared_leases_renew(struct shared_leases *shared_leases, uint64_t session)
     if (is_renewed) {
         holder->until_ms = now_ms + SHARED_LEASE_TERM_MS;
     }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
     return is_renewed;
 }
 
@@ -492,11 +485,10 @@ void shared_leases_observe(struct shared_leases *shared_leases,
                            uint64_t ino)
 {
     shared_leases_disclose(shared_leases, session, ino);
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     if (shared_leases->changed != NULL) {
         recall_waits_observe(&shared_leases->waits, session, ino);
     }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
 }
 
 static void change_share_locked(struct shared_leases *shared_leases,
@@ -540,17 +532,16 @@ void shared_leases_change(struct shared_leases *shared_leases,
                           bool waits)
 {
     shared_leases_disclose(shared_leases, session, ino);
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     if (shared_leases->changed != NULL) {
         change_locked(shared_leases, session, ino, waits && session != 0);
     }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
 }
 
 void shared_leases_change_all(struct shared_leases *shared_leases,
                               uint64_t session)
 {
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     shared_leases->first_moment = shared_leases->waits.commit_seq + 1;
     HASH_TABLE_FOR_EACH (link, &shared_leases->holders) {
         struct holder *holder = HASH_ENTRY(link, struct holder, link);
@@ -559,24 +550,18 @@ void shared_leases_change_all(struct shared_leases *shared_leases,
         recall_waits_add(&shared_leases->waits, session, holder->session,
                          holder->all, holder->until_ms);
     }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
 }
 
 void shared_leases_commit(struct shared_leases *shared_leases)
 {
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     recall_waits_commit(&shared_leases->waits);
-    (void)pthread_mutex_unlock(&shared_leases->lock);
 }
 
 uint64_t shared_leases_commit_seq(struct shared_leases *shared_leases)
 {
-    uint64_t commit_seq;
-
-    (void)pthread_mutex_lock(&shared_leases->lock);
-    commit_seq = shared_leases->waits.commit_seq;
-    (void)pthread_mutex_unlock(&shared_leases->lock);
-    return commit_seq;
+    LOCK_GUARD(&shared_leases->lock);
+    return shared_leases->waits.commit_seq;
 }
 
 /* ---------------------------------------------------------------- granting */
@@ -673,14 +658,10 @@ bool shared_leases_grant(struct shared_leases *shared_leases,
                          uint64_t ino,
                          uint64_t commit_seq)
 {
-    bool is_granted;
-
     shared_leases_disclose(shared_leases, session, ino);
-    (void)pthread_mutex_lock(&shared_leases->lock);
-    is_granted = shared_leases->changed != NULL &&
-                 grant_locked(shared_leases, session, ino, commit_seq);
-    (void)pthread_mutex_unlock(&shared_leases->lock);
-    return is_granted;
+    LOCK_GUARD(&shared_leases->lock);
+    return shared_leases->changed != NULL &&
+           grant_locked(shared_leases, session, ino, commit_seq);
 }
 
 /* --------------------------------------------------------------- lifecycle */
@@ -704,9 +685,8 @@ static void resign_locked(struct shared_leases *shared_leases)
 
 void shared_leases_resign(struct shared_leases *shared_leases)
 {
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     resign_locked(shared_leases);
-    (void)pthread_mutex_unlock(&shared_leases->lock);
 }
 
 /* A session that may have shares from an earlier leader. Errors: -ENOMEM */
@@ -730,7 +710,7 @@ int shared_leases_lead(struct shared_leases *shared_leases,
 {
     int rc;
 
-    (void)pthread_mutex_lock(&shared_leases->lock);
+    LOCK_GUARD(&shared_leases->lock);
     resign_locked(shared_leases);
     shared_leases->first_number = raft_term << NUMBER_SHIFT;
     shared_leases->first_moment = ++shared_leases->waits.commit_seq;
@@ -744,7 +724,6 @@ int shared_leases_lead(struct shared_leases *shared_leases,
     if (rc != 0) {
         resign_locked(shared_leases);
     }
-    (void)pthread_mutex_unlock(&shared_leases->lock);
     return rc;
 }
 

@@ -117,7 +117,7 @@ uint64_t space_grants_renew(struct space_grants *grants,
     uint64_t granted;
     uint64_t size = 0;
 
-    (void)pthread_mutex_lock(&grants->lock);
+    LOCK_GUARD(&grants->lock);
     granted = keep_others_locked(grants, session, now_ms);
     if (pool > 0 &&
         ARRAY_RESERVE(&grants->list, &grants->capacity, grants->n + 1) == 0) {
@@ -126,6 +126,5 @@ uint64_t space_grants_renew(struct space_grants *grants,
         grants->list[grants->n++] =
             (struct grant){ session, size, now_ms + SPACE_GRANT_MS };
     }
-    (void)pthread_mutex_unlock(&grants->lock);
     return size;
 }

@@ -17,6 +17,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/raft.pb-c.h"
 #include "proto/services.pb-c.h"
@@ -464,7 +465,7 @@ void copy_source_remove(struct copy_source *source, uint32_t group)
 {
     struct source_group *found;
 
-    (void)pthread_mutex_lock(&source->lock);
+    LOCK_GUARD(&source->lock);
     while ((found = find_group(source, group)) != NULL) {
         if (!source->is_running) {
             drop_copy(found);
@@ -475,7 +476,6 @@ void copy_source_remove(struct copy_source *source, uint32_t group)
         worker_wake(&source->worker);
         (void)pthread_cond_wait(&source->left, &source->lock);
     }
-    (void)pthread_mutex_unlock(&source->lock);
 }
 
 /* --------------------------------------------------------------- lifecycle */
@@ -560,10 +560,9 @@ int copy_source_start(struct copy_source *source)
 {
     int rc;
 
-    (void)pthread_mutex_lock(&source->lock);
+    LOCK_GUARD(&source->lock);
     rc = worker_start_shared(&source->worker, "copy_source", run, source, 0);
     source->is_running = rc == 0;
-    (void)pthread_mutex_unlock(&source->lock);
     return rc;
 }
 
@@ -573,7 +572,7 @@ void copy_source_stop(struct copy_source *source)
     struct waiting *waiting;
 
     worker_stop(&source->worker);
-    (void)pthread_mutex_lock(&source->lock);
+    LOCK_GUARD(&source->lock);
     source->is_running = false;
     LIST_FOREACH (group, &source->groups, link) {
         drop_copy(group);
@@ -583,7 +582,6 @@ void copy_source_stop(struct copy_source *source)
         refuse(waiting->rpc, ECANCELED, NULL);
         free(waiting);
     }
-    (void)pthread_mutex_unlock(&source->lock);
 }
 
 void copy_source_bind(struct copy_source *source, struct rpc_bindings *bindings)

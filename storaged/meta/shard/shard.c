@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/shard/shard_internal.h"
 
@@ -222,11 +223,10 @@ int shard_start(struct shard *shard,
 static void end_all_reads(struct shard *shard)
 {
     fail_waiting_reads(shard);
-    (void)pthread_mutex_lock(&shard->lock);
+    LOCK_GUARD(&shard->lock);
     while (shard->n_reads > 0) {
         (void)pthread_cond_wait(&shard->read_end, &shard->lock);
     }
-    (void)pthread_mutex_unlock(&shard->lock);
 }
 
 static int stop(struct shard *shard, bool forget)
@@ -309,9 +309,8 @@ uint64_t shard_applied(struct shard *shard)
 
 void shard_get_stats(struct shard *shard, struct shard_stats *ret_stats)
 {
-    (void)pthread_mutex_lock(&shard->lock);
+    LOCK_GUARD(&shard->lock);
     *ret_stats = shard->stats;
-    (void)pthread_mutex_unlock(&shard->lock);
 }
 
 uint32_t shard_feature_level(struct shard *shard)

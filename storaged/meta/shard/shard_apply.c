@@ -12,6 +12,7 @@
 #include "common/container.h"
 #include "common/log.h"
 #include "common/memory/arena.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/shard/shard_internal.h"
@@ -94,12 +95,11 @@ static void end_read(struct shard_read *read, int rc)
     struct shard *shard = read->shard;
 
     read->ready(read, rc); /* the read may be gone now */
-    (void)pthread_mutex_lock(&shard->lock);
+    LOCK_GUARD(&shard->lock);
     shard->n_reads--;
     if (shard->n_reads == 0) {
         (void)pthread_cond_broadcast(&shard->read_end);
     }
-    (void)pthread_mutex_unlock(&shard->lock);
 }
 
 void shard_end_reads(struct shard_read *read, int rc)
@@ -130,13 +130,9 @@ void shard_drop_queues(struct shard *shard)
 
 bool shard_is_lagging(struct shard *shard)
 {
-    bool is_lagging;
-
-    (void)pthread_mutex_lock(&shard->lock);
-    is_lagging = shard->n_committed > LAGGING_ENTRIES ||
-                 shard->committed_bytes > GATHER_BYTES;
-    (void)pthread_mutex_unlock(&shard->lock);
-    return is_lagging;
+    LOCK_GUARD(&shard->lock);
+    return shard->n_committed > LAGGING_ENTRIES ||
+           shard->committed_bytes > GATHER_BYTES;
 }
 
 /* The group may deliver more entries before it learns of the failure. */
@@ -233,7 +229,7 @@ static int apply_some(struct shard *shard,
 
 static void count(struct shard *shard, const struct applied *applied, size_t n)
 {
-    (void)pthread_mutex_lock(&shard->lock);
+    LOCK_GUARD(&shard->lock);
     shard->shrink.is_done = false;
     for (size_t i = 0; i < n; i++) {
         size_t size =
@@ -245,7 +241,6 @@ static void count(struct shard *shard, const struct applied *applied, size_t n)
         shard->since_bytes += size;
         atomic_fetch_add(&shard->log_growth, size);
     }
-    (void)pthread_mutex_unlock(&shard->lock);
 }
 
 /* Whether a checkpoint or a snapshot is due. */
@@ -309,7 +304,7 @@ static size_t take_committed(struct shard *shard, struct applied *applied)
     uint64_t bytes = 0;
     size_t n = 0;
 
-    (void)pthread_mutex_lock(&shard->lock);
+    LOCK_GUARD(&shard->lock);
     while (n < shard->n_committed && n < PORTION && bytes < PORTION_BYTES) {
         applied[n].entry = shard->committed[n];
         bytes += applied[n++].entry.size;
@@ -320,7 +315,6 @@ static size_t take_committed(struct shard *shard, struct applied *applied)
         memmove(shard->committed, shard->committed + n,
                 shard->n_committed * sizeof *shard->committed);
     }
-    (void)pthread_mutex_unlock(&shard->lock);
     return n;
 }
 
@@ -379,7 +373,7 @@ static struct shard_read *take_reads(struct shard *shard)
     struct shard_read **ready_end = &ready;
     struct shard_read **place = &shard->reads;
 
-    (void)pthread_mutex_lock(&shard->lock);
+    LOCK_GUARD(&shard->lock);
     while (*place != NULL) {
         struct shard_read *read = *place;
 
@@ -392,7 +386,6 @@ static struct shard_read *take_reads(struct shard *shard)
         }
     }
     *ready_end = NULL;
-    (void)pthread_mutex_unlock(&shard->lock);
     return ready;
 }
 
@@ -400,7 +393,7 @@ static bool take_role(struct shard *shard, struct shard_role *ret_role)
 {
     bool any;
 
-    (void)pthread_mutex_lock(&shard->lock);
+    LOCK_GUARD(&shard->lock);
     any = shard->n_roles > 0;
     if (any) {
         *ret_role = shard->roles[0];
@@ -408,7 +401,6 @@ static bool take_role(struct shard *shard, struct shard_role *ret_role)
         memmove(shard->roles, shard->roles + 1,
                 shard->n_roles * sizeof *shard->roles);
     }
-    (void)pthread_mutex_unlock(&shard->lock);
     return any;
 }
 

@@ -8,6 +8,7 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/container.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/shard/shard_internal.h"
 
@@ -296,12 +297,8 @@ void shard_pause(struct shard *shard, bool pauses)
 
 bool shard_is_idle(struct shard *shard)
 {
-    bool is_idle;
-
-    (void)pthread_mutex_lock(&shard->lock);
-    is_idle = shard->n_in_flight == 0;
-    (void)pthread_mutex_unlock(&shard->lock);
-    return is_idle;
+    LOCK_GUARD(&shard->lock);
+    return shard->n_in_flight == 0;
 }
 
 /* The ops as a Batch. Errors: -EINVAL too large; -ENOMEM */

@@ -8,6 +8,7 @@
 
 #include "common/container.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/shard/shard_internal.h"
 #include "storaged/sql/meta_create.h"
 #include "storaged/sql/meta_replace.h"
@@ -84,24 +85,22 @@ struct meta_db *shard_hold(struct shard *shard)
 {
     struct meta_db *db = NULL;
 
-    (void)pthread_mutex_lock(&shard->store_lock);
+    LOCK_GUARD(&shard->store_lock);
     if (shard->db != NULL && !shard->is_wanted) {
         db = shard->db;
         shard->n_holders++;
     }
-    (void)pthread_mutex_unlock(&shard->store_lock);
     return db;
 }
 
 void shard_release(struct shard *shard)
 {
-    (void)pthread_mutex_lock(&shard->store_lock);
+    LOCK_GUARD(&shard->store_lock);
     assert(shard->n_holders > 0);
     shard->n_holders--;
     if (shard->n_holders == 0) {
         (void)pthread_cond_broadcast(&shard->store_idle);
     }
-    (void)pthread_mutex_unlock(&shard->store_lock);
 }
 
 bool shard_must_release(struct shard *shard)
@@ -182,13 +181,12 @@ static bool take_snapshot_due(struct shard *shard)
 {
     bool is_due;
 
-    (void)pthread_mutex_lock(&shard->lock);
+    LOCK_GUARD(&shard->lock);
     is_due = shard_is_snapshot_due_locked(shard);
     if (is_due) {
         shard->since_entries = 0;
         shard->since_bytes = 0;
     }
-    (void)pthread_mutex_unlock(&shard->lock);
     return is_due;
 }
 

@@ -16,6 +16,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rpc/rpc_stream.h"
+#include "common/thread/lock_guard.h"
 #include "proto/services.pb-c.h"
 #include "storaged/raft/raft_message.h"
 
@@ -143,7 +144,7 @@ void raft_peers_send(struct raft_peers *peers,
 {
     struct target *target;
 
-    (void)pthread_mutex_lock(&peers->out_lock);
+    LOCK_GUARD(&peers->out_lock);
     target = find_target(peers, node);
     while (target != NULL && n > 0) {
         size_t length = frame_length(messages, n);
@@ -152,7 +153,6 @@ void raft_peers_send(struct raft_peers *peers,
         messages += length;
         n -= length;
     }
-    (void)pthread_mutex_unlock(&peers->out_lock);
 }
 
 bool raft_peers_is_up(struct raft_peers *peers, uint32_t node)
@@ -207,10 +207,9 @@ static int add_target(struct raft_peers *peers, const struct cluster_node *node)
         free_targets(target);
         return rc;
     }
-    (void)pthread_mutex_lock(&peers->out_lock);
+    LOCK_GUARD(&peers->out_lock);
     target->next = peers->targets;
     peers->targets = target;
-    (void)pthread_mutex_unlock(&peers->out_lock);
     return 0;
 }
 
@@ -262,12 +261,8 @@ static int set_map_locked(struct raft_peers *peers,
 
 int raft_peers_set_map(struct raft_peers *peers, const struct cluster_map *map)
 {
-    int rc;
-
-    (void)pthread_mutex_lock(&peers->map_lock);
-    rc = peers->is_closed ? 0 : set_map_locked(peers, map);
-    (void)pthread_mutex_unlock(&peers->map_lock);
-    return rc;
+    LOCK_GUARD(&peers->map_lock);
+    return peers->is_closed ? 0 : set_map_locked(peers, map);
 }
 
 /* ---------------------------------------------------------------- receiving */

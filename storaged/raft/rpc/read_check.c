@@ -38,6 +38,7 @@
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/raft.pb-c.h"
 #include "proto/services.pb-c.h"
@@ -534,14 +535,13 @@ static bool try_wait(struct read_check *check, struct read_request *request)
 {
     bool is_running;
 
-    (void)pthread_mutex_lock(&check->lock);
+    LOCK_GUARD(&check->lock);
     is_running = check->is_running;
     if (is_running) {
         append_locked(check, request);
         choose_locked(check, request, n_needed(&request->view));
         query_wanted_locked(check);
     }
-    (void)pthread_mutex_unlock(&check->lock);
     return is_running;
 }
 
