@@ -156,7 +156,7 @@ void raft_log_allow_redo(struct raft_log *log)
 
 int raft_log_begin(struct raft_log *log)
 {
-    assert(!log->in_turn);
+    assert(!log->in_turn || log->failed);
     if (raft_log_has_failed(log)) {
         return -EIO;
     }

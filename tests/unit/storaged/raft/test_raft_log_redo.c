@@ -428,6 +428,19 @@ START_TEST(a_rollback_by_sqlite_stops_the_log)
 }
 END_TEST
 
+/* The log thread may begin a turn before it learns that a starting replica has
+ * failed in one. */
+START_TEST(a_turn_after_a_failed_one_is_refused)
+{
+    const struct raft_saved joining = { .replica = 12 };
+
+    ck_assert_int_eq(raft_log_begin(raft_log), 0);
+    ck_assert_int_eq(meta_sql_exec(&raft_log->sql, "PRAGMA query_only=1"), 0);
+    ck_assert_int_eq(raft_log_add(raft_log, N_GROUPS, &joining), -EIO);
+    ck_assert_int_eq(raft_log_begin(raft_log), -EIO);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("raft_log_redo");
@@ -453,6 +466,7 @@ int main(void)
     tcase_add_test(tcase, turns_are_durable_if_the_redo_log_cannot_be_opened);
     tcase_add_test(tcase, a_failed_write_stops_the_log_and_loses_only_its_turn);
     tcase_add_test(tcase, a_rollback_by_sqlite_stops_the_log);
+    tcase_add_test(tcase, a_turn_after_a_failed_one_is_refused);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
