@@ -1,4 +1,37 @@
-/* The appending side of a segment set: reservations, runs and writeback. */
+/* Decides where in the segments each record is written.
+ *
+ * block_store_put() stores one block in these steps:
+ *
+ * 1. segment_set_reserve() takes the set's lock, and place_locked() chooses a
+ *    place. If the block's object has an open run with room, that is the next
+ *    place of the run. Otherwise it is the tail of the active segment, where
+ *    open_run_locked() may begin a run. A full segment is replaced first; that
+ *    releases the lock, so the choice starts over.
+ * 2. The caller writes the record without the lock, while other writers fill
+ *    the places around it. The reservation keeps the segment's file open.
+ * 3. segment_set_complete() ends the reservation and marks the segment dirty.
+ *    After every few MiB, the flusher calls segment_set_start_writeback(), so
+ *    that the next sync has little to write.
+ * 4. The block is durable only after the next segment_set_sync(). Writers
+ *    finish in any order, so a sync vouches only for the part of a segment
+ *    below its first reservation or open run: segment_set_completed_locked().
+ *
+ * What can go wrong:
+ *
+ * - No segment can be created or opened. Nothing has been reserved, and the put
+ *   fails.
+ * - The write fails. cancel() truncates the file if the reservation is its
+ *   last, and erases the place otherwise. If that fails too, the remains are
+ *   only logged. After a bad sector, the caller seals the segment and tries
+ *   again in a new one.
+ * - The writer of an object stops in the middle of a run.
+ *   segment_set_close_runs() closes the run once it has expired. Its rest is
+ *   reused if nothing follows it, and otherwise remains a hole.
+ * - Writeback fails, or too many ranges are waiting for it. Both are ignored
+ *   here, because the next sync writes the data and reports any error.
+ * - The process or the machine stops. Beyond the synced part, a segment may
+ *   then hold any mixture of whole records, torn ones and holes. The next start
+ *   keeps the records whose checksums match (recovery.h). */
 #include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -35,6 +68,7 @@ static void open_run_locked(struct segment_set *set,
     uint32_t end = MIN(direct_align(from + wanted) + PADDING_SIZE,
                        set->size_max & ~(DIRECT_ALIGN - 1));
 
+    assert(run->segment == NULL && !set->is_trimming);
     /* The start of a segment is no sign of another writer. */
     if (wanted == size || from == 0 || end < from + 2 * size) {
         return;
@@ -58,6 +92,7 @@ static void close_run_locked(struct segment_set *set, struct object_run *run)
     struct segment *segment = run->segment;
 
     assert(!segment->removed && segment->n_runs > 0);
+    assert(run->next <= run->end && segment->n_users >= segment->n_runs);
     if (run->end == segment->tail) {
         run->end = run->next;
         segment->tail = run->next;
@@ -122,6 +157,7 @@ static void advance(struct reservation *reservation,
                     uint32_t *writeback_end,
                     bool ends_page)
 {
+    assert(!reservation->is_direct || reservation->size % DIRECT_ALIGN == 0);
     reservation->offset = reservation->is_direct ? direct_align(*next) : *next;
     *next = reservation->offset + reservation->size;
     if (ends_page || *next >= *writeback_end + WRITEBACK_SIZE) {
@@ -143,6 +179,7 @@ static int place_locked(struct segment_set *set,
     bool is_first = false;
     bool is_last;
 
+    assert(reservation->segment == NULL);
     if (run != NULL && run->segment != NULL) {
         /* Writing a page again would cost the running sync one more seek. */
         uint32_t next = run->is_flushed ? direct_align(run->next) : run->next;
@@ -230,6 +267,7 @@ int segment_set_reserve(struct segment_set *set,
     if (rc != 0) {
         return rc;
     }
+    assert(ret_reservation->offset + size <= set->size_max);
     ret_reservation->segment->n_users++;
     TAILQ_INSERT_TAIL(&set->reservations, ret_reservation, link);
     if (run != NULL) {
@@ -249,6 +287,7 @@ static bool cut_off(struct segment_set *set,
     struct segment *segment = reservation->segment;
 
     LOCK_GUARD(&set->lock);
+    assert(segment->fd >= 0);
     if (reservation->offset + reservation->size != segment->tail ||
         ftruncate(segment->fd, (off_t)reservation->offset) < 0) {
         return false;
@@ -284,7 +323,7 @@ bool segment_set_complete(struct segment_set *set,
         cancel(set, reservation);
     }
     LOCK_GUARD(&set->lock);
-    assert(!reservation->segment->removed);
+    assert(!reservation->segment->removed && reservation->segment->n_users > 0);
     TAILQ_REMOVE(&set->reservations, reservation, link);
     segment_set_mark_dirty_locked(set, reservation->segment);
     reservation->segment->n_users--;
@@ -362,6 +401,7 @@ void segment_set_start_writeback(struct segment_set *set)
 
     (void)pthread_mutex_lock(&set->lock);
     n = set->n_writebacks;
+    assert(n <= WRITEBACKS_MAX);
     memcpy(ranges, set->writebacks, n * sizeof *ranges);
     set->n_writebacks = 0;
     (void)pthread_mutex_unlock(&set->lock);

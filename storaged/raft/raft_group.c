@@ -1,6 +1,41 @@
 /* The life cycle of a group, its log and its snapshots. Steps are in
  * raft_step.c, messages in raft_receive.c, membership changes and reads in
- * raft_change.c. */
+ * raft_change.c. G1 to G22 are explained in raft_group_internal.h.
+ *
+ * One entry passes through the leader in these steps, each of which runs
+ * between group_enter() and group_leave():
+ *
+ * 1. raft_group_submit() gives the entry to libraft. group_append() adds it to
+ *    the log in memory, passes a write with the next serial number to
+ *    `persist`, and passes the messages for the followers to `send`. The disk
+ *    and the network work at the same time.
+ * 2. raft_group_persisted() reports that the write is durable. Only now does
+ *    report_entries() let libraft count the leader's own copy. A follower
+ *    acknowledges its copy at the same point.
+ * 3. raft_group_receive() delivers those acknowledgements. Once a majority has
+ *    the entry, group_follow_up() passes it to `apply`, once and in order.
+ * 4. raft_group_release() frees the data of the entry when memory is short.
+ *    When the state machine is durable beyond it, raft_group_snapshot() records
+ *    that, and drops all but the latest entries from the log.
+ *
+ * What can go wrong:
+ *
+ * - This replica is not the leader. The submission is refused with -EAGAIN, and
+ *   nothing has changed.
+ * - A message is lost. raft_group_tick() sends heartbeats, whose replies make
+ *   the leader send the entries again. On a follower that receives nothing, it
+ *   starts an election.
+ * - The leader is deposed before the commit. Its successor either commits the
+ *   entry or replaces it, so the submitter must compare the term of what is
+ *   applied at that index. The write of a replaced entry may still complete;
+ *   stored_here() does not count it for the replacement.
+ * - A follower needs entries that have been dropped. `install` has it fetch a
+ *   copy of the state machine, and raft_group_installed() records the copy. It
+ *   applies nothing until that record is durable (finish_install()).
+ * - Memory runs out within a step, or libraft and the log disagree. The replica
+ *   fails, and group_enter() refuses all further work.
+ * - The process stops, or the replica has failed. raft_group_new() continues
+ *   from the disk, which has every vote and entry that was acknowledged. */
 #include "storaged/raft/raft_group.h"
 
 #include <assert.h>
@@ -57,6 +92,7 @@ static void adapt_election_timeout(struct raft_group *group)
 
 int group_leave(struct raft_group *group, int rc)
 {
+    assert(group->is_busy);
     if (group->failed == 0 && GUARD(G22)) {
         adapt_election_timeout(group);
     }
@@ -128,6 +164,7 @@ static void write_next_term(struct raft_group *group, uint64_t term)
                                 .term = term + 1,
                                 .vote = group->replica };
 
+    assert(group->is_busy);
     group->vote_serial = write.serial;
     group->config.ops->persist(group->config.context, &write);
 }
@@ -160,6 +197,7 @@ static int start(struct raft_group *group, const struct raft_saved *saved)
     struct raft_entry *entries;
     int rc = start_entries(group, &entries);
 
+    assert(group->is_busy && group->serial == 0);
     if (rc != 0) {
         return rc;
     }
@@ -306,6 +344,7 @@ int raft_group_submit(struct raft_group *group,
     index = entry_list_last(&group->log) + 1;
     rc = group_append(group, ENTRY_OPS, data);
     if (rc == 0) {
+        assert(entry_list_last(&group->log) == index);
         *ret_index = index;
         *ret_term = entry_list_term(&group->log, index);
         rc = group_follow_up(group);
@@ -318,6 +357,7 @@ static uint64_t step_due_ms(const struct raft_group *group)
 {
     uint64_t timeout = raft_timeout(&group->raft);
 
+    assert(group->ticked_ms <= group->now_ms);
     if (timeout <= group->ticked_ms) { /* G11 */
         timeout = group->ticked_ms + group->config.heartbeat_ms;
     }
@@ -338,6 +378,7 @@ static void forget_leader(struct raft_group *group)
 {
     struct raft *raft = &group->raft;
 
+    assert(raft->state == RAFT_FOLLOWER);
     if (raft->follower_state.current_leader.address != NULL && GUARD(G13)) {
         raft_free(raft->follower_state.current_leader.address);
         raft->follower_state.current_leader.address = NULL;
@@ -351,6 +392,7 @@ static void enter_next_term(struct raft_group *group)
     struct raft *raft = &group->raft;
     struct raft_members members;
 
+    assert(raft->state == RAFT_FOLLOWER);
     group_members(group, &members);
     if (!group_is_sole_voter(group, &members) || group->installing ||
         raft->last_stored < entry_list_last(&group->log) || !GUARD(G17)) {
@@ -396,6 +438,7 @@ static uint64_t stored_here(const struct raft_group *group)
 {
     uint64_t index = entry_list_last(&group->log);
 
+    assert(group->persisted <= group->serial);
     while (index >= group->log.first &&
            entry_list_get(&group->log, index)->serial > group->persisted) {
         index--;
@@ -412,6 +455,8 @@ static int finish_install(struct raft_group *group)
         &event.persisted_snapshot.metadata;
     int rc = raft_message_members(&install->members, &metadata->configuration);
 
+    assert(group->installing && group->install_serial <= group->persisted);
+    assert(group->install_applied >= install->index);
     if (rc != 0) {
         return group_fail(group, rc, "out of memory for a snapshot");
     }
@@ -434,6 +479,7 @@ static int report_entries(struct raft_group *group)
     struct raft_event event = { .type = RAFT_PERSISTED_ENTRIES };
     uint64_t index = stored_here(group);
 
+    assert(group->is_busy);
     if (group->installing || index < group->log.first ||
         index <= group->raft.last_stored) {
         return 0;
@@ -478,6 +524,7 @@ static uint64_t trailing_of(const struct raft_group *group,
     uint64_t bytes = 0;
     uint64_t n = 0;
 
+    assert(index >= group->log.first && index <= entry_list_last(&group->log));
     while (n < n_max && index - n >= group->log.first) {
         bytes += entry_list_get(&group->log, index - n)->size;
         if (config->trailing_bytes > 0 && bytes > config->trailing_bytes) {
@@ -497,6 +544,7 @@ static int make_pointer(const struct raft_group *group,
 {
     const struct log_entry *change = entry_list_change(&group->log, index);
 
+    assert(index >= group->snapshot.index);
     *ret_pointer = group->snapshot;
     ret_pointer->index = index;
     ret_pointer->term = entry_list_term(&group->log, index);
@@ -519,6 +567,8 @@ static int take_snapshot(struct raft_group *group,
     struct raft_snapshot_ref pointer;
     int rc = group_batch_flush(group); /* its entries may be trimmed */
 
+    assert(!group->installing && index <= group->delivered);
+    assert(index <= group->raft.last_stored); /* G6 */
     if (rc == 0) {
         rc = make_pointer(group, index, &pointer);
     }

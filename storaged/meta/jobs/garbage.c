@@ -1,3 +1,36 @@
+/* Deletes the objects that nothing refers to. garbage.h explains why such an
+ * object can never be needed again.
+ *
+ * An op drops the last reference to an object, and garbage_wake() has pass()
+ * run. After ending expired holds, loans and trash entries, which can make more
+ * garbage, the pass takes the object through these steps:
+ *
+ * 1. read_portion() reads it with the next GARBAGE_BATCH objects, by id.
+ * 2. confirm_portion() has a majority of the shard's replicas confirm that it
+ *    is garbage.
+ * 3. list_objects() lists it for each node of its partition, including the
+ *    spares, and send_deletions() calls those nodes in parallel.
+ * 4. settle_portion() notes the replies. Once all nodes have deleted their
+ *    blocks, forget_objects() has the shard forget the object. Until then the
+ *    database lists it as garbage, so no failure makes a deletion get lost.
+ *
+ * What can go wrong:
+ *
+ * - The leader's database is damaged, or too few replicas reply. The object is
+ *   not confirmed, and nothing is deleted. The next pass tries again.
+ * - A node fails or does not reply. target_failed() has it skipped for a
+ *   growing time. Its objects go into the list `waiting`, with the nodes that
+ *   have replied, so that later passes call only the others.
+ * - A node is dead or removed. target_at() leaves it out, and the object is
+ *   forgotten without it. If the node returns, it finds the blocks itself.
+ * - The map changes, or another replica becomes the leader. The noted replies
+ *   are lost, and all steps are repeated. Deleting twice does no harm, even if
+ *   two replicas act as leader at once.
+ * - A backup needs the objects. After garbage_hold_packs(), passes end
+ *   before step 2 until the hold is over.
+ * - A delayed op names the object after step 4. The shard remembers forgotten
+ *   objects, and later refuses them like orphans (note_mark()), so the object
+ *   is not added again. */
 #include "storaged/meta/jobs/garbage.h"
 
 #include <assert.h>
@@ -55,6 +88,8 @@ struct waiting {
     uint32_t answered; /* bit i: node i of the partition's list has replied */
 };
 
+static_assert(PLACEMENT_WIDTH_MAX <= 32, "`answered` has a bit for each node");
+
 /* Ascending object ids. */
 struct waiting_list {
     struct waiting *items; /* owned */
@@ -101,6 +136,7 @@ static struct target *target_at(struct garbage *garbage,
     const struct cluster_node *node;
     struct object_id id;
 
+    assert(place < placement_width(map->placement));
     object_id_decode(object->object, &id);
     node = cluster_map_node(map, placement_nodes(map->placement, &id)[place]);
     return node == NULL || node->is_dead ? NULL
@@ -112,6 +148,7 @@ static struct target *target_at(struct garbage *garbage,
 static int waiting_append(struct waiting_list *list,
                           const struct waiting *waiting)
 {
+    assert(list->n < WAITING_MAX);
     if (ARRAY_RESERVE(&list->items, &list->capacity, list->n + 1) != 0) {
         return -ENOMEM;
     }
@@ -126,6 +163,7 @@ static uint32_t waiting_answers(struct garbage *garbage,
     const struct waiting_list *list = &garbage->waiting;
     int order = -1;
 
+    assert(garbage->waiting_index <= list->n);
     while (garbage->waiting_index < list->n) {
         order = memcmp(&list->items[garbage->waiting_index].garbage, object,
                        sizeof *object);
@@ -167,6 +205,7 @@ static void call_done(struct rpc_call *call)
     struct target *target = call->context;
     int rc = call->rc;
 
+    assert(target->calling && target->garbage->n_calls > 0);
     if (rc == 0) {
         const Gabion__DeleteObjectsReply *reply =
             (const Gabion__DeleteObjectsReply *)call->reply;
@@ -188,6 +227,7 @@ static void call_start(struct garbage *garbage, struct target *target)
 {
     Gabion__DeleteObjectsRequest request = GABION__DELETE_OBJECTS_REQUEST__INIT;
 
+    assert(!target->calling && target->retry_ms == 0);
     request.cluster = garbage->map->id;
     request.n_object = target->n_objects;
     request.object = target->objects;
@@ -210,6 +250,7 @@ static bool list_objects(struct garbage *garbage)
     uint32_t width = placement_width(garbage->map->placement);
     bool any = false;
 
+    assert(garbage->n_calls == 0);
     for (size_t i = 0; i < garbage->map->n_nodes; i++) {
         garbage->targets[i].n_objects = 0;
     }
@@ -266,6 +307,7 @@ static int confirm_portion(struct garbage *garbage)
     size_t n_kept = 0;
     int rc;
 
+    assert(garbage->n_objects <= GARBAGE_BATCH);
     for (size_t i = 0; i < garbage->n_objects; i++) {
         if (garbage->answered[i] == 0) {
             struct verdict_claim *claim = &garbage->claims[n_claims++];
@@ -286,6 +328,7 @@ static int confirm_portion(struct garbage *garbage)
         garbage->objects[n_kept] = garbage->objects[i];
         garbage->answered[n_kept++] = garbage->answered[i];
     }
+    assert(next == garbage->claims + n_claims);
     garbage->n_objects = n_kept;
     return 0;
 }
@@ -330,6 +373,7 @@ static int settle_portion(struct garbage *garbage)
     size_t n_ids = 0;
     int rc = 0;
 
+    assert(garbage->n_calls == 0);
     for (size_t i = 0; i < garbage->n_objects && rc == 0; i++) {
         struct waiting waiting = { .garbage = garbage->objects[i] };
 
@@ -437,6 +481,7 @@ static int follow_map(struct garbage *garbage)
     struct target *targets = NULL;
     int rc = 0;
 
+    assert(garbage->n_calls == 0 && garbage->next.n == 0);
     if (garbage->map == NULL || map->version != garbage->map->version) {
         rc = make_targets(garbage, map, &targets);
     }
@@ -594,6 +639,7 @@ static void close_job(void *state)
 {
     struct garbage *garbage = state;
 
+    assert(garbage->n_calls == 0);
     if (garbage->queue != NULL) {
         rpc_queue_free(garbage->queue);
     }

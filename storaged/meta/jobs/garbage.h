@@ -9,13 +9,7 @@
  * therefore never becomes live again. The leader's database may be damaged, so
  * a majority of the replicas must confirm each object first (verdict_quorum.h).
  *
- * One thread, which works only while this replica is the leader. Two replicas
- * that both act as leader do not interfere with each other. A pass processes
- * all garbage in batches. Each batch is sent, in parallel, to every node in its
- * partitions' lists. An object is forgotten once all its nodes have replied. A
- * node that fails is retried with exponential backoff, up to
- * GARBAGE_BACK_OFF_MAX_MS. Its objects wait while the others proceed, and the
- * collector remembers which nodes have already replied for a waiting object. */
+ * One thread, which works only while this replica is the leader. */
 #pragma once
 
 #include "storaged/meta/shard/shard_job.h"

@@ -1,8 +1,42 @@
-/* Nodes are queried in parallel, with one RPC in flight per node. The objects
- * in a request follow from the state and order of the batch, and only that
- * node's reply changes this state. So no list has to be kept for each RPC. */
+/* Repairs a batch of objects. The leader only directs the work: the blocks
+ * travel between the nodes that store them.
+ *
+ * An object that has lost a block is repaired in these steps:
+ *
+ * 1. heal_work_locate() queries the homes of the object's blocks, and
+ *    objects_checked() notes what each has. If a home lacks its block,
+ *    widen_search() queries the spares. If there are still too few blocks for a
+ *    rebuild, it queries all other nodes.
+ * 2. heal_work_restore() marks as `wanted` the missing blocks that can be
+ *    copied from another node, or rebuilt from k others (find_restorable()).
+ * 3. restore_on() sends each home a list of its wanted blocks. The home fetches
+ *    or rebuilds them, and syncs before it replies.
+ * 4. blocks_restored() adds them to `home`. If that is now complete, healer.c
+ *    has the shard unmark the object. Nothing here deletes a block.
+ *
+ * Nodes are called in parallel, with one RPC in flight for each. The content of
+ * a request follows from the state and order of the batch, and only that node's
+ * reply changes this state. So no list has to be kept for each RPC.
+ *
+ * What can go wrong:
+ *
+ * - A node fails, times out or sends a malformed reply. It is skipped for a
+ *   while (heal_nodes.h). Its blocks count as unknown, not as lost. An object
+ *   that needs them is tried last, by restore_doubtful().
+ * - A node's map has another layout. wait_for_map() has the query repeated for
+ *   BEHIND_MS_MAX, and then treats the node as failed.
+ * - Nodes have a block for only some stripes. note_partial() records which, and
+ *   the stripes that have k blocks are restored even if others are lost.
+ * - A home is slow. It gets small requests, and only while no other node makes
+ *   progress (restore_on_slow()).
+ * - New damage is reported. restore_wanted() waits for its calls, and returns
+ *   -EINTR so that the healer can assess the damage first.
+ * - A block cannot be restored, or the leader changes. The object stays marked,
+ *   and a later round starts again from step 1. Objects are immutable, so it
+ *   does no harm to restore a block twice. */
 #include "storaged/meta/jobs/heal_work.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -188,6 +222,7 @@ static void note_held(const struct heal_work *work,
     int place = place_of(work, object, node);
     uint32_t home = place >= 0 && place < (int)EC_BLOCKS_MAX ? 1u << place : 0;
 
+    assert(object->scope == work->scope && object->wanted == 0);
     held &= heal_object_all(object);
     object->no_reply &= ~home;
     object->home |= held & home;
@@ -225,6 +260,7 @@ static int note_partial(const struct heal_work *work,
         partial->n_stripes = n_stripes;
         object->partial = partial;
     }
+    assert(partial->n_stripes == n_stripes);
     if (partial->n_holders == 0 ||
         partial->holders[partial->n_holders - 1] != node) {
         if (partial->n_holders == EC_BLOCKS_MAX) {
@@ -278,6 +314,7 @@ static int objects_checked(struct heal_node *node,
             asked[n++] = &work->objects[i];
         }
     }
+    assert(n == node->n_requested);
     for (size_t i = 0; i < reply->n_partial && rc == 0; i++) {
         const Gabion__PartialBlock *block = reply->partial[i];
 
@@ -297,6 +334,7 @@ static bool check_node(struct heal_work *work,
     struct wire_object wires[HEAL_BATCH];
     Gabion__StoredObject *messages[HEAL_BATCH];
 
+    assert(!node->is_calling && node->survey != work->survey);
     for (size_t i = 0; i < work->n; i++) {
         if (is_asked(work, &work->objects[i], node->id)) {
             messages[request.n_object] =
@@ -327,6 +365,7 @@ static int check_nodes(struct heal_work *work, bool sync)
     bool is_done = false;
     int rc = 0;
 
+    assert(!heal_nodes_are_calling(work->nodes));
     work->survey++;
     while (rc == 0 && !is_done) {
         is_done = true;
@@ -353,6 +392,7 @@ static int widen_search(struct heal_work *work, enum heal_scope scope)
 {
     bool is_needed = false;
 
+    assert(scope > work->scope);
     for (size_t i = 0; i < work->n; i++) {
         if (needs_round(&work->objects[i], scope)) {
             work->objects[i].scope = scope;
@@ -375,6 +415,7 @@ int heal_work_locate(struct heal_work *work, bool sync)
 {
     int rc;
 
+    assert(work->n <= HEAL_BATCH);
     heal_work_clear(work);
     for (size_t i = 0; i < work->n; i++) {
         struct heal_object *object = &work->objects[i];
@@ -454,6 +495,7 @@ static void list_skipped(const struct heal_object *object,
                            ? 0
                            : object->no_reply;
 
+    assert(object->sources[block->index] == 0);
     block->skipped = calloc(n_words, sizeof *block->skipped);
     if (block->skipped == NULL) {
         return;
@@ -472,6 +514,7 @@ static void add_block(struct batch *batch,
 {
     size_t i = batch->request.n_block++;
 
+    assert(i < BATCH_BLOCKS && (object->home & 1u << index) == 0);
     gabion__restored_block__init(&batch->blocks[i]);
     batch->blocks[i].object = to_wire(object, &batch->objects[i]);
     batch->blocks[i].index = index;
@@ -524,6 +567,7 @@ static int blocks_restored(struct heal_node *node,
             }
         }
     }
+    assert(n == node->n_requested);
     return 0;
 }
 
@@ -533,6 +577,7 @@ static bool restore_on(struct heal_work *work, struct heal_node *node)
     struct batch batch = { .request = GABION__RESTORE_BLOCKS_REQUEST__INIT,
                            .bytes_max = batch_bytes_max(work, node) };
 
+    assert(!node->is_calling);
     for (size_t i = 0; i < work->n && !is_full(&batch); i++) {
         const struct heal_object *object = &work->objects[i];
 
@@ -570,6 +615,7 @@ static uint32_t find_wanted(const struct heal_work *work,
     uint32_t width = placement_width(work->placement);
     uint32_t wanted = 0;
 
+    assert((restorable & object->home) == 0);
     for (uint32_t i = 0; i < object->stored.k + object->stored.m && i < width;
          i++) {
         if ((restorable & 1u << i) != 0 &&
@@ -597,6 +643,7 @@ static int restore_on_slow(struct heal_work *work)
     size_t n;
     struct heal_node *nodes = heal_nodes_all(work->nodes, &n);
 
+    assert(!heal_nodes_are_calling(work->nodes));
     for (size_t i = 0; i < n; i++) {
         if (heal_node_is_slow(&nodes[i])) {
             (void)restore_on(work, &nodes[i]);
@@ -612,6 +659,7 @@ static int restore_wanted(struct heal_work *work)
     bool is_done = false;
     int rc = 0;
 
+    assert(!heal_nodes_are_calling(work->nodes));
     work->has_progressed = false;
     while (rc == 0 && !is_done) {
         if (work->has_progressed && work->should_yield(work->context)) {
@@ -638,6 +686,7 @@ static int restore_wanted(struct heal_work *work)
  * these objects go last and singly, up to the first failure. */
 static int restore_doubtful(struct heal_work *work)
 {
+    assert(!heal_nodes_are_calling(work->nodes));
     for (size_t i = 0; i < work->n; i++) {
         work->objects[i].wanted = 0;
     }

@@ -1,9 +1,40 @@
+/* The leader's shared leases ("shares") and their recalls.
+ *
+ * Session A caches an inode, and session B changes it:
+ *
+ * 1. A's read calls shared_leases_grant(), which records a share.
+ * 2. B's op is applied without delay, and calls shared_leases_change().
+ *    recall_locked() gives A's share the next of A's recall numbers, and B gets
+ *    a wait for that number (recall_waits.h). A session that reads the new
+ *    state inherits the wait, through shared_leases_observe().
+ * 3. shared_leases_take_news() names A, whose poll is answered from
+ *    shared_leases_list_recalled(). Meanwhile, shared_leases_check() holds B's
+ *    reply.
+ * 4. A invalidates its cache and polls again. shared_leases_acknowledge() frees
+ *    the share unless it was granted again, and B's reply is sent.
+ *
+ * What can go wrong:
+ *
+ * - A's read overlaps the change. grant_locked() finds that in `changed`, and
+ *   grants nothing.
+ * - The recall is lost. Every reply to a poll repeats all unacknowledged ones.
+ * - A is dead or unreachable. B waits until the end of the term that A had at
+ *   the recall, after which A does not use its cache.
+ * - A polls, but does not acknowledge. shared_leases_renew() soon denies it
+ *   further terms, so that it cannot delay every change.
+ * - A has too many recalls or shares, or memory runs out. recall_all_locked()
+ *   recalls all its shares with one number, which needs no memory.
+ * - The leader changes. Held replies fail with -EREMCHG. The new leader knows
+ *   no shares, so shared_leases_lead() recalls everything. Its numbers begin
+ *   with its Raft term, so an old acknowledgement releases nothing. */
 #include "storaged/meta/session/shared_leases.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 
 #include "common/array.h"
@@ -79,6 +110,7 @@ struct shared_leases {
 static uint64_t *changed_of(const struct shared_leases *shared_leases,
                             uint64_t ino)
 {
+    assert(shared_leases->changed != NULL);
     return &shared_leases->changed[hash_u64(ino) % CHANGED_SLOTS];
 }
 
@@ -177,6 +209,7 @@ static struct share *add_share_locked(struct shared_leases *shared_leases,
     struct share *first = find_ring_locked(shared_leases, ino);
     struct share *share = malloc(sizeof *share);
 
+    assert(holder->n_shares < SHARED_LEASES_PER_SESSION_MAX);
     if (share == NULL) {
         return NULL;
     }
@@ -205,6 +238,7 @@ static void free_share_locked(struct shared_leases *shared_leases,
     bool is_first = find_ring_locked(shared_leases, share->ino) == share;
     struct share *next = share->next;
 
+    assert(share->holder->n_shares > 0 && next->previous == share);
     hash_table_remove(is_first ? &shared_leases->by_ino
                                : &shared_leases->by_holder,
                       &share->link);
@@ -226,6 +260,7 @@ static bool is_released(const struct share *share)
 {
     const struct holder *holder = share->holder;
 
+    assert(share->granted <= holder->last && share->recalled <= holder->last);
     return share->granted < holder->ended ||
            (share->granted < share->recalled &&
             share->recalled <= holder->acked);
@@ -268,6 +303,7 @@ int shared_leases_take_news(struct shared_leases *shared_leases,
 /* Keep only the latest `n` of the recalled inodes. */
 static void trim_inos(struct holder *holder, size_t n)
 {
+    assert(n <= holder->n_inos);
     if (n == 0) {
         free(holder->inos);
         holder->inos = NULL;
@@ -291,6 +327,7 @@ static void recall_locked(struct shared_leases *shared_leases,
 {
     struct holder *holder = share->holder;
 
+    assert(share->recalled <= share->granted);
     if (holder->n_inos == SHARED_LEASE_RECALLS_MAX ||
         ARRAY_GROW(&holder->inos, holder->n_inos) != 0) {
         recall_all_locked(shared_leases, holder);
@@ -309,6 +346,7 @@ static void end_all_locked(struct shared_leases *shared_leases,
 {
     struct share *next = LIST_FIRST(&holder->shares);
 
+    assert(holder->all >= holder->ended);
     holder->ended = holder->all;
     while (next != NULL) {
         struct share *share = next;
@@ -327,6 +365,7 @@ static void acknowledge_locked(struct shared_leases *shared_leases,
     bool ends_all = holder->all > holder->acked && holder->all <= number;
     size_t n_left = (size_t)(holder->last - number);
 
+    assert(number > holder->acked && number <= holder->last);
     holder->acked = number;
     if (ends_all) {
         end_all_locked(shared_leases, holder);
@@ -358,32 +397,26 @@ void shared_leases_acknowledge(struct shared_leases *shared_leases,
     }
 }
 
-static void list_recalled(const struct holder *holder,
-                          struct shared_leases_recalled *ret_recalled)
+int shared_leases_list_recalled(struct shared_leases *shared_leases,
+                                uint64_t session,
+                                struct shared_leases_recalled *ret_recalled)
 {
+    const struct holder *holder;
+
+    LOCK_GUARD(&shared_leases->lock);
+    holder = find_holder_locked(shared_leases, session);
+    if (holder == NULL) {
+        return shared_leases->changed != NULL ? -ESTALE : -EREMCHG;
+    }
+    assert(holder->n_inos == holder->last - MAX(holder->all, holder->acked));
+    assert(holder->n_inos <= SHARED_LEASE_RECALLS_MAX);
     ret_recalled->number = holder->last;
     ret_recalled->is_all = holder->all > holder->acked;
     ret_recalled->n_inos = ret_recalled->is_all ? 0 : holder->n_inos;
     for (size_t i = 0; i < ret_recalled->n_inos; i++) {
         ret_recalled->inos[i] = holder->inos[i];
     }
-}
-
-int shared_leases_list_recalled(struct shared_leases *shared_leases,
-                                uint64_t session,
-                                struct shared_leases_recalled *ret_recalled)
-{
-    const struct holder *holder;
-    int rc = 0;
-
-    LOCK_GUARD(&shared_leases->lock);
-    holder = find_holder_locked(shared_leases, session);
-    if (holder != NULL) {
-        list_recalled(holder, ret_recalled);
-    } else {
-        rc = shared_leases->changed != NULL ? -ESTALE : -EREMCHG;
-    }
-    return rc;
+    return 0;
 }
 
 /* ----------------------------------------------------------------- holders */
@@ -394,6 +427,7 @@ static struct holder *add_holder_locked(struct shared_leases *shared_leases,
 {
     struct holder *holder = calloc(1, sizeof *holder);
 
+    assert(shared_leases->changed != NULL);
     if (holder != NULL) {
         holder->session = session;
         holder->until_ms = shared_leases->mono_ms() + SHARED_LEASE_TERM_MS;
@@ -410,6 +444,7 @@ static void remove_holder_locked(struct shared_leases *shared_leases,
 {
     recall_all_locked(shared_leases, holder);
     end_all_locked(shared_leases, holder);
+    assert(holder->n_shares == 0);
     hash_table_remove(&shared_leases->holders, &holder->link);
     free(holder);
 }
@@ -502,6 +537,7 @@ static void change_share_locked(struct shared_leases *shared_leases,
     if (share->recalled <= share->granted) {
         recall_locked(shared_leases, share);
     }
+    assert(share->recalled > share->granted);
     if (waits && !share->holder->is_idle) {
         recall_waits_add(&shared_leases->waits, session, share->holder->session,
                          share->recalled, share->until_ms);
@@ -672,6 +708,7 @@ static void resign_locked(struct shared_leases *shared_leases)
         remove_holder_locked(shared_leases,
                              HASH_ENTRY(link, struct holder, link));
     }
+    assert(count_shares_locked(shared_leases) == 0);
     recall_waits_clear(&shared_leases->waits);
     hash_table_close(&shared_leases->holders);
     hash_table_close(&shared_leases->by_ino);

@@ -1,4 +1,38 @@
-/* Batches requests into log entries, and completes them. */
+/* Batches requests into log entries, and completes them.
+ *
+ * One request passes through the leader in these steps:
+ *
+ * 1. shard_submit() calls enqueue(), which packs the ops and puts the request
+ *    at the end of the queue.
+ * 2. While fewer than SHARD_IN_FLIGHT entries are in flight, propose() moves as
+ *    many queued requests as fit into one entry, and submits it to the Raft
+ *    node. Under load, requests thus share an entry and its sync.
+ * 3. submission_done() learns the entry's index and term on the Raft thread.
+ *    From now on the entry is *placed*, and the Raft node no longer uses it.
+ * 4. Once a majority has synced the entry, the apply thread (shard_apply.c)
+ *    applies it to the database and calls shard_end_applied().
+ * 5. end_with_results() calls `done` of each request with its part of the
+ *    results. An op that the state machine has refused is such a result too.
+ *
+ * A request is in the queue or in one entry. The thread that takes it out of
+ * both, under the lock, completes it without the lock, so `done` runs once.
+ *
+ * What can go wrong:
+ *
+ * - The shard is stopping, this replica is not the leader, the request is too
+ *   large, or memory runs out. enqueue() or propose() fails the request, which
+ *   has had no effect.
+ * - The Raft node refuses the entry. submission_done() fails its requests, and
+ *   proposes the next ones.
+ * - The replica loses the leadership or stops. shard_end_all() fails all
+ *   requests, although the next leader may still commit those in flight. A
+ *   client repeats its ops with the same sequence numbers, so they take effect
+ *   once. An entry that is not placed yet is left to submission_done() to free.
+ * - Another leader's entry is committed at that index. shard_end_applied()
+ *   recognises it by its term, and fails the requests with -EREMCHG.
+ * - The shard is paused for a snapshot. Requests wait in the queue, except that
+ *   shard_pass_finishes() lets transactions end. shard_resume_with() puts its
+ *   request first, and fails it if the term has changed during the pause. */
 #include <assert.h>
 #include <errno.h>
 #include <semaphore.h>
@@ -16,6 +50,7 @@
 
 static void end_one(struct shard_request *request, int rc)
 {
+    assert(rc == 0 || request->results == NULL);
     buf_unref(request->data);
     request->data = NULL;
     request->rc = rc;
@@ -25,6 +60,7 @@ static void end_one(struct shard_request *request, int rc)
 /* Complete a list of requests linked by `next`. Call with no locks held. */
 static void shard_end_requests(struct shard_request *request, int rc)
 {
+    assert(rc < 0);
     while (request != NULL) {
         struct shard_request *next = request->next;
 
@@ -44,6 +80,7 @@ static struct entry *pop_in_flight_locked(struct shard *shard)
 {
     struct entry *entry = shard->in_flight;
 
+    assert(shard->n_in_flight > 0);
     shard->in_flight = entry->next;
     shard->n_in_flight--;
     return entry;
@@ -53,6 +90,7 @@ static struct shard_request *take_queue_locked(struct shard *shard)
 {
     struct shard_request *queue = shard->queue;
 
+    assert(*shard->queue_end == NULL);
     shard->queue = NULL;
     shard->queue_end = &shard->queue;
     return queue;
@@ -76,6 +114,7 @@ void shard_end_all(struct shard *shard, int rc)
             entry_free(entry);
         }
     }
+    assert(shard->n_in_flight == 0);
     *end = take_queue_locked(shard);
     (void)pthread_mutex_unlock(&shard->lock);
     shard_end_requests(all, rc);
@@ -88,6 +127,7 @@ static void end_with_results(struct shard_request *request,
     while (request != NULL) {
         struct shard_request *next = request->next;
 
+        assert(results != NULL || request->n_ops == 0);
         request->results = results;
         results += request->n_ops;
         end_one(request, 0);
@@ -112,6 +152,7 @@ void shard_end_applied(struct shard *shard,
     if (entry == NULL) {
         return;
     }
+    assert(entry->requests != NULL && entry->submission.rc == 0);
     is_ours = entry->submission.index == index &&
               entry->submission.term == term &&
               (results != NULL || entry->n_ops == 0);
@@ -134,6 +175,7 @@ static void submission_done(struct raft_submission *submission)
     bool is_over;
 
     (void)pthread_mutex_lock(&shard->lock);
+    assert(!entry->is_placed);
     entry->is_placed = submission->rc == 0;
     is_over = entry->requests == NULL;
     if (!is_over && submission->rc != 0) {
@@ -192,6 +234,7 @@ static struct entry *entry_new_locked(struct shard *shard)
     size_t n = measure_locked(shard, &n_ops, &size);
     struct buf *data = buf_new(size);
 
+    assert(n > 0 && n_ops <= SHARD_OPS_MAX && size <= RAFT_DATA_MAX);
     if (entry == NULL || data == NULL) {
         free(entry);
         buf_unref(data);
@@ -212,6 +255,7 @@ static struct entry *entry_new_locked(struct shard *shard)
         memcpy(data->data + size, last->data->data, last->data->size);
         size += last->data->size;
     }
+    assert(size == data->size);
     shard->queue = last->next;
     last->next = NULL;
     if (shard->queue == NULL) {
@@ -224,6 +268,7 @@ static void append_in_flight_locked(struct shard *shard, struct entry *entry)
 {
     struct entry **place = &shard->in_flight;
 
+    assert(shard->n_in_flight < SHARD_IN_FLIGHT && entry->requests != NULL);
     while (*place != NULL) {
         place = &(*place)->next;
     }

@@ -1,9 +1,36 @@
-/* Making turns durable, in the redo log or in the database, and keeping the
+/* Makes turns durable, in the redo log or in the database, and keeps the
  * database's files small.
  *
- * Every turn changes the rows at once. While the redo log has records, SQLite's
- * transaction stays open between turns, and loads read from it. A record is a
- * sequence of entries, each a struct entry_header followed by the data. */
+ * The log thread stores the writes of one turn in these steps:
+ *
+ * 1. raft_log_begin() opens a transaction of SQLite, unless one is still open.
+ * 2. raft_log_write() changes the rows at once. log_record() also copies
+ *    appended entries into the next record of the redo log, each as a struct
+ *    entry_header followed by the data.
+ * 3. If that record has all writes of the turn, raft_log_commit() writes and
+ *    syncs only the record. The transaction stays open, and loads read from it.
+ *    Only now may the groups learn that their writes are durable.
+ * 4. A turn with a vote, a truncation or a snapshot, or one that does not fit
+ *    into the redo log, takes commit_transaction() instead. So does
+ *    raft_log_flush(), some seconds after a record. The commit includes all
+ *    recorded turns, and a new salt that voids their records.
+ * 5. raft_log_checkpoint() and raft_log_shrink() run between turns.
+ *
+ * What can go wrong:
+ *
+ * - The process or the machine stops. SQLite rolls back the open transaction,
+ *   and log_replay() repeats the records that have the database's salt. Rows
+ *   and salt change in one commit, so no turn is lost or repeated. A torn last
+ *   record is ignored, because its turn was never reported.
+ * - A durable record is damaged or missing. The replicas may have acknowledged
+ *   its entries, so log_replay() marks the whole log as damaged.
+ * - A write or a sync fails, or the disk is full. The content of the disk is
+ *   then unknown. log_fail() leaves the turn unfinished and makes all later
+ *   calls fail, until the node has stopped its replicas and reopened the log.
+ * - A read fails, and SQLite rolls back the open transaction. The rows then
+ *   lack the recorded turns, so raft_log_has_failed() fails the log too.
+ * - The redo log cannot be opened. Every turn commits the database, which is
+ *   only slower, and open_redo() tries again after REDO_RETRY_MS. */
 #include <assert.h>
 #include <endian.h>
 #include <errno.h>
@@ -58,6 +85,7 @@ static int begin_transaction(struct raft_log *log)
     int rc =
         log->in_transaction ? 0 : meta_sql_run(log_statement(log, LOG_BEGIN));
 
+    assert(!log->failed);
     log->in_transaction = rc == 0;
     return rc;
 }
@@ -68,6 +96,7 @@ static bool open_redo(struct raft_log *log)
 {
     int rc;
 
+    assert(!log->in_turn);
     if (!log->may_open_redo || clock_mono_ms() < log->redo_retry_ms ||
         (log->redo != NULL &&
          (!log->is_salt_used || redo_log_is_in_place(log->redo)))) {
@@ -91,6 +120,7 @@ static int put_new_salt(struct raft_log *log)
     sqlite3_stmt *statement = log_statement(log, LOG_META_PUT);
     uint64_t random;
 
+    assert(log->in_transaction);
     if (getrandom(&random, sizeof random, 0) != sizeof random) {
         return -EIO;
     }
@@ -104,6 +134,7 @@ static int commit_transaction(struct raft_log *log)
 {
     int rc = 0;
 
+    assert(log->in_transaction && !log->in_turn && !log->failed);
     if (open_redo(log) || log->is_salt_used) {
         rc = put_new_salt(log);
     }
@@ -170,6 +201,7 @@ void log_record(struct raft_log *log,
                 uint32_t group,
                 const struct raft_write *write)
 {
+    assert(log->in_turn && (log->redo != NULL || !log->is_recorded));
     if (write == NULL || write->has_vote || write->from != 0 ||
         write->snapshot != NULL) {
         log->is_recorded = false;
@@ -199,6 +231,7 @@ int raft_log_commit(struct raft_log *log)
     if (!log->is_recorded || !log->has_writes) {
         return log_fail(log, commit_transaction(log));
     }
+    assert(log->in_transaction && log->salt != 0);
     log->is_salt_used = true;
     return log_fail(log, redo_log_commit(log->redo));
 }
@@ -215,6 +248,7 @@ static int replay_entry(struct raft_log *log,
     size_t data_size;
     int rc;
 
+    assert(log->in_transaction && log->is_salt_used);
     if (*size < sizeof header) {
         return -EBADMSG;
     }
@@ -258,6 +292,7 @@ int log_replay(struct raft_log *log)
                               " WHERE key = 'redo_salt'), 0)",
                               &salt);
 
+    assert(log->redo == NULL && !log->in_transaction);
     if (rc != 0 || salt == 0) {
         return rc;
     }
@@ -278,6 +313,7 @@ static int checkpoint(struct raft_log *log)
     int code = sqlite3_wal_checkpoint_v2(log->sql.handle, NULL,
                                          SQLITE_CHECKPOINT_PASSIVE, NULL, NULL);
 
+    assert(!log->in_transaction);
     if (code != SQLITE_OK) {
         return meta_sql_fail(log->sql.handle, code);
     }
