@@ -9,6 +9,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/sorted.h"
+
 #include "client/data/log_record.h"
 #include "client/file/file_impl.h"
 #include "client/ledger/ledger.h"
@@ -22,16 +24,7 @@ struct loading {
 
 /* ------------------------------------------------------------------- pieces */
 
-static int compare_piece(const void *key, const void *element)
-{
-    const Gabion__SavedPiece *x = key;
-    const Gabion__SavedPiece *y = *(Gabion__SavedPiece *const *)element;
-
-    if (x->ino != y->ino) {
-        return x->ino < y->ino ? -1 : 1;
-    }
-    return (x->index > y->index) - (x->index < y->index);
-}
+DEFINE_ORDER(by_position, Gabion__SavedPiece *, p, (*p)->ino, (*p)->index);
 
 /* `written` maps ranges of the file to the addresses of their bytes. */
 static int replay_piece(const Gabion__SavedPiece *piece,
@@ -63,10 +56,10 @@ static int replay_pieces(const Gabion__SavedMount *saved,
     int rc = 0;
 
     while (rc == 0 && file->recorded.end < end) {
-        const Gabion__SavedPiece key = { .ino = file->ino,
-                                         .index = file->recorded.end++ };
-        Gabion__SavedPiece *const *piece = bsearch(
-            &key, saved->piece, saved->n_piece, sizeof(void *), compare_piece);
+        Gabion__SavedPiece key = { .ino = file->ino,
+                                   .index = file->recorded.end++ };
+        Gabion__SavedPiece *const *piece =
+            SEARCH(saved->piece, saved->n_piece, by_position, &key);
 
         rc = piece != NULL ? replay_piece(*piece, written, &file->active.holes)
                            : -EBADMSG;
@@ -280,14 +273,7 @@ static int load_file(const struct loading *loading,
     return rc;
 }
 
-static int compare_age(const void *a, const void *b)
-{
-    const Gabion__SavedFile *x = *(Gabion__SavedFile *const *)a;
-    const Gabion__SavedFile *y = *(Gabion__SavedFile *const *)b;
-
-    return (x->dirty_number > y->dirty_number) -
-           (x->dirty_number < y->dirty_number);
-}
+DEFINE_ORDER(by_age, Gabion__SavedFile *, file, (*file)->dirty_number);
 
 static int load_files(const struct loading *loading, struct arena *arena)
 {
@@ -299,7 +285,7 @@ static int load_files(const struct loading *loading, struct arena *arena)
     for (size_t i = 0; i < saved->n_file; i++) {
         files[i] = saved->file[i];
     }
-    qsort(files, saved->n_file, sizeof(void *), compare_age);
+    SORT(files, saved->n_file, by_age);
     write_memory_ignore_limit(loading->store->memory, true);
     for (size_t i = 0; rc == 0 && i < saved->n_file; i++) {
         rc = load_file(loading, files[i]);

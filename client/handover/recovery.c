@@ -24,7 +24,6 @@
  * - The successor crashes too. Only fs_recover_calls() changes the ledger, and
  *   it erases only what the next successor would drop as well. */
 #include <assert.h>
-#include <stdlib.h>
 #include <sys/stat.h>
 
 #include "common/sorted.h"
@@ -68,19 +67,14 @@ void fs_recover_calls(struct ledger *ledger,
 
 /* -------------------------------------------------------------------- locks */
 
-static int compare_handle(const void *number, const void *element)
-{
-    return sorted_compare_u64(
-        number, &(*(Gabion__SavedHandle *const *)element)->number);
-}
+DEFINE_ORDER(by_number, Gabion__SavedHandle *, handle, (*handle)->number);
 
 static Gabion__SavedHandle *find_handle(const Gabion__SavedMount *saved,
                                         uint64_t number)
 {
     Gabion__SavedHandle **found =
-        saved->n_handle > 0 ? bsearch(&number, saved->handle, saved->n_handle,
-                                      sizeof(void *), compare_handle)
-                            : NULL;
+        SEARCH(saved->handle, saved->n_handle, by_number,
+               &(Gabion__SavedHandle){ .number = number });
 
     return found != NULL ? *found : NULL;
 }
@@ -133,9 +127,7 @@ static void assign_locks(struct arena *arena,
 
 static bool is_lost(const Gabion__SavedMount *saved, uint64_t ino)
 {
-    return saved->n_lost_ino > 0 &&
-           bsearch(&ino, saved->lost_ino, saved->n_lost_ino, sizeof ino,
-                   sorted_compare_u64) != NULL;
+    return SEARCH(saved->lost_ino, saved->n_lost_ino, by_u64, ino) != NULL;
 }
 
 /* The inode may be listed already. The later entry adds to the earlier. */
@@ -154,19 +146,15 @@ static void add_open_inode(struct arena *arena,
     inode->content->has_stale_pages = true;
 }
 
-static int compare_inode(const void *ino, const void *element)
-{
-    return sorted_compare_u64(ino,
-                              &(*(Gabion__SavedInode *const *)element)->ino);
-}
+DEFINE_ORDER(by_ino, Gabion__SavedInode *, inode, (*inode)->ino);
 
 /* Each alias has a reference, and gets a FORGET of its own. */
 static void count_aliases(Gabion__SavedMount *saved)
 {
     for (size_t i = 0; i < saved->n_alias && saved->n_inode > 0; i++) {
         Gabion__SavedInode **inode =
-            bsearch(&saved->alias[i]->ino, saved->inode, saved->n_inode,
-                    sizeof(Gabion__SavedInode *), compare_inode);
+            SEARCH(saved->inode, saved->n_inode, by_ino,
+                   &(Gabion__SavedInode){ .ino = saved->alias[i]->ino });
 
         if (inode != NULL) {
             (*inode)->lookups++;
@@ -234,7 +222,7 @@ static void list_losses(struct arena *arena, Gabion__SavedMount *saved)
             inos[n++] = saved->op[i]->ino[0];
         }
     }
-    qsort(inos, n, sizeof *inos, sorted_compare_u64);
+    SORT(inos, n, by_u64);
     saved->lost_ino = inos;
     saved->n_lost_ino = n;
 }

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "common/sorted.h"
 #include "common/thread/lock_guard.h"
 
 #include "client/ledger/ledger_impl.h"
@@ -138,19 +139,12 @@ struct ledger_buffer *ledger_inherit_buffer(struct ledger *ledger)
     return &entry->buffer;
 }
 
-static int compare_keys(const void *a, const void *b)
-{
-    const struct slot_label *x = &(*(struct slot_entry *const *)a)->label;
-    const struct slot_label *y = &(*(struct slot_entry *const *)b)->label;
-
-    if (x->table != y->table) {
-        return x->table < y->table ? -1 : 1;
-    }
-    if (x->major != y->major) {
-        return x->major < y->major ? -1 : 1;
-    }
-    return (x->minor > y->minor) - (x->minor < y->minor);
-}
+DEFINE_ORDER(by_label,
+             struct slot_entry *,
+             entry,
+             (*entry)->label.table,
+             (*entry)->label.major,
+             (*entry)->label.minor);
 
 /* Set element `index` of an array of the field's type. Returns whether the
  * record is valid. */
@@ -226,7 +220,7 @@ Gabion__SavedMount *ledger_read(struct ledger *ledger, struct arena *arena)
             entries[n++] = HASH_ENTRY(link, struct slot_entry, link);
         }
     }
-    qsort(entries, n, sizeof(struct slot_entry *), compare_keys);
+    SORT(entries, n, by_label);
     for (size_t first = 0, end = 0; first < n; first = end) {
         while (end < n &&
                entries[end]->label.table == entries[first]->label.table) {
