@@ -76,8 +76,8 @@ static int check_conflict(struct apply *apply,
 static int check_room(struct apply *apply, uint64_t ino)
 {
     uint64_t n = 0;
-    int rc = meta_db_integer(apply->db, META_FILE_LOCK_COUNT,
-                             (int64_t[]){ (int64_t)ino }, 1, &n);
+    int rc =
+        meta_db_integer(apply->db, META_FILE_LOCK_COUNT, SQL_VALUES(ino), &n);
 
     return rc == 0 && n >= FILE_LOCKS_MAX ? -ENOLCK : rc;
 }
@@ -91,7 +91,7 @@ static bool has_queues(const struct apply *apply)
 static int wake_waiters(struct apply *apply, uint64_t ino)
 {
     int rc = meta_db_integer(apply->db, META_LOCK_WAIT_ANY_READY,
-                             (int64_t[]){ (int64_t)ino }, 1, NULL);
+                             SQL_VALUES(ino), NULL);
 
     if (rc == 0) {
         meta_db_notify_change(apply->db, ino);
@@ -137,8 +137,8 @@ static int insert(struct apply *apply, const Gabion__LockFile *op)
 /* The session that has leased the file's locks. Errors: -ENOENT none has */
 static int get_lease(struct apply *apply, uint64_t ino, uint64_t *ret_holder)
 {
-    return meta_db_integer(apply->db, META_FILE_LOCK_LEASE,
-                           (int64_t[]){ (int64_t)ino }, 1, ret_holder);
+    return meta_db_integer(apply->db, META_FILE_LOCK_LEASE, SQL_VALUES(ino),
+                           ret_holder);
 }
 
 /* Errors: -EINPROGRESS another session has leased the file's locks */
@@ -250,9 +250,8 @@ int apply_lease_file_locks(struct apply *apply, const Gabion__TakeLease *op)
 int apply_check_no_foreign_locks(struct apply *apply, uint64_t ino)
 {
     uint64_t other;
-    int rc = meta_db_integer(
-        apply->db, META_FILE_LOCK_FOREIGN,
-        (int64_t[]){ (int64_t)ino, (int64_t)apply->op->session }, 2, &other);
+    int rc = meta_db_integer(apply->db, META_FILE_LOCK_FOREIGN,
+                             SQL_VALUES(ino, apply->op->session), &other);
 
     if (rc == 0) {
         return -EBUSY;
@@ -280,7 +279,7 @@ static int check_exclusive(struct apply *apply,
         rc = run_on_range(apply, META_FILE_LOCK_OTHER, &probe, last + 1, limit,
                           &row);
         if (rc == 0) {
-            uint64_t session = (uint64_t)sqlite3_column_int64(row, 0);
+            uint64_t session = meta_sql_u64(row, 0);
 
             rc = session != apply->op->session ? -EBUSY : 0;
             last = sqlite3_column_int64(row, 4);
@@ -329,19 +328,16 @@ int apply_check_no_appends(struct apply *apply, uint64_t ino)
 int apply_release_file_locks(struct apply *apply, uint64_t ino)
 {
     return meta_db_run(apply->db, META_FILE_LOCK_RELEASE,
-                       (int64_t[]){ (int64_t)ino, (int64_t)apply->op->session },
-                       2);
+                       SQL_VALUES(ino, apply->op->session));
 }
 
 int apply_end_file_locks(struct apply *apply, uint64_t session)
 {
     sqlite3_stmt *files = meta_db_statement(apply->db, META_LOCK_WAIT_FILES);
-    int rc = meta_db_run(apply->db, META_FILE_LOCK_END,
-                         (int64_t[]){ (int64_t)session }, 1);
+    int rc = meta_db_run(apply->db, META_FILE_LOCK_END, SQL_VALUES(session));
 
-    while (rc == 0 && (rc = meta_sql_row(files)) == 0) {
-        rc = wake_waiters(apply, (uint64_t)sqlite3_column_int64(files, 0));
+    SQL_FOR_ROWS (files, &rc) {
+        rc = wake_waiters(apply, meta_sql_u64(files, 0));
     }
-    (void)sqlite3_reset(files);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }

@@ -16,10 +16,8 @@ static int insert_intent(struct meta_db *db, const Gabion__TxnPrepare *prepare)
         return -ENOMEM;
     }
     (void)gabion__txn_prepare__pack(prepare, packed);
-    meta_sql_bind(insert,
-                  (int64_t[]){ prepare->coordinator, (int64_t)prepare->number,
-                               prepare->part },
-                  3);
+    meta_sql_bind(insert, SQL_VALUES(prepare->coordinator, prepare->number,
+                                     prepare->part));
     meta_sql_bind_bytes(insert, 4, packed, size);
     rc = meta_sql_run(insert);
     free(packed);
@@ -112,8 +110,7 @@ int part_get(struct meta_db *db,
     sqlite3_stmt *row = meta_db_statement(db, META_INTENT_GET);
     int rc;
 
-    meta_sql_bind(
-        row, (int64_t[]){ id->coordinator, (int64_t)id->number, id->part }, 3);
+    meta_sql_bind(row, SQL_VALUES(id->coordinator, id->number, id->part));
     rc = meta_sql_row(row);
     if (rc != 0) {
         return rc;
@@ -127,9 +124,8 @@ int part_get(struct meta_db *db,
 
 int part_drop(struct meta_db *db, const struct meta_part_id *id)
 {
-    int rc = meta_db_run(
-        db, META_INTENT_DELETE,
-        (int64_t[]){ id->coordinator, (int64_t)id->number, id->part }, 3);
+    int rc = meta_db_run(db, META_INTENT_DELETE,
+                         SQL_VALUES(id->coordinator, id->number, id->part));
 
     return rc != 0 ? rc : meta_lock_release(db, id);
 }

@@ -163,8 +163,7 @@ int apply_give_leases(struct apply *apply, const Gabion__GiveLeases *op)
 int apply_end_leases(struct apply *apply, uint64_t session)
 {
     struct meta_db *db = apply->db;
-    int rc = meta_db_run(db, META_INODE_END_LEASES,
-                         (int64_t[]){ (int64_t)session }, 1);
+    int rc = meta_db_run(db, META_INODE_END_LEASES, SQL_VALUES(session));
 
     if (rc == 0 && sqlite3_changes(db->writer.handle) > 0) {
         meta_inode_cache_clear(db);

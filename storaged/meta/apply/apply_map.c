@@ -57,7 +57,7 @@ static int put_map(struct meta_db *db, const Gabion__SetMap *op)
 {
     sqlite3_stmt *put = meta_db_statement(db, META_MAP_PUT);
 
-    meta_sql_bind(put, (int64_t[]){ (int64_t)op->version + 1 }, 1);
+    meta_sql_bind(put, SQL_VALUES((int64_t)op->version + 1));
     meta_sql_bind_bytes(put, 2, op->map.data, op->map.len);
     return meta_sql_run(put);
 }

@@ -187,7 +187,7 @@ static int insert_symlink(struct meta_db *db, const Gabion__Create *op)
     sqlite3_stmt *insert = meta_db_statement(db, META_SYMLINK_INSERT);
 
     assert(op->target.len > 0); /* check_create() */
-    meta_sql_bind(insert, (int64_t[]){ (int64_t)op->ino }, 1);
+    meta_sql_bind(insert, SQL_VALUES(op->ino));
     meta_sql_bind_bytes(insert, 2, op->target.data, op->target.len);
     return meta_sql_run(insert);
 }

@@ -19,10 +19,7 @@ static sqlite3_stmt *list_others(struct apply *apply,
 {
     sqlite3_stmt *rows = meta_db_statement(apply->db, META_RANGE_LEASE_OTHERS);
 
-    meta_sql_bind(rows,
-                  (int64_t[]){ (int64_t)ino, (int64_t)apply->op->session,
-                               (int64_t)ignored },
-                  3);
+    meta_sql_bind(rows, SQL_VALUES(ino, apply->op->session, ignored));
     return rows;
 }
 
@@ -137,7 +134,7 @@ static int check_leasable(struct apply *apply,
 
     if (rc == 0) {
         rc = meta_db_integer(apply->db, META_FILE_LOCK_LEASE,
-                             (int64_t[]){ (int64_t)inode->ino }, 1, &holder);
+                             SQL_VALUES(inode->ino), &holder);
     }
     if (rc != 0 && rc != -ENOENT) {
         return rc;
@@ -182,6 +179,5 @@ int apply_take_range(struct apply *apply,
 int apply_delete_ranges(struct apply *apply, uint64_t ino)
 {
     return meta_db_run(apply->db, META_RANGE_LEASE_DELETE,
-                       (int64_t[]){ (int64_t)ino, (int64_t)apply->op->session },
-                       2);
+                       SQL_VALUES(ino, apply->op->session));
 }

@@ -47,7 +47,7 @@ static int run_with_number(struct meta_db *db,
                            enum meta_statement which,
                            uint64_t number)
 {
-    return meta_db_run(db, which, (int64_t[]){ (int64_t)number }, 1);
+    return meta_db_run(db, which, SQL_VALUES(number));
 }
 
 static uint64_t gone_key(uint32_t client, uint64_t id)
@@ -65,16 +65,14 @@ static int get_gone_limits(struct meta_db *db,
     sqlite3_stmt *limits = meta_db_statement(db, META_GONE_LIMITS);
     int rc;
 
-    meta_sql_bind(limits,
-                  (int64_t[]){ (int64_t)gone_key(client, 0),
-                               (int64_t)gone_key(client, OBJECT_SESSION_MAX) },
-                  2);
+    meta_sql_bind(limits, SQL_VALUES(gone_key(client, 0),
+                                     gone_key(client, OBJECT_SESSION_MAX)));
     rc = meta_sql_row(limits);
     if (rc != 0) {
         return rc == -ENOENT ? -EBADMSG : rc;
     }
     *ret_n = sqlite3_column_int64(limits, 0);
-    *ret_lowest = (uint64_t)sqlite3_column_int64(limits, 1);
+    *ret_lowest = meta_sql_u64(limits, 1);
     (void)sqlite3_reset(limits);
     return 0;
 }
@@ -107,9 +105,8 @@ static int check_session(struct meta_db *db, uint64_t id)
     if (id < db->counters.gone_below) {
         return -ESTALE;
     }
-    rc = meta_db_integer(
-        db, META_GONE_GET,
-        (int64_t[]){ (int64_t)id, (int64_t)gone_key(client, id) }, 2, NULL);
+    rc = meta_db_integer(db, META_GONE_GET,
+                         SQL_VALUES(id, gone_key(client, id)), NULL);
     if (rc == 0) {
         return -ESTALE;
     }
@@ -129,7 +126,7 @@ static int add_session(struct apply *apply, uint64_t id, const char *host)
     if (rc != 0) {
         return rc;
     }
-    meta_sql_bind(insert, (int64_t[]){ (int64_t)id, apply->op->now_ns }, 2);
+    meta_sql_bind(insert, SQL_VALUES(id, apply->op->now_ns));
     meta_sql_bind_bytes(insert, 3, host, strlen(host));
     rc = meta_sql_run(insert);
     if (rc != 0) {
@@ -235,9 +232,8 @@ static int begin_grace(const struct apply *apply, uint64_t id)
         meta_db_feature_level(db) < FEATURE_LEVEL_INTEGRITY) {
         return 0;
     }
-    return meta_db_run(
-        db, META_EXPIRED_INSERT,
-        (int64_t[]){ (int64_t)id, (int64_t)db->counters.next_orphan }, 2);
+    return meta_db_run(db, META_EXPIRED_INSERT,
+                       SQL_VALUES(id, db->counters.next_orphan));
 }
 
 int apply_close_session(struct apply *apply, const Gabion__CloseSession *op)
@@ -249,8 +245,7 @@ int apply_close_session(struct apply *apply, const Gabion__CloseSession *op)
     if (session == NULL) {
         return -ESTALE;
     }
-    rc = meta_db_run(db, META_SESSION_DELETE,
-                     (int64_t[]){ (int64_t)session->id }, 1);
+    rc = meta_db_run(db, META_SESSION_DELETE, SQL_VALUES(session->id));
     if (rc == 0 && op->expired) {
         rc = meta_receipt_add_session(db, session);
     }

@@ -233,9 +233,8 @@ static int adopt_sessions(struct apply *apply, const Gabion__SlotChunk *last)
         if (meta_db_session(db, last->expired[i]) == NULL) {
             rc = meta_db_run(
                 db, META_EXPIRED_INSERT,
-                (int64_t[]){ (int64_t)last->expired[i],
-                             (int64_t)db->counters.next_orphan + n_staged },
-                2);
+                SQL_VALUES(last->expired[i],
+                           (int64_t)db->counters.next_orphan + n_staged));
         }
     }
     return rc;

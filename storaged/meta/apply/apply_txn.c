@@ -95,11 +95,8 @@ static int write_txn(struct meta_db *db,
     sqlite3_stmt *insert = meta_db_statement(db, META_TXN_INSERT);
     uint8_t packed[16 * TXN_PARTS_MAX];
 
-    meta_sql_bind(insert,
-                  (int64_t[]){ (int64_t)txn->number, txn->state,
-                               (int64_t)txn->session, (int64_t)txn->sequence,
-                               (int64_t)txn->acked },
-                  5);
+    meta_sql_bind(insert, SQL_VALUES(txn->number, txn->state, txn->session,
+                                     txn->sequence, txn->acked));
     meta_sql_bind_bytes(insert, 6, packed,
                         gabion__txn_begin__pack(parts, packed));
     return meta_sql_run(insert);
@@ -177,8 +174,7 @@ static int get_mark(struct meta_db *db, uint32_t coordinator, uint64_t *ret_low)
     int rc;
 
     *ret_low = 0;
-    rc = meta_db_integer(db, META_MARK_GET, (int64_t[]){ coordinator }, 1,
-                         ret_low);
+    rc = meta_db_integer(db, META_MARK_GET, SQL_VALUES(coordinator), ret_low);
     return rc == -ENOENT ? 0 : rc;
 }
 
@@ -211,9 +207,9 @@ static int check_in_time(struct meta_db *db, const struct meta_part_id *id)
     if (rc != 0 || id->number < mark) {
         return rc != 0 ? rc : -ESTALE;
     }
-    rc = meta_db_integer(
-        db, META_TOMBSTONE_GET,
-        (int64_t[]){ id->coordinator, (int64_t)id->number, id->part }, 3, NULL);
+    rc = meta_db_integer(db, META_TOMBSTONE_GET,
+                         SQL_VALUES(id->coordinator, id->number, id->part),
+                         NULL);
     if (rc == 0) {
         return -ESTALE;
     }
@@ -258,8 +254,7 @@ static int put_state(struct meta_db *db,
                      enum meta_txn_state state)
 {
     txn->state = state;
-    return meta_db_run(db, META_TXN_PUT,
-                       (int64_t[]){ (int64_t)txn->number, state }, 2);
+    return meta_db_run(db, META_TXN_PUT, SQL_VALUES(txn->number, state));
 }
 
 /* The parts that Begin recorded; owned by the caller. */
@@ -270,7 +265,7 @@ static int get_parts(struct meta_db *db,
     sqlite3_stmt *row = meta_db_statement(db, META_TXN_GET);
     int rc;
 
-    meta_sql_bind(row, (int64_t[]){ (int64_t)number }, 1);
+    meta_sql_bind(row, SQL_VALUES(number));
     rc = meta_sql_row(row);
     if (rc != 0) {
         return rc == -ENOENT ? -EBADMSG : rc;
@@ -435,8 +430,7 @@ static int commit_batch(struct apply *apply,
     parts.n_ops = txn->n_applied;
     txn->state = parts.n_ops > 0 ? META_TXN_COMMITTED : META_TXN_ABORTED;
     apply->result->length = parts.n_ops;
-    rc = meta_db_run(apply->db, META_TXN_DELETE,
-                     (int64_t[]){ (int64_t)txn->number }, 1);
+    rc = meta_db_run(apply->db, META_TXN_DELETE, SQL_VALUES(txn->number));
     return rc != 0 ? rc : write_txn(apply->db, txn, &parts);
 }
 
@@ -529,9 +523,8 @@ static int bury(struct meta_db *db, const Gabion__TxnFinish *op)
     if (rc != 0 || op->number < mark) {
         return rc;
     }
-    return meta_db_run(
-        db, META_TOMBSTONE_INSERT,
-        (int64_t[]){ op->coordinator, (int64_t)op->number, op->part }, 3);
+    return meta_db_run(db, META_TOMBSTONE_INSERT,
+                       SQL_VALUES(op->coordinator, op->number, op->part));
 }
 
 int apply_txn_finish(struct apply *apply, const Gabion__TxnFinish *op)
@@ -558,6 +551,5 @@ int apply_txn_forget(struct apply *apply, const Gabion__TxnForget *op)
         return -ESTALE;
     }
     meta_db_txn_remove(db, txn);
-    return meta_db_run(db, META_TXN_DELETE, (int64_t[]){ (int64_t)op->number },
-                       1);
+    return meta_db_run(db, META_TXN_DELETE, SQL_VALUES(op->number));
 }

@@ -323,8 +323,8 @@ static int write_new(struct apply *apply,
 static int write_draft(struct apply *apply, struct meta_inode *inode)
 {
     static const struct meta_extra published = { FIRST_VERSION, META_DRAFT_NO };
-    int rc = meta_db_run(apply->db, META_ORPHAN_DELETE,
-                         (int64_t[]){ (int64_t)inode->orphan }, 1);
+    int rc =
+        meta_db_run(apply->db, META_ORPHAN_DELETE, SQL_VALUES(inode->orphan));
 
     inode->orphan = 0;
     if (rc == 0) {

@@ -87,7 +87,7 @@ static int add_row(sqlite3_stmt *row,
     } else {
         list->snapshot[list->n_snapshot++] = message;
     }
-    list->next = (uint64_t)sqlite3_column_int64(row, 0);
+    list->next = meta_sql_u64(row, 0);
     return 0;
 }
 
@@ -98,11 +98,10 @@ int catalog_table_read(struct meta_sql *sql,
                        Gabion__ListSnapshotsReply *list)
 {
     sqlite3_stmt *rows = NULL;
-    int rc =
-        meta_sql_query(sql,
-                       "SELECT key, value FROM catalog"
-                       " WHERE is_schedule = ?1 AND key > ?2 ORDER BY key",
-                       (int64_t[]){ is_schedule, (int64_t)after }, 2, &rows);
+    int rc = meta_sql_query(sql,
+                            "SELECT key, value FROM catalog"
+                            " WHERE is_schedule = ?1 AND key > ?2 ORDER BY key",
+                            SQL_VALUES(is_schedule, after), &rows);
 
     for (size_t i = 0; rc == 0 && i < limit; i++) {
         rc = meta_sql_row(rows);
@@ -125,9 +124,9 @@ int catalog_table_read_backups(struct meta_sql *sql,
     int rc = meta_sql_query(
         sql,
         "SELECT value FROM catalog WHERE is_schedule = ?1 ORDER BY time_ms",
-        (int64_t[]){ KIND_BACKUP }, 1, &rows);
+        SQL_VALUES(KIND_BACKUP), &rows);
 
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         const uint8_t *bytes = sqlite3_column_blob(rows, 0);
         Gabion__BackupJob *job = gabion__backup_job__unpack(
             NULL, (size_t)sqlite3_column_bytes(rows, 0), bytes);
@@ -141,8 +140,7 @@ int catalog_table_read_backups(struct meta_sql *sql,
             gabion__backup_job__free_unpacked(job, NULL);
         }
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 static int count_mirrors(struct meta_sql *sql,
@@ -152,9 +150,9 @@ static int count_mirrors(struct meta_sql *sql,
     sqlite3_stmt *rows = NULL;
     int rc = meta_sql_query(
         sql, "SELECT value FROM catalog WHERE is_schedule = 1 AND time_ms = ?1",
-        (int64_t[]){ MIRROR_DEADLINE }, 1, &rows);
+        SQL_VALUES(MIRROR_DEADLINE), &rows);
 
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         const uint8_t *bytes = sqlite3_column_blob(rows, 0);
         Gabion__SnapshotSchedule *schedule = gabion__snapshot_schedule__unpack(
             NULL, (size_t)sqlite3_column_bytes(rows, 0), bytes);
@@ -170,8 +168,7 @@ static int count_mirrors(struct meta_sql *sql,
         }
         gabion__snapshot_schedule__free_unpacked(schedule, NULL);
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int catalog_table_count(struct meta_sql *sql,
@@ -184,17 +181,17 @@ int catalog_table_count(struct meta_sql *sql,
         "SELECT sum(NOT is_schedule), max(iif(is_schedule, 0, time_ms)),"
         " sum(is_schedule = 1), sum(is_schedule = 1 AND time_ms <= ?1),"
         " sum(is_schedule = ?2) FROM catalog",
-        (int64_t[]){ now_ms, KIND_BACKUP }, 2, &row);
+        SQL_VALUES(now_ms, KIND_BACKUP), &row);
 
     if (rc == 0) {
         rc = meta_sql_row(row);
     }
     if (rc == 0) {
-        stats->n_snapshots = (uint64_t)sqlite3_column_int64(row, 0);
-        stats->newest_snapshot_ms = (uint64_t)sqlite3_column_int64(row, 1);
-        stats->n_schedules = (uint64_t)sqlite3_column_int64(row, 2);
-        stats->n_missed_schedules = (uint64_t)sqlite3_column_int64(row, 3);
-        stats->n_backups = (uint64_t)sqlite3_column_int64(row, 4);
+        stats->n_snapshots = meta_sql_u64(row, 0);
+        stats->newest_snapshot_ms = meta_sql_u64(row, 1);
+        stats->n_schedules = meta_sql_u64(row, 2);
+        stats->n_missed_schedules = meta_sql_u64(row, 3);
+        stats->n_backups = meta_sql_u64(row, 4);
     }
     if (rc == 0 && stats->n_schedules > 0) {
         rc = count_mirrors(sql, now_ms, stats);

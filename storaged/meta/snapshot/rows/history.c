@@ -56,7 +56,7 @@ int history_note_added(struct history *history,
             rc = meta_sql_change(
                 history->sql,
                 "INSERT OR IGNORE INTO old_run VALUES (?1, ?2, ?3)",
-                (int64_t[]){ table, run.died, run.first }, 3);
+                SQL_VALUES(table, run.died, run.first));
         }
     }
     return rc;
@@ -78,9 +78,9 @@ static int find_newest(struct history *history,
         return 0;
     }
     if (bound->realm != realm || bound->died != died) {
-        int rc = meta_sql_fetch(
-            history->sql, "SELECT " HISTORY_LAST_SEER("?1", "0", "?2"),
-            (int64_t[]){ (int64_t)ino, (int64_t)died }, 2, &newest);
+        int rc = meta_sql_fetch(history->sql,
+                                "SELECT " HISTORY_LAST_SEER("?1", "0", "?2"),
+                                SQL_VALUES(ino, died), &newest);
 
         if (rc != 0) {
             return rc;
@@ -118,9 +118,7 @@ int history_keep(struct history *history,
         return rc;
     }
     rc = meta_sql_query(history->sql, history_tables[table].keep,
-                        (int64_t[]){ (int64_t)history->epoch, (int64_t)newest,
-                                     (int64_t)key->ino },
-                        3, &copy);
+                        SQL_VALUES(history->epoch, newest, key->ino), &copy);
     if (rc != 0) {
         return rc;
     }
@@ -155,7 +153,7 @@ int history_extent_death(struct history *history,
     if (history->has_snapshots) {
         rc = meta_sql_fetch(
             history->sql, "SELECT born FROM inode WHERE ino = ?1 AND nlink = 0",
-            (int64_t[]){ (int64_t)ino }, 1, &died);
+            SQL_VALUES(ino), &died);
     }
     *ret_died = (uint64_t)died;
     return rc == -ENOENT ? 0 : rc;
@@ -184,13 +182,9 @@ int history_keep_reference(struct history *history,
     return add_extent(history,
                       "INSERT OR FAIL INTO old_extent"
                       " VALUES (NULL, ?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, NULL)",
-                      (int64_t[]){ (int64_t)died, (int64_t)born,
-                                   (int64_t)range->ino, (int64_t)range->offset,
-                                   (int64_t)range->length,
-                                   (int64_t)range->object.session,
-                                   (int64_t)range->object.serial,
-                                   (int64_t)range->object_offset },
-                      8);
+                      SQL_VALUES(died, born, range->ino, range->offset,
+                                 range->length, range->object.session,
+                                 range->object.serial, range->object_offset));
 }
 
 int history_keep_extent(struct history *history,
@@ -204,18 +198,16 @@ int history_keep_extent(struct history *history,
         return history_keep_reference(history, part, born, died);
     }
     history->size_change += (int64_t)part->length;
-    return add_extent(history, history_tables[HISTORY_EXTENT].keep,
-                      (int64_t[]){ (int64_t)died, (int64_t)part->ino,
-                                   (int64_t)start, (int64_t)part->offset,
-                                   (int64_t)part->length },
-                      5);
+    return add_extent(
+        history, history_tables[HISTORY_EXTENT].keep,
+        SQL_VALUES(died, part->ino, start, part->offset, part->length));
 }
 
 int history_delete_in_place(struct history *history, uint64_t ino)
 {
     return meta_sql_change(
         history->sql, "DELETE FROM inline_data WHERE ino = ?1 AND offset = 0",
-        (int64_t[]){ (int64_t)ino }, 1);
+        SQL_VALUES(ino));
 }
 
 int history_vacate(struct history *history, uint64_t ino)
@@ -230,7 +222,7 @@ int history_vacate(struct history *history, uint64_t ino)
         history->sql,
         "SELECT id FROM inline_data d WHERE ino = ?1 AND offset = 0 AND"
         " NOT EXISTS (SELECT 1 FROM extent WHERE ino = d.ino AND offset = 0)",
-        (int64_t[]){ (int64_t)ino }, 1, &id);
+        SQL_VALUES(ino), &id);
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
@@ -238,7 +230,7 @@ int history_vacate(struct history *history, uint64_t ino)
         history->sql,
         "UPDATE old_extent SET data = (SELECT data FROM inline_data WHERE"
         " id = ?2) WHERE ino = ?1 AND offset = 0 AND " HISTORY_IS_IN_PLACE,
-        (int64_t[]){ (int64_t)ino, id }, 2);
+        SQL_VALUES(ino, id));
     return rc != 0 ? rc : history_delete_in_place(history, ino);
 }
 
@@ -270,11 +262,10 @@ static int find_extent(struct history *history,
         " AND offset <= ?3 ORDER BY offset DESC LIMIT 1)"
         " AND offset + length >= ?3 + ?4 AND session = ?5 AND iif(session = 0,"
         " length = ?4, serial = ?6 AND object_offset + (?3 - offset) = ?7)",
-        (int64_t[]){ (int64_t)range->ino, (int64_t)died, (int64_t)range->offset,
-                     (int64_t)range->length, (int64_t)range->object.session,
-                     (int64_t)range->object.serial,
-                     (int64_t)range->object_offset },
-        7, ret_row);
+        SQL_VALUES(range->ino, died, range->offset, range->length,
+                   range->object.session, range->object.serial,
+                   range->object_offset),
+        ret_row);
 }
 
 /* Add the part of the old extent in [from, to) as a row of its own. */
@@ -291,7 +282,7 @@ static int add_part(struct history *history,
         "INSERT INTO old_extent SELECT NULL, ?1, born, ino, ?2, ?3 - ?2,"
         " session, serial, object_offset + ?2 - offset, NULL"
         " FROM old_extent WHERE id = ?4",
-        (int64_t[]){ row[DIED], from, to, row[ID] }, 4);
+        SQL_VALUES(row[DIED], from, to, row[ID]));
 }
 
 int history_move_extent(struct history *history,
@@ -321,9 +312,8 @@ int history_move_extent(struct history *history,
         history->sql,
         "UPDATE old_extent SET offset = ?2, length = ?3 - ?2, session = ?4,"
         " serial = ?5, object_offset = ?6, data = NULL WHERE id = ?1",
-        (int64_t[]){ row[ID], start, end, (int64_t)object->session,
-                     (int64_t)object->serial, (int64_t)object_offset },
-        6);
+        SQL_VALUES(row[ID], start, end, object->session, object->serial,
+                   object_offset));
 }
 
 int history_inline_extent(struct history *history,
@@ -337,10 +327,9 @@ int history_inline_extent(struct history *history,
         "UPDATE old_extent SET session = 0, serial = ?5, object_offset = ?6,"
         " data = ?7 WHERE ino = ?1 AND offset = ?2 AND died = ?3"
         " AND length = ?4",
-        (int64_t[]){ (int64_t)place->ino, (int64_t)place->offset, (int64_t)died,
-                     (int64_t)place->length, (int64_t)place->object.serial,
-                     (int64_t)place->object_offset },
-        6, &update);
+        SQL_VALUES(place->ino, place->offset, died, place->length,
+                   place->object.serial, place->object_offset),
+        &update);
 
     assert(place->object.session == 0);
     if (rc != 0) {

@@ -6,7 +6,7 @@ int history_list_advance(struct history *history, uint64_t epoch)
 {
     int rc = meta_sql_change(history->sql,
                              "UPDATE history SET epoch = max(epoch, ?1)",
-                             (int64_t[]){ (int64_t)epoch }, 1);
+                             SQL_VALUES(epoch));
 
     if (rc == 0) {
         rc = history_flush(history);
@@ -18,7 +18,7 @@ static int cover(struct history *history, int64_t realm, uint64_t number)
 {
     return meta_sql_change(history->sql,
                            "INSERT OR IGNORE INTO epoch_realm VALUES (?1, ?2)",
-                           (int64_t[]){ realm, (int64_t)number }, 2);
+                           SQL_VALUES(realm, number));
 }
 
 static int insert(struct history *history,
@@ -26,7 +26,7 @@ static int insert(struct history *history,
 {
     int rc = meta_sql_change(
         history->sql, "INSERT OR IGNORE INTO epoch VALUES (?1, ?2)",
-        (int64_t[]){ (int64_t)snapshot->number, snapshot->locked_until_ms }, 2);
+        SQL_VALUES(snapshot->number, snapshot->locked_until_ms));
 
     if (rc == 0 && snapshot->n_realm == 0) {
         rc = cover(history, -1, snapshot->number);
@@ -52,7 +52,7 @@ static int lock(struct history *history, const Gabion__ShardSnapshot *snapshot)
         history->sql,
         "UPDATE epoch SET locked_until_ms = max(locked_until_ms, ?2)"
         " WHERE number = ?1",
-        (int64_t[]){ (int64_t)snapshot->number, snapshot->locked_until_ms }, 2);
+        SQL_VALUES(snapshot->number, snapshot->locked_until_ms));
 
     return rc == 0 && sqlite3_changes(history->sql->handle) == 0 ? -ESTALE : rc;
 }
@@ -67,7 +67,7 @@ static int unlist(struct history *history, int64_t number)
         "SELECT max(coalesce((SELECT min(n.number) FROM epoch_realm n"
         " WHERE n.realm IN (-1, r.realm) AND n.number > ?1), ?2))"
         " FROM epoch_realm r WHERE r.number = ?1",
-        (int64_t[]){ number, (int64_t)history->epoch }, 2, &last);
+        SQL_VALUES(number, history->epoch), &last);
 
     if (rc == 0) {
         rc = history_prune_enqueue(history, (uint64_t)number + 1,
@@ -89,7 +89,7 @@ static int drop(struct history *history, uint64_t number, int64_t agreed_ms)
     int64_t until_ms = 0;
     int rc = meta_sql_fetch(
         history->sql, "SELECT locked_until_ms FROM epoch WHERE number = ?1",
-        (int64_t[]){ (int64_t)number }, 1, &until_ms);
+        SQL_VALUES(number), &until_ms);
 
     if (rc == 0) {
         rc = until_ms > agreed_ms ? -EPERM : unlist(history, (int64_t)number);
@@ -126,8 +126,7 @@ static int unlist_between(struct history *history, uint64_t low, uint64_t high)
         rc = meta_sql_fetch(history->sql,
                             "SELECT number FROM epoch WHERE number > ?1"
                             " AND number < ?2 ORDER BY number",
-                            (int64_t[]){ (int64_t)low, (int64_t)high }, 2,
-                            &number);
+                            SQL_VALUES(low, high), &number);
     } while (rc == 0 && (rc = unlist(history, number)) == 0);
     return rc == -ENOENT ? 0 : rc;
 }

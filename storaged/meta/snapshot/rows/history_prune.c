@@ -30,19 +30,14 @@ int history_prune_enqueue(struct history *history,
 {
     int rc = meta_sql_change(
         history->sql, "DELETE FROM prune WHERE died >= ?1 AND last <= ?2",
-        (int64_t[]){ (int64_t)first, (int64_t)last }, 2);
+        SQL_VALUES(first, last));
 
     for (int table = 0; rc == 0 && table < HISTORY_TABLES; table++) {
-        rc = meta_sql_change(
-            history->sql, "INSERT INTO prune VALUES (NULL, ?1, ?2, 0, ?3)",
-            (int64_t[]){ table, (int64_t)first, (int64_t)last }, 3);
+        rc = meta_sql_change(history->sql,
+                             "INSERT INTO prune VALUES (NULL, ?1, ?2, 0, ?3)",
+                             SQL_VALUES(table, first, last));
     }
     return rc;
-}
-
-static uint64_t column(sqlite3_stmt *row, int index)
-{
-    return (uint64_t)sqlite3_column_int64(row, index);
 }
 
 /* Free the bytes of the extent that is the current row of a scan. */
@@ -50,13 +45,13 @@ static int release_bytes(struct history *history,
                          const struct history_pruner *pruner,
                          sqlite3_stmt *row)
 {
-    const struct object_id object = { column(row, SESSION),
-                                      column(row, SERIAL) };
+    const struct object_id object = { meta_sql_u64(row, SESSION),
+                                      meta_sql_u64(row, SERIAL) };
     const int64_t length = sqlite3_column_int64(row, LENGTH);
 
     history->size_change -= length;
-    if (column(row, IS_IN_PLACE) != 0) {
-        return history_delete_in_place(history, column(row, INO));
+    if (meta_sql_u64(row, IS_IN_PLACE) != 0) {
+        return history_delete_in_place(history, meta_sql_u64(row, INO));
     }
     return object.session != 0
                ? pruner->release(pruner->context, &object, length)
@@ -71,11 +66,12 @@ static int examine(struct history *history,
 {
     const int64_t id = sqlite3_column_int64(row, ID);
     bool is_seen = true;
-    int rc = history_is_seen(history, column(row, INO), column(row, BORN),
-                             column(row, DIED), &is_seen);
+    int rc = history_is_seen(history, meta_sql_u64(row, INO),
+                             meta_sql_u64(row, BORN), meta_sql_u64(row, DIED),
+                             &is_seen);
 
     if (rc != 0 || is_seen ||
-        !pruner->serves(pruner->context, column(row, INO))) {
+        !pruner->serves(pruner->context, meta_sql_u64(row, INO))) {
         return rc;
     }
     if (table == HISTORY_EXTENT) {
@@ -93,12 +89,11 @@ static int record_progress(struct history *history,
                            const int64_t start[2],
                            bool is_finished)
 {
-    int rc = meta_sql_change(
-        history->sql, history_tables[task[TASK_TABLE]].trim,
-        (int64_t[]){ task[TASK_TABLE], start[0], start[1],
-                     task[is_finished ? TASK_LAST : TASK_DIED],
-                     is_finished ? INT64_MAX : task[TASK_AFTER] },
-        5);
+    int rc =
+        meta_sql_change(history->sql, history_tables[task[TASK_TABLE]].trim,
+                        SQL_VALUES(task[TASK_TABLE], start[0], start[1],
+                                   task[is_finished ? TASK_LAST : TASK_DIED],
+                                   is_finished ? INT64_MAX : task[TASK_AFTER]));
 
     history->runs[task[TASK_TABLE]].died = 0;
     if (rc != 0) {

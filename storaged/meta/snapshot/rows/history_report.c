@@ -43,7 +43,7 @@ int history_report_summary(struct meta_sql *sql,
 static int add_row(sqlite3_stmt *row, Gabion__ShardSnapshot ***list, size_t *n)
 {
     Gabion__ShardSnapshot *snapshot = *n > 0 ? (*list)[*n - 1] : NULL;
-    uint64_t number = (uint64_t)sqlite3_column_int64(row, 0);
+    uint64_t number = meta_sql_u64(row, 0);
     int realm = sqlite3_column_int(row, 2);
 
     if (snapshot == NULL || snapshot->number != number) {
@@ -76,11 +76,10 @@ int history_report_list(struct meta_sql *sql,
                             " JOIN epoch_realm USING (number) ORDER BY 1, 3",
                             NULL, 0, &rows);
 
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
+    SQL_FOR_ROWS (rows, &rc) {
         rc = add_row(rows, snapshots, n_snapshots);
     }
-    (void)sqlite3_reset(rows);
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 int history_report_sizes(struct meta_sql *sql, Gabion__ReadHistoryReply *reply)
@@ -89,10 +88,10 @@ int history_report_sizes(struct meta_sql *sql, Gabion__ReadHistoryReply *reply)
     size_t i = 0;
     int rc = meta_sql_query(sql, sizes_query, NULL, 0, &rows);
 
-    while (rc == 0 && (rc = meta_sql_row(rows)) == 0) {
-        uint64_t number = (uint64_t)sqlite3_column_int64(rows, 0);
-        uint64_t size = (uint64_t)sqlite3_column_int64(rows, 1);
-        uint64_t raw_size = (uint64_t)sqlite3_column_int64(rows, 2);
+    SQL_FOR_ROWS (rows, &rc) {
+        uint64_t number = meta_sql_u64(rows, 0);
+        uint64_t size = meta_sql_u64(rows, 1);
+        uint64_t raw_size = meta_sql_u64(rows, 2);
 
         while (i < reply->n_snapshot && reply->snapshot[i]->number < number) {
             i++;
@@ -105,5 +104,5 @@ int history_report_sizes(struct meta_sql *sql, Gabion__ReadHistoryReply *reply)
             reply->snapshot[i]->freed_raw_size = raw_size;
         }
     }
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }

@@ -72,7 +72,7 @@ static int delete_row(struct meta_db *db,
                       const ProtobufCBinaryData *key)
 {
     return meta_sql_run(
-        bind_entry(db, META_TRASH_DELETE, (int64_t[]){ (int64_t)ino }, 1, key));
+        bind_entry(db, META_TRASH_DELETE, SQL_VALUES(ino), key));
 }
 
 int trash_take(struct meta_db *db, uint64_t ino, const ProtobufCBinaryData *key)
@@ -84,7 +84,7 @@ int trash_take(struct meta_db *db, uint64_t ino, const ProtobufCBinaryData *key)
     }
     return meta_sql_change(
         &db->writer, "UPDATE trash SET size = 0 WHERE ino = ?1 AND size > 0",
-        (int64_t[]){ (int64_t)ino }, 1);
+        SQL_VALUES(ino));
 }
 
 /* If only the trash keeps the inode, see that one entry has its size. */
@@ -99,7 +99,7 @@ static int assign_size(struct meta_db *db, const struct meta_inode *inode)
         "UPDATE trash SET size = ?2 WHERE ino = ?1"
         " AND key = (SELECT max(key) FROM trash WHERE ino = ?1)"
         " AND NOT EXISTS (SELECT 1 FROM trash WHERE ino = ?1 AND size > 0)",
-        (int64_t[]){ (int64_t)inode->ino, (int64_t)inode->allocated }, 2);
+        SQL_VALUES(inode->ino, inode->allocated));
 }
 
 int trash_record(struct meta_db *db,
@@ -169,8 +169,7 @@ int trash_note_move(struct meta_db *db,
 int trash_check_kept(struct meta_db *db, uint64_t ino)
 {
     return has_tables(db) && rare_rows_may_exist(&db->rare, RARE_TRASH)
-               ? meta_db_integer(db, META_TRASH_ANY,
-                                 (int64_t[]){ (int64_t)ino }, 1, NULL)
+               ? meta_db_integer(db, META_TRASH_ANY, SQL_VALUES(ino), NULL)
                : -ENOENT;
 }
 
@@ -180,8 +179,7 @@ static int get_time(struct meta_db *db,
                     const ProtobufCBinaryData *key,
                     int64_t *ret_removed_ns)
 {
-    sqlite3_stmt *row =
-        bind_entry(db, META_TRASH_GET, (int64_t[]){ (int64_t)ino }, 1, key);
+    sqlite3_stmt *row = bind_entry(db, META_TRASH_GET, SQL_VALUES(ino), key);
     int rc = meta_sql_row(row);
 
     if (rc == 0) {
@@ -217,9 +215,9 @@ static int check_free(const struct meta_db *db, uint64_t ino)
 
 static int delete_rule(struct meta_db *db, uint64_t ino)
 {
-    return has_tables(db) ? meta_db_run(db, META_TRASH_RULE_DELETE,
-                                        (int64_t[]){ (int64_t)ino }, 1)
-                          : 0;
+    return has_tables(db)
+               ? meta_db_run(db, META_TRASH_RULE_DELETE, SQL_VALUES(ino))
+               : 0;
 }
 
 int trash_forget_directory(struct meta_db *db, uint64_t ino)
@@ -230,7 +228,7 @@ int trash_forget_directory(struct meta_db *db, uint64_t ino)
         return rc;
     }
     return meta_sql_change(&db->writer, "DELETE FROM trash_move WHERE ino = ?1",
-                           (int64_t[]){ (int64_t)ino }, 1);
+                           SQL_VALUES(ino));
 }
 
 static int put_undo(struct meta_db *db, const Gabion__TrashUndo *undo)
@@ -248,7 +246,7 @@ static int put_undo(struct meta_db *db, const Gabion__TrashUndo *undo)
     return meta_sql_change(&db->writer,
                            "DELETE FROM trash_undo WHERE number <="
                            " (SELECT max(number) FROM trash_undo) - ?1",
-                           (int64_t[]){ UNDOS_MAX }, 1);
+                           SQL_VALUES(UNDOS_MAX));
 }
 
 static int put_rule(struct meta_db *db, const Gabion__TrashRule *rule)
