@@ -24,7 +24,7 @@
     HEADING("Disaster recovery, with the nodes stopped") \
     GROUP(restore) GROUP(recover) GROUP(extract)
 
-/* The commands without `run`, which need the client library: the group, the
+/* The commands without `run`, which need a full client: the group, the
  * subcommand or NULL, and the function in gabion-transfer. */
 #define COMMAND_TRANSFERS(X) \
     X(snapshot, "diff", command_diff) \

@@ -6,63 +6,13 @@
 #include <sys/random.h>
 #include <unistd.h>
 
+#include "cli/admin/client_change.h"
 #include "cli/admin/cluster_time.h"
-#include "cli/admin/map_change.h"
+#include "cli/admin/volume.h"
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/meta/ino.h"
 #include "common/log.h"
 #include "ctl/create.h"
-#include "ctl/tree/realm.h"
-#include "proto/services.pb-c.h"
-
-/* Complete `request` for the client `role` and send it. `*ret_number` is the
- * number of a confined client. */
-static int send_change(struct rpc_client *rpc,
-                       const struct cluster_map *map,
-                       const struct role *role,
-                       Gabion__ChangeClientRequest *request,
-                       uint32_t *ret_number,
-                       struct errmsg *msg)
-{
-    struct leader_call call = { .rpc = rpc,
-                                .map = map,
-                                RPC_CALL(rpc_cluster_change_client, request) };
-    ProtobufCMessage *reply = NULL;
-    char copy[ROLE_NAME_SIZE];
-    int rc;
-
-    (void)snprintf(copy, sizeof copy, "%s", role->name);
-    request->cluster = map->id;
-    request->name = copy;
-    request->id = role->id;
-    rc = map_change(&call, &reply, msg);
-    if (rc == 0) {
-        *ret_number = ((const Gabion__ChangeClientReply *)reply)->number;
-        protobuf_c_message_free_unpacked(reply, NULL);
-    }
-    return rc;
-}
-
-/* Add or update a client, or remove it if `role->id` is 0. `confines`, which
- * may be NULL, receives the client's number. */
-static int change_client(struct rpc_client *rpc,
-                         const struct cluster_map *map,
-                         const struct role *role,
-                         Gabion__Confines *confines,
-                         struct errmsg *msg)
-{
-    Gabion__ChangeClientRequest request;
-    uint32_t number = 0;
-    int rc;
-
-    gabion__change_client_request__init(&request);
-    request.confines = confines;
-    rc = send_change(rpc, map, role, &request, &number, msg);
-    if (rc == 0 && confines != NULL) {
-        confines->number = number;
-    }
-    return rc;
-}
 
 int client_find(const struct cluster_map *map,
                 const char *name,
@@ -105,6 +55,54 @@ static bool is_world_writable(const struct client_new *client)
     return !client->has_owner && !client->is_read_only;
 }
 
+static int check_names(const char *path, struct errmsg *msg)
+{
+    for (; path != NULL; path = strchr(path + 1, '/')) {
+        if (strcspn(path + 1, "/") > NAME_LENGTH_MAX) {
+            errmsg_set(msg, "a name in --path is longer than %u bytes",
+                       NAME_LENGTH_MAX);
+            return -ENAMETOOLONG;
+        }
+    }
+    return 0;
+}
+
+/* Look up a client's directory, as far as its path exists. `*ret_place` is set
+ * only on success. Errors: also -EEXIST it exists, but is not a volume */
+static int find_directory(struct rpc_client *rpc,
+                          const struct cluster_map *map,
+                          const char *path,
+                          struct tree_path *ret_place,
+                          struct errmsg *msg)
+{
+    struct light_client light = { .rpc = rpc, .map = map, .msg = msg };
+    struct tree_path place = { .ino = 0 };
+    int rc = check_names(path, msg);
+
+    if (rc == 0) {
+        rc = tree_path_descend(&light, path, &place);
+    }
+    light_client_close(&light);
+    if (place.ino != 0 && !S_ISDIR(place.type)) {
+        const char *name = path + place.directory_length + 1;
+
+        errmsg_set(msg, "'%.*s' in --path is not a directory",
+                   (int)strcspn(name, "/"), name);
+        return -ENOTDIR;
+    }
+    if (place.ino != 0 && ino_realm(place.ino) == ino_realm(place.parent)) {
+        errmsg_set(msg,
+                   "%s exists, but is not a volume: run gabion volume convert "
+                   "on it first",
+                   path);
+        return -EEXIST;
+    }
+    if (rc == 0) {
+        *ret_place = place;
+    }
+    return rc;
+}
+
 /* Register the client, then create its directory, which needs the number that
  * the cluster assigns. A crash in between leaves a client that cannot mount. If
  * `place` is zeroed, the client gets no directory. */
@@ -112,12 +110,12 @@ static int register_client(struct rpc_client *rpc,
                            const struct cluster_map *map,
                            const struct client_new *client,
                            const struct role *role,
-                           struct realm_place *place,
+                           struct tree_path *place,
                            struct errmsg *msg)
 {
     Gabion__Confines confines;
-    struct realm_owner owner = { client->uid, client->gid,
-                                 is_world_writable(client) ? 01777 : 0755 };
+    struct bulk_owner owner = { client->uid, client->gid,
+                                is_world_writable(client) ? 01777 : 0755 };
     struct role removal = *role;
     struct errmsg other;
     int rc;
@@ -128,15 +126,15 @@ static int register_client(struct rpc_client *rpc,
     confines.above = ino_realm(place->parent);
     confines.read_only = client->is_read_only;
     confines.squash = client->squash;
-    rc = change_client(rpc, map, role,
+    rc = client_change(rpc, map, *role,
                        client_is_confined(client) ? &confines : NULL, msg);
-    if (rc != 0 || place->name == NULL || place->ino != 0) {
+    if (rc != 0 || place->parent == 0 || place->ino != 0) {
         return rc;
     }
-    rc = realm_create(rpc, map, confines.number, &owner, place, msg);
+    rc = volume_create_root(rpc, map, confines.number, &owner, place, msg);
     if (rc == 0) {
         confines.root = place->ino;
-        rc = change_client(rpc, map, role, &confines, msg);
+        rc = client_change(rpc, map, *role, &confines, msg);
     }
     if (rc == 0 && is_world_writable(client) && client->notices != NULL) {
         (void)fprintf(client->notices,
@@ -147,7 +145,7 @@ static int register_client(struct rpc_client *rpc,
                       client->path);
     }
     removal.id = 0;
-    if (rc != 0 && change_client(rpc, map, &removal, NULL, &other) != 0) {
+    if (rc != 0 && client_change(rpc, map, removal, NULL, &other) != 0) {
         log_warn("cannot undo a failed client add, run gabion client remove "
                  "client=%s",
                  role->name);
@@ -163,13 +161,13 @@ int client_add(struct rpc_client *rpc,
                struct errmsg *msg)
 {
     struct role role = { .kind = ROLE_CLIENT };
-    struct realm_place place = { 0 };
+    struct tree_path place = { .ino = 0 };
     int rc = 0;
 
     (void)snprintf(role.name, sizeof role.name, "%s", client->name);
     choose_id(map, client, &role);
     if (client->path[0] != '\0') {
-        rc = realm_find(rpc, map, client->path, &place, msg);
+        rc = find_directory(rpc, map, client->path, &place, msg);
     }
     if (rc == 0 && place.ino != 0 && client->has_owner) {
         errmsg_set(
@@ -197,12 +195,12 @@ int client_add_without_identity(struct rpc_client *rpc,
                                 struct errmsg *msg)
 {
     struct role role = { .kind = ROLE_CLIENT };
-    struct realm_place place = { 0 };
+    struct tree_path place = { .ino = 0 };
 
     (void)snprintf(role.name, sizeof role.name, "%s", client->name);
     choose_id(map, client, &role);
     if (client->path[0] != '\0') {
-        int rc = realm_find(rpc, map, client->path, &place, msg);
+        int rc = find_directory(rpc, map, client->path, &place, msg);
 
         if (rc != 0 && rc != -EEXIST) {
             return rc;
@@ -219,11 +217,9 @@ int client_set_s3(struct rpc_client *rpc,
 {
     Gabion__ChangeS3User change;
     Gabion__S3User message;
-    Gabion__ChangeClientRequest request;
     struct role role = { .kind = ROLE_CLIENT, .id = client->id };
     struct cluster_s3_user previous = client->s3;
     struct cluster_s3_user next;
-    uint32_t number;
 
     (void)snprintf(role.name, sizeof role.name, "%s", client->name);
     gabion__change_s3_user__init(&change);
@@ -243,9 +239,8 @@ int client_set_s3(struct rpc_client *rpc,
         }
         change.user = &message;
     }
-    gabion__change_client_request__init(&request);
-    request.s3 = &change;
-    return send_change(rpc, map, &role, &request, &number, msg);
+    return CALL_CHANGE_CLIENT(TO_PLANNER(rpc, map, msg), NULL,
+                              .name = role.name, .id = role.id, .s3 = &change);
 }
 
 int client_renew(const struct tree_call *call, struct errmsg *msg)
@@ -266,17 +261,6 @@ int client_renew(const struct tree_call *call, struct errmsg *msg)
     return create_identity(call->authority, &role, call->operands[1], msg);
 }
 
-int client_remove(struct rpc_client *rpc,
-                  const struct cluster_map *map,
-                  const char *name,
-                  struct errmsg *msg)
-{
-    struct role role = { .kind = ROLE_CLIENT };
-
-    (void)snprintf(role.name, sizeof role.name, "%s", name);
-    return change_client(rpc, map, &role, NULL, msg);
-}
-
 /* ------------------------------------------------------------------- limits */
 
 int client_limit(struct rpc_client *rpc,
@@ -286,10 +270,8 @@ int client_limit(struct rpc_client *rpc,
                  struct errmsg *msg)
 {
     Gabion__ChangeLimits limits = GABION__CHANGE_LIMITS__INIT;
-    Gabion__ChangeClientRequest request;
     struct role role = { .kind = ROLE_CLIENT };
     const struct cluster_client_entry *client;
-    uint32_t number;
     int rc = client_find(map, name, &client, msg);
 
     if (rc != 0) {
@@ -301,9 +283,9 @@ int client_limit(struct rpc_client *rpc,
     limits.ops = wanted->ops;
     limits.sets_bytes = wanted->sets_bytes;
     limits.bytes = wanted->bytes;
-    gabion__change_client_request__init(&request);
-    request.limits = &limits;
-    return send_change(rpc, map, &role, &request, &number, msg);
+    return CALL_CHANGE_CLIENT(TO_PLANNER(rpc, map, msg), NULL,
+                              .name = role.name, .id = role.id,
+                              .limits = &limits);
 }
 
 /* Print a size in the syntax of --bytes, such as "20M". */

@@ -37,9 +37,9 @@ MUST_CHECK int client_find(const struct cluster_map *map,
  * another client is already confined to it. If a writable directory is given no
  * owner it gets mode 1777, because the ids of the client's users are unknown.
  *
- * Errors, described in `msg`: those of create_identity(), map_change() and
- * ctl/tree/realm.h; -EEXIST the client name or the file already exists, or an
- * owner is given for a directory that exists */
+ * Errors, described in `msg`: those of create_identity(), to_planner() and
+ * volume_create_root(); -EEXIST the client name or the file already exists, or
+ * an owner is given for a directory that exists */
 MUST_CHECK int client_add(struct rpc_client *rpc,
                           const struct cluster_map *map,
                           const struct client_new *client,
@@ -55,7 +55,7 @@ MUST_CHECK int client_add_without_identity(struct rpc_client *rpc,
                                            struct errmsg *msg);
 
 /* Replace the S3 access of `client` by `user`, or revoke it if `user` is NULL.
- * Errors: those of map_change(); -EBUSY its key has changed meanwhile */
+ * Errors: those of to_planner(); -EBUSY its key has changed meanwhile */
 MUST_CHECK int client_set_s3(struct rpc_client *rpc,
                              const struct cluster_map *map,
                              const struct cluster_client_entry *client,
@@ -67,13 +67,6 @@ MUST_CHECK int client_set_s3(struct rpc_client *rpc,
  * create_identity(); -ENOENT */
 MUST_CHECK int client_renew(const struct tree_call *call, struct errmsg *msg);
 
-/* Revoke a client's access, including that of its active mounts. Errors: those
- * of map_change(); -ENOENT */
-MUST_CHECK int client_remove(struct rpc_client *rpc,
-                             const struct cluster_map *map,
-                             const char *name,
-                             struct errmsg *msg);
-
 /* New rate limits for a client, as in ClientLimits (cluster.proto); 0:
  * unlimited. A limit whose `sets_` flag is false stays unchanged. */
 struct client_limits {
@@ -84,7 +77,7 @@ struct client_limits {
 };
 
 /* Set the per-second rate limits of a client's mounts. Errors: those of
- * map_change(); -ENOENT */
+ * to_planner(); -ENOENT */
 MUST_CHECK int client_limit(struct rpc_client *rpc,
                             const struct cluster_map *map,
                             const char *name,

@@ -5,6 +5,7 @@
 #include <pwd.h>
 #include <string.h>
 
+#include "cli/admin/client_change.h"
 #include "cli/admin/cluster_time.h"
 #include "cli/argument_values.h"
 #include "cli/command_list.h"

@@ -2,16 +2,16 @@
  * The calls are connected, and all errors are described in `msg`. */
 #pragma once
 
+#include "cli/admin/tree_path.h"
 #include "cli/tree_command.h"
 #include "common/object/policy.h"
-#include "ctl/tree/tree_path.h"
 
 struct policy_texts {
     char policy[POLICY_TEXT_SIZE];
     char stored[POLICY_TEXT_SIZE]; /* see stored_coding.h; "": none */
 };
 
-/* Errors: those of inode_call() */
+/* Errors: those of light_client.h */
 MUST_CHECK int cluster_policy_get(const struct tree_call *call,
                                   const struct tree_path *path,
                                   struct policy_texts *ret_texts,

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/client_change.h"
 #include "cli/admin/newest_map.h"
 #include "cli/argument_values.h"
 #include "cli/command_list.h"
@@ -20,9 +21,8 @@
 #include "common/feature.h"
 #include "common/sorted.h"
 #include "common/thread/backoff.h"
-#include "ctl/util/shard_call.h"
-#include "ctl/util/shard_session.h"
-#include "proto/services.pb-c.h"
+
+#include "client/bulk/light_client.h"
 
 #define NOBODY 65534u
 
@@ -67,32 +67,21 @@ static int inspect(const struct tree_call *call,
                    Gabion__InspectReply **ret_reply,
                    struct errmsg *msg)
 {
-    Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
+    struct light_client light = { .rpc = call->rpc,
+                                  .map = call->map,
+                                  .msg = msg };
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
     Gabion__InodeQuery *queries[] = { &query };
-    const struct call_spec spec = {
-        .shard = call->map->slot_shard[ino_slot(ino)],
-        RPC_CALL(rpc_meta_inspect, &request),
-    };
-    ProtobufCMessage *message;
     int rc;
 
     query.ino = ino;
-    request.cluster = call->map->id;
-    request.shard = spec.shard;
-    request.query = queries;
-    request.n_query = 1;
-    rc = shard_call(call->rpc, call->map, &spec, &message, msg);
-    if (rc != 0) {
-        return rc;
-    }
-    *ret_reply = (Gabion__InspectReply *)message;
-    rc = validate_inspect_reply(&request, *ret_reply, NULL) == 0
-             ? -(*ret_reply)->info[0]->error
-             : -EPROTO;
-    if (rc != 0) {
+    rc = CALL_INSPECT(light_to_inode(&light, ino), ret_reply, .query = queries,
+                      .n_query = 1);
+    light_client_close(&light);
+    if (rc == 0 && (*ret_reply)->info[0]->error != 0) {
+        rc = -(*ret_reply)->info[0]->error;
         errmsg_set(msg, "cannot read inode %" PRIu64 ": %s", ino, err_text(rc));
-        protobuf_c_message_free_unpacked(message, NULL);
+        gabion__inspect_reply__free_unpacked(*ret_reply, NULL);
     }
     return rc;
 }
@@ -128,28 +117,26 @@ static int read_master(const struct tree_call *call,
 /* Errors: -EUCLEAN the cluster has one already */
 static int create_master(const struct tree_call *call, struct errmsg *msg)
 {
-    struct shard_session session = { .rpc = call->rpc,
-                                     .map = call->map,
-                                     .purpose = "store the master secret" };
-    Gabion__Annotate body = GABION__ANNOTATE__INIT;
-    Gabion__Op op = GABION__OP__INIT;
+    struct light_client light = { .rpc = call->rpc,
+                                  .map = call->map,
+                                  .msg = msg };
+    Gabion__Attr root = { .ino = FILESYSTEM_ROOT };
+    struct op_queue queue = { 0 };
     struct access_key_master master;
-    uint64_t ino;
     int rc = access_key_generate_master(&master);
 
     if (rc != 0) {
         errmsg_set(msg, "cannot generate a secret: %s", err_text(rc));
         return rc;
     }
-    body.ino = FILESYSTEM_ROOT;
-    body.annotation = (ProtobufCBinaryData){ sizeof master, master.bytes };
-    op.body_case = GABION__OP__BODY_ANNOTATE;
-    op.annotate = &body;
-    rc = shard_session_open(&session, msg);
+    rc = light_client_begin(&light, &queue);
     if (rc == 0) {
-        rc = shard_session_submit(&session, &op, &ino, msg);
+        rc = bulk_annotate(&queue, &(Gabion__InodeInfo){ .attr = &root },
+                           (ProtobufCBinaryData){ sizeof master, master.bytes },
+                           NULL, 0);
     }
-    shard_session_close(&session);
+    rc = light_client_end(&light, &queue, rc, "store the master secret");
+    light_client_close(&light);
     return rc;
 }
 

@@ -7,8 +7,7 @@ bad=0
 
 # A file may include headers of its own folder and of folders listed before it.
 # Folders joined by "+" form one layer, and may include each other.
-# Each program builds on the shared folders and on no other program, except that
-# gabion-transfer has the command line of gabion.
+# Each program builds on the shared folders and on no other program.
 shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc,rpc/path} proto
     cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot,health})
 library=(client/{annotation,ledger,api,meta,cluster,data,file,inode,name,lease,lock,quota,fs,whole,snapshot,bulk,handover})
@@ -19,7 +18,8 @@ node=(storaged/{state,sql,access,block/segment,block,block/service}
     storaged/meta/db+storaged/meta/snapshot/rows+storaged/meta/usage/rows
     storaged/meta/{trash/rows,slots,apply,query,check,shard,session,txn,trash,jobs,usage,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
-tool=(cli cli/{output,admin} ctl/{util,host,tree,tree/trash,status,fsck,dashboard,notify} ctl ctl/server)
+commands=(cli cli/{output,admin})
+tool=(ctl/{util,host,tree,tree/trash,status,fsck,dashboard,notify} ctl ctl/server)
 transfer=(transfer/{stream,diff,apply,convert,carry,send,receive,store,archive,extract,mirror} transfer)
 
 sources() {
@@ -59,21 +59,21 @@ home() {
 layers "${shared[@]}" "${library[@]}" "${mount[@]}"
 layers "${shared[@]}" "${library[@]}" "${gateway[@]}"
 layers "${shared[@]}" "${node[@]}"
-layers "${shared[@]}" "${tool[@]}"
-layers "${shared[@]}" "${library[@]}" "${tool[@]}" "${transfer[@]}"
+layers "${shared[@]}" "${library[@]}" "${commands[@]}" "${tool[@]}"
+layers "${shared[@]}" "${library[@]}" "${commands[@]}" "${transfer[@]}"
 complain "$(sources | grep -vE '^(tests|packaging)/' | xargs dirname | sort -u |
     grep -vxF "$(printf '%s\n' "${shared[@]}" "${library[@]}" "${mount[@]}" \
-        "${gateway[@]}" "${node[@]}" "${tool[@]}" "${transfer[@]}" | tr + '\n')" || true)" \
+        "${gateway[@]}" "${node[@]}" "${commands[@]}" "${tool[@]}" "${transfer[@]}" | tr + '\n')" || true)" \
     "add this folder to the order in $0"
 forbid '^client/(data|file)/' '(proto|cluster)/' 'the file layer knows no messages'
 
 # Front ends, and the public headers of the client library, include no private one.
 public='client/((api|annotation)/[a-z_]+|ledger/(ledger|saved)'
-public+='|bulk/(bulk|bulk_change|bulk_data|changes|gather|inspect|op_queue|tree))\.h'
-complain "$(sources | grep -E "^(fusefs/|gateway/|ctl/|transfer/|$public)" |
+public+='|bulk/(bulk|bulk_change|bulk_data|changes|gather|inspect|light_client|op_queue|path_cache|tree))\.h'
+complain "$(sources | grep -E "^(fusefs/|gateway/|cli/|ctl/|transfer/|$public)" |
     xargs grep -HnE '^ *# *include *"client/' | grep -vE "\"$public\"" || true)" \
     'this header is private to the client library'
-complain "$(grep -rnwE 'Gabion__Op|GABION__OP__[A-Z_]+' transfer || true)" \
+complain "$(grep -rnwE 'Gabion__Op|GABION__OP__[A-Z_]+|CALL_SUBMIT|call_submit' cli ctl transfer || true)" \
     'use client/bulk/bulk_change.h instead of raw ops'
 
 # Only the modules that change or save a file's pending data see inside struct file.

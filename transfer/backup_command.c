@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/snapshot_options.h"
 #include "cli/local_path.h"
 #include "cli/output/mirror_figures.h"
 #include "cli/output/size_text.h"
@@ -12,7 +13,6 @@
 #include "common/config.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
-#include "ctl/tree/snapshot.h"
 
 #include "client/api/fs_whole.h"
 #include "transfer/apply/properties.h"

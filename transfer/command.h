@@ -3,9 +3,9 @@
  */
 #pragma once
 
+#include "cli/admin/tree_path.h"
 #include "cli/command_list.h"
 #include "cluster/snapshot/snapshot_client.h"
-#include "ctl/tree/tree_path.h"
 
 #include "client/api/fs.h"
 #include "transfer/diff/diff.h"

@@ -9,13 +9,13 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "cli/admin/volume.h"
 #include "cli/consent.h"
 #include "cli/output/json.h"
 #include "cluster/meta/ino.h"
 #include "common/checksum.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
-#include "ctl/tree/volume.h"
 #include "proto/wire.h"
 
 #include "client/api/fs_whole.h"

@@ -1,4 +1,4 @@
-/* gabion-transfer: the commands of `gabion` that need the client library.
+/* gabion-transfer: the commands of `gabion` that need a full client.
  * `gabion` executes it with its own command line. */
 #include <errno.h>
 #include <signal.h>

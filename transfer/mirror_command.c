@@ -6,14 +6,15 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/admin/snapshot_consent.h"
+#include "cli/admin/snapshot_options.h"
+#include "cli/admin/volume.h"
 #include "cli/output/json.h"
 #include "cli/output/mirror_hold.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
 #include "common/feature.h"
-#include "ctl/tree/snapshot.h"
-#include "ctl/tree/volume.h"
 
 #include "transfer/apply/properties.h"
 #include "transfer/mirror/mirror_plan.h"
@@ -156,7 +157,7 @@ static int create_volume(struct mirror_work *work)
 
     call.rpc = work->target.cluster.rpc;
     call.map = work->target.map;
-    return volume_create(&call, &work->directory, work->run->msg);
+    return volume_create(&call, &work->directory, 0755, work->run->msg);
 }
 
 /* Feature level 3 has no conversions, so only the storage policy stays. */

@@ -2,11 +2,11 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cli/admin/snapshot_options.h"
 #include "cli/output/json.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/property_table.h"
 #include "cluster/snapshot/snapshot_rules.h"
-#include "ctl/tree/snapshot.h"
 
 #include "transfer/carry/carry_locks.h"
 #include "transfer/mirror_work.h"

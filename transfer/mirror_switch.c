@@ -8,12 +8,12 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/admin/snapshot_options.h"
 #include "cli/output/json.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
-#include "ctl/tree/snapshot.h"
 
 #include "transfer/carry/carry_locks.h"
 #include "transfer/mirror/mirror_compare.h"

@@ -4,12 +4,12 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cli/admin/volume.h"
 #include "cli/output/json.h"
 #include "cli/output/size_text.h"
 #include "common/config.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
-#include "ctl/tree/volume.h"
 
 #include "client/api/fs_whole.h"
 #include "transfer/archive_command.h"
@@ -111,14 +111,11 @@ static int create_volume(const struct command_run *run,
                          struct client *client,
                          struct tree_path *directory)
 {
-    struct realm_place place = { .parent = directory->directory,
-                                 .name = directory->path +
-                                         directory->directory_length + 1 };
     struct cluster_map *map = fs_whole_map(client);
     const struct tree_call call = { .rpc = run->cluster.rpc, .map = map };
-    int rc = volume_create_at(&call, directory->path, 0700, &place, run->msg);
+    int rc = volume_create(&call, directory, 0700, run->msg);
 
-    directory->ino = rc == 0 ? place.ino : 0;
+    directory->ino = rc == 0 ? directory->ino : 0;
     cluster_map_unref(map);
     return rc;
 }

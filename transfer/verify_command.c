@@ -2,11 +2,11 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cli/admin/snapshot_options.h"
 #include "cli/output/json.h"
 #include "cli/output/size_text.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/terminal/path_print.h"
-#include "ctl/tree/snapshot.h"
 
 #include "transfer/archive_command.h"
 #include "transfer/extract/extract.h"

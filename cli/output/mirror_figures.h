@@ -4,6 +4,9 @@
 #include "cli/output/json.h"
 #include "common/config.h"
 
+/* A running service reports at least this often. */
+#define MIRROR_REPORT_MS INT64_C(60000)
+
 struct mirror_figures {
     uint64_t n_mirrors;
     uint64_t n_late;

@@ -2,7 +2,7 @@
  *
  * Reads take a `struct meta_client`, bypass all caches, and see a snapshot, or
  * with the snapshot 0 the live tree. Changes take a client of fs_connect() that
- * has no leases. Thread-safe; calls block.
+ * has no leases, or one of light_client.h. Thread-safe; calls block.
  *
  * Common errors: -ETIMEDOUT, -EHOSTUNREACH  no reply within the timeout
  *                -EINTR   the program was interrupted

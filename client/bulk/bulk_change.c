@@ -162,6 +162,17 @@ int bulk_clone(struct op_queue *queue,
     return rc == -EOPNOTSUPP ? -ERR_MUST_COPY : rc;
 }
 
+int bulk_lend(struct op_queue *queue,
+              uint32_t owner,
+              uint32_t borrower,
+              ProtobufCBinaryData *ids,
+              size_t n)
+{
+    uint64_t loan;
+
+    return borrow_lend(queue->client->session, owner, borrower, ids, n, &loan);
+}
+
 /* ------------------------------------------------------------------- names */
 
 /* The condition that a name refers to `ino`; 0: that it is free. */
@@ -190,6 +201,11 @@ int bulk_create(struct op_queue *queue,
     body.parent = name.parent;
     body.name = wire_text(name.name);
     body.mode = inode->type | (S_ISLNK(inode->type) ? 0777 : 0700);
+    if (inode->owner != NULL) {
+        body.mode = inode->type | inode->owner->mode;
+        body.uid = inode->owner->uid;
+        body.gid = inode->owner->gid;
+    }
     body.rdev = inode->rdev;
     body.target = wire_text(inode->target);
     body.exclusive = true;
@@ -204,6 +220,27 @@ int bulk_link(struct op_queue *queue, uint64_t ino, struct fs_name name)
     body.parent = name.parent;
     body.name = wire_text(name.name);
     return add(queue, name.parent, &body.base, 0);
+}
+
+int bulk_restore(struct op_queue *queue,
+                 const Gabion__TrashEntry *entry,
+                 struct fs_name name)
+{
+    const struct meta_client *meta = queue->client->meta;
+    Gabion__CrossShard crossing = GABION__CROSS_SHARD__INIT;
+    Gabion__Link body = GABION__LINK__INIT;
+    Gabion__Op op = session_op(&body.base);
+
+    body.ino = entry->ino;
+    body.parent = name.parent;
+    body.name = wire_text(name.name);
+    body.restores = entry->key;
+    if (meta_client_shard(meta, body.ino) !=
+        meta_client_shard(meta, body.parent)) {
+        crossing.type = entry->attr->mode & S_IFMT;
+        op.cross_shard = &crossing;
+    }
+    return op_queue_add(queue, name.parent, &op);
 }
 
 int bulk_rename(struct op_queue *queue,

@@ -84,7 +84,20 @@ MUST_CHECK int bulk_clone(struct op_queue *queue,
                           const Gabion__GetLayoutReply *layout,
                           struct bulk_clone *range);
 
+/* Have the shard `owner` lend at most LOAN_OBJECTS_MAX objects to another
+ * shard. The op is submitted at once. Errors: also -ERR_MUST_COPY an object is
+ * gone, and none has been lent */
+MUST_CHECK int bulk_lend(struct op_queue *queue,
+                         uint32_t owner,
+                         uint32_t borrower,
+                         ProtobufCBinaryData *ids,
+                         size_t n);
+
 /* ------------------------------------------------------------------- names */
+
+struct bulk_owner {
+    uint32_t uid, gid, mode;
+};
 
 struct bulk_new_inode {
     uint32_t type;
@@ -92,9 +105,10 @@ struct bulk_new_inode {
     unsigned slot;
     uint64_t rdev;
     const char *target; /* borrowed; "" except for a symbolic link */
+    const struct bulk_owner *owner; /* borrowed; NULL: only root has access */
 };
 
-/* Create an inode under a free name. Only root has access to it. */
+/* Create an inode under a free name. */
 MUST_CHECK int bulk_create(struct op_queue *queue,
                            struct fs_name name,
                            const struct bulk_new_inode *inode,
@@ -102,6 +116,11 @@ MUST_CHECK int bulk_create(struct op_queue *queue,
 MUST_CHECK int bulk_link(struct op_queue *queue,
                          uint64_t ino,
                          struct fs_name name);
+
+/* Take an entry out of the trash, and give its inode a free name. */
+MUST_CHECK int bulk_restore(struct op_queue *queue,
+                            const Gabion__TrashEntry *entry,
+                            struct fs_name name);
 
 /* `from` is a name of `ino`. `how` is RENAME_NOREPLACE or RENAME_EXCHANGE. */
 MUST_CHECK int bulk_rename(struct op_queue *queue,

@@ -5,7 +5,9 @@ client_sources += files(
   'changes.c',
   'gather.c',
   'inspect.c',
+  'light_client.c',
   'op_queue.c',
+  'path_cache.c',
   'tree.c',
   'tree_locate.c',
 )

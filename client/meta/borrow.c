@@ -137,34 +137,51 @@ static void fill_op(struct borrow *borrow,
     borrow->body.policy = layout->attr->policy;
 }
 
-/* Take the loans of all objects that the shard `owner` has. */
-static int take_loans(struct session *session,
-                      struct borrow *borrow,
-                      uint32_t owner,
-                      uint32_t borrower)
+int borrow_lend(struct session *session,
+                uint32_t owner,
+                uint32_t borrower,
+                ProtobufCBinaryData *ids,
+                size_t n,
+                uint64_t *ret_loan)
 {
     Gabion__LendObjects body = GABION__LEND_OBJECTS__INIT;
     Gabion__Op op = session_op(&body.base);
     struct session_result result = { NULL, NULL };
     int rc;
 
+    body.borrower = borrower;
+    body.id = ids;
+    body.n_id = n;
+    rc = session_submit_to(session, owner, &op, 0, &result);
+    *ret_loan = rc == 0 ? result.op->loan : 0;
+    session_result_clear(&result);
+    return rc;
+}
+
+/* Take the loans of all objects that the shard `owner` has. */
+static int take_loans(struct session *session,
+                      struct borrow *borrow,
+                      uint32_t owner,
+                      uint32_t borrower)
+{
+    uint64_t loan;
+    size_t n = 0;
+    int rc;
+
     for (size_t i = 0; i < borrow->content.n_object; i++) {
         if (object_info_owner(borrow->objects[i]) == owner) {
-            borrow->ids[body.n_id++] = borrow->objects[i]->id;
+            borrow->ids[n++] = borrow->objects[i]->id;
         }
     }
-    if (body.n_id == 0 || owner == borrower) {
+    if (n == 0 || owner == borrower) {
         return 0;
     }
-    body.borrower = borrower;
-    body.id = borrow->ids;
-    rc = session_submit_to(session, owner, &op, 0, &result);
+    rc = borrow_lend(session, owner, borrower, borrow->ids, n, &loan);
     for (size_t i = 0; rc == 0 && i < borrow->content.n_object; i++) {
         if (object_info_owner(borrow->objects[i]) == owner) {
-            borrow->loans[i] = result.op->loan;
+            borrow->loans[i] = loan;
         }
     }
-    session_result_clear(&result);
     /* After -ERR_MUST_COPY the source has changed, and a copy reads it again.
      */
     return rc == -ERR_MUST_COPY ? -EOPNOTSUPP : rc;

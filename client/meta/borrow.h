@@ -38,3 +38,12 @@ MUST_CHECK int borrow_layout(struct meta_client *meta,
                              struct borrow **ret_borrow);
 
 void borrow_free(struct borrow *borrow); /* NULL is allowed */
+
+/* Submit one LendObjects op to the shard `owner`.
+ * Errors: -ERR_MUST_COPY an object is gone; those of session_submit() */
+MUST_CHECK int borrow_lend(struct session *session,
+                           uint32_t owner,
+                           uint32_t borrower,
+                           ProtobufCBinaryData *ids,
+                           size_t n,
+                           uint64_t *ret_loan);

@@ -150,9 +150,13 @@ int meta_client_await_slots(const struct meta_client *client,
 {
     struct backoff backoff = { deadline_ms, SLOTS_POLL_MS, SLOTS_POLL_MS,
                                client->caller.is_interrupted };
-    int64_t end_ms = clock_mono_ms() + SLOTS_MS;
+    int64_t end_ms;
     int rc = 0;
 
+    if (client->fetch_map != NULL) {
+        client->fetch_map(client->fetch_context);
+    }
+    end_ms = clock_mono_ms() + SLOTS_MS;
     while (rc == 0 && clock_mono_ms() < end_ms &&
            meta_client_slots_version(client) == version) {
         rc = client->caller.stopping ? -ETIMEDOUT : backoff_wait(&backoff);

@@ -9,6 +9,9 @@ struct meta_client {
     uint64_t cluster; /* its id */
     meta_attach attach;
     void *context; /* borrowed, for attach */
+    /* Called when a slot has moved; NULL: another thread follows the map. */
+    void (*fetch_map)(void *context);
+    void *fetch_context; /* borrowed */
     _Atomic bool is_mirror;
     _Atomic bool is_undo;
     _Atomic bool stays_full;    /* an undo has waited for space in vain */

@@ -8,51 +8,38 @@
 
 #include "cli/admin/newest_map.h"
 #include "ctl/fsck/object_states.h"
-#include "ctl/util/shard_session.h"
 
-/* Ops in one request. Each lends one object, so that it fails alone. */
-#define LEND_OPS 256u
+#include "client/bulk/light_client.h"
+
+#define LEND_MAX 256u /* objects in one op */
 
 /* ---------------------------------------------------------- restoring loans */
 
-static void lend(struct loan_check *check,
-                 struct shard_session *session,
+/* An op fails as a whole if one object is gone, so its halves are tried next.
+ */
+static void lend(struct op_queue *queue,
+                 uint32_t owner,
                  uint32_t borrower,
                  struct checked_object *const *objects,
                  size_t n)
 {
-    struct {
-        Gabion__Op op;
-        Gabion__LendObjects body;
-        ProtobufCBinaryData id;
-        uint8_t bytes[OBJECT_ID_SIZE];
-    } parts[LEND_OPS];
-    Gabion__Op *ops[LEND_OPS];
-    Gabion__SubmitReply *reply;
-    struct errmsg unused;
+    uint8_t bytes[LEND_MAX][OBJECT_ID_SIZE];
+    ProtobufCBinaryData ids[LEND_MAX];
+    int rc;
 
-    assert(n > 0 && n <= LEND_OPS);
+    assert(n > 0 && n <= LEND_MAX);
     for (size_t i = 0; i < n; i++) {
-        object_id_encode(&objects[i]->info.id, parts[i].bytes);
-        parts[i].id = (ProtobufCBinaryData){ OBJECT_ID_SIZE, parts[i].bytes };
-        gabion__lend_objects__init(&parts[i].body);
-        parts[i].body.borrower = borrower;
-        parts[i].body.id = &parts[i].id;
-        parts[i].body.n_id = 1;
-        ops[i] = &parts[i].op;
-        gabion__op__init(ops[i]);
-        ops[i]->acked = session->sequence;
-        ops[i]->body_case = GABION__OP__BODY_LEND_OBJECTS;
-        ops[i]->lend_objects = &parts[i].body;
+        object_id_encode(&objects[i]->info.id, bytes[i]);
+        ids[i] = (ProtobufCBinaryData){ OBJECT_ID_SIZE, bytes[i] };
     }
-    if (shard_session_submit_all(session, ops, n, &reply, &unused) != 0) {
-        return;
-    }
+    rc = bulk_lend(queue, owner, borrower, ids, n);
     for (size_t i = 0; i < n; i++) {
-        objects[i]->is_lent = reply->result[i]->error == 0;
-        check->n_restored += objects[i]->is_lent;
+        objects[i]->is_lent = rc == 0;
     }
-    gabion__submit_reply__free_unpacked(reply, NULL);
+    if (rc == -ERR_MUST_COPY && n > 1) {
+        lend(queue, owner, borrower, objects, n / 2);
+        lend(queue, owner, borrower, objects + n / 2, n - n / 2);
+    }
 }
 
 /* An object that is not lent counts as abandoned, whatever the reason. */
@@ -60,24 +47,19 @@ static void restore_loans(struct loan_check *check,
                           uint32_t owner,
                           const struct object_states *missing)
 {
-    struct shard_session first = { .rpc = check->rpc,
-                                   .map = *check->map,
-                                   .purpose = "restore loans" };
-    struct shard_session other = first;
-    struct errmsg unused;
-    int rc = shard_session_open(&first, &unused);
+    struct light_client light = { .rpc = check->rpc, .map = *check->map };
+    struct op_queue queue = { 0 };
+    int rc = light_client_begin(&light, &queue);
 
-    if (rc == 0 && owner != 0) {
-        other.shard = owner;
-        other.number = first.number;
-        rc = shard_session_open(&other, &unused);
+    for (size_t i = 0; rc == 0 && i < missing->n; i += LEND_MAX) {
+        lend(&queue, owner, missing->borrower, &missing->objects[i],
+             MIN(missing->n - i, LEND_MAX));
     }
-    for (size_t i = 0; rc == 0 && i < missing->n; i += LEND_OPS) {
-        lend(check, owner != 0 ? &other : &first, missing->borrower,
-             &missing->objects[i], MIN(missing->n - i, LEND_OPS));
+    for (size_t i = 0; i < missing->n; i++) {
+        check->n_restored += missing->objects[i]->is_lent;
     }
-    shard_session_close(&other);
-    shard_session_close(&first);
+    (void)light_client_end(&light, &queue, rc, "restore loans");
+    light_client_close(&light);
 }
 
 /* ---------------------------------------------------- finding missing loans */

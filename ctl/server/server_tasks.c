@@ -12,7 +12,6 @@
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
-#include "common/op_flags.h"
 #include "common/thread/backoff.h"
 #include "ctl/node.h"
 #include "ctl/s3_user.h"
@@ -20,7 +19,8 @@
 #include "ctl/server/server_copies.h"
 #include "ctl/server/server_files.h"
 #include "ctl/status/status_disks.h"
-#include "ctl/util/shard_session.h"
+
+#include "client/bulk/light_client.h"
 
 #define PAUSE_MS  200
 #define STATUS_MS 3000
@@ -375,24 +375,19 @@ static int add_node(struct task *task, struct errmsg *msg)
 /* The root directory belongs to root, so no other user could write to it. */
 static int take_root(const struct tree_call *call, struct errmsg *msg)
 {
-    struct shard_session session = { .rpc = call->rpc,
-                                     .map = call->map,
-                                     .purpose = "change the owner of /" };
-    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
-    Gabion__Op op = GABION__OP__INIT;
-    uint64_t ino;
-    int rc = shard_session_open(&session, msg);
+    struct light_client light = { .rpc = call->rpc,
+                                  .map = call->map,
+                                  .msg = msg };
+    const struct bulk_attr owner = { FS_SET_UID | FS_SET_GID, .uid = geteuid(),
+                                     .gid = getegid() };
+    struct op_queue queue = { 0 };
+    int rc = light_client_begin(&light, &queue);
 
-    body.ino = FILESYSTEM_ROOT;
-    body.valid = SET_ATTR_UID | SET_ATTR_GID;
-    body.uid = geteuid();
-    body.gid = getegid();
-    op.body_case = GABION__OP__BODY_SET_ATTR;
-    op.set_attr = &body;
     if (rc == 0) {
-        rc = shard_session_submit(&session, &op, &ino, msg);
+        rc = bulk_set_attr(&queue, FILESYSTEM_ROOT, owner);
     }
-    shard_session_close(&session);
+    rc = light_client_end(&light, &queue, rc, "change the owner of /");
+    light_client_close(&light);
     return rc;
 }
 

@@ -3,6 +3,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cli/admin/tree_path.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cli/output/size_text.h"
@@ -11,7 +12,7 @@
 #include "common/config.h"
 #include "common/sorted.h"
 #include "common/terminal/path_print.h"
-#include "ctl/tree/tree_path.h"
+#include "proto/stubs.pb-c.h"
 
 #define DEPTH_MAX 64u
 
@@ -207,9 +208,10 @@ static int run_du(const struct tree_call *call, struct errmsg *msg)
                                  .map = call->map,
                                  .timeout_ms = USAGE_TIMEOUT_MS } };
     const char *depth_text = tree_call_option(call, "depth");
-    Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
     Gabion__UsageReply *reply = NULL;
     struct tree_path path = { .path = "/", .ino = FILESYSTEM_ROOT };
+    Gabion__UsageRequest request =
+        USAGE_REQUEST(.directory = &path.ino, .n_directory = 1);
     uint64_t depth = 0;
     int rc = 0;
 
@@ -226,8 +228,6 @@ static int run_du(const struct tree_call *call, struct errmsg *msg)
     if (rc != 0) {
         return rc;
     }
-    request.directory = &path.ino;
-    request.n_directory = 1;
     request.by_owner = tree_call_option(call, "users") != NULL ||
                        tree_call_option(call, "groups") != NULL;
     rc =

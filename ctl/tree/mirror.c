@@ -1,5 +1,5 @@
-#include "ctl/tree/mirror.h"
-
+/* `gabion mirror`. gabion-transfer has all of its commands but `status`. */
+#include "cli/admin/tree_path.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cli/output/json.h"
@@ -10,7 +10,6 @@
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/terminal/path_print.h"
 #include "common/text/path.h"
-#include "ctl/tree/tree_path.h"
 
 /* clang-format off */
 static const char help[] =

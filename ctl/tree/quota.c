@@ -6,13 +6,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/tree_path.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cli/output/size_text.h"
 #include "cli/output/usage_text.h"
 #include "common/config.h"
 #include "common/terminal/path_print.h"
-#include "ctl/tree/tree_path.h"
 #include "proto/wire.h"
 
 /* clang-format off */

@@ -13,31 +13,6 @@ int snapshot_run_hold(const struct tree_call *call, struct errmsg *msg);
 int snapshot_run_release(const struct tree_call *call, struct errmsg *msg);
 int snapshot_run_lock(const struct tree_call *call, struct errmsg *msg);
 
-/* Parse the time in an option, if it was given. Errors: -EINVAL, described in
- * `msg` */
-MUST_CHECK int snapshot_option_seconds(const struct tree_call *call,
-                                       const char *name,
-                                       uint32_t max_s,
-                                       uint32_t *seconds,
-                                       struct errmsg *msg);
-
-/* snapshot_consent.c: warn if the schedule will delete snapshots earlier than
- * the directory's present one, or does not fit the cluster. The first needs
- * consent (cli/consent.h), which the option "yes" gives. Errors, described
- * in `msg`: -ECANCELED; those of snapshot_client_list() */
-MUST_CHECK int snapshot_confirm_schedule(
-    const struct tree_call *call,
-    const Gabion__SnapshotSchedule *schedule,
-    struct errmsg *msg);
-
-/* snapshot_consent.c: unless the directory is a volume, warn that its snapshots
- * keep the data of its neighbors. A lock needs consent.
- * Errors, described in `msg`: -ECANCELED */
-MUST_CHECK int snapshot_confirm_scope(const struct tree_call *call,
-                                      uint64_t directory,
-                                      bool is_locked,
-                                      struct errmsg *msg);
-
 /* snapshot_schedule.c */
 int snapshot_run_schedule(const struct tree_call *call, struct errmsg *msg);
 
@@ -71,17 +46,3 @@ json_t *snapshot_json(const Gabion__Snapshot *snapshot,
 void snapshot_print_name(const Gabion__Snapshot *snapshot,
                          const char *path,
                          FILE *file);
-
-/* Read the options of a schedule, without checking their combination.
- * Errors: -EINVAL, described in `msg` */
-MUST_CHECK int snapshot_parse_schedule(const struct tree_call *call,
-                                       Gabion__SnapshotSchedule *ret_schedule,
-                                       struct errmsg *msg);
-
-struct snapshot_options {
-    char text[256];
-};
-
-/* The options that give this schedule, such as "--daily 7 --lock 1d". */
-struct snapshot_options snapshot_schedule_options(
-    Gabion__SnapshotSchedule schedule);

@@ -5,11 +5,14 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "cli/admin/snapshot_consent.h"
+#include "cli/admin/snapshot_options.h"
+#include "cli/admin/tree_path.h"
 #include "cli/output/size_text.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
 #include "ctl/tree/snapshot.h"
-#include "ctl/tree/tree_path.h"
+#include "proto/stubs.pb-c.h"
 
 /* One command. Release it with finish(). */
 struct edit {
@@ -29,9 +32,8 @@ static void begin(struct edit *edit,
 {
     *edit = (struct edit){ .call = call,
                            .client = { .rpc = call->rpc, .map = call->map } };
-    gabion__change_snapshot_request__init(&edit->request);
-    edit->request.action = action;
-    edit->request.name = edit->name;
+    edit->request =
+        CHANGE_SNAPSHOT_REQUEST(.action = action, .name = edit->name);
 }
 
 static int finish(struct edit *edit, int rc)
@@ -39,24 +41,6 @@ static int finish(struct edit *edit, int rc)
     snapshot_list_free(edit->list);
     gabion__snapshot__free_unpacked(edit->result, NULL);
     return rc;
-}
-
-int snapshot_option_seconds(const struct tree_call *call,
-                            const char *name,
-                            uint32_t max_s,
-                            uint32_t *seconds,
-                            struct errmsg *msg)
-{
-    const char *text = tree_call_option(call, name);
-
-    if (text != NULL && config_parse_seconds(text, 1, max_s, seconds) != 0) {
-        errmsg_set(msg,
-                   "invalid --%s '%s': expected a time from 1s to %s, such as "
-                   "5m or 30d",
-                   name, text, config_print_seconds(max_s).text);
-        return -EINVAL;
-    }
-    return 0;
 }
 
 /* Take the second operand, if there is one. */

@@ -1,29 +1,15 @@
 /* `gabion snapshot schedule` */
 #include <errno.h>
-#include <inttypes.h>
-#include <stddef.h>
 #include <string.h>
 
+#include "cli/admin/snapshot_consent.h"
+#include "cli/admin/snapshot_options.h"
+#include "cli/admin/tree_path.h"
 #include "cluster/snapshot/snapshot_rules.h"
-#include "common/config.h"
 #include "common/terminal/path_print.h"
 #include "common/text/path.h"
 #include "ctl/tree/snapshot.h"
-#include "ctl/tree/tree_path.h"
-
-#define N_COUNTS 5u
-
-static const char *const count_names[N_COUNTS] = { "last", "hourly", "daily",
-                                                   "weekly", "monthly" };
-
-static uint32_t *count_at(Gabion__SnapshotSchedule *schedule, size_t index)
-{
-    uint32_t *const counts[N_COUNTS] = { &schedule->last, &schedule->hourly,
-                                         &schedule->daily, &schedule->weekly,
-                                         &schedule->monthly };
-
-    return counts[index];
-}
+#include "proto/stubs.pb-c.h"
 
 static int list(const struct tree_call *call,
                 Gabion__ListSnapshotsReply **ret_list,
@@ -45,9 +31,7 @@ static json_t *to_json(Gabion__SnapshotSchedule *schedule,
 
     json_put(&object, "path", json_text(path));
     json_put(&object, "every_s", json_uint(schedule->every_s));
-    for (size_t i = 0; i < N_COUNTS; i++) {
-        json_put(&object, count_names[i], json_uint(*count_at(schedule, i)));
-    }
+    snapshot_schedule_put_counts(*schedule, &object);
     json_put(&object, "lock_s", json_uint(schedule->lock_s));
     json_put(&object, "due_ms", json_integer(schedule->due_ms));
     json_put(&object, "spared_until_ms",
@@ -55,41 +39,6 @@ static json_t *to_json(Gabion__SnapshotSchedule *schedule,
     json_put(&object, "missed", json_boolean(is_missed));
     json_put(&object, "failure", json_text(schedule->failure));
     return object;
-}
-
-static void add_option(struct snapshot_options *options,
-                       const char *name,
-                       const char *value)
-{
-    size_t length = strlen(options->text);
-
-    (void)snprintf(options->text + length, sizeof options->text - length,
-                   "%s--%s %s", length > 0 ? " " : "", name, value);
-}
-
-struct snapshot_options snapshot_schedule_options(
-    Gabion__SnapshotSchedule schedule)
-{
-    struct snapshot_options options = { "" };
-
-    if (schedule.every_s != 0) {
-        add_option(&options, "every",
-                   config_print_seconds(schedule.every_s).text);
-    }
-    for (size_t i = 0; i < N_COUNTS; i++) {
-        if (*count_at(&schedule, i) != 0) {
-            char count[16];
-
-            (void)snprintf(count, sizeof count, "%" PRIu32,
-                           *count_at(&schedule, i));
-            add_option(&options, count_names[i], count);
-        }
-    }
-    if (schedule.lock_s != 0) {
-        add_option(&options, "lock",
-                   config_print_seconds(schedule.lock_s).text);
-    }
-    return options;
 }
 
 static void print(Gabion__SnapshotSchedule *schedule,
@@ -170,14 +119,12 @@ static int send_change(const struct tree_call *call,
 {
     const struct snapshot_client client = { .rpc = call->rpc,
                                             .map = call->map };
-    Gabion__ChangeSnapshotRequest request;
+    Gabion__ChangeSnapshotRequest request =
+        CHANGE_SNAPSHOT_REQUEST(.directory = directory, .schedule = schedule);
 
-    gabion__change_snapshot_request__init(&request);
     request.action = schedule != NULL
                          ? GABION__SNAPSHOT_ACTION__SNAPSHOT_SCHEDULE
                          : GABION__SNAPSHOT_ACTION__SNAPSHOT_UNSCHEDULE;
-    request.directory = directory;
-    request.schedule = schedule;
     return snapshot_client_change(&client, &request, NULL, msg);
 }
 
@@ -211,35 +158,6 @@ static int end(const struct tree_call *call,
         rc = -ENOENT;
     }
     return rc;
-}
-
-int snapshot_parse_schedule(const struct tree_call *call,
-                            Gabion__SnapshotSchedule *ret_schedule,
-                            struct errmsg *msg)
-{
-    gabion__snapshot_schedule__init(ret_schedule);
-    for (size_t i = 0; i < N_COUNTS; i++) {
-        const char *text = tree_call_option(call, count_names[i]);
-        uint64_t count = 0;
-
-        if (text != NULL &&
-            config_parse_uint(text, 0, SNAPSHOTS_PER_SCHEDULE_MAX - 1,
-                              &count) != 0) {
-            errmsg_set(msg,
-                       "invalid --%s '%s': expected a number of snapshots "
-                       "below the limit of %u",
-                       count_names[i], text, SNAPSHOTS_PER_SCHEDULE_MAX);
-            return -EINVAL;
-        }
-        *count_at(ret_schedule, i) = (uint32_t)count;
-    }
-    if (snapshot_option_seconds(call, "every", SNAPSHOT_EVERY_S_MAX,
-                                &ret_schedule->every_s, msg) != 0 ||
-        snapshot_option_seconds(call, "lock", SNAPSHOT_LOCK_S_MAX,
-                                &ret_schedule->lock_s, msg) != 0) {
-        return -EINVAL;
-    }
-    return 0;
 }
 
 static int set(const struct tree_call *call,

@@ -3,12 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cli/admin/tree_path.h"
 #include "cli/output/size_text.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/terminal/path_print.h"
 #include "common/text/path.h"
 #include "ctl/tree/snapshot.h"
-#include "ctl/tree/tree_path.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
 

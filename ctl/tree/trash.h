@@ -4,9 +4,6 @@
 #include <sys/types.h>
 
 #include "cli/tree_command.h"
-#include "proto/metadata.pb-c.h"
-
-struct trash_view;
 
 /* The tree_command.run of `set` and of `restore`. */
 MUST_CHECK int trash_set(const struct tree_call *call, struct errmsg *msg);
@@ -26,13 +23,3 @@ MUST_CHECK int trash_follow_policy(const char *path,
 MUST_CHECK int trash_follow_policy_as(const struct tree_call *call,
                                       uid_t user,
                                       struct errmsg *msg);
-
-/* Store a rule. The directory's ancestors are kept as long, since its paths
- * lead through them. Errors: those of trash_view_change() */
-MUST_CHECK int trash_put_rule(struct trash_view *view,
-                              uint64_t directory,
-                              const Gabion__TrashRule *wanted);
-
-/* Have the shards record removals exactly if a rule keeps some.
- * Errors: those of trash_view_change() */
-MUST_CHECK int trash_follow_rules(const struct trash_view *view);

@@ -5,5 +5,4 @@ ctl_sources += files(
   'node_wait.c',
   'program.c',
   'shard_call.c',
-  'shard_session.c',
 )

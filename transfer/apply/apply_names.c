@@ -5,10 +5,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "cli/admin/volume.h"
 #include "cluster/meta/ino.h"
 #include "common/terminal/path_print.h"
 #include "common/thread/lock_guard.h"
-#include "ctl/tree/volume.h"
 
 #include "client/api/snapshot_find.h"
 #include "client/bulk/bulk.h"
@@ -108,21 +108,20 @@ static bool is_new_volume(const struct apply *apply,
 
 /* All pointers are borrowed. */
 struct new_volume {
-    struct realm_place at;
     const struct apply *apply;
     struct diff_inode *inode;
     struct fs_name place;
 };
 
-/* realm_place.create. The op needs the stamp and the rights of this client. */
-static int create_volume_root(struct realm_place *at, uint32_t realm)
+/* A volume_root_cb. The op needs the stamp and the rights of this client. */
+static int create_volume_root(void *context, uint32_t realm, uint64_t *ret_root)
 {
-    const struct new_volume *volume = (struct new_volume *)at;
+    const struct new_volume *volume = context;
     struct op_queue queue = { .client = volume->apply->config->client };
     int rc = add_create_in(volume->apply, realm, &queue, volume->inode,
                            volume->place);
 
-    at->ino = volume->inode->copy;
+    *ret_root = volume->inode->copy;
     return op_queue_finish(&queue, rc);
 }
 
@@ -135,11 +134,7 @@ static int create_volume(struct apply *apply,
 {
     const struct apply_config *config = apply->config;
     struct tree_call call = { .rpc = bulk_rpc(config->client) };
-    struct new_volume volume = { { .parent = place.parent,
-                                   .create = create_volume_root },
-                                 apply,
-                                 inode,
-                                 place };
+    struct new_volume volume = { apply, inode, place };
     bool is_optional = config->operation == PROPERTY_AT_SEND;
     char *path = tree_name_path(name, config->path);
     struct errmsg why = { "" };
@@ -153,7 +148,8 @@ static int create_volume(struct apply *apply,
     rc =
         is_optional && call.map->n_clients + CLIENTS_RESERVED >= MAP_CLIENTS_MAX
             ? -EUSERS
-            : volume_create_at(&call, path, 0700, &volume.at, &why);
+            : volume_register(&call, path, place.parent, create_volume_root,
+                              &volume, &why);
     cluster_map_unref(call.map);
     if (is_optional && (rc == -EUSERS || rc == -EINVAL)) {
         (void)fputs("gabion: warning: the volume ", stderr);
@@ -161,7 +157,7 @@ static int create_volume(struct apply *apply,
         (void)fprintf(stderr, " becomes a plain directory: %s\n",
                       rc == -EUSERS ? "there are too many clients and volumes"
                                     : why.text);
-        rc = create_volume_root(&volume.at, ino_realm(place.parent));
+        rc = create_volume_root(&volume, ino_realm(place.parent), &inode->copy);
     } else if (rc != 0 && why.text[0] != '\0') {
         *config->msg = why;
     }

@@ -2,9 +2,9 @@
  * then share the snapshot's objects, and so fit into a full cluster. */
 #include <errno.h>
 
+#include "cli/admin/volume.h"
 #include "cluster/meta/ino.h"
 #include "common/feature.h"
-#include "ctl/tree/volume.h"
 
 #include "client/api/fs_whole.h"
 #include "client/bulk/bulk.h"

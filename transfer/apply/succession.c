@@ -4,13 +4,12 @@
 #include <poll.h>
 #include <stdlib.h>
 
+#include "cli/admin/trash_view.h"
+#include "cli/admin/volume.h"
 #include "cli/output/usage_text.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
-#include "ctl/tree/trash.h"
-#include "ctl/tree/trash/trash_view.h"
-#include "ctl/tree/volume.h"
 #include "proto/wire.h"
 
 #include "client/api/snapshot_find.h"

@@ -2,12 +2,13 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <string.h>
 
+#include "cli/admin/client_change.h"
 #include "cli/admin/map_change.h"
 #include "cluster/map/cluster_admins.h"
 #include "cluster/map/cluster_reuse.h"
-#include "ctl/client.h"
 #include "proto/services.pb-c.h"
 
 static bool is_name_revoked(const struct cluster_map *map, const char *name)

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/admin/trash_view.h"
 #include "cli/output/usage_text.h"
 #include "cluster/meta/property_table.h"
 #include "common/array.h"
@@ -13,8 +14,6 @@
 #include "common/sorted.h"
 #include "common/text/path.h"
 #include "common/thread/backoff.h"
-#include "ctl/tree/trash.h"
-#include "ctl/tree/trash/trash_view.h"
 #include "proto/wire.h"
 
 #include "client/api/fs_whole.h"

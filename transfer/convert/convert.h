@@ -2,9 +2,9 @@
  * describe some of their errors in `msg`. */
 #pragma once
 
+#include "cli/admin/tree_path.h"
+#include "cli/admin/volume.h"
 #include "cli/tree_command.h"
-#include "ctl/tree/tree_path.h"
-#include "ctl/tree/volume.h"
 
 #include "transfer/convert/sealed_tree.h"
 

@@ -1,10 +1,10 @@
 /* Removes the original of a conversion, or a copy that is not needed. */
 #include <sys/stat.h>
 
+#include "cli/admin/trash_view.h"
 #include "cluster/meta/name_order.h"
 #include "cluster/meta/trash_key.h"
 #include "common/terminal/path_print.h"
-#include "ctl/tree/trash/trash_view.h"
 #include "proto/wire.h"
 
 #include "transfer/convert/convert.h"

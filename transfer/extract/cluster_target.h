@@ -1,7 +1,7 @@
 /* Extracts to a path in a cluster, without taking a snapshot. */
 #pragma once
 
-#include "ctl/tree/tree_path.h"
+#include "cli/admin/tree_path.h"
 
 #include "transfer/extract/extract.h"
 #include "transfer/receive/receive.h"

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cli/admin/tree_path.h"
 #include "common/text/path.h"
-#include "ctl/tree/tree_path.h"
 
 #include "transfer/stream/stream_plan.h"
 

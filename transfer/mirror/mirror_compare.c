@@ -4,12 +4,12 @@
 #include <stdarg.h>
 #include <stdio.h>
 
+#include "cli/admin/tree_path.h"
 #include "cluster/meta/property_table.h"
 #include "common/config.h"
 #include "common/feature.h"
 #include "common/text/path.h"
 #include "common/tls/identity.h"
-#include "ctl/tree/tree_path.h"
 
 #include "transfer/mirror/site_rules.h"
 #include "transfer/receive/receive.h"

@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <sys/param.h>
 
+#include "cli/admin/tree_path.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/text/path.h"
-#include "ctl/tree/tree_path.h"
 
 /* Store `result` in `schedule` if it is valid with the counts of both. */
 static bool combine(Gabion__SnapshotSchedule *schedule,

@@ -8,12 +8,11 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cli/admin/tree_path.h"
 #include "cli/output/json.h"
 #include "cli/output/mirror_figures.h"
 #include "cli/output/size_text.h"
 #include "common/clock.h"
-#include "ctl/tree/mirror.h"
-#include "ctl/tree/tree_path.h"
 
 #include "transfer/mirror/mirror_pull.h"
 

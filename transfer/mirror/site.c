@@ -6,13 +6,13 @@
 #include <string.h>
 
 #include "cli/admin/map_change.h"
+#include "cli/admin/tree_path.h"
 #include "cluster/calls/cluster_client.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/text/path.h"
-#include "ctl/tree/tree_path.h"
 #include "proto/services.pb-c.h"
 
 #include "client/bulk/bulk.h"

@@ -4,6 +4,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "cli/admin/snapshot_options.h"
+#include "cli/admin/trash_view.h"
 #include "cli/output/usage_text.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/property_table.h"
@@ -12,8 +14,6 @@
 #include "common/object/policy.h"
 #include "common/sorted.h"
 #include "common/text/path.h"
-#include "ctl/tree/snapshot.h"
-#include "ctl/tree/trash/trash_view.h"
 
 #include "client/api/fs_whole.h"
 #include "client/bulk/inspect.h"

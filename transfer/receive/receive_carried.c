@@ -4,10 +4,10 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cli/admin/volume.h"
 #include "cluster/meta/ino.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
-#include "ctl/tree/volume.h"
 
 #include "client/bulk/bulk.h"
 #include "transfer/carry/carry_locks.h"

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 #include <sys/stat.h>
 
+#include "cli/admin/trash_view.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cli/output/json.h"
@@ -12,7 +13,6 @@
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "common/terminal/path_print.h"
-#include "ctl/tree/trash/trash_view.h"
 
 /* clang-format off */
 static const char help[] =

@@ -1,17 +1,16 @@
 #include "ctl/tree/trash/trash_plan.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 
+#include "cli/admin/trash_view.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/property_table.h"
 #include "cluster/meta/trash_key.h"
 #include "common/acl.h"
 #include "common/object/policy.h"
 #include "common/terminal/path_print.h"
-#include "ctl/tree/realm.h"
-#include "ctl/util/shard_call.h"
-#include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
 /* The order makes every interruption safe: nothing appears unprotected, and no
@@ -53,33 +52,30 @@ static void protect(struct trash_plan *plan,
 
 /* ------------------------------------------- a directory that exists again */
 
-static int read_acl(const struct live_tree *live,
+static int read_acl(const struct path_cache *live,
                     const Gabion__Attr *attr,
                     ProtobufCBinaryData *ret_acl)
 {
-    Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
-    const struct inode_spec spec = { attr->ino,
-                                     RPC_CALL(rpc_meta_get_xattr, &request) };
-    ProtobufCMessage *reply = NULL;
-    int rc;
+    Gabion__GetXattrReply *reply = NULL;
+    int rc = -ENODATA;
 
-    request.ino = attr->ino;
-    request.name = wire_text(ACL_XATTR_ACCESS);
     *ret_acl = wire_text("");
-    rc = attr->has_xattrs ? inode_call(live->call->rpc, live->call->map, &spec,
-                                       &reply, live->msg)
-                          : -ENODATA;
+    if (attr->has_xattrs) {
+        rc = CALL_GET_XATTR(light_to_inode(live->client, attr->ino), &reply,
+                            .ino = attr->ino,
+                            .name = wire_text(ACL_XATTR_ACCESS));
+    }
     if (rc == 0) {
-        *ret_acl = ((const Gabion__GetXattrReply *)reply)->value;
+        *ret_acl = reply->value;
         ret_acl->data =
             (uint8_t *)arena_copy(live->arena, ret_acl->data, ret_acl->len);
-        protobuf_c_message_free_unpacked(reply, NULL);
+        gabion__get_xattr_reply__free_unpacked(reply, NULL);
     }
     return rc == -ENODATA ? 0 : rc;
 }
 
 /* Whether `now` may admit users that `old` did not, even with its mode. */
-static int admits_others(const struct live_tree *live,
+static int admits_others(const struct path_cache *live,
                          const Gabion__Attr *old,
                          const Gabion__Attr *now,
                          bool *ret_admits)
@@ -107,14 +103,14 @@ static int admits_others(const struct live_tree *live,
 /* The contents of `old` return into another directory. */
 static int merge_directory(struct trash_plan *plan,
                            const Gabion__Attr *old,
-                           struct live_node *node,
+                           struct path_node *node,
                            const char *path)
 {
     PROPERTY_ASSERT(PERMISSIONS, TRASH, KEEP);
     bool is_named = plan->is_elsewhere && strcmp(path, plan->to) == 0;
     bool admits = false;
     uint32_t excess;
-    int rc = live_tree_stat(plan->live, node);
+    int rc = path_cache_stat(plan->live, node);
 
     if (rc == 0) {
         rc = admits_others(plan->live, old, &node->attr, &admits);
@@ -135,7 +131,7 @@ static int merge_directory(struct trash_plan *plan,
                       quote(path).text);
         return 0;
     }
-    errmsg_set(plan->live->msg,
+    errmsg_set(plan->live->client->msg,
                REFUSAL
                "other owners or permissions would expose the files in %s",
                quote(path).text);
@@ -145,7 +141,7 @@ static int merge_directory(struct trash_plan *plan,
 /* ----------------------------------------------------------- a vacant name */
 
 static int check_neighbours(const struct trash_plan *plan,
-                            struct live_node *directory,
+                            struct path_node *directory,
                             const char *path)
 {
     if (directory->is_checked) {
@@ -153,14 +149,14 @@ static int check_neighbours(const struct trash_plan *plan,
     }
     assert(directory->is_listed);
     directory->is_checked = true;
-    for (struct live_node *node = directory->children; node != NULL;
+    for (struct path_node *node = directory->children; node != NULL;
          node = node->sibling) {
         int rc;
 
         if (node->attr.ino == 0 || S_ISDIR(node->attr.mode)) {
             continue;
         }
-        rc = live_tree_stat(plan->live, node);
+        rc = path_cache_stat(plan->live, node);
         if (rc != 0) {
             return rc;
         }
@@ -168,7 +164,7 @@ static int check_neighbours(const struct trash_plan *plan,
             path = arena_printf(plan->live->arena, "%.*s/%s",
                                 (int)(strrchr(path, '/') - path), path,
                                 node->name);
-            errmsg_set(plan->live->msg,
+            errmsg_set(plan->live->client->msg,
                        REFUSAL
                        "old files would be mixed with newer ones, such as %s",
                        quote(path).text);
@@ -179,7 +175,7 @@ static int check_neighbours(const struct trash_plan *plan,
 }
 
 static size_t stage_of(const struct trash_candidate *candidate,
-                       const struct live_node *node)
+                       const struct path_node *node)
 {
     size_t depth = 0;
 
@@ -193,7 +189,7 @@ static size_t stage_of(const struct trash_candidate *candidate,
 }
 
 /* Its directory may have been encrypted since the removal. */
-static bool needs_encryption(const struct live_node *node)
+static bool needs_encryption(const struct path_node *node)
 {
     return property_rule(PROPERTY_ENCRYPTION, PROPERTY_AT_RESTORE) ==
                PROPERTY_RULE_STRONGER &&
@@ -205,7 +201,7 @@ static bool needs_encryption(const struct live_node *node)
 
 static void add_link(struct trash_plan *plan,
                      const struct trash_candidate *candidate,
-                     struct live_node *node,
+                     struct path_node *node,
                      const char *path)
 {
     Gabion__Attr *attr = &node->attr;
@@ -244,25 +240,22 @@ static const char *find_obstacle(const Gabion__TrashEntry *entry,
 /* Create `node` with the owners and the mode of `model`. Only the owner gets
  * permissions if an ACL or another group could give them a wider meaning. */
 static int create_like(const struct trash_plan *plan,
-                       struct live_node *model,
-                       struct live_node *node)
+                       struct path_node *model,
+                       struct path_node *node)
 {
-    struct live_tree *live = plan->live;
+    struct path_cache *live = plan->live;
     const Gabion__Attr *parent = &node->parent->attr;
-    struct realm_place place = { .parent = parent->ino,
-                                 .name =
-                                     arena_strdup(live->arena, node->name) };
-    struct realm_owner owner;
-    int rc = live_tree_stat(live, model);
+    struct bulk_owner owner;
+    int rc = path_cache_stat(live, model);
 
     if (rc == 0) {
-        rc = live_tree_stat(live, node->parent);
+        rc = path_cache_stat(live, node->parent);
     }
     if (rc != 0 || !S_ISDIR(model->attr.mode)) {
         return rc;
     }
-    owner = (struct realm_owner){ model->attr.uid, model->attr.gid,
-                                  model->attr.mode & ALLPERMS };
+    owner = (struct bulk_owner){ model->attr.uid, model->attr.gid,
+                                 model->attr.mode & ALLPERMS };
     if (model->attr.has_xattrs || parent->has_xattrs ||
         ((parent->mode & S_ISGID) != 0 && parent->gid != owner.gid)) {
         owner.mode &= S_IRWXU;
@@ -272,26 +265,26 @@ static int create_like(const struct trash_plan *plan,
         node->attr = *parent;
         return 0;
     }
-    rc = realm_create_plain(live->call->rpc, live->call->map, &owner, &place,
-                            live->msg);
-    node->attr = (Gabion__Attr){ .ino = place.ino, .mode = S_IFDIR };
-    return rc;
+    node->attr = (Gabion__Attr){ .mode = S_IFDIR };
+    return light_client_mkdir(live->client,
+                              (struct fs_name){ parent->ino, node->name },
+                              ino_realm(parent->ino), &owner, &node->attr.ino);
 }
 
 /* Create the missing directories from the destination down to `node`. */
 static int create_parents(const struct trash_plan *plan,
                           const struct trash_candidate *candidate,
-                          struct live_node *node)
+                          struct path_node *node)
 {
-    struct live_node *top, *source;
-    int rc = live_tree_find(plan->live, plan->top, false, &top);
+    struct path_node *top, *source;
+    int rc = path_cache_find(plan->live, plan->top, false, &top);
 
     if (rc == 0) {
-        rc = live_tree_find(plan->live, candidate->path, false, &source);
+        rc = path_cache_find(plan->live, candidate->path, false, &source);
     }
     while (rc == 0 && node->parent->attr.ino == 0) {
-        struct live_node *missing = node;
-        struct live_node *model = source;
+        struct path_node *missing = node;
+        struct path_node *model = source;
 
         while (model != top && missing->parent->attr.ino == 0) {
             missing = missing->parent;
@@ -308,10 +301,10 @@ static int create_parents(const struct trash_plan *plan,
 
 static int fill_vacancy(struct trash_plan *plan,
                         const struct trash_candidate *candidate,
-                        struct live_node *node,
+                        struct path_node *node,
                         const char *path)
 {
-    int rc = live_tree_stat(plan->live, node->parent);
+    int rc = path_cache_stat(plan->live, node->parent);
     const char *obstacle = find_obstacle(candidate->entry, &node->parent->attr);
 
     if (rc != 0 || obstacle != NULL) {
@@ -336,15 +329,15 @@ int trash_plan_add(struct trash_plan *plan,
                    const char *path)
 {
     const Gabion__Attr *old = candidate->entry->attr;
-    struct live_tree *live = plan->live;
-    struct live_node *database = NULL;
-    struct live_node *node;
+    struct path_cache *live = plan->live;
+    struct path_node *database = NULL;
+    struct path_node *node;
     int rc =
-        live_tree_find(live, path, !trash_path_is_in(plan->to, path), &node);
+        path_cache_find(live, path, !trash_path_is_in(plan->to, path), &node);
 
     if (rc == 0 && candidate->role == TRASH_JOURNAL) {
-        rc = live_tree_find(live, trash_database_path(live->arena, path), true,
-                            &database);
+        rc = path_cache_find(live, trash_database_path(live->arena, path), true,
+                             &database);
     }
     if (rc != 0) {
         return rc;
@@ -359,4 +352,69 @@ int trash_plan_add(struct trash_plan *plan,
     }
     rc = plan->is_elsewhere ? create_parents(plan, candidate, node) : 0;
     return rc != 0 ? rc : fill_vacancy(plan, candidate, node, path);
+}
+
+/* ----------------------------------------------------------------- running */
+
+/* The ops of one slot share messages. A mode that is narrowed twice ends with
+ * the lower value. */
+static int compare_ops(const void *a_ptr, const void *b_ptr)
+{
+    const struct trash_op *a = a_ptr;
+    const struct trash_op *b = b_ptr;
+    int order = (a->stage > b->stage) - (a->stage < b->stage);
+
+    order = order != 0 ? order : (int)ino_slot(a->ino) - (int)ino_slot(b->ino);
+    order = order != 0 ? order : strcmp(a->path, b->path);
+    return order != 0 ? order : (a->value < b->value) - (a->value > b->value);
+}
+
+/* op_queue.failed */
+static int note_error(void *context, const void *subject, int rc)
+{
+    struct trash_plan *plan = context;
+
+    plan->ops[(const struct trash_op *)subject - plan->ops].error = -rc;
+    plan->has_failed |= rc != -EEXIST;
+    return 0;
+}
+
+static int add_to_queue(struct op_queue *queue, const struct trash_op *op)
+{
+    queue->subject = op;
+    if (op->kind != TRASH_OP_LINK) {
+        const struct bulk_attr mode = { FS_SET_MODE, .mode = op->value };
+        const struct bulk_attr policy = { BULK_SET_POLICY,
+                                          .policy = op->value };
+
+        return bulk_set_attr(queue, op->ino,
+                             op->kind == TRASH_OP_MODE ? mode : policy);
+    }
+    return bulk_restore(
+        queue, op->entry,
+        (struct fs_name){ op->ino, strrchr(op->path, '/') + 1 });
+}
+
+int trash_plan_run(struct trash_plan *plan, struct progress *progress)
+{
+    struct op_queue queue = { .failed = note_error, .context = plan };
+    struct trash_op *ops = plan->ops;
+    bool has_stopped = false;
+    int rc = light_client_begin(plan->live->client, &queue);
+
+    qsort(ops, plan->n_ops, sizeof *ops, compare_ops);
+    for (size_t i = 0; rc == 0 && i < plan->n_ops; i++) {
+        progress_show(progress, i, plan->n_ops, "changing the trash");
+        if (i > 0 && ops[i].stage != ops[i - 1].stage) {
+            rc = op_queue_finish(&queue, 0);
+            has_stopped = plan->has_failed;
+        }
+        if (rc != 0 || has_stopped) {
+            ops[i].error = ECANCELED;
+        } else {
+            rc = add_to_queue(&queue, &ops[i]);
+        }
+    }
+    progress_clear(progress);
+    return light_client_end(plan->live->client, &queue, rc, "change the trash");
 }

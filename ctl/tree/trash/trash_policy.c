@@ -4,12 +4,13 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "cli/admin/trash_view.h"
 #include "cli/tree_arguments.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
+#include "ctl/tree/policy_batch.h"
 #include "ctl/tree/trash.h"
-#include "ctl/tree/trash/live_tree.h"
-#include "ctl/tree/trash/trash_ops.h"
+#include "proto/wire.h"
 
 /* As on a mount, users change only their own files. One that still has a name
  * is not the trash's to change. The default may have changed since a file was
@@ -35,16 +36,24 @@ static uint32_t policy_for_encrypted(const struct tree_call *call,
                     : policy_pack(call->map->policy.k, call->map->policy.m));
 }
 
+/* policy_batch.refused */
+static void keep_first_error(void *context, uint64_t ino, int rc)
+{
+    int *first_rc = context;
+
+    (void)ino;
+    *first_rc = *first_rc != 0 ? *first_rc : rc;
+}
+
 static int change_items(struct trash_view *view, uint32_t wanted, uid_t user)
 {
-    struct trash_op *ops = calloc(view->n_items + 1, sizeof *ops);
-    size_t n = 0;
-    int rc;
+    int refusal = 0;
+    struct policy_batch batch = { &view->client, keep_first_error,
+                                  .context = &refusal };
+    int rc = 0;
 
-    if (ops == NULL) {
-        return -ENOMEM;
-    }
-    for (size_t i = 0; i < view->n_items; i++) {
+    view->msg->text[0] = '\0';
+    for (size_t i = 0; rc == 0 && i < view->n_items; i++) {
         const struct trash_item *item = &view->items[i];
         uint32_t policy = wanted;
 
@@ -55,38 +64,35 @@ static int change_items(struct trash_view *view, uint32_t wanted, uid_t user)
             policy = policy_for_encrypted(view->call, wanted);
         }
         if (needs_change(item->entry->attr, policy, user)) {
-            ops[n++] = (struct trash_op){ .kind = TRASH_OP_POLICY,
-                                          .value = policy,
-                                          .ino = item->entry->ino,
-                                          .path = item->path };
+            progress_show(&view->progress, i, view->n_items,
+                          "changing the trash");
+            rc = policy_batch_add(&batch, item->entry->ino, policy);
         }
     }
-    rc = trash_ops_run(view, ops, n);
-    for (size_t i = 0; rc == 0 && i < n; i++) {
-        view->msg->text[0] = '\0';
-        rc = ops[i].error != ENOENT ? -ops[i].error : 0; /* it has expired */
+    progress_clear(&view->progress);
+    if (rc == 0) {
+        rc = policy_batch_flush(&batch);
     }
-    free(ops);
-    return rc;
+    return rc != 0 ? rc : refusal;
 }
 
 int trash_follow_policy_as(const struct tree_call *call,
                            uid_t user,
                            struct errmsg *msg)
 {
-    const struct live_tree live = { .call = call, .msg = msg };
     struct trash_view view;
     int rc = trash_view_open(&view, call, msg);
-    struct live_node top = { .attr.ino = view.top.ino };
+    Gabion__Attr top = GABION__ATTR__INIT;
 
-    if (rc == 0) {
-        rc = live_tree_stat(&live, &top);
+    if (rc == 0 && view.top.ino != 0) {
+        rc = light_client_look_up(&view.client, view.top.ino, wire_text(""),
+                                  &top);
     }
-    if (rc == 0 && S_ISDIR(top.attr.mode)) {
+    if (rc == 0 && S_ISDIR(top.mode)) {
         rc = trash_view_load(&view);
     }
     if (rc == 0) {
-        rc = change_items(&view, top.attr.policy, user);
+        rc = change_items(&view, top.policy, user);
     }
     rc = trash_view_fail(&view, rc);
     trash_view_close(&view);

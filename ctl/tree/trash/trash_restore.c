@@ -6,6 +6,8 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cli/admin/trash_view.h"
+#include "cli/admin/volume.h"
 #include "cli/output/json.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/trash_key.h"
@@ -14,7 +16,6 @@
 #include "common/terminal/path_print.h"
 #include "ctl/tree/trash.h"
 #include "ctl/tree/trash/trash_plan.h"
-#include "ctl/tree/volume.h"
 
 /* An S3 gateway removes the parts of an upload when it has joined them. */
 #define S3_UPLOADS "/.gabion-s3/uploads/"
@@ -25,7 +26,7 @@ struct restore {
     /* A directory that has returned in another place has taken the entries of
      * its contents along. This view has them. */
     struct trash_view moved;
-    struct live_tree live;
+    struct path_cache live;
     struct trash_tree tree;
     struct trash_plan plan;
     const char *to; /* in the arena: --to, or else the view's `top` */
@@ -98,14 +99,15 @@ static bool can_store_undo(const struct restore *restore)
 
 static int load_undo(struct restore *restore)
 {
-    Gabion__ReadTrashRequest request = GABION__READ_TRASH_REQUEST__INIT;
     struct trash_pages pages = { NULL, 0 };
     int rc;
 
     gabion__trash_undo__init(&restore->undo);
-    request.undo = restore->undo.id = identify(restore);
+    restore->undo.id = identify(restore);
     rc = can_store_undo(restore)
-             ? trash_view_query(&restore->view, request, &pages)
+             ? trash_view_query(&restore->view,
+                                READ_TRASH_REQUEST(.undo = restore->undo.id),
+                                &pages)
              : 0;
     if (rc == 0 && pages.n > 0 && pages.pages[0]->undo != NULL) {
         restore->undo.first_ns = pages.pages[0]->undo->first_ns;
@@ -122,8 +124,8 @@ static int load_moved(struct restore *restore)
 {
     struct trash_view *moved = &restore->moved;
     const char *to = destination(restore);
-    struct live_node *node;
-    int rc = live_tree_find(&restore->live, to, false, &node);
+    struct path_node *node;
+    int rc = path_cache_find(&restore->live, to, false, &node);
 
     restore->is_repeated = S_ISDIR(node->attr.mode);
     if (rc != 0 || !restore->is_repeated ||
@@ -192,21 +194,21 @@ static int look_around(struct restore *restore,
     bool lists = is_below(candidate->path, restore->view.top.path);
     const char *database =
         trash_database_path(&restore->arena, candidate->path);
-    struct live_node *node;
-    int rc = live_tree_find(&restore->live, candidate->path, lists, &node);
+    struct path_node *node;
+    int rc = path_cache_find(&restore->live, candidate->path, lists, &node);
 
     /* With --to, a name that was unlinked and created again is free. */
     candidate->is_taken =
         node->attr.ino != 0 && !goes_beside(restore, candidate) &&
         !(has_option(restore, "to") && candidate->entry->series_ns != 0);
     if (rc == 0 && database != NULL) {
-        rc = live_tree_find(&restore->live, database, lists, &node);
+        rc = path_cache_find(&restore->live, database, lists, &node);
         candidate->has_live_database = S_ISREG(node->attr.mode);
     }
     if (rc == 0 && database != NULL && !candidate->has_live_database) {
         database = rebase(&restore->arena, database, restore->view.top.path,
                           destination(restore));
-        rc = live_tree_find(&restore->live, database, lists, &node);
+        rc = path_cache_find(&restore->live, database, lists, &node);
         candidate->has_live_database = S_ISREG(node->attr.mode);
     }
     return rc;
@@ -430,8 +432,7 @@ static int execute(struct restore *restore)
         rc = delete_obsolete(restore);
     }
     return rc != 0 ? rc
-                   : trash_ops_run(&restore->view, restore->plan.ops,
-                                   restore->plan.n_ops);
+                   : trash_plan_run(&restore->plan, &restore->view.progress);
 }
 
 /* -------------------------------------------------------------- the report */
@@ -587,15 +588,14 @@ static int run(struct restore *restore)
 
 int trash_restore(const struct tree_call *call, struct errmsg *msg)
 {
-    struct restore restore = {
-        .live = { .call = call, .msg = msg, .arena = &restore.arena }
-    };
+    struct restore restore = { .live = { .client = &restore.view.client,
+                                         .arena = &restore.arena } };
     int rc = trash_view_open(&restore.view, call, msg);
 
     if (rc == 0) {
         rc = run(&restore);
     }
-    live_tree_close(&restore.live);
+    path_cache_close(&restore.live);
     trash_view_close(&restore.moved);
     trash_view_close(&restore.view);
     arena_close(&restore.arena);

@@ -10,6 +10,7 @@
 #include <time.h>
 
 #include "cli/admin/cluster_time.h"
+#include "cli/admin/trash_view.h"
 #include "cli/consent.h"
 #include "cli/output/json.h"
 #include "cli/output/size_text.h"
@@ -19,7 +20,6 @@
 #include "common/terminal/path_print.h"
 #include "common/thread/backoff.h"
 #include "ctl/tree/trash.h"
-#include "ctl/tree/trash/trash_view.h"
 
 #define KEEP_S_MAX (3650u * 86400u)
 
@@ -58,68 +58,6 @@ static int parse(const struct tree_call *call,
         return -EINVAL;
     }
     return 0;
-}
-
-static int find_any_rule(const struct trash_view *view, bool *ret_has)
-{
-    struct trash_pages rules = { NULL, 0 };
-    int rc = trash_view_read(view, true, &rules);
-
-    *ret_has = false;
-    for (size_t i = 0; i < rules.n; i++) {
-        for (size_t j = 0; j < rules.pages[i]->n_rule; j++) {
-            *ret_has |= rules.pages[i]->rule[j]->keep_s > 0;
-        }
-    }
-    trash_pages_close(&rules);
-    return rc;
-}
-
-static int turn(const struct trash_view *view, bool is_on)
-{
-    Gabion__ChangeTrash change = GABION__CHANGE_TRASH__INIT;
-
-    change.turns_on = is_on;
-    change.turns_off = !is_on;
-    return trash_view_change(view, &change);
-}
-
-int trash_follow_rules(const struct trash_view *view)
-{
-    bool has_rule;
-    int rc = find_any_rule(view, &has_rule);
-
-    if (rc == 0 && !has_rule) {
-        rc = turn(view, false);
-        if (rc == 0) {
-            rc = find_any_rule(view, &has_rule);
-        }
-    }
-    return rc == 0 && has_rule ? turn(view, true) : rc;
-}
-
-int trash_put_rule(struct trash_view *view,
-                   uint64_t directory,
-                   const Gabion__TrashRule *wanted)
-{
-    Gabion__ChangeTrash change = GABION__CHANGE_TRASH__INIT;
-    Gabion__TrashRule rule = GABION__TRASH_RULE__INIT;
-    int rc = trash_rules_get(&view->rules, directory, &rule);
-
-    change.rule = &rule;
-    rule.is_set = wanted->is_set;
-    rule.keep_s = wanted->keep_s;
-    if (rc == 0) {
-        rc = trash_view_change(view, &change);
-    }
-    for (size_t n = 0; rc == 0 && rule.parent != 0 && n < PATH_MAX; n++) {
-        rc = trash_rules_get(&view->rules, rule.parent, &rule);
-        if (rc == 0 && rule.own_keep_s < wanted->keep_s) {
-            rule.own_keep_s = wanted->keep_s;
-            rc = trash_view_change(view, &change);
-        }
-    }
-    return rc;
 }
 
 /* The end of a dated entry under the cached rules. It stays if none covers it.
@@ -256,10 +194,10 @@ static int set(struct trash_view *view, const Gabion__TrashRule *rule)
     int rc = confirm(view, rule, &grace_ms);
 
     if (rc == 0) {
-        rc = find_any_rule(view, &was_on);
+        rc = trash_find_any_rule(view, &was_on);
     }
     if (rc == 0 && rule->keep_s > 0) {
-        rc = turn(view, true);
+        rc = trash_set_recording(view, true);
     }
     if (rc == 0) {
         rc = trash_put_rule(view, view->top.ino, rule);

@@ -7,8 +7,8 @@
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "ctl/util/shard_call.h"
-#include "ctl/util/shard_session.h"
 #include "proto/services.pb-c.h"
+#include "tests/lib/bare_session.h"
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
@@ -40,7 +40,7 @@ static void free_reply(void *reply)
 }
 
 /* Open a session as a mount does. */
-static int open_mount(uint64_t nonce, struct shard_session *ret_session)
+static int open_mount(uint64_t nonce, struct bare_session *ret_session)
 {
     Gabion__SubmitRequest request = GABION__SUBMIT_REQUEST__INIT;
     Gabion__SubmitReply *reply;
@@ -55,36 +55,35 @@ static int open_mount(uint64_t nonce, struct shard_session *ret_session)
     request.n_op = 1;
     reply = call(&rpc_meta_submit, &request.base);
     ck_assert_msg(reply != NULL, "%s", msg.text);
-    *ret_session = (struct shard_session){ .rpc = world.rpc,
-                                           .map = map,
-                                           .purpose = "test",
-                                           .number = reply->result[0]->ino,
-                                           .sequence = 1 };
+    *ret_session = (struct bare_session){ .rpc = world.rpc,
+                                          .map = map,
+                                          .number = reply->result[0]->ino,
+                                          .sequence = 1 };
     rc = -reply->result[0]->error;
     free_reply(reply);
     return rc;
 }
 
-static struct shard_session new_mount(uint64_t nonce)
+static struct bare_session new_mount(uint64_t nonce)
 {
-    struct shard_session session;
+    struct bare_session session;
     int rc = open_mount(nonce, &session);
 
     ck_assert(rc == 0 || rc == -EEXIST); /* the call may have been repeated */
     return session;
 }
 
-static uint64_t submit(struct shard_session *session, Gabion__Op *op)
+static uint64_t submit(struct bare_session *session, Gabion__Op *op)
 {
     uint64_t ino;
 
-    ck_assert_msg(shard_session_submit(session, op, &ino, &msg) == 0, "%s",
+    ck_assert_msg(bare_session_submit(session, op, &ino, &msg) == 0, "%s",
                   msg.text);
     return ino;
 }
 
 /* Report no inodes in memory. */
-static void beat(const struct shard_session *session, uint64_t orphans_seen)
+static void beat(const struct bare_session *session, uint64_t orphans_seen)
 {
     Gabion__HeartbeatRequest request = GABION__HEARTBEAT_REQUEST__INIT;
     Gabion__CoarseSet known = GABION__COARSE_SET__INIT;
@@ -123,7 +122,7 @@ static void restart(void)
     node_world_settle(&world);
 }
 
-static uint64_t create(struct shard_session *session, const char *name)
+static uint64_t create(struct bare_session *session, const char *name)
 {
     struct op_box box;
     uint64_t ino;
@@ -135,7 +134,7 @@ static uint64_t create(struct shard_session *session, const char *name)
     return ino;
 }
 
-static void unlink_name(struct shard_session *session, const char *name)
+static void unlink_name(struct bare_session *session, const char *name)
 {
     struct op_box box;
 
@@ -157,7 +156,7 @@ static bool exists(uint64_t session, uint64_t ino)
     return reply != NULL;
 }
 
-static void expect_freeing(struct shard_session *session)
+static void expect_freeing(struct bare_session *session)
 {
     uint64_t ino = create(session, "unknown");
     int64_t since_ms = clock_mono_ms();
@@ -171,8 +170,8 @@ static void expect_freeing(struct shard_session *session)
 
 START_TEST(a_dead_mount_keeps_only_the_orphans_that_it_knows)
 {
-    struct shard_session alive = new_mount(1);
-    struct shard_session dead = new_mount(2);
+    struct bare_session alive = new_mount(1);
+    struct bare_session dead = new_mount(2);
     uint64_t known = create(&alive, "known");
 
     beat(&dead, 0);
@@ -185,20 +184,19 @@ END_TEST
 
 START_TEST(a_repeated_request_opens_no_second_session)
 {
-    struct shard_session first = new_mount(7);
-    struct shard_session second;
+    struct bare_session first = new_mount(7);
+    struct bare_session second;
 
     restart();
     ck_assert_int_eq(open_mount(7, &second), -EEXIST);
     ck_assert_uint_eq(second.number, first.number);
     ck_assert_uint_ne(new_mount(8).number, first.number);
-    shard_session_close(&first);
+    bare_session_close(&first);
     ck_assert_uint_ne(new_mount(7).number, first.number);
 }
 END_TEST
 
-static int set_idleness(struct shard_session *session,
-                        Gabion__Idleness idleness)
+static int set_idleness(struct bare_session *session, Gabion__Idleness idleness)
 {
     Gabion__GiveLeases body = GABION__GIVE_LEASES__INIT;
     Gabion__Op op = GABION__OP__INIT;
@@ -207,11 +205,11 @@ static int set_idleness(struct shard_session *session,
     body.idleness = idleness;
     op.body_case = GABION__OP__BODY_GIVE_LEASES;
     op.give_leases = &body;
-    return shard_session_submit(session, &op, &unused, &msg);
+    return bare_session_submit(session, &op, &unused, &msg);
 }
 
 /* The second request acknowledges the recalls that the first has fetched. */
-static bool is_renewed(const struct shard_session *session)
+static bool is_renewed(const struct bare_session *session)
 {
     Gabion__RenewSharesRequest request = GABION__RENEW_SHARES_REQUEST__INIT;
     bool is_renewed = false;
@@ -234,8 +232,8 @@ START_TEST(a_new_leader_knows_which_sessions_are_idle)
 {
     const Gabion__Idleness begins = GABION__IDLENESS__IDLENESS_BEGINS;
     const Gabion__Idleness ends = GABION__IDLENESS__IDLENESS_ENDS;
-    struct shard_session idle = new_mount(1);
-    struct shard_session resumed = new_mount(2);
+    struct bare_session idle = new_mount(1);
+    struct bare_session resumed = new_mount(2);
 
     ck_assert_int_eq(set_idleness(&idle, (Gabion__Idleness)3), -EINVAL);
     ck_assert_int_eq(set_idleness(&idle, begins), 0);

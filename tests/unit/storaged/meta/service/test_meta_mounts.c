@@ -8,8 +8,8 @@
 #include "cli/admin/mount_list.h"
 #include "common/clock.h"
 #include "ctl/util/shard_call.h"
-#include "ctl/util/shard_session.h"
 #include "proto/services.pb-c.h"
+#include "tests/lib/bare_session.h"
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
@@ -31,16 +31,14 @@ static void teardown(void)
     node_world_close(&world);
 }
 
-static struct shard_session session_at(uint32_t shard, uint64_t number)
+static struct bare_session session_at(uint32_t shard, uint64_t number)
 {
-    return (struct shard_session){ .rpc = world.rpc,
-                                   .map = map,
-                                   .shard = shard,
-                                   .purpose = "test",
-                                   .number = number };
+    return (struct bare_session){
+        .rpc = world.rpc, .map = map, .shard = shard, .number = number
+    };
 }
 
-static int reserve(struct shard_session *session)
+static int reserve(struct bare_session *session)
 {
     Gabion__ReserveInodes body = GABION__RESERVE_INODES__INIT;
     Gabion__Op op = GABION__OP__INIT;
@@ -49,7 +47,7 @@ static int reserve(struct shard_session *session)
     body.count = 1;
     op.body_case = GABION__OP__BODY_RESERVE_INODES;
     op.reserve_inodes = &body;
-    return shard_session_submit(session, &op, &ino, &msg);
+    return bare_session_submit(session, &op, &ino, &msg);
 }
 
 static int beat(uint32_t shard, uint64_t session)
@@ -107,21 +105,21 @@ static bool is_listed(uint64_t session)
 /* ESTALE would make a mount open a new session and replay its changes. */
 START_TEST(an_evicted_session_is_refused_also_after_its_end_and_a_restart)
 {
-    struct shard_session victim = session_at(0, 0);
-    struct shard_session other = session_at(0, 0);
-    struct shard_session elsewhere;
+    struct bare_session victim = session_at(0, 0);
+    struct bare_session other = session_at(0, 0);
+    struct bare_session elsewhere;
 
-    ck_assert_int_eq(shard_session_open(&victim, &msg), 0);
+    ck_assert_int_eq(bare_session_open(&victim, &msg), 0);
     ck_assert_int_eq(reserve(&victim), 0);
     ck_assert(is_listed(victim.number));
     evict(victim.number);
     ck_assert_int_eq(reserve(&victim), -EACCES);
     elsewhere = session_at(1, victim.number);
-    ck_assert_int_eq(shard_session_open(&elsewhere, &msg), -EACCES);
-    ck_assert_int_eq(shard_session_open(&other, &msg), 0);
+    ck_assert_int_eq(bare_session_open(&elsewhere, &msg), -EACCES);
+    ck_assert_int_eq(bare_session_open(&other, &msg), 0);
     ck_assert_int_eq(reserve(&other), 0);
 
-    shard_session_close(&victim);
+    bare_session_close(&victim);
     ck_assert(!is_listed(victim.number));
     for (uint32_t node = 1; node <= N_NODES; node++) {
         node_world_stop(&world, node);

@@ -13,10 +13,13 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 
+struct light_client;
+
 struct tree_path {
     char path[PATH_MAX]; /* from the filesystem's root: "/" or "/home/ann" */
     uint64_t ino;        /* 0: it does not exist */
     uint32_t type;       /* its type bits */
+    uint64_t parent;     /* its closest ancestor that exists; 0 for the root */
     /* The last directory of the path that exists, which may be `ino`. */
     uint64_t directory;
     size_t directory_length; /* of its part of `path`; 0 for the root */
@@ -26,12 +29,17 @@ struct tree_path {
  *
  * Errors, described in `msg`: -EINVAL it is relative and not on a mount; -EXDEV
  * its mount shows another cluster or directory; -ENAMETOOLONG; -ENOTDIR; those
- * of shard_call() */
+ * of light_client.h */
 MUST_CHECK int tree_path_find(struct rpc_client *rpc,
                               const struct cluster_map *map,
                               const char *operand,
                               struct tree_path *ret_path,
                               struct errmsg *msg);
+
+/* Like tree_path_find(), for a normalized path from the filesystem's root. */
+MUST_CHECK int tree_path_descend(struct light_client *light,
+                                 const char *path,
+                                 struct tree_path *ret_found);
 
 /* Like tree_path_find(), for an existing directory. Errors: also -ENOENT */
 MUST_CHECK int tree_path_resolve(struct rpc_client *rpc,
@@ -44,7 +52,7 @@ MUST_CHECK int tree_path_resolve(struct rpc_client *rpc,
  * NULL. Unless that is still right, each of its ancestors is listed.
  *
  * Errors, described in `msg`: -ENOENT it has been removed; -ENAMETOOLONG; those
- * of shard_call() */
+ * of light_client.h */
 MUST_CHECK int tree_path_of(struct rpc_client *rpc,
                             const struct cluster_map *map,
                             uint64_t directory,

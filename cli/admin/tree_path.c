@@ -1,4 +1,4 @@
-#include "ctl/tree/tree_path.h"
+#include "cli/admin/tree_path.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -11,53 +11,16 @@
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/config.h"
-#include "ctl/util/shard_call.h"
-#include "proto/services.pb-c.h"
+#include "proto/wire.h"
 
-#define PAGE_ENTRIES 4096u
-#define SOURCE_MS    1000 /* to identify the cluster of a mount */
+#include "client/bulk/light_client.h"
 
-/* All pointers are borrowed. */
-struct walk {
-    struct rpc_client *rpc;
-    const struct cluster_map *map;
-    struct errmsg *msg;
-};
+#define SOURCE_MS  1000 /* to identify the cluster of a mount */
+#define NAME_FOUND 1    /* ends a listing */
 
-/* Set the inode and type of `found`. Errors: those of inode_call() */
-static int look_up(const struct walk *walk,
-                   uint64_t parent,
-                   ProtobufCBinaryData name,
-                   struct tree_path *found)
-{
-    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
-    const struct inode_spec spec = { parent,
-                                     RPC_CALL(rpc_meta_lookup, &request) };
-    ProtobufCMessage *reply = NULL;
-    const Gabion__Attr *attr;
-    int rc;
-
-    request.parent = parent;
-    request.name = name;
-    found->ino = 0;
-    found->type = 0;
-    rc = inode_call(walk->rpc, walk->map, &spec, &reply, walk->msg);
-    if (rc != 0) {
-        return rc;
-    }
-    attr = ((const Gabion__AttrReply *)reply)->attr;
-    if (attr != NULL) {
-        found->ino = attr->ino;
-        found->type = attr->mode & S_IFMT;
-    }
-    protobuf_c_message_free_unpacked(reply, NULL);
-    return found->ino != 0 ? 0 : -ENOENT;
-}
-
-/* `path` is absolute and normalized. */
-static int descend(const struct walk *walk,
-                   const char *path,
-                   struct tree_path *ret_found)
+int tree_path_descend(struct light_client *light,
+                      const char *path,
+                      struct tree_path *ret_found)
 {
     char *name = ret_found->path + 1;
     int rc = 0;
@@ -66,29 +29,35 @@ static int descend(const struct walk *walk,
                                      .type = S_IFDIR,
                                      .directory = FILESYSTEM_ROOT };
     (void)snprintf(ret_found->path, sizeof ret_found->path, "%s", path);
-    while (rc == 0 && *name != '\0') {
+    while (rc == 0 && ret_found->ino != 0 && *name != '\0') {
         size_t n = strcspn(name, "/");
+        Gabion__Attr attr;
 
         if (ret_found->type != S_IFDIR) {
-            errmsg_set(walk->msg, "%.*s is not a directory",
+            errmsg_set(light->msg, "%.*s is not a directory",
                        (int)(name - ret_found->path - 1), path);
             return -ENOTDIR;
         }
-        rc = look_up(walk, ret_found->directory,
-                     (ProtobufCBinaryData){ n, (uint8_t *)name }, ret_found);
+        ret_found->parent = ret_found->directory;
+        rc = light_client_look_up(light, ret_found->parent,
+                                  (ProtobufCBinaryData){ n, (uint8_t *)name },
+                                  &attr);
+        ret_found->ino = attr.ino;
+        ret_found->type = attr.mode & S_IFMT;
         if (ret_found->type == S_IFDIR) {
             ret_found->directory = ret_found->ino;
             ret_found->directory_length = (size_t)(name + n - ret_found->path);
         }
         name += n + (name[n] == '/');
     }
-    return rc == -ENOENT ? 0 : rc;
+    return rc;
 }
 
 /* Whether the nodes in the source of a mount belong to another cluster. */
-static bool is_other_cluster(const struct walk *walk, const char *hosts)
+static bool is_other_cluster(const struct light_client *light,
+                             const char *hosts)
 {
-    struct cluster_query query = { .cluster = walk->map->id,
+    struct cluster_query query = { .cluster = light->map->id,
                                    .deadline_ms = clock_mono_ms() + SOURCE_MS };
     struct cluster_map *map = NULL;
     struct errmsg ignored;
@@ -97,13 +66,13 @@ static bool is_other_cluster(const struct walk *walk, const char *hosts)
     bool is_listed = false;
 
     for (size_t i = 0; i < query.n_seeds; i++) {
-        for (size_t j = 0; j < walk->map->n_nodes; j++) {
-            is_listed |= strcmp(seeds[i], walk->map->nodes[j].address) == 0;
+        for (size_t j = 0; j < light->map->n_nodes; j++) {
+            is_listed |= strcmp(seeds[i], light->map->nodes[j].address) == 0;
         }
     }
     if (rc == 0 && !is_listed) {
         query.seeds = (const char *const *)seeds;
-        rc = cluster_client_get_map(walk->rpc, &query, &map, &ignored);
+        rc = cluster_client_get_map(light->rpc, &query, &map, &ignored);
     }
     cluster_map_unref(map);
     for (size_t i = 0; i < query.n_seeds; i++) {
@@ -128,15 +97,15 @@ int tree_path_find(struct rpc_client *rpc,
                    struct tree_path *ret_path,
                    struct errmsg *msg)
 {
-    const struct walk walk = { rpc, map, msg };
+    struct light_client light = { .rpc = rpc, .map = map, .msg = msg };
     struct local_path local;
     int rc = local_path_translate(operand, &local, msg);
 
     if (rc == 0) {
-        rc = descend(&walk, local.path, ret_path);
+        rc = tree_path_descend(&light, local.path, ret_path);
     }
     if (rc == 0 && local.hosts[0] != '\0' &&
-        (is_other_cluster(&walk, local.hosts) ||
+        (is_other_cluster(&light, local.hosts) ||
          (!S_ISLNK(ret_path->type) &&
           is_other_directory(operand, ret_path->ino)))) {
         errmsg_set(msg,
@@ -146,6 +115,7 @@ int tree_path_find(struct rpc_client *rpc,
                    operand, local.hosts, local.path);
         rc = -EXDEV;
     }
+    light_client_close(&light);
     return rc;
 }
 
@@ -183,43 +153,40 @@ static int prepend(char path[PATH_MAX], ProtobufCBinaryData name)
     return 0;
 }
 
-/* Put the name that `ino` has in `parent` in front of `path`. */
-static int prepend_name(const struct walk *walk,
-                        uint64_t parent,
-                        uint64_t ino,
-                        char path[PATH_MAX])
+/* The search for the name of a directory in its parent. */
+struct naming {
+    uint64_t ino;
+    char *path; /* borrowed: gets the name in front */
+};
+
+static int take_name(void *context,
+                     uint64_t parent,
+                     const Gabion__DirEntry *entry)
 {
-    Gabion__ReadDirRequest request = GABION__READ_DIR_REQUEST__INIT;
-    const struct inode_spec spec = { parent,
-                                     RPC_CALL(rpc_meta_read_dir, &request) };
-    bool is_last = false;
-    int rc = -ENOENT;
+    struct naming *naming = context;
 
-    request.ino = parent;
-    request.limit = PAGE_ENTRIES;
-    while (rc == -ENOENT && !is_last) {
-        ProtobufCMessage *reply = NULL;
-        const Gabion__ReadDirReply *page;
+    (void)parent;
+    if (entry->ino != naming->ino) {
+        return 0;
+    }
+    return prepend(naming->path, entry->name) == 0 ? NAME_FOUND : -ENAMETOOLONG;
+}
 
-        rc = inode_call(walk->rpc, walk->map, &spec, &reply, walk->msg);
-        if (rc != 0) {
-            return rc;
-        }
-        page = (const Gabion__ReadDirReply *)reply;
-        is_last = page->end || page->n_entry == 0;
-        rc = -ENOENT;
-        for (size_t i = 0; i < page->n_entry && rc == -ENOENT; i++) {
-            request.after = page->entry[i]->cookie;
-            if (page->entry[i]->ino == ino) {
-                rc = prepend(path, page->entry[i]->name);
-            }
-        }
-        protobuf_c_message_free_unpacked(reply, NULL);
+/* Prepend the name of the directory, and continue with its parent. */
+static int ascend(struct light_client *light, struct naming *naming)
+{
+    Gabion__Attr parent;
+    int rc = light_client_look_up(light, naming->ino, wire_text(".."), &parent);
+
+    if (rc == 0 && parent.ino != 0) {
+        rc = light_client_list(light, parent.ino, false, take_name, naming);
     }
-    if (rc != 0) {
-        errmsg_set(walk->msg, "%s", err_text(rc));
+    naming->ino = parent.ino;
+    rc = rc == 0 ? -ENOENT : rc;
+    if (rc == -ENOENT || rc == -ENAMETOOLONG) {
+        errmsg_set(light->msg, "%s", err_text(rc));
     }
-    return rc;
+    return rc == NAME_FOUND ? 0 : rc;
 }
 
 int tree_path_of(struct rpc_client *rpc,
@@ -229,25 +196,22 @@ int tree_path_of(struct rpc_client *rpc,
                  char ret_path[PATH_MAX],
                  struct errmsg *msg)
 {
-    const struct walk walk = { rpc, map, msg };
-    uint8_t dots[] = "..";
+    struct light_client light = { .rpc = rpc, .map = map, .msg = msg };
+    struct naming naming = { directory, ret_path };
     struct tree_path found;
-    int rc = descend(&walk,
-                     hint != NULL && directory != FILESYSTEM_ROOT ? hint : "/",
-                     &found);
+    int rc = tree_path_descend(
+        &light, hint != NULL && directory != FILESYSTEM_ROOT ? hint : "/",
+        &found);
 
     if (rc == 0 && found.ino == directory) {
         memcpy(ret_path, found.path, PATH_MAX);
-        return 0;
-    }
-    ret_path[0] = '\0';
-    rc = rc == -ENOTDIR ? 0 : rc;
-    for (; rc == 0 && directory != FILESYSTEM_ROOT; directory = found.ino) {
-        rc =
-            look_up(&walk, directory, (ProtobufCBinaryData){ 2, dots }, &found);
-        if (rc == 0) {
-            rc = prepend_name(&walk, found.ino, directory, ret_path);
+    } else {
+        ret_path[0] = '\0';
+        rc = rc == -ENOTDIR ? 0 : rc;
+        while (rc == 0 && naming.ino != FILESYSTEM_ROOT) {
+            rc = ascend(&light, &naming);
         }
     }
+    light_client_close(&light);
     return rc;
 }

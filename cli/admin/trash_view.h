@@ -2,10 +2,12 @@
  * `msg` that the view was opened with. */
 #pragma once
 
+#include "cli/admin/tree_path.h"
 #include "cli/tree_command.h"
 #include "cluster/trash/trash_rules.h"
 #include "common/terminal/progress.h"
-#include "ctl/tree/tree_path.h"
+
+#include "client/bulk/light_client.h"
 
 struct trash_item {
     Gabion__TrashEntry *entry; /* borrowed from the view's pages */
@@ -24,6 +26,7 @@ struct trash_view {
     struct errmsg *msg;           /* borrowed */
     struct tree_path top;         /* the first operand */
     int64_t since_ns, before_ns;  /* the options of these names */
+    struct light_client client;
     struct trash_rules rules;
     struct progress progress;
 
@@ -47,7 +50,7 @@ MUST_CHECK int trash_view_open(struct trash_view *view,
                                struct errmsg *msg);
 void trash_view_close(struct trash_view *view);
 
-/* Read the items afresh. Errors: -ENOMEM, -EPROTO; those of shard_call() */
+/* Read the items afresh. Errors: -ENOMEM, -EPROTO; those of to_shard() */
 MUST_CHECK int trash_view_load(struct trash_view *view);
 
 /* Whether the item is at or below `top`, and was removed in the period that the
@@ -56,12 +59,12 @@ bool trash_view_selects(const struct trash_view *view,
                         const struct trash_item *item);
 
 /* Send the times of the chosen items to their shards: see ChangeTrash.entry.
- * Errors: those of shard_call() */
+ * Errors: those of to_shard() */
 MUST_CHECK int trash_view_store(struct trash_view *view);
 
 /* Apply a change at all shards or, if it has a rule, at that of its directory.
  * One with `undo` goes to shard 0.
- * Errors: those of shard_call() */
+ * Errors: those of to_shard() */
 MUST_CHECK int trash_view_change(const struct trash_view *view,
                                  Gabion__ChangeTrash *change);
 
@@ -78,14 +81,27 @@ MUST_CHECK int trash_view_query(const struct trash_view *view,
                                 Gabion__ReadTrashRequest request,
                                 struct trash_pages *pages);
 
-/* Note the name of a directory, for the paths of items. Errors: -ENOMEM */
-MUST_CHECK int trash_view_name(struct trash_view *view,
-                               uint64_t ino,
-                               uint64_t parent,
-                               ProtobufCBinaryData name);
-
 /* Describe `rc`, unless it is 0 or has been described, and return it. */
 int trash_view_fail(const struct trash_view *view, int rc);
 
 /* Whether `path` is `top` or below it. */
 bool trash_path_is_in(const char *path, const char *top);
+
+/* Find out whether any rule keeps removals. Errors: those of trash_view_read()
+ */
+MUST_CHECK int trash_find_any_rule(const struct trash_view *view,
+                                   bool *ret_has);
+
+/* Have the shards record removals, or not. Errors: those of trash_view_change()
+ */
+MUST_CHECK int trash_set_recording(const struct trash_view *view, bool is_on);
+
+/* Store a rule. The directory's ancestors are kept as long, since its paths
+ * lead through them. Errors: those of trash_view_change() */
+MUST_CHECK int trash_put_rule(struct trash_view *view,
+                              uint64_t directory,
+                              const Gabion__TrashRule *wanted);
+
+/* Have the shards record removals exactly if a rule keeps some.
+ * Errors: those of trash_view_change() */
+MUST_CHECK int trash_follow_rules(const struct trash_view *view);

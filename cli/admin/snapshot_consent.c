@@ -1,12 +1,12 @@
-/* The warnings before a command loses history, or keeps more than was meant. */
+#include "cli/admin/snapshot_consent.h"
+
 #include <inttypes.h>
 
+#include "cli/admin/volume.h"
 #include "cli/consent.h"
 #include "cluster/meta/grace.h"
 #include "cluster/snapshot/snapshot_series.h"
 #include "common/feature.h"
-#include "ctl/tree/snapshot.h"
-#include "ctl/tree/volume.h"
 
 /* The snapshots that a change of a schedule costs. */
 struct loss {

@@ -1,8 +1,9 @@
-#include "ctl/tree/trash/trash_view.h"
+#include "cli/admin/trash_view.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "cluster/meta/ino.h"
@@ -12,14 +13,8 @@
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/feature.h"
-#include "common/thread/backoff.h"
-#include "ctl/tree/trash/live_tree.h"
-#include "ctl/tree/trash/trash_walk.h"
-#include "ctl/util/shard_call.h"
-#include "proto/services.pb-c.h"
 
 #define CALL_MS 10000
-#define POLL_MS 50
 
 /* A directory, in the tree or in the trash, and its name. */
 struct directory {
@@ -48,175 +43,6 @@ int trash_view_fail(const struct trash_view *view, int rc)
     return rc;
 }
 
-/* ------------------------------------------------------------------ shards */
-
-/* A shard migrates a moment after the map has reached the feature level, or
- * after the shard has been added. */
-static int call_shard(const struct trash_view *view,
-                      const struct call_spec *spec,
-                      ProtobufCMessage **ret_reply)
-{
-    struct backoff backoff = backoff_until(clock_mono_ms() + CALL_MS, POLL_MS);
-    int rc;
-
-    do {
-        view->msg->text[0] = '\0';
-        rc = shard_call(view->call->rpc, view->call->map, spec, ret_reply,
-                        view->msg);
-    } while (rc == -EOPNOTSUPP && backoff_wait(&backoff) == 0);
-    return rc;
-}
-
-static int change_shard(const struct trash_view *view,
-                        uint32_t shard,
-                        Gabion__ChangeTrash *change)
-{
-    Gabion__TrashRequest request = GABION__TRASH_REQUEST__INIT;
-    const struct call_spec spec = { shard, RPC_CALL(rpc_meta_trash, &request) };
-    ProtobufCMessage *reply;
-    int rc;
-
-    request.cluster = view->call->map->id;
-    request.shard = shard;
-    request.change = change;
-    rc = call_shard(view, &spec, &reply);
-    if (rc == 0) {
-        protobuf_c_message_free_unpacked(reply, NULL);
-    }
-    return rc;
-}
-
-int trash_view_change(const struct trash_view *view,
-                      Gabion__ChangeTrash *change)
-{
-    const struct cluster_map *map = view->call->map;
-    int rc = 0;
-
-    if (change->undo != NULL) {
-        return change_shard(view, 0, change);
-    }
-    if (change->rule != NULL) {
-        return change_shard(view, map->slot_shard[ino_slot(change->rule->ino)],
-                            change);
-    }
-    for (uint32_t shard = 0; rc == 0 && shard < map->n_shards; shard++) {
-        rc = change_shard(view, shard, change);
-    }
-    return rc;
-}
-
-/* Backwards, so that a directory follows its contents. */
-static int store_shard(const struct trash_view *view, uint32_t shard)
-{
-    Gabion__ChangeTrash change = GABION__CHANGE_TRASH__INIT;
-    Gabion__TrashEntry *entries[TRASH_PAGE_MAX];
-    int rc = 0;
-
-    change.entry = entries;
-    for (size_t i = view->n_items; rc == 0 && i-- > 0;) {
-        const struct trash_item *item = &view->items[i];
-
-        if (item->is_chosen &&
-            view->call->map->slot_shard[ino_slot(item->entry->ino)] == shard) {
-            entries[change.n_entry++] = item->entry;
-        }
-        if (change.n_entry == TRASH_PAGE_MAX ||
-            (i == 0 && change.n_entry > 0)) {
-            rc = change_shard(view, shard, &change);
-            change.n_entry = 0;
-        }
-    }
-    return rc;
-}
-
-int trash_view_store(struct trash_view *view)
-{
-    size_t n_shards = view->call->map->n_shards;
-    int rc = 0;
-
-    for (uint32_t shard = 0; rc == 0 && shard < n_shards; shard++) {
-        progress_show(&view->progress, shard, n_shards, "changing the trash");
-        rc = store_shard(view, shard);
-    }
-    progress_clear(&view->progress);
-    return rc;
-}
-
-/* Check a page, and advance the request past it. */
-static int pass_page(const Gabion__ReadTrashReply *page,
-                     Gabion__ReadTrashRequest *request)
-{
-    if (request->n_place > 0 && !page->is_selective) {
-        return -E2BIG;
-    }
-    for (size_t i = 0; i < page->n_entry; i++) {
-        const Gabion__TrashEntry *entry = page->entry[i];
-
-        if (entry->attr == NULL || !trash_key_is_valid(&entry->key)) {
-            return -EPROTO;
-        }
-        request->after_ino = entry->ino;
-        request->after_key = entry->key;
-    }
-    if (page->n_rule > 0) {
-        request->after_ino = page->rule[page->n_rule - 1]->ino;
-    }
-    if (page->n_entry + page->n_rule < TRASH_PAGE_MAX) {
-        request->shard++;
-        request->after_ino = 0;
-        request->after_key.len = 0;
-    }
-    return 0;
-}
-
-int trash_view_query(const struct trash_view *view,
-                     Gabion__ReadTrashRequest request,
-                     struct trash_pages *pages)
-{
-    const struct cluster_map *map = view->call->map;
-    int rc = 0;
-
-    request.cluster = map->id;
-    while (rc == 0 && request.shard < map->n_shards) {
-        const struct call_spec spec = {
-            request.shard, RPC_CALL(rpc_meta_read_trash, &request)
-        };
-        ProtobufCMessage *reply = NULL;
-
-        rc = ARRAY_GROW(&pages->pages, pages->n);
-        if (rc == 0) {
-            rc = call_shard(view, &spec, &reply);
-        }
-        if (rc == 0) {
-            Gabion__ReadTrashReply *page = (Gabion__ReadTrashReply *)reply;
-
-            pages->pages[pages->n++] = page;
-            rc = page->moved > map->slots_version ? -ERR_SLOT_MOVED
-                                                  : pass_page(page, &request);
-        }
-    }
-    return rc;
-}
-
-int trash_view_read(const struct trash_view *view,
-                    bool lists_rules,
-                    struct trash_pages *pages)
-{
-    Gabion__ReadTrashRequest request = GABION__READ_TRASH_REQUEST__INIT;
-
-    request.lists_rules = lists_rules;
-    return trash_view_fail(view, trash_view_query(view, request, pages));
-}
-
-void trash_pages_close(struct trash_pages *pages)
-{
-    for (size_t i = 0; i < pages->n; i++) {
-        gabion__read_trash_reply__free_unpacked(pages->pages[i], NULL);
-    }
-    free(pages->pages);
-    *pages = (struct trash_pages){ NULL, 0 };
-}
-
 /* ------------------------------------------------------------------- paths */
 
 static const struct directory *find_directory(const struct trash_view *view,
@@ -226,10 +52,10 @@ static const struct directory *find_directory(const struct trash_view *view,
                       struct directory, link);
 }
 
-int trash_view_name(struct trash_view *view,
-                    uint64_t ino,
-                    uint64_t parent,
-                    ProtobufCBinaryData name)
+static int note_name(struct trash_view *view,
+                     uint64_t ino,
+                     uint64_t parent,
+                     ProtobufCBinaryData name)
 {
     struct directory *directory;
 
@@ -251,7 +77,7 @@ static int add_subdirectory(void *view,
                             const Gabion__DirEntry *entry)
 {
     return S_ISDIR(entry->mode)
-               ? trash_view_name(view, entry->ino, parent, entry->name)
+               ? note_name(view, entry->ino, parent, entry->name)
                : 0;
 }
 
@@ -264,15 +90,15 @@ static int name_directory(struct trash_view *view, uint64_t ino)
     int rc = trash_rules_get(&view->rules, ino, &rule);
 
     if (rc == 0 && rule.parent != 0) {
-        rc = live_tree_list(view->call, rule.parent, add_subdirectory, view,
-                            view->msg);
+        rc = light_client_list(&view->client, rule.parent, true,
+                               add_subdirectory, view);
     }
     (void)snprintf(lost, sizeof lost, "lost+found/%" PRIu64,
                    ino_to_st_ino(ino));
     return rc != 0 ? rc
-                   : trash_view_name(view, ino, FILESYSTEM_ROOT,
-                                     (ProtobufCBinaryData){ strlen(lost),
-                                                            (uint8_t *)lost });
+                   : note_name(view, ino, FILESYSTEM_ROOT,
+                               (ProtobufCBinaryData){ strlen(lost),
+                                                      (uint8_t *)lost });
 }
 
 static int prepend(char **path, const char *name, size_t size)
@@ -310,14 +136,182 @@ static int find_path(struct trash_view *view, struct trash_item *item)
     return rc;
 }
 
+/* ----------------------------------------------------------- one subtree */
+
+/* A walk reads only the part of the trash that concerns one path. It descends
+ * level by level through live and removed directories. An entry is stored with
+ * its inode, so each level queries all shards. */
+
+/* Costs, in entries of the trash that could be read instead. */
+#define LISTING_COST 32u
+#define FREE_COST    1024u
+
+struct level {
+    struct stop {
+        uint64_t ino;
+        bool is_live;
+    } * stops; /* owned: directories */
+    size_t n;
+};
+
+struct walk {
+    struct trash_view *view;  /* borrowed */
+    ProtobufCBinaryData name; /* to follow from this level; empty: all */
+    struct level next;
+    uint64_t cost;  /* of the live directories so far */
+    uint64_t total; /* entries in the whole trash */
+};
+
+static int add_stop(struct level *level, uint64_t ino, bool is_live)
+{
+    int rc = ARRAY_GROW(&level->stops, level->n);
+
+    if (rc == 0) {
+        level->stops[level->n++] = (struct stop){ ino, is_live };
+    }
+    return rc;
+}
+
+static int visit_live(void *context,
+                      uint64_t directory,
+                      const Gabion__DirEntry *entry)
+{
+    struct walk *walk = context;
+    int rc;
+
+    walk->cost += S_ISDIR(entry->mode) ? LISTING_COST : 1;
+    if (walk->cost > FREE_COST + walk->total) {
+        return -E2BIG;
+    }
+    if (!S_ISDIR(entry->mode)) {
+        return 0;
+    }
+    rc = note_name(walk->view, entry->ino, directory, entry->name);
+    return rc != 0 ? rc : add_stop(&walk->next, entry->ino, true);
+}
+
+static int read_live(struct walk *walk, uint64_t directory)
+{
+    struct light_client *client = &walk->view->client;
+    Gabion__Attr attr;
+    int rc;
+
+    if (walk->name.len == 0) {
+        return light_client_list(client, directory, true, visit_live, walk);
+    }
+    rc = light_client_look_up(client, directory, walk->name, &attr);
+    if (rc != 0) {
+        return rc;
+    }
+    return visit_live(walk, directory,
+                      &(Gabion__DirEntry){ .name = walk->name,
+                                           .ino = attr.ino,
+                                           .mode = attr.mode });
+}
+
+static int visit_page(struct walk *walk, const Gabion__ReadTrashReply *page)
+{
+    int rc = 0;
+
+    if (page->n_entry < TRASH_PAGE_MAX) { /* the last one of its shard */
+        walk->total += page->total;
+    }
+    for (size_t i = 0; rc == 0 && i < page->n_entry; i++) {
+        if (S_ISDIR(page->entry[i]->attr->mode)) {
+            rc = add_stop(&walk->next, page->entry[i]->ino, false);
+        }
+    }
+    return rc;
+}
+
+static int read_removed(struct walk *walk, const struct stop *stops, size_t n)
+{
+    Gabion__ReadTrashRequest request = READ_TRASH_REQUEST();
+    struct trash_pages *pages = &walk->view->entries;
+    size_t size = sizeof(uint64_t) + walk->name.len;
+    size_t first_page = pages->n;
+    struct arena arena = { 0 };
+    int rc;
+
+    assert(n > 0 && n <= TRASH_PAGE_MAX);
+    request.place = ARENA_NEW(&arena, ProtobufCBinaryData, n);
+    for (size_t i = 0; i < n; i++) {
+        const uint64_t encoded = htobe64(stops[i].ino);
+        uint8_t *place = arena_reserve(&arena, size);
+
+        memcpy(place, &encoded, sizeof encoded);
+        memcpy(place + sizeof encoded, walk->name.data, walk->name.len);
+        if (i == 0 || stops[i].ino != stops[i - 1].ino) {
+            request.place[request.n_place++] =
+                (ProtobufCBinaryData){ size, place };
+        }
+    }
+    rc = trash_view_query(walk->view, request, pages);
+    arena_close(&arena);
+    walk->total = 0;
+    for (size_t i = first_page; rc == 0 && i < pages->n; i++) {
+        rc = visit_page(walk, pages->pages[i]);
+    }
+    return rc;
+}
+
+static int compare_stops(const void *a_ptr, const void *b_ptr)
+{
+    const struct stop *a = a_ptr;
+    const struct stop *b = b_ptr;
+
+    return (a->ino > b->ino) - (a->ino < b->ino);
+}
+
+static int descend(struct walk *walk)
+{
+    struct level level = walk->next;
+    int rc = 0;
+
+    walk->next = (struct level){ NULL, 0 };
+    qsort(level.stops, level.n, sizeof *level.stops, compare_stops);
+    for (size_t i = 0; rc == 0 && i < level.n; i += TRASH_PAGE_MAX) {
+        rc = read_removed(walk, level.stops + i,
+                          MIN(level.n - i, TRASH_PAGE_MAX));
+    }
+    for (size_t i = 0; rc == 0 && walk->total > 0 && i < level.n; i++) {
+        rc = level.stops[i].is_live ? read_live(walk, level.stops[i].ino) : 0;
+    }
+    free(level.stops);
+    return rc;
+}
+
+/* Read the entries at, below and above `top`, and name the live directories on
+ * the way. Errors: also -E2BIG reading the whole trash is cheaper or necessary
+ */
+static int walk_to_top(struct trash_view *view)
+{
+    struct walk walk = { .view = view };
+    char *rest = view->top.path + 1;
+    int rc;
+
+    /* No walk leads to an entry whose directory has left the trash. */
+    if (*rest == '\0' || trash_path_is_in(view->top.path, "/lost+found")) {
+        return -E2BIG;
+    }
+    rc = add_stop(&walk.next, FILESYSTEM_ROOT, true);
+    while (rc == 0 && walk.next.n > 0) {
+        walk.name =
+            (ProtobufCBinaryData){ strcspn(rest, "/"), (uint8_t *)rest };
+        rest += walk.name.len + (rest[walk.name.len] == '/');
+        rc = descend(&walk);
+    }
+    free(walk.next.stops);
+    return rc;
+}
+
 /* ------------------------------------------------------------------- items */
 
 static int add_if_directory(struct trash_view *view, Gabion__TrashEntry *entry)
 {
     return S_ISDIR(entry->attr->mode)
-               ? trash_view_name(view, entry->ino,
-                                 trash_key_parent(&entry->key),
-                                 trash_key_name(&entry->key))
+               ? note_name(view, entry->ino, trash_key_parent(&entry->key),
+                           trash_key_name(&entry->key))
                : 0;
 }
 
@@ -373,12 +367,28 @@ static int compare_items(const void *a_ptr, const void *b_ptr)
                             (a->entry->removed_ns > b->entry->removed_ns);
 }
 
+static void unload(struct trash_view *view)
+{
+    for (size_t i = 0; i < view->n_items; i++) {
+        free(view->items[i].path);
+    }
+    free(view->items);
+    view->items = NULL;
+    view->n_items = 0;
+    HASH_TABLE_FOR_EACH (link, &view->directories) {
+        free(HASH_ENTRY(link, struct directory, link));
+    }
+    hash_table_close(&view->directories);
+    trash_pages_close(&view->entries);
+    trash_rules_close(&view->rules);
+}
+
 int trash_view_load(struct trash_view *view)
 {
     int rc;
 
-    trash_view_close(view);
-    rc = trash_walk(view);
+    unload(view);
+    rc = walk_to_top(view);
     if (rc == -E2BIG) {
         trash_pages_close(&view->entries);
         rc = trash_view_read(view, false, &view->entries);
@@ -432,6 +442,10 @@ void trash_view_init(struct trash_view *view,
     *view = (struct trash_view){
         .call = call,
         .msg = msg,
+        .client = { .rpc = call->rpc,
+                    .map = call->map,
+                    .msg = msg,
+                    .is_undo = true },
         .since_ns = INT64_MIN,
         .before_ns = INT64_MAX,
         .rules = { .call = { .rpc = call->rpc, .map = call->map },
@@ -471,16 +485,6 @@ int trash_view_open(struct trash_view *view,
 
 void trash_view_close(struct trash_view *view)
 {
-    for (size_t i = 0; i < view->n_items; i++) {
-        free(view->items[i].path);
-    }
-    free(view->items);
-    view->items = NULL;
-    view->n_items = 0;
-    HASH_TABLE_FOR_EACH (link, &view->directories) {
-        free(HASH_ENTRY(link, struct directory, link));
-    }
-    hash_table_close(&view->directories);
-    trash_pages_close(&view->entries);
-    trash_rules_close(&view->rules);
+    unload(view);
+    light_client_close(&view->client);
 }

@@ -1,0 +1,32 @@
+#include "cli/admin/client_change.h"
+
+#include <stdio.h>
+
+int client_change(struct rpc_client *rpc,
+                  const struct cluster_map *map,
+                  struct role role,
+                  Gabion__Confines *confines,
+                  struct errmsg *msg)
+{
+    Gabion__ChangeClientReply *reply;
+    int rc =
+        CALL_CHANGE_CLIENT(TO_PLANNER(rpc, map, msg), &reply, .name = role.name,
+                           .id = role.id, .confines = confines);
+
+    if (rc == 0 && confines != NULL) {
+        confines->number = reply->number;
+    }
+    gabion__change_client_reply__free_unpacked(reply, NULL);
+    return rc;
+}
+
+int client_remove(struct rpc_client *rpc,
+                  const struct cluster_map *map,
+                  const char *name,
+                  struct errmsg *msg)
+{
+    struct role role = { .kind = ROLE_CLIENT };
+
+    (void)snprintf(role.name, sizeof role.name, "%s", name);
+    return client_change(rpc, map, role, NULL, msg);
+}

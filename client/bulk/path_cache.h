@@ -1,0 +1,38 @@
+/* A cache of the live tree by path, which follows no symbolic link. All
+ * functions may fail with the errors of light_client.h. */
+#pragma once
+
+#include "common/hash_table.h"
+#include "common/memory/arena.h"
+
+#include "client/bulk/light_client.h"
+
+struct path_node {
+    struct hash_link link;
+    const char *name;
+    struct path_node *parent, *children, *sibling;
+    Gabion__Attr attr; /* `ino` 0: absent; `nlink` 0: only `ino` and type */
+    bool is_listed;    /* `children` has all that exist */
+    bool is_checked;   /* for the cache's user */
+};
+
+/* Zero it, and set the first two members, which are borrowed. */
+struct path_cache {
+    struct light_client *client;
+    struct arena *arena; /* has the nodes */
+    struct path_node root;
+    struct hash_table nodes; /* owned */
+};
+
+void path_cache_close(struct path_cache *cache);
+
+/* Get the node of an absolute path, also if that does not exist. `lists` reads
+ * its whole directory at once. */
+MUST_CHECK int path_cache_find(struct path_cache *cache,
+                               const char *path,
+                               bool lists,
+                               struct path_node **ret_node);
+
+/* Complete the attributes of a node that exists. */
+MUST_CHECK int path_cache_stat(const struct path_cache *cache,
+                               struct path_node *node);

@@ -1,0 +1,54 @@
+#include "ctl/tree/policy_batch.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "cluster/meta/ino.h"
+
+/* op_queue.failed */
+static int report(void *context, const void *subject, int rc)
+{
+    const struct policy_batch *batch = context;
+    const struct policy_change *change = subject;
+
+    if (rc != -ENOENT) {
+        batch->refused(batch->context, change->ino, rc);
+    }
+    return 0;
+}
+
+static int compare_slots(const void *a_ptr, const void *b_ptr)
+{
+    const struct policy_change *a = a_ptr;
+    const struct policy_change *b = b_ptr;
+
+    return (int)ino_slot(a->ino) - (int)ino_slot(b->ino);
+}
+
+int policy_batch_flush(struct policy_batch *batch)
+{
+    struct op_queue queue = { .failed = report, .context = batch };
+    int rc;
+
+    if (batch->n == 0) {
+        return 0;
+    }
+    qsort(batch->changes, batch->n, sizeof *batch->changes, compare_slots);
+    rc = light_client_begin(batch->client, &queue);
+    for (size_t i = 0; rc == 0 && i < batch->n; i++) {
+        const struct policy_change *change = &batch->changes[i];
+
+        queue.subject = change;
+        rc = bulk_set_attr(
+            &queue, change->ino,
+            (struct bulk_attr){ BULK_SET_POLICY, .policy = change->policy });
+    }
+    batch->n = 0;
+    return light_client_end(batch->client, &queue, rc, "set the policy");
+}
+
+int policy_batch_add(struct policy_batch *batch, uint64_t ino, uint32_t policy)
+{
+    batch->changes[batch->n++] = (struct policy_change){ ino, policy };
+    return batch->n == POLICY_BATCH_MAX ? policy_batch_flush(batch) : 0;
+}

@@ -1,0 +1,26 @@
+/* Sets the policies of many inodes in few messages.
+ * Errors: those of light_client.h */
+#pragma once
+
+#include "client/bulk/light_client.h"
+
+#define POLICY_BATCH_MAX 2048u
+
+/* Zero it, and set the first three members, which are borrowed. */
+struct policy_batch {
+    struct light_client *client;
+    /* Called for an inode that still exists, but keeps its policy. */
+    void (*refused)(void *context, uint64_t ino, int rc);
+    void *context;
+    size_t n;
+    struct policy_change {
+        uint64_t ino;
+        uint32_t policy;
+    } changes[POLICY_BATCH_MAX];
+};
+
+/* Add a change, and flush the batch if it is full. */
+MUST_CHECK int policy_batch_add(struct policy_batch *batch,
+                                uint64_t ino,
+                                uint32_t policy);
+MUST_CHECK int policy_batch_flush(struct policy_batch *batch);
