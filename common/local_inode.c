@@ -13,34 +13,6 @@
 #include "common/acl.h"
 #include "common/timespec.h"
 
-int local_inode_create(int dir,
-                       const char *name,
-                       mode_t mode,
-                       dev_t rdev,
-                       const char *target)
-{
-    int rc;
-
-    if (S_ISDIR(mode)) {
-        rc = mkdirat(dir, name, 0700);
-    } else if (S_ISLNK(mode)) {
-        rc = symlinkat(target, dir, name);
-    } else {
-        rc = mknodat(dir, name, (mode & S_IFMT) | 0600, rdev);
-    }
-    return rc == 0 ? 0 : -errno;
-}
-
-int local_inode_open_directory(int dir, const char *name)
-{
-    int fd = openat(dir, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-
-    if (fd < 0) {
-        return -errno;
-    }
-    return fd;
-}
-
 void local_inode_note_failure(struct local_inode *inode,
                               const char *what,
                               int rc)

@@ -1,9 +1,4 @@
-/* Restores inodes in a filesystem of this machine.
- *
- * An inode is created with access for its creator only, and gets its attributes
- * after its contents. Each `name` is one component in the directory `dir`, and
- * is not followed if it is a symbolic link. Errors are those of the system
- * calls. */
+/* Restores the attributes of an inode that local_tree.h has created. */
 #pragma once
 
 #include <stdbool.h>
@@ -12,18 +7,8 @@
 
 #include "common/err.h"
 
-/* Create an inode with the type in `mode`. `rdev` is for a device, and `target`
- * for a symbolic link. */
-MUST_CHECK int local_inode_create(int dir,
-                                  const char *name,
-                                  mode_t mode,
-                                  dev_t rdev,
-                                  const char *target);
-
-/* Returns a descriptor, which the caller closes, or an error. */
-MUST_CHECK int local_inode_open_directory(int dir, const char *name);
-
-/* Zero it, and set the first two groups of members. */
+/* Zero it, and set the second group of members, and `fd` for a regular file.
+ * local_tree_find() completes the first group. */
 struct local_inode {
     /* An open regular file or directory, with the name "". Any other inode is
      * never opened: it is `name` in the directory `fd`. Both are borrowed. */

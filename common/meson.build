@@ -12,6 +12,7 @@ common_sources = files(
   'fd_io.c',
   'hash_table.c',
   'local_inode.c',
+  'local_tree.c',
   'log.c',
   'metrics.c',
   'metrics_http.c',

@@ -75,6 +75,8 @@ complain "$(sources | grep -E "^(fusefs/|gateway/|cli/|ctl/|transfer/|$public)" 
     'this header is private to the client library'
 complain "$(grep -rnwE 'Gabion__Op|GABION__OP__[A-Z_]+|CALL_SUBMIT|call_submit' cli ctl transfer || true)" \
     'use client/bulk/bulk_change.h instead of raw ops'
+complain "$(grep -rnE '\b(mkdir|mknod|symlink|link|unlink|rename|fchown|fchmod)at2?\(' \
+    storaged/extract transfer/extract || true)" 'write local trees with common/local_tree.h'
 
 # Only the modules that change or save a file's pending data see inside struct file.
 complain "$(sources | grep -vE '^(tests/|client/file/file(_(change|flush|handover|promise|record|state|write))?\.c)' |

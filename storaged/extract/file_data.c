@@ -7,6 +7,7 @@
 #include "common/checksum.h"
 #include "common/crypto/inline_cipher.h"
 #include "common/fd_io.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/query/meta_read.h"
 
 /* Extents that are read at once. */
@@ -152,14 +153,13 @@ int file_data_copy(const struct file_data *data,
                    int fd,
                    struct file_outcome *ret_outcome)
 {
-    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
+    Gabion__GetLayoutRequest request =
+        GET_LAYOUT_REQUEST(.ino = attr->ino, .snapshot = data->snapshot,
+                           .limit = EXTENTS);
     bool is_end = false;
     int rc = 0;
 
     *ret_outcome = (struct file_outcome){ 0 };
-    request.ino = attr->ino;
-    request.snapshot = data->snapshot;
-    request.limit = EXTENTS;
     while (rc == 0 && !is_end) {
         Gabion__GetLayoutReply *layout;
 

@@ -9,24 +9,16 @@
 #include <unistd.h>
 
 #include "cluster/validate/validate.h"
-#include "common/local_inode.h"
 #include "common/terminal/path_print.h"
 #include "common/timespec.h"
-#include "proto/metadata.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_find.h"
 
 #define ENTRIES 1024u /* of a directory that are read at once */
 
-#define LOST_FOUND "lost+found"
-
-/* The location of a file in the target. */
-struct place {
-    int dir;          /* its directory */
-    const char *name; /* in `dir` */
-    const char *path; /* from the root, for messages */
-};
+#define LOST_FOUND "/lost+found"
 
 /* ------------------------------------------------------------------- reports
  */
@@ -95,11 +87,10 @@ static void copy_xattrs(const struct tree_copy *copy,
                         struct local_inode *inode)
 {
     struct meta_reader *reader = shard_copies_reader(copy->shards, ino);
-    Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
+    Gabion__GetXattrRequest request =
+        GET_XATTR_REQUEST(.snapshot = copy->data.snapshot, .ino = ino);
     Gabion__GetXattrReply *reply;
 
-    request.snapshot = copy->data.snapshot;
-    request.ino = ino;
     if (reader == NULL || meta_read_xattr(reader, &request, &reply) != 0) {
         local_inode_note_failure(inode, "the xattrs", -EBADMSG);
         return;
@@ -111,71 +102,78 @@ static void copy_xattrs(const struct tree_copy *copy,
     gabion__get_xattr_reply__free_unpacked(reply, NULL);
 }
 
-/* `fd` and `name` are as in struct local_inode. Attributes that the target
+/* `fd` is that of a regular file. Attributes that the target
  * filesystem rejects are only counted. */
-static void set_attributes(struct tree_copy *copy,
-                           const Gabion__Attr *attr,
-                           int fd,
-                           const char *name)
+static int set_attributes(struct tree_copy *copy,
+                          const char *path,
+                          const Gabion__Attr *attr,
+                          int fd)
 {
     struct local_inode inode = { .fd = fd,
-                                 .name = name,
                                  .mode = attr->mode,
                                  .uid = attr->uid,
                                  .gid = attr->gid,
                                  .atime_ns = attr->atime_ns,
                                  .mtime_ns = attr->mtime_ns };
+    int rc = local_tree_find(&copy->target, path, &inode);
 
+    if (rc != 0) {
+        return rc;
+    }
     local_inode_begin(&inode);
-    if (attr->has_xattrs && *name == '\0') {
+    if (attr->has_xattrs && *inode.name == '\0') {
         copy_xattrs(copy, attr->ino, &inode);
     }
     (void)local_inode_finish(&inode, NULL);
     copy->n_without_attrs += inode.is_incomplete;
+    return 0;
 }
 
 /* --------------------------------------------------------------------- files
  */
 
-/* Choose the name for an incomplete file: NAME.partial, with a number if that
- * exists. */
-static void name_partial(const struct place *place,
-                         char ret_name[NAME_LENGTH_MAX + 1])
+/* The new name is NAME.partial, with a number if that exists. */
+static int rename_partial(struct tree_copy *copy,
+                          const char *path,
+                          char ret_name[NAME_LENGTH_MAX + 1])
 {
     char number[12] = "";
-    unsigned n = 2;
+    int rc = -EEXIST;
 
-    do {
+    for (unsigned n = 2; rc == -EEXIST; n++) {
         int room = (int)(NAME_LENGTH_MAX - strlen(".partial") - strlen(number));
 
         (void)snprintf(ret_name, NAME_LENGTH_MAX + 1, "%.*s.partial%s", room,
-                       place->name, number);
-        (void)snprintf(number, sizeof number, "%u", n++);
-    } while (faccessat(place->dir, ret_name, F_OK, AT_SYMLINK_NOFOLLOW) == 0);
+                       strrchr(path, '/') + 1, number);
+        (void)snprintf(number, sizeof number, "%u", n);
+        rc = local_tree_rename(&copy->target, path, ret_name);
+    }
+    return rc;
 }
 
 /* Rename an incomplete file, so that it is not mistaken for the original. */
 static int mark_partial(struct tree_copy *copy,
-                        const struct place *place,
+                        const char *path,
                         const struct file_outcome *outcome,
                         uint64_t size)
 {
     char name[NAME_LENGTH_MAX + 1];
+    int rc;
 
     if (outcome->n_copied == 0) {
-        (void)unlinkat(place->dir, place->name, 0);
-        report_missing(copy, place->path,
+        (void)local_tree_remove(&copy->target, path, 0);
+        report_missing(copy, path,
                        outcome->needs_key
                            ? "it is encrypted, and its key is missing"
                            : "none of its data is readable");
         return 0;
     }
-    name_partial(place, name);
-    if (renameat(place->dir, place->name, place->dir, name) != 0) {
-        return -errno;
+    rc = rename_partial(copy, path, name);
+    if (rc != 0) {
+        return rc;
     }
     copy->n_incomplete++;
-    begin_line(copy, place->path);
+    begin_line(copy, path);
     (void)fprintf(copy->report,
                   "%" PRIu64 " of %" PRIu64
                   " bytes are missing, the first at offset %" PRIu64
@@ -187,7 +185,7 @@ static int mark_partial(struct tree_copy *copy,
 }
 
 static int fill_file(struct tree_copy *copy,
-                     const struct place *place,
+                     const char *path,
                      const Gabion__Attr *attr,
                      int fd)
 {
@@ -199,64 +197,60 @@ static int fill_file(struct tree_copy *copy,
         rc = -errno;
     }
     if (rc == 0) {
-        set_attributes(copy, attr, fd, "");
+        rc = set_attributes(copy, path, attr, fd);
+    }
+    if (rc == 0) {
         copy->bytes += outcome.n_copied;
         copy->n_files++;
-        rc = outcome.n_lost > 0
-                 ? mark_partial(copy, place, &outcome, attr->size)
-                 : 0;
+        rc = outcome.n_lost > 0 ? mark_partial(copy, path, &outcome, attr->size)
+                                : 0;
     }
     return rc;
 }
 
 static int copy_file(struct tree_copy *copy,
-                     const struct place *place,
+                     const char *path,
                      const Gabion__Attr *attr)
 {
-    int fd = openat(place->dir, place->name,
-                    O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int fd = local_tree_open_file(&copy->target, path, true);
     int rc;
 
     if (fd < 0) {
-        return -errno;
+        return fd;
     }
-    rc = fill_file(copy, place, attr, fd);
+    rc = fill_file(copy, path, attr, fd);
     if (close(fd) != 0 && rc == 0) {
         rc = -errno;
     }
     if (rc != 0) {
-        (void)unlinkat(place->dir, place->name, 0);
+        (void)local_tree_remove(&copy->target, path, 0);
     }
     return rc;
 }
 
 /* An inode without contents. `target` is that of a symbolic link. */
 static int copy_special(struct tree_copy *copy,
-                        const struct place *place,
+                        const char *path,
                         const Gabion__Attr *attr,
                         const char *target)
 {
-    int rc = local_inode_create(place->dir, place->name, attr->mode,
-                                (dev_t)attr->rdev, target);
+    int rc = local_tree_create(&copy->target, path, attr->mode,
+                               (dev_t)attr->rdev, target);
 
-    if (rc == 0) {
-        set_attributes(copy, attr, place->dir, place->name);
-    }
-    return rc;
+    return rc != 0 ? rc : set_attributes(copy, path, attr, -1);
 }
 
 static int copy_symlink(struct tree_copy *copy,
-                        const struct place *place,
+                        const char *path,
                         const Gabion__Attr *attr)
 {
-    Gabion__ReadLinkRequest request = GABION__READ_LINK_REQUEST__INIT;
+    Gabion__ReadLinkRequest request =
+        READ_LINK_REQUEST(.snapshot = copy->data.snapshot, .ino = attr->ino);
     struct meta_reader *reader = shard_copies_reader(copy->shards, attr->ino);
     char target[SYMLINK_LENGTH_MAX + 1] = "";
     Gabion__ReadLinkReply *reply;
     int rc;
 
-    request.snapshot = copy->data.snapshot;
-    request.ino = attr->ino;
     rc = meta_read_link(reader, &request, &reply);
     if (rc != 0) {
         return rc == -ENOMEM ? rc : -EBADMSG;
@@ -268,41 +262,26 @@ static int copy_symlink(struct tree_copy *copy,
         memcpy(target, reply->target.data, reply->target.len);
     }
     gabion__read_link_reply__free_unpacked(reply, NULL);
-    return rc != 0 ? rc : copy_special(copy, place, attr, target);
-}
-
-/* Create a hard link to an inode that was already copied. Errors: also -ENOENT
- * it was not copied yet */
-static int link_again(struct tree_copy *copy,
-                      const struct place *place,
-                      const Gabion__Attr *attr)
-{
-    const char *first = ino_paths_get(&copy->seen, attr->ino);
-
-    if (first == NULL) {
-        return -ENOENT;
-    }
-    return linkat(copy->to, first + 1, place->dir, place->name, 0) == 0
-               ? 0
-               : -errno;
+    return rc != 0 ? rc : copy_special(copy, path, attr, target);
 }
 
 /* Anything but a directory. */
 static int copy_leaf(struct tree_copy *copy,
-                     const struct place *place,
+                     const char *path,
                      const Gabion__Attr *attr)
 {
-    int rc = attr->nlink > 1 ? link_again(copy, place, attr) : -ENOENT;
+    const char *first =
+        attr->nlink > 1 ? ino_paths_get(&copy->seen, attr->ino) : NULL;
+    int rc;
 
-    if (rc == 0) {
+    if (first != NULL && local_tree_link(&copy->target, first, path) == 0) {
         return 0;
     }
-    rc = S_ISREG(attr->mode)   ? copy_file(copy, place, attr)
-         : S_ISLNK(attr->mode) ? copy_symlink(copy, place, attr)
-                               : copy_special(copy, place, attr, NULL);
-    if (rc == 0 && attr->nlink > 1 &&
-        ino_paths_get(&copy->seen, attr->ino) == NULL) {
-        rc = ino_paths_add(&copy->seen, attr->ino, place->path);
+    rc = S_ISREG(attr->mode)   ? copy_file(copy, path, attr)
+         : S_ISLNK(attr->mode) ? copy_symlink(copy, path, attr)
+                               : copy_special(copy, path, attr, NULL);
+    if (rc == 0 && attr->nlink > 1 && first == NULL) {
+        rc = ino_paths_add(&copy->seen, attr->ino, path);
     }
     return rc;
 }
@@ -336,7 +315,7 @@ bool tree_copy_is_wanted(char *const *only, size_t n_only, const char *path)
 }
 
 static int copy_directory(struct tree_copy *copy,
-                          const struct place *place,
+                          const char *path,
                           const Gabion__Attr *attr);
 
 /* Get an entry's attributes, from another shard if necessary. The caller frees
@@ -346,7 +325,8 @@ static int get_attr(struct tree_copy *copy,
                     const Gabion__Attr **ret_attr,
                     Gabion__AttrReply **ret_reply)
 {
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+    Gabion__GetAttrRequest request =
+        GET_ATTR_REQUEST(.snapshot = copy->data.snapshot, .ino = entry->ino);
     struct meta_reader *reader = shard_copies_reader(copy->shards, entry->ino);
     int rc;
 
@@ -358,8 +338,6 @@ static int get_attr(struct tree_copy *copy,
     if (reader == NULL) {
         return -ENOENT;
     }
-    request.snapshot = copy->data.snapshot;
-    request.ino = entry->ino;
     rc = meta_read_attr(reader, &request, ret_reply);
     if (rc == 0) {
         *ret_attr = (*ret_reply)->attr;
@@ -368,7 +346,7 @@ static int get_attr(struct tree_copy *copy,
 }
 
 static int copy_entry(struct tree_copy *copy,
-                      const struct place *place,
+                      const char *path,
                       const Gabion__DirEntry *entry)
 {
     Gabion__AttrReply *reply;
@@ -377,19 +355,19 @@ static int copy_entry(struct tree_copy *copy,
     int rc = get_attr(copy, entry, &attr, &reply);
 
     if (reply != NULL && reply->error == EXDEV) { /* not in the snapshot */
-        rc = local_inode_create(place->dir, place->name, S_IFDIR, 0, NULL);
+        rc = local_tree_create(&copy->target, path, S_IFDIR, 0, NULL);
     } else if (rc == -ENOENT) {
-        report_missing(copy, place->path,
+        report_missing(copy, path,
                        shard_copies_reader(copy->shards, entry->ino) == NULL
                            ? "its metadata shard is in none of the directories"
                            : "its inode is not in its metadata shard");
         rc = 0;
     } else {
         if (rc == 0) {
-            rc = S_ISDIR(attr->mode) ? copy_directory(copy, place, attr)
-                                     : copy_leaf(copy, place, attr);
+            rc = S_ISDIR(attr->mode) ? copy_directory(copy, path, attr)
+                                     : copy_leaf(copy, path, attr);
         }
-        rc = rc != 0 ? report_or_fail(copy, place->path, rc) : 0;
+        rc = rc != 0 ? report_or_fail(copy, path, rc) : 0;
     }
     gabion__attr_reply__free_unpacked(reply, NULL);
     errmsg_set(&words, "%" PRIu64 " files, %" PRIu64 " MiB", copy->n_files,
@@ -401,7 +379,7 @@ static int copy_entry(struct tree_copy *copy,
 
 /* The name is validated, because a damaged one could lead out of the target. */
 static int copy_name(struct tree_copy *copy,
-                     int dir,
+
                      const char *parent,
                      const Gabion__DirEntry *entry)
 {
@@ -419,7 +397,7 @@ static int copy_name(struct tree_copy *copy,
     }
     if (tree_copy_is_wanted(copy->only, copy->n_only, path)) {
         note_found(copy, path);
-        rc = copy_entry(copy, &(struct place){ dir, name, path }, entry);
+        rc = copy_entry(copy, path, entry);
     }
     free(path);
     return rc;
@@ -428,18 +406,16 @@ static int copy_name(struct tree_copy *copy,
 /* Copy all entries of the directory `ino` into `dir`. */
 static int copy_names(struct tree_copy *copy,
                       uint64_t ino,
-                      int dir,
+
                       const char *path)
 {
     struct meta_reader *reader = shard_copies_reader(copy->shards, ino);
-    Gabion__ReadDirRequest request = GABION__READ_DIR_REQUEST__INIT;
+    Gabion__ReadDirRequest request =
+        READ_DIR_REQUEST(.snapshot = copy->data.snapshot, .ino = ino,
+                         .limit = ENTRIES, .plus = true);
     bool is_end = false;
     int rc = 0;
 
-    request.snapshot = copy->data.snapshot;
-    request.ino = ino;
-    request.limit = ENTRIES;
-    request.plus = true;
     while (rc == 0 && !is_end) {
         Gabion__ReadDirReply *reply;
 
@@ -454,7 +430,7 @@ static int copy_names(struct tree_copy *copy,
             return why == -ENOMEM ? why : 0;
         }
         for (size_t i = 0; i < reply->n_entry && rc == 0; i++) {
-            rc = copy_name(copy, dir, path, reply->entry[i]);
+            rc = copy_name(copy, path, reply->entry[i]);
             request.after = reply->entry[i]->cookie;
         }
         is_end = reply->end;
@@ -466,34 +442,28 @@ static int copy_names(struct tree_copy *copy,
 /* Replicas of different age may show a directory in two places. It is copied
  * once. */
 static int copy_directory(struct tree_copy *copy,
-                          const struct place *place,
+                          const char *path,
                           const Gabion__Attr *attr)
 {
     const char *first = ino_paths_get(&copy->seen, attr->ino);
-    int fd;
     int rc;
 
     if (first != NULL) {
         report_missing(
-            copy, place->path,
+            copy, path,
             "it was renamed, and was extracted under its other name");
         return 0;
     }
-    rc = ino_paths_add(&copy->seen, attr->ino, place->path);
+    rc = ino_paths_add(&copy->seen, attr->ino, path);
     if (rc == 0) {
-        rc = local_inode_create(place->dir, place->name, S_IFDIR, 0, NULL);
+        rc = local_tree_create(&copy->target, path, S_IFDIR, 0, NULL);
     }
-    fd = rc != 0 ? rc : local_inode_open_directory(place->dir, place->name);
-    if (fd < 0) {
-        return fd;
+    if (rc == 0) {
+        copy->n_directories++;
+        rc = copy_names(copy, attr->ino, path);
     }
-    copy->n_directories++;
-    rc = copy_names(copy, attr->ino, fd, place->path);
-    if (rc == 0) { /* last, because new entries change its times */
-        set_attributes(copy, attr, fd, "");
-    }
-    (void)close(fd);
-    return rc;
+    /* The attributes are last, because new entries change the times. */
+    return rc != 0 ? rc : set_attributes(copy, path, attr, -1);
 }
 
 /* ---------------------------------------------------------------- lost+found
@@ -502,12 +472,11 @@ static int copy_directory(struct tree_copy *copy,
 /* The attributes of an inode, to be freed with the reply; NULL: none. */
 static Gabion__AttrReply *find_attr(struct tree_copy *copy, uint64_t ino)
 {
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+    Gabion__GetAttrRequest request =
+        GET_ATTR_REQUEST(.snapshot = copy->data.snapshot, .ino = ino);
     struct meta_reader *reader = shard_copies_reader(copy->shards, ino);
     Gabion__AttrReply *reply;
 
-    request.snapshot = copy->data.snapshot;
-    request.ino = ino;
     if (reader == NULL || meta_read_attr(reader, &request, &reply) != 0) {
         return NULL;
     }
@@ -534,7 +503,7 @@ static bool has_pending_parent(struct tree_copy *copy,
 }
 
 /* Copy a directory that is unreachable from the root. */
-static int copy_lost(struct tree_copy *copy, uint64_t ino, int dir)
+static int copy_lost(struct tree_copy *copy, uint64_t ino)
 {
     Gabion__AttrReply *reply = find_attr(copy, ino);
     char path[64];
@@ -543,20 +512,16 @@ static int copy_lost(struct tree_copy *copy, uint64_t ino, int dir)
     if (reply == NULL) {
         return 0;
     }
-    (void)snprintf(path, sizeof path, "/" LOST_FOUND "/%" PRIu64, ino);
+    (void)snprintf(path, sizeof path, LOST_FOUND "/%" PRIu64, ino);
     begin_line(copy, path);
     (void)fputs("a directory whose name is missing\n", copy->report);
-    rc = copy_directory(copy,
-                        &(struct place){ dir, strrchr(path, '/') + 1, path },
-                        reply->attr);
+    rc = copy_directory(copy, path, reply->attr);
     gabion__attr_reply__free_unpacked(reply, NULL);
     return rc != 0 ? report_or_fail(copy, path, rc) : 0;
 }
 
 /* Copy the unreachable directories of one shard. */
-static int copy_lost_of(struct tree_copy *copy,
-                        struct meta_reader *reader,
-                        int dir)
+static int copy_lost_of(struct tree_copy *copy, struct meta_reader *reader)
 {
     struct meta_directory found[ENTRIES];
     uint64_t after = 0;
@@ -571,7 +536,7 @@ static int copy_lost_of(struct tree_copy *copy,
             if (after != META_ROOT_INO && found[i].parent != 0 &&
                 ino_paths_get(&copy->seen, after) == NULL &&
                 !has_pending_parent(copy, &found[i])) {
-                rc = copy_lost(copy, after, dir);
+                rc = copy_lost(copy, after);
             }
         }
     } while (rc == 0 && n == ENTRIES);
@@ -580,25 +545,20 @@ static int copy_lost_of(struct tree_copy *copy,
 
 static int copy_all_lost(struct tree_copy *copy)
 {
-    bool is_new = mkdirat(copy->to, LOST_FOUND, 0700) == 0;
-    int dir;
-    int rc = 0;
+    struct local_inode directory = { .mode = S_IFDIR };
+    int rc = local_tree_create(&copy->target, LOST_FOUND, S_IFDIR, 0, NULL);
+    bool is_new = rc == 0;
 
-    if (!is_new && errno != EEXIST) {
-        return -errno;
-    }
-    dir = local_inode_open_directory(copy->to, LOST_FOUND);
-    if (dir < 0) {
-        return dir;
+    if (rc == -EEXIST) {
+        rc = local_tree_find(&copy->target, LOST_FOUND, &directory);
     }
     for (size_t i = 0; i < SHARDS_MAX && rc == 0; i++) {
         if (copy->shards->shards[i].reader != NULL) {
-            rc = copy_lost_of(copy, copy->shards->shards[i].reader, dir);
+            rc = copy_lost_of(copy, copy->shards->shards[i].reader);
         }
     }
-    (void)close(dir);
     if (is_new) { /* unless there is something in it */
-        (void)unlinkat(copy->to, LOST_FOUND, AT_REMOVEDIR);
+        (void)local_tree_remove(&copy->target, LOST_FOUND, AT_REMOVEDIR);
     }
     return rc;
 }
@@ -626,10 +586,10 @@ static int copy_root(struct tree_copy *copy)
     copy->times[1] = timespec_of_ns(reply->attr->mtime_ns);
     rc = ino_paths_add(&copy->seen, top, "/");
     if (rc == 0) {
-        rc = copy_names(copy, top, copy->to, "");
+        rc = copy_names(copy, top, "");
     }
     if (rc == 0) {
-        set_attributes(copy, reply->attr, copy->to, "");
+        rc = set_attributes(copy, "", reply->attr, -1);
     }
     gabion__attr_reply__free_unpacked(reply, NULL);
     return rc;
@@ -639,6 +599,7 @@ int tree_copy_run(struct tree_copy *copy)
 {
     int rc;
 
+    copy->target.root = copy->to;
     copy->found = calloc(copy->n_only + 1, sizeof *copy->found);
     rc = copy->found != NULL ? copy_root(copy) : -ENOMEM;
     for (size_t i = 0; i < copy->n_only && rc == 0; i++) {
@@ -653,6 +614,7 @@ int tree_copy_run(struct tree_copy *copy)
 
 void tree_copy_close(struct tree_copy *copy)
 {
+    local_tree_close(&copy->target);
     free(copy->found);
     ino_paths_clear(&copy->seen);
 }

@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "common/err.h"
+#include "common/local_tree.h"
 #include "common/terminal/progress.h"
 #include "storaged/extract/file_data.h"
 #include "storaged/extract/ino_paths.h"
@@ -33,7 +34,8 @@ struct tree_copy {
     struct progress *progress;
     uint64_t n_inodes; /* estimated total */
 
-    bool *found; /* owned: which paths of `only` exist */
+    struct local_tree target; /* writes to `to` */
+    bool *found;              /* owned: which paths of `only` exist */
     /* of the root, for futimens(3) after the last change in `to` */
     struct timespec times[2];
     struct hash_table seen; /* owned: directories and hard-linked files */

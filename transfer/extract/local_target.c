@@ -1,10 +1,7 @@
-/* Nothing outside the target is reached, because:
- *
- * 1. Each system call gets a directory's descriptor and one component, which is
- *    neither "." nor "..", and follows no symbolic link.
- * 2. Each name is created exclusively, and only such names are used. That also
- *    holds where the filesystem takes two names for the same.
- * 3. Other users cannot enter the root until its attributes are set, last. */
+/* Feeds the records of an extraction to common/local_tree.h. Only names that
+ * have been created here are used, also where the filesystem takes two names
+ * for the same. Other users cannot enter the root until its attributes are set,
+ * last. */
 #include "transfer/extract/local_target.h"
 
 #include <assert.h>
@@ -20,7 +17,8 @@
 
 #include "common/acl.h"
 #include "common/fd_io.h"
-#include "common/local_inode.h"
+#include "common/local_tree.h"
+#include "common/memory/arena.h"
 #include "common/object/policy.h"
 
 #include "client/annotation/portable.h"
@@ -38,30 +36,53 @@ struct local_node {
     bool is_left_out;
 };
 
-struct open_node {
-    uint32_t index;
-    int fd; /* owned; -1: none */
-};
-
 struct local_target {
     uint64_t n_problems;
     FILE *problems;     /* borrowed */
     struct errmsg *msg; /* borrowed */
     char path[PATH_MAX];
     char temporary[PATH_MAX + 32]; /* the root; "": that is `path` */
-    int root;                      /* owned */
+    struct local_tree tree;        /* its root is owned */
     bool is_file;
     const struct stream_plan *plan; /* borrowed */
     struct local_node *nodes;       /* owned */
-    struct open_node directory;     /* the last one used */
-    struct open_node file;          /* that is being written */
+    struct arena paths;             /* of the current node */
+    uint32_t file;                  /* the node that is being written */
+    int fd;                         /* owned: of that file; negative: none */
 };
 
+/* The first name of a node; NULL for the root. */
 static const struct stream_name *name_of(const struct local_target *local,
                                          uint32_t index)
 {
-    assert(index > 0);
-    return &local->plan->names[local->plan->nodes[index].first_name];
+    return index > 0 ? &local->plan->names[local->plan->nodes[index].first_name]
+                     : NULL;
+}
+
+/* The path of one name of a node, in `paths`. */
+static const char *path_of(struct local_target *local,
+                           uint32_t index,
+                           size_t which)
+{
+    const struct stream_name *last =
+        index > 0 ? name_of(local, index) + which : NULL;
+    size_t end = 0;
+    char *path;
+
+    for (const struct stream_name *name = last; name != NULL;
+         name = name_of(local, name->parent[STREAM_GOAL])) {
+        end += 1 + strlen(name->text[STREAM_GOAL]);
+    }
+    path = ARENA_NEW(&local->paths, char, end + 1);
+    for (const struct stream_name *name = last; name != NULL;
+         name = name_of(local, name->parent[STREAM_GOAL])) {
+        size_t length = strlen(name->text[STREAM_GOAL]);
+
+        end -= length;
+        memcpy(path + end, name->text[STREAM_GOAL], length);
+        path[--end] = '/';
+    }
+    return path;
 }
 
 static void describe(const struct local_target *local,
@@ -77,9 +98,11 @@ static void describe(const struct local_target *local,
     }
 }
 
-/* Describe and return the result of system calls on a node. */
-static int check(const struct local_target *local, uint32_t index, int rc)
+/* End a step on a node: release its paths, and describe and return the result.
+ */
+static int conclude(struct local_target *local, uint32_t index, int rc)
 {
+    arena_close(&local->paths);
     if (rc != 0) {
         describe(local, index, strerrordesc_np(-rc), local->msg);
     }
@@ -98,67 +121,14 @@ static void note_problem(struct local_target *local,
     }
 }
 
-static int close_node(struct open_node *node)
-{
-    int rc = node->fd < 0 || close(node->fd) == 0 ? 0 : -errno;
-
-    *node = (struct open_node){ .fd = -1 };
-    return rc;
-}
-
-/* Returns a descriptor that is valid until the next call, or an error. Recurses
- * up to STREAM_DEPTH_MAX times. */
-static int enter(struct local_target *local, uint32_t index)
-{
-    int fd;
-
-    if (index == 0 || index == local->directory.index) {
-        return index == 0 ? local->root : local->directory.fd;
-    }
-    fd = enter(local, name_of(local, index)->parent[STREAM_GOAL]);
-    if (fd < 0) {
-        return fd;
-    }
-    fd = local_inode_open_directory(fd,
-                                    name_of(local, index)->text[STREAM_GOAL]);
-    if (fd < 0) {
-        return fd;
-    }
-    (void)close_node(&local->directory);
-    local->directory = (struct open_node){ index, fd };
-    return fd;
-}
-
 /* ------------------------------------------------------------------- names */
-
-static int make_links(struct local_target *local, uint32_t index, int dir)
-{
-    const struct stream_name *names = name_of(local, index);
-    int first = fcntl(dir, F_DUPFD_CLOEXEC, 0);
-    int rc = 0;
-
-    if (first < 0) {
-        return -errno;
-    }
-    for (size_t i = 1; rc == 0 && i < local->plan->nodes[index].n_names; i++) {
-        dir = enter(local, names[i].parent[STREAM_GOAL]);
-        if (dir < 0 || linkat(first, names[0].text[STREAM_GOAL], dir,
-                              names[i].text[STREAM_GOAL], 0) != 0) {
-            rc = dir < 0 ? dir : -errno;
-        }
-    }
-    (void)close(first);
-    return rc;
-}
 
 static int create_node(struct local_target *local, uint32_t index)
 {
     const struct stream_node *node = &local->plan->nodes[index];
-    const struct stream_name *name = name_of(local, index);
-    int dir = enter(local, name->parent[STREAM_GOAL]);
-    int rc = dir < 0 ? dir
-                     : local_inode_create(dir, name->text[STREAM_GOAL],
-                                          node->type, node->rdev, node->target);
+    const char *path = path_of(local, index, 0);
+    int rc = local_tree_create(&local->tree, path, node->type, node->rdev,
+                               node->target);
 
     if ((rc == -EPERM || rc == -EOPNOTSUPP) && !S_ISREG(node->type) &&
         !S_ISDIR(node->type) && !local->is_file) {
@@ -166,19 +136,19 @@ static int create_node(struct local_target *local, uint32_t index)
         note_problem(local, index, "cannot create this type of file");
         return 0;
     }
-    if (rc == 0 && node->n_names > 1) {
-        rc = make_links(local, index, dir);
+    for (size_t i = 1; rc == 0 && i < node->n_names; i++) {
+        rc = local_tree_link(&local->tree, path, path_of(local, index, i));
     }
     if (rc == -EMLINK && !S_ISDIR(node->type)) {
         note_problem(local, index, "cannot create all of its hard links");
         return 0;
     }
-    return check(local, index, rc);
+    return conclude(local, index, rc);
 }
 
 static int prepare_root(struct local_target *local)
 {
-    if (local->root < 0) {
+    if (local->tree.root < 0) {
         (void)snprintf(local->temporary, sizeof local->temporary,
                        "%.*s" EXTRACT_TEMPORARY "XXXXXX",
                        (int)(store_last_component(local->path) - local->path),
@@ -186,29 +156,31 @@ static int prepare_root(struct local_target *local)
         if (mkdtemp(local->temporary) == NULL) {
             return -errno;
         }
-        local->root = local_inode_open_directory(AT_FDCWD, local->temporary);
-        if (local->root < 0) {
-            return local->root;
+        local->tree.root =
+            local_tree_open_directory(AT_FDCWD, local->temporary);
+        if (local->tree.root < 0) {
+            return local->tree.root;
         }
-    } else if (fchown(local->root, geteuid(), (gid_t)-1) != 0 ||
-               fchmod(local->root, 0700) != 0) {
+    } else if (fchown(local->tree.root, geteuid(), (gid_t)-1) != 0 ||
+               fchmod(local->tree.root, 0700) != 0) {
         return -errno;
     }
-    (void)fremovexattr(local->root, ACL_XATTR_DEFAULT);
-    (void)fremovexattr(local->root, ACL_XATTR_ACCESS);
+    (void)fremovexattr(local->tree.root, ACL_XATTR_DEFAULT);
+    (void)fremovexattr(local->tree.root, ACL_XATTR_ACCESS);
     local->nodes = calloc(local->plan->n_nodes, sizeof *local->nodes);
     return local->nodes != NULL ? 0 : -ENOMEM;
 }
 
 /* The tree may have been the root of a filesystem too. */
-static void make_room(const struct local_target *local)
+static void make_room(struct local_target *local)
 {
     for (size_t i = 0; i < local->plan->n_names; i++) {
         const struct stream_name *name = &local->plan->names[i];
 
         if (name->parent[STREAM_GOAL] == 0 &&
             strcmp(name->text[STREAM_GOAL], LOST_AND_FOUND) == 0) {
-            (void)unlinkat(local->root, LOST_AND_FOUND, AT_REMOVEDIR);
+            (void)local_tree_remove(&local->tree, "/" LOST_AND_FOUND,
+                                    AT_REMOVEDIR);
         }
     }
 }
@@ -275,16 +247,12 @@ static void set_xattrs(struct local_inode *inode,
     }
 }
 
-static void set_attributes(struct local_target *local,
-                           uint32_t index,
-                           int fd,
-                           const char *name)
+static int set_attributes(struct local_target *local, uint32_t index)
 {
     struct local_node *node = &local->nodes[index];
     const struct stream_inode *wanted = &node->properties.inode;
     struct local_inode inode = {
-        .fd = fd,
-        .name = name,
+        .fd = local->fd,
         .mode = local->plan->nodes[index].type | wanted->mode,
         .uid = wanted->uid,
         .gid = wanted->gid,
@@ -292,8 +260,9 @@ static void set_attributes(struct local_target *local,
         .mtime_ns = wanted->mtime_ns,
     };
     struct errmsg why;
+    int rc = local_tree_find(&local->tree, path_of(local, index, 0), &inode);
 
-    if (node->has_properties && !node->is_left_out) {
+    if (rc == 0 && node->has_properties && !node->is_left_out) {
         local_inode_begin(&inode);
         set_xattrs(&inode, wanted);
         if (local_inode_finish(&inode, &why) != 0) {
@@ -301,16 +270,19 @@ static void set_attributes(struct local_target *local,
         }
     }
     properties_clear(&node->properties);
+    return rc;
 }
 
 static int finish_file(struct local_target *local)
 {
-    uint32_t index = local->file.index;
+    int rc = 0;
 
-    if (local->file.fd >= 0) {
-        set_attributes(local, index, local->file.fd, "");
+    if (local->fd >= 0) {
+        rc = set_attributes(local, local->file);
+        rc = close(local->fd) == 0 ? rc : -errno;
+        local->fd = -1;
     }
-    return check(local, index, close_node(&local->file));
+    return conclude(local, local->file, rc);
 }
 
 static int start_node(struct local_target *local,
@@ -319,30 +291,22 @@ static int start_node(struct local_target *local,
 {
     uint32_t type = local->plan->nodes[record->node].type;
     struct local_node *node = &local->nodes[record->node];
-    const struct stream_name *name;
-    int fd;
 
     assert(!node->has_properties);
     node->has_properties = is_last;
     if (is_last && properties_copy(&record->inode, &node->properties) != 0) {
         return -ENOMEM;
     }
-    if (S_ISDIR(type)) {
-        return 0;
-    }
-    name = name_of(local, record->node);
-    fd = enter(local, name->parent[STREAM_GOAL]);
-    if (fd < 0) {
-        return fd;
-    }
     if (!S_ISREG(type)) {
-        set_attributes(local, record->node, fd, name->text[STREAM_GOAL]);
-        return 0;
+        return S_ISDIR(type) ? 0 : set_attributes(local, record->node);
     }
-    fd = openat(fd, name->text[STREAM_GOAL], O_RDWR | O_NOFOLLOW | O_CLOEXEC);
-    local->file = (struct open_node){ record->node, fd };
-    return fd >= 0 && ftruncate(fd, (off_t)record->inode.size) == 0 ? 0
-                                                                    : -errno;
+    local->file = record->node;
+    local->fd = local_tree_open_file(&local->tree,
+                                     path_of(local, record->node, 0), false);
+    if (local->fd < 0) {
+        return local->fd;
+    }
+    return ftruncate(local->fd, (off_t)record->inode.size) == 0 ? 0 : -errno;
 }
 
 static int punch_hole(int fd, uint64_t offset, uint64_t length)
@@ -366,14 +330,12 @@ static int punch_hole(int fd, uint64_t offset, uint64_t length)
 
 static int remove_file(struct local_target *local, uint32_t index)
 {
-    const struct stream_name *names = name_of(local, index);
 
     for (size_t i = 0; i < local->plan->nodes[index].n_names; i++) {
-        int dir = enter(local, names[i].parent[STREAM_GOAL]);
+        int rc = local_tree_remove(&local->tree, path_of(local, index, i), 0);
 
-        if (dir < 0 || (unlinkat(dir, names[i].text[STREAM_GOAL], 0) != 0 &&
-                        errno != ENOENT)) {
-            return dir < 0 ? dir : -errno;
+        if (rc != 0 && rc != -ENOENT) {
+            return rc;
         }
     }
     return 0;
@@ -386,19 +348,19 @@ static int put_record(struct local_target *local,
     int rc;
 
     if (stream_is_range(record)) {
-        assert(record->node == local->file.index);
+        assert(record->node == local->file);
         rc = record->kind == STREAM_DATA
-                 ? fd_pwrite_all(local->file.fd, record->data, record->length,
+                 ? fd_pwrite_all(local->fd, record->data, record->length,
                                  record->offset)
-                 : punch_hole(local->file.fd, record->offset, record->length);
-        return check(local, record->node, rc);
+                 : punch_hole(local->fd, record->offset, record->length);
+        return conclude(local, record->node, rc);
     }
     rc = finish_file(local);
     if (rc == 0 && record->kind == STREAM_INODE) {
-        rc = check(local, record->node, start_node(local, record, is_last));
+        rc = conclude(local, record->node, start_node(local, record, is_last));
     } else if (rc == 0 && record->kind == STREAM_LOST &&
                S_ISREG(local->plan->nodes[record->node].type)) {
-        rc = check(local, record->node, remove_file(local, record->node));
+        rc = conclude(local, record->node, remove_file(local, record->node));
     }
     return rc;
 }
@@ -408,45 +370,27 @@ static int put_record(struct local_target *local,
 /* From the bottom up, since a mode may forbid entering a directory. */
 static int finish_directories(struct local_target *local)
 {
-    for (uint32_t i = (uint32_t)local->plan->n_nodes; i-- > 0;) {
-        if (S_ISDIR(local->plan->nodes[i].type)) {
-            int fd = enter(local, i);
+    int rc = 0;
 
-            if (fd < 0) {
-                return check(local, i, fd);
-            }
-            set_attributes(local, i, fd, "");
+    for (uint32_t i = (uint32_t)local->plan->n_nodes; rc == 0 && i-- > 0;) {
+        if (S_ISDIR(local->plan->nodes[i].type)) {
+            rc = conclude(local, i, set_attributes(local, i));
         }
     }
-    return 0;
-}
-
-static int rename_to_new(int dir, const char *name, const char *path)
-{
-    struct stat status;
-
-    if (renameat2(dir, name, AT_FDCWD, path, RENAME_NOREPLACE) == 0) {
-        return 0;
-    }
-    if (errno != EINVAL) { /* NFS lacks the flag */
-        return -errno;
-    }
-    if (lstat(path, &status) == 0) {
-        return -EEXIST;
-    }
-    return renameat(dir, name, AT_FDCWD, path) == 0 ? 0 : -errno;
+    return rc;
 }
 
 static int publish(struct local_target *local)
 {
-    int rc = syncfs(local->root) == 0 ? 0 : -errno;
+    int rc = syncfs(local->tree.root) == 0 ? 0 : -errno;
 
     if (rc != 0 || *local->temporary == '\0') {
         return rc;
     }
-    rc = local->is_file
-             ? rename_to_new(local->root, MERGED_FILE_NAME, local->path)
-             : rename_to_new(AT_FDCWD, local->temporary, local->path);
+    rc = local->is_file ? local_tree_move(local->tree.root, MERGED_FILE_NAME,
+                                          AT_FDCWD, local->path)
+                        : local_tree_move(AT_FDCWD, local->temporary, AT_FDCWD,
+                                          local->path);
     if (rc != 0) {
         return rc;
     }
@@ -476,7 +420,7 @@ static int fill_root(struct local_target *local, struct extraction *extraction)
         rc = finish_directories(local);
     }
     if (rc == 0) {
-        rc = check(local, 0, publish(local));
+        rc = conclude(local, 0, publish(local));
     }
     if (rc != 0 && rmdir(local->temporary) != 0) {
         extract_note_remains(*local->temporary != '\0' ? local->temporary
@@ -494,7 +438,7 @@ static int fill_root(struct local_target *local, struct extraction *extraction)
 static bool is_empty(int parent, const char *name)
 {
     bool is_top = strcmp(name, ".") == 0;
-    int fd = local_inode_open_directory(parent, name);
+    int fd = local_tree_open_directory(parent, name);
     DIR *dir = fd >= 0 ? fdopendir(fd) : NULL;
     const struct dirent *entry;
     bool has_ended;
@@ -516,13 +460,15 @@ static bool is_empty(int parent, const char *name)
 
 static int open_existing(struct local_target *local)
 {
-    local->root = local_inode_open_directory(AT_FDCWD, local->path);
-    if (local->root < 0 && local->root != -ENOTDIR && local->root != -ELOOP) {
-        return local->root == -ENOENT && *local->path != '\0'
+    local->tree.root = local_tree_open_directory(AT_FDCWD, local->path);
+    if (local->tree.root < 0 && local->tree.root != -ENOTDIR &&
+        local->tree.root != -ELOOP) {
+        return local->tree.root == -ENOENT && *local->path != '\0'
                    ? 0
-                   : check(local, 0, local->root);
+                   : conclude(local, 0, local->tree.root);
     }
-    return local->root < 0 || local->is_file || !is_empty(local->root, ".")
+    return local->tree.root < 0 || local->is_file ||
+                   !is_empty(local->tree.root, ".")
                ? extract_refuse_existing(local->path, local->msg)
                : 0;
 }
@@ -536,8 +482,7 @@ int local_target_write(struct extraction *extraction,
                                   .msg = extraction->msg,
                                   .is_file = extraction->is_file,
                                   .plan = &extraction->plan,
-                                  .directory.fd = -1,
-                                  .file.fd = -1 };
+                                  .fd = -1 };
     size_t length = strlen(path);
     int rc;
 
@@ -550,15 +495,18 @@ int local_target_write(struct extraction *extraction,
     memcpy(local.path, path, length);
     rc = open_existing(&local);
     if (rc == 0) {
-        rc = check(&local, 0, prepare_root(&local));
+        rc = conclude(&local, 0, prepare_root(&local));
     }
     if (rc == 0) {
         rc = fill_root(&local, extraction);
     }
-    (void)close_node(&local.file);
-    (void)close_node(&local.directory);
-    if (local.root >= 0) {
-        (void)close(local.root);
+    if (local.fd >= 0) {
+        (void)close(local.fd);
+    }
+    arena_close(&local.paths);
+    local_tree_close(&local.tree);
+    if (local.tree.root >= 0) {
+        (void)close(local.tree.root);
     }
     free(local.nodes);
     *ret_n_problems = local.n_problems;
