@@ -179,7 +179,7 @@ static uint64_t ino_of(const Gabion__Op *op)
     case GABION__OP__BODY_TAKE_LEASE:
         return op->take_lease->ino;
     case GABION__OP__BODY_GIVE_LEASES:
-        return op->give_leases->ino[0];
+        return op->give_leases->n_ino > 0 ? op->give_leases->ino[0] : 0;
     default:
         return 0;
     }
