@@ -13,6 +13,7 @@
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/feature.h"
+#include "common/text/path.h"
 
 #define CALL_MS 10000
 
@@ -22,14 +23,6 @@ struct directory {
     uint64_t parent;
     char name[];
 };
-
-bool trash_path_is_in(const char *path, const char *top)
-{
-    size_t n = strlen(top);
-
-    return n == 1 ||
-           (strncmp(path, top, n) == 0 && (path[n] == '\0' || path[n] == '/'));
-}
 
 int trash_view_fail(const struct trash_view *view, int rc)
 {
@@ -291,7 +284,7 @@ static int walk_to_top(struct trash_view *view)
     int rc;
 
     /* No walk leads to an entry whose directory has left the trash. */
-    if (*rest == '\0' || trash_path_is_in(view->top.path, "/lost+found")) {
+    if (*rest == '\0' || path_is_within(view->top.path, "/lost+found")) {
         return -E2BIG;
     }
     rc = add_stop(&walk.next, FILESYSTEM_ROOT, true);
@@ -329,8 +322,8 @@ static int add_item(struct trash_view *view, Gabion__TrashEntry *entry)
     if (rc == 0) {
         rc = find_path(view, &item);
     }
-    if (rc == 0 && (trash_path_is_in(item.path, view->top.path) ||
-                    trash_path_is_in(view->top.path, item.path))) {
+    if (rc == 0 && (path_is_within(item.path, view->top.path) ||
+                    path_is_within(view->top.path, item.path))) {
         view->items[view->n_items++] = item;
     } else {
         free(item.path);
@@ -410,7 +403,7 @@ bool trash_view_selects(const struct trash_view *view,
 {
     return item->entry->removed_ns >= view->since_ns &&
            item->entry->removed_ns <= view->before_ns &&
-           trash_path_is_in(item->path, view->top.path);
+           path_is_within(item->path, view->top.path);
 }
 
 /* -------------------------------------------------------------------- life */

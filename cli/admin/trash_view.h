@@ -84,9 +84,6 @@ MUST_CHECK int trash_view_query(const struct trash_view *view,
 /* Describe `rc`, unless it is 0 or has been described, and return it. */
 int trash_view_fail(const struct trash_view *view, int rc);
 
-/* Whether `path` is `top` or below it. */
-bool trash_path_is_in(const char *path, const char *top);
-
 /* Find out whether any rule keeps removals. Errors: those of trash_view_read()
  */
 MUST_CHECK int trash_find_any_rule(const struct trash_view *view,

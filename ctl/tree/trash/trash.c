@@ -13,6 +13,7 @@
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "common/terminal/path_print.h"
+#include "common/text/path.h"
 
 /* clang-format off */
 static const char help[] =
@@ -148,8 +149,8 @@ static int list_rule(const struct trash_view *view,
     int rc =
         tree_path_of(call->rpc, call->map, rule->ino, NULL, path, view->msg);
 
-    if (rc != 0 || !(trash_path_is_in(path, view->top.path) ||
-                     trash_path_is_in(view->top.path, path))) {
+    if (rc != 0 || !(path_is_within(path, view->top.path) ||
+                     path_is_within(view->top.path, path))) {
         return rc == -ENOENT ? 0 : rc;
     }
     if (call->json) {

@@ -4,13 +4,13 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
-#include "cli/admin/trash_view.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/property_table.h"
 #include "cluster/meta/trash_key.h"
 #include "common/acl.h"
 #include "common/object/policy.h"
 #include "common/terminal/path_print.h"
+#include "common/text/path.h"
 #include "proto/wire.h"
 
 /* The order makes every interruption safe: nothing appears unprotected, and no
@@ -315,7 +315,7 @@ static int fill_vacancy(struct trash_plan *plan,
     }
     if (!plan->merges && !plan->is_elsewhere &&
         !S_ISDIR(candidate->entry->attr->mode) &&
-        !trash_path_is_in(plan->to, path)) {
+        !path_is_within(plan->to, path)) {
         rc = check_neighbours(plan, node->parent, path);
     }
     if (rc == 0) {
@@ -333,7 +333,7 @@ int trash_plan_add(struct trash_plan *plan,
     struct path_node *database = NULL;
     struct path_node *node;
     int rc =
-        path_cache_find(live, path, !trash_path_is_in(plan->to, path), &node);
+        path_cache_find(live, path, !path_is_within(plan->to, path), &node);
 
     if (rc == 0 && candidate->role == TRASH_JOURNAL) {
         rc = path_cache_find(live, trash_database_path(live->arena, path), true,

@@ -14,6 +14,7 @@
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
+#include "common/text/path.h"
 #include "ctl/tree/trash.h"
 #include "ctl/tree/trash/trash_plan.h"
 
@@ -41,7 +42,7 @@ static bool has_option(const struct restore *restore, const char *name)
 
 static bool is_below(const char *path, const char *top)
 {
-    return trash_path_is_in(path, top) && strcmp(path, top) != 0;
+    return path_is_within(path, top) && strcmp(path, top) != 0;
 }
 
 /* Replace the start `from` of a path, if it has that. */
@@ -179,7 +180,7 @@ static bool is_selected(const struct restore *restore,
         }
     }
     /* --since has moved on since the earlier command. */
-    return trash_path_is_in(candidate->path, view->top.path) &&
+    return path_is_within(candidate->path, view->top.path) &&
            strstr(candidate->path, S3_UPLOADS) == NULL &&
            !is_of_conversion(restore, candidate) &&
            removed_ns <= view->before_ns &&
@@ -227,7 +228,7 @@ static int add_candidate(struct restore *restore,
         return look_around(restore, candidate);
     }
     if (S_ISDIR(entry->attr->mode) &&
-        (trash_path_is_in(path, restore->tree.top) ||
+        (path_is_within(path, restore->tree.top) ||
          !has_option(restore, "to"))) {
         candidate->role = TRASH_PARENT;
         restore->tree.n++;
@@ -239,7 +240,7 @@ static int add_candidate(struct restore *restore,
 static bool is_own(const char *path, const char *top, const char *other)
 {
     return is_below(path, top) &&
-           !(is_below(other, top) && trash_path_is_in(path, other));
+           !(is_below(other, top) && path_is_within(path, other));
 }
 
 static int add_candidates(struct restore *restore)
