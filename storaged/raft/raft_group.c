@@ -568,7 +568,7 @@ static int take_snapshot(struct raft_group *group,
     int rc = group_batch_flush(group); /* its entries may be trimmed */
 
     assert(!group->installing && index <= group->delivered);
-    assert(index <= group->raft.last_stored); /* G6 */
+    assert(index <= group->raft.last_stored);
     if (rc == 0) {
         rc = make_pointer(group, index, &pointer);
     }
