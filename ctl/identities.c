@@ -259,16 +259,13 @@ static int submit(struct rpc_client *rpc,
                   struct cluster_admin *admin,
                   struct errmsg *msg)
 {
-    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
     Gabion__ChangeIdentity change = GABION__CHANGE_IDENTITY__INIT;
     Gabion__AdminIdentity identity = cluster_admins_message(admin);
 
     change.action = admin->is_revoked ? GABION__IDENTITY_ACTION__IDENTITY_REVOKE
                                       : GABION__IDENTITY_ACTION__IDENTITY_ADD;
     change.identity = &identity;
-    request.body_case = GABION__ADMINISTER_REQUEST__BODY_IDENTITY;
-    request.identity = &change;
-    return map_change_administer(rpc, map, &request, msg);
+    return ADMINISTER(rpc, map, msg, IDENTITY, .identity = &change);
 }
 
 static void print_change(const struct tree_call *call,

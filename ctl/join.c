@@ -17,7 +17,7 @@
 #include "common/tls/identity.h"
 #include "common/tls/key_request.h"
 #include "common/tls/trust_bootstrap.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 /* The cluster may have to elect a leader first. */
 #define CALL_MS  20000
@@ -93,7 +93,11 @@ static int send_request(struct rpc_client *rpc,
                         Gabion__JoinReply **ret_reply,
                         struct errmsg *msg)
 {
-    Gabion__JoinRequest request;
+    Gabion__JoinRequest request =
+        JOIN_REQUEST(.protocol = CLUSTER_PROTOCOL,
+                     .token = stub_text(attempt->text),
+                     .offset = attempt->offset,
+                     .certificate = stub_text(key_request_text(attempt->key)));
     struct rpc_call call = { RPC_CALL(rpc_cluster_join, &request),
                              .lane = RPC_CONTROL,
                              .deadline_ms = clock_mono_ms() + CALL_MS };
@@ -104,16 +108,7 @@ static int send_request(struct rpc_client *rpc,
     if (rc != 0) {
         return rc;
     }
-    gabion__join_request__init(&request);
-    request.protocol = CLUSTER_PROTOCOL;
-    request.token = strdup(attempt->text);
-    request.offset = attempt->offset;
-    request.certificate = strdup(key_request_text(attempt->key));
-    rc = request.token != NULL && request.certificate != NULL
-             ? call_until_connected(rpc, peer, &call)
-             : -ENOMEM;
-    free(request.token);
-    free(request.certificate);
+    rc = call_until_connected(rpc, peer, &call);
     if (rc != 0) {
         errmsg_set(msg, "%s is unreachable: %s", address, err_text(rc));
         rpc_call_clear(&call);

@@ -75,7 +75,6 @@ int maintenance_set(const struct tree_call *call, struct errmsg *msg)
 {
     const struct node_request *wanted = call->request;
     const struct cluster_map *map = call->map;
-    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
     Gabion__SetMaintenance change = GABION__SET_MAINTENANCE__INIT;
     bool is_chosen[PLACEMENT_NODES_MAX] = { false };
     uint32_t nodes[PLACEMENT_NODES_MAX];
@@ -93,10 +92,9 @@ int maintenance_set(const struct tree_call *call, struct errmsg *msg)
     change.duration_s = tree_call_has(call, "cancel") || wanted->duration_s != 0
                             ? wanted->duration_s
                             : DURATION_S_DEFAULT;
-    request.body_case = GABION__ADMINISTER_REQUEST__BODY_MAINTENANCE;
-    request.maintenance = &change;
     if (rc == 0) {
-        rc = map_change_administer(call->rpc, map, &request, msg);
+        rc = ADMINISTER(call->rpc, map, msg, MAINTENANCE,
+                        .maintenance = &change);
     }
     if (rc == 0) {
         (call->json ? print_json : print_text)(&change, call->file);

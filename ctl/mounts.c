@@ -171,7 +171,6 @@ static void print_evicted(const struct tree_call *call,
  * map_change_administer() */
 static int mounts_evict(const struct tree_call *call, struct errmsg *msg)
 {
-    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
     Gabion__EvictSessions evict = GABION__EVICT_SESSIONS__INIT;
     Gabion__ListMountsReply *list;
     struct victims victims = { .n = 0 };
@@ -185,10 +184,8 @@ static int mounts_evict(const struct tree_call *call, struct errmsg *msg)
     }
     evict.session = victims.sessions;
     evict.n_session = victims.n;
-    request.body_case = GABION__ADMINISTER_REQUEST__BODY_EVICT;
-    request.evict = &evict;
     if (rc == 0) {
-        rc = map_change_administer(call->rpc, call->map, &request, msg);
+        rc = ADMINISTER(call->rpc, call->map, msg, EVICT, .evict = &evict);
     }
     if (rc == 0) {
         rc = await_end(call, &victims, msg);

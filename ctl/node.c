@@ -13,7 +13,6 @@
 #include "ctl/join.h"
 #include "ctl/util/host_alias.h"
 #include "ctl/util/node_name.h"
-#include "proto/services.pb-c.h"
 
 static void print_changed(const struct tree_call *call,
                           uint32_t node,
@@ -107,27 +106,19 @@ int node_add_one(struct rpc_client *rpc,
                  uint32_t *ret_id,
                  struct errmsg *msg)
 {
-    Gabion__AddNodeRequest request;
-    struct leader_call call = { .rpc = rpc,
-                                .map = map,
-                                RPC_CALL(rpc_cluster_add_node, &request) };
-    ProtobufCMessage *reply = NULL;
+    Gabion__AddNodeReply *reply;
     struct zone zone = node->zone;
     char copy[RPC_TARGET_SIZE_MAX];
     int rc;
 
-    gabion__add_node_request__init(&request);
     (void)snprintf(copy, sizeof copy, "%s", node->address);
-    request.cluster = map->id;
-    request.address = copy;
-    request.zone = zone.number;
-    request.zone_name = zone.name;
-    request.weighs_disk = node->weight == 0;
-    request.weight = node->weight != 0 ? node->weight : usual_weight(map);
-    rc = map_change(&call, &reply, msg);
+    rc = CALL_ADD_NODE(
+        TO_PLANNER(rpc, map, msg), &reply, .address = copy, .zone = zone.number,
+        .zone_name = zone.name, .weighs_disk = node->weight == 0,
+        .weight = node->weight != 0 ? node->weight : usual_weight(map));
     if (rc == 0) {
-        *ret_id = ((const Gabion__AddNodeReply *)reply)->node;
-        protobuf_c_message_free_unpacked(reply, NULL);
+        *ret_id = reply->node;
+        gabion__add_node_reply__free_unpacked(reply, NULL);
     }
     return rc;
 }
@@ -259,20 +250,7 @@ int node_declare_dead(struct rpc_client *rpc,
                       uint32_t node,
                       struct errmsg *msg)
 {
-    Gabion__DeclareDeadRequest request = GABION__DECLARE_DEAD_REQUEST__INIT;
-    struct leader_call leader = {
-        .rpc = rpc, .map = map, RPC_CALL(rpc_cluster_declare_dead, &request)
-    };
-    ProtobufCMessage *reply = NULL;
-    int rc;
-
-    request.cluster = map->id;
-    request.node = node;
-    rc = map_change(&leader, &reply, msg);
-    if (rc == 0) {
-        protobuf_c_message_free_unpacked(reply, NULL);
-    }
-    return rc;
+    return CALL_DECLARE_DEAD(TO_PLANNER(rpc, map, msg), NULL, .node = node);
 }
 
 int node_dead(const struct tree_call *call, struct errmsg *msg)
@@ -313,25 +291,6 @@ static int check_room(struct rpc_client *rpc,
     return rc;
 }
 
-static int send_change(struct rpc_client *rpc,
-                       const struct cluster_map *map,
-                       Gabion__ChangeNodeRequest *request,
-                       struct errmsg *msg)
-{
-    struct leader_call call = { .rpc = rpc,
-                                .map = map,
-                                RPC_CALL(rpc_cluster_change_node, request) };
-    ProtobufCMessage *reply = NULL;
-    int rc;
-
-    request->cluster = map->id;
-    rc = map_change(&call, &reply, msg);
-    if (rc == 0) {
-        protobuf_c_message_free_unpacked(reply, NULL);
-    }
-    return rc;
-}
-
 /* Change the node of the call, and print `text` about it. */
 static int change_node(const struct tree_call *call,
                        Gabion__NodeChange change,
@@ -340,14 +299,10 @@ static int change_node(const struct tree_call *call,
                        struct errmsg *msg)
 {
     const struct node_request *wanted = call->request;
-    Gabion__ChangeNodeRequest request;
-    int rc;
+    int rc = CALL_CHANGE_NODE(TO_PLANNER(call->rpc, call->map, msg), NULL,
+                              .node = wanted->node, .change = change,
+                              .weight = weight);
 
-    gabion__change_node_request__init(&request);
-    request.node = wanted->node;
-    request.change = change;
-    request.weight = weight;
-    rc = send_change(call->rpc, call->map, &request, msg);
     if (rc == 0) {
         print_changed(call, wanted->node, text);
     }
@@ -399,12 +354,9 @@ int node_remove(const struct tree_call *call, struct errmsg *msg)
 
 int node_spread(const struct tree_call *call, struct errmsg *msg)
 {
-    Gabion__ChangeNodeRequest request;
-    int rc;
+    int rc = CALL_CHANGE_NODE(TO_PLANNER(call->rpc, call->map, msg), NULL,
+                              .change = GABION__NODE_CHANGE__NODE_SPREAD);
 
-    gabion__change_node_request__init(&request);
-    request.change = GABION__NODE_CHANGE__NODE_SPREAD;
-    rc = send_change(call->rpc, call->map, &request, msg);
     if (rc == 0 && call->json) {
         json_print(json_pack("{s:b}", "spread", true), call->file);
     } else if (rc == 0) {
@@ -441,8 +393,8 @@ int node_zone(const struct tree_call *call, struct errmsg *msg)
     const struct cluster_map *map = call->map;
     bool is_chosen[PLACEMENT_NODES_MAX] = { false };
     uint32_t nodes[PLACEMENT_NODES_MAX];
-    Gabion__ChangeNodeRequest request;
     struct zone zone;
+    size_t n = 0;
     int rc = zone_parse(call->operands[call->n_operands - 1], &zone, msg);
 
     for (size_t i = 0; i + 1 < call->n_operands && rc == 0; i++) {
@@ -451,17 +403,15 @@ int node_zone(const struct tree_call *call, struct errmsg *msg)
     if (rc != 0) {
         return rc;
     }
-    gabion__change_node_request__init(&request);
     for (size_t i = 0; i < map->n_nodes; i++) {
         if (is_chosen[i]) {
-            nodes[request.n_zoned++] = map->nodes[i].id;
+            nodes[n++] = map->nodes[i].id;
         }
     }
-    request.change = GABION__NODE_CHANGE__NODE_ZONE;
-    request.zoned = nodes;
-    request.zone = zone.number;
-    request.zone_name = zone.name;
-    rc = send_change(call->rpc, map, &request, msg);
+    rc = CALL_CHANGE_NODE(TO_PLANNER(call->rpc, map, msg), NULL,
+                          .change = GABION__NODE_CHANGE__NODE_ZONE,
+                          .zoned = nodes, .n_zoned = n, .zone = zone.number,
+                          .zone_name = zone.name);
     if (rc == 0) {
         print_zone(call, &zone);
     }

@@ -9,11 +9,10 @@
 #include "cli/command_list.h"
 #include "cli/help_options.h"
 #include "cli/output/json.h"
+#include "cluster/calls/routes.h"
 #include "common/terminal/progress.h"
 #include "ctl/fsck/scrub_replicas.h"
-#include "ctl/util/shard_call.h"
 #include "proto/block.pb-c.h"
-#include "proto/services.pb-c.h"
 
 #define POLL_NS 500000000
 
@@ -35,23 +34,15 @@ static void query_node(struct rpc_client *rpc,
                        const struct scrub_options *options,
                        struct report *report)
 {
-    Gabion__ScrubRequest request = GABION__SCRUB_REQUEST__INIT;
-    ProtobufCMessage *reply = NULL;
     int rc;
 
     gabion__scrub_reply__free_unpacked(report->reply, NULL);
-    request.cluster = map->id;
-    request.begin = options->now;
-    request.allow_deletion = options->allow_deletion;
-    rc = node_call(rpc, node,
-                   &(struct call_spec){ RPC_CALL(rpc_block_scrub, &request) },
-                   &reply);
-    *report = (struct report){ .reply = (Gabion__ScrubReply *)reply };
-    rc = rc == 0 ? report->reply->error : rc;
+    *report = (struct report){ .reply = NULL };
+    rc = CALL_SCRUB(TO_NODE(rpc, map->id, node, ROUTE_COMMAND_MS),
+                    &report->reply, .begin = options->now,
+                    .allow_deletion = options->allow_deletion);
     if (rc != 0) {
         errmsg_set(&report->failure, "%s", err_text(rc));
-        gabion__scrub_reply__free_unpacked(report->reply, NULL);
-        report->reply = NULL;
     }
 }
 

@@ -148,13 +148,10 @@ static int confirm(const Gabion__SetSetting *change,
  * Errors, described in `msg`: -EINVAL; those of map_change_administer() */
 static int settings_set(const struct tree_call *call, struct errmsg *msg)
 {
-    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
     Gabion__SetSetting change = GABION__SET_SETTING__INIT;
     char line[LINE_SIZE] = "";
     int rc = join_words(call, line, msg);
 
-    request.body_case = GABION__ADMINISTER_REQUEST__BODY_SETTING;
-    request.setting = &change;
     if (rc == 0) {
         rc = parse_line(line, &change, msg);
     }
@@ -162,7 +159,7 @@ static int settings_set(const struct tree_call *call, struct errmsg *msg)
         rc = confirm(&change, tree_call_has(call, "yes"), msg);
     }
     if (rc == 0) {
-        rc = map_change_administer(call->rpc, call->map, &request, msg);
+        rc = ADMINISTER(call->rpc, call->map, msg, SETTING, .setting = &change);
     }
     if (rc == 0 && call->json) {
         json_t *object = json_object();

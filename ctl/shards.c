@@ -2,7 +2,7 @@
  * them. The commands set a target, which the cluster reaches on its own.
  *
  * Errors, described in `msg`: -EINVAL an operand is invalid; -ENOMEM; those of
- * shard_call() and map_change_administer() */
+ * to_shard() and map_change_administer() */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -13,13 +13,12 @@
 #include "cli/admin/newest_map.h"
 #include "cli/command_list.h"
 #include "cli/help_options.h"
+#include "cluster/calls/routes.h"
 #include "cluster/map/cluster_slots.h"
 #include "cluster/map/legacy_map.h"
 #include "common/clock.h"
 #include "common/config.h"
 #include "ctl/status/slot_balance.h"
-#include "ctl/util/shard_call.h"
-#include "proto/services.pb-c.h"
 
 #define POLL_NS 200000000
 
@@ -33,35 +32,14 @@ struct target {
     uint64_t inodes[METADATA_SLOTS]; /* by slot */
 };
 
-/* The caller frees `*ret_stats`. Errors: those of shard_call() */
-static int query_stats(struct rpc_client *rpc,
-                       const struct cluster_map *map,
-                       uint32_t shard,
-                       bool by_slot,
-                       Gabion__ShardStatsReply **ret_stats,
-                       struct errmsg *msg)
-{
-    Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
-    const struct call_spec spec = { shard,
-                                    RPC_CALL(rpc_meta_shard_stats, &request) };
-    ProtobufCMessage *reply = NULL;
-    int rc;
-
-    request.cluster = map->id;
-    request.shard = shard;
-    request.by_slot = by_slot;
-    rc = shard_call(rpc, map, &spec, &reply, msg);
-    *ret_stats = rc == 0 ? (Gabion__ShardStatsReply *)reply : NULL;
-    return rc;
-}
-
 static int count_shard(const struct tree_call *call,
                        uint32_t shard,
                        uint64_t inodes[METADATA_SLOTS],
                        struct errmsg *msg)
 {
     Gabion__ShardStatsReply *stats;
-    int rc = query_stats(call->rpc, call->map, shard, true, &stats, msg);
+    int rc = CALL_SHARD_STATS(TO_SHARD(call->rpc, call->map, shard, msg),
+                              &stats, .by_slot = true);
 
     if (rc != 0) {
         return rc;
@@ -190,7 +168,8 @@ static bool is_purging(struct rpc_client *rpc, const struct cluster_map *map)
     for (uint32_t i = 0; i < map->n_shards && !is; i++) {
         Gabion__ShardStatsReply *stats;
 
-        if (query_stats(rpc, map, i, false, &stats, NULL) == 0) {
+        if (CALL_SHARD_STATS(TO_SHARD(rpc, map, i, NULL), &stats,
+                             .by_slot = false) == 0) {
             is = stats->moving != 0;
             gabion__shard_stats_reply__free_unpacked(stats, NULL);
         }
@@ -365,14 +344,11 @@ static int submit(const struct tree_call *call,
                   struct target *target,
                   struct errmsg *msg)
 {
-    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
     Gabion__SetShards body = GABION__SET_SHARDS__INIT;
 
     body.n_shards = (uint32_t)target->n_shards;
     body.slot_shard = (ProtobufCBinaryData){ METADATA_SLOTS, target->shards };
-    request.body_case = GABION__ADMINISTER_REQUEST__BODY_SHARDS;
-    request.shards = &body;
-    return map_change_administer(call->rpc, call->map, &request, msg);
+    return ADMINISTER(call->rpc, call->map, msg, SHARDS, .shards = &body);
 }
 
 /* The effect of a target. */

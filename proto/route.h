@@ -27,3 +27,9 @@ struct stub_route {
     void *context;   /* borrowed, for send */
     uint64_t target; /* for send: an inode or a shard */
 };
+
+/* A constant string as a field of a request, which no route modifies. */
+static inline char *stub_text(const char *text)
+{
+    return (char *)(uintptr_t)text;
+}

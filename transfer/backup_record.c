@@ -81,15 +81,12 @@ static int change(const struct snapshot_client *cluster,
                   Gabion__BackupJob *job,
                   struct errmsg *msg)
 {
-    Gabion__ChangeSnapshotRequest request;
-
     if (cluster->map->feature_level < FEATURE_LEVEL_BACKUP_JOBS) {
         return 0;
     }
-    gabion__change_snapshot_request__init(&request);
-    request.action = action;
-    request.backup = job;
-    return snapshot_client_change(cluster, &request, NULL, msg);
+    return snapshot_client_change(
+        cluster, &CHANGE_SNAPSHOT_REQUEST(.action = action, .backup = job),
+        NULL, msg);
 }
 
 void backup_record_warn(const struct errmsg *why)

@@ -198,14 +198,11 @@ int backup_snapshot_clean(const struct backup_record *record,
 
     for (size_t i = 0; rc == 0 && i < list->n_snapshot; i++) {
         const Gabion__Snapshot *snapshot = list->snapshot[i];
-        Gabion__ChangeSnapshotRequest request;
 
-        gabion__change_snapshot_request__init(&request);
-        request.id = snapshot->id;
         if (snapshot->n_hold == 0 && snapshot->origin == 0 &&
             strncmp(snapshot->name, record->name, strlen(record->name)) == 0) {
-            request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE;
-            rc = snapshot_client_change(cluster, &request, NULL, msg);
+            rc = SNAPSHOT_CHANGE(cluster, SNAPSHOT_DELETE, msg,
+                                 .id = snapshot->id);
             rc = rc == -EPERM ? 0 : rc; /* it is locked, or being read */
         }
     }

@@ -88,7 +88,6 @@ int command_take_snapshot(const struct command_run *run,
     rc = -EEXIST;
     for (time_t when = now; rc == -EEXIST && when < now + NAMES_TRIED_MAX;
          when++) {
-        Gabion__ChangeSnapshotRequest request;
         char name[NAME_LENGTH_MAX + 1];
         size_t length = (size_t)snprintf(name, sizeof name, "%s", prefix);
         struct tm parts = { 0 };
@@ -96,14 +95,13 @@ int command_take_snapshot(const struct command_run *run,
         (void)gmtime_r(&when, &parts);
         (void)strftime(name + length, sizeof name - length, "-%Y-%m-%d-%H%M%S",
                        &parts);
-        gabion__change_snapshot_request__init(&request);
-        request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_CREATE;
-        request.name = name;
-        request.is_undo = true;
-        request.directory = directory->ino;
-        request.path = directory->path;
-        rc = snapshot_client_change(&run->cluster, &request, ret_snapshot,
-                                    run->msg);
+        rc = snapshot_client_change(
+            &run->cluster,
+            &CHANGE_SNAPSHOT_REQUEST(
+                    .action = GABION__SNAPSHOT_ACTION__SNAPSHOT_CREATE,
+                    .name = name, .is_undo = true, .directory = directory->ino,
+                    .path = directory->path),
+            ret_snapshot, run->msg);
     }
     return rc;
 }

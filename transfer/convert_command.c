@@ -97,16 +97,13 @@ static int delete_snapshots(const struct command_run *run,
 
     for (size_t i = 0; rc == 0 && i < list->n_snapshot; i++) {
         const Gabion__Snapshot *snapshot = list->snapshot[i];
-        Gabion__ChangeSnapshotRequest request;
         struct errmsg why;
 
-        gabion__change_snapshot_request__init(&request);
-        request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE;
-        request.id = snapshot->id;
         if (snapshot->directory == work->attr.ino &&
             fnmatch(SNAPSHOT_PREFIX "-[0-9]*-*-*-*[0-9]", snapshot->name, 0) ==
                 0 &&
-            snapshot_client_change(&run->cluster, &request, NULL, &why) != 0) {
+            SNAPSHOT_CHANGE(&run->cluster, SNAPSHOT_DELETE, &why,
+                            .id = snapshot->id) != 0) {
             (void)fprintf(
                 stderr, "gabion: cannot delete the temporary snapshot %s: %s\n",
                 snapshot->name, why.text);

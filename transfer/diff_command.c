@@ -26,7 +26,6 @@ static int compare_with_live(const struct command_run *run,
                              struct command_version *version,
                              struct diff *diff)
 {
-    Gabion__ChangeSnapshotRequest request;
     struct diff_root roots[DIFF_SIDES] = { version->root };
     Gabion__Snapshot *now;
     struct errmsg why;
@@ -44,10 +43,8 @@ static int compare_with_live(const struct command_run *run,
     roots[DIFF_GOAL] =
         (struct diff_root){ now->number, now->directory, S_IFDIR };
     rc = compare(run, roots, diff);
-    gabion__change_snapshot_request__init(&request);
-    request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE;
-    request.id = now->id;
-    if (snapshot_client_change(&run->cluster, &request, NULL, &why) != 0) {
+    if (SNAPSHOT_CHANGE(&run->cluster, SNAPSHOT_DELETE, &why, .id = now->id) !=
+        0) {
         (void)fprintf(stderr,
                       "gabion: cannot delete the temporary snapshot %s: %s\n",
                       now->name, why.text);

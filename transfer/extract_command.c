@@ -190,12 +190,7 @@ static int receive_named(const struct retrieval *work,
 
 static int delete_snapshot(const struct command_run *run, uint64_t id)
 {
-    Gabion__ChangeSnapshotRequest request;
-
-    gabion__change_snapshot_request__init(&request);
-    request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE;
-    request.id = id;
-    return snapshot_client_change(&run->cluster, &request, NULL, run->msg);
+    return SNAPSHOT_CHANGE(&run->cluster, SNAPSHOT_DELETE, run->msg, .id = id);
 }
 
 /* A full backup of release 0.4.0 does not record that its top is a volume, but

@@ -100,7 +100,6 @@ static int parse(const struct mirror_work *work,
 static int check_source(struct mirror_work *work)
 {
     struct errmsg *msg = work->run->msg;
-    Gabion__ChangeSnapshotRequest request;
     char hold[] = MIRROR_HOLD_PREFIX;
 
     if (work->source.map->feature_level < FEATURE_LEVEL_HISTORY ||
@@ -117,11 +116,8 @@ static int check_source(struct mirror_work *work)
             "the source is this cluster: run the command at the second site");
         return -EINVAL;
     }
-    gabion__change_snapshot_request__init(&request);
-    request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE;
-    request.name = hold;
-    if (snapshot_client_change(&work->source.cluster, &request, NULL, msg) ==
-        -EACCES) {
+    if (SNAPSHOT_CHANGE(&work->source.cluster, SNAPSHOT_RELEASE, msg,
+                        .name = hold) == -EACCES) {
         errmsg_set(
             msg,
             "the source refuses this identity for a mirror: create one there "

@@ -121,16 +121,12 @@ static void delete_unused(struct site *site)
 
     for (size_t i = 0; rc == 0 && i < site->list->n_snapshot; i++) {
         const Gabion__Snapshot *snapshot = site->list->snapshot[i];
-        Gabion__ChangeSnapshotRequest request;
 
         if (snapshot->directory == site->root && snapshot->origin == 0 &&
             snapshot->n_hold == 0 &&
             fnmatch(SNAPSHOT_PATTERN, snapshot->name, 0) == 0) {
-            gabion__change_snapshot_request__init(&request);
-            request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE;
-            request.id = snapshot->id;
-            rc =
-                snapshot_client_change(&site->cluster, &request, NULL, &unused);
+            rc = SNAPSHOT_CHANGE(&site->cluster, SNAPSHOT_DELETE, &unused,
+                                 .id = snapshot->id);
         }
     }
 }

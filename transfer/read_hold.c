@@ -16,16 +16,12 @@ static int set_reader(const struct read_hold *hold,
                       uint64_t number,
                       struct errmsg *msg)
 {
-    Gabion__ChangeSnapshotRequest request;
     char command[16];
 
     (void)snprintf(command, sizeof command, "%s", hold->command);
     reader.command = command;
-    gabion__change_snapshot_request__init(&request);
-    request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_SET_READER;
-    request.reader = &reader;
-    request.number = number;
-    return snapshot_client_change(&hold->run->cluster, &request, NULL, msg);
+    return SNAPSHOT_CHANGE(&hold->run->cluster, SNAPSHOT_SET_READER, msg,
+                           .reader = &reader, .number = number);
 }
 
 static Gabion__SnapshotReader running_reader(const struct read_hold *hold)

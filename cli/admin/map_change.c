@@ -4,10 +4,10 @@
 #include <stdlib.h>
 
 #include "cluster/calls/cluster_client.h"
+#include "cluster/calls/routes.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
-#include "proto/services.pb-c.h"
 
 #define CALL_MS  15000
 #define PAUSE_MS 200 /* before a retry */
@@ -23,28 +23,15 @@ static uint64_t query_version(struct rpc_client *rpc,
                               uint64_t known,
                               uint32_t wait_ms)
 {
-    Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
-    struct rpc_call call = { RPC_CALL(rpc_cluster_get_map, &request),
-                             .lane = RPC_CONTROL,
-                             .deadline_ms =
-                                 clock_mono_ms() + wait_ms + REPLY_MS };
-    struct rpc_peer *peer;
+    Gabion__GetMapReply *reply;
     uint64_t version = 0;
 
-    if (rpc_client_node(rpc, node->id, node->address, &peer) != 0) {
-        return 0;
-    }
-    request.protocol = CLUSTER_PROTOCOL;
-    request.follows_slots = true;
-    request.known = known;
-    request.wait_ms = wait_ms;
-    if (rpc_call_sync(rpc, peer, &call) == 0) {
-        const Gabion__GetMapReply *reply =
-            (const Gabion__GetMapReply *)call.reply;
-
+    if (CALL_GET_MAP(TO_NODE(rpc, 0, node, wait_ms + REPLY_MS), &reply,
+                     .protocol = CLUSTER_PROTOCOL, .follows_slots = true,
+                     .known = known, .wait_ms = wait_ms) == 0) {
         version = reply->map != NULL ? reply->map->version : known;
     }
-    rpc_call_clear(&call);
+    gabion__get_map_reply__free_unpacked(reply, NULL);
     return version;
 }
 
@@ -177,18 +164,8 @@ int map_change_administer(struct rpc_client *rpc,
                           Gabion__AdministerRequest *request,
                           struct errmsg *msg)
 {
-    struct leader_call call = { .rpc = rpc,
-                                .map = map,
-                                RPC_CALL(rpc_cluster_administer, request) };
-    ProtobufCMessage *reply = NULL;
     int rc = map_change_check_level(map, msg);
 
-    request->cluster = map->id;
-    if (rc == 0) {
-        rc = map_change(&call, &reply, msg);
-    }
-    if (rc == 0) {
-        protobuf_c_message_free_unpacked(reply, NULL);
-    }
-    return rc;
+    return rc != 0 ? rc
+                   : call_administer(TO_PLANNER(rpc, map, msg), request, NULL);
 }

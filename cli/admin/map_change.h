@@ -47,3 +47,13 @@ MUST_CHECK int map_change_administer(struct rpc_client *rpc,
                                      const struct cluster_map *map,
                                      Gabion__AdministerRequest *request,
                                      struct errmsg *msg);
+
+/* As map_change_administer(), with a case of the request's body, such as EVICT,
+ * and its member. */
+#define ADMINISTER(rpc, map, msg, body, ...)                             \
+    map_change_administer(                                               \
+        rpc, map,                                                        \
+        &ADMINISTER_REQUEST(.body_case =                                 \
+                                GABION__ADMINISTER_REQUEST__BODY_##body, \
+                            __VA_ARGS__),                                \
+        msg)

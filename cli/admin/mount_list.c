@@ -8,9 +8,8 @@
 
 #include "cli/admin/map_change.h"
 #include "cli/output/size_text.h"
-#include "cluster/calls/leader_call.h"
+#include "cluster/calls/routes.h"
 #include "cluster/meta/ino.h"
-#include "proto/services.pb-c.h"
 
 /* Two heartbeats are overdue, or one of an idle mount. */
 #define UNRESPONSIVE_MS 7000u
@@ -55,29 +54,25 @@ int mount_list_fetch(struct rpc_client *rpc,
                      Gabion__ListMountsReply **ret_list,
                      struct errmsg *msg)
 {
-    Gabion__ListMountsRequest request = GABION__LIST_MOUNTS_REQUEST__INIT;
-    const struct leader_call call = {
-        .rpc = rpc,
-        .map = map,
-        RPC_CALL(rpc_meta_list_mounts, &request),
-        .deadline_ms = deadline_ms,
-    };
+    uint32_t replier = 0;
+    struct stub_route leader = TO_LEADER(rpc, map, .deadline_ms = deadline_ms,
+                                         .replier = &replier, .msg = msg);
     Gabion__ListMountsReply *list;
-    ProtobufCMessage *reply;
     int rc = map_change_check_level(map, msg);
 
-    request.cluster = map->id;
     if (rc == 0) {
-        rc = map_change_call(&call, "list the mounts", &reply, msg);
+        rc = call_list_mounts(leader, &LIST_MOUNTS_REQUEST(), &list);
+        if (replier == 0) {
+            map_change_explain(rc, "list the mounts", msg);
+        }
     }
     if (rc != 0) {
         return rc;
     }
-    list = (Gabion__ListMountsReply *)reply;
     for (size_t i = 0; i < list->n_mount; i++) {
         if (complete(list->mount[i]) != 0) {
             errmsg_set(msg, "%s", err_text(ENOMEM));
-            protobuf_c_message_free_unpacked(reply, NULL);
+            gabion__list_mounts_reply__free_unpacked(list, NULL);
             return -ENOMEM;
         }
     }

@@ -1,6 +1,6 @@
 #include "client/bulk/bulk.h"
 
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/fs/client.h"
@@ -133,14 +133,11 @@ int bulk_get_xattr(struct meta_client *meta,
                    const char *name,
                    ProtobufCBinaryData *ret_value)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
     Gabion__GetXattrReply *reply = NULL;
-    int rc;
+    int rc =
+        CALL_GET_XATTR(meta_to_inode(meta, ino), &reply, .snapshot = snapshot,
+                       .ino = ino, .name = wire_text(name));
 
-    query.snapshot = snapshot;
-    query.ino = ino;
-    query.name = wire_text(name);
-    rc = meta_client_get_xattr(meta, &query, &reply);
     if (rc == 0 && ret_value != NULL) {
         *ret_value = reply->value;
         reply->value = (ProtobufCBinaryData){ 0 };
@@ -153,23 +150,17 @@ int bulk_list_xattrs(struct meta_client *meta,
                      uint64_t ino,
                      Gabion__GetXattrReply **ret_list)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
-
-    query.ino = ino;
-    return meta_client_get_xattr(meta, &query, ret_list);
+    return CALL_GET_XATTR(meta_to_inode(meta, ino), ret_list, .ino = ino);
 }
 
 int bulk_is_in_trash(struct meta_client *meta,
                      uint64_t ino,
                      bool *ret_is_in_trash)
 {
-    Gabion__ReadTrashRequest request = GABION__READ_TRASH_REQUEST__INIT;
     Gabion__ReadTrashReply *reply = NULL;
-    int rc;
+    int rc =
+        CALL_READ_TRASH(meta_to_inode(meta, ino), &reply, .after_ino = ino);
 
-    request.after_ino = ino;
-    rc = meta_client_read(meta, ino,
-                          RPC_ARGS(rpc_meta_read_trash, &request, &reply));
     *ret_is_in_trash =
         rc == 0 && reply->n_entry > 0 && reply->entry[0]->ino == ino;
     gabion__read_trash_reply__free_unpacked(reply, NULL);

@@ -9,7 +9,7 @@
 #include "cluster/map/slot_set.h"
 #include "common/array.h"
 #include "common/thread/parallel.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/meta/meta_client.h"
@@ -50,21 +50,21 @@ static int add_page(struct fetch *fetch, Gabion__ChangesReply *page)
 
 static int fetch_shard(void *context, size_t shard)
 {
-    Gabion__ChangesRequest request = GABION__CHANGES_REQUEST__INIT;
     struct fetch *fetch = context;
+    Gabion__ChangesRequest request =
+        CHANGES_REQUEST(.older = fetch->older, .newer = fetch->newer,
+                        .scope = fetch->scope,
+                        .slots = wire_bytes(&fetch->slots[shard],
+                                            sizeof(struct slot_set)),
+                        .limit = PAGE_ROWS);
 
     if (slot_set_next(&fetch->slots[shard], 0) == METADATA_SLOTS) {
         return 0;
     }
-    request.older = fetch->older;
-    request.newer = fetch->newer;
-    request.scope = fetch->scope;
-    request.slots = wire_bytes(&fetch->slots[shard], sizeof(struct slot_set));
-    request.limit = PAGE_ROWS;
     do {
         Gabion__ChangesReply *page;
-        int rc = meta_client_call(fetch->meta, (uint32_t)shard,
-                                  RPC_ARGS(rpc_meta_changes, &request, &page));
+        int rc = call_changes(meta_to_shard(fetch->meta, (uint32_t)shard),
+                              &request, &page);
 
         if (rc == 0) {
             rc = add_page(fetch, page);
@@ -147,19 +147,16 @@ int changes_visit_ranges(struct meta_client *meta,
                          changes_range_cb *visit,
                          void *context)
 {
-    Gabion__ChangedRangesRequest request = GABION__CHANGED_RANGES_REQUEST__INIT;
+    Gabion__ChangedRangesRequest request =
+        CHANGED_RANGES_REQUEST(.older = file.older, .newer = file.newer,
+                               .ino = file.ino, .limit = INSPECT_EXTENTS_MAX);
     int rc;
 
-    request.older = file.older;
-    request.newer = file.newer;
-    request.ino = file.ino;
-    request.limit = INSPECT_EXTENTS_MAX;
     do {
         Gabion__ChangedRangesReply *page;
 
-        rc = meta_client_read(
-            meta, request.ino,
-            RPC_ARGS(rpc_meta_changed_ranges, &request, &page));
+        rc = call_changed_ranges(meta_to_inode(meta, request.ino), &request,
+                                 &page);
         if (rc == 0) {
             rc = visit_page(page, request.offset, visit, context);
             request.offset = page->next;

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "cluster/meta/ino.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/whole/whole_impl.h"
@@ -16,16 +16,15 @@ static int inspect_some(struct meta_client *meta,
                         size_t first,
                         size_t end)
 {
-    Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
     Gabion__InodeQuery bodies[INSPECT_QUERIES_MAX];
     Gabion__InodeQuery *queries[INSPECT_QUERIES_MAX];
     uint64_t ino = inspection->inos[first];
     uint32_t shard = meta_client_shard(meta, ino);
     Gabion__InspectReply *reply;
+    Gabion__InspectRequest request =
+        INSPECT_REQUEST(.snapshot = inspection->snapshot, .query = queries);
     int rc;
 
-    request.snapshot = inspection->snapshot;
-    request.query = queries;
     for (size_t i = first; i < end; i++) {
         if (inspection->infos[i] == NULL &&
             (i == first ||
@@ -42,10 +41,8 @@ static int inspect_some(struct meta_client *meta,
         }
     }
     rc = request.n_query == 1
-             ? meta_client_read(meta, ino,
-                                RPC_ARGS(rpc_meta_inspect, &request, &reply))
-             : meta_client_call(meta, shard,
-                                RPC_ARGS(rpc_meta_inspect, &request, &reply));
+             ? call_inspect(meta_to_inode(meta, ino), &request, &reply)
+             : call_inspect(meta_to_shard(meta, shard), &request, &reply);
     if (rc != 0) {
         return rc == -ERR_SLOT_MOVED && request.n_query > 1 ? 0 : rc;
     }
@@ -66,14 +63,10 @@ static int inspect_root(struct meta_client *meta,
                         uint64_t snapshot,
                         Gabion__InodeInfo **ret_info)
 {
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
     Gabion__AttrReply *reply;
-    int rc;
+    int rc = CALL_GET_ATTR(meta_to_inode(meta, FILESYSTEM_ROOT), &reply,
+                           .ino = FILESYSTEM_ROOT, .snapshot = snapshot);
 
-    request.ino = FILESYSTEM_ROOT;
-    request.snapshot = snapshot;
-    rc = meta_client_read(meta, FILESYSTEM_ROOT,
-                          RPC_ARGS(rpc_meta_get_attr, &request, &reply));
     if (rc != 0) {
         return rc;
     }
@@ -148,15 +141,14 @@ static int list_xattrs(struct inspect_reader *reader,
                        size_t index,
                        Gabion__GetXattrReply **ret_reply)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
     const struct inspection *inspection = reader->inspection;
     uint32_t shard = meta_client_shard(reader->meta, inspection->inos[index]);
     uint64_t also[INSPECT_QUERIES_MAX];
+    Gabion__GetXattrRequest query =
+        GET_XATTR_REQUEST(.snapshot = inspection->snapshot,
+                          .ino = inspection->inos[index], .also = also);
     int rc;
 
-    query.snapshot = inspection->snapshot;
-    query.ino = inspection->inos[index];
-    query.also = also;
     for (size_t i = index; i < inspection->n; i++) {
         if (reader->known[i] == NULL && inspection->infos[i]->error == 0 &&
             inspection->infos[i]->attr->has_xattrs &&
@@ -164,7 +156,8 @@ static int list_xattrs(struct inspect_reader *reader,
             also[query.n_also++] = inspection->inos[i];
         }
     }
-    rc = meta_client_get_xattr(reader->meta, &query, ret_reply);
+    rc = call_get_xattr(meta_to_inode(reader->meta, inspection->inos[index]),
+                        &query, ret_reply);
     if (rc == 0) {
         take_known(reader, *ret_reply);
     }
@@ -177,14 +170,12 @@ static int read_xattr(const struct inspect_reader *reader,
                       inspect_xattr_cb *visit,
                       void *context)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
     Gabion__GetXattrReply *reply;
-    int rc;
+    int rc = CALL_GET_XATTR(
+        meta_to_inode(reader->meta, reader->inspection->inos[index]), &reply,
+        .snapshot = reader->inspection->snapshot,
+        .ino = reader->inspection->inos[index], .name = name);
 
-    query.snapshot = reader->inspection->snapshot;
-    query.ino = reader->inspection->inos[index];
-    query.name = name;
-    rc = meta_client_get_xattr(reader->meta, &query, &reply);
     if (rc == 0) {
         rc = visit(context, name, reply->value);
         gabion__get_xattr_reply__free_unpacked(reply, NULL);

@@ -8,6 +8,7 @@
 
 #include "common/array.h"
 #include "common/thread/parallel.h"
+#include "proto/stubs.pb-c.h"
 
 #include "client/meta/meta_client.h"
 
@@ -152,15 +153,14 @@ struct listing {
 
 static int list_directory(void *context, size_t index)
 {
-    Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
     struct listing *listing = context;
     struct tree_node *parent = listing->directories[index];
     bool is_end = false;
+    Gabion__ReadDirRequest query =
+        READ_DIR_REQUEST(.snapshot = listing->tree->snapshot,
+                         .ino = parent->ino, .limit = LIST_ENTRIES_MAX);
     int rc = 0;
 
-    query.snapshot = listing->tree->snapshot;
-    query.ino = parent->ino;
-    query.limit = LIST_ENTRIES_MAX;
     while (rc == 0 && !is_end) {
         Gabion__ReadDirReply *page;
 

@@ -11,7 +11,7 @@
 #include "common/sorted.h"
 #include "common/thread/parallel.h"
 #include "proto/changes.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #include "client/bulk/tree.h"
 #include "client/meta/meta_client.h"
@@ -78,7 +78,6 @@ static int add_location(struct level *level, const Gabion__Location *location)
 /* Send `n` queries of one shard, and mark those that the reply covers. */
 static int send_queries(struct level *level, struct query **queries, size_t n)
 {
-    Gabion__LocateRequest request = GABION__LOCATE_REQUEST__INIT;
     uint64_t inos[QUERIES_MAX];
     uint64_t parents[QUERIES_MAX];
     Gabion__LocateReply *reply;
@@ -88,13 +87,10 @@ static int send_queries(struct level *level, struct query **queries, size_t n)
         inos[i] = queries[i]->node->ino;
         parents[i] = queries[i]->parent;
     }
-    request.snapshot = level->tree->snapshot;
-    request.ino = inos;
-    request.n_ino = n;
-    request.parent = parents;
-    request.n_parent = level->current == &level->searches ? n : 0;
-    rc = meta_client_call(level->tree->meta, queries[0]->shard,
-                          RPC_ARGS(rpc_meta_locate, &request, &reply));
+    rc = CALL_LOCATE(meta_to_shard(level->tree->meta, queries[0]->shard),
+                     &reply, .snapshot = level->tree->snapshot, .ino = inos,
+                     .n_ino = n, .parent = parents,
+                     .n_parent = level->current == &level->searches ? n : 0);
     if (rc != 0) {
         return rc;
     }

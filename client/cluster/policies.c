@@ -2,12 +2,10 @@
 
 #include <errno.h>
 
-#include "cluster/calls/leader_call.h"
-#include "common/clock.h"
+#include "cluster/calls/routes.h"
 #include "common/feature.h"
 #include "common/thread/lock_guard.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
 
 void policies_init(struct policies *policies,
                    const struct policies_config *config)
@@ -77,39 +75,25 @@ static int request_admission(struct policies *policies,
                              uint32_t policy,
                              struct errmsg *msg)
 {
-    Gabion__AdmitPolicyRequest request = GABION__ADMIT_POLICY_REQUEST__INIT;
-    struct leader_call call = {
-        .rpc = policies->config.rpc,
-        .map = map,
-        RPC_CALL(rpc_cluster_admit_policy, &request),
-        .deadline_ms = clock_mono_ms() + policies->config.timeout_ms,
-        .should_abort = should_abort,
-        .context = &policies->config,
-    };
-    ProtobufCMessage *reply = NULL;
-    const char *detail = "";
-    int rc;
+    Gabion__AdmitPolicyReply *reply;
+    uint32_t replier = 0;
+    int rc = CALL_ADMIT_POLICY(
+        TO_LEADER(policies->config.rpc, map,
+                  .timeout_ms = policies->config.timeout_ms,
+                  .should_abort = should_abort, .context = &policies->config,
+                  .replier = &replier, .msg = msg),
+        &reply, .policy = policy);
 
-    request.cluster = map->id;
-    request.policy = policy;
-    rc = leader_call_run(&call, &reply);
-    if (rc != 0) {
+    if (replier == 0) {
         errmsg_set(msg, "metadata shard 0, which stores the cluster map, is "
                         "unreachable; see 'gabion status'");
         return rc == -ECANCELED ? -EINTR : rc;
     }
-    rc = -leader_call_error(reply, &detail);
-    if (rc != 0) {
-        errmsg_set(msg, "%s", detail[0] != '\0' ? detail : err_text(rc));
-    } else if (policy_is_encrypted(policy)) {
-        const Gabion__AdmitPolicyReply *admitted =
-            (const Gabion__AdmitPolicyReply *)reply;
-
+    if (rc == 0 && policy_is_encrypted(policy)) {
         key_ring_set_newest(policies->config.keys,
-                            admitted->key != 0 ? admitted->key
-                                               : admitted->extended_key);
+                            reply->key != 0 ? reply->key : reply->extended_key);
     }
-    protobuf_c_message_free_unpacked(reply, NULL);
+    gabion__admit_policy_reply__free_unpacked(reply, NULL);
     return rc;
 }
 

@@ -6,6 +6,7 @@
 
 #include "cluster/validate/validate.h"
 #include "common/acl.h"
+#include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/fs/fs_impl.h"
@@ -45,15 +46,12 @@ static void add_siblings(struct client *client, struct batch *batch)
 
 static int fetch(struct client *client, struct batch *batch)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
     Gabion__GetXattrReply *reply;
     size_t next = 0;
-    int rc;
+    int rc = CALL_GET_XATTR(meta_to_inode(client->meta, batch->inos[0]), &reply,
+                            .ino = batch->inos[0], .also = batch->inos,
+                            .n_also = batch->n);
 
-    query.ino = batch->inos[0];
-    query.also = batch->inos;
-    query.n_also = batch->n;
-    rc = meta_client_get_xattr(client->meta, &query, &reply);
     if (rc != 0) {
         return rc;
     }

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/inode/inode_impl.h"
@@ -265,15 +266,11 @@ int inode_fetch_xattr(struct inode *inode,
                       Gabion__GetXattrReply **ret_reply)
 {
     inode_stamp stamp = inode_table_now(inode->table);
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
     Gabion__GetXattrReply *reply = NULL;
-    int rc;
+    int rc = CALL_GET_XATTR(meta_to_inode(meta, inode->ino), &reply,
+                            .ino = inode->ino,
+                            .name = wire_text(name != NULL ? name : ""));
 
-    query.ino = inode->ino;
-    if (name != NULL) {
-        query.name = wire_text(name);
-    }
-    rc = meta_client_get_xattr(meta, &query, &reply);
     if (rc == 0 && name == NULL) {
         inode_cache_xattrs(inode, stamp, reply->name, NULL, reply->n_name);
     } else if (rc == 0) {

@@ -13,6 +13,7 @@
 #include "common/hash_table.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/thread_pool.h"
+#include "proto/stubs.pb-c.h"
 
 #include "client/inode/file_meta.h"
 
@@ -378,9 +379,8 @@ static void start_batches(struct layout_cache *ahead, uint64_t ino)
            (batch = malloc(sizeof *batch)) != NULL) {
         *batch = (struct batch){ .job.run = run_batch,
                                  .ahead = ahead,
-                                 .request = GABION__GET_LAYOUT_REQUEST__INIT };
-        batch->request.ino = ino;
-        batch->request.limit = 1;
+                                 .request = GET_LAYOUT_REQUEST(.ino = ino,
+                                                               .limit = 1) };
         choose(ahead, &near, batch);
         thread_pool_submit(ahead->pool, &batch->job);
     }
@@ -393,7 +393,9 @@ int layout_cache_get(struct layout_cache *ahead,
                      Gabion__GetLayoutReply **ret_reply)
 {
     struct batch batch = { .ahead = ahead,
-                           .request = GABION__GET_LAYOUT_REQUEST__INIT };
+                           .request =
+                               GET_LAYOUT_REQUEST(.ino = ino, .offset = offset,
+                                                  .limit = limit) };
     struct candidates near;
     inode_stamp stamp;
     int rc;
@@ -409,9 +411,6 @@ int layout_cache_get(struct layout_cache *ahead,
             return 0;
         }
     }
-    batch.request.ino = ino;
-    batch.request.offset = offset;
-    batch.request.limit = limit;
     stamp = inode_table_now(ahead->config.inodes);
     rc = fetch(&batch, ret_reply);
     if (rc == 0) {
@@ -437,7 +436,8 @@ void layout_cache_prepare_rename(struct layout_cache *ahead, uint64_t ino)
 {
     struct inode_info info = inode_info_of(ahead->config.inodes, ino);
     struct batch batch = { .ahead = ahead,
-                           .request = GABION__GET_LAYOUT_REQUEST__INIT };
+                           .request =
+                               GET_LAYOUT_REQUEST(.ino = ino, .limit = 1) };
     Gabion__GetLayoutReply *reply;
     struct candidates near;
 
@@ -448,8 +448,6 @@ void layout_cache_prepare_rename(struct layout_cache *ahead, uint64_t ino)
     choose(ahead, &near, &batch);
     list_candidates(ahead, ino, &near);
     choose(ahead, &near, &batch);
-    batch.request.ino = ino;
-    batch.request.limit = 1;
     if (fetch(&batch, &reply) == 0) {
         gabion__get_layout_reply__free_unpacked(reply, NULL);
     }

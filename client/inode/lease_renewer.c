@@ -10,6 +10,7 @@
 #include "common/feature.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
+#include "proto/stubs.pb-c.h"
 
 /* How long a shard holds a renewal request, which must be shorter than the RPC
  * timeout for an unresponsive node; and the delay after a failure. */
@@ -104,19 +105,19 @@ static bool wake_others_locked(struct lease_renewer *renewer,
 static int64_t renew_locked(struct watch *watch)
 {
     struct lease_renewer *renewer = watch->renewer;
-    Gabion__RenewSharesRequest request = GABION__RENEW_SHARES_REQUEST__INIT;
     bool must_recall_all = clock_mono_ms() < watch->recall_all_until_ms;
     int64_t sent_ms = clock_boot_ms();
     Gabion__RenewSharesReply *reply;
     int64_t delay_ms = 0;
+    Gabion__RenewSharesRequest request =
+        RENEW_SHARES_REQUEST(.shard = watch->shard, .session = watch->session,
+                             .acked = watch->acked, .is_channel = true,
+                             .wait_ms = watch->until_ms - sent_ms >
+                                                SHARED_LEASE_TERM_MS / 2
+                                            ? AWAIT_MS
+                                            : 0);
     int rc;
 
-    request.shard = watch->shard;
-    request.session = watch->session;
-    request.acked = watch->acked;
-    request.is_channel = true;
-    request.wait_ms =
-        watch->until_ms - sent_ms > SHARED_LEASE_TERM_MS / 2 ? AWAIT_MS : 0;
     (void)pthread_mutex_unlock(&renewer->lock);
     rc = meta_client_renew_leases(renewer->config.meta, &request, &reply);
     (void)pthread_mutex_lock(&renewer->lock);

@@ -6,7 +6,7 @@
 
 #include "common/clock.h"
 #include "common/feature.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #include "client/inode/file_meta.h"
 #include "client/lease/leases_internal.h"
@@ -263,18 +263,11 @@ static int try_take(struct leases *leases, const struct lease_wish *wish)
 /* Errors: -EBUSY work without the lease; those of the RPC */
 static int await_turn(struct leases *leases, const struct lease_wish *wish)
 {
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
     Gabion__ByteSet bytes = byte_set_encode(wish->bytes);
-    Gabion__AttrReply *reply;
-    int rc;
 
-    request.ino = wish->ino;
-    request.awaits_turn = true;
-    request.awaited = wish->kind == LEASE_RANGES ? &bytes : NULL;
-    rc = meta_client_read(leases->config.meta, wish->ino,
-                          RPC_ARGS(rpc_meta_get_attr, &request, &reply));
-    gabion__attr_reply__free_unpacked(reply, NULL);
-    return rc;
+    return CALL_GET_ATTR(meta_to_inode(leases->config.meta, wish->ino), NULL,
+                         .ino = wish->ino, .awaits_turn = true,
+                         .awaited = wish->kind == LEASE_RANGES ? &bytes : NULL);
 }
 
 /* Errors: those of await_turn() and try_take() */

@@ -2,7 +2,7 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #include "client/lock/file_locks_internal.h"
 
@@ -299,7 +299,6 @@ int file_locks_find(struct file_locks *locks,
                     Gabion__LockFile *ret_found,
                     bool *ret_is_watched)
 {
-    Gabion__FindLockRequest request = GABION__FIND_LOCK_REQUEST__INIT;
     Gabion__LockFile wanted = *lock;
     Gabion__FindLockReply *reply;
     bool unused;
@@ -311,9 +310,8 @@ int file_locks_find(struct file_locks *locks,
     if (find_own(locks, lock, ret_found) == 0) {
         return 0;
     }
-    request.lock = &wanted;
-    rc = meta_client_read(locks->config.meta, lock->ino,
-                          RPC_ARGS(rpc_meta_find_lock, &request, &reply));
+    rc = CALL_FIND_LOCK(meta_to_inode(locks->config.meta, lock->ino), &reply,
+                        .lock = &wanted);
     if (rc != 0) {
         return rc;
     }

@@ -11,7 +11,7 @@
 #include "cluster/snapshot/op_stamp.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/meta/meta_client_internal.h"
@@ -420,47 +420,28 @@ static int read_once(struct meta_client *client,
     return rc != 0 ? rc : run_call(client, &call, ret_reply);
 }
 
-int meta_client_read(struct meta_client *client,
-                     uint64_t ino,
-                     const struct rpc_method *method,
-                     ProtobufCMessage *request,
-                     void *ret_reply)
+static int send_to_inode(struct stub_route route,
+                         const struct rpc_method *method,
+                         ProtobufCMessage *request,
+                         ProtobufCMessage **ret_reply)
 {
+    struct meta_client *client = route.context;
     int64_t deadline_ms = meta_client_deadline_ms(client);
     int rc;
 
     do {
         uint64_t version = meta_client_slots_version(client);
-        const struct meta_call call = { .shard = meta_client_shard(client, ino),
-                                        .method = method };
+        const struct meta_call call = {
+            .shard = meta_client_shard(client, route.target), .method = method
+        };
 
-        rc = read_once(client, ino, call, request, ret_reply);
+        rc = read_once(client, route.target, call, request, ret_reply);
         if (rc != -ERR_SLOT_MOVED) {
             return rc;
         }
         rc = meta_client_await_slots(client, version, deadline_ms);
     } while (rc == 0);
     return rc;
-}
-
-int meta_client_call(struct meta_client *client,
-                     uint32_t shard,
-                     const struct rpc_method *method,
-                     ProtobufCMessage *request,
-                     void *ret_reply)
-{
-    const struct meta_call call = { .shard = shard, .method = method };
-
-    return read_once(client, 0, call, request, ret_reply);
-}
-
-static int send_to_inode(struct stub_route route,
-                         const struct rpc_method *method,
-                         ProtobufCMessage *request,
-                         ProtobufCMessage **ret_reply)
-{
-    return meta_client_read(route.context, route.target, method, request,
-                            ret_reply);
 }
 
 struct stub_route meta_to_inode(struct meta_client *client, uint64_t ino)
@@ -473,8 +454,10 @@ static int send_to_shard(struct stub_route route,
                          ProtobufCMessage *request,
                          ProtobufCMessage **ret_reply)
 {
-    return meta_client_call(route.context, (uint32_t)route.target, method,
-                            request, ret_reply);
+    const struct meta_call call = { .shard = (uint32_t)route.target,
+                                    .method = method };
+
+    return read_once(route.context, 0, call, request, ret_reply);
 }
 
 struct stub_route meta_to_shard(struct meta_client *client, uint32_t shard)
@@ -490,14 +473,10 @@ int meta_client_find_name(struct meta_client *client,
                           Gabion__Attr *ret_attr,
                           bool *ret_shared)
 {
-    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
     Gabion__AttrReply *reply;
-    int rc;
+    int rc = CALL_LOOKUP(meta_to_inode(client, parent), &reply,
+                         .parent = parent, .name = wire_text(name));
 
-    request.parent = parent;
-    request.name = wire_text(name);
-    rc = meta_client_read(client, parent,
-                          RPC_ARGS(rpc_meta_lookup, &request, &reply));
     if (rc == 0) {
         *ret_attr = attr_copy(reply->attr);
         *ret_shared = reply->is_shared;
@@ -512,16 +491,13 @@ int meta_client_peek_name(struct meta_client *client,
                           Gabion__Attr *ret_attr,
                           char ret_next[NAME_LENGTH_MAX + 1])
 {
-    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
     Gabion__AttrReply *reply;
     int rc;
 
-    request.parent = parent;
-    request.name = wire_text(name);
-    request.wants_next = true;
     (void)snprintf(ret_next, NAME_LENGTH_MAX + 1, "%s", name);
-    rc = meta_client_call(client, meta_client_shard(client, parent),
-                          RPC_ARGS(rpc_meta_lookup, &request, &reply));
+    rc = CALL_LOOKUP(meta_to_shard(client, meta_client_shard(client, parent)),
+                     &reply, .parent = parent, .name = wire_text(name),
+                     .wants_next = true);
     if (rc != 0) {
         return rc;
     }
@@ -576,13 +552,8 @@ int meta_client_get_attrs(struct meta_client *client,
                           size_t n,
                           Gabion__AttrReply **ret_reply)
 {
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
-
-    request.ino = ino;
-    request.also = also;
-    request.n_also = n;
-    return meta_client_read(client, ino,
-                            RPC_ARGS(rpc_meta_get_attr, &request, ret_reply));
+    return CALL_GET_ATTR(meta_to_inode(client, ino), ret_reply, .ino = ino,
+                         .also = also, .n_also = n);
 }
 
 int meta_client_get_attr(struct meta_client *client,
@@ -607,8 +578,8 @@ int meta_client_read_dir(struct meta_client *client,
 {
     Gabion__ReadDirRequest request = *query;
 
-    return meta_client_read(client, request.ino,
-                            RPC_ARGS(rpc_meta_read_dir, &request, ret_reply));
+    return call_read_dir(meta_to_inode(client, request.ino), &request,
+                         ret_reply);
 }
 
 int meta_client_read_link(struct meta_client *client,
@@ -616,30 +587,16 @@ int meta_client_read_link(struct meta_client *client,
                           uint64_t ino,
                           char ret_target[PATH_MAX + 1])
 {
-    Gabion__ReadLinkRequest request = GABION__READ_LINK_REQUEST__INIT;
     Gabion__ReadLinkReply *reply;
-    int rc;
+    int rc = CALL_READ_LINK(meta_to_inode(client, ino), &reply, .ino = ino,
+                            .snapshot = snapshot);
 
-    request.ino = ino;
-    request.snapshot = snapshot;
-    rc = meta_client_read(client, ino,
-                          RPC_ARGS(rpc_meta_read_link, &request, &reply));
     if (rc == 0) {
         memcpy(ret_target, reply->target.data, reply->target.len);
         ret_target[reply->target.len] = '\0';
     }
     gabion__read_link_reply__free_unpacked(reply, NULL);
     return rc;
-}
-
-int meta_client_get_xattr(struct meta_client *client,
-                          const Gabion__GetXattrRequest *query,
-                          Gabion__GetXattrReply **ret_reply)
-{
-    Gabion__GetXattrRequest request = *query;
-
-    return meta_client_read(client, request.ino,
-                            RPC_ARGS(rpc_meta_get_xattr, &request, ret_reply));
 }
 
 int meta_client_get_layout(struct meta_client *client,
@@ -649,8 +606,8 @@ int meta_client_get_layout(struct meta_client *client,
     Gabion__GetLayoutRequest request = *query;
 
     request.reads_compressed = true;
-    return meta_client_read(client, request.ino,
-                            RPC_ARGS(rpc_meta_get_layout, &request, ret_reply));
+    return call_get_layout(meta_to_inode(client, request.ino), &request,
+                           ret_reply);
 }
 
 int meta_client_inspect(struct meta_client *client,
@@ -658,16 +615,15 @@ int meta_client_inspect(struct meta_client *client,
                         size_t n,
                         Gabion__InspectReply **ret_reply)
 {
-    Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
+    Gabion__InspectRequest request =
+        INSPECT_REQUEST(.query = queries, .n_query = n);
     uint64_t ino = queries[0]->ino;
     const struct meta_call call = { .shard = meta_client_shard(client, ino),
                                     .method = &rpc_meta_inspect };
 
-    request.query = queries;
-    request.n_query = n;
-    return n > 1 ? read_once(client, ino, call, &request.base, ret_reply)
-                 : meta_client_read(client, ino, call.method, &request.base,
-                                    ret_reply);
+    return n > 1
+               ? read_once(client, ino, call, &request.base, ret_reply)
+               : call_inspect(meta_to_inode(client, ino), &request, ret_reply);
 }
 
 int meta_client_renew_leases(struct meta_client *client,
@@ -692,20 +648,18 @@ int meta_client_pack_file(struct meta_client *client,
                           uint64_t ino,
                           uint64_t end)
 {
-    Gabion__PackFileRequest request = GABION__PACK_FILE_REQUEST__INIT;
+    Gabion__PackFileRequest request =
+        PACK_FILE_REQUEST(.cluster = client->cluster,
+                          .shard = meta_client_shard(client, ino), .ino = ino,
+                          .end = end);
     struct meta_call call = {
-        .shard = meta_client_shard(client, ino),
+        .shard = request.shard,
         RPC_CALL(rpc_meta_pack_file, &request),
         .deadline_ms = clock_mono_ms() + PACK_MS,
     };
     ProtobufCMessage *reply = NULL;
-    int rc;
+    int rc = meta_call_run(&client->caller, &call, &reply);
 
-    request.cluster = client->cluster;
-    request.shard = call.shard;
-    request.ino = ino;
-    request.end = end;
-    rc = meta_call_run(&client->caller, &call, &reply);
     protobuf_c_message_free_unpacked(reply, NULL);
     return rc;
 }
@@ -755,20 +709,18 @@ int meta_client_submit(struct meta_client *client,
                        struct meta_submission *submission,
                        Gabion__SubmitReply **ret_reply)
 {
-    Gabion__SubmitRequest request = GABION__SUBMIT_REQUEST__INIT;
+    Gabion__SubmitRequest request =
+        SUBMIT_REQUEST(.cluster = client->cluster, .shard = submission->shard,
+                       .op = submission->ops, .n_op = submission->n_ops,
+                       .wants_grant = submission->wants_grant,
+                       .is_of_mirror = client->is_mirror,
+                       .is_undo = client->is_undo);
     struct meta_call call = { .shard = submission->shard,
                               RPC_CALL(rpc_meta_submit, &request),
                               .deadline_ms = submission->deadline_ms };
     struct space_waits waits = { 0 };
     int rc;
 
-    request.cluster = client->cluster;
-    request.shard = submission->shard;
-    request.op = submission->ops;
-    request.n_op = submission->n_ops;
-    request.wants_grant = submission->wants_grant;
-    request.is_of_mirror = client->is_mirror;
-    request.is_undo = client->is_undo;
     op_stamp_apply(&request, client->stamp);
     submission->attempts = 0;
     do {

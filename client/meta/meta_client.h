@@ -119,22 +119,6 @@ MUST_CHECK int meta_client_await_slots(const struct meta_client *client,
 struct stub_route meta_to_inode(struct meta_client *client, uint64_t ino);
 struct stub_route meta_to_shard(struct meta_client *client, uint32_t shard);
 
-/* Send any read to the shard of an inode, or to a given shard, which may fail
- * with -ERR_SLOT_MOVED. They set the request's cluster, shard and session.
- * Pass the last three arguments with RPC_ARGS(). The caller
- * validates the reply, unless the method is ListByName, FindLock or one that a
- * function below sends. */
-MUST_CHECK int meta_client_read(struct meta_client *client,
-                                uint64_t ino,
-                                const struct rpc_method *method,
-                                ProtobufCMessage *request,
-                                void *ret_reply);
-MUST_CHECK int meta_client_call(struct meta_client *client,
-                                uint32_t shard,
-                                const struct rpc_method *method,
-                                ProtobufCMessage *request,
-                                void *ret_reply);
-
 /* Look up a name. The attributes come from the inode's own shard, which may
  * differ from the parent's. Additional error: -EIO the name refers to an inode
  * that does not exist */
@@ -192,10 +176,6 @@ MUST_CHECK int meta_client_read_link(struct meta_client *client,
                                      uint64_t ino,
                                      char ret_target[PATH_MAX + 1]);
 
-/* Additional error: -ENODATA */
-MUST_CHECK int meta_client_get_xattr(struct meta_client *client,
-                                     const Gabion__GetXattrRequest *query,
-                                     Gabion__GetXattrReply **ret_reply);
 MUST_CHECK int meta_client_get_layout(struct meta_client *client,
                                       const Gabion__GetLayoutRequest *query,
                                       Gabion__GetLayoutReply **ret_reply);

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #include "client/meta/meta_client_internal.h"
 
@@ -23,9 +23,8 @@ int meta_client_count_shards(struct meta_client *client,
 
     memset(shots, 0, n * sizeof shots[0]);
     for (size_t i = 0; i < n; i++) {
-        gabion__shard_stats_request__init(&requests[i]);
-        requests[i].cluster = client->cluster;
-        requests[i].shard = first + (uint32_t)i;
+        requests[i] = SHARD_STATS_REQUEST(.cluster = client->cluster,
+                                          .shard = first + (uint32_t)i);
         shots[i].call.shard = requests[i].shard;
         shots[i].call.method = &rpc_meta_shard_stats;
         shots[i].call.request = &requests[i].base;
@@ -73,8 +72,10 @@ static void start_node(struct rpc_queue *queue,
                        size_t n,
                        int64_t deadline_ms)
 {
-    Gabion__NodeHeartbeatRequest request = GABION__NODE_HEARTBEAT_REQUEST__INIT;
     Gabion__HeartbeatRequest *list[SHARDS_MAX];
+    Gabion__NodeHeartbeatRequest request =
+        NODE_HEARTBEAT_REQUEST(.cluster = beats->request.cluster,
+                               .shard = list);
 
     for (size_t i = 0; i < n; i++) {
         if (parts[i].target.node == parts->target.node) {
@@ -83,8 +84,6 @@ static void start_node(struct rpc_queue *queue,
             list[request.n_shard++] = &beats[i].request;
         }
     }
-    request.cluster = beats->request.cluster;
-    request.shard = list;
     parts->n_sent = request.n_shard;
     parts->rpc = (struct rpc_call){
         RPC_CALL(rpc_meta_node_heartbeat, &request),

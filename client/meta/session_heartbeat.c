@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mix64.h"
+#include "proto/stubs.pb-c.h"
 
 #include "client/meta/session_impl.h"
 
@@ -123,15 +124,14 @@ static void fill_beat(struct session *session,
         shard->wants_known = true;
     }
     forget_closed(session, shard);
-    gabion__heartbeat_request__init(&beat->request);
-    beat->request.shard = index;
-    beat->request.session = number;
-    beat->request.replaces = shard->beat_before;
-    beat->request.orphans_seen = shard->orphans_seen;
-    beat->request.held = shard->held;
-    beat->request.n_held = shard->n_held;
-    beat->request.known =
-        shard->wants_known ? list_known(session, known) : NULL;
+    beat->request =
+        HEARTBEAT_REQUEST(.shard = index, .session = number,
+                          .replaces = shard->beat_before,
+                          .orphans_seen = shard->orphans_seen,
+                          .held = shard->held, .n_held = shard->n_held,
+                          .known = shard->wants_known
+                                       ? list_known(session, known)
+                                       : NULL);
     beat->may_combine = shard->may_combine;
     if (index == 0 && session->config.report != NULL) {
         beat->request.report =

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "proto/stubs.pb-c.h"
 
 #include "client/inode/inode_name.h"
 #include "client/name/name_impl.h"
@@ -106,19 +107,16 @@ static int read_dir(struct name_cache *cache,
                     Gabion__ReadDirReply **ret_reply,
                     inode_stamp *ret_stamp)
 {
-    Gabion__ReadDirRequest request = GABION__READ_DIR_REQUEST__INIT;
     uint64_t also[DIRS_ALSO_MAX];
+    Gabion__ReadDirRequest request =
+        READ_DIR_REQUEST(.ino = ino, .after = plan.after, .limit = plan.limit,
+                         .plus = plan.plus, .wants_version = true,
+                         .also = also);
     int rc = cache->config.flush(cache->config.context, ino);
 
     if (rc != 0) {
         return rc;
     }
-    request.ino = ino;
-    request.after = plan.after;
-    request.limit = plan.limit;
-    request.plus = plan.plus;
-    request.wants_version = true;
-    request.also = also;
     *ret_stamp = prepare(cache, &request);
     rc = meta_client_read_dir(cache->config.meta, &request, ret_reply);
     if (rc == 0) {

@@ -11,7 +11,7 @@
 #include "common/log.h"
 #include "common/sorted.h"
 #include "common/thread/lock_guard.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define PERIOD_MS 1000
 #define POLL_MS   20
@@ -128,7 +128,7 @@ static int request_locked(struct allowances *allowances,
                           const uint64_t *ticket,
                           Gabion__AllowanceReply **ret_reply)
 {
-    Gabion__AllowanceRequest request = GABION__ALLOWANCE_REQUEST__INIT;
+    Gabion__AllowanceRequest request;
     Gabion__AllowanceClaim claims[QUOTA_SET_MAX];
     Gabion__AllowanceClaim *pointers[QUOTA_SET_MAX];
     int64_t until_ms = clock_boot_ms() + QUOTA_TERM_MS;
@@ -141,14 +141,13 @@ static int request_locked(struct allowances *allowances,
         claims[i] = make_claim(account, need);
         pointers[i] = &claims[i];
     }
-    request.claim = pointers;
-    request.n_claim = set->n;
-    request.version = allowances->version;
-    request.measures = ticket != NULL;
-    request.ticket = ticket != NULL ? *ticket : 0;
+    request = ALLOWANCE_REQUEST(.claim = pointers, .n_claim = set->n,
+                                .version = allowances->version,
+                                .measures = ticket != NULL,
+                                .ticket = ticket != NULL ? *ticket : 0);
     (void)pthread_mutex_unlock(&allowances->lock);
-    rc = meta_client_read(allowances->meta, 0,
-                          RPC_ARGS(rpc_meta_allowance, &request, ret_reply));
+    rc =
+        call_allowance(meta_to_inode(allowances->meta, 0), &request, ret_reply);
     (void)pthread_mutex_lock(&allowances->lock);
     if (rc != 0 || (*ret_reply)->n_allowance != set->n) {
         return rc != 0 ? rc : -EPROTO;

@@ -7,6 +7,7 @@
 #include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/sorted.h"
+#include "proto/stubs.pb-c.h"
 
 #include "client/quota/quotas_impl.h"
 
@@ -72,13 +73,11 @@ static int add_entry(struct search *search,
 
 static int list_directory(struct search *search, uint64_t directory)
 {
-    Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
+    Gabion__ReadDirRequest query =
+        READ_DIR_REQUEST(.ino = directory, .limit = PAGE_ENTRIES, .plus = true);
     bool is_last = false;
     int rc = 0;
 
-    query.ino = directory;
-    query.limit = PAGE_ENTRIES;
-    query.plus = true;
     while (rc == 0 && !is_last) {
         Gabion__ReadDirReply *page;
 

@@ -12,7 +12,7 @@
 #include "common/clock.h"
 #include "common/mix64.h"
 #include "common/thread/lock_guard.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #include "client/quota/quotas_impl.h"
 
@@ -70,14 +70,11 @@ int quotas_fetch_parent(struct quotas *quotas,
                         uint64_t ino,
                         uint64_t *ret_parent)
 {
-    Gabion__AncestorsRequest request = GABION__ANCESTORS_REQUEST__INIT;
     int64_t read_ms = clock_boot_ms();
     Gabion__AncestorsReply *reply;
-    int rc;
+    int rc = CALL_ANCESTORS(meta_to_inode(quotas->config.meta, ino), &reply,
+                            .ino = ino);
 
-    request.ino = ino;
-    rc = meta_client_read(quotas->config.meta, ino,
-                          RPC_ARGS(rpc_meta_ancestors, &request, &reply));
     if (rc != 0) {
         return rc;
     }
@@ -233,15 +230,12 @@ int quotas_total(struct quotas *quotas,
                  uint64_t directory,
                  struct quota_amount *ret_total)
 {
-    Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
     Gabion__UsageReply *reply;
     int rc = allowances_measure(&quotas->allowances);
 
-    request.directory = &directory;
-    request.n_directory = 1;
     if (rc == 0) {
-        rc = meta_client_read(quotas->config.meta, directory,
-                              RPC_ARGS(rpc_meta_usage, &request, &reply));
+        rc = CALL_USAGE(meta_to_inode(quotas->config.meta, directory), &reply,
+                        .directory = &directory, .n_directory = 1);
     }
     if (rc != 0) {
         return rc;

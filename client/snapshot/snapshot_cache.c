@@ -7,7 +7,7 @@
 
 #include "cluster/meta/ino.h"
 #include "common/thread/lock_guard.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define PAGE_ENTRIES  1024u
 #define NEIGHBORS_MAX LAYOUTS_ALSO_MAX
@@ -308,7 +308,10 @@ int snapshot_cache_list(struct snapshot_cache *cache,
                         uint64_t after,
                         Gabion__ReadDirReply **ret_page)
 {
-    Gabion__ReadDirRequest query = GABION__READ_DIR_REQUEST__INIT;
+    Gabion__ReadDirRequest query =
+        READ_DIR_REQUEST(.snapshot = directory->snapshot,
+                         .ino = directory->attr.ino, .after = after,
+                         .limit = PAGE_ENTRIES, .plus = true);
     uint64_t also[NEIGHBORS_MAX];
     int rc;
 
@@ -316,11 +319,6 @@ int snapshot_cache_list(struct snapshot_cache *cache,
     if (*ret_page != NULL) {
         return 0;
     }
-    query.snapshot = directory->snapshot;
-    query.ino = directory->attr.ino;
-    query.after = after;
-    query.limit = PAGE_ENTRIES;
-    query.plus = true;
     if (after == 0 && snapshot_cache_has(cache, directory)) {
         query.subtree_limit = PAGE_ENTRIES;
         query.also = also;
@@ -344,17 +342,13 @@ int snapshot_cache_list(struct snapshot_cache *cache,
 int snapshot_cache_attr(struct snapshot_cache *cache,
                         struct snapshot_inode *inode)
 {
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
     uint64_t also[NEIGHBORS_MAX];
     Gabion__AttrReply *reply;
-    int rc;
+    int rc = CALL_GET_ATTR(meta_to_inode(cache->meta, inode->attr.ino), &reply,
+                           .snapshot = inode->snapshot, .ino = inode->attr.ino,
+                           .also = also,
+                           .n_also = choose(cache, inode, PART_ATTR, also));
 
-    request.snapshot = inode->snapshot;
-    request.ino = inode->attr.ino;
-    request.also = also;
-    request.n_also = choose(cache, inode, PART_ATTR, also);
-    rc = meta_client_read(cache->meta, request.ino,
-                          RPC_ARGS(rpc_meta_get_attr, &request, &reply));
     if (rc != 0) {
         inode->attr.mode = S_IFDIR | 0555;
         inode->attr.nlink = 2;
@@ -375,7 +369,6 @@ int snapshot_cache_layout(struct snapshot_cache *cache,
                           uint32_t limit,
                           Gabion__GetLayoutReply **ret_page)
 {
-    Gabion__GetLayoutRequest query = GABION__GET_LAYOUT_REQUEST__INIT;
     uint64_t also[NEIGHBORS_MAX];
     int rc;
 
@@ -383,13 +376,14 @@ int snapshot_cache_layout(struct snapshot_cache *cache,
     if (*ret_page != NULL) {
         return 0;
     }
-    query.snapshot = inode->snapshot;
-    query.ino = inode->attr.ino;
-    query.offset = offset;
-    query.limit = limit;
-    query.also = also;
-    query.n_also = offset == 0 ? choose(cache, inode, PART_LAYOUT, also) : 0;
-    rc = meta_client_get_layout(cache->meta, &query, ret_page);
+    rc = meta_client_get_layout(
+        cache->meta,
+        &GET_LAYOUT_REQUEST(.snapshot = inode->snapshot, .ino = inode->attr.ino,
+                            .offset = offset, .limit = limit, .also = also,
+                            .n_also = offset == 0 ? choose(cache, inode,
+                                                           PART_LAYOUT, also)
+                                                  : 0),
+        ret_page);
     for (size_t i = 0; rc == 0 && i < (*ret_page)->n_also; i++) {
         Gabion__GetLayoutReply *other = gabion__get_layout_reply__unpack(
             NULL, (*ret_page)->also[i].len, (*ret_page)->also[i].data);
@@ -408,22 +402,21 @@ int snapshot_cache_xattrs(struct snapshot_cache *cache,
                           const struct snapshot_inode *inode,
                           Gabion__InodeXattrs **ret_xattrs)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
+    size_t n = 0;
     uint64_t also[NEIGHBORS_MAX];
     Gabion__GetXattrReply *reply;
     int rc;
 
     *ret_xattrs = get_part(cache, inode, PART_XATTRS);
     if (*ret_xattrs == NULL) {
-        query.n_also = choose(cache, inode, PART_XATTRS, also);
+        n = choose(cache, inode, PART_XATTRS, also);
     }
-    if (query.n_also == 0) {
+    if (n == 0) {
         return 0;
     }
-    query.snapshot = inode->snapshot;
-    query.ino = inode->attr.ino;
-    query.also = also;
-    rc = meta_client_get_xattr(cache->meta, &query, &reply);
+    rc = CALL_GET_XATTR(meta_to_inode(cache->meta, inode->attr.ino), &reply,
+                        .snapshot = inode->snapshot, .ino = inode->attr.ino,
+                        .also = also, .n_also = n);
     if (rc != 0) {
         return rc;
     }

@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/annotation/portable.h"
@@ -99,7 +99,9 @@ int snapshot_file_xattr(struct xattr_output *output,
                         const char *name,
                         const struct snapshot_inode *inode)
 {
-    Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
+    Gabion__GetXattrRequest request =
+        GET_XATTR_REQUEST(.snapshot = inode->snapshot, .ino = inode->attr.ino,
+                          .name = wire_text(name != NULL ? name : ""));
     struct client *client = output->caller->client;
     Gabion__GetXattrReply *reply;
     Gabion__InodeXattrs *all;
@@ -113,10 +115,8 @@ int snapshot_file_xattr(struct xattr_output *output,
         gabion__inode_xattrs__free_unpacked(all, NULL);
         return rc;
     }
-    request.snapshot = inode->snapshot;
-    request.ino = inode->attr.ino;
-    request.name = wire_text(name != NULL ? name : "");
-    rc = meta_client_get_xattr(client->meta, &request, &reply);
+    rc = call_get_xattr(meta_to_inode(client->meta, inode->attr.ino), &request,
+                        &reply);
     if (rc == 0) {
         rc = name != NULL
                  ? add_xattrs(output, name, &request.name, &reply->value, 1)
@@ -131,7 +131,6 @@ static int get_annotation(struct xattr_output *output,
                           uint64_t id,
                           const struct snapshot_inode *inode)
 {
-    Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
     Gabion__InodeQuery body = GABION__INODE_QUERY__INIT;
     Gabion__InodeQuery *bodies[] = { &body };
     struct client *client = output->caller->client;
@@ -144,11 +143,9 @@ static int get_annotation(struct xattr_output *output,
         return rc;
     }
     body.ino = inode->attr.ino;
-    request.snapshot = inode->snapshot;
-    request.query = bodies;
-    request.n_query = 1;
-    rc = meta_client_read(client->meta, body.ino,
-                          RPC_ARGS(rpc_meta_inspect, &request, &reply));
+    rc = CALL_INSPECT(meta_to_inode(client->meta, body.ino), &reply,
+                      .snapshot = inode->snapshot, .query = bodies,
+                      .n_query = 1);
     if (rc == 0) {
         rc = fs_export_annotation(reply->info[0], file, &value);
     }

@@ -7,7 +7,7 @@
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/sorted.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/meta/meta_client.h"
@@ -38,13 +38,12 @@ static int append_page(Gabion__ListSnapshotsReply *list,
 int snapshot_find_all(struct meta_client *meta,
                       Gabion__ListSnapshotsReply **ret_list)
 {
-    Gabion__ListSnapshotsRequest request = GABION__LIST_SNAPSHOTS_REQUEST__INIT;
+    Gabion__ListSnapshotsRequest request = LIST_SNAPSHOTS_REQUEST();
     Gabion__ListSnapshotsReply *list = NULL;
 
     do {
         Gabion__ListSnapshotsReply *page;
-        int rc = meta_client_call(
-            meta, 0, RPC_ARGS(rpc_meta_list_snapshots, &request, &page));
+        int rc = call_list_snapshots(meta_to_shard(meta, 0), &request, &page);
 
         if (rc == 0 && list != NULL) {
             rc = append_page(list, page);
@@ -73,43 +72,32 @@ const Gabion__Snapshot *snapshot_find_number(
     return found != NULL ? *found : NULL;
 }
 
-/* Send a request about `attr->ino`, and replace `*attr` by that of the reply.
- */
-static int read_attr(struct meta_client *meta,
-                     const struct rpc_method *method,
-                     ProtobufCMessage *request,
-                     Gabion__Attr *attr)
+int snapshot_find_attr(struct meta_client *meta, struct snapshot_inode *inode)
 {
     Gabion__AttrReply *reply;
-    int rc = meta_client_read(meta, attr->ino, method, request, &reply);
+    int rc = CALL_GET_ATTR(meta_to_inode(meta, inode->attr.ino), &reply,
+                           .snapshot = inode->snapshot, .ino = inode->attr.ino);
 
     if (rc == 0) {
-        *attr = attr_copy(reply->attr);
+        inode->attr = attr_copy(reply->attr);
     }
     gabion__attr_reply__free_unpacked(reply, NULL);
     return rc;
-}
-
-int snapshot_find_attr(struct meta_client *meta, struct snapshot_inode *inode)
-{
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
-
-    request.snapshot = inode->snapshot;
-    request.ino = inode->attr.ino;
-    return read_attr(meta, &rpc_meta_get_attr, &request.base, &inode->attr);
 }
 
 int snapshot_find_child(struct meta_client *meta,
                         ProtobufCBinaryData name,
                         struct snapshot_inode *inode)
 {
-    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
-    int rc;
+    Gabion__AttrReply *reply;
+    int rc = CALL_LOOKUP(meta_to_inode(meta, inode->attr.ino), &reply,
+                         .snapshot = inode->snapshot, .parent = inode->attr.ino,
+                         .name = name);
 
-    request.snapshot = inode->snapshot;
-    request.parent = inode->attr.ino;
-    request.name = name;
-    rc = read_attr(meta, &rpc_meta_lookup, &request.base, &inode->attr);
+    if (rc == 0) {
+        inode->attr = attr_copy(reply->attr);
+    }
+    gabion__attr_reply__free_unpacked(reply, NULL);
     return rc == -EXDEV ? -ENOENT : rc;
 }
 

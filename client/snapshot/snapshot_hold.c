@@ -5,7 +5,7 @@
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/feature.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #include "client/snapshot/snapshot_impl.h"
 
@@ -31,8 +31,6 @@ static bool set_reader(struct client *client,
                        uint64_t snapshot,
                        uint32_t keep_s)
 {
-    Gabion__ChangeSnapshotRequest request;
-    Gabion__ChangeSnapshotReply *reply;
     Gabion__SnapshotReader reader;
     char command[] = "read";
     int rc;
@@ -45,13 +43,10 @@ static bool set_reader(struct client *client,
     reader.id = hash_u64(session_number(client->session)) + snapshot;
     reader.command = command;
     reader.keep_s = keep_s;
-    gabion__change_snapshot_request__init(&request);
-    request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_SET_READER;
-    request.number = snapshot;
-    request.reader = &reader;
-    rc = meta_client_call(client->meta, 0,
-                          RPC_ARGS(rpc_meta_change_snapshot, &request, &reply));
-    gabion__change_snapshot_reply__free_unpacked(reply, NULL);
+    rc = CALL_CHANGE_SNAPSHOT(meta_to_shard(client->meta, 0), NULL,
+                              .action =
+                                  GABION__SNAPSHOT_ACTION__SNAPSHOT_SET_READER,
+                              .number = snapshot, .reader = &reader);
     client->snapshots->is_hold_denied = rc == -EACCES;
     return rc == 0 || rc == -ENOENT;
 }

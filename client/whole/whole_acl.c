@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/acl.h"
+#include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/whole/whole_impl.h"
@@ -13,13 +14,10 @@ static int fetch(struct client *client,
                  const char *name,
                  ProtobufCBinaryData *ret_value)
 {
-    Gabion__GetXattrRequest query = GABION__GET_XATTR_REQUEST__INIT;
     Gabion__GetXattrReply *reply;
-    int rc;
+    int rc = CALL_GET_XATTR(meta_to_inode(client->meta, ino), &reply,
+                            .ino = ino, .name = wire_text(name));
 
-    query.ino = ino;
-    query.name = wire_text(name);
-    rc = meta_client_get_xattr(client->meta, &query, &reply);
     if (rc != 0) {
         return rc == -ENODATA ? 0 : rc;
     }

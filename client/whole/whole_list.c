@@ -2,7 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
 #include "client/whole/whole_impl.h"
@@ -181,8 +181,8 @@ static int read_page(struct client *client,
     int rc = leases_flush(client->leases);
 
     if (rc == 0) {
-        rc = meta_client_read(client->meta, request->ino,
-                              RPC_ARGS(rpc_meta_list_by_name, request, &reply));
+        rc = call_list_by_name(meta_to_inode(client->meta, request->ino),
+                               request, &reply);
     }
     if (rc != 0) {
         return rc;
@@ -213,7 +213,7 @@ int fs_whole_list(struct client *client,
                   const struct fs_list_query *query,
                   struct fs_listing *ret_listing)
 {
-    Gabion__ListByNameRequest request = GABION__LIST_BY_NAME_REQUEST__INIT;
+    Gabion__ListByNameRequest request;
     char next[LIST_BOUND_SIZE_MAX];
     int rc;
 
@@ -221,11 +221,11 @@ int fs_whole_list(struct client *client,
     if (query->limit == 0 || query->limit > FS_LIST_LIMIT_MAX) {
         return -EINVAL;
     }
-    request.ino = query->directory;
-    request.from = encode_bound(query->from);
-    request.prefix = encode_bound(query->prefix);
-    request.limit = query->limit;
-    request.annotation_max = query->annotation_max;
+    request = LIST_BY_NAME_REQUEST(.ino = query->directory,
+                                   .from = encode_bound(query->from),
+                                   .prefix = encode_bound(query->prefix),
+                                   .limit = query->limit,
+                                   .annotation_max = query->annotation_max);
     do {
         fs_listing_clear(ret_listing);
         rc = read_page(client, &request, next, ret_listing);

@@ -3,7 +3,7 @@
 
 #include "cluster/snapshot/snapshot_client.h"
 #include "common/feature.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #include "client/quota/quotas.h"
 #include "client/whole/whole_impl.h"
@@ -14,13 +14,10 @@ static int has_trash_rule(struct client *client,
                           uint64_t directory,
                           bool *ret_has)
 {
-    Gabion__ReadTrashRequest request = GABION__READ_TRASH_REQUEST__INIT;
     Gabion__ReadTrashReply *reply = NULL;
-    int rc;
+    int rc = CALL_READ_TRASH(meta_to_inode(client->meta, directory), &reply,
+                             .directory = directory);
 
-    request.directory = directory;
-    rc = meta_client_read(client->meta, directory,
-                          RPC_ARGS(rpc_meta_read_trash, &request, &reply));
     for (size_t i = 0; rc == 0 && i < reply->n_rule; i++) {
         if (reply->rule[i]->ino == directory) {
             *ret_has = reply->rule[i]->is_set;
@@ -34,14 +31,11 @@ static int has_schedule(struct client *client,
                         uint64_t directory,
                         bool *ret_has)
 {
-    Gabion__ListSnapshotsRequest request = GABION__LIST_SNAPSHOTS_REQUEST__INIT;
     Gabion__ListSnapshotsReply *reply = NULL;
-    int rc;
+    int rc =
+        CALL_LIST_SNAPSHOTS(meta_to_shard(client->meta, 0), &reply,
+                            .lists_schedules = true, .after = directory - 1);
 
-    request.lists_schedules = true;
-    request.after = directory - 1;
-    rc = meta_client_call(client->meta, 0,
-                          RPC_ARGS(rpc_meta_list_snapshots, &request, &reply));
     *ret_has = rc == 0 && reply->n_schedule > 0 &&
                reply->schedule[0]->directory == directory;
     gabion__list_snapshots_reply__free_unpacked(reply, NULL);

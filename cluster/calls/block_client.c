@@ -17,7 +17,7 @@
 #include "common/rpc/rpc_prepare.h"
 #include "common/thread/job_local.h"
 #include "proto/block.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 /* Reads up to this size use the control channel. */
 #define CONTROL_GET_MAX (16u << 10)
@@ -376,19 +376,17 @@ static void start_put(struct block_queue *queue, struct transfer *transfer)
 {
     struct block_op *op = transfer->op;
     struct rpc_call *call = &transfer->call;
-    Gabion__PutBlockRequest request = GABION__PUT_BLOCK_REQUEST__INIT;
     Gabion__BlockKey key;
+    Gabion__PutBlockRequest request =
+        PUT_BLOCK_REQUEST(.cluster = queue->client->cluster, .key = &key,
+                          .length = op->length,
+                          .n_checksum = checksum_units(op->length),
+                          .keeper = queue->client->is_background,
+                          .stream = op->stream, .makes_room = op->makes_room);
     uint8_t object[OBJECT_ID_SIZE];
 
     fill_key(&key, object, &op->key);
-    request.cluster = queue->client->cluster;
-    request.key = &key;
-    request.length = op->length;
-    request.n_checksum = checksum_units(op->length);
     request.checksum = (uint32_t *)(uintptr_t)op->checksums; /* only read */
-    request.keeper = queue->client->is_background;
-    request.stream = op->stream;
-    request.makes_room = op->makes_room;
     call->method = &rpc_block_put_block;
     call->lane = RPC_DATA;
     call->request = &request.base;
@@ -425,21 +423,18 @@ static void start_get(struct block_queue *queue, struct transfer *transfer)
 {
     struct block_op *op = transfer->op;
     struct rpc_call *call = &transfer->call;
-    Gabion__GetBlockRequest request = GABION__GET_BLOCK_REQUEST__INIT;
     struct more_request more;
     Gabion__BlockKey key;
+    Gabion__GetBlockRequest request =
+        GET_BLOCK_REQUEST(.cluster = queue->client->cluster, .key = &key,
+                          .offset = op->offset, .length = op->length,
+                          .keeper = queue->client->is_background,
+                          .n_more = op->n_more, .more = more.pointers);
     uint8_t object[OBJECT_ID_SIZE];
 
     assert(op->offset % CHECKSUM_UNIT == 0);
     fill_key(&key, object, &op->key);
-    request.cluster = queue->client->cluster;
-    request.key = &key;
-    request.offset = op->offset;
-    request.length = op->length;
-    request.keeper = queue->client->is_background;
     fill_more(&more, op);
-    request.n_more = op->n_more;
-    request.more = more.pointers;
     call->method = &rpc_block_get_block;
     call->lane = op->length <= CONTROL_GET_MAX ? RPC_CONTROL : RPC_DATA;
     call->request = &request.base;
@@ -449,10 +444,10 @@ static void start_get(struct block_queue *queue, struct transfer *transfer)
 static void start_sync(struct block_queue *queue, struct transfer *transfer)
 {
     struct rpc_call *call = &transfer->call;
-    Gabion__SyncBlocksRequest request = GABION__SYNC_BLOCKS_REQUEST__INIT;
+    Gabion__SyncBlocksRequest request =
+        SYNC_BLOCKS_REQUEST(.cluster = queue->client->cluster,
+                            .keeper = queue->client->is_background);
 
-    request.cluster = queue->client->cluster;
-    request.keeper = queue->client->is_background;
     call->method = &rpc_block_sync_blocks;
     call->lane = RPC_CONTROL;
     call->request = &request.base;

@@ -10,7 +10,7 @@
 #include "common/log.h"
 #include "common/thread/backoff.h"
 #include "common/tls/identity.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 /* The time limit for one seed, and the pause after all have been tried. */
 #define SEED_MS  1500
@@ -159,7 +159,9 @@ static int run_batch(struct rpc_client *rpc,
                      struct batch *batch,
                      struct errmsg *msg)
 {
-    Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
+    Gabion__GetMapRequest request =
+        GET_MAP_REQUEST(.protocol = CLUSTER_PROTOCOL, .follows_slots = true,
+                        .cluster = query->cluster);
     struct rpc_queue *queue = rpc_client_thread_queue(rpc);
     const struct rpc_call call = {
         RPC_CALL(rpc_cluster_get_map, &request),
@@ -171,9 +173,6 @@ static int run_batch(struct rpc_client *rpc,
     int rc = queue != NULL ? 0 : -ENOMEM;
 
     assert(n > 0 && n <= BATCH_MAX && batch->first + n <= query->n_seeds);
-    request.protocol = CLUSTER_PROTOCOL;
-    request.follows_slots = true;
-    request.cluster = query->cluster;
     batch->n = batch->n_finished = 0;
     while (rc == 0 && batch->n < n) {
         struct rpc_peer *peer;

@@ -10,7 +10,7 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/block.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define CALL_MS   2000
 #define RETRY_MS  3000
@@ -39,8 +39,9 @@ struct damage_reports {
 static bool send_report(const struct damage_reports *reports,
                         const struct report *report)
 {
-    Gabion__VerifyBlockRequest request = GABION__VERIFY_BLOCK_REQUEST__INIT;
     Gabion__BlockKey key = GABION__BLOCK_KEY__INIT;
+    Gabion__VerifyBlockRequest request =
+        VERIFY_BLOCK_REQUEST(.cluster = reports->cluster, .key = &key);
     struct rpc_call call = { RPC_CALL(rpc_block_verify_block, &request),
                              .lane = RPC_CONTROL,
                              .deadline_ms = clock_mono_ms() + CALL_MS };
@@ -51,8 +52,6 @@ static bool send_report(const struct damage_reports *reports,
     key.object = (ProtobufCBinaryData){ sizeof id, id };
     key.stripe = report->key.stripe;
     key.index = report->key.index;
-    request.cluster = reports->cluster;
-    request.key = &key;
     rc = rpc_call_sync(reports->rpc, report->peer, &call);
     rpc_call_clear(&call);
     return rc != -ETIMEDOUT && rc != -EHOSTUNREACH && rc != -EAGAIN &&

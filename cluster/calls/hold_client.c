@@ -3,10 +3,9 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "cluster/calls/leader_call.h"
+#include "cluster/calls/routes.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
-#include "proto/services.pb-c.h"
 
 /* Longer than an election. Once a shard has failed, the others have had that
  * time too. */
@@ -16,13 +15,13 @@
 #define MIGRATION_POLL_MS 100
 
 /* Retries while the shard has yet to migrate to the map's feature level. */
-static int call_shard(const struct leader_call *call)
+static int call_shard(struct leader_call *call, Gabion__ChangeHold *change)
 {
     struct backoff backoff =
         backoff_until(call->deadline_ms, MIGRATION_POLL_MS);
 
     for (;;) {
-        int rc = leader_call_checked(call, NULL);
+        int rc = CALL_HOLD(to_leader(call), NULL, .change = change);
 
         if (rc != -EOPNOTSUPP || backoff_wait(&backoff) != 0) {
             return rc;
@@ -43,21 +42,16 @@ int hold_client_change(struct rpc_client *rpc,
                        Gabion__ChangeHold *change,
                        struct errmsg *msg)
 {
-    Gabion__HoldRequest request = GABION__HOLD_REQUEST__INIT;
-    struct leader_call call = { .rpc = rpc,
-                                .map = map,
-                                RPC_CALL(rpc_meta_hold, &request) };
+    struct leader_call call = { .rpc = rpc, .map = map };
     int first_rc = 0;
 
-    request.cluster = map->id;
-    request.change = change;
     for (uint32_t shard = 0; shard < map->n_shards; shard++) {
         int rc;
 
-        call.shard = request.shard = shard;
+        call.shard = shard;
         call.deadline_ms =
             clock_mono_ms() + (first_rc == 0 ? TIMEOUT_MS : SHORT_TIMEOUT_MS);
-        rc = call_shard(&call);
+        rc = call_shard(&call, change);
         if (rc != 0 && first_rc == 0) {
             errmsg_set(msg, "shard %" PRIu32 ": %s", shard, describe(rc));
             first_rc = rc;

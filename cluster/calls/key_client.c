@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cluster/calls/routes.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
-#include "proto/services.pb-c.h"
 
 /* The time limit for one node. */
 #define NODE_MS 1000
@@ -14,52 +14,34 @@
 #define PAUSE_MS 200
 
 /* `ret_key` is NULL if no key was requested. Errors: -EAGAIN the node does not
- * have the newest cluster map; -ENOKEY */
-static int take_reply(Gabion__GetKeyReply *reply,
-                      struct cipher_key *ret_key,
-                      struct errmsg *msg)
-{
-    if (reply->error != 0 ||
-        (ret_key != NULL && reply->key.len != CIPHER_KEY_SIZE)) {
-        errmsg_set(msg, "%s",
-                   reply->detail[0] != '\0' ? reply->detail
-                                            : err_text(reply->error));
-        if (ret_key == NULL && reply->error != ENOKEY) {
-            return -EAGAIN; /* the node has not checked its file */
-        }
-        return reply->error == EAGAIN ? -EAGAIN : -ENOKEY;
-    }
-    if (ret_key != NULL) {
-        memcpy(ret_key->bytes, reply->key.data, CIPHER_KEY_SIZE);
-        explicit_bzero(reply->key.data, CIPHER_KEY_SIZE);
-    }
-    return 0;
-}
-
-/* Errors: those of take_reply(); those of the call */
+ * have the newest cluster map; -ENOKEY; those of to_node() */
 static int ask(struct rpc_client *rpc,
                uint32_t node,
                const char *address,
-               const Gabion__GetKeyRequest *request,
+               Gabion__GetKeyRequest *request,
                struct cipher_key *ret_key,
                struct errmsg *msg)
 {
-    struct rpc_call call = { RPC_CALL(rpc_cluster_get_key, request),
-                             .lane = RPC_CONTROL,
-                             .deadline_ms = clock_mono_ms() + NODE_MS };
-    struct rpc_peer *peer;
-    int rc = rpc_client_node(rpc, node, address, &peer);
+    struct node_call call =
+        NODE_CALL(rpc, request->cluster, node, address, NODE_MS);
+    Gabion__GetKeyReply *reply;
+    int rc = call_get_key(to_node(&call), request, &reply);
 
-    if (rc != 0) {
-        return rc;
+    if (!call.has_replied) {
+        errmsg_set(msg, "%s: %s", address, call.why.text);
+    } else if (rc != 0) {
+        bool is_unchecked = ret_key == NULL && rc != -ENOKEY; /* its key file */
+
+        errmsg_set(msg, "%s", call.why.text);
+        rc = rc == -EAGAIN || is_unchecked ? -EAGAIN : -ENOKEY;
+    } else if (ret_key != NULL && reply->key.len != CIPHER_KEY_SIZE) {
+        errmsg_set(msg, "%s: %s", address, err_text(EPROTO));
+        rc = -ENOKEY;
+    } else if (ret_key != NULL) {
+        memcpy(ret_key->bytes, reply->key.data, CIPHER_KEY_SIZE);
+        explicit_bzero(reply->key.data, CIPHER_KEY_SIZE);
     }
-    rc = rpc_call_sync(rpc, peer, &call);
-    if (rc == 0) {
-        rc = take_reply((Gabion__GetKeyReply *)call.reply, ret_key, msg);
-    } else {
-        errmsg_set(msg, "%s: %s", address, err_text(rc));
-    }
-    rpc_call_clear(&call);
+    gabion__get_key_reply__free_unpacked(reply, NULL);
     return rc;
 }
 
@@ -73,16 +55,14 @@ static int ask_all(struct rpc_client *rpc,
                    struct cipher_key *ret_key,
                    struct errmsg *msg)
 {
-    Gabion__GetKeyRequest request = GABION__GET_KEY_REQUEST__INIT;
+    Gabion__GetKeyRequest request =
+        GET_KEY_REQUEST(.cluster = map->id, .realm = query->realm,
+                        .number = query->number, .knows_generations = true);
     size_t first = (size_t)clock_mono_ms(); /* spreads the load */
     size_t n_refusals = 0;
     bool has_answer = false;
     int rc = -EHOSTUNREACH;
 
-    request.cluster = map->id;
-    request.realm = query->realm;
-    request.number = query->number;
-    request.knows_generations = true;
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node =
             &map->nodes[(first + i) % map->n_nodes];
@@ -121,11 +101,10 @@ int key_client_confirm(struct rpc_client *rpc,
                        uint64_t cluster,
                        const Gabion__DataKey *key)
 {
-    Gabion__GetKeyRequest request = GABION__GET_KEY_REQUEST__INIT;
     struct errmsg msg;
 
-    request.cluster = cluster;
-    request.number = key->number;
-    request.check = key->check;
-    return ask(rpc, node, address, &request, NULL, &msg);
+    return ask(rpc, node, address,
+               &GET_KEY_REQUEST(.cluster = cluster, .number = key->number,
+                                .check = key->check),
+               NULL, &msg);
 }

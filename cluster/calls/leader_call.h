@@ -22,12 +22,16 @@ struct leader_call {
     int64_t attempt_ms;              /* the timeout at each node; 0: a second */
     uint32_t first_node;             /* the presumed leader, or 0 */
     uint32_t *replier; /* may be NULL; set to the node that has replied, or 0 */
-    struct errmsg *msg; /* borrowed, for routes.h; may be NULL */
 
     /* Called before each attempt; returns true to cancel the call. May be NULL.
      */
     bool (*should_abort)(void *context);
     void *context; /* borrowed, for should_abort */
+
+    /* For to_leader(). All are borrowed, and may be NULL. */
+    struct errmsg *msg;
+    const char *unreachable_text; /* the message if no leader replies */
+    const char *denied_text; /* the message if a node rejects the identity */
 };
 
 /* Run the call. On success `*ret_reply` is the leader's reply, which may itself

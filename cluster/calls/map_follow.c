@@ -6,7 +6,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define GRACE_MS 5000 /* allowance for the reply to arrive */
 
@@ -86,9 +86,12 @@ static int ask(struct map_follow *follow,
                const struct cluster_map *known,
                struct cluster_map **ret_newer)
 {
-    Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
     uint32_t wait_ms =
         follow->waits_long ? MAP_FOLLOW_LONG_WAIT_MS : MAP_FOLLOW_WAIT_MS;
+    Gabion__GetMapRequest request =
+        GET_MAP_REQUEST(.protocol = CLUSTER_PROTOCOL, .follows_slots = true,
+                        .cluster = known->id, .known = known->version,
+                        .wait_ms = wait_ms);
     struct rpc_call call = {
         RPC_CALL(rpc_cluster_get_map, &request),
         .lane = RPC_CONTROL,
@@ -100,11 +103,6 @@ static int ask(struct map_follow *follow,
     if (rc != 0) {
         return rc;
     }
-    request.protocol = CLUSTER_PROTOCOL;
-    request.follows_slots = true;
-    request.cluster = known->id;
-    request.known = known->version;
-    request.wait_ms = wait_ms;
     rc = rpc_call_long_poll(follow->rpc, peer, &call, follow->should_abort,
                             follow->context);
     if (rc == 0) {

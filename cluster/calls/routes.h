@@ -24,24 +24,24 @@ struct stub_route to_shard(struct leader_call *call, uint32_t shard);
 #define TO_SHARD(rpc, map, shard, why) \
     to_shard(LEADER_CALL(rpc, map, .msg = (why)), shard)
 
-/* As to_shard(), to the shard of an inode, even if its slot has moved since the
- * map was read. It waits until the lease of a dead mount has expired.
- * Additional error: -ETIMEDOUT a mount does not return its lease */
-struct stub_route to_inode(struct leader_call *call, uint64_t ino);
-#define TO_INODE(rpc, map, ino, why) \
-    to_inode(LEADER_CALL(rpc, map, .msg = (why)), ino)
-
 struct node_call {
     struct rpc_client *rpc; /* borrowed */
     uint64_t cluster;       /* 0: the request names none */
     uint32_t node;
     const char *address; /* borrowed */
     int64_t timeout_ms;
+
+    /* The results of a call that has failed. */
+    bool has_replied; /* the error is that of the node's reply */
+    struct errmsg why;
 };
+#define NODE_CALL(rpc, cluster, node, address, timeout_ms) \
+    ((struct node_call){                                   \
+        rpc, cluster, node, address, timeout_ms, false, { "" } })
 
 /* To one node, in a single attempt. The caller sets the request's shard, if it
- * has one. Errors: those of rpc_client_node() and rpc_call_sync() */
+ * has one. The reply must have the fields `error` and `detail`.
+ * Errors: those of rpc_client_node() and rpc_call_sync() */
 struct stub_route to_node(struct node_call *call);
-#define TO_NODE(rpc, cluster, node, timeout_ms)                             \
-    to_node(&(struct node_call){ rpc, cluster, (node)->id, (node)->address, \
-                                 timeout_ms })
+#define TO_NODE(rpc, cluster, node, timeout_ms) \
+    to_node(&NODE_CALL(rpc, cluster, (node)->id, (node)->address, timeout_ms))

@@ -13,7 +13,7 @@
 #include "common/object/policy.h"
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define MEMBERS_MAX 15u /* of a group */
 
@@ -209,16 +209,14 @@ static int start_query(struct query *query,
     call->done = take_reply;
     call->context = query;
     if (is_of_node) {
-        gabion__node_stats_request__init(&query->node_request);
-        query->node_request.cluster = map->id;
-        query->node_request.callers = true;
+        query->node_request =
+            NODE_STATS_REQUEST(.cluster = map->id, .callers = true);
         call->method = &rpc_block_node_stats;
         call->request = &query->node_request.base;
     } else {
-        gabion__shard_stats_request__init(&query->shard_request);
-        query->shard_request.cluster = map->id;
-        query->shard_request.shard = query->shard;
-        query->shard_request.margin_groups = true;
+        query->shard_request =
+            SHARD_STATS_REQUEST(.cluster = map->id, .shard = query->shard,
+                                .margin_groups = true);
         call->method = &rpc_meta_shard_stats;
         call->request = &query->shard_request.base;
     }

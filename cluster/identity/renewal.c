@@ -5,11 +5,11 @@
 #include <string.h>
 #include <time.h>
 
+#include "cluster/calls/routes.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
 #include "proto/cluster.pb-c.h"
-#include "proto/services.pb-c.h"
 
 #define CALL_MS 5000
 
@@ -55,25 +55,13 @@ static int ask(const struct renewal *renewal,
                const struct cluster_node *node,
                const struct key_request *key)
 {
-    Gabion__RenewRequest request;
-    struct rpc_call call = { RPC_CALL(rpc_cluster_renew, &request),
-                             .lane = RPC_CONTROL,
-                             .deadline_ms = clock_mono_ms() + CALL_MS };
-    const Gabion__RenewReply *reply;
-    struct rpc_peer *peer;
-    int rc = rpc_client_node(renewal->rpc, node->id, node->address, &peer);
+    struct node_call call =
+        NODE_CALL(renewal->rpc, 0, node->id, node->address, CALL_MS);
+    Gabion__RenewReply *reply;
+    int rc = CALL_RENEW(to_node(&call), &reply, .node = renewal->node,
+                        .certificate = stub_text(key_request_text(key)));
 
-    if (rc != 0) {
-        return rc;
-    }
-    gabion__renew_request__init(&request);
-    request.node = renewal->node;
-    request.certificate = strdup(key_request_text(key));
-    rc = request.certificate != NULL ? rpc_call_sync(renewal->rpc, peer, &call)
-                                     : -ENOMEM;
-    free(request.certificate);
-    reply = (const Gabion__RenewReply *)call.reply;
-    if (rc == 0 && reply->error != 0) {
+    if (rc != 0 && call.has_replied) {
         rc = -EPROTO;
     }
     if (rc == 0) {
@@ -82,7 +70,7 @@ static int ask(const struct renewal *renewal,
     if (rc == 0) {
         rc = renewal->keep(renewal->context, key, reply->certificates);
     }
-    rpc_call_clear(&call);
+    gabion__renew_reply__free_unpacked(reply, NULL);
     if (rc != 0 && rc != -ENOSYS) {
         log_debug("certificate renewal failed from=%s error=\"%s\"",
                   node->address, err_text(rc));

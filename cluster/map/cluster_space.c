@@ -7,7 +7,7 @@
 #include "common/clock.h"
 #include "common/sorted.h"
 #include "proto/block.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define QUERY_MS 2000
 
@@ -297,7 +297,7 @@ static void start_query(struct rpc_client *rpc,
                         const struct cluster_map *map,
                         struct query *query)
 {
-    Gabion__NodeStatsRequest request = GABION__NODE_STATS_REQUEST__INIT;
+    Gabion__NodeStatsRequest request = NODE_STATS_REQUEST(.cluster = map->id);
     struct rpc_call *call = &query->call;
     struct rpc_peer *peer;
     int rc = rpc_client_node(rpc, query->space->node,
@@ -308,7 +308,6 @@ static void start_query(struct rpc_client *rpc,
         *query->rc = rc;
         return;
     }
-    request.cluster = map->id;
     call->method = &rpc_block_node_stats;
     call->lane = RPC_CONTROL;
     call->request = &request.base;

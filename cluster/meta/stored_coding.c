@@ -4,22 +4,19 @@
 
 #include "common/object/ec.h"
 #include "common/object/policy.h"
+#include "proto/stubs.pb-c.h"
 
 #define PAGE_EXTENTS 4096u
 
 struct stored_coding stored_coding_begin(const Gabion__Attr *attr,
                                          uint32_t default_policy)
 {
-    struct stored_coding search = {
-        .request = GABION__GET_LAYOUT_REQUEST__INIT,
+    return (struct stored_coding){
+        .request = GET_LAYOUT_REQUEST(.ino = attr->ino, .limit = PAGE_EXTENTS,
+                                      .reads_compressed = true),
         .is_done = !S_ISREG(attr->mode) || attr->policy != 0 || attr->size == 0,
         .current = default_policy,
     };
-
-    search.request.ino = attr->ino;
-    search.request.limit = PAGE_EXTENTS;
-    search.request.reads_compressed = true;
-    return search;
 }
 
 static void add_object(struct stored_coding *search,

@@ -9,7 +9,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define CALL_MS   1000
 #define LEADER_MS 6000 /* longer than an election */
@@ -55,11 +55,10 @@ static void call_all(struct cluster_pause *pause,
                      uint32_t flush_ms,
                      int64_t search_ms)
 {
-    Gabion__PauseRequest request = GABION__PAUSE_REQUEST__INIT;
+    Gabion__PauseRequest request =
+        PAUSE_REQUEST(.pause = pause->id, .flush_ms = flush_ms);
     struct shard_round round = round_of(&request.base, flush_ms + CALL_MS);
 
-    request.pause = pause->id;
-    request.flush_ms = flush_ms;
     round.search_ms = search_ms;
     shard_calls_run(pause->calls, &round);
 }
@@ -174,14 +173,14 @@ static int pause_all(struct cluster_pause *pause,
                      uint32_t limit_ms,
                      struct errmsg *msg)
 {
-    struct polling polling = { .calls = pause->calls,
-                               .request = GABION__PAUSE_REQUEST__INIT };
+    struct polling polling = {
+        .calls = pause->calls,
+        .request = PAUSE_REQUEST(.pause = pause->id, .ms = limit_ms,
+                                 .passes_finishes = true)
+    };
     struct shard_round round = round_of(&polling.request.base, limit_ms);
     int64_t end_ms = clock_mono_ms() + limit_ms;
 
-    polling.request.pause = pause->id;
-    polling.request.ms = limit_ms;
-    polling.request.passes_finishes = true;
     round.prepare = prepare_poll;
     round.context = &polling;
     while (round.attempt_ms > 0) {

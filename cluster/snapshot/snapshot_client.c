@@ -5,12 +5,11 @@
 #include <string.h>
 #include <sys/random.h>
 
-#include "cluster/calls/leader_call.h"
+#include "cluster/calls/routes.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/feature.h"
-#include "proto/services.pb-c.h"
 
 #define LEADER_MS 8000
 
@@ -18,40 +17,24 @@
 #define ATTEMPT_MS 15000
 #define ATTEMPTS   6
 
-/* Complete the call and run it. On success the reply reports no error. */
-static int run(const struct snapshot_client *client,
-               struct leader_call *call,
-               ProtobufCMessage **ret_reply,
-               struct errmsg *msg)
+/* A call to the leader of shard 0, which is presumed to be `leader`. */
+static struct leader_call call_of(const struct snapshot_client *client,
+                                  uint32_t leader,
+                                  struct errmsg *msg)
 {
-    const char *detail;
-    int rc;
-
-    call->rpc = client->rpc;
-    call->map = client->map;
-    call->should_abort = client->should_abort;
-    call->context = client->context;
-    call->deadline_ms =
-        clock_mono_ms() + (call->attempt_ms != 0     ? call->attempt_ms
-                           : client->timeout_ms != 0 ? client->timeout_ms
-                                                     : LEADER_MS);
-    rc = leader_call_run(call, ret_reply);
-    if (rc != 0) {
-        errmsg_set(msg, "%s",
-                   rc == -EHOSTUNREACH
-                       ? "shard 0 has no leader: a quorum of its replicas must "
-                         "be up, see gabion status"
-                   : rc == -EACCES ? "the cluster refuses this identity: only "
-                                     "administrators may manage snapshots"
-                                   : err_text(rc));
-        return rc;
-    }
-    rc = -leader_call_error(*ret_reply, &detail);
-    if (rc != 0) {
-        errmsg_set(msg, "%s", *detail != '\0' ? detail : err_text(rc));
-        protobuf_c_message_free_unpacked(*ret_reply, NULL);
-    }
-    return rc;
+    return (struct leader_call){
+        .rpc = client->rpc,
+        .map = client->map,
+        .timeout_ms = client->timeout_ms != 0 ? client->timeout_ms : LEADER_MS,
+        .first_node = leader,
+        .should_abort = client->should_abort,
+        .context = client->context,
+        .msg = msg,
+        .unreachable_text = "shard 0 has no leader: a quorum of its replicas "
+                            "must be up, see gabion status",
+        .denied_text = "the cluster refuses this identity: only administrators "
+                       "may manage snapshots",
+    };
 }
 
 /* Move the entries of a page to the list. Errors: -ENOMEM, -EIO */
@@ -95,20 +78,15 @@ static int fetch_page(const struct snapshot_client *client,
                       Gabion__ListSnapshotsReply *list,
                       struct errmsg *msg)
 {
-    Gabion__ListSnapshotsRequest request = GABION__LIST_SNAPSHOTS_REQUEST__INIT;
-    struct leader_call call = { RPC_CALL(rpc_meta_list_snapshots, &request),
-                                .first_node = list->leader };
-    ProtobufCMessage *page = NULL;
-    int rc;
+    struct leader_call call = call_of(client, list->leader, msg);
+    Gabion__ListSnapshotsReply *page;
+    int rc = CALL_LIST_SNAPSHOTS(to_leader(&call), &page, .after = list->next,
+                                 .lists_schedules = lists_schedules);
 
-    request.cluster = client->map->id;
-    request.after = list->next;
-    request.lists_schedules = lists_schedules;
-    rc = run(client, &call, &page, msg);
     if (rc == 0) {
-        rc = take_page(list, (Gabion__ListSnapshotsReply *)page);
-        protobuf_c_message_free_unpacked(page, NULL);
+        rc = take_page(list, page);
     }
+    snapshot_list_free(page);
     return rc;
 }
 
@@ -177,12 +155,11 @@ uint64_t snapshot_new_id(void)
 
 /* A change may take long, so an empty page identifies the leader first. */
 static int send_change(const struct snapshot_client *client,
-                       const Gabion__ChangeSnapshotRequest *request,
-                       ProtobufCMessage **ret_reply,
+                       Gabion__ChangeSnapshotRequest *request,
+                       Gabion__ChangeSnapshotReply **ret_reply,
                        struct errmsg *msg)
 {
-    struct leader_call call = { RPC_CALL(rpc_meta_change_snapshot, request),
-                                .attempt_ms = ATTEMPT_MS };
+    struct leader_call call = call_of(client, 0, msg);
 
     for (int i = 0; i < ATTEMPTS; i++) {
         Gabion__ListSnapshotsReply *empty;
@@ -192,8 +169,10 @@ static int send_change(const struct snapshot_client *client,
             return rc;
         }
         call.first_node = empty->leader;
+        call.attempt_ms = ATTEMPT_MS;
+        call.deadline_ms = clock_mono_ms() + ATTEMPT_MS;
         snapshot_list_free(empty);
-        rc = run(client, &call, ret_reply, msg);
+        rc = call_change_snapshot(to_leader(&call), request, ret_reply);
         if (rc != -EHOSTUNREACH || clock_mono_ms() < call.deadline_ms) {
             return rc;
         }
@@ -208,7 +187,6 @@ int snapshot_client_change(const struct snapshot_client *client,
                            Gabion__Snapshot **ret_snapshot,
                            struct errmsg *msg)
 {
-    ProtobufCMessage *message = NULL;
     Gabion__ChangeSnapshotReply *reply;
     int rc;
 
@@ -219,15 +197,13 @@ int snapshot_client_change(const struct snapshot_client *client,
                    FEATURE_LEVEL_HISTORY);
         return -EOPNOTSUPP;
     }
-    request->cluster = client->map->id;
     if (request->action == GABION__SNAPSHOT_ACTION__SNAPSHOT_CREATE) {
         request->id = snapshot_new_id();
     }
-    rc = send_change(client, request, &message, msg);
+    rc = send_change(client, request, &reply, msg);
     if (rc != 0) {
         return rc;
     }
-    reply = (Gabion__ChangeSnapshotReply *)message;
     if (ret_snapshot != NULL && reply->snapshot == NULL) {
         errmsg_set(msg, "the snapshot has been deleted");
         rc = -ENOENT;
@@ -235,6 +211,6 @@ int snapshot_client_change(const struct snapshot_client *client,
         *ret_snapshot = reply->snapshot;
         reply->snapshot = NULL;
     }
-    protobuf_c_message_free_unpacked(message, NULL);
+    gabion__change_snapshot_reply__free_unpacked(reply, NULL);
     return rc;
 }

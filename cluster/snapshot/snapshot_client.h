@@ -7,7 +7,7 @@
 #include "cluster/map/cluster_map.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
-#include "proto/snapshot.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 /* All pointers are borrowed. */
 struct snapshot_client {
@@ -47,6 +47,15 @@ MUST_CHECK int snapshot_client_change(const struct snapshot_client *client,
                                       Gabion__ChangeSnapshotRequest *request,
                                       Gabion__Snapshot **ret_snapshot,
                                       struct errmsg *msg);
+
+/* As snapshot_client_change(), with an action such as SNAPSHOT_DELETE and the
+ * other fields of the request. */
+#define SNAPSHOT_CHANGE(client, verb, msg, ...)                             \
+    snapshot_client_change(                                                 \
+        client,                                                             \
+        &CHANGE_SNAPSHOT_REQUEST(.action = GABION__SNAPSHOT_ACTION__##verb, \
+                                 __VA_ARGS__),                              \
+        NULL, msg)
 
 /* A random number other than 0. */
 uint64_t snapshot_new_id(void);

@@ -6,7 +6,7 @@
 #include "cluster/time/clock_vote.h"
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define NS_PER_MS INT64_C(1000000)
 
@@ -81,12 +81,11 @@ static void run_queries(const struct clock_poll *poll,
                         size_t n)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(poll->rpc);
-    Gabion__NodeStatsRequest request = GABION__NODE_STATS_REQUEST__INIT;
+    Gabion__NodeStatsRequest request =
+        NODE_STATS_REQUEST(.cluster = cluster, .clock_only = true);
     int64_t start_ms = clock_mono_ms();
     struct rpc_peer *peer;
 
-    request.cluster = cluster;
-    request.clock_only = true;
     for (size_t i = 0; i < n && queue != NULL; i++) {
         if (nodes[i].id == poll->self) {
             queries[i].wall = read_own();

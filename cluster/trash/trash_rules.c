@@ -5,10 +5,9 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/calls/routes.h"
 #include "cluster/meta/ino.h"
 #include "cluster/meta/trash_key.h"
-#include "common/clock.h"
-#include "proto/services.pb-c.h"
 
 struct known_rule {
     struct hash_link link;
@@ -68,28 +67,17 @@ static int add(struct trash_rules *rules,
 
 static int fetch(struct trash_rules *rules, uint64_t directory)
 {
-    Gabion__ReadTrashRequest request = GABION__READ_TRASH_REQUEST__INIT;
     struct leader_call call = rules->call;
-    const Gabion__ReadTrashReply *reply;
-    ProtobufCMessage *message;
+    Gabion__ReadTrashReply *reply;
     int rc;
 
-    request.cluster = call.map->id;
-    request.shard = call.map->slot_shard[ino_slot(directory)];
-    request.directory = directory;
-    call.shard = request.shard;
-    call.method = &rpc_meta_read_trash;
-    call.request = &request.base;
-    call.deadline_ms = clock_mono_ms() + rules->timeout_ms;
-    rc = leader_call_checked(&call, &message);
-    if (rc != 0) {
-        return rc;
-    }
-    reply = (const Gabion__ReadTrashReply *)message;
+    call.shard = call.map->slot_shard[ino_slot(directory)];
+    call.timeout_ms = rules->timeout_ms;
+    rc = CALL_READ_TRASH(to_leader(&call), &reply, .directory = directory);
     for (size_t i = 0; rc == 0 && i < reply->n_rule; i++) {
         rc = add(rules, reply->rule[i], reply);
     }
-    protobuf_c_message_free_unpacked(message, NULL);
+    gabion__read_trash_reply__free_unpacked(reply, NULL);
     return rc;
 }
 

@@ -6,46 +6,47 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "cluster/calls/routes.h"
 #include "cluster/meta/ino.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/sorted.h"
-#include "proto/services.pb-c.h"
 #include "proto/wire.h"
 
 #define POLL_US 20000
 
-/* `spec` has the shard, the method, the request and the type of the reply. */
-static int call(struct usage_client *client,
-                struct leader_call spec,
-                void **ret_reply)
+static int send_to_usage(struct stub_route route,
+                         const struct rpc_method *method,
+                         ProtobufCMessage *request,
+                         ProtobufCMessage **ret_reply)
 {
-    ProtobufCMessage *reply = NULL;
+    struct usage_client *client = route.context;
+    uint32_t shard = (uint32_t)route.target;
+    struct stub_route leader = TO_LEADER(
+        client->rpc, client->map, .shard = shard,
+        .timeout_ms = client->timeout_ms, .first_node = client->leaders[shard],
+        .replier = &client->leaders[shard],
+        .should_abort = client->should_abort, .context = client->context);
     int rc;
 
     if (client->map->feature_level < FEATURE_LEVEL_USAGE) {
         return -EOPNOTSUPP;
     }
-    if (clock_mono_ms() < client->down_until_ms[spec.shard]) {
+    if (clock_mono_ms() < client->down_until_ms[shard]) {
         return -EHOSTUNREACH;
     }
-    spec.rpc = client->rpc;
-    spec.map = client->map;
-    spec.deadline_ms = clock_mono_ms() + client->timeout_ms;
-    spec.should_abort = client->should_abort;
-    spec.context = client->context;
-    spec.first_node = client->leaders[spec.shard];
-    spec.replier = &client->leaders[spec.shard];
-    rc = leader_call_checked(&spec, &reply);
+    rc = leader.send(leader, method, request, ret_reply);
     if (rc == -EHOSTUNREACH) {
-        client->down_until_ms[spec.shard] =
-            clock_mono_ms() + client->timeout_ms;
-    }
-    if (rc == 0) {
-        *ret_reply = reply;
+        client->down_until_ms[shard] = clock_mono_ms() + client->timeout_ms;
     }
     return rc;
+}
+
+/* A route that remembers each shard's leader, and which shards are down. */
+static struct stub_route to_usage(struct usage_client *client, uint32_t shard)
+{
+    return (struct stub_route){ send_to_usage, client, shard };
 }
 
 int usage_client_read(struct usage_client *client,
@@ -53,25 +54,14 @@ int usage_client_read(struct usage_client *client,
                       Gabion__UsageRequest *request,
                       Gabion__UsageReply **ret_reply)
 {
-    const struct leader_call spec = {
-        .shard = shard,
-        RPC_CALL(rpc_meta_usage, request),
-    };
-    void *reply;
-    int rc;
+    int rc = call_usage(to_usage(client, shard), request, ret_reply);
 
-    request->cluster = client->map->id;
-    request->shard = shard;
-    rc = call(client, spec, &reply);
-    if (rc != 0) {
-        return rc;
-    }
-    if (((Gabion__UsageReply *)reply)->n_directory != request->n_directory) {
-        protobuf_c_message_free_unpacked(reply, NULL);
+    if (rc == 0 && (*ret_reply)->n_directory != request->n_directory) {
+        gabion__usage_reply__free_unpacked(*ret_reply, NULL);
+        *ret_reply = NULL;
         return -EPROTO;
     }
-    *ret_reply = reply;
-    return 0;
+    return rc;
 }
 
 int usage_client_change(struct usage_client *client,
@@ -79,28 +69,17 @@ int usage_client_change(struct usage_client *client,
                         Gabion__ChangeUsage *op,
                         Gabion__ChangeUsageReply *ret_reply)
 {
-    Gabion__ChangeUsageRequest request = GABION__CHANGE_USAGE_REQUEST__INIT;
-    const struct leader_call spec = {
-        .shard = shard,
-        .method = op != NULL && op->quota != NULL ? &rpc_meta_set_quota
-                                                  : &rpc_meta_change_usage,
-        .request = &request.base,
-    };
-    void *message = NULL;
-    int rc;
+    Gabion__ChangeUsageReply *reply;
+    int rc = op != NULL && op->quota != NULL
+                 ? CALL_SET_QUOTA(to_usage(client, shard), &reply, .op = op)
+                 : CALL_CHANGE_USAGE(to_usage(client, shard), &reply, .op = op);
 
-    request.cluster = client->map->id;
-    request.shard = shard;
-    request.op = op;
-    rc = call(client, spec, &message);
     if (rc == 0 && ret_reply != NULL) {
-        const Gabion__ChangeUsageReply *reply = message;
-
         gabion__change_usage_reply__init(ret_reply);
         ret_reply->n_deliveries = reply->n_deliveries;
         ret_reply->wait_ms = reply->wait_ms;
     }
-    protobuf_c_message_free_unpacked(message, NULL);
+    gabion__change_usage_reply__free_unpacked(reply, NULL);
     return rc;
 }
 
@@ -108,25 +87,20 @@ int usage_client_list_quotas(struct usage_client *client,
                              bool measures,
                              Gabion__ListQuotasReply **ret_reply)
 {
-    Gabion__ListQuotasRequest request = GABION__LIST_QUOTAS_REQUEST__INIT;
-    const struct leader_call spec = {
-        RPC_CALL(rpc_meta_list_quotas, &request),
-    };
+    Gabion__ListQuotasRequest request =
+        LIST_QUOTAS_REQUEST(.measures = measures);
     int64_t deadline_ms = clock_mono_ms() + 2 * client->timeout_ms;
 
-    request.cluster = client->map->id;
-    request.measures = measures;
     while (clock_mono_ms() < deadline_ms) {
-        void *message = NULL;
-        int rc = call(client, spec, &message);
-        Gabion__ListQuotasReply *reply = message;
+        Gabion__ListQuotasReply *reply;
+        int rc = call_list_quotas(to_usage(client, 0), &request, &reply);
 
         if (rc != 0 || !measures || reply->is_measured) {
             *ret_reply = reply;
             return rc;
         }
         request.ticket = reply->ticket;
-        protobuf_c_message_free_unpacked(message, NULL);
+        gabion__list_quotas_reply__free_unpacked(reply, NULL);
         (void)usleep(POLL_US);
     }
     return -ETIMEDOUT;
@@ -143,12 +117,11 @@ static int read_totals(struct usage_client *client,
                        struct usage_total *totals,
                        size_t n)
 {
-    Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
     uint64_t inos[USAGE_DIRECTORIES_MAX];
     Gabion__UsageReply *reply = NULL;
+    Gabion__UsageRequest request = USAGE_REQUEST(.directory = inos);
     int rc;
 
-    request.directory = inos;
     for (size_t i = 0; i < n; i++) {
         if (shard_of(client, totals[i].ino) == shard) {
             inos[request.n_directory++] = totals[i].ino;
@@ -215,15 +188,14 @@ static int add_page(struct usage_client *client,
                     uint64_t directory,
                     struct children *children)
 {
-    Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
     Gabion__UsageReply *reply = NULL;
     size_t first = children->n;
-    int rc;
+    int rc =
+        usage_client_read(client, shard_of(client, directory),
+                          &USAGE_REQUEST(.parent = directory,
+                                         .after = wire_text(children->after)),
+                          &reply);
 
-    request.parent = directory;
-    request.after = wire_text(children->after);
-    rc = usage_client_read(client, shard_of(client, directory), &request,
-                           &reply);
     if (rc == 0) {
         copy_name(children->after, reply->next);
         rc = ARRAY_RESERVE(&children->items, &children->capacity,

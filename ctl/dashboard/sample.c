@@ -7,13 +7,13 @@
 
 #include "cli/admin/mount_list.h"
 #include "cluster/calls/cluster_client.h"
+#include "cluster/calls/routes.h"
 #include "cluster/map/link_faults.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "ctl/dashboard/s3_view.h"
 #include "ctl/status/node_list.h"
 #include "proto/block.pb-c.h"
-#include "proto/services.pb-c.h"
 
 #define TIMEOUT_MS      3000
 #define ELECTION_MS     1000 /* how long an election may delay a sample */
@@ -64,28 +64,19 @@ static struct cluster_map *query_newer_map(const struct sampler *sampler,
                                            uint32_t node,
                                            const char *address)
 {
-    Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
-    struct rpc_call call = { RPC_CALL(rpc_cluster_get_map, &request),
-                             .lane = RPC_CONTROL,
-                             .deadline_ms = clock_mono_ms() + TIMEOUT_MS };
+    struct node_call call =
+        NODE_CALL(sampler->rpc, sampler->map->id, node, address, TIMEOUT_MS);
     struct cluster_map *map = NULL;
-    struct rpc_peer *peer;
+    Gabion__GetMapReply *reply;
+    int rc =
+        CALL_GET_MAP(to_node(&call), &reply, .protocol = CLUSTER_PROTOCOL,
+                     .follows_slots = true, .known = sampler->map->version);
 
-    request.protocol = CLUSTER_PROTOCOL;
-    request.follows_slots = true;
-    request.cluster = sampler->map->id;
-    request.known = sampler->map->version;
-    if (rpc_client_node(sampler->rpc, node, address, &peer) == 0 &&
-        rpc_call_sync(sampler->rpc, peer, &call) == 0) {
-        const Gabion__GetMapReply *reply = (const void *)call.reply;
-        struct errmsg ignored;
-
-        if (reply->map == NULL ||
-            cluster_map_decode(reply->map, &map, &ignored) != 0) {
-            map = NULL;
-        }
+    if (rc != 0 || reply->map == NULL ||
+        cluster_map_decode(reply->map, &map, NULL) != 0) {
+        map = NULL;
     }
-    rpc_call_clear(&call);
+    gabion__get_map_reply__free_unpacked(reply, NULL);
     return map;
 }
 
@@ -179,14 +170,13 @@ static int query_scrub(struct rpc_client *rpc, struct sample *sample)
     const struct cluster_map *map = sample->status.map;
     struct rpc_queue *queue = rpc_client_thread_queue(rpc);
     struct scrub_query *queries = calloc(map->n_nodes, sizeof *queries);
-    Gabion__ScrubRequest request = GABION__SCRUB_REQUEST__INIT;
+    Gabion__ScrubRequest request = SCRUB_REQUEST(.cluster = map->id);
     size_t n_open = 0;
 
     if (queue == NULL || queries == NULL) {
         free(queries);
         return -ENOMEM;
     }
-    request.cluster = map->id;
     for (size_t i = 0; i < map->n_nodes; i++) {
         struct rpc_peer *peer;
 

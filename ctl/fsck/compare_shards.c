@@ -5,11 +5,10 @@
 #include <stdlib.h>
 #include <time.h>
 
+#include "cluster/calls/routes.h"
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
-#include "ctl/util/shard_call.h"
-#include "proto/services.pb-c.h"
 
 #define POLL_NS 20000000
 
@@ -24,33 +23,24 @@ struct comparison {
 /* -------------------------------------------------------------------- lists */
 
 /* Request the page after `after` of the shard's list. The first request makes
- * the shard build the list. Errors: -EPROTO; those of shard_call() */
+ * the shard build the list. Errors: -EPROTO; those of to_shard() */
 static int request_page(const struct comparison *comparison,
                         uint32_t shard,
                         uint64_t after,
                         Gabion__ListCrossingsReply **ret_reply)
 {
-    Gabion__ListCrossingsRequest request = GABION__LIST_CROSSINGS_REQUEST__INIT;
-    ProtobufCMessage *reply;
     struct errmsg why = { "" };
-    int rc;
+    int rc = CALL_LIST_CROSSINGS(
+        TO_SHARD(comparison->rpc, comparison->map, shard, comparison->msg),
+        ret_reply, .listing = comparison->listing, .after = after);
 
-    request.cluster = comparison->map->id;
-    request.shard = shard;
-    request.listing = comparison->listing;
-    request.after = after;
-    rc = shard_call(comparison->rpc, comparison->map,
-                    &(struct call_spec){
-                        shard, RPC_CALL(rpc_meta_list_crossings, &request) },
-                    &reply, comparison->msg);
     if (rc != 0) {
         return rc;
     }
-    *ret_reply = (Gabion__ListCrossingsReply *)reply;
     if (validate_crossings(*ret_reply, after, &why) != 0) {
         errmsg_set(comparison->msg, "shard %" PRIu32 ": invalid reply: %s",
                    shard, why.text);
-        protobuf_c_message_free_unpacked(reply, NULL);
+        gabion__list_crossings_reply__free_unpacked(*ret_reply, NULL);
         return -EPROTO;
     }
     return 0;
@@ -138,22 +128,14 @@ static int take_lists(const struct comparison *comparison)
 static int take_inode(const struct comparison *comparison, uint64_t ino)
 {
     uint32_t shard = comparison->map->slot_shard[ino_slot(ino)];
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
-    const Gabion__AttrReply *reply;
-    ProtobufCMessage *message;
-    int rc;
+    Gabion__AttrReply *reply;
+    int rc = CALL_GET_ATTR(
+        TO_SHARD(comparison->rpc, comparison->map, shard, comparison->msg),
+        &reply, .ino = ino);
 
-    request.cluster = comparison->map->id;
-    request.shard = shard;
-    request.ino = ino;
-    rc = shard_call(
-        comparison->rpc, comparison->map,
-        &(struct call_spec){ shard, RPC_CALL(rpc_meta_get_attr, &request) },
-        &message, comparison->msg);
     if (rc != 0) {
         return rc == -ENOENT ? 0 : rc;
     }
-    reply = (const Gabion__AttrReply *)message;
     if (reply->attr != NULL && reply->attr->ino == ino) {
         rc = crossings_add_attr(comparison->crossings, reply->attr);
     } else {
@@ -162,7 +144,7 @@ static int take_inode(const struct comparison *comparison, uint64_t ino)
                    ino);
         rc = -EPROTO;
     }
-    protobuf_c_message_free_unpacked(message, NULL);
+    gabion__attr_reply__free_unpacked(reply, NULL);
     return rc;
 }
 

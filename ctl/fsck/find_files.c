@@ -5,14 +5,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/calls/routes.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "common/feature.h"
 #include "common/sorted.h"
-#include "ctl/util/shard_call.h"
-#include "proto/services.pb-c.h"
 
 /* The most ancestors that are followed, in case they form a cycle. */
 #define DEPTH_MAX 4096u
@@ -76,27 +75,35 @@ static int reject_reply(struct finder *finder,
     return -EPROTO;
 }
 
-/* Like shard_call(), but skips shards that keep timing out. */
-static int call_shard(struct finder *finder,
-                      const struct call_spec *spec,
-                      ProtobufCMessage **ret_reply)
+/* Like to_shard(), but skips shards that keep timing out. */
+static int send_unless_down(struct stub_route route,
+                            const struct rpc_method *method,
+                            ProtobufCMessage *request,
+                            ProtobufCMessage **ret_reply)
 {
+    struct finder *finder = route.context;
+    uint32_t shard = (uint32_t)route.target;
+    struct stub_route leader =
+        TO_SHARD(finder->rpc, finder->map, shard, &finder->why);
     unsigned *n_timeouts;
     int rc = -EHOSTUNREACH;
 
-    if (spec->shard >= finder->map->n_shards) {
+    if (shard >= finder->map->n_shards) {
         errmsg_set(&finder->why,
-                   "an object id refers to nonexistent shard %" PRIu32,
-                   spec->shard);
+                   "an object id refers to nonexistent shard %" PRIu32, shard);
         return -EPROTO;
     }
-    n_timeouts = &finder->n_timeouts[spec->shard];
+    n_timeouts = &finder->n_timeouts[shard];
     if (*n_timeouts < TIMEOUTS_MAX) {
-        rc =
-            shard_call(finder->rpc, finder->map, spec, ret_reply, &finder->why);
+        rc = leader.send(leader, method, request, ret_reply);
         *n_timeouts = rc == -EHOSTUNREACH ? *n_timeouts + 1 : 0;
     }
     return rc;
+}
+
+static struct stub_route route_of(struct finder *finder, uint32_t shard)
+{
+    return (struct stub_route){ send_unless_down, finder, shard };
 }
 
 /* ----------------------------------------------------------------- extents */
@@ -148,9 +155,11 @@ static int find_extents(struct finder *finder,
                         const struct damaged_object *objects,
                         size_t n)
 {
-    Gabion__FindExtentsRequest request = GABION__FIND_EXTENTS_REQUEST__INIT;
     uint8_t ids[FIND_MAX][OBJECT_ID_SIZE];
     ProtobufCBinaryData pointers[FIND_MAX];
+    Gabion__FindExtentsRequest request =
+        FIND_EXTENTS_REQUEST(.object = pointers, .n_object = n,
+                             .in_history = finder->in_history);
     struct errmsg why = { "" };
     bool is_end = false;
     int rc = 0;
@@ -159,30 +168,20 @@ static int find_extents(struct finder *finder,
         object_id_encode(&objects[i].id, ids[i]);
         pointers[i] = (ProtobufCBinaryData){ OBJECT_ID_SIZE, ids[i] };
     }
-    request.cluster = finder->map->id;
-    request.shard = shard;
-    request.object = pointers;
-    request.n_object = n;
-    request.in_history = finder->in_history;
     while (rc == 0 && !is_end) {
-        ProtobufCMessage *message;
-        const Gabion__FindExtentsReply *reply;
+        Gabion__FindExtentsReply *reply;
 
-        rc = call_shard(finder,
-                        &(struct call_spec){
-                            shard, RPC_CALL(rpc_meta_find_extents, &request) },
-                        &message);
+        rc = call_find_extents(route_of(finder, shard), &request, &reply);
         if (rc != 0) {
             return rc;
         }
-        reply = (const Gabion__FindExtentsReply *)message;
         rc = validate_found_extents(&request, reply, &why) != 0
                  ? reject_reply(finder, shard, &why)
                  : take_extents(finder, objects, reply);
         is_end = reply->end;
         request.ino = reply->ino;
         request.offset = reply->offset;
-        protobuf_c_message_free_unpacked(message, NULL);
+        gabion__find_extents_reply__free_unpacked(reply, NULL);
     }
     return rc;
 }
@@ -230,25 +229,16 @@ static const char *cache_path(struct finder *finder, uint64_t ino, char *path)
  */
 static int get_parent(struct finder *finder, uint64_t ino, uint64_t *ret_parent)
 {
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
-    const Gabion__AttrReply *reply;
-    ProtobufCMessage *message;
-    int rc;
+    Gabion__AttrReply *reply;
+    int rc =
+        CALL_GET_ATTR(route_of(finder, finder->map->slot_shard[ino_slot(ino)]),
+                      &reply, .ino = ino, .snapshot = finder->snapshot);
 
-    request.cluster = finder->map->id;
-    request.shard = finder->map->slot_shard[ino_slot(ino)];
-    request.ino = ino;
-    request.snapshot = finder->snapshot;
-    rc = call_shard(finder,
-                    &(struct call_spec){
-                        request.shard, RPC_CALL(rpc_meta_get_attr, &request) },
-                    &message);
     if (rc != 0) {
         return rc == -EXDEV ? -ENOENT : rc;
     }
-    reply = (const Gabion__AttrReply *)message;
     *ret_parent = reply->attr != NULL ? reply->attr->parent : 0;
-    protobuf_c_message_free_unpacked(message, NULL);
+    gabion__attr_reply__free_unpacked(reply, NULL);
     return *ret_parent != 0 && *ret_parent <= INT64_MAX ? 0 : -ENOENT;
 }
 
@@ -288,37 +278,30 @@ static int get_name(struct finder *finder,
                     uint64_t ino,
                     const char **ret_path)
 {
-    Gabion__ReadDirRequest request = GABION__READ_DIR_REQUEST__INIT;
+    Gabion__ReadDirRequest request =
+        READ_DIR_REQUEST(.ino = parent, .snapshot = finder->snapshot,
+                         .limit = ENTRIES);
     const char *parent_path = find_known(finder, parent);
     bool is_end = false;
     int rc = 0;
 
-    request.cluster = finder->map->id;
-    request.shard = finder->map->slot_shard[ino_slot(parent)];
-    request.ino = parent;
-    request.snapshot = finder->snapshot;
-    request.limit = ENTRIES;
     *ret_path = NULL;
     while (rc == 0 && !is_end && *ret_path == NULL) {
-        const Gabion__ReadDirReply *reply;
-        ProtobufCMessage *message;
+        Gabion__ReadDirReply *reply;
 
-        rc = call_shard(
-            finder,
-            &(struct call_spec){ request.shard,
-                                 RPC_CALL(rpc_meta_read_dir, &request) },
-            &message);
+        rc = call_read_dir(
+            route_of(finder, finder->map->slot_shard[ino_slot(parent)]),
+            &request, &reply);
         if (rc != 0) {
             return rc;
         }
-        reply = (const Gabion__ReadDirReply *)message;
         rc = take_entries(finder, reply, parent_path, ino, ret_path);
         is_end = reply->end || reply->n_entry == 0 ||
                  reply->entry[reply->n_entry - 1]->cookie <= request.after;
         if (!is_end) {
             request.after = reply->entry[reply->n_entry - 1]->cookie;
         }
-        protobuf_c_message_free_unpacked(message, NULL);
+        gabion__read_dir_reply__free_unpacked(reply, NULL);
     }
     return rc != 0 || *ret_path != NULL ? rc : -ENOENT;
 }
@@ -388,30 +371,22 @@ static int find_names(struct finder *finder,
                       uint64_t *inos,
                       size_t n)
 {
-    Gabion__FindNamesRequest request = GABION__FIND_NAMES_REQUEST__INIT;
+    Gabion__FindNamesRequest request =
+        FIND_NAMES_REQUEST(.ino = inos, .snapshot = finder->snapshot,
+                           .n_ino = n);
     uint8_t name[NAME_LENGTH_MAX];
     struct errmsg why = { "" };
     bool is_end = false;
     int rc = 0;
 
-    request.cluster = finder->map->id;
-    request.shard = shard;
-    request.ino = inos;
-    request.snapshot = finder->snapshot;
-    request.n_ino = n;
     request.name.data = name;
     while (rc == 0 && !is_end) {
-        const Gabion__FindNamesReply *reply;
-        ProtobufCMessage *message;
+        Gabion__FindNamesReply *reply;
 
-        rc = call_shard(finder,
-                        &(struct call_spec){
-                            shard, RPC_CALL(rpc_meta_find_names, &request) },
-                        &message);
+        rc = call_find_names(route_of(finder, shard), &request, &reply);
         if (rc != 0) {
             return rc;
         }
-        reply = (const Gabion__FindNamesReply *)message;
         if (validate_found_names(&request, reply, &why) != 0 ||
             reply->name.len > sizeof name) {
             rc = reject_reply(finder, shard, &why);
@@ -423,7 +398,7 @@ static int find_names(struct finder *finder,
             memcpy(name, reply->name.data != NULL ? reply->name.data : name,
                    reply->name.len);
         }
-        protobuf_c_message_free_unpacked(message, NULL);
+        gabion__find_names_reply__free_unpacked(reply, NULL);
     }
     return rc;
 }

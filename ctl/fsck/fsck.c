@@ -6,70 +6,39 @@
 
 #include "cli/admin/newest_map.h"
 #include "cli/output/json.h"
+#include "cluster/calls/routes.h"
 #include "common/err.h"
 #include "ctl/fsck/compare_shards.h"
 #include "ctl/fsck/fsck_data.h"
 #include "ctl/fsck/usage_audit.h"
-#include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
 
 #define POLL_NS 100000000
 
 /* The most cross-shard errors that are described, as for each shard. */
 #define DESCRIBED_MAX 100u
 
-/* Start or poll a check (CheckShardRequest.check). On success the caller frees
- * the reply, which may itself report an error. */
-static int ask(struct rpc_client *rpc,
-               const struct cluster_map *map,
-               const struct cluster_shard *shard,
-               const struct cluster_node *node,
-               uint64_t check,
-               Gabion__CheckShardReply **ret_reply)
-{
-    Gabion__CheckShardRequest request = GABION__CHECK_SHARD_REQUEST__INIT;
-    ProtobufCMessage *reply = NULL;
-    int rc;
-
-    request.cluster = map->id;
-    request.shard = shard->id;
-    request.check = check;
-    rc = node_call(
-        rpc, node,
-        &(struct call_spec){ RPC_CALL(rpc_meta_check_shard, &request) },
-        &reply);
-    *ret_reply = (Gabion__CheckShardReply *)reply;
-    return rc;
-}
-
 /* Begin a check and wait for its end. If the node restarts meanwhile, the check
  * is started again. */
-static int check_shard(struct rpc_client *rpc,
-                       const struct cluster_map *map,
-                       const struct cluster_shard *shard,
-                       const struct cluster_node *node,
+static int check_shard(struct node_call *call,
+                       uint32_t shard,
                        Gabion__CheckShardReply **ret_reply)
 {
     const struct timespec pause = { .tv_nsec = POLL_NS };
     uint64_t check = 0;
 
     for (;;) {
-        Gabion__CheckShardReply *reply;
-        int rc = ask(rpc, map, shard, node, check, &reply);
+        int rc = CALL_CHECK_SHARD(to_node(call), ret_reply, .shard = shard,
+                                  .check = check);
 
-        if (rc != 0) {
-            return rc;
-        }
-        if (reply->error == ESTALE && check != 0) {
+        if (rc == -ESTALE && check != 0) {
             check = 0;
-        } else if (reply->error != 0 || reply->done) {
-            *ret_reply = reply;
-            return 0;
+        } else if (rc != 0 || (*ret_reply)->done) {
+            return rc;
         } else {
-            check = reply->check;
+            check = (*ret_reply)->check;
         }
-        gabion__check_shard_reply__free_unpacked(reply, NULL);
+        gabion__check_shard_reply__free_unpacked(*ret_reply, NULL);
         (void)nanosleep(&pause, NULL);
     }
 }
@@ -146,28 +115,24 @@ static enum fsck_result result_of(const struct outcome *outcome)
 /* -------------------------------------------------------------- each shard */
 
 /* Have a replica check its database: the preferred leader's, or the next one
- * that is reachable and has its database open. `*ret_node`: which one. */
+ * that is reachable and has its database open. `*ret_call` is the last call. */
 static int check_any(struct rpc_client *rpc,
                      const struct cluster_map *map,
                      const struct cluster_shard *shard,
-                     uint32_t *ret_node,
+                     struct node_call *ret_call,
                      Gabion__CheckShardReply **ret_reply)
 {
     int rc = -EHOSTUNREACH;
 
     for (size_t i = 0; i < shard->n_replicas; i++) {
-        Gabion__CheckShardReply *reply;
+        const struct cluster_node *node =
+            cluster_map_node(map, shard->replicas[i]);
 
-        *ret_node = shard->replicas[i];
-        rc = check_shard(rpc, map, shard, cluster_map_node(map, *ret_node),
-                         &reply);
-        if (rc == 0 && ((reply->error != EREMCHG && reply->error != EAGAIN) ||
-                        i + 1 == shard->n_replicas)) {
-            *ret_reply = reply;
-            return 0;
-        }
-        if (rc == 0) {
-            gabion__check_shard_reply__free_unpacked(reply, NULL);
+        *ret_call =
+            NODE_CALL(rpc, map->id, node->id, node->address, ROUTE_COMMAND_MS);
+        rc = check_shard(ret_call, shard->id, ret_reply);
+        if (ret_call->has_replied && rc != -EREMCHG && rc != -EAGAIN) {
+            break;
         }
     }
     return rc;
@@ -182,16 +147,13 @@ static enum fsck_result fsck_shard(struct rpc_client *rpc,
 {
     struct outcome outcome = { .failure = NULL };
     Gabion__CheckShardReply *reply = NULL;
-    uint32_t node = 0;
-    int rc = check_any(rpc, map, shard, &node, &reply);
+    struct node_call call = { 0 };
+    int rc = check_any(rpc, map, shard, &call, &reply);
 
-    if (rc != 0) {
-        outcome.failure = err_text(rc);
-    } else if (reply->error == EBUSY) {
+    if (rc == -EBUSY) {
         outcome.failure = "slots are moving to or from it; check again later";
-    } else if (reply->error != 0) {
-        outcome.failure =
-            *reply->detail != '\0' ? reply->detail : err_text(reply->error);
+    } else if (rc != 0) {
+        outcome.failure = call.why.text;
     } else {
         outcome.n_findings = reply->n_findings;
         outcome.texts = reply->finding;
@@ -199,18 +161,16 @@ static enum fsck_result fsck_shard(struct rpc_client *rpc,
     }
     if (text != NULL) {
         (void)fprintf(text, "shard %" PRIu32 " on node %" PRIu32 ": ",
-                      shard->id, node);
+                      shard->id, call.node);
         print_outcome(&outcome, text);
     } else {
         json_t *object = json_pack("{s:o, s:o}", "shard", json_uint(shard->id),
-                                   "node", json_uint(node));
+                                   "node", json_uint(call.node));
 
         put_outcome(&outcome, &object);
         json_append(shards, object);
     }
-    if (reply != NULL) {
-        gabion__check_shard_reply__free_unpacked(reply, NULL);
-    }
+    gabion__check_shard_reply__free_unpacked(reply, NULL);
     return result_of(&outcome);
 }
 

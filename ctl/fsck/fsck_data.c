@@ -9,6 +9,7 @@
 #include "cli/admin/newest_map.h"
 #include "cli/output/size_text.h"
 #include "cluster/calls/block_client.h"
+#include "cluster/calls/routes.h"
 #include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "common/clock.h"
@@ -19,9 +20,7 @@
 #include "ctl/fsck/page_check.h"
 #include "ctl/fsck/quick_check.h"
 #include "ctl/status/status.h"
-#include "ctl/util/shard_call.h"
 #include "proto/block.pb-c.h"
-#include "proto/services.pb-c.h"
 
 #define PAGE 1024u /* objects that are checked together; at most FIND_MAX */
 
@@ -103,29 +102,22 @@ static int list_page(struct fsck *fsck,
                      const struct object_id *after,
                      bool *ret_is_end)
 {
-    Gabion__ListObjectsRequest request = GABION__LIST_OBJECTS_REQUEST__INIT;
-    const Gabion__ListObjectsReply *reply;
+    Gabion__ListObjectsRequest request =
+        LIST_OBJECTS_REQUEST(.limit = PAGE, .with_borrowed = true);
+    Gabion__ListObjectsReply *reply;
     uint8_t id[OBJECT_ID_SIZE];
     struct errmsg why = { "" };
-    ProtobufCMessage *message;
     int rc;
 
-    request.cluster = fsck->map->id;
-    request.shard = shard;
-    request.limit = PAGE;
-    request.with_borrowed = true;
     if (after != NULL) {
         object_id_encode(after, id);
         request.after = (ProtobufCBinaryData){ sizeof id, id };
     }
-    rc = shard_call(
-        fsck->rpc, fsck->map,
-        &(struct call_spec){ shard, RPC_CALL(rpc_meta_list_objects, &request) },
-        &message, &fsck->msg);
+    rc = call_list_objects(TO_SHARD(fsck->rpc, fsck->map, shard, &fsck->msg),
+                           &request, &reply);
     if (rc != 0) {
         return rc;
     }
-    reply = (const Gabion__ListObjectsReply *)message;
     if (validate_objects_list(reply, after, &why) != 0 ||
         reply->n_object > PAGE) {
         errmsg_set(&fsck->msg, "shard %" PRIu32 ": invalid reply: %s", shard,
@@ -141,7 +133,7 @@ static int list_page(struct fsck *fsck,
         };
     }
     *ret_is_end = reply->end;
-    protobuf_c_message_free_unpacked(message, NULL);
+    gabion__list_objects_reply__free_unpacked(reply, NULL);
     return rc;
 }
 
@@ -246,23 +238,20 @@ static int recheck(struct fsck *fsck, uint32_t shard, bool *ret_any)
  * find it. */
 static void report_block(const struct fsck *fsck, const struct bad_block *block)
 {
-    Gabion__VerifyBlockRequest request = GABION__VERIFY_BLOCK_REQUEST__INIT;
     Gabion__BlockKey key = GABION__BLOCK_KEY__INIT;
     uint8_t id[OBJECT_ID_SIZE];
     const struct cluster_node *node = cluster_map_node(fsck->map, block->node);
-    ProtobufCMessage *reply;
 
     object_id_encode(&block->key.object, id);
     key.object = (ProtobufCBinaryData){ sizeof id, id };
     key.stripe = block->key.stripe;
     key.index = block->key.index;
-    request.cluster = fsck->map->id;
-    request.key = &key;
-    if (node != NULL && node_call(fsck->rpc, node,
-                                  &(struct call_spec){ RPC_CALL(
-                                      rpc_block_verify_block, &request) },
-                                  &reply) == 0) {
-        protobuf_c_message_free_unpacked(reply, NULL);
+    if (node != NULL) {
+        int rc = CALL_VERIFY_BLOCK(
+            TO_NODE(fsck->rpc, fsck->map->id, node, ROUTE_COMMAND_MS), NULL,
+            .key = &key);
+
+        (void)rc; /* the next scrub finds the block anyway */
     }
 }
 

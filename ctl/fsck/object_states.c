@@ -4,20 +4,15 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "ctl/util/shard_call.h"
-#include "proto/services.pb-c.h"
+#include "cluster/calls/routes.h"
 
 /* A borrower reports whether it uses an object under any loan number. */
 #define ANY_LOAN 1u
 
 static int call(const struct object_states *query,
-                ProtobufCMessage **ret_reply,
+                Gabion__JudgeObjectsReply **ret_reply,
                 struct errmsg *msg)
 {
-    Gabion__JudgeObjectsRequest request = GABION__JUDGE_OBJECTS_REQUEST__INIT;
-    const struct call_spec spec = {
-        query->shard, RPC_CALL(rpc_meta_judge_objects, &request)
-    };
     Gabion__HeldObject held[CLASSIFY_OBJECTS_MAX];
     Gabion__HeldObject *pointers[CLASSIFY_OBJECTS_MAX];
     uint8_t ids[CLASSIFY_OBJECTS_MAX][OBJECT_ID_SIZE];
@@ -36,30 +31,25 @@ static int call(const struct object_states *query,
         }
         pointers[i] = &held[i];
     }
-    request.cluster = query->map->id;
-    request.shard = query->shard;
-    request.object = pointers;
-    request.n_object = query->n;
-    request.checks_loans = query->checks_loans;
-    request.borrower = query->borrower;
-    return shard_call(query->rpc, query->map, &spec, ret_reply, msg);
+    return CALL_JUDGE_OBJECTS(
+        TO_SHARD(query->rpc, query->map, query->shard, msg), ret_reply,
+        .object = pointers, .n_object = query->n,
+        .checks_loans = query->checks_loans, .borrower = query->borrower);
 }
 
 int object_states_query(const struct object_states *query, struct errmsg *msg)
 {
-    const Gabion__JudgeObjectsReply *reply;
+    Gabion__JudgeObjectsReply *reply;
     struct errmsg why = { "" };
-    ProtobufCMessage *message;
     int rc;
 
     if (query->n == 0) {
         return 0;
     }
-    rc = call(query, &message, msg);
+    rc = call(query, &reply, msg);
     if (rc != 0) {
         return rc;
     }
-    reply = (const Gabion__JudgeObjectsReply *)message;
     if (validate_classify_reply(reply, query->n, &why) != 0) {
         errmsg_set(msg, "shard %" PRIu32 ": invalid reply: %s", query->shard,
                    why.text);
@@ -75,6 +65,6 @@ int object_states_query(const struct object_states *query, struct errmsg *msg)
                                                    : object->is_referenced;
         }
     }
-    protobuf_c_message_free_unpacked(message, NULL);
+    gabion__judge_objects_reply__free_unpacked(reply, NULL);
     return rc;
 }

@@ -22,6 +22,6 @@ struct object_states {
  * the shard. With `checks_loans`, also set `is_lent`. An owner of release 0.3
  * or older is assumed to have lent its live objects.
  *
- * Errors, described in `msg`: -EPROTO; those of shard_call() */
+ * Errors, described in `msg`: -EPROTO; those of to_shard() */
 MUST_CHECK int object_states_query(const struct object_states *query,
                                    struct errmsg *msg);

@@ -2,9 +2,8 @@
 
 #include <assert.h>
 
-#include "ctl/util/shard_call.h"
+#include "cluster/calls/routes.h"
 #include "proto/block.pb-c.h"
-#include "proto/services.pb-c.h"
 
 /* One request, which is sent to all nodes. */
 struct query {
@@ -22,11 +21,8 @@ static void fill(struct query *query,
                  size_t n)
 {
     query->request =
-        (Gabion__CheckObjectsRequest)GABION__CHECK_OBJECTS_REQUEST__INIT;
-    query->request.cluster = map->id;
-    query->request.layout = map->layout;
-    query->request.object = query->pointers;
-    query->request.n_object = n;
+        CHECK_OBJECTS_REQUEST(.cluster = map->id, .layout = map->layout,
+                              .object = query->pointers, .n_object = n);
     for (size_t i = 0; i < n; i++) {
         const struct object_info *info = &objects[i].info;
         Gabion__StoredObject *object = &query->objects[i];
@@ -48,22 +44,16 @@ static bool query_node(struct query *query,
                        struct rpc_client *rpc,
                        const struct cluster_node *node)
 {
-    const Gabion__CheckObjectsReply *reply;
-    ProtobufCMessage *message;
-    bool is_good;
+    Gabion__CheckObjectsReply *reply;
+    int rc = call_check_objects(
+        TO_NODE(rpc, query->request.cluster, node, ROUTE_COMMAND_MS),
+        &query->request, &reply);
+    bool is_good = rc == 0 && reply->n_held == query->request.n_object;
 
-    if (node_call(rpc, node,
-                  &(struct call_spec){
-                      RPC_CALL(rpc_block_check_objects, &query->request) },
-                  &message) != 0) {
-        return false;
-    }
-    reply = (const Gabion__CheckObjectsReply *)message;
-    is_good = reply->error == 0 && reply->n_held == query->request.n_object;
     for (size_t i = 0; is_good && i < reply->n_held; i++) {
         query->found[i] |= reply->held[i];
     }
-    protobuf_c_message_free_unpacked(message, NULL);
+    gabion__check_objects_reply__free_unpacked(reply, NULL);
     return is_good;
 }
 

@@ -3,12 +3,11 @@
 #include <assert.h>
 #include <time.h>
 
+#include "cluster/calls/routes.h"
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
-#include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
 
 #define POLL_NS 100000000
 
@@ -31,24 +30,12 @@ static Gabion__CompareReplicasReply *query(const struct scope *scope,
                                            uint32_t shard,
                                            bool begin)
 {
-    Gabion__CompareReplicasRequest request =
-        GABION__COMPARE_REPLICAS_REQUEST__INIT;
-    const struct call_spec spec = {
-        RPC_CALL(rpc_meta_compare_replicas, &request),
-    };
     Gabion__CompareReplicasReply *reply;
-    ProtobufCMessage *message;
 
-    request.cluster = scope->map->id;
-    request.shard = shard;
-    request.begin = begin;
     if (node == NULL || !scope->is_up[node - scope->map->nodes] ||
-        node_call(scope->rpc, node, &spec, &message) != 0) {
-        return NULL;
-    }
-    reply = (Gabion__CompareReplicasReply *)message;
-    if (reply->error != 0) {
-        gabion__compare_replicas_reply__free_unpacked(reply, NULL);
+        CALL_COMPARE_REPLICAS(
+            TO_NODE(scope->rpc, scope->map->id, node, ROUTE_COMMAND_MS), &reply,
+            .shard = shard, .begin = begin) != 0) {
         return NULL;
     }
     return reply;

@@ -1,6 +1,7 @@
 #include "ctl/fsck/usage_audit.h"
 
 #include "cluster/usage/usage_client.h"
+#include "proto/stubs.pb-c.h"
 
 #define TIMEOUT_MS 3000
 
@@ -17,11 +18,10 @@ static bool run_round(struct usage_client *client, struct audit *audit)
 
     for (uint32_t shard = 0; is_at_rest && shard < client->map->n_shards;
          shard++) {
-        Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
         Gabion__UsageReply *reply = NULL;
 
-        request.audits = true;
-        if (usage_client_read(client, shard, &request, &reply) != 0) {
+        if (usage_client_read(client, shard, &USAGE_REQUEST(.audits = true),
+                              &reply) != 0) {
             return false;
         }
         is_at_rest = reply->applied != 0;

@@ -6,14 +6,13 @@
 #include <time.h>
 
 #include "cli/admin/newest_map.h"
+#include "cluster/calls/routes.h"
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/terminal/progress.h"
 #include "ctl/status/status.h"
-#include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
 
 #define STATS_TIMEOUT_MS 3000
 #define POLL_NS          500000000
@@ -41,22 +40,15 @@ static void request_pass(struct waiter *waiter,
                          const struct shard_status *shard)
 {
     struct pass_request *pending = &waiter->requests[shard->id];
-    Gabion__RepairRequest request = GABION__REPAIR_REQUEST__INIT;
-    ProtobufCMessage *reply;
+    Gabion__RepairReply *reply;
 
     if (shard->leader == NULL || shard->leader->term == pending->term) {
         return;
     }
-    request.cluster = waiter->map->id;
-    request.shard = shard->id;
-    if (shard_call(waiter->rpc, waiter->map,
-                   &(struct call_spec){ shard->id,
-                                        RPC_CALL(rpc_meta_repair, &request) },
-                   &reply, NULL) == 0) {
-        *pending =
-            (struct pass_request){ shard->leader->term,
-                                   ((const Gabion__RepairReply *)reply)->pass };
-        protobuf_c_message_free_unpacked(reply, NULL);
+    if (call_repair(TO_SHARD(waiter->rpc, waiter->map, shard->id, NULL),
+                    &REPAIR_REQUEST(), &reply) == 0) {
+        *pending = (struct pass_request){ shard->leader->term, reply->pass };
+        gabion__repair_reply__free_unpacked(reply, NULL);
     }
 }
 

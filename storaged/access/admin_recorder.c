@@ -6,14 +6,12 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/calls/leader_call.h"
+#include "cluster/calls/routes.h"
 #include "cluster/map/cluster_admins.h"
-#include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
 #include "storaged/state/map_tracker.h"
 
 #define WAITING_MAX 64u
@@ -80,24 +78,17 @@ static int call_leader(struct admin_recorder *recorder,
                        const struct cluster_map *map,
                        struct cluster_admin *admin)
 {
-    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
     Gabion__ChangeIdentity change = GABION__CHANGE_IDENTITY__INIT;
     Gabion__AdminIdentity identity = cluster_admins_message(admin);
-    const struct leader_call call = {
-        .rpc = recorder->rpc,
-        .map = map,
-        RPC_CALL(rpc_cluster_administer, &request),
-        .deadline_ms = clock_mono_ms() + CALL_MS,
-        .should_abort = should_abort,
-        .context = &recorder->worker,
-    };
+    struct stub_route leader =
+        TO_LEADER(recorder->rpc, map, .timeout_ms = CALL_MS,
+                  .should_abort = should_abort, .context = &recorder->worker);
 
     change.action = GABION__IDENTITY_ACTION__IDENTITY_RECORD;
     change.identity = &identity;
-    request.cluster = map->id;
-    request.body_case = GABION__ADMINISTER_REQUEST__BODY_IDENTITY;
-    request.identity = &change;
-    return leader_call_checked(&call, NULL);
+    return CALL_ADMINISTER(
+        leader, NULL, .body_case = GABION__ADMINISTER_REQUEST__BODY_IDENTITY,
+        .identity = &change);
 }
 
 static int record(struct admin_recorder *recorder, struct cluster_admin *admin)

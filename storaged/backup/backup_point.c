@@ -7,7 +7,7 @@
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/raft.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define CALL_MS 4000
 
@@ -24,10 +24,9 @@ static ProtobufCMessage *prepare_copy(void *context, uint32_t shard)
     const Gabion__PauseReply *paused =
         (const Gabion__PauseReply *)point->calls.results[shard].reply;
 
-    gabion__fetch_database_request__init(&point->request);
-    point->request.cluster = point->calls.map->id;
-    point->request.group = shard;
-    point->request.applied_min = paused->applied;
+    point->request =
+        FETCH_DATABASE_REQUEST(.cluster = point->calls.map->id, .group = shard,
+                               .applied_min = paused->applied);
     return &point->request.base;
 }
 

@@ -6,7 +6,7 @@
 #include "common/clock.h"
 #include "common/thread/worker.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define HOLD_MS  15000
 #define RENEW_MS 3000
@@ -33,11 +33,10 @@ static void start_calls(struct legacy_hold *hold,
                         struct rpc_queue *queue,
                         const struct cluster_shard *shard)
 {
-    Gabion__PauseRequest request = GABION__PAUSE_REQUEST__INIT;
+    Gabion__PauseRequest request =
+        PAUSE_REQUEST(.cluster = hold->map->id, .shard = shard->id,
+                      .hold_garbage_ms = hold->hold_ms);
 
-    request.cluster = hold->map->id;
-    request.shard = shard->id;
-    request.hold_garbage_ms = hold->hold_ms;
     for (size_t i = 0; i < shard->n_replicas; i++) {
         const struct cluster_node *node =
             cluster_map_node(hold->map, shard->replicas[i]);

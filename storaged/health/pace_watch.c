@@ -14,7 +14,7 @@
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc_address.h"
 #include "common/thread/worker.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/health/pace_peers.h"
 
 #define SAMPLE_MS 500
@@ -246,12 +246,13 @@ void pace_watch_bind(struct pace_watch *watch, struct rpc_bindings *bindings)
 static struct pace_peers find_peers(struct pace_watch *watch, bool is_for_link)
 {
     struct cluster_map *map = map_tracker_get(watch->config.maps);
-    struct pace_peers peers = { .rpc = watch->config.rpc,
-                                .is_for_link = is_for_link,
-                                .request = GABION__GAUGE_REQUEST__INIT };
+    struct pace_peers peers = {
+        .rpc = watch->config.rpc,
+        .is_for_link = is_for_link,
+        .request = GAUGE_REQUEST(.cluster = watch->config.cluster,
+                                 .node = watch->config.node),
+    };
 
-    peers.request.cluster = watch->config.cluster;
-    peers.request.node = watch->config.node;
     pace_peers_choose(&peers, map, watch->config.node);
     cluster_map_unref(map);
     return peers;

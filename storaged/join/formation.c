@@ -16,7 +16,7 @@
 #include "common/log.h"
 #include "common/thread/backoff.h"
 #include "common/thread/worker.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/join/formation_file.h"
 #include "storaged/state/superblock.h"
 
@@ -606,11 +606,11 @@ static int make_peers(struct formation *formation)
 
 static void fill_request(struct formation *formation)
 {
-    gabion__hello_request__init(&formation->request);
-    formation->request.protocol = CLUSTER_PROTOCOL;
-    formation->request.cluster = formation->map->id;
-    formation->request.node = formation->self.node;
-    formation->request.incarnation = formation->self.incarnation;
+    formation->request =
+        HELLO_REQUEST(.protocol = CLUSTER_PROTOCOL,
+                      .cluster = formation->map->id,
+                      .node = formation->self.node,
+                      .incarnation = formation->self.incarnation);
 }
 
 static int make_parts(struct formation *formation, struct errmsg *msg)

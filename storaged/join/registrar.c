@@ -11,7 +11,7 @@
 
 #include "cluster/calls/cluster_client.h"
 #include "cluster/calls/join_address.h"
-#include "cluster/calls/leader_call.h"
+#include "cluster/calls/routes.h"
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
 #include "common/container.h"
@@ -22,7 +22,6 @@
 #include "common/tls/authority.h"
 #include "common/tls/join_token.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
 #include "storaged/join/formation.h"
 #include "storaged/join/join_log.h"
 #include "storaged/state/map_tracker.h"
@@ -68,42 +67,29 @@ static int record_in_cluster(struct registrar *registrar,
                              const struct join_token *token,
                              struct errmsg *msg)
 {
-    Gabion__AdmitJoinRequest request = GABION__ADMIT_JOIN_REQUEST__INIT;
     struct cluster_map *map = map_tracker_get(registrar->maps);
-    struct leader_call call = {
-        .rpc = registrar->rpc,
-        .map = map,
-        RPC_CALL(rpc_cluster_admit_join, &request),
-        .deadline_ms = clock_mono_ms() + CALL_MS,
-        .should_abort = is_stopping,
-        .context = registrar,
-    };
-    ProtobufCMessage *reply = NULL;
-    const char *detail = "";
+    struct errmsg why = { "" };
+    uint32_t replier = 0;
+    uint64_t join = 0;
     int rc;
 
-    request.cluster = map->id;
-    request.node = token->node;
-    request.made_ms = (uint64_t)token->made_ms;
-    while (request.join == 0) {
-        (void)TEMP_FAILURE_RETRY(
-            getrandom(&request.join, sizeof request.join, 0));
+    while (join == 0) {
+        (void)TEMP_FAILURE_RETRY(getrandom(&join, sizeof join, 0));
     }
-    rc = leader_call_run(&call, &reply);
+    rc = CALL_ADMIT_JOIN(TO_LEADER(registrar->rpc, map, .timeout_ms = CALL_MS,
+                                   .should_abort = is_stopping,
+                                   .context = registrar, .replier = &replier,
+                                   .msg = &why),
+                         NULL, .node = token->node,
+                         .made_ms = (uint64_t)token->made_ms, .join = join);
     cluster_map_unref(map);
-    if (rc == -EHOSTUNREACH) {
-        return rc;
-    }
-    if (rc != 0) {
+    if (rc != 0 && replier != 0) {
+        errmsg_set(msg, "%s", why.text);
+    } else if (rc != 0 && rc != -EHOSTUNREACH) {
         errmsg_set(msg, "metadata shard 0, which stores the cluster map, is "
                         "unreachable: try again");
         return -EAGAIN;
     }
-    rc = -leader_call_error(reply, &detail);
-    if (rc != 0) {
-        errmsg_set(msg, "%s", detail[0] != '\0' ? detail : err_text(rc));
-    }
-    protobuf_c_message_free_unpacked(reply, NULL);
     return rc;
 }
 

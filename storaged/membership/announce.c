@@ -5,12 +5,10 @@
 #include <string.h>
 
 #include "cluster/calls/cluster_client.h"
-#include "cluster/calls/leader_call.h"
-#include "common/clock.h"
+#include "cluster/calls/routes.h"
 #include "common/feature.h"
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
 
 #define CALL_MS    5000
 #define GET_MAP_MS 1000
@@ -32,41 +30,25 @@ static void log_once(struct announce *announce, int error, const char *detail)
     announce->last_error = error;
     log_error("cannot register this node with the cluster%s node=%" PRIu32
               " error=\"%s\"",
-              error == ENOTUNIQ ? "" : ", retrying", announce->node,
-              detail != NULL && detail[0] != '\0' ? detail : err_text(error));
+              error == ENOTUNIQ ? "" : ", retrying", announce->node, detail);
 }
 
 /* Returns the error of the call or of the reply, and logs it. */
 static int call_leader(struct announce *announce, const struct cluster_map *map)
 {
-    Gabion__AnnounceRequest request;
-    struct leader_call call = { .rpc = announce->rpc,
-                                .map = map,
-                                RPC_CALL(rpc_cluster_announce, &request),
-                                .deadline_ms = clock_mono_ms() + CALL_MS,
-                                .should_abort = announce->should_abort,
-                                .context = announce->context };
-    ProtobufCMessage *reply = NULL;
-    char address[256];
-    const char *detail = NULL;
-    int rc;
+    struct errmsg why = { "" };
+    struct stub_route leader =
+        TO_LEADER(announce->rpc, map, .timeout_ms = CALL_MS,
+                  .should_abort = announce->should_abort,
+                  .context = announce->context, .msg = &why);
+    int rc = CALL_ANNOUNCE(leader, NULL, .node = announce->node,
+                           .incarnation = announce->incarnation,
+                           .address = stub_text(announce->address),
+                           .feature_level = FEATURE_LEVEL_MAX);
 
-    (void)strncpy(address, announce->address, sizeof address - 1);
-    address[sizeof address - 1] = '\0';
-    gabion__announce_request__init(&request);
-    request.cluster = map->id;
-    request.node = announce->node;
-    request.incarnation = announce->incarnation;
-    request.address = address;
-    request.feature_level = FEATURE_LEVEL_MAX;
-    rc = leader_call_run(&call, &reply);
-    if (rc == 0) {
-        rc = -leader_call_error(reply, &detail);
-    }
     if (rc != 0 && rc != -ECANCELED) {
-        log_once(announce, -rc, detail);
+        log_once(announce, -rc, why.text);
     }
-    protobuf_c_message_free_unpacked(reply, NULL);
     return rc;
 }
 
@@ -75,29 +57,18 @@ static struct cluster_map *get_newer_map(struct rpc_client *rpc,
                                          const struct cluster_node *node,
                                          const struct cluster_map *known)
 {
-    Gabion__GetMapRequest request = GABION__GET_MAP_REQUEST__INIT;
-    struct rpc_call call = { RPC_CALL(rpc_cluster_get_map, &request),
-                             .lane = RPC_CONTROL,
-                             .deadline_ms = clock_mono_ms() + GET_MAP_MS };
     struct cluster_map *newer = NULL;
-    struct rpc_peer *peer;
+    Gabion__GetMapReply *reply;
+    int rc = CALL_GET_MAP(TO_NODE(rpc, known->id, node, GET_MAP_MS), &reply,
+                          .protocol = CLUSTER_PROTOCOL, .follows_slots = true,
+                          .known = known->version);
 
-    request.protocol = CLUSTER_PROTOCOL;
-    request.follows_slots = true;
-    request.cluster = known->id;
-    request.known = known->version;
-    if (rpc_client_node(rpc, node->id, node->address, &peer) == 0 &&
-        rpc_call_sync(rpc, peer, &call) == 0) {
-        const Gabion__ClusterMap *map =
-            ((const Gabion__GetMapReply *)call.reply)->map;
-
-        if (map == NULL || map->id != known->id ||
-            map->version <= known->version ||
-            cluster_map_decode(map, &newer, NULL) != 0) {
-            newer = NULL;
-        }
+    if (rc != 0 || reply->map == NULL || reply->map->id != known->id ||
+        reply->map->version <= known->version ||
+        cluster_map_decode(reply->map, &newer, NULL) != 0) {
+        newer = NULL;
     }
-    rpc_call_clear(&call);
+    gabion__get_map_reply__free_unpacked(reply, NULL);
     return newer;
 }
 

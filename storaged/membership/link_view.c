@@ -8,7 +8,7 @@
 #include "common/rpc/path/path_watch.h"
 #include "common/thread/worker.h"
 #include "proto/cluster.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define PERIOD_MS 1000
 #define CALL_MS   1000
@@ -141,7 +141,8 @@ static bool start_report(struct link_view *view,
                          uint32_t node,
                          struct rpc_call *ret_call)
 {
-    Gabion__ReportLinkRequest request = GABION__REPORT_LINK_REQUEST__INIT;
+    Gabion__ReportLinkRequest request =
+        REPORT_LINK_REQUEST(.cluster = view->cluster, .node = view->node);
     struct rpc_queue *queue = rpc_client_thread_queue(view->rpc);
     bool is_sound;
     struct rpc_peer *peer = path_watch_find(view->rpc, node, &is_sound);
@@ -149,8 +150,6 @@ static bool start_report(struct link_view *view,
     if (queue == NULL || peer == NULL) {
         return false;
     }
-    request.cluster = view->cluster;
-    request.node = view->node;
     *ret_call = (struct rpc_call){
         RPC_CALL(rpc_cluster_report_link, &request),
         .deadline_ms = clock_mono_ms() + CALL_MS,

@@ -4,12 +4,10 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
-#include "cluster/calls/leader_call.h"
-#include "common/clock.h"
+#include "cluster/calls/routes.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
 
 #define IDLE_MS  5000 /* poll interval, if no new map wakes the thread */
 #define RETRY_MS 500
@@ -41,30 +39,18 @@ static bool confirms_removal(struct replica_manager *manager,
                              uint32_t shard,
                              const struct raft_view *view)
 {
-    Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
-    struct rpc_client *rpc = manager->config.announce.rpc;
-    struct rpc_call call = { RPC_CALL(rpc_meta_shard_stats, &request),
-                             .lane = RPC_CONTROL,
-                             .deadline_ms = clock_mono_ms() + CALL_MS };
-    const Gabion__ShardStatsReply *reply;
-    struct rpc_peer *peer;
-    bool is_removed = false;
+    const struct cluster_node *other = cluster_map_node(map, node);
+    Gabion__ShardStatsReply *reply;
+    int rc = CALL_SHARD_STATS(
+        TO_NODE(manager->config.announce.rpc, map->id, other, CALL_MS), &reply,
+        .shard = shard);
+    bool is_removed = rc == 0 && reply->leads && reply->settled &&
+                      reply->n_member > 0 && reply->term >= view->term;
 
-    request.cluster = map->id;
-    request.shard = shard;
-    if (rpc_client_node(rpc, node, cluster_map_node(map, node)->address,
-                        &peer) != 0 ||
-        rpc_call_sync(rpc, peer, &call) != 0) {
-        rpc_call_clear(&call);
-        return false;
+    for (size_t i = 0; is_removed && i < reply->n_member; i++) {
+        is_removed = reply->member[i] != view->replica;
     }
-    reply = (const Gabion__ShardStatsReply *)call.reply;
-    is_removed = reply->error == 0 && reply->leads && reply->settled &&
-                 reply->n_member > 0 && reply->term >= view->term;
-    for (size_t i = 0; i < reply->n_member; i++) {
-        is_removed = is_removed && reply->member[i] != view->replica;
-    }
-    rpc_call_clear(&call);
+    gabion__shard_stats_reply__free_unpacked(reply, NULL);
     return is_removed;
 }
 
@@ -108,20 +94,11 @@ static void reclaim(struct replica_manager *manager,
                     uint64_t replica)
 {
     const struct announce *announce = &manager->config.announce;
-    Gabion__ReclaimRequest request = GABION__RECLAIM_REQUEST__INIT;
-    struct leader_call call = { .rpc = announce->rpc,
-                                .map = map,
-                                RPC_CALL(rpc_cluster_reclaim, &request),
-                                .deadline_ms = clock_mono_ms() + RECLAIM_MS,
-                                .should_abort = should_abort,
-                                .context = manager };
-    int rc;
+    int rc = CALL_RECLAIM(
+        TO_LEADER(announce->rpc, map, .timeout_ms = RECLAIM_MS,
+                  .should_abort = should_abort, .context = manager),
+        NULL, .node = announce->node, .group = shard, .replica_id = replica);
 
-    request.cluster = map->id;
-    request.node = announce->node;
-    request.group = shard;
-    request.replica_id = replica;
-    rc = leader_call_checked(&call, NULL);
     if (rc != 0) {
         log_warn("cannot record a recovered replica in the cluster map, "
                  "retrying shard=%" PRIu32 " error=\"%s\"",

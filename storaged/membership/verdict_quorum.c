@@ -8,7 +8,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define RETRY_FOR_MS   1000
 #define RETRY_PAUSE_MS 100
@@ -31,11 +31,10 @@ struct ballot {
 
 static void fill_request(struct ballot *ballot, const struct replica_set *set)
 {
-    gabion__judge_objects_request__init(&ballot->request);
-    ballot->request.cluster = set->map->id;
-    ballot->request.shard = set->shard;
-    ballot->request.n_object = ballot->n;
-    ballot->request.object = ballot->pointers;
+    ballot->request =
+        JUDGE_OBJECTS_REQUEST(.cluster = set->map->id, .shard = set->shard,
+                              .n_object = ballot->n,
+                              .object = ballot->pointers);
     for (size_t i = 0; i < ballot->n; i++) {
         gabion__held_object__init(&ballot->objects[i]);
         object_id_encode(&ballot->claims[i].id, ballot->ids[i]);

@@ -3,17 +3,14 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "cluster/calls/leader_call.h"
-#include "common/clock.h"
+#include "cluster/calls/routes.h"
 #include "common/log.h"
 #include "common/sorted.h"
-#include "proto/services.pb-c.h"
 
 #define CALL_MS 3000
 
-/* A request to one shard, in a single allocation. */
+/* The objects of a request, in a single allocation. */
 struct request_buffer {
-    Gabion__JudgeObjectsRequest request;
     Gabion__HeldObject objects[CLASSIFY_OBJECTS_MAX];
     Gabion__HeldObject *pointers[CLASSIFY_OBJECTS_MAX];
     uint8_t ids[CLASSIFY_OBJECTS_MAX][OBJECT_ID_SIZE];
@@ -26,15 +23,9 @@ static uint32_t shard_of(const struct queried_object *object)
 }
 
 static void fill(struct request_buffer *buffer,
-                 const struct object_query *object_query,
                  const struct queried_object *objects,
                  size_t n)
 {
-    gabion__judge_objects_request__init(&buffer->request);
-    buffer->request.cluster = object_query->map->id;
-    buffer->request.shard = shard_of(&objects[0]);
-    buffer->request.n_object = n;
-    buffer->request.object = buffer->pointers;
     for (size_t i = 0; i < n; i++) {
         Gabion__HeldObject *to = &buffer->objects[i];
 
@@ -50,8 +41,9 @@ static void fill(struct request_buffer *buffer,
     }
 }
 
-/* Copy the states from a reply, unless it is an error or invalid. */
-static void read_reply(const Gabion__JudgeObjectsReply *reply,
+/* Copy the states from a reply, unless it is invalid or `rc` is its error. */
+static void read_reply(int rc,
+                       const Gabion__JudgeObjectsReply *reply,
                        struct queried_object *objects,
                        size_t n)
 {
@@ -59,11 +51,10 @@ static void read_reply(const Gabion__JudgeObjectsReply *reply,
     struct errmsg msg = { "" };
     uint64_t dropped;
 
-    if (reply->error != 0 || validate_classify_reply(reply, n, &msg) != 0) {
+    if (rc != 0 || validate_classify_reply(reply, n, &msg) != 0) {
         if (log_limit_allow(&limit, 60000, &dropped)) {
             log_warn("cannot query object states shard=%u error=\"%s\"",
-                     shard_of(&objects[0]),
-                     reply->error != 0 ? err_text(-reply->error) : msg.text);
+                     shard_of(&objects[0]), rc != 0 ? err_text(rc) : msg.text);
         }
         return;
     }
@@ -79,28 +70,27 @@ static int query_shard(const struct object_query *object_query,
                        struct queried_object *objects,
                        size_t n)
 {
-    const struct leader_call call = {
-        .rpc = object_query->rpc,
-        .map = object_query->map,
-        .shard = shard_of(&objects[0]),
-        RPC_CALL(rpc_meta_judge_objects, &buffer->request),
-        .deadline_ms = clock_mono_ms() + CALL_MS,
-        .should_abort = object_query->should_abort,
-        .context = object_query->context,
-    };
-    ProtobufCMessage *reply = NULL;
+    uint32_t shard = shard_of(&objects[0]);
+    Gabion__JudgeObjectsReply *reply;
+    uint32_t replier = 0;
     int rc;
 
-    if (call.shard >= object_query->map->n_shards) {
+    if (shard >= object_query->map->n_shards) {
         return 0; /* no such shard */
     }
-    fill(buffer, object_query, objects, n);
-    rc = leader_call_run(&call, &reply);
-    if (rc == 0) {
-        read_reply((const Gabion__JudgeObjectsReply *)reply, objects, n);
-        protobuf_c_message_free_unpacked(reply, NULL);
+    fill(buffer, objects, n);
+    rc = CALL_JUDGE_OBJECTS(
+        TO_LEADER(object_query->rpc, object_query->map, .shard = shard,
+                  .timeout_ms = CALL_MS, .replier = &replier,
+                  .should_abort = object_query->should_abort,
+                  .context = object_query->context),
+        &reply, .object = buffer->pointers, .n_object = n);
+    if (replier == 0) {
+        return rc == -EHOSTUNREACH ? 0 : rc;
     }
-    return rc == -EHOSTUNREACH ? 0 : rc;
+    read_reply(rc, reply, objects, n);
+    gabion__judge_objects_reply__free_unpacked(reply, NULL);
+    return 0;
 }
 
 DEFINE_ORDER(by_shard, struct queried_object, o, shard_of(o), &o->id);

@@ -348,7 +348,7 @@ wrapped = {
   'file_locks': ['session_submit', 'session_result_attr', 'session_number', 'session_alive_until',
                  'session_is_current', 'meta_client_is_interrupted', 'meta_client_shard',
                  'session_feature_level', 'leases_note_use',
-                 'meta_client_read', 'leases_acquire_locks', 'leases_release_locks'],
+                 'meta_to_inode', 'leases_acquire_locks', 'leases_release_locks'],
   'hash_table': ['calloc'],
   'history_model': ['history_is_seen'],
   'read_cache': ['clock_mono_ms', 'io_window_submit', 'objio_read_slices'],

@@ -100,7 +100,6 @@ int lineage_save(struct lineage *lineage,
 {
     Gabion__Succession *all[SNAPSHOT_SUCCESSIONS_MAX];
     const Gabion__Snapshot *snapshot = NULL;
-    Gabion__ChangeSnapshotRequest request;
     size_t n = 0;
 
     for (size_t i = 0; i < lineage->list->n_snapshot; i++) {
@@ -118,10 +117,7 @@ int lineage_save(struct lineage *lineage,
          i < snapshot->n_succession && n < SNAPSHOT_SUCCESSIONS_MAX; i++) {
         all[n++] = snapshot->succession[i];
     }
-    gabion__change_snapshot_request__init(&request);
-    request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_SET_SUCCESSIONS;
-    request.id = snapshot->id;
-    request.succession = all;
-    request.n_succession = n;
-    return snapshot_client_change(client, &request, NULL, msg);
+    return SNAPSHOT_CHANGE(client, SNAPSHOT_SET_SUCCESSIONS, msg,
+                           .id = snapshot->id, .succession = all,
+                           .n_succession = n);
 }

@@ -153,19 +153,15 @@ static int move_in_catalog(const struct succession *work,
                            const struct snapshot_client *client,
                            uint64_t directory)
 {
-    Gabion__ChangeSnapshotRequest request;
     struct successor successor;
     int rc = find_successor(work, directory, &successor);
 
     if (successor.ino == 0) {
         return rc;
     }
-    gabion__change_snapshot_request__init(&request);
-    request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_SET_SUCCESSOR;
-    request.directory = directory;
-    request.successor = successor.ino;
-    request.path = successor.path;
-    return snapshot_client_change(client, &request, NULL, work->msg);
+    return SNAPSHOT_CHANGE(client, SNAPSHOT_SET_SUCCESSOR, work->msg,
+                           .directory = directory, .successor = successor.ino,
+                           .path = successor.path);
 }
 
 static bool is_newest_of_owner(const Gabion__ListSnapshotsReply *list,

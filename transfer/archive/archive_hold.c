@@ -29,17 +29,18 @@ int archive_hold_only(const struct snapshot_client *cluster,
         uint64_t id = list->snapshot[i]->id;
         bool is_wanted =
             (a != NULL && a->id == id) || (b != NULL && b->id == id);
-        Gabion__ChangeSnapshotRequest request;
 
         if (is_wanted == archive_hold_is_set(list->snapshot[i], name)) {
             continue;
         }
-        gabion__change_snapshot_request__init(&request);
-        request.action = is_wanted ? GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD
-                                   : GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE;
-        request.id = id;
-        request.name = hold;
-        rc = snapshot_client_change(cluster, &request, NULL, msg);
+        rc = snapshot_client_change(
+            cluster,
+            &CHANGE_SNAPSHOT_REQUEST(
+                    .action = is_wanted
+                                  ? GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD
+                                  : GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE,
+                    .id = id, .name = hold),
+            NULL, msg);
     }
     snapshot_list_free(list);
     return rc;

@@ -9,7 +9,6 @@
 #include "cli/admin/map_change.h"
 #include "cluster/map/cluster_admins.h"
 #include "cluster/map/cluster_reuse.h"
-#include "proto/services.pb-c.h"
 
 static bool is_name_revoked(const struct cluster_map *map, const char *name)
 {
@@ -90,16 +89,13 @@ static bool has_successor(const struct carry_access_target *target,
 static int submit_admin(const struct carry_access_target *target,
                         Gabion__AdminIdentity *entry)
 {
-    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
     Gabion__ChangeIdentity change = GABION__CHANGE_IDENTITY__INIT;
 
     change.action = entry->revoked ? GABION__IDENTITY_ACTION__IDENTITY_REVOKE
                                    : GABION__IDENTITY_ACTION__IDENTITY_ADD;
     change.identity = entry;
-    request.body_case = GABION__ADMINISTER_REQUEST__BODY_IDENTITY;
-    request.identity = &change;
-    return map_change_administer(target->rpc, target->map, &request,
-                                 target->msg);
+    return ADMINISTER(target->rpc, target->map, target->msg, IDENTITY,
+                      .identity = &change);
 }
 
 /* The entry of a name precedes those of its certificates, so the valid ones are
@@ -155,23 +151,8 @@ static int submit_client(const struct carry_access_target *target,
                          uint64_t id,
                          char *name)
 {
-    Gabion__ChangeClientRequest request;
-    struct leader_call leader = { .rpc = target->rpc,
-                                  .map = target->map,
-                                  RPC_CALL(rpc_cluster_change_client,
-                                           &request) };
-    ProtobufCMessage *reply = NULL;
-    int rc;
-
-    gabion__change_client_request__init(&request);
-    request.cluster = target->map->id;
-    request.id = id;
-    request.name = name;
-    rc = map_change(&leader, &reply, target->msg);
-    if (rc == 0) {
-        protobuf_c_message_free_unpacked(reply, NULL);
-    }
-    return rc;
+    return CALL_CHANGE_CLIENT(TO_PLANNER(target->rpc, target->map, target->msg),
+                              NULL, .id = id, .name = name);
 }
 
 /* Only a listed client can be removed. */

@@ -23,6 +23,6 @@ struct carry_access_target {
 /* Repeat the sender's revocations and removals, and list its other unconfined
  * clients, so that they can be removed too. Without `carried->access`, only
  * remove clients. It can be repeated, and never undoes a revocation. Notes go
- * to standard error. Errors, described in `msg`: those of map_change() */
+ * to standard error. Errors, described in `msg`: those of to_planner() */
 MUST_CHECK int carry_access_apply(const struct carry_access_target *target,
                                   const Gabion__Carried *carried);

@@ -4,7 +4,6 @@
 
 #include "cli/admin/map_change.h"
 #include "cluster/map/cluster_aliases.h"
-#include "proto/services.pb-c.h"
 
 static void add(struct arena *arena,
                 Gabion__Carried *carried,
@@ -56,12 +55,6 @@ int carry_users_apply(const struct tree_call *call,
                       const Gabion__Carried *carried,
                       struct errmsg *msg)
 {
-    Gabion__ChangeClientRequest request;
-    struct leader_call leader = { .rpc = call->rpc,
-                                  .map = call->map,
-                                  RPC_CALL(rpc_cluster_change_client,
-                                           &request) };
-    ProtobufCMessage *reply = NULL;
     bool has_change = false;
     int rc;
 
@@ -71,14 +64,9 @@ int carry_users_apply(const struct tree_call *call,
     if (!has_change) {
         return 0;
     }
-    gabion__change_client_request__init(&request);
-    request.cluster = call->map->id;
-    request.alias = carried->user;
-    request.n_alias = carried->n_user;
-    rc = map_change(&leader, &reply, msg);
-    if (rc == 0) {
-        protobuf_c_message_free_unpacked(reply, NULL);
-    } else if (rc == -EUSERS) {
+    rc = CALL_CHANGE_CLIENT(TO_PLANNER(call->rpc, call->map, msg), NULL,
+                            .alias = carried->user, .n_alias = carried->n_user);
+    if (rc == -EUSERS) {
         (void)fprintf(stderr,
                       "gabion: warning: the owners of new S3 objects stay "
                       "unknown: a cluster records at most %u users of others\n",

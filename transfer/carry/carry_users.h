@@ -12,7 +12,7 @@ void carry_users_read(const struct cluster_map *map,
                       Gabion__Carried *carried);
 
 /* Store them in the cluster of `call`. This creates no user.
- * Errors, described in `msg`: those of map_change() */
+ * Errors, described in `msg`: those of to_planner() */
 MUST_CHECK int carry_users_apply(const struct tree_call *call,
                                  const Gabion__Carried *carried,
                                  struct errmsg *msg);

@@ -54,7 +54,6 @@ static void report(struct puller *puller,
     Gabion__SnapshotSchedule schedule = *puller->schedule;
     Gabion__Mirror mirror = *schedule.mirror;
     Gabion__MirrorReport news = puller->report;
-    Gabion__ChangeSnapshotRequest request;
     const Gabion__Snapshot *point;
     struct errmsg unused;
     struct errmsg text;
@@ -75,11 +74,8 @@ static void report(struct puller *puller,
     mirror.report = &news;
     schedule.mirror = &mirror;
     schedule.failure = puller->failure.text;
-    gabion__change_snapshot_request__init(&request);
-    request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_REPORT_MIRROR;
-    request.schedule = &schedule;
-    if (snapshot_client_change(&puller->target.cluster, &request, NULL,
-                               &unused) == 0) {
+    if (SNAPSHOT_CHANGE(&puller->target.cluster, SNAPSHOT_REPORT_MIRROR,
+                        &unused, .schedule = &schedule) == 0) {
         puller->reported_ms = clock_mono_ms();
     }
 }

@@ -13,7 +13,6 @@
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/text/path.h"
-#include "proto/services.pb-c.h"
 
 #include "client/bulk/bulk.h"
 #include "transfer/receive/receive.h"
@@ -152,18 +151,19 @@ int site_hold(const struct site *site,
             site->list->snapshot[i < n ? i : i - n];
         bool is_wanted = snapshot == first || snapshot == second;
         bool is_adding = i < n;
-        Gabion__ChangeSnapshotRequest request;
 
         if (is_wanted != is_adding ||
             is_wanted == snapshot_has_hold(snapshot, hold)) {
             continue;
         }
-        gabion__change_snapshot_request__init(&request);
-        request.action = is_adding ? GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD
-                                   : GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE;
-        request.id = snapshot->id;
-        request.name = hold;
-        rc = snapshot_client_change(&site->cluster, &request, NULL, msg);
+        rc = snapshot_client_change(
+            &site->cluster,
+            &CHANGE_SNAPSHOT_REQUEST(
+                    .action = is_adding
+                                  ? GABION__SNAPSHOT_ACTION__SNAPSHOT_HOLD
+                                  : GABION__SNAPSHOT_ACTION__SNAPSHOT_RELEASE,
+                    .id = snapshot->id, .name = hold),
+            NULL, msg);
     }
     return rc;
 }
@@ -195,23 +195,10 @@ int site_set_access(const struct site *site,
                     enum site_access access,
                     struct errmsg *msg)
 {
-    Gabion__ChangeClientRequest request;
-    struct leader_call call = { .rpc = site->cluster.rpc,
-                                .map = site->map,
-                                RPC_CALL(rpc_cluster_change_client, &request) };
-    ProtobufCMessage *reply = NULL;
-    int rc;
-
-    gabion__change_client_request__init(&request);
-    request.cluster = site->map->id;
-    request.realm = ino_realm(site->root);
-    request.is_mirrored = access != SITE_WRITABLE;
-    request.is_draining = access == SITE_DRAINING;
-    rc = map_change(&call, &reply, msg);
-    if (rc == 0) {
-        protobuf_c_message_free_unpacked(reply, NULL);
-    }
-    return rc;
+    return CALL_CHANGE_CLIENT(TO_PLANNER(site->cluster.rpc, site->map, msg),
+                              NULL, .realm = ino_realm(site->root),
+                              .is_mirrored = access != SITE_WRITABLE,
+                              .is_draining = access == SITE_DRAINING);
 }
 
 int site_change_schedule(const struct site *site,
@@ -219,13 +206,12 @@ int site_change_schedule(const struct site *site,
                          Gabion__SnapshotSchedule *schedule,
                          struct errmsg *msg)
 {
-    Gabion__ChangeSnapshotRequest request;
-
-    gabion__change_snapshot_request__init(&request);
-    request.action = action;
-    request.directory = schedule->directory;
-    request.schedule = schedule;
-    return snapshot_client_change(&site->cluster, &request, NULL, msg);
+    return snapshot_client_change(
+        &site->cluster,
+        &CHANGE_SNAPSHOT_REQUEST(.action = action,
+                                 .directory = schedule->directory,
+                                 .schedule = schedule),
+        NULL, msg);
 }
 
 int site_find_change(struct site *site,

@@ -51,13 +51,12 @@ int receive_create_snapshot(const struct receiver *receiver,
 static int delete_snapshot(const struct receiver *receiver,
                            const Gabion__Snapshot *snapshot)
 {
-    Gabion__ChangeSnapshotRequest request;
-
-    gabion__change_snapshot_request__init(&request);
-    request.action = GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE;
-    request.id = snapshot->id;
-    request.name = snapshot->name;
-    return change(receiver, &request, NULL);
+    return change(
+        receiver,
+        &CHANGE_SNAPSHOT_REQUEST(.action =
+                                     GABION__SNAPSHOT_ACTION__SNAPSHOT_DELETE,
+                                 .id = snapshot->id, .name = snapshot->name),
+        NULL);
 }
 
 /* The name has a random end: the request of a killed receiver may yet arrive.
@@ -82,7 +81,6 @@ int receive_clean_up(const struct receiver *receiver)
 static int keep_state(const struct receiver *receiver)
 {
     int64_t time_ms = receiver->list->now_ms;
-    Gabion__ChangeSnapshotRequest request;
     struct snapshot_text name;
     int rc;
 
@@ -91,9 +89,8 @@ static int keep_state(const struct receiver *receiver)
         time_ms += 1000;
     } while (snapshot_list_find(receiver->list, receiver->config->root,
                                 name.text) != NULL);
-    gabion__change_snapshot_request__init(&request);
-    request.name = name.text;
-    rc = receive_create_snapshot(receiver, &request, NULL);
+    rc = receive_create_snapshot(
+        receiver, &CHANGE_SNAPSHOT_REQUEST(.name = name.text), NULL);
     if (rc == 0) {
         (void)snprintf(receiver->totals->previous,
                        sizeof receiver->totals->previous, "%s", name.text);
@@ -127,15 +124,13 @@ struct comparison {
 static int begin_comparison(const struct receiver *receiver,
                             struct comparison *comparison)
 {
-    Gabion__ChangeSnapshotRequest request;
     char name[48];
     int rc;
 
     (void)snprintf(name, sizeof name, TEMPORARY_NAME "-%08" PRIx32,
                    (uint32_t)snapshot_new_id());
-    gabion__change_snapshot_request__init(&request);
-    request.name = name;
-    rc = receive_create_snapshot(receiver, &request, &comparison->present);
+    rc = receive_create_snapshot(
+        receiver, &CHANGE_SNAPSHOT_REQUEST(.name = name), &comparison->present);
     return rc != 0
                ? rc
                : diff_to_base(receiver, comparison->present, &comparison->diff);

@@ -159,15 +159,13 @@ int receive_store_token(struct receiver *receiver, struct stream_token token)
 static int take(struct receiver *receiver, struct stream_header header)
 {
     Gabion__Snapshot *snapshot = NULL;
-    Gabion__ChangeSnapshotRequest request;
-    int rc;
+    Gabion__ChangeSnapshotRequest request =
+        CHANGE_SNAPSHOT_REQUEST(.name = header.name, .origin = header.origin,
+                                .origin_ms = header.created_ms,
+                                .has_locks =
+                                    receive_copies_locks(receiver->config));
+    int rc = receive_create_snapshot(receiver, &request, &snapshot);
 
-    gabion__change_snapshot_request__init(&request);
-    request.name = header.name;
-    request.origin = header.origin;
-    request.origin_ms = header.created_ms;
-    request.has_locks = receive_copies_locks(receiver->config);
-    rc = receive_create_snapshot(receiver, &request, &snapshot);
     if (rc == 0 && !receive_is_exclusive(receiver)) {
         rc = receive_confirm(receiver, snapshot);
     }

@@ -46,7 +46,7 @@
 #include "common/log.h"
 #include "common/thread/backoff.h"
 #include "proto/block.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/membership/verdict_quorum.h"
 #include "storaged/meta/jobs/hold_expiry.h"
 #include "storaged/meta/jobs/loans.h"
@@ -225,12 +225,12 @@ static void call_done(struct rpc_call *call)
 
 static void call_start(struct garbage *garbage, struct target *target)
 {
-    Gabion__DeleteObjectsRequest request = GABION__DELETE_OBJECTS_REQUEST__INIT;
+    Gabion__DeleteObjectsRequest request =
+        DELETE_OBJECTS_REQUEST(.cluster = garbage->map->id,
+                               .n_object = target->n_objects,
+                               .object = target->objects);
 
     assert(!target->calling && target->retry_ms == 0);
-    request.cluster = garbage->map->id;
-    request.n_object = target->n_objects;
-    request.object = target->objects;
     target->call = (struct rpc_call){
         RPC_CALL(rpc_block_delete_objects, &request),
         .lane = RPC_CONTROL,

@@ -45,7 +45,7 @@
 #include "common/clock.h"
 #include "common/object/stripe.h"
 #include "proto/block.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define CHECK_TIMEOUT_MS 20000
 
@@ -330,7 +330,7 @@ static bool check_node(struct heal_work *work,
                        struct heal_node *node,
                        bool sync)
 {
-    Gabion__CheckObjectsRequest request = GABION__CHECK_OBJECTS_REQUEST__INIT;
+    Gabion__CheckObjectsRequest request = CHECK_OBJECTS_REQUEST();
     struct wire_object wires[HEAL_BATCH];
     Gabion__StoredObject *messages[HEAL_BATCH];
 
@@ -574,7 +574,7 @@ static int blocks_restored(struct heal_node *node,
 /* Have the node restore some missing blocks. Returns false if it has none. */
 static bool restore_on(struct heal_work *work, struct heal_node *node)
 {
-    struct batch batch = { .request = GABION__RESTORE_BLOCKS_REQUEST__INIT,
+    struct batch batch = { .request = RESTORE_BLOCKS_REQUEST(),
                            .bytes_max = batch_bytes_max(work, node) };
 
     assert(!node->is_calling);

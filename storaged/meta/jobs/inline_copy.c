@@ -6,6 +6,7 @@
 #include "cluster/meta/ino.h"
 #include "common/crypto/inline_cipher.h"
 #include "common/object/policy.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/query/meta_read.h"
 
 /* Extents that are read at a time. */
@@ -91,11 +92,10 @@ static int find_layout(struct meta_reader *reader,
                        uint64_t *offset,
                        Gabion__GetLayoutReply **ret_layout)
 {
-    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
+    Gabion__GetLayoutRequest request =
+        GET_LAYOUT_REQUEST(.ino = note->ino, .limit = PORTION);
     bool is_end = false;
 
-    request.ino = note->ino;
-    request.limit = PORTION;
     while (!is_end) {
         Gabion__GetLayoutReply *layout;
         bool has_wrong = false;

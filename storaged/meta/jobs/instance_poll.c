@@ -8,7 +8,7 @@
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
 #include "proto/block.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/jobs/heal_nodes.h"
 
 #define TIMEOUT_MS 5000
@@ -110,7 +110,8 @@ static int take_reply(struct heal_node *node, const ProtobufCMessage *message)
 
 static void run_round_locked(struct instance_poll *poll)
 {
-    Gabion__NodeStatsRequest request = GABION__NODE_STATS_REQUEST__INIT;
+    Gabion__NodeStatsRequest request =
+        NODE_STATS_REQUEST(.cluster = poll->cluster, .instance_only = true);
     int64_t begin_ms = clock_mono_ms();
     size_t n;
     struct heal_node *nodes = heal_nodes_all(poll->nodes, &n);
@@ -122,8 +123,6 @@ static void run_round_locked(struct instance_poll *poll)
             poll->results[i].is_current = false;
         }
     }
-    request.cluster = poll->cluster;
-    request.instance_only = true;
     for (size_t i = 0; i < n; i++) {
         if (!nodes[i].is_calling) {
             poll->results[i].sent_ms = begin_ms;

@@ -8,7 +8,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/membership/replica_poll.h"
 #include "storaged/meta/check/meta_digest.h"
 #include "storaged/meta/shard/meta_reply.h"
@@ -104,15 +104,13 @@ static int poll_replicas(struct replica_compare *compare,
                          bool begin,
                          struct replica_poll poll)
 {
-    Gabion__CompareReplicasRequest request =
-        GABION__COMPARE_REPLICAS_REQUEST__INIT;
     const struct replica_set set = { compare->job.host->rpc, map,
                                      shard_number(compare->job.shard),
                                      is_stopping, compare };
+    Gabion__CompareReplicasRequest request =
+        COMPARE_REPLICAS_REQUEST(.cluster = map->id, .shard = set.shard,
+                                 .begin = begin);
 
-    request.cluster = map->id;
-    request.shard = set.shard;
-    request.begin = begin;
     poll.method = &rpc_meta_compare_replicas;
     poll.request = &request.base;
     return replica_poll_run(&set, &poll);

@@ -6,9 +6,8 @@
 #include <errno.h>
 #include <sys/param.h>
 
+#include "cluster/calls/routes.h"
 #include "cluster/validate/validate.h"
-#include "common/clock.h"
-#include "proto/services.pb-c.h"
 
 #define CALL_MS      2000
 #define POSITION_END ((uint64_t)(OBJECT_KEYS_MAX + 1) * OBJECT_REALMS_MAX)
@@ -20,11 +19,10 @@ static int take_reply(const Gabion__ListBlocksReply *reply,
     struct errmsg msg = { "" };
     struct block_key key;
 
-    if (reply->error == 0 && reply->n_block == 0) {
+    if (reply->n_block == 0) {
         return 0;
     }
-    if (reply->error != 0 ||
-        validate_block_key(reply->block[0]->key, &key, &msg) != 0) {
+    if (validate_block_key(reply->block[0]->key, &key, &msg) != 0) {
         return -EIO;
     }
     realm_set_remove(unused, object_id_realm(&key.object));
@@ -38,13 +36,11 @@ int block_census_step(struct rpc_client *rpc,
                       struct realm_set *unused,
                       uint64_t *position)
 {
-    Gabion__ListBlocksRequest request = GABION__LIST_BLOCKS_REQUEST__INIT;
     Gabion__BlockKey after = GABION__BLOCK_KEY__INIT;
-    struct rpc_call call = { RPC_CALL(rpc_block_list_blocks, &request),
-                             .lane = RPC_CONTROL,
-                             .deadline_ms = clock_mono_ms() + CALL_MS };
+    struct node_call call =
+        NODE_CALL(rpc, cluster, node->id, node->address, CALL_MS);
     uint8_t id[OBJECT_ID_SIZE];
-    struct rpc_peer *peer;
+    Gabion__ListBlocksReply *reply;
     int rc;
 
     assert(!realm_set_has(unused, 0));
@@ -59,18 +55,12 @@ int block_census_step(struct rpc_client *rpc,
     object_id_encode(&(struct object_id){ *position << OBJECT_REALM_SHIFT, 1 },
                      id);
     after.object = (ProtobufCBinaryData){ sizeof id, id };
-    request.cluster = cluster;
-    request.after = &after;
-    request.limit = 1;
-    rc = rpc_client_node(rpc, node->id, node->address, &peer);
-    if (rc != 0) {
-        return rc;
-    }
-    rc = rpc_call_sync(rpc, peer, &call);
+    rc = CALL_LIST_BLOCKS(to_node(&call), &reply, .after = &after, .limit = 1);
     if (rc == 0) {
-        rc = take_reply((const Gabion__ListBlocksReply *)call.reply, unused,
-                        position);
+        rc = take_reply(reply, unused, position);
+    } else if (call.has_replied) {
+        rc = -EIO;
     }
-    rpc_call_clear(&call);
+    gabion__list_blocks_reply__free_unpacked(reply, NULL);
     return rc;
 }

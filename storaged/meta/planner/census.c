@@ -6,7 +6,7 @@
 #include "cluster/snapshot/shard_calls.h"
 #include "common/clock.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define PORTION_MS 300
 #define ATTEMPT_MS 2000
@@ -27,12 +27,9 @@ static ProtobufCMessage *prepare(void *context, uint32_t shard)
     const struct census_cursor *cursor = &census->cursors[shard];
     Gabion__CensusRequest *request = &portion->request;
 
-    gabion__census_request__init(request);
-    request->cluster = portion->calls.map->id;
-    request->shard = shard;
-    request->table = cursor->table;
-    request->from = cursor->from;
-    request->width_max = census->width_max;
+    *request = CENSUS_REQUEST(.cluster = portion->calls.map->id, .shard = shard,
+                              .table = cursor->table, .from = cursor->from,
+                              .width_max = census->width_max);
     if (census->width_max == 0) {
         request->realms = (ProtobufCBinaryData){ sizeof census->unused.bits,
                                                  census->unused.bits };

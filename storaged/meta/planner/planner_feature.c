@@ -12,10 +12,9 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "common/clock.h"
+#include "cluster/calls/routes.h"
 #include "common/feature.h"
 #include "common/log.h"
-#include "proto/services.pb-c.h"
 #include "storaged/meta/planner/planner_internal.h"
 
 #define CALL_TIMEOUT_MS 2000
@@ -42,31 +41,17 @@ static uint32_t query_node(struct planner *planner,
                            const struct cluster_node *node,
                            uint32_t require)
 {
-    Gabion__FeatureLevelRequest request = GABION__FEATURE_LEVEL_REQUEST__INIT;
-    struct rpc_call call = {
-        RPC_CALL(rpc_cluster_feature_level, &request),
-        .lane = RPC_CONTROL,
-        .deadline_ms = clock_mono_ms() + CALL_TIMEOUT_MS,
-    };
+    struct stub_route route =
+        TO_NODE(planner->job.host->rpc, map->id, node, CALL_TIMEOUT_MS);
+    Gabion__FeatureLevelReply *reply = NULL;
     uint32_t supported = FEATURE_LEVEL_BASE;
-    struct rpc_peer *peer;
 
-    if (!planner_nodes_is_up(planner, node->id) ||
-        rpc_client_node(planner->job.host->rpc, node->id, node->address,
-                        &peer) != 0) {
-        return supported;
+    if (planner_nodes_is_up(planner, node->id) &&
+        CALL_FEATURE_LEVEL(route, &reply, .require = require) == 0 &&
+        reply->incarnation == node->incarnation) {
+        supported = reply->supported;
     }
-    request.cluster = map->id;
-    request.require = require;
-    if (rpc_call_sync(planner->job.host->rpc, peer, &call) == 0) {
-        const Gabion__FeatureLevelReply *reply =
-            (const Gabion__FeatureLevelReply *)call.reply;
-
-        if (reply->error == 0 && reply->incarnation == node->incarnation) {
-            supported = reply->supported;
-        }
-    }
-    rpc_call_clear(&call);
+    gabion__feature_level_reply__free_unpacked(reply, NULL);
     return supported;
 }
 

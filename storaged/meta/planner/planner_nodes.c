@@ -3,13 +3,12 @@
 #include <string.h>
 
 #include "cluster/calls/cluster_client.h"
+#include "cluster/calls/routes.h"
 #include "cluster/meta/ino.h"
-#include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/membership/map_spread.h"
@@ -26,27 +25,15 @@ static bool is_alive(struct planner *planner,
                      uint64_t cluster,
                      const Gabion__Node *node)
 {
-    Gabion__HelloRequest request = GABION__HELLO_REQUEST__INIT;
-    struct rpc_call call = { RPC_CALL(rpc_cluster_hello, &request),
-                             .lane = RPC_CONTROL,
-                             .deadline_ms = clock_mono_ms() + PROBE_MS };
-    struct rpc_peer *peer;
-    bool is_alive = false;
+    Gabion__HelloReply *reply;
+    int rc =
+        CALL_HELLO(TO_NODE(planner->job.host->rpc, cluster, node, PROBE_MS),
+                   &reply, .protocol = CLUSTER_PROTOCOL);
+    bool is_alive = rc == 0 && reply->self != NULL &&
+                    reply->self->node == node->id &&
+                    reply->self->incarnation == node->incarnation;
 
-    if (rpc_client_node(planner->job.host->rpc, node->id, node->address,
-                        &peer) != 0) {
-        return false;
-    }
-    request.protocol = CLUSTER_PROTOCOL;
-    request.cluster = cluster;
-    if (rpc_call_sync(planner->job.host->rpc, peer, &call) == 0) {
-        const Gabion__HelloReply *reply =
-            (const Gabion__HelloReply *)call.reply;
-
-        is_alive = reply->self != NULL && reply->self->node == node->id &&
-                   reply->self->incarnation == node->incarnation;
-    }
-    rpc_call_clear(&call);
+    gabion__hello_reply__free_unpacked(reply, NULL);
     return is_alive;
 }
 
@@ -56,23 +43,15 @@ static uint64_t find_instance(struct planner *planner,
                               const Gabion__AnnounceRequest *announced,
                               const char *address)
 {
-    Gabion__NodeStatsRequest request = GABION__NODE_STATS_REQUEST__INIT;
-    struct rpc_call call = { RPC_CALL(rpc_block_node_stats, &request),
-                             .lane = RPC_CONTROL,
-                             .deadline_ms = clock_mono_ms() + PROBE_MS };
-    struct rpc_client *rpc = planner->job.host->rpc;
-    struct rpc_peer *peer;
-    uint64_t instance = 0;
+    struct node_call call =
+        NODE_CALL(planner->job.host->rpc, announced->cluster, announced->node,
+                  address, PROBE_MS);
+    Gabion__NodeStatsReply *reply;
+    int rc = CALL_NODE_STATS(to_node(&call), &reply, .instance_only = true);
+    uint64_t instance =
+        rc == 0 && reply->node == announced->node ? reply->instance : 0;
 
-    request.cluster = announced->cluster;
-    request.instance_only = true;
-    if (rpc_client_node(rpc, announced->node, address, &peer) == 0 &&
-        rpc_call_sync(rpc, peer, &call) == 0) {
-        const Gabion__NodeStatsReply *reply = (const void *)call.reply;
-
-        instance = reply->node == announced->node ? reply->instance : 0;
-    }
-    rpc_call_clear(&call);
+    gabion__node_stats_reply__free_unpacked(reply, NULL);
     return instance;
 }
 

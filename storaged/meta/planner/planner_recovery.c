@@ -15,10 +15,9 @@
 #include <sys/param.h>
 
 #include "cluster/calls/cluster_client.h"
-#include "cluster/calls/leader_call.h"
+#include "cluster/calls/routes.h"
 #include "cluster/meta/session_number.h"
 #include "common/clock.h"
-#include "proto/services.pb-c.h"
 #include "storaged/membership/client_numbers.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/db/meta_restore.h"
@@ -249,26 +248,18 @@ static int pass_shard(struct planner *planner,
                       const struct cluster_map *map,
                       uint32_t shard)
 {
-    Gabion__ListMountsRequest request = GABION__LIST_MOUNTS_REQUEST__INIT;
-    const struct leader_call call = {
-        .rpc = planner->job.host->rpc,
-        .map = map,
-        .shard = shard,
-        RPC_CALL(rpc_meta_list_mounts, &request),
-        .deadline_ms = clock_mono_ms() + CALL_MS,
-    };
-    ProtobufCMessage *reply;
+    Gabion__ListMountsReply *reply;
     uint64_t highest;
     uint64_t next = 0;
-    int rc;
+    int rc = call_list_mounts(TO_LEADER(planner->job.host->rpc, map,
+                                        .shard = shard, .timeout_ms = CALL_MS),
+                              &LIST_MOUNTS_REQUEST(), &reply);
 
-    leader_call_address(&request.base, map, shard);
-    rc = leader_call_checked(&call, &reply);
     if (rc != 0) {
         return rc;
     }
-    highest = ((const Gabion__ListMountsReply *)reply)->highest_session;
-    protobuf_c_message_free_unpacked(reply, NULL);
+    highest = reply->highest_session;
+    gabion__list_mounts_reply__free_unpacked(reply, NULL);
     rc = read_next_session(planner, &next);
     return rc == 0 && highest >= next ? skip_sessions(planner, highest) : rc;
 }

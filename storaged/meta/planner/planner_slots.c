@@ -4,10 +4,9 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "cluster/calls/routes.h"
 #include "cluster/map/cluster_slots.h"
-#include "common/clock.h"
 #include "common/log.h"
-#include "proto/services.pb-c.h"
 #include "storaged/membership/slot_change.h"
 #include "storaged/meta/planner/planner_internal.h"
 
@@ -74,29 +73,19 @@ static int64_t begin_move(struct planner *planner,
 static bool has_arrived(struct planner *planner, const struct cluster_map *map)
 {
     const struct cluster_shard *shard = &map->shards[map->moves[0].to];
-    uint32_t node = leader_search_node(&planner->polled, shard);
-    Gabion__ShardStatsRequest request = GABION__SHARD_STATS_REQUEST__INIT;
-    struct rpc_call call = { RPC_CALL(rpc_meta_shard_stats, &request),
-                             .lane = RPC_CONTROL,
-                             .deadline_ms = clock_mono_ms() + CALL_MS };
-    const Gabion__ShardStatsReply *reply = NULL;
-    struct rpc_peer *peer;
-    bool has;
+    const struct cluster_node *node =
+        cluster_map_node(map, leader_search_node(&planner->polled, shard));
+    Gabion__ShardStatsReply *reply = NULL;
+    bool has = node != NULL && planner_nodes_is_up(planner, node->id) &&
+               CALL_SHARD_STATS(
+                   TO_NODE(planner->job.host->rpc, map->id, node, CALL_MS),
+                   &reply, .shard = shard->id) == 0 &&
+               reply->moved >= map->moves[0].number;
 
-    request.cluster = map->id;
-    request.shard = shard->id;
-    if (cluster_map_node(map, node) != NULL &&
-        planner_nodes_is_up(planner, node) &&
-        rpc_client_node(planner->job.host->rpc, node,
-                        cluster_map_node(map, node)->address, &peer) == 0 &&
-        rpc_call_sync(planner->job.host->rpc, peer, &call) == 0) {
-        reply = (const Gabion__ShardStatsReply *)call.reply;
-    }
-    has = reply != NULL && reply->moved >= map->moves[0].number;
     if (reply == NULL || !reply->leads) {
         (void)leader_search_advance(&planner->polled, shard, 0);
     }
-    rpc_call_clear(&call);
+    gabion__shard_stats_reply__free_unpacked(reply, NULL);
     return has;
 }
 

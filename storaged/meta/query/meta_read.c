@@ -7,6 +7,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inode.h"
@@ -745,15 +746,14 @@ static size_t add_also(struct meta_reader *reader,
                        uint64_t ino,
                        Gabion__GetLayoutReply *reply)
 {
-    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
     ProtobufCBinaryData packed = { 0, NULL };
     Gabion__GetLayoutReply *other;
 
-    request.ino = ino;
-    request.limit = ALSO_EXTENTS_MAX;
-    request.session = first->session;
-    request.snapshot = first->snapshot;
-    if (read_layout(reader, &request, &other) != 0) {
+    if (read_layout(reader,
+                    &GET_LAYOUT_REQUEST(.ino = ino, .limit = ALSO_EXTENTS_MAX,
+                                        .session = first->session,
+                                        .snapshot = first->snapshot),
+                    &other) != 0) {
         return 0;
     }
     (void)meta_reader_take_conflict(reader); /* not worth a recall */

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "cluster/meta/name_order.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/query/meta_read_retention.h"
 
@@ -111,17 +112,16 @@ static int add_layout(struct meta_reader *reader,
                       const struct meta_inode *inode,
                       Gabion__InodeInfo *info)
 {
-    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
-
     info->layout = malloc(sizeof *info->layout);
     if (info->layout == NULL) {
         return -ENOMEM;
     }
     gabion__get_layout_reply__init(info->layout);
-    request.ino = inode->ino;
-    request.offset = query->offset;
-    request.limit = query->n_extents;
-    return meta_reader_layout(reader, &request, inode, info->layout);
+    return meta_reader_layout(reader,
+                              &GET_LAYOUT_REQUEST(.ino = inode->ino,
+                                                  .offset = query->offset,
+                                                  .limit = query->n_extents),
+                              inode, info->layout);
 }
 
 /* Describe the inode `ino` of this shard, which the query has led to. */

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 /* Limits on the xattrs of an inode that are added to the reply for another one:
@@ -144,7 +145,9 @@ static void add_also(struct meta_reader *reader,
                      uint64_t ino,
                      Gabion__GetXattrReply *reply)
 {
-    Gabion__GetXattrRequest request = GABION__GET_XATTR_REQUEST__INIT;
+    Gabion__GetXattrRequest request =
+        GET_XATTR_REQUEST(.ino = ino, .session = first->session,
+                          .snapshot = first->snapshot);
     Gabion__InodeXattrs *all = malloc(sizeof *all);
 
     if (all == NULL) {
@@ -152,9 +155,6 @@ static void add_also(struct meta_reader *reader,
     }
     gabion__inode_xattrs__init(all);
     all->ino = ino;
-    request.ino = ino;
-    request.session = first->session;
-    request.snapshot = first->snapshot;
     if (meta_reader_run_in(reader, request.snapshot, fill_all, check_xattr,
                            &request, all) == 0) {
         reply->also[reply->n_also++] = all;

@@ -7,6 +7,7 @@
 #include "cluster/validate/validate.h"
 #include "common/container.h"
 #include "common/feature.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/jobs/retention_expiry.h"
 #include "storaged/meta/service/meta_service_impl.h"
 #include "storaged/meta/shard/meta_reply.h"
@@ -49,7 +50,9 @@ static int prepare(const struct meta_service *service,
                    const Gabion__ChangeHistoryRequest *request,
                    struct pending *pending)
 {
-    Gabion__SubmitRequest submit = GABION__SUBMIT_REQUEST__INIT;
+    Gabion__SubmitRequest submit =
+        SUBMIT_REQUEST(.is_undo = request->is_undo, .op = pending->pointers,
+                       .n_op = request->n_change);
     int rc = request->n_change <= SNAPSHOT_CHANGES_MAX ? 0 : -EINVAL;
 
     if (shard_feature_level(service->shard) < FEATURE_LEVEL_HISTORY) {
@@ -65,9 +68,8 @@ static int prepare(const struct meta_service *service,
         pending->pointers[i] = op;
         rc = validate_op(op, NULL);
     }
-    submit.is_undo = request->is_undo;
-    submit.op = pending->submission.ops = pending->pointers;
-    submit.n_op = pending->submission.n_ops = request->n_change;
+    pending->submission.ops = pending->pointers;
+    pending->submission.n_ops = request->n_change;
     return rc != 0 ? rc : meta_admission_take(service->admission, &submit);
 }
 

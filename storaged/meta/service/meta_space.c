@@ -8,7 +8,7 @@
 
 #include "common/clock.h"
 #include "proto/raft.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/service/meta_router.h"
 #include "storaged/state/space.h"
 
@@ -82,12 +82,11 @@ static bool ask(struct meta_space *room,
                 struct rpc_call *ret_call)
 {
     struct rpc_peer *peer = room->config.peer(room->config.context, node);
-    Gabion__RoomRequest request = GABION__ROOM_REQUEST__INIT;
+    Gabion__RoomRequest request = ROOM_REQUEST(.cluster = room->config.cluster);
 
     if (peer == NULL) {
         return false;
     }
-    request.cluster = room->config.cluster;
     *ret_call = (struct rpc_call){
         RPC_CALL(rpc_raft_room, &request),
         .lane = RPC_CONTROL,

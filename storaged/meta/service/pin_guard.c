@@ -6,13 +6,11 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/calls/leader_call.h"
+#include "cluster/calls/routes.h"
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate.h"
-#include "common/clock.h"
 #include "common/rpc/rpc_caller.h"
 #include "common/thread/thread_pool.h"
-#include "proto/services.pb-c.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 #define CALL_MS      5000
@@ -37,21 +35,15 @@ static bool is_stopping(void *guard)
     return ((struct pin_guard *)guard)->is_stopping;
 }
 
-static int query(const struct check *check,
-                 uint64_t ino,
-                 struct leader_call call,
-                 ProtobufCMessage *request,
-                 ProtobufCMessage **ret_reply)
+/* A call to the shard of an inode. */
+static struct leader_call call_of(const struct check *check, uint64_t ino)
 {
-    call.rpc = check->guard->config.rpc;
-    call.map = check->map;
-    call.shard = check->map->slot_shard[ino_slot(ino)];
-    call.request = request;
-    call.deadline_ms = clock_mono_ms() + CALL_MS;
-    call.should_abort = is_stopping;
-    call.context = check->guard;
-    leader_call_address(request, call.map, call.shard);
-    return leader_call_checked(&call, ret_reply);
+    return (struct leader_call){ .rpc = check->guard->config.rpc,
+                                 .map = check->map,
+                                 .shard = check->map->slot_shard[ino_slot(ino)],
+                                 .timeout_ms = CALL_MS,
+                                 .should_abort = is_stopping,
+                                 .context = check->guard };
 }
 
 /* An inode that is gone has all zeros. */
@@ -59,18 +51,15 @@ static int read_attr(const struct check *check,
                      uint64_t ino,
                      Gabion__Attr *ret_attr)
 {
-    const struct leader_call call = { .method = &rpc_meta_get_attr };
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
-    ProtobufCMessage *reply = NULL;
-    int rc;
+    struct leader_call call = call_of(check, ino);
+    Gabion__AttrReply *reply;
+    int rc = CALL_GET_ATTR(to_leader(&call), &reply, .ino = ino);
 
     gabion__attr__init(ret_attr);
-    request.ino = ino;
-    rc = query(check, ino, call, &request.base, &reply);
-    if (rc == 0 && ((Gabion__AttrReply *)reply)->attr != NULL) {
-        *ret_attr = *((Gabion__AttrReply *)reply)->attr;
+    if (rc == 0 && reply->attr != NULL) {
+        *ret_attr = *reply->attr;
     }
-    protobuf_c_message_free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, NULL);
     return rc == -ENOENT ? 0 : rc;
 }
 
@@ -90,22 +79,18 @@ static int check_entry(const struct check *check,
 
 static int check_entries(const struct check *check, uint64_t directory)
 {
-    const struct leader_call call = { .method = &rpc_meta_list_by_name };
-    Gabion__ListByNameRequest request = GABION__LIST_BY_NAME_REQUEST__INIT;
+    struct leader_call call = call_of(check, directory);
     uint8_t from[NAME_LENGTH_MAX + 1];
     bool is_end = false;
+    Gabion__ListByNameRequest request =
+        LIST_BY_NAME_REQUEST(.ino = directory, .from.data = from,
+                             .limit = PAGE_ENTRIES, .annotation_max = 1);
     int rc = 0;
 
-    request.ino = directory;
-    request.from.data = from;
-    request.limit = PAGE_ENTRIES;
-    request.annotation_max = 1;
     while (rc == 0 && !is_end) {
-        ProtobufCMessage *reply = NULL;
-        const Gabion__ListByNameReply *page;
+        Gabion__ListByNameReply *page;
 
-        rc = query(check, directory, call, &request.base, &reply);
-        page = (const Gabion__ListByNameReply *)reply;
+        rc = call_list_by_name(to_leader(&call), &request, &page);
         for (size_t i = 0; rc == 0 && i < page->n_entry; i++) {
             rc = check_entry(check, page->entry[i]);
         }
@@ -117,7 +102,7 @@ static int check_entries(const struct check *check, uint64_t directory)
             from[last.len] = 0;
             request.from.len = last.len + 1;
         }
-        protobuf_c_message_free_unpacked(reply, NULL);
+        gabion__list_by_name_reply__free_unpacked(page, NULL);
     }
     return rc == -ENOENT ? 0 : rc;
 }

@@ -16,7 +16,7 @@
 #include "common/fd_io.h"
 #include "common/log.h"
 #include "proto/raft.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/db/meta_copy.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/sql/meta_create.h"
@@ -121,13 +121,12 @@ static void done(struct rpc_call *call)
 static int ask(struct take *take, struct rpc_call *call)
 {
     struct rpc_queue *queue = rpc_client_thread_queue(take->fetch->rpc);
-    Gabion__FetchDatabaseRequest request = GABION__FETCH_DATABASE_REQUEST__INIT;
+    Gabion__FetchDatabaseRequest request =
+        FETCH_DATABASE_REQUEST(.cluster = take->fetch->cluster,
+                               .group = take->fetch->id.shard,
+                               .copy = take->copy, .offset = take->offset,
+                               .applied_min = take->fetch->applied_min);
 
-    request.cluster = take->fetch->cluster;
-    request.group = take->fetch->id.shard;
-    request.copy = take->copy;
-    request.offset = take->offset;
-    request.applied_min = take->fetch->applied_min;
     *call = (struct rpc_call){
         RPC_CALL(rpc_raft_fetch_database, &request),
         .lane = RPC_DATA,

@@ -3,7 +3,7 @@
 
 #include "cluster/calls/leader_call.h"
 #include "cluster/snapshot/snapshot_rules.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define READ_MS   1000
@@ -20,13 +20,13 @@ struct repair {
 
 void shard_lists_read(struct snapshotter *snapshotter, bool omits_list)
 {
-    Gabion__ReadHistoryRequest request = GABION__READ_HISTORY_REQUEST__INIT;
+    Gabion__ReadHistoryRequest request =
+        READ_HISTORY_REQUEST(.omits_list = omits_list);
     const struct shard_round round = {
         RPC_CALL(rpc_meta_read_history, &request), .attempt_ms = READ_MS,
         .search_ms = READ_MS * 3 / 2
     };
 
-    request.omits_list = omits_list;
     shard_calls_run(&snapshotter->calls, &round);
 }
 
@@ -89,8 +89,7 @@ static ProtobufCMessage *prepare(void *context, uint32_t shard)
     struct repair *repair = context;
     const struct shard_calls *calls = &repair->snapshotter->calls;
 
-    gabion__change_history_request__init(&repair->request);
-    repair->request.change = repair->pointers;
+    repair->request = CHANGE_HISTORY_REQUEST(.change = repair->pointers);
     leader_call_address(&repair->request.base, calls->map, shard);
     if (calls->results[shard].rc == 0) {
         compare(repair,

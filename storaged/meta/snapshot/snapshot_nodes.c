@@ -5,7 +5,7 @@
 #include "cluster/map/cluster_space.h"
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define SYNC_MS 20000
@@ -62,9 +62,9 @@ static void start_syncs(const struct snapshotter *snapshotter,
                         struct syncs *syncs)
 {
     const struct shard_jobs *host = snapshotter->job.host;
-    Gabion__SyncBlocksRequest request = GABION__SYNC_BLOCKS_REQUEST__INIT;
+    Gabion__SyncBlocksRequest request =
+        SYNC_BLOCKS_REQUEST(.cluster = snapshotter->map->id);
 
-    request.cluster = snapshotter->map->id;
     for (size_t i = 0; i < snapshotter->map->n_nodes; i++) {
         const struct cluster_node *node = &snapshotter->map->nodes[i];
         bool is_up = node->id == host->node ||

@@ -12,10 +12,9 @@
 #include <sys/stat.h>
 #include <time.h>
 
-#include "cluster/calls/leader_call.h"
+#include "cluster/calls/routes.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
-#include "proto/services.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define WALKS_MS 5000
@@ -31,24 +30,18 @@ static int read_place_once(struct snapshotter *snapshotter,
 {
     const struct shard_calls *calls = &snapshotter->calls;
     uint32_t shard = calls->map->slot_shard[ino_slot(request->ino)];
-    const struct leader_call call = { .rpc = calls->rpc,
-                                      .map = calls->map,
-                                      .shard = shard,
-                                      RPC_CALL(rpc_meta_get_attr, request),
-                                      .deadline_ms = deadline_ms,
-                                      .first_node = calls->results[shard].node,
-                                      .should_abort = calls->should_abort,
-                                      .context = calls->context };
-    ProtobufCMessage *reply = NULL;
+    struct stub_route leader = TO_LEADER(
+        calls->rpc, calls->map, .shard = shard, .deadline_ms = deadline_ms,
+        .first_node = calls->results[shard].node,
+        .should_abort = calls->should_abort, .context = calls->context);
+    Gabion__AttrReply *reply;
     const Gabion__Attr *attr;
-    int rc;
+    int rc = call_get_attr(leader, request, &reply);
 
-    leader_call_address(&request->base, calls->map, shard);
-    rc = leader_call_checked(&call, &reply);
     if (rc != 0) {
         return rc;
     }
-    attr = ((const Gabion__AttrReply *)reply)->attr;
+    attr = reply->attr;
     if (attr == NULL || !S_ISDIR(attr->mode) || attr->nlink == 0) {
         rc = -ENOENT;
     }
@@ -56,7 +49,7 @@ static int read_place_once(struct snapshotter *snapshotter,
         place->parent = rc == 0 ? attr->parent : 0;
         place->arrived_ns = attr->arrived_ns;
     }
-    protobuf_c_message_free_unpacked(reply, NULL);
+    gabion__attr_reply__free_unpacked(reply, NULL);
     return rc;
 }
 
@@ -68,11 +61,10 @@ static int read_place(struct snapshotter *snapshotter,
                       struct realm_place *place)
 {
     const struct timespec rest = { .tv_nsec = REST_NS };
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+    Gabion__GetAttrRequest request =
+        GET_ATTR_REQUEST(.ino = directory, .snapshot = number);
     int rc;
 
-    request.ino = directory;
-    request.snapshot = number;
     while ((rc = read_place_once(snapshotter, &request, deadline_ms, place)) ==
            -ERR_SLOT_MOVED) {
         (void)nanosleep(&rest, NULL);

@@ -12,6 +12,7 @@
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 
 #define ATTEMPTS     3 /* while shards or realms are added, or realms move */
@@ -75,10 +76,12 @@ static int choose_number(struct cluster_pause *pause, struct errmsg *msg)
 static int begin_epochs(struct cluster_pause *pause, struct errmsg *msg)
 {
     struct taking *taking = pause->context;
-    Gabion__ChangeHistoryRequest request = GABION__CHANGE_HISTORY_REQUEST__INIT;
     Gabion__ChangeHistory change = GABION__CHANGE_HISTORY__INIT;
     Gabion__ShardSnapshot listed = GABION__SHARD_SNAPSHOT__INIT;
     Gabion__ChangeHistory *changes = &change;
+    Gabion__ChangeHistoryRequest request =
+        CHANGE_HISTORY_REQUEST(.n_change = 1, .change = &changes,
+                               .pause = pause->id, .is_undo = taking->is_undo);
     struct shard_round round = shard_lists_round();
 
     listed.number = taking->snapshot.number;
@@ -86,10 +89,6 @@ static int begin_epochs(struct cluster_pause *pause, struct errmsg *msg)
     listed.realm = taking->snapshot.realm;
     change.action = GABION__HISTORY_ACTION__HISTORY_BEGIN_EPOCH;
     change.snapshot = &listed;
-    request.n_change = 1;
-    request.change = &changes;
-    request.pause = pause->id;
-    request.is_undo = taking->is_undo;
     round.request = &request.base;
     taking->n_captures++;
     shard_calls_run(pause->calls, &round);

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 
 #include "common/array.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_internal.h"
@@ -29,25 +30,19 @@ void txn_call_ops(struct txn_coordinator *c,
                   Gabion__Op **ops,
                   size_t n)
 {
-    Gabion__TxnRequest request = GABION__TXN_REQUEST__INIT;
-
     assert(n > 0);
-    request.body_case = GABION__TXN_REQUEST__BODY_OP;
-    request.op = ops[0];
-    request.n_more = n - 1;
-    request.more = ops + 1;
-    txn_call(c, tag, shard, &request);
+    txn_call(c, tag, shard,
+             &TXN_REQUEST(.body_case = GABION__TXN_REQUEST__BODY_OP,
+                          .op = ops[0], .n_more = n - 1, .more = ops + 1));
 }
 
 void txn_call_peek(struct txn_coordinator *c,
                    uint64_t *tag,
                    Gabion__TxnPeek *peek)
 {
-    Gabion__TxnRequest request = GABION__TXN_REQUEST__INIT;
-
-    request.body_case = GABION__TXN_REQUEST__BODY_PEEK;
-    request.peek = peek;
-    txn_call(c, tag, c->map.shard_of(c->map.context, peek->ino), &request);
+    txn_call(c, tag, c->map.shard_of(c->map.context, peek->ino),
+             &TXN_REQUEST(.body_case = GABION__TXN_REQUEST__BODY_PEEK,
+                          .peek = peek));
 }
 
 void txn_call_status(struct txn_coordinator *c,
@@ -55,13 +50,12 @@ void txn_call_status(struct txn_coordinator *c,
                      uint32_t shard,
                      uint64_t number)
 {
-    Gabion__TxnRequest request = GABION__TXN_REQUEST__INIT;
     Gabion__TxnStatus status = GABION__TXN_STATUS__INIT;
 
     status.number = number;
-    request.body_case = GABION__TXN_REQUEST__BODY_STATUS;
-    request.status = &status;
-    txn_call(c, tag, shard, &request);
+    txn_call(c, tag, shard,
+             &TXN_REQUEST(.body_case = GABION__TXN_REQUEST__BODY_STATUS,
+                          .status = &status));
 }
 
 Gabion__Op txn_own_op(Gabion__Op__BodyCase which, void *body)

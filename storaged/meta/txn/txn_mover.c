@@ -4,6 +4,7 @@
 
 #include "cluster/meta/object_info.h"
 #include "common/object_id.h"
+#include "proto/stubs.pb-c.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/slots/slot_export.h"
 #include "storaged/meta/txn/txn_internal.h"
@@ -37,13 +38,13 @@ void txn_mover_reset(struct txn_mover *mover)
 
 static void send_read(struct txn_coordinator *c)
 {
-    Gabion__TxnRequest request = GABION__TXN_REQUEST__INIT;
     Gabion__SlotExport body = GABION__SLOT_EXPORT__INIT;
+    Gabion__TxnRequest request =
+        TXN_REQUEST(.body_case = GABION__TXN_REQUEST__BODY_SLOT_EXPORT,
+                    .slot_export = &body);
 
     body.cursor = c->mover.cursor;
     body.rows_max = rows_max(c);
-    request.body_case = GABION__TXN_REQUEST__BODY_SLOT_EXPORT;
-    request.slot_export = &body;
     c->mover.call = TXN_MOVER_READ;
     txn_call(c, &c->mover.tag, c->shard, &request);
 }

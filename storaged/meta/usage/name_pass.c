@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/array.h"
+#include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
 /* How often the locked entries of a page are checked again. */
@@ -199,7 +200,7 @@ static int check_stage(struct name_pass *pass,
                        Gabion__UsageStage wanted)
 {
     for (uint32_t i = 0; i < host->n_shards; i++) {
-        Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
+        Gabion__UsageRequest request = USAGE_REQUEST();
         Gabion__UsageReply *reply = NULL;
         bool is_reached;
 

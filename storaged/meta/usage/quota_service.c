@@ -11,6 +11,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/sorted.h"
+#include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/usage/quota_ledger.h"
@@ -173,15 +174,13 @@ static void add_to(struct reading *reading,
 
 static int read_owners(struct usage_client *client, struct reading *reading)
 {
-    Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
     Gabion__UsageReply *reply = NULL;
     uint64_t root = FILESYSTEM_ROOT;
-    int rc;
+    int rc = usage_client_read(
+        client, 0,
+        &USAGE_REQUEST(.directory = &root, .n_directory = 1, .by_owner = true),
+        &reply);
 
-    request.directory = &root;
-    request.n_directory = 1;
-    request.by_owner = true;
-    rc = usage_client_read(client, 0, &request, &reply);
     for (size_t i = 0; rc == 0 && i < reply->directory[0]->n_owner; i++) {
         const Gabion__OwnerUsage *owner = reply->directory[0]->owner[i];
 

@@ -3,14 +3,13 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "cluster/calls/leader_call.h"
+#include "cluster/calls/routes.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "cluster/usage/quota.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "proto/services.pb-c.h"
 
 #define SWEEP_MS 1000
 #define BATCH    4u
@@ -27,23 +26,13 @@ static bool is_absent(const struct sweep *sweep,
                       uint64_t ino,
                       uint64_t snapshot)
 {
-    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
-    const struct leader_call call = {
-        .rpc = sweep->job->host->rpc,
-        .map = sweep->map,
-        .shard = sweep->map->slot_shard[ino_slot(ino)],
-        RPC_CALL(rpc_meta_get_attr, &request),
-        .deadline_ms = sweep->deadline_ms,
-    };
-    ProtobufCMessage *reply = NULL;
-    int rc;
+    struct stub_route leader =
+        TO_LEADER(sweep->job->host->rpc, sweep->map,
+                  .shard = sweep->map->slot_shard[ino_slot(ino)],
+                  .deadline_ms = sweep->deadline_ms);
 
-    request.ino = ino;
-    request.snapshot = snapshot;
-    leader_call_address(&request.base, sweep->map, call.shard);
-    rc = leader_call_checked(&call, &reply);
-    protobuf_c_message_free_unpacked(reply, NULL);
-    return rc == -ENOENT;
+    return CALL_GET_ATTR(leader, NULL, .ino = ino, .snapshot = snapshot) ==
+           -ENOENT;
 }
 
 static bool is_successor(const Gabion__Snapshot *snapshot, uint64_t ino)

@@ -4,6 +4,8 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "proto/stubs.pb-c.h"
+
 /* Rounds of one run, if each leaves a backlog. */
 #define ROUNDS_MAX 32u
 
@@ -137,12 +139,11 @@ static int run_round(struct round *round, uint64_t *n_deliveries)
 static int overtake_lost_eras(struct round *round)
 {
     const struct usage_host *host = round->host;
-    Gabion__UsageRequest request = GABION__USAGE_REQUEST__INIT;
+    Gabion__UsageRequest request =
+        USAGE_REQUEST(.slot = round->slots, .n_slot = round->n_slots);
     Gabion__ChangeUsage op = GABION__CHANGE_USAGE__INIT;
     int rc = 0;
 
-    request.slot = round->slots;
-    request.n_slot = round->n_slots;
     for (uint32_t i = 0; rc == 0 && i < host->n_shards; i++) {
         Gabion__UsageReply *reply;
 

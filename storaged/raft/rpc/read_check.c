@@ -41,7 +41,7 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/raft.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 /* The delay before a failed query to a node is retried. */
 #define RETRY_MS 20
@@ -306,10 +306,9 @@ static int send_locked(struct read_check *check, struct node *node)
     if (peer == NULL) {
         return -EHOSTUNREACH;
     }
-    gabion__term_check_request__init(&request);
-    request.cluster = check->config.cluster;
-    request.group = node->groups;
-    request.n_group = node->n_groups;
+    request =
+        TERM_CHECK_REQUEST(.cluster = check->config.cluster,
+                           .group = node->groups, .n_group = node->n_groups);
     node->call = (struct rpc_call){
         RPC_CALL(rpc_raft_term_check, &request),
         .lane = RPC_CONTROL,

@@ -54,7 +54,7 @@ void __wrap_leases_release_locks(struct leases *leases,
                                  bool is_flushed);
 int64_t __wrap_session_alive_until(struct session *session);
 bool __wrap_meta_client_is_interrupted(const struct meta_client *client);
-__typeof__(meta_client_read) __wrap_meta_client_read;
+__typeof__(meta_to_inode) __wrap_meta_to_inode;
 uint32_t __wrap_meta_client_shard(struct meta_client *client, uint64_t ino);
 uint32_t __wrap_session_feature_level(struct session *session, uint32_t shard);
 void __wrap_leases_note_use(struct leases *leases,
@@ -176,17 +176,15 @@ bool __wrap_meta_client_is_interrupted(const struct meta_client *client)
     return false;
 }
 
-int __wrap_meta_client_read(struct meta_client *client,
-                            uint64_t ino,
-                            const struct rpc_method *method,
-                            ProtobufCMessage *request,
-                            void *ret_reply)
+static int find_lock(struct stub_route route,
+                     const struct rpc_method *method,
+                     ProtobufCMessage *request,
+                     ProtobufCMessage **ret_reply)
 {
     const Gabion__LockFile *wanted = ((Gabion__FindLockRequest *)request)->lock;
     Gabion__FindLockReply *reply = malloc(sizeof *reply);
 
-    (void)client;
-    ck_assert_uint_eq(ino, wanted->ino);
+    ck_assert_uint_eq(route.target, wanted->ino);
     ck_assert_ptr_eq(method, &rpc_meta_find_lock);
     gabion__find_lock_reply__init(reply);
     (void)pthread_mutex_lock(&lock);
@@ -200,8 +198,13 @@ int __wrap_meta_client_read(struct meta_client *client,
     reply->is_watched = is_watching;
     (void)__atomic_add_fetch(&n_queries, 1, __ATOMIC_SEQ_CST);
     (void)pthread_mutex_unlock(&lock);
-    *(Gabion__FindLockReply **)ret_reply = reply;
+    *ret_reply = &reply->base;
     return 0;
+}
+
+struct stub_route __wrap_meta_to_inode(struct meta_client *client, uint64_t ino)
+{
+    return (struct stub_route){ find_lock, client, ino };
 }
 
 /* ----------------------------------------------------------------- fixture */
