@@ -41,7 +41,6 @@ cluster_sources = files(
   'snapshot/backup_job.c',
   'snapshot/cluster_pause.c',
   'snapshot/op_stamp.c',
-  'snapshot/shard_calls.c',
   'snapshot/snapshot_client.c',
   'snapshot/snapshot_rules.c',
   'snapshot/snapshot_series.c',

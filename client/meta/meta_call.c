@@ -1,5 +1,41 @@
+/* How a request of the client library reaches the leader of its shard.
+ *
+ * meta_call_run() fixes the deadline, and calls run_round() for each attempt.
+ * start() takes the presumed leader from the cache that all threads share
+ * (shard_routes.h), and sends the request. The thread waits on its own RPC
+ * queue. conclude() records in the cache that the node has replied as the
+ * leader. The caller gets the reply, or the error that the reply reports.
+ *
+ * What can go wrong:
+ *
+ * - The node does not lead, and replies EREMCHG. The cache moves to the leader
+ *   that it names, or to the next replica. After the first such reply,
+ *   await_next_attempt() continues at once if a leader is known. Otherwise it
+ *   pauses, for 10 ms at first and 200 ms at most, to let an election finish.
+ * - The leader is busy, and replies EAGAIN. It is called again after a pause.
+ * - The node is unreachable. The cache skips it for a while, and the next
+ *   replica is called. A pause follows only when all of them have failed.
+ * - The node does not reply. run_round() cancels the attempt when other calls
+ *   have found a different leader, or when the node has replied to no call of
+ *   this client for a second. That time doubles after each timeout. A node
+ *   that replies to other calls is only slow, and gets ATTEMPT_MS.
+ * - The deadline passes, and the call fails with -ETIMEDOUT or -EHOSTUNREACH.
+ *   A hard mount has no deadline, unless the call brings its own.
+ * - The user interrupts the request. The next pause fails with -EINTR.
+ * - The client is stopping. should_retry() allows only a few more attempts,
+ *   each after EREMCHG. Once the client refuses calls, all of them fail with
+ *   -EIO, except one that closes the session.
+ *
+ * An attempt without a reply may have been executed. Every attempt therefore
+ * sends the same request, whose ops the shard recognises by their session and
+ * sequence number. If the call fails nevertheless, its outcome is in doubt:
+ * `attempts` counts how often it was sent, and lost_reply.h resolves it.
+ *
+ * meta_call_scatter() runs the same rounds for several shards at once, and
+ * repeats only the calls that are not done. */
 #include "client/meta/meta_call.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <sys/param.h>
 
@@ -55,6 +91,8 @@ static bool conclude(struct shard_routes *routes,
         shot->rpc.rc == 0 ? leader_call_error(shot->rpc.reply, &detail) : 0;
     bool at_once = false;
 
+    assert(shot->rpc.is_finished && !shot->is_done);
+    assert(shot->target.shard == shot->call.shard);
     /* An attempt is cancelled if it is stuck. */
     shot->rc = shot->rpc.rc == -ECANCELED ? -ETIMEDOUT : shot->rpc.rc;
     if (meta_call_is_unresponsive(shot->rc, &shot->target)) {
@@ -83,6 +121,8 @@ static void start(struct meta_caller *caller,
                   struct meta_scatter_call *shot,
                   int64_t deadline_ms)
 {
+    assert(!shot->is_done && shot->reply == NULL);
+    assert(shot->call.request->descriptor == shot->call.method->request_type);
     shard_routes_pick(caller->routes, shot->call.shard, &shot->target);
     shot->call.attempts++;
     shot->rpc = (struct rpc_call){ .method = shot->call.method,
@@ -102,13 +142,17 @@ static bool run_round(struct meta_caller *caller,
                       int64_t deadline_ms)
 {
     int64_t slice_ms = shots[0].call.is_held ? HELD_SLICE_MS : SLICE_MS;
+    size_t n_started = 0;
     bool at_once = false;
 
+    assert(patience_ms >= META_PATIENCE_MS && patience_ms <= ATTEMPT_MS);
     for (size_t i = 0; i < n; i++) {
         if (!shots[i].is_done) {
             start(caller, queue, &shots[i], deadline_ms);
+            n_started++;
         }
     }
+    assert(n_started > 0);
     for (bool is_any_running = true; is_any_running;) {
         (void)rpc_queue_wait(queue, clock_mono_ms() + slice_ms);
         is_any_running = false;
@@ -171,6 +215,7 @@ static int await_next_attempt(struct retry_state *retry_state,
                               int rc,
                               bool at_once)
 {
+    assert(is_transient(rc) && (!at_once || rc == -EREMCHG));
     if (rc == -EREMCHG && retry_state->n_hints++ == 0 && at_once) {
         return 0;
     }
@@ -210,6 +255,8 @@ int meta_call_run(struct meta_caller *caller,
                       MIN(deadline_ms, timeout_at_ms));
         int rc = shot.rc;
 
+        assert((rc == 0) == (shot.reply != NULL));
+        assert(shot.call.attempts == call->attempts + 1);
         call->attempts = shot.call.attempts;
         *ret_reply = shot.reply;
         if (!should_retry(caller, &retry_state, rc, timeout_at_ms)) {
@@ -255,6 +302,7 @@ void meta_call_scatter(struct meta_caller *caller,
         }
     }
     for (size_t i = 0; i < n; i++) {
+        assert((shots[i].rc == 0) == (shots[i].reply != NULL));
         shots[i].rc = last_error(shots[i].rc);
     }
 }

@@ -1,16 +1,5 @@
 /* RPCs to the current leader of a metadata shard. Private to meta_client.c and
- * its tests.
- *
- * A call is retried, unchanged, until the shard's leader has replied:
- *
- *   refused, with a hint ──▶ the hinted leader, immediately the first time
- *   refused, without ──────▶ the next replica, after a pause
- *   unreachable, timeout ──▶ the next replica; a pause once all were tried
- *   busy (EAGAIN) ─────────▶ the same replica, after a pause
- *
- * Pauses grow from 10 to 200 ms. An attempt is aborted when the replica has not
- * replied to any call of this mount for a second (longer after each such
- * timeout), or when other calls have found a different leader. */
+ * its tests. meta_call.c describes the retries. */
 #pragma once
 
 #include <stdbool.h>

@@ -1,12 +1,13 @@
-/* An RPC to the leader of a metadata shard, for callers that make few of them.
- * The call tries the shard's replicas in turn, following their leader hints,
- * until the leader replies. */
+/* RPCs to the leader of a metadata shard, or to those of all shards in
+ * parallel. A call tries the shard's replicas in turn, following their leader
+ * hints, until the leader replies. Most callers use it through routes.h. */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"
+#include "cluster/validate/validate.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 
@@ -44,11 +45,6 @@ struct leader_call {
 MUST_CHECK int leader_call_run(const struct leader_call *call,
                                ProtobufCMessage **ret_reply);
 
-/* As leader_call_run(), but also fail with the error that the reply reports.
- * `ret_reply` is set only on success, and may be NULL. */
-MUST_CHECK int leader_call_checked(const struct leader_call *call,
-                                   ProtobufCMessage **ret_reply);
-
 /* Return the error in `reply`: a positive errno or 0. `*ret_detail` is the
  * error message, or "" if there is none, and is borrowed from the reply. */
 int leader_call_error(const ProtobufCMessage *reply, const char **ret_detail);
@@ -63,3 +59,51 @@ void leader_call_set_cluster(ProtobufCMessage *request, uint64_t cluster);
 
 /* The field `leader` of a reply. */
 uint32_t leader_call_hint(const ProtobufCMessage *reply);
+
+/* The latest call to a shard. */
+struct shard_result {
+    uint32_t node; /* that was called */
+    /* The reply's error; -EHOSTUNREACH no leader has replied; -EACCES;
+     * -ECANCELED; -ENOMEM */
+    int rc;
+    ProtobufCMessage *reply; /* owned; NULL: none */
+};
+
+/* Rounds of calls to all shards, for one thread. The leaders that one round has
+ * found are tried first in the next.
+ *
+ * Zero it, set the fields up to `context`, and release it with
+ * shard_calls_close(). */
+struct shard_calls {
+    struct rpc_client *rpc;              /* borrowed */
+    const struct cluster_map *map;       /* borrowed */
+    bool (*should_abort)(void *context); /* polled; may be NULL */
+    void *context;                       /* borrowed, for should_abort */
+    struct shard_result results[SHARDS_MAX];
+};
+
+struct shard_round {
+    const struct rpc_method *method;
+    ProtobufCMessage *request; /* borrowed; gets each shard's number */
+    int64_t attempt_ms;        /* the timeout of each call */
+    /* How long to search for a leader. 0: make one call, to the node of the
+     * previous round. */
+    int64_t search_ms;
+
+    /* Instead of `request`: return the request for a shard, which is borrowed
+     * until the next call, or NULL to skip the shard and keep its result. */
+    ProtobufCMessage *(*prepare)(void *context, uint32_t shard);
+    void *context; /* borrowed, for prepare */
+};
+
+/* Run a round, and update the results. */
+void shard_calls_run(struct shard_calls *calls,
+                     const struct shard_round *round);
+
+/* Return the first error among the results, other than `ignored`, and describe
+ * it in `msg`. */
+MUST_CHECK int shard_calls_check(const struct shard_calls *calls,
+                                 int ignored,
+                                 struct errmsg *msg);
+
+void shard_calls_close(struct shard_calls *calls);

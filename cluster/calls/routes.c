@@ -17,9 +17,6 @@ static int send_to_leader(struct stub_route route,
 
     call.method = method;
     call.request = request;
-    if (call.deadline_ms == 0) {
-        call.deadline_ms = clock_mono_ms() + call.timeout_ms;
-    }
     leader_call_address(request, call.map, call.shard);
     rc = leader_call_run(&call, &reply);
     if (rc == 0) {

@@ -20,8 +20,6 @@
 /* One RPC and the place for its result. */
 struct query {
     struct rpc_call call;
-    Gabion__NodeStatsRequest node_request;
-    Gabion__ShardStatsRequest shard_request;
     struct node_status *node;         /* borrowed, or NULL */
     const struct cluster_node *place; /* borrowed: of the node */
     struct replica_status *replica;   /* borrowed, or NULL */
@@ -194,6 +192,11 @@ static int start_query(struct query *query,
                        const struct cluster_map *map,
                        int64_t deadline_ms)
 {
+    Gabion__NodeStatsRequest of_node =
+        NODE_STATS_REQUEST(.cluster = map->id, .callers = true);
+    Gabion__ShardStatsRequest of_shard =
+        SHARD_STATS_REQUEST(.cluster = map->id, .shard = query->shard,
+                            .margin_groups = true);
     struct rpc_call *call = &query->call;
     bool is_of_node = query->node != NULL;
     const struct cluster_node *to = cluster_map_node(
@@ -208,18 +211,8 @@ static int start_query(struct query *query,
     call->deadline_ms = deadline_ms;
     call->done = take_reply;
     call->context = query;
-    if (is_of_node) {
-        query->node_request =
-            NODE_STATS_REQUEST(.cluster = map->id, .callers = true);
-        call->method = &rpc_block_node_stats;
-        call->request = &query->node_request.base;
-    } else {
-        query->shard_request =
-            SHARD_STATS_REQUEST(.cluster = map->id, .shard = query->shard,
-                                .margin_groups = true);
-        call->method = &rpc_meta_shard_stats;
-        call->request = &query->shard_request.base;
-    }
+    call->method = is_of_node ? &rpc_block_node_stats : &rpc_meta_shard_stats;
+    call->request = is_of_node ? &of_node.base : &of_shard.base;
     ++*query->n_open;
     query->sent_ns = clock_boot_ns();
     rpc_call_start(queue, peer, call);

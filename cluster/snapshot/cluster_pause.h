@@ -24,7 +24,7 @@
 
 #include <stdint.h>
 
-#include "cluster/snapshot/shard_calls.h"
+#include "cluster/calls/leader_call.h"
 #include "common/err.h"
 
 #define CLUSTER_PAUSE_LATE_MAX 16u

@@ -3,7 +3,7 @@
 
 #include "cli/output/json.h"
 #include "cli/tree_command.h"
-#include "cluster/snapshot/shard_calls.h"
+#include "cluster/calls/leader_call.h"
 #include "cluster/snapshot/snapshot_client.h"
 
 /* snapshot_edit.c */

@@ -3,7 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "cluster/snapshot/shard_calls.h"
+#include "cluster/calls/leader_call.h"
 #include "common/clock.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/stubs.pb-c.h"

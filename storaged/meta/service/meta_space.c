@@ -70,11 +70,6 @@ void meta_space_bind(struct meta_space *room, struct rpc_bindings *bindings)
 
 /* ------------------------------------------------------------------- asking */
 
-static void finished(struct rpc_call *call)
-{
-    (void)call; /* is_finished says so */
-}
-
 /* Start to ask the node. Returns whether there is a call to wait for. */
 static bool ask(struct meta_space *room,
                 struct rpc_queue *queue,
@@ -91,7 +86,6 @@ static bool ask(struct meta_space *room,
         RPC_CALL(rpc_raft_room, &request),
         .lane = RPC_CONTROL,
         .deadline_ms = clock_mono_ms() + META_SPACE_QUERY_MS,
-        .done = finished,
     };
     rpc_call_start(queue, peer, ret_call);
     return true;

@@ -13,7 +13,7 @@
 
 #include <stdatomic.h>
 
-#include "cluster/snapshot/shard_calls.h"
+#include "cluster/calls/leader_call.h"
 #include "storaged/meta/snapshot/catalog.h"
 #include "storaged/meta/snapshot/snapshotter.h"
 

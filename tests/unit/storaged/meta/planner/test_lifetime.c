@@ -53,7 +53,8 @@ static int call_leader(struct leader_call call)
     call.rpc = world.rpc;
     call.map = map;
     call.deadline_ms = end_ms;
-    rc = leader_call_checked(&call, &reply);
+    rc = leader_call_run(&call, &reply);
+    rc = rc != 0 ? rc : -leader_call_error(reply, NULL);
     protobuf_c_message_free_unpacked(reply, NULL);
     return rc;
 }
