@@ -14,10 +14,10 @@
 #include <string.h>
 
 #include "cluster/calls/cluster_client.h"
+#include "cluster/calls/routes.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/object_id.h"
-#include "ctl/util/shard_call.h"
 #include "proto/block.pb-c.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
@@ -34,23 +34,15 @@ static int ask_name(const struct cluster *cluster,
                     char *name,
                     struct errmsg *msg)
 {
-    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
-    struct call_spec question = {
-        .shard = cluster->map->slot_shard[ino_slot(parent)],
-        RPC_CALL(rpc_meta_lookup, &request),
-    };
-    ProtobufCMessage *reply = NULL;
-    int rc;
+    Gabion__AttrReply *reply;
+    int rc = CALL_LOOKUP(
+        TO_SHARD(cluster->rpc, cluster->map,
+                 cluster->map->slot_shard[ino_slot(parent)], msg),
+        &reply, .parent = parent, .name = { strlen(name), (uint8_t *)name });
 
-    request.cluster = cluster->map->id;
-    request.shard = question.shard;
-    request.parent = parent;
-    request.name = (ProtobufCBinaryData){ strlen(name), (uint8_t *)name };
-    rc = shard_call(cluster->rpc, cluster->map, &question, &reply, msg);
     if (rc == 0) {
-        (void)printf("%" PRIu64 "\n",
-                     ((const Gabion__AttrReply *)reply)->attr->ino);
-        protobuf_c_message_free_unpacked(reply, NULL);
+        (void)printf("%" PRIu64 "\n", reply->attr->ino);
+        protobuf_c_message_free_unpacked(&reply->base, NULL);
     }
     return rc;
 }
@@ -59,28 +51,20 @@ static int ask_layout(const struct cluster *cluster,
                       uint64_t ino,
                       struct errmsg *msg)
 {
-    Gabion__GetLayoutRequest request = GABION__GET_LAYOUT_REQUEST__INIT;
-    struct call_spec question = {
-        .shard = cluster->map->slot_shard[ino_slot(ino)],
-        RPC_CALL(rpc_meta_get_layout, &request),
-    };
-    ProtobufCMessage *reply = NULL;
-    int rc;
+    Gabion__GetLayoutReply *reply;
+    int rc =
+        CALL_GET_LAYOUT(TO_SHARD(cluster->rpc, cluster->map,
+                                 cluster->map->slot_shard[ino_slot(ino)], msg),
+                        &reply, .ino = ino, .limit = 1);
 
-    request.cluster = cluster->map->id;
-    request.shard = question.shard;
-    request.ino = ino;
-    request.limit = 1;
-    rc = shard_call(cluster->rpc, cluster->map, &question, &reply, msg);
     if (rc == 0) {
-        const ProtobufCBinaryData *id =
-            &((const Gabion__GetLayoutReply *)reply)->object[0]->id;
+        const ProtobufCBinaryData *id = &reply->object[0]->id;
 
         for (size_t i = 0; i < id->len; i++) {
             (void)printf("%02x", id->data[i]);
         }
         (void)printf("\n");
-        protobuf_c_message_free_unpacked(reply, NULL);
+        protobuf_c_message_free_unpacked(&reply->base, NULL);
     }
     return rc;
 }
@@ -92,33 +76,21 @@ static int ask_block(const struct cluster *cluster,
 {
     uint8_t id[OBJECT_ID_SIZE];
     Gabion__BlockKey key = GABION__BLOCK_KEY__INIT;
-    Gabion__GetBlockRequest request = GABION__GET_BLOCK_REQUEST__INIT;
-    const struct call_spec question = {
-        RPC_CALL(rpc_block_get_block, &request),
-    };
     int rc = -ENOENT;
 
     for (size_t i = 0; i < sizeof id; i++) {
         (void)sscanf(text + 2 * i, "%2" SCNx8, &id[i]);
     }
     key.object = (ProtobufCBinaryData){ sizeof id, id };
-    request.cluster = cluster->map->id;
-    request.key = &key;
-    request.length = 1;
     for (size_t i = 0; i < cluster->map->n_nodes && rc == -ENOENT; i++) {
-        ProtobufCMessage *reply = NULL;
+        Gabion__GetBlockReply *reply;
 
-        rc =
-            node_call(cluster->rpc, &cluster->map->nodes[i], &question, &reply);
+        rc = CALL_GET_BLOCK(TO_NODE(cluster->rpc, cluster->map->id,
+                                    &cluster->map->nodes[i], ROUTE_COMMAND_MS),
+                            &reply, .key = &key, .length = 1);
         if (rc == 0) {
-            const Gabion__GetBlockReply *block =
-                (const Gabion__GetBlockReply *)reply;
-
-            rc = -block->error;
-            if (rc == 0) {
-                (void)printf("%" PRIu32 "\n", block->block_length);
-            }
-            protobuf_c_message_free_unpacked(reply, NULL);
+            (void)printf("%" PRIu32 "\n", reply->block_length);
+            protobuf_c_message_free_unpacked(&reply->base, NULL);
         }
     }
     errmsg_set(msg, "%s", err_text(rc));

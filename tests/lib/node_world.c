@@ -12,11 +12,11 @@
 
 #include "cluster/calls/cluster_client.h"
 #include "cluster/calls/leader_call.h"
+#include "cluster/calls/routes.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "ctl/status/status.h"
-#include "ctl/util/shard_call.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/state/state_file.h"
@@ -381,22 +381,12 @@ static bool has_migrated(struct node_world *world,
                          uint32_t shard)
 {
     uint32_t slot = (shard + 1) * METADATA_SLOTS / (uint32_t)map->n_shards - 1;
-    Gabion__InspectRequest request = GABION__INSPECT_REQUEST__INIT;
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
     Gabion__InodeQuery *queries = &query;
-    const struct inode_spec spec = { ino_make(slot, 1),
-                                     RPC_CALL(rpc_meta_inspect, &request) };
-    struct errmsg msg = { "" };
-    ProtobufCMessage *reply;
 
-    query.ino = spec.ino;
-    request.query = &queries;
-    request.n_query = 1;
-    if (inode_call(world->rpc, map, &spec, &reply, &msg) != 0) {
-        return false;
-    }
-    protobuf_c_message_free_unpacked(reply, NULL);
-    return true;
+    query.ino = ino_make(slot, 1);
+    return CALL_INSPECT(TO_SHARD(world->rpc, map, map->slot_shard[slot], NULL),
+                        NULL, .query = &queries, .n_query = 1) == 0;
 }
 
 static bool has_preferred_leader(struct node_world *world,

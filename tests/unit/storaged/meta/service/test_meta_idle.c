@@ -4,9 +4,9 @@
 
 #include <check.h>
 
+#include "cluster/calls/routes.h"
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
-#include "ctl/util/shard_call.h"
 #include "proto/services.pb-c.h"
 #include "tests/lib/bare_session.h"
 #include "tests/lib/node_world.h"
@@ -25,13 +25,12 @@ static void keep_waiting(int64_t since_ms)
 }
 
 /* Call shard 0. The caller frees the reply, which is NULL after an error. */
-static void *call(const struct rpc_method *method,
-                  const ProtobufCMessage *request)
+static void *call(const struct rpc_method *method, ProtobufCMessage *request)
 {
-    const struct call_spec spec = { 0, method, request };
-    ProtobufCMessage *reply;
+    struct stub_route route = TO_SHARD(world.rpc, map, 0, &msg);
+    ProtobufCMessage *reply = NULL;
 
-    return shard_call(world.rpc, map, &spec, &reply, &msg) == 0 ? reply : NULL;
+    return route.send(route, method, request, &reply) == 0 ? reply : NULL;
 }
 
 static void free_reply(void *reply)

@@ -6,8 +6,8 @@
 
 #include "cli/admin/map_change.h"
 #include "cli/admin/mount_list.h"
+#include "cluster/calls/routes.h"
 #include "common/clock.h"
-#include "ctl/util/shard_call.h"
 #include "proto/services.pb-c.h"
 #include "tests/lib/bare_session.h"
 #include "tests/lib/node_world.h"
@@ -52,20 +52,8 @@ static int reserve(struct bare_session *session)
 
 static int beat(uint32_t shard, uint64_t session)
 {
-    Gabion__HeartbeatRequest request = GABION__HEARTBEAT_REQUEST__INIT;
-    const struct call_spec spec = { shard,
-                                    RPC_CALL(rpc_meta_heartbeat, &request) };
-    ProtobufCMessage *reply;
-    int rc;
-
-    request.cluster = map->id;
-    request.shard = shard;
-    request.session = session;
-    rc = shard_call(world.rpc, map, &spec, &reply, &msg);
-    if (rc == 0) {
-        protobuf_c_message_free_unpacked(reply, NULL);
-    }
-    return rc;
+    return CALL_HEARTBEAT(TO_SHARD(world.rpc, map, shard, &msg), NULL,
+                          .session = session);
 }
 
 static void evict(uint64_t session)
