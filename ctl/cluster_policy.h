@@ -20,7 +20,7 @@ MUST_CHECK int cluster_policy_get(const struct tree_call *call,
 /* Set the policy in the second operand, and with -R also below `path` and in
  * its trash. An inode that refuses is reported on standard error, and the
  * others are still changed. Errors: -EPERM some have refused; those of
- * shard_call() */
+ * meta_client.h */
 MUST_CHECK int cluster_policy_set(const struct tree_call *call,
                                   const struct tree_path *path,
                                   struct errmsg *msg);

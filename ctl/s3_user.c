@@ -2,7 +2,7 @@
  *
  * The functions that print a user print the secret key as well, except for
  * s3_user_list(). All errors are described in `msg`, and include those of
- * map_change() and shard_call(). */
+ * to_planner() and meta_client.h. */
 #include "ctl/s3_user.h"
 
 #include <errno.h>

@@ -10,7 +10,7 @@ MUST_CHECK int s3_user_read_pair(struct access_key_pair *ret_pair,
 
 /* Check that a user has `pair`, unless its id is NULL.
  * Errors, described in `msg`: -ENOKEY the cluster has never had an S3 user;
- * -EKEYREJECTED no user has the pair; those of shard_call() */
+ * -EKEYREJECTED no user has the pair; those of meta_client.h */
 MUST_CHECK int s3_user_check_pair(const struct tree_call *call,
                                   struct access_key_pair pair,
                                   struct errmsg *msg);
@@ -18,7 +18,7 @@ MUST_CHECK int s3_user_check_pair(const struct tree_call *call,
 /* Add the user that `request` describes, unless it exists. Prints new keys to
  * `call->file` unless that is NULL.
  * Errors, described in `msg`: -EEXIST another user has the access key; those of
- * map_change() */
+ * to_planner() */
 MUST_CHECK int s3_user_ensure(const struct tree_call *call,
                               struct client_request *request,
                               struct errmsg *msg);

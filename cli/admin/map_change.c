@@ -56,53 +56,6 @@ static void await_nodes(struct rpc_client *rpc, const struct cluster_map *map)
     free(versions);
 }
 
-int map_change_call(const struct leader_call *call,
-                    const char *action,
-                    ProtobufCMessage **ret_reply,
-                    struct errmsg *msg)
-{
-    const char *detail = "";
-    int rc = leader_call_run(call, ret_reply);
-
-    if (rc == -EACCES) {
-        errmsg_set(msg,
-                   "permission denied: this command needs an administrator's "
-                   "identity: give --identity, or set GABION_IDENTITY");
-        return rc;
-    }
-    if (rc != 0) {
-        errmsg_set(msg,
-                   "cannot %s: metadata shard 0 has no reachable leader: see "
-                   "gabion status",
-                   action);
-        return rc;
-    }
-    rc = -leader_call_error(*ret_reply, &detail);
-    if (rc != 0) {
-        errmsg_set(msg, "%s", detail[0] != '\0' ? detail : err_text(rc));
-        protobuf_c_message_free_unpacked(*ret_reply, NULL);
-    }
-    return rc;
-}
-
-int map_change(struct leader_call *call,
-               ProtobufCMessage **ret_reply,
-               struct errmsg *msg)
-{
-    struct backoff backoff = backoff_until(clock_mono_ms() + CALL_MS, PAUSE_MS);
-    int rc;
-
-    call->deadline_ms = backoff.deadline_ms;
-    rc = map_change_call(call, "change the cluster map", ret_reply, msg);
-    while (rc == -EAGAIN && backoff_wait(&backoff) == 0) {
-        rc = map_change_call(call, "change the cluster map", ret_reply, msg);
-    }
-    if (rc == 0) {
-        await_nodes(call->rpc, call->map);
-    }
-    return rc;
-}
-
 void map_change_explain(int rc, const char *action, struct errmsg *msg)
 {
     if (rc == -EACCES) {

@@ -5,25 +5,6 @@
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
 
-/* Make one call to the leader of shard 0 as an administrator. `action`, such as
- * "list the mounts", is for messages. The reply and the errors are as in
- * map_change(). */
-MUST_CHECK int map_change_call(const struct leader_call *call,
-                               const char *action,
-                               ProtobufCMessage **ret_reply,
-                               struct errmsg *msg);
-
-/* Call the leader of shard 0, which stores the cluster map, and wait a few
- * seconds at most until all reachable nodes have the new map. Retries after
- * -EAGAIN. This function sets the call's deadline. On success the caller frees
- * `*ret_reply` with protobuf_c_message_free_unpacked().
- *
- * Errors, described in `msg`: those that the cluster returns, and those of
- * leader_call_run() */
-MUST_CHECK int map_change(struct leader_call *call,
-                          ProtobufCMessage **ret_reply,
-                          struct errmsg *msg);
-
 /* The route to the leader of shard 0, which stores the cluster map. It retries
  * after -EAGAIN. After a change it waits, for a few seconds at most, until all
  * reachable nodes have the new map.
@@ -41,8 +22,8 @@ void map_change_explain(int rc, const char *action, struct errmsg *msg);
 MUST_CHECK int map_change_check_level(const struct cluster_map *map,
                                       struct errmsg *msg);
 
-/* Send the request with map_change(), after setting its cluster.
- * Errors: those of map_change_check_level() and map_change() */
+/* Send the request to the leader of shard 0.
+ * Errors: those of map_change_check_level() and to_planner() */
 MUST_CHECK int map_change_administer(struct rpc_client *rpc,
                                      const struct cluster_map *map,
                                      Gabion__AdministerRequest *request,

@@ -392,7 +392,7 @@ void inode_cache_xattrs(struct inode *inode,
                         const ProtobufCBinaryData *values,
                         size_t n);
 
-/* meta_client_get_xattr() for the inode, which also caches the outcome. If
+/* Send a GetXattrRequest for the inode, and also cache the outcome. If
  * `name` is NULL, it lists the names. `ret_reply` may be NULL. */
 struct meta_client;
 int inode_fetch_xattr(struct inode *inode,

@@ -25,15 +25,10 @@ struct rpc_method {
     unsigned id; /* for switches; differs between builds; 0: not generated */
 };
 
-/* The typed stubs, with which a message of the wrong type does not compile.
- * RPC_CALL() initializes the members `method` and `request` of any kind of
- * call. RPC_ARGS() yields the arguments `method, request, ret_reply`. */
+/* Initialize the members `method` and `request` of a call that uses no stub
+ * (proto/route.h). A message of the wrong type does not compile. */
 /* clang-format off */
 #define RPC_CALL(name, message) \
-    .method = &(name), .request = RPC_BASE(name, message)
-#define RPC_ARGS(name, message, ret_reply) \
-    &(name), RPC_BASE(name, message), \
-    _Generic((ret_reply), name##_REPLY **: (ret_reply))
-#define RPC_BASE(name, message) \
-    _Generic(*(message), name##_REQUEST: &(message)->base)
+    .method = &(name), \
+    .request = _Generic(*(message), name##_REQUEST: &(message)->base)
 /* clang-format on */

@@ -10,7 +10,7 @@
 #include "common/text/path.h"
 #include "ctl/tree/snapshot.h"
 #include "proto/metadata.pb-c.h"
-#include "proto/services.pb-c.h"
+#include "proto/stubs.pb-c.h"
 
 #define CALL_MS   1000
 #define LEADER_MS 4000
@@ -38,7 +38,7 @@ int snapshot_space_read(const struct tree_call *call,
                         struct shard_calls *ret_calls,
                         struct errmsg *msg)
 {
-    Gabion__ReadHistoryRequest request = GABION__READ_HISTORY_REQUEST__INIT;
+    Gabion__ReadHistoryRequest request = READ_HISTORY_REQUEST();
     struct shard_round round = { RPC_CALL(rpc_meta_read_history, &request),
                                  .attempt_ms = CALL_MS,
                                  .search_ms = LEADER_MS };

@@ -4,5 +4,4 @@ ctl_sources += files(
   'node_name.c',
   'node_wait.c',
   'program.c',
-  'shard_call.c',
 )
