@@ -12,7 +12,6 @@
 #include "cluster/calls/routes.h"
 #include "common/terminal/progress.h"
 #include "ctl/fsck/scrub_replicas.h"
-#include "proto/block.pb-c.h"
 
 #define POLL_NS 500000000
 

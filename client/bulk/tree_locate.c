@@ -10,7 +10,6 @@
 #include "common/array.h"
 #include "common/sorted.h"
 #include "common/thread/parallel.h"
-#include "proto/changes.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 #include "client/bulk/tree.h"

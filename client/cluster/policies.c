@@ -5,7 +5,6 @@
 #include "cluster/calls/routes.h"
 #include "common/feature.h"
 #include "common/thread/lock_guard.h"
-#include "proto/metadata.pb-c.h"
 
 void policies_init(struct policies *policies,
                    const struct policies_config *config)

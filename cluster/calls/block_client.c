@@ -16,7 +16,6 @@
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc/rpc_prepare.h"
 #include "common/thread/job_local.h"
-#include "proto/block.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 /* Reads up to this size use the control channel. */

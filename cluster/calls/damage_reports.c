@@ -9,7 +9,6 @@
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
-#include "proto/block.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 #define CALL_MS   2000

@@ -11,8 +11,6 @@
 #include "cluster/map/link_faults.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
-#include "proto/block.pb-c.h"
-#include "proto/metadata.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 #define MEMBERS_MAX 15u /* of a group */

@@ -9,7 +9,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
-#include "proto/cluster.pb-c.h"
 
 #define CALL_MS 5000
 

@@ -365,9 +365,7 @@ static int make_map(struct cluster_conf *conf,
 
         map->nodes[index].wants_disk_weight = conf->nodes[i].wants_disk_weight;
     }
-    if (message != NULL) {
-        gabion__cluster_map__free_unpacked(message, NULL);
-    }
+    gabion__cluster_map__free_unpacked(message, NULL);
     placement_unref(draft->placement);
     free(draft->shards);
     return rc;

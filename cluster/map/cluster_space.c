@@ -6,7 +6,6 @@
 
 #include "common/clock.h"
 #include "common/sorted.h"
-#include "proto/block.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 #define QUERY_MS 2000

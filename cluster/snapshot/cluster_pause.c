@@ -8,7 +8,6 @@
 #include "cluster/snapshot/snapshot_client.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "proto/metadata.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 #define CALL_MS   1000

@@ -5,7 +5,6 @@
 
 #include "cluster/time/clock_vote.h"
 #include "common/clock.h"
-#include "proto/block.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 #define NS_PER_MS INT64_C(1000000)

@@ -13,7 +13,6 @@
 #include "common/log.h"
 #include "ctl/dashboard/s3_view.h"
 #include "ctl/status/node_list.h"
-#include "proto/block.pb-c.h"
 
 #define TIMEOUT_MS      3000
 #define ELECTION_MS     1000 /* how long an election may delay a sample */

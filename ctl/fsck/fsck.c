@@ -11,7 +11,6 @@
 #include "ctl/fsck/compare_shards.h"
 #include "ctl/fsck/fsck_data.h"
 #include "ctl/fsck/usage_audit.h"
-#include "proto/metadata.pb-c.h"
 
 #define POLL_NS 100000000
 

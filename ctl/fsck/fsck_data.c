@@ -20,7 +20,6 @@
 #include "ctl/fsck/page_check.h"
 #include "ctl/fsck/quick_check.h"
 #include "ctl/status/status.h"
-#include "proto/block.pb-c.h"
 
 #define PAGE 1024u /* objects that are checked together; at most FIND_MAX */
 

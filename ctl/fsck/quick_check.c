@@ -3,7 +3,6 @@
 #include <assert.h>
 
 #include "cluster/calls/routes.h"
-#include "proto/block.pb-c.h"
 
 /* One request, which is sent to all nodes. */
 struct query {

@@ -7,7 +7,6 @@
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/thread/backoff.h"
-#include "proto/metadata.pb-c.h"
 
 #define POLL_NS 100000000
 

@@ -22,9 +22,7 @@ static int place(const struct cluster_map *conf, struct cluster_map **ret_map)
     if (rc == 0) {
         rc = cluster_map_decode(message, ret_map, NULL);
     }
-    if (message != NULL) {
-        gabion__cluster_map__free_unpacked(message, NULL);
-    }
+    gabion__cluster_map__free_unpacked(message, NULL);
     return rc;
 }
 

@@ -12,7 +12,6 @@
 #include "common/feature.h"
 #include "common/terminal/progress.h"
 #include "ctl/status/status.h"
-#include "proto/metadata.pb-c.h"
 
 #define STATS_TIMEOUT_MS 3000
 #define POLL_NS          500000000

@@ -9,7 +9,6 @@
 #include "common/terminal/path_print.h"
 #include "common/text/path.h"
 #include "ctl/tree/snapshot.h"
-#include "proto/metadata.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 #define CALL_MS   1000

@@ -11,7 +11,6 @@
 #include "common/feature.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
-#include "proto/metadata.pb-c.h"
 #include "storaged/state/map_tracker.h"
 
 #define WAITING_MAX 64u

@@ -5,8 +5,6 @@
 
 #include "cluster/snapshot/cluster_pause.h"
 #include "common/log.h"
-#include "proto/metadata.pb-c.h"
-#include "proto/raft.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 #define CALL_MS 4000

@@ -5,7 +5,6 @@
 
 #include "common/clock.h"
 #include "common/thread/worker.h"
-#include "proto/metadata.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 #define HOLD_MS  15000

@@ -21,7 +21,6 @@
 #include "common/thread/thread_pool.h"
 #include "common/tls/authority.h"
 #include "common/tls/join_token.h"
-#include "proto/metadata.pb-c.h"
 #include "storaged/join/formation.h"
 #include "storaged/join/join_log.h"
 #include "storaged/state/map_tracker.h"

@@ -8,7 +8,6 @@
 #include "cluster/calls/routes.h"
 #include "common/feature.h"
 #include "common/log.h"
-#include "proto/metadata.pb-c.h"
 
 #define CALL_MS    5000
 #define GET_MAP_MS 1000

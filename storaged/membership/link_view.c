@@ -7,7 +7,6 @@
 #include "common/clock.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/thread/worker.h"
-#include "proto/cluster.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 #define PERIOD_MS 1000

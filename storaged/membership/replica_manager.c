@@ -7,7 +7,6 @@
 #include "cluster/calls/routes.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
-#include "proto/metadata.pb-c.h"
 
 #define IDLE_MS  5000 /* poll interval, if no new map wakes the thread */
 #define RETRY_MS 500

@@ -36,9 +36,7 @@ bool apply_is_fatal(int rc)
 
 static void result_free(Gabion__OpResult *result)
 {
-    if (result != NULL) {
-        gabion__op_result__free_unpacked(result, NULL);
-    }
+    gabion__op_result__free_unpacked(result, NULL);
 }
 
 void apply_results_free(struct apply_results *results)

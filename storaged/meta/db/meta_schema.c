@@ -564,9 +564,7 @@ static char *blob_sql(const struct cluster_map *map)
         text = NULL;
     }
     free(bytes);
-    if (message != NULL) {
-        gabion__cluster_map__free_unpacked(message, NULL);
-    }
+    gabion__cluster_map__free_unpacked(message, NULL);
     return text;
 }
 

@@ -45,7 +45,6 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
-#include "proto/block.pb-c.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/membership/verdict_quorum.h"
 #include "storaged/meta/jobs/hold_expiry.h"

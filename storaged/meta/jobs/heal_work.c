@@ -44,7 +44,6 @@
 
 #include "common/clock.h"
 #include "common/object/stripe.h"
-#include "proto/block.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 #define CHECK_TIMEOUT_MS 20000

@@ -7,7 +7,6 @@
 
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
-#include "proto/block.pb-c.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/jobs/heal_nodes.h"
 

@@ -5,7 +5,6 @@
 
 #include "cluster/calls/leader_call.h"
 #include "common/clock.h"
-#include "proto/metadata.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 #define PORTION_MS 300

@@ -7,8 +7,6 @@
 #include "cluster/meta/ino.h"
 #include "common/log.h"
 #include "common/object/policy.h"
-#include "proto/block.pb-c.h"
-#include "proto/metadata.pb-c.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/membership/map_spread.h"

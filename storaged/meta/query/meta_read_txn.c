@@ -199,9 +199,7 @@ int meta_read_txns(struct meta_reader *reader, struct txn_records *ret_records)
 void txn_records_close(struct txn_records *records)
 {
     for (size_t i = 0; i < records->n_txns; i++) {
-        if (records->txns[i].parts != NULL) {
-            gabion__txn_begin__free_unpacked(records->txns[i].parts, NULL);
-        }
+        gabion__txn_begin__free_unpacked(records->txns[i].parts, NULL);
     }
     free(records->txns);
     free(records->intents);

@@ -7,7 +7,6 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "proto/raft.pb-c.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/service/meta_router.h"
 #include "storaged/state/space.h"

@@ -15,7 +15,6 @@
 #include "common/clock.h"
 #include "common/fd_io.h"
 #include "common/log.h"
-#include "proto/raft.pb-c.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/db/meta_copy.h"
 #include "storaged/meta/db/meta_db_internal.h"

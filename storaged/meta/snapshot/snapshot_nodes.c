@@ -4,7 +4,6 @@
 
 #include "cluster/map/cluster_space.h"
 #include "common/clock.h"
-#include "proto/block.pb-c.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/snapshot/snapshotter_internal.h"
 

@@ -476,9 +476,7 @@ static void do_event(struct txn_runner *runner, const struct event *event)
     case EVENT_REPLY:
         txn_coordinator_reply(event->shard->coordinator, clock_mono_ms(),
                               event->tag, event->rc, event->reply);
-        if (event->reply != NULL) {
-            gabion__txn_reply__free_unpacked(event->reply, NULL);
-        }
+        gabion__txn_reply__free_unpacked(event->reply, NULL);
         break;
     case EVENT_LEAD:
         do_lead(event);

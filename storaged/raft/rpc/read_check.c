@@ -40,7 +40,6 @@
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
-#include "proto/raft.pb-c.h"
 #include "proto/stubs.pb-c.h"
 
 /* The delay before a failed query to a node is retried. */
