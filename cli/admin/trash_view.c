@@ -13,6 +13,7 @@
 #include "common/clock.h"
 #include "common/config.h"
 #include "common/feature.h"
+#include "common/sorted.h"
 #include "common/text/path.h"
 
 #define CALL_MS 10000
@@ -248,13 +249,7 @@ static int read_removed(struct walk *walk, const struct stop *stops, size_t n)
     return rc;
 }
 
-static int compare_stops(const void *a_ptr, const void *b_ptr)
-{
-    const struct stop *a = a_ptr;
-    const struct stop *b = b_ptr;
-
-    return (a->ino > b->ino) - (a->ino < b->ino);
-}
+DEFINE_ORDER(by_ino, struct stop, stop, stop->ino);
 
 static int descend(struct walk *walk)
 {
@@ -262,7 +257,7 @@ static int descend(struct walk *walk)
     int rc = 0;
 
     walk->next = (struct level){ NULL, 0 };
-    qsort(level.stops, level.n, sizeof *level.stops, compare_stops);
+    SORT(level.stops, level.n, by_ino);
     for (size_t i = 0; rc == 0 && i < level.n; i += TRASH_PAGE_MAX) {
         rc = read_removed(walk, level.stops + i,
                           MIN(level.n - i, TRASH_PAGE_MAX));
@@ -349,16 +344,11 @@ static int visit_entries(struct trash_view *view,
     return rc;
 }
 
-static int compare_items(const void *a_ptr, const void *b_ptr)
-{
-    const struct trash_item *a = a_ptr;
-    const struct trash_item *b = b_ptr;
-    int order = strcmp(a->path, b->path);
-
-    return order != 0 ? order
-                      : (a->entry->removed_ns < b->entry->removed_ns) -
-                            (a->entry->removed_ns > b->entry->removed_ns);
-}
+DEFINE_ORDER(by_path,
+             struct trash_item,
+             item,
+             item->path,
+             DESCENDING(item->entry->removed_ns));
 
 static void unload(struct trash_view *view)
 {
@@ -392,9 +382,7 @@ int trash_view_load(struct trash_view *view)
     if (rc == 0) {
         rc = visit_entries(view, add_item);
     }
-    if (view->n_items > 0) {
-        qsort(view->items, view->n_items, sizeof *view->items, compare_items);
-    }
+    SORT(view->items, view->n_items, by_path);
     return trash_view_fail(view, rc);
 }
 

@@ -1,9 +1,9 @@
 #include "ctl/tree/policy_batch.h"
 
 #include <errno.h>
-#include <stdlib.h>
 
 #include "cluster/meta/ino.h"
+#include "common/sorted.h"
 
 /* op_queue.failed */
 static int report(void *context, const void *subject, int rc)
@@ -17,13 +17,7 @@ static int report(void *context, const void *subject, int rc)
     return 0;
 }
 
-static int compare_slots(const void *a_ptr, const void *b_ptr)
-{
-    const struct policy_change *a = a_ptr;
-    const struct policy_change *b = b_ptr;
-
-    return (int)ino_slot(a->ino) - (int)ino_slot(b->ino);
-}
+DEFINE_ORDER(by_slot, struct policy_change, change, ino_slot(change->ino));
 
 int policy_batch_flush(struct policy_batch *batch)
 {
@@ -33,7 +27,7 @@ int policy_batch_flush(struct policy_batch *batch)
     if (batch->n == 0) {
         return 0;
     }
-    qsort(batch->changes, batch->n, sizeof *batch->changes, compare_slots);
+    SORT(batch->changes, batch->n, by_slot);
     rc = light_client_begin(batch->client, &queue);
     for (size_t i = 0; rc == 0 && i < batch->n; i++) {
         const struct policy_change *change = &batch->changes[i];

@@ -6,6 +6,7 @@
 
 #include "cluster/meta/trash_key.h"
 #include "cluster/meta/trash_series.h"
+#include "common/sorted.h"
 
 #define SECOND_NS UINT64_C(1000000000)
 
@@ -139,14 +140,11 @@ static int compare_times(const struct trash_candidate *a,
            (a->entry->removed_ns > b->entry->removed_ns);
 }
 
-static int compare_paths(const void *a_ptr, const void *b_ptr)
-{
-    const struct trash_candidate *a = a_ptr;
-    const struct trash_candidate *b = b_ptr;
-    int order = strcmp(a->path, b->path);
-
-    return order != 0 ? order : compare_times(a, b);
-}
+DEFINE_ORDER(by_path,
+             struct trash_candidate,
+             c,
+             c->path,
+             DESCENDING(c->entry->removed_ns));
 
 static enum trash_role role_of(const struct trash_tree *tree,
                                const struct trash_candidate *candidate)
@@ -173,7 +171,7 @@ static enum trash_role role_of(const struct trash_tree *tree,
 
 void trash_moment_prepare(struct trash_tree *tree)
 {
-    qsort(tree->candidates, tree->n, sizeof *tree->candidates, compare_paths);
+    SORT(tree->candidates, tree->n, by_path);
     for (size_t i = 0; i < tree->n; i++) {
         tree->candidates[i].role = role_of(tree, &tree->candidates[i]);
     }
@@ -408,14 +406,6 @@ static void choose_for_path(const struct trash_tree *tree,
     }
 }
 
-static int compare_inos(const void *a_ptr, const void *b_ptr)
-{
-    const uint64_t *a = a_ptr;
-    const uint64_t *b = b_ptr;
-
-    return (*a > *b) - (*a < *b);
-}
-
 /* A version that a delete marker covered is at its key's path for a moment
  * while the key is purged. The names in the history have the key, a space and a
  * position, and sort the newest first (gateway/store/history_name.h). */
@@ -438,14 +428,13 @@ static void drop_noncurrent(const struct trash_tree *tree)
             previous = version->path;
         }
     }
-    qsort(covered, n, sizeof *covered, compare_inos);
+    SORT(covered, n, by_u64);
     for (size_t i = 0; i < tree->n; i++) {
         struct trash_candidate *file = &tree->candidates[i];
 
         if (file->entry->series_ns == 0 &&
             strstr(file->path, S3_HISTORY) == NULL &&
-            bsearch(&file->entry->ino, covered, n, sizeof *covered,
-                    compare_inos) != NULL) {
+            SEARCH(covered, n, by_u64, file->entry->ino) != NULL) {
             file->verdict = TRASH_OBSOLETE;
         }
     }

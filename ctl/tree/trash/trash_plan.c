@@ -1,7 +1,6 @@
 #include "ctl/tree/trash/trash_plan.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <sys/stat.h>
 
 #include "cluster/meta/ino.h"
@@ -9,6 +8,7 @@
 #include "cluster/meta/trash_key.h"
 #include "common/acl.h"
 #include "common/object/policy.h"
+#include "common/sorted.h"
 #include "common/terminal/path_print.h"
 #include "common/text/path.h"
 #include "proto/wire.h"
@@ -358,16 +358,13 @@ int trash_plan_add(struct trash_plan *plan,
 
 /* The ops of one slot share messages. A mode that is narrowed twice ends with
  * the lower value. */
-static int compare_ops(const void *a_ptr, const void *b_ptr)
-{
-    const struct trash_op *a = a_ptr;
-    const struct trash_op *b = b_ptr;
-    int order = (a->stage > b->stage) - (a->stage < b->stage);
-
-    order = order != 0 ? order : (int)ino_slot(a->ino) - (int)ino_slot(b->ino);
-    order = order != 0 ? order : strcmp(a->path, b->path);
-    return order != 0 ? order : (a->value < b->value) - (a->value > b->value);
-}
+DEFINE_ORDER(by_stage,
+             struct trash_op,
+             op,
+             op->stage,
+             ino_slot(op->ino),
+             op->path,
+             DESCENDING(op->value));
 
 /* op_queue.failed */
 static int note_error(void *context, const void *subject, int rc)
@@ -402,7 +399,7 @@ int trash_plan_run(struct trash_plan *plan, struct progress *progress)
     bool has_stopped = false;
     int rc = light_client_begin(plan->live->client, &queue);
 
-    qsort(ops, plan->n_ops, sizeof *ops, compare_ops);
+    SORT(ops, plan->n_ops, by_stage);
     for (size_t i = 0; rc == 0 && i < plan->n_ops; i++) {
         progress_show(progress, i, plan->n_ops, "changing the trash");
         if (i > 0 && ops[i].stage != ops[i - 1].stage) {
