@@ -11,6 +11,9 @@
 
 #include "client/data/log_impl.h"
 
+/* Nodes that lose so many copies in a row fail the call. The data is kept. */
+#define COPIES_MAX 4u
+
 /* Append the object's next stripe to its copy. `space` has room for a stripe.
  */
 static int copy_stripe(struct log_object *object,
@@ -53,10 +56,9 @@ static int copy_stripes(struct log_object *object, enum log_wait wait)
     return rc;
 }
 
-int log_copy_get(struct log_object *object,
-                 uint32_t pool,
-                 enum log_wait wait,
-                 struct log_object **ret_copy)
+static int try_copy(struct log_object *object,
+                    uint32_t pool,
+                    enum log_wait wait)
 {
     int rc = 0;
 
@@ -78,8 +80,20 @@ int log_copy_get(struct log_object *object,
         log_object_push(object->copy, wait == LOG_WAIT_FULL);
         rc = log_object_wait(object->copy, wait);
     }
-    if (rc == 0) {
-        rc = log_object_sync(object->copy, wait);
+    return rc != 0 ? rc : log_object_sync(object->copy, wait);
+}
+
+int log_copy_get(struct log_object *object,
+                 uint32_t pool,
+                 enum log_wait wait,
+                 struct log_object **ret_copy)
+{
+    int rc = try_copy(object, pool, wait);
+
+    for (unsigned n = 1; n < COPIES_MAX && rc == -EIO && object->copy != NULL &&
+                         object->copy->needs_copy;
+         n++) {
+        rc = try_copy(object, pool, wait);
     }
     if (rc == 0) {
         *ret_copy = object->copy;

@@ -37,7 +37,8 @@ enum file_fake_mode {
     FAKE_GONE,    /* refuses everything; is_up knows */
     FAKE_NOSPC,   /* puts fail with -ENOSPC */
     FAKE_FORGETS, /* loses power at its next sync, then is FAKE_OK */
-    FAKE_NOSYNC,  /* syncs fail with -EHOSTUNREACH */
+    FAKE_FORGETS_TWICE,
+    FAKE_NOSYNC, /* syncs fail with -EHOSTUNREACH */
 };
 void file_fake_set_node(struct file_fake *fake,
                         uint32_t node,

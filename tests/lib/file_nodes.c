@@ -177,6 +177,10 @@ static void start(struct block_io *io,
     (void)pthread_mutex_lock(&nodes->lock);
     if (nodes->modes[op->node] == FAKE_FORGETS && op->type == BLOCK_SYNC) {
         lose_power(nodes, op->node);
+    } else if (nodes->modes[op->node] == FAKE_FORGETS_TWICE &&
+               op->type == BLOCK_SYNC) {
+        lose_power(nodes, op->node);
+        nodes->modes[op->node] = FAKE_FORGETS;
     }
     op->result_instance = 1 + nodes->n_restarts[op->node];
     if (nodes->modes[op->node] == FAKE_GONE ||

@@ -153,8 +153,8 @@ START_TEST(an_overwrite_is_sent_again_if_some_nodes_lose_it)
     struct file *file = synced_file(file_fake_store(fake), INO, STRIPE);
 
     ck_assert_int_eq(write_at(file, 0, 2 * STRIPE + 1000), 0);
-    file_fake_set_node(fake, 1, FAKE_FORGETS);
-    file_fake_set_node(fake, 2, FAKE_FORGETS);
+    file_fake_set_node(fake, 1, _i == 0 ? FAKE_FORGETS : FAKE_FORGETS_TWICE);
+    file_fake_set_node(fake, 2, _i == 0 ? FAKE_FORGETS : FAKE_FORGETS_TWICE);
     ck_assert_int_eq(file_flush(file), 0);
     /* One old stripe, and three new ones twice. */
     ck_assert_uint_ge(counts_now().n_puts, UINT64_C(7) * FAKE_FILE_NODES);
@@ -426,7 +426,8 @@ int main(void)
     tcase_add_test(tcase, a_lost_overwrite_spares_the_other_files_of_its_batch);
     tcase_add_loop_test(
         tcase, data_of_another_mount_is_not_overwritten_unsynced, 0, 2);
-    tcase_add_test(tcase, an_overwrite_is_sent_again_if_some_nodes_lose_it);
+    tcase_add_loop_test(tcase, an_overwrite_is_sent_again_if_some_nodes_lose_it,
+                        0, 2);
     tcase_add_loop_test(
         tcase, committed_blocks_that_some_nodes_lose_are_rebuilt, 0, 2);
     tcase_add_test(tcase, a_lost_rewrite_leaves_a_truncated_file_readable);
