@@ -1,9 +1,11 @@
 /* Page checksums, the seal, and the conversion of databases without them. */
 #include <errno.h>
+#include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -265,6 +267,53 @@ START_TEST(losing_unsynced_commits_is_no_damage)
 }
 END_TEST
 
+static bool is_wal(int fd)
+{
+    struct stat opened;
+    struct stat named;
+
+    return fstat(fd, &opened) == 0 && stat(wal, &named) == 0 &&
+           opened.st_ino == named.st_ino;
+}
+
+/* After a failed sync, a page of the log is only in the page cache. */
+static bool has_unwritten_page;
+
+static void evict_wal(void)
+{
+    if (has_unwritten_page) {
+        has_unwritten_page = false;
+        file_damage(wal, DAMAGE_ZERO, page_frame_offset(3));
+    }
+}
+
+int __wrap_posix_fadvise64(int fd, off_t offset, off_t length, int advice);
+int __wrap_posix_fadvise64(int fd, off_t offset, off_t length, int advice)
+{
+    if (advice == POSIX_FADV_DONTNEED && offset == 0 && length == 0 &&
+        is_wal(fd)) {
+        evict_wal();
+    }
+    return 0;
+}
+
+static int64_t commit_after_a_failed_sync(void)
+{
+    has_unwritten_page = true;
+    open_writer(page_vfs_name(PAGE_VFS_BATCHED));
+    run("UPDATE cold SET v = 5");
+    evict_wal();
+    return 0;
+}
+
+START_TEST(frames_that_the_disk_lacks_are_not_recovered)
+{
+    crash_after(commit_without_a_sync);
+    crash_after(commit_after_a_failed_sync);
+    ck_assert_int_eq(read_sum(), 5 * ROWS);
+}
+END_TEST
+
 static int64_t commit_twice_without_a_sync(void)
 {
     (void)commit_without_a_sync();
@@ -431,6 +480,7 @@ int main(void)
     tcase_add_test(tcase,
                    a_page_torn_by_an_interrupted_checkpoint_is_no_damage);
     tcase_add_test(tcase, losing_unsynced_commits_is_no_damage);
+    tcase_add_test(tcase, frames_that_the_disk_lacks_are_not_recovered);
     tcase_add_test(tcase, a_recovered_log_must_stay_whole_after_its_checkpoint);
     tcase_add_loop_test(tcase, a_damaged_seal_is_replaced, 0, 2);
     tcase_add_loop_test(tcase, the_probe_restores_the_seal_of_an_open_database,

@@ -182,7 +182,8 @@ START_TEST(what_cannot_be_read_is_told)
     uint32_t id;
 
     ck_assert_int_eq(mkdirat(dir, NAME, 0700), 0);
-    ck_assert_int_lt(load(&id, &msg), 0);
+    ck_assert_int_eq(load(&id, &msg), -EIO);
+    ck_assert(!state_file_is_damage(-EIO)); /* or the node would delete it */
     ck_assert_str_ne(msg.text, "");
     ck_assert_int_lt(save(1, 1), 0);
 }
