@@ -10,6 +10,7 @@
 #include "tests/sim/cluster/run/report.h"
 
 #define TEXT_MAX      2000
+#define ID_SIZE       16u /* of an object */
 #define NAME_SIZE_MAX 64u
 
 static void print_message(FILE *file, const ProtobufCMessage *message);
@@ -61,6 +62,11 @@ static void print_bytes(FILE *file, const ProtobufCBinaryData *bytes)
     }
     if (is_text) {
         (void)fprintf(file, "\"%.*s\"", (int)bytes->len, bytes->data);
+    } else if (bytes->len == ID_SIZE) {
+        for (size_t i = 0; i < ID_SIZE; i++) {
+            (void)fprintf(file, "%s%02x", i == ID_SIZE / 2 ? "-" : "",
+                          bytes->data[i]);
+        }
     } else {
         (void)fprintf(file, "<%zu bytes>", bytes->len);
     }

@@ -146,6 +146,7 @@ static _Noreturn void finish(int status)
         (void)fprintf(out, "= count %" PRIu64 " %s\n", c->n, c->name);
     }
     lanes_print(out);
+    choices_print_unused(out);
     (void)fprintf(out, "= seconds %.3f\n= hash %016" PRIx64 "\n",
                   (double)now_ns() / SECOND, hash);
     (void)fflush(out);

@@ -120,3 +120,18 @@ bool choose_flag(const char *name, unsigned percent)
 
     return settle(name, rng_below(&rng, 100) < percent) != 0;
 }
+
+void choices_print_unused(FILE *file)
+{
+    for (const struct choice *given = overrides; given != NULL;
+         given = given->next) {
+        const struct choice *c = made;
+
+        while (c != NULL && fnmatch(given->name, c->name, 0) != 0) {
+            c = c->next;
+        }
+        if (c == NULL) {
+            (void)fprintf(file, "= unused %s\n", given->name);
+        }
+    }
+}

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <stdio.h>
 
 /* A stream of random numbers. */
 struct rng {
@@ -43,3 +44,6 @@ bool choose_flag(const char *name, unsigned percent);
 
 /* `pattern` is as for fnmatch(3). The last matching one counts. */
 void choice_override(const char *pattern, int64_t value);
+
+/* Print the patterns that match no choice so far, and so may be misspelt. */
+void choices_print_unused(FILE *file);
