@@ -8,9 +8,12 @@
 #include "storaged/block/direct_io.h"
 #include "storaged/block/row_cache.h"
 #include "storaged/block/segment_set_internal.h"
+#include "storaged/meta/jobs/heal_inbox.h"
 #include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_repair.h"
 #include "storaged/meta/session/lease_quota.h"
 #include "storaged/meta/shard/shard.h"
+#include "storaged/meta/shard/shard_job.h"
 #include "storaged/meta/txn/txn_coordinator.h"
 #include "storaged/raft/raft_group.h"
 #include "storaged/raft/raft_node.h"
@@ -47,6 +50,9 @@ enum limit_id {
     DIR_ENTRIES,
     EXTENTS,
     MOVED_ROWS,
+    GARBAGE_OBJECTS,
+    SCANNED_OBJECTS,
+    REPAIRED_OBJECTS,
     N_LIMITS,
 };
 
@@ -68,6 +74,9 @@ static const struct limit limits[N_LIMITS] = {
     [DIR_ENTRIES] = { "dir_entries", 40, 1, 16 },
     [EXTENTS] = { "extents", 40, 1, 16 },
     [MOVED_ROWS] = { "moved_rows", 60, 2, 64 },
+    [GARBAGE_OBJECTS] = { "garbage_objects", 30, 4, 32 },
+    [SCANNED_OBJECTS] = { "scanned_objects", 30, 4, 32 },
+    [REPAIRED_OBJECTS] = { "repaired_objects", 30, 8, 32 },
 };
 
 /* The seed's value, or else `usual`. */
@@ -267,4 +276,88 @@ int __wrap_txn_coordinator_new(uint32_t shard,
     small = *host;
     small.move_rows_max = (uint32_t)shrunk(MOVED_ROWS, host->move_rows_max);
     return __real_txn_coordinator_new(shard, &small, context, ret_coordinator);
+}
+
+/* ------------------------------------------- garbage collection and repair */
+
+WRAP(meta_read_garbage);
+WRAP(meta_read_objects);
+WRAP(shard_job_round_advance);
+WRAP(meta_read_repairs);
+WRAP(heal_inbox_assess);
+
+/* A job takes a short batch for the last of its round. If the batch was only
+ * shrunk, the round goes on after `batch_end`. */
+static _Thread_local bool is_batch_full;
+static _Thread_local struct object_id batch_end;
+
+/* An assessment also ends at a short batch, and so keeps the usual size. */
+static _Thread_local bool is_assessing;
+
+int __wrap_meta_read_garbage(struct meta_reader *reader,
+                             const struct meta_garbage *after,
+                             size_t limit,
+                             struct meta_garbage *ret_objects,
+                             size_t *ret_n)
+{
+    size_t n = shrunk(GARBAGE_OBJECTS, limit);
+    int rc = __real_meta_read_garbage(reader, after, n, ret_objects, ret_n);
+
+    is_batch_full = rc == 0 && *ret_n == n;
+    if (is_batch_full) {
+        object_id_decode(ret_objects[n - 1].object, &batch_end);
+    }
+    return rc;
+}
+
+int __wrap_meta_read_objects(struct meta_reader *reader,
+                             const struct object_id *after,
+                             size_t limit,
+                             struct meta_stored_object *ret_objects,
+                             size_t *ret_n)
+{
+    size_t n = shrunk(SCANNED_OBJECTS, limit);
+    int rc = __real_meta_read_objects(reader, after, n, ret_objects, ret_n);
+
+    is_batch_full = rc == 0 && *ret_n == n;
+    if (is_batch_full) {
+        batch_end = ret_objects[n - 1].id;
+    }
+    return rc;
+}
+
+int __wrap_shard_job_round_advance(struct shard_job_round *round,
+                                   const struct object_id *last)
+{
+    if (last == NULL && is_batch_full) {
+        last = &batch_end;
+    }
+    is_batch_full = false;
+    return __real_shard_job_round_advance(round, last);
+}
+
+int __wrap_meta_read_repairs(struct meta_reader *reader,
+                             uint64_t next_mark,
+                             const struct meta_stored_object *after,
+                             size_t limit,
+                             struct meta_stored_object *ret_objects,
+                             size_t *ret_n)
+{
+    size_t n = is_assessing ? limit : shrunk(REPAIRED_OBJECTS, limit);
+
+    return __real_meta_read_repairs(reader, next_mark, after, n, ret_objects,
+                                    ret_n);
+}
+
+int __wrap_heal_inbox_assess(struct heal_inbox *inbox,
+                             struct shard *shard,
+                             struct heal_work *work,
+                             struct heal_reports *urgent)
+{
+    int rc;
+
+    is_assessing = true;
+    rc = __real_heal_inbox_assess(inbox, shard, work, urgent);
+    is_assessing = false;
+    return rc;
 }
