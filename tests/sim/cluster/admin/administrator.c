@@ -4,6 +4,7 @@
 
 #include "tests/sim/cluster/admin/backups.h"
 #include "tests/sim/cluster/admin/history.h"
+#include "tests/sim/cluster/workload/work.h"
 
 #define PATIENCE_NS (20 * SECOND)
 
@@ -33,12 +34,26 @@ bool administrator_change(struct process *command, struct rng *rng)
     return is_done;
 }
 
+static bool has_trash(void)
+{
+    return choose_flag("admin.trash", 15);
+}
+
 void administrator_prepare(void)
 {
     struct rng rng = rng_named("first policy", 0);
 
     if (choose_flag("admin.first_policy", 35)) {
         (void)setting_commands_set_policy(&rng);
+    }
+    if (has_trash()) {
+        (void)gabion_require(SETTLE_NS,
+                             "trash set " WORK_DIRECTORY " --keep %ds",
+                             (int)choose_scale("setting.trash_keep", 2, 200));
+    }
+    if (choose_flag("admin.quota", 15)) {
+        (void)gabion_require(SETTLE_NS, "quota set " WORK_DIRECTORY
+                                        " --bytes 1T --files 1M");
     }
 }
 
@@ -69,4 +84,12 @@ void administrator_finish(void)
     node_commands_finish();
     shard_commands_finish();
     event_end(event);
+}
+
+void administrator_end_trash(void)
+{
+    if (has_trash()) {
+        (void)gabion_require(SETTLE_NS, "trash set " WORK_DIRECTORY " --off");
+        (void)gabion_require(SETTLE_NS, "trash empty " WORK_DIRECTORY);
+    }
 }

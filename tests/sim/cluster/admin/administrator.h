@@ -17,6 +17,9 @@ void administrator_start(void);
  * begun, and restore the settings. */
 void administrator_finish(void);
 
+/* Turn off and empty the trash of the programs' directory. */
+void administrator_end_trash(void);
+
 /* Remove the nodes that are to go. With `has_files`, lost files may prevent
  * that. */
 void node_commands_remove(bool has_files);

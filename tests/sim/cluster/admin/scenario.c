@@ -105,6 +105,7 @@ static void verify_and_remove(void)
     features_verify(fresh);
 
     begin_phase("removal", 0);
+    administrator_end_trash();
     work_remove(fresh);
     features_remove(fresh);
     unmount(fresh);

@@ -124,6 +124,7 @@ bool claim_fetch(struct claim *ret_claim)
     json = gabion_json(command);
     parse(json, ret_claim);
     json_decref(json);
+    ret_claim->has_alarm = strstr(command->output, "mass-deletion") != NULL;
     if (ret_claim->is_healthy != (command->status == 0)) {
         sim_fail("status is false", "it exits with %d after %s",
                  command->status, command->output);

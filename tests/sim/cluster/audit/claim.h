@@ -27,6 +27,7 @@ struct claimed_shard {
 struct claim {
     int64_t begin_ns;
     bool is_healthy;
+    bool has_alarm;  /* the mass-deletion alarm */
     bool is_settled; /* no object awaits repair, and no slot moves */
     unsigned up;
     int64_t n_blocks;

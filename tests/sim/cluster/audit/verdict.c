@@ -221,6 +221,16 @@ struct sim_census *verdict_check(struct claim *ret_claim)
     return census;
 }
 
+/* Writes that a fault has interrupted leave orphans. With small blocks, those
+ * can raise the alarm (failures.md, "The mass-deletion alarm"). */
+static void end_alarm(int64_t limit_ns)
+{
+    if (events_between(EVENT_ANY_FAULT & ~EVENT_CLOCK, NULL, 0, now_ns())) {
+        report_count("audit.alarm");
+        (void)gabion_run(limit_ns, "scrub --allow-deletion");
+    }
+}
+
 void verdict_await(const char *check,
                    int64_t limit_ns,
                    verdict_condition *condition,
@@ -249,6 +259,9 @@ void verdict_await(const char *check,
         }
         trace(TRACE_STEPS, "audit waits: %s", problem);
         free(problem);
+        if (claim.has_alarm) {
+            end_alarm(limit_ns);
+        }
         thread_sleep(MIN(SECOND + waited_ns / 4, POLL_MAX_NS));
     }
 }

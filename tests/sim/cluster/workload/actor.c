@@ -6,11 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "tests/sim/cluster/admin/history.h"
-#include "tests/sim/cluster/workload/contact.h"
-
-/* The leases of a dead mount last for 15 s, and longer after an election. */
-#define AFTERMATH_NS (30 * SECOND)
+#include "tests/sim/cluster/workload/errors.h"
 
 void path_join(const char *directory,
                const char *name,
@@ -67,59 +63,6 @@ struct call *actor_begin(struct actor *actor, const char *format, ...)
     return call;
 }
 
-/* A descriptor that can write also reports earlier errors of writeback
- * (durability.md, "Errors of writeback"). */
-static bool is_writer(const struct handle *handle)
-{
-    return handle != NULL && (handle->flags & O_ACCMODE) != O_RDONLY;
-}
-
-static bool follows(unsigned kinds,
-                    const struct call *call,
-                    const struct handle *handle)
-{
-    return events_between(kinds, NULL,
-                          is_writer(handle) ? 0 : call->begin_ns - AFTERMATH_NS,
-                          now_ns());
-}
-
-static bool is_explained(const struct call *call,
-                         const struct handle *handle,
-                         int rc)
-{
-    const unsigned delays = EVENT_ANY_FAULT & ~EVENT_CLOCK;
-    const struct mount *mount = call->mount;
-    int64_t since_ns = handle != NULL ? handle->opened_ns : call->begin_ns;
-
-    switch (-rc) {
-    case ENOTCONN: /* mount.md, "After a crash" */
-        return !mount->is_up || mount->lost_ns >= since_ns ||
-               follows(EVENT_MOUNT_DOWN, call, NULL) ||
-               (mount->n_respawns > 0 && follows(delays, call, NULL));
-    case ENOSPC: /* failures.md, "Full disks" */
-        return follows(EVENT_DISK_FULL, call, handle);
-    case EDQUOT: /* quotas.md, "At the limit" */
-        return call->is_change;
-    case ETIMEDOUT: /* failures.md, "When nodes fail" */
-    case EHOSTUNREACH:
-        return follows(delays, call, handle);
-    case ESTALE: /* durability.md, "Conflicts after a pause" */
-    case ENOENT:
-        return handle != NULL && contact_may_have_expired(mount, since_ns);
-    case EACCES: /* clients.md, "Evicting a mount" */
-        return events_between(EVENT_EVICTION, mount->machine, since_ns,
-                              now_ns());
-    case EIO: /* a brief pause, a respawn or an upgrade causes none */
-        return follows(EVENT_OUTAGE, call, handle) ||
-               contact_may_have_expired(
-                   mount, is_writer(handle) ? 0 : since_ns - AFTERMATH_NS) ||
-               (handle != NULL && handle->inode != NULL &&
-                calls_may_be_unreadable(handle->inode));
-    default:
-        return false;
-    }
-}
-
 bool actor_end(struct actor *actor,
                struct call *call,
                struct handle *handle,
@@ -129,7 +72,7 @@ bool actor_end(struct actor *actor,
         call_end(call, CALL_DONE);
         return true;
     }
-    if (!is_explained(call, handle, rc)) {
+    if (!error_is_allowed(call, handle, rc)) {
         sim_fail("unexplained error", "%s: %s: %s", actor->mount->name,
                  call->text, strerrorname_np(-rc));
     }
@@ -142,7 +85,7 @@ void actor_fail(struct actor *actor,
                 struct handle *handle,
                 int rc)
 {
-    bool is_refused = call->file == NULL && (rc == -EDQUOT || rc == -ENOSPC);
+    bool is_refused = call->file == NULL && rc == -ENOSPC;
 
     report_count("error.%s", strerrorname_np(-rc));
     call_end(call, is_refused ? CALL_REFUSED : CALL_IN_DOUBT);

@@ -1,5 +1,5 @@
 /* An *actor* is a program whose calls the model follows. This header has what
- * all its calls share, such as the errors that a fault explains. */
+ * all its calls share. */
 #pragma once
 
 #include "tests/sim/cluster/mount/gateway.h"

@@ -263,6 +263,21 @@ bool calls_were_at_risk(void)
     return false;
 }
 
+bool calls_were_held_up(const struct call *call,
+                        const struct inode *file,
+                        int64_t limit_ns)
+{
+    for (struct call *old = newest_change; old != NULL; old = old->older) {
+        if (old->file != NULL && call_shares_mount(old, call) &&
+            (call_is_at_risk(old) ||
+             (old->file == file &&
+              MIN(old->safe_ns, now_ns()) - old->dirty_ns >= limit_ns))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* For a copy, any power cut counts, because its source may be affected. */
 bool calls_may_be_unreadable(const struct inode *file)
 {

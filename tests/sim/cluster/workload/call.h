@@ -105,6 +105,12 @@ void calls_age(void);
 /* Whether any change has been at risk. */
 bool calls_were_at_risk(void);
 
+/* Whether the mount of `call` has had any data at risk, or may have kept data
+ * of `file` unsaved for `limit_ns`. `file` may be NULL. */
+bool calls_were_held_up(const struct call *call,
+                        const struct inode *file,
+                        int64_t limit_ns);
+
 /* Whether a power cut of nodes may have made a part of the file unreadable
  * (durability.md, "Overwrites"). */
 bool calls_may_be_unreadable(const struct inode *file);

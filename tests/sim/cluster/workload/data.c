@@ -6,6 +6,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "tests/sim/cluster/workload/errors.h"
 #include "tests/sim/cluster/workload/stamp.h"
 
 struct span data_pick_span(struct actor *actor)
@@ -138,8 +139,11 @@ bool data_end_write(struct actor *actor,
                     int rc,
                     size_t size)
 {
-    /* A short count hides the error of a later part. */
     if (rc >= 0 && (size_t)rc < size) {
+        if (!error_may_be_hidden(call, handle)) {
+            sim_fail("unexplained error", "%s: %s: only %d bytes",
+                     actor->mount->name, call->text, rc);
+        }
         actor_fail(actor, call, handle, -EIO);
         return false;
     }

@@ -6,6 +6,7 @@ sim_sources += files(
   'contact.c',
   'data.c',
   'documents.c',
+  'errors.c',
   'inode.c',
   'logfile.c',
   'locks.c',

@@ -209,9 +209,6 @@ static void prove_recovery(struct actor *actor)
             (void)names_remove(actor, &place, false);
         }
     }
-    if (actor->error == -EDQUOT) {
-        actor->failed = NULL;
-    }
     if (actor->program != NULL) {
         sync_mount(actor);
     }

@@ -8,8 +8,8 @@
 struct mount;
 
 /* All files of the programs are below this directory. The administrator may
- * give it policies, a trash and quotas. Snapshots whose names begin with "work"
- * belong to the programs. */
+ * give it policies, a trash and a quota that is never reached. Snapshots whose
+ * names begin with "work" belong to the programs. */
 #define WORK_DIRECTORY "/work"
 
 /* Create WORK_DIRECTORY and the first files. The mounts must have been started,
