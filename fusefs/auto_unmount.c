@@ -8,8 +8,10 @@
 #include "fusefs/companion.h"
 #include "fusefs/mountpoint.h"
 
+#include "client/ledger/handover_marks.h"
+
 /* The end of the pipe that the processes of the mount hold; -1: none. */
-static int lifeline = -1;
+static int lifeline REBUILT = -1;
 
 int auto_unmount_start(struct errmsg *msg)
 {

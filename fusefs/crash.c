@@ -27,10 +27,10 @@
 static const int fault_signals[] = { SIGABRT, SIGBUS, SIGFPE, SIGILL, SIGSEGV };
 
 static struct {
-    struct ledger *_Atomic ledger; /* borrowed, or NULL */
-    int64_t series_until_ms;
-    struct sigaction earlier[NSIG];
-} faults;
+    struct ledger *_Atomic ledger REBUILT; /* borrowed, or NULL */
+    int64_t series_until_ms REBUILT;
+    struct sigaction earlier[NSIG] REBUILT;
+} faults REBUILT;
 
 /* A signal from another process says nothing about this one's state. */
 static void count_fault(int number, siginfo_t *info, void *context)

@@ -10,6 +10,8 @@
 
 #include "common/err.h"
 
+#include "client/ledger/handover_marks.h"
+
 /* Exit codes of mount(8). */
 #define DAEMON_EXIT_USAGE       1
 #define DAEMON_EXIT_INTERRUPTED 8
@@ -20,7 +22,7 @@ struct daemon {
     bool foreground;   /* the process has not forked */
     char *pid_file;    /* owned: absolute; NULL: none has been written */
     bool is_successor; /* see daemon_resume() */
-};
+} REBUILT;
 
 /* Fork, unless `foreground`. The parent waits in this function for the child's
  * report, prints any error, and exits. Only the child returns; it has its own

@@ -141,7 +141,7 @@ void guard_stop(pid_t guard)
 /* Returns a static buffer, or NULL with errno set. */
 static const char *read_status(int status_fd)
 {
-    static char status[1 << 20]; /* it lists up to 65536 groups */
+    static char status[1 << 20] TRANSIENT; /* it lists up to 65536 groups */
     ssize_t n = pread(status_fd, status, sizeof status - 1, 0);
 
     if (n < 0) {

@@ -50,7 +50,7 @@
 /* ------------------------------------------------------------------ libfuse */
 
 /* The last error message from libfuse while mounting, for the user. */
-static struct errmsg complaint;
+static struct errmsg complaint TRANSIENT;
 
 static void log_fuse(enum fuse_log_level level,
                      const char *format,

@@ -9,31 +9,31 @@
 #include "fusefs/ops/ops.h"
 
 struct mount {
-    const struct options *options; /* borrowed */
-    const char *mountpoint;        /* borrowed: absolute */
-    const char *version;           /* borrowed */
-    struct daemon *daemon;         /* borrowed */
+    const struct options *options REBUILT; /* borrowed */
+    const char *mountpoint REBUILT;        /* borrowed: absolute */
+    const char *version REBUILT;           /* borrowed */
+    struct daemon *daemon REBUILT;         /* borrowed */
     struct ops_context ops;
-    struct mountpoint_line own;   /* this mount in the mount table */
-    struct metrics_http *metrics; /* owned; NULL if disabled */
-    pid_t guard;                  /* 0: none */
+    struct mountpoint_line own REBUILT;   /* this mount in the mount table */
+    struct metrics_http *metrics REBUILT; /* owned; NULL if disabled */
+    pid_t guard REBUILT;                  /* 0: none */
     pthread_t main_thread;
     pthread_t signal_thread;
-    pthread_mutex_t lock;          /* guards is_attached; held while mounting */
-    bool is_attached;              /* there is something to unmount */
-    bool is_over;                  /* atomic: the loop has ended */
-    _Atomic bool is_stopping;      /* a signal has come */
-    _Atomic bool inherits_nothing; /* a crash has left no unsaved change */
-    _Atomic bool is_upgrading;
-    _Atomic bool has_missed_init; /* the device has had another client */
+    pthread_mutex_t lock;     /* guards is_attached; held while mounting */
+    bool is_attached REBUILT; /* there is something to unmount */
+    bool is_over TRANSIENT;   /* atomic: the loop has ended */
+    _Atomic bool is_stopping TRANSIENT;      /* a signal has come */
+    _Atomic bool inherits_nothing TRANSIENT; /* a crash has left no change */
+    _Atomic bool is_upgrading TRANSIENT;
+    _Atomic bool has_missed_init TRANSIENT; /* another client has had it */
 
     struct succession *succession; /* borrowed */
-    int waiter_socket;             /* for respawn_become_waiter(); -1: none */
+    int waiter_socket REBUILT;     /* for respawn_become_waiter(); -1: none */
     struct ledger *ledger;         /* owned; NULL without `respawn` */
     /* While this process takes over. */
     struct arena inherited;
-    Gabion__SavedMount *saved; /* in `inherited`; may be NULL */
-    bool has_refused;          /* see crash_refuse_requests() */
+    Gabion__SavedMount *saved;  /* in `inherited`; may be NULL */
+    bool has_refused TRANSIENT; /* see crash_refuse_requests() */
 };
 
 static inline bool mount_follows_crash(const struct mount *mount)

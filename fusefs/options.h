@@ -59,7 +59,7 @@ struct options {
     bool remount; /* change the flags of an existing mount */
     bool wants_help;
     bool wants_version;
-};
+} REBUILT;
 
 /* Parse the arguments, then the configuration file, then the arguments again,
  * so that they take precedence. argv[0] decides whether -f has its mount(8)

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
+#include "client/ledger/handover_marks.h"
 #include "client/ledger/saved.h"
 
 #define SUCCESSION_FORMAT 1u /* MountOrigin.format */
@@ -27,7 +28,7 @@ struct succession {
     Gabion__MountOrigin *origin; /* in `arena` */
     struct arena arena;
     bool is_successor;
-};
+} REBUILT;
 
 /* Take over what the arguments list, or else begin an origin. Modifies `argv`.
  * Errors: described in `msg` */

@@ -68,7 +68,7 @@ complain "$(sources | grep -vE '^(tests|packaging)/' | xargs dirname | sort -u |
 forbid '^client/(data|file)/' '(proto|cluster)/' 'the file layer knows no messages'
 
 # Front ends, and the public headers of the client library, include no private one.
-public='client/((api|annotation)/[a-z_]+|ledger/(ledger|saved)'
+public='client/((api|annotation)/[a-z_]+|ledger/(handover_marks|ledger|saved)'
 public+='|bulk/(bulk|bulk_change|bulk_data|changes|gather|inspect|light_client|op_queue|path_cache|tree))\.h'
 complain "$(sources | grep -E "^(fusefs/|gateway/|cli/|ctl/|transfer/|$public)" |
     xargs grep -HnE '^ *# *include *"client/' | grep -vE "\"$public\"" || true)" \

@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "client/ledger/handover_marks.h"
+
 /* When a read updates the inode's access time: see mount(8). */
 enum option_atime {
     ATIME_RELATIVE, /* relatime */
@@ -63,4 +65,4 @@ struct client_config {
     uint64_t session;      /* of a crashed process, which must not be closed */
     uint64_t cluster;      /* the id that the cluster must have; 0: any */
     uint64_t root; /* of `subdir`, which may have been renamed; 0: look it up */
-};
+} REBUILT;

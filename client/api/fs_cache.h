@@ -23,7 +23,7 @@ struct fs_cache_hooks {
      * for any request. Errors: any, if that is not supported */
     int (*prune)(void *context, const uint64_t *inos, size_t n);
     void *context; /* borrowed until fs_cache_detach() */
-};
+} REBUILT;
 
 /* Register the cache, before any inode is looked up.
  * Errors: -ENOMEM; -EAGAIN no thread */

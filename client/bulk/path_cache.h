@@ -14,7 +14,7 @@ struct path_node {
     Gabion__Attr attr; /* `ino` 0: absent; `nlink` 0: only `ino` and type */
     bool is_listed;    /* `children` has all that exist */
     bool is_checked;   /* for the cache's user */
-};
+} CACHED;
 
 /* Zero it, and set the first two members, which are borrowed. */
 struct path_cache {

@@ -27,7 +27,7 @@ struct tree_node {
     struct tree_name *names; /* owned: the known ones below the root */
     uint32_t depth;          /* of a directory; the root has 0 */
     enum tree_place place;
-};
+} TRANSIENT;
 
 struct tree {
     struct meta_client *meta; /* borrowed */

@@ -68,7 +68,7 @@ struct map_watch {
     struct arena arena;
     const char **seeds; /* in the arena */
     size_t n_seeds;
-};
+} CACHED;
 
 static bool may_wait_long(struct map_watch *watch)
 {

@@ -8,6 +8,8 @@
 #include "common/thread/worker.h"
 #include "common/tls/expiry.h"
 
+#include "client/ledger/handover_marks.h"
+
 struct mount_identity {
     const char *path;            /* borrowed: the file */
     struct identity *identity;   /* counted: current; initially NULL */
@@ -16,7 +18,7 @@ struct mount_identity {
     /* Of the file, which the next mount needs. Any thread may read it. */
     struct expiry expiry;
     const struct worker *worker; /* borrowed: work ends when it is stopping */
-};
+} REBUILT;
 
 /* Start with the identity in the file, which `rpc` already uses. All arguments
  * are borrowed; `path` may be NULL if it is never refreshed. */

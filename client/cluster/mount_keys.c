@@ -11,6 +11,8 @@
 #include "common/log.h"
 #include "common/thread/lock_guard.h"
 
+#include "client/ledger/handover_marks.h"
+
 /* Timeout for fetching a key from the nodes. */
 #define FIND_MS 3000
 
@@ -26,7 +28,7 @@ struct mount_keys {
     pthread_mutex_t lock;     /* guards what follows */
     struct cluster_map *map;  /* counted: the newest */
     struct key_query refused; /* lately, until its deadline */
-};
+} CACHED;
 
 /* A reference to the newest map; NULL if the key was recently refused. */
 static struct cluster_map *begin(struct mount_keys *keys,

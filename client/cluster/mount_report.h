@@ -20,7 +20,7 @@ struct mount_report {
     struct link_faults faults;
     char version[64];
     char location[256];
-};
+} HINT;
 
 /* The report points to itself, so it must not be moved. `now_ms` is from a
  * monotonic clock. */

@@ -13,6 +13,7 @@
 #include "common/rpc/rpc_client.h"
 
 #include "client/cluster/map_watch.h"
+#include "client/ledger/handover_marks.h"
 
 struct policies_config {
     struct rpc_client *rpc;  /* borrowed */
@@ -32,7 +33,7 @@ struct policies {
     pthread_mutex_t lock; /* guards all below */
     pid_t refused;        /* whose policy was refused last; 0: none */
     struct errmsg reason;
-};
+} CACHED;
 
 /* The struct holds no resources, so it needs no closing. */
 void policies_init(struct policies *policies,

@@ -12,6 +12,7 @@
 #include "common/rpc/rpc_client.h"
 
 #include "client/cluster/map_watch.h"
+#include "client/ledger/handover_marks.h"
 #include "client/meta/meta_client.h"
 
 /* All members are private. */
@@ -28,7 +29,7 @@ struct statfs_cache {
     int rc;              /* of the last renewal */
     bool has_stat;
     bool is_renewing;
-};
+} CACHED;
 
 /* The arguments are borrowed for the life of the cache. */
 void statfs_cache_init(struct statfs_cache *cache,

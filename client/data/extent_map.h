@@ -30,7 +30,7 @@ struct extent_map {
     uint64_t n_inserted;      /* seeds the priorities */
     size_t count;             /* extents */
     uint64_t bytes;           /* that the extents cover */
-};
+} REBUILT;
 
 /* Remove all extents and free the memory. */
 void extent_map_clear(struct extent_map *map);

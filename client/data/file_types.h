@@ -29,11 +29,11 @@ struct extent {
 struct file_attr {
     uint64_t size;
     uint64_t allocated; /* bytes covered by extents */
-    int64_t mtime_ns;
-    int64_t ctime_ns;
+    int64_t mtime_ns SAVED_AS(mtime_ns);
+    int64_t ctime_ns CACHED;
     uint64_t data_version; /* changes whenever the data changes */
-    uint64_t attr_version; /* as in metadata.proto's Attr */
-    bool is_nameless;
+    uint64_t attr_version SAVED_AS(attr_version); /* as in Attr */
+    bool is_nameless CACHED;
 };
 
 /* Attributes set by applications, to be committed with the data. */
@@ -43,7 +43,7 @@ struct file_set {
     uint32_t uid;
     uint32_t gid;
     int64_t atime_ns;
-    int64_t mtime_ns;
+    int64_t mtime_ns SAVED_AS(mtime_ns);
     int64_t ctime_ns; /* time of the last setattr or write; or 0 */
 };
 
@@ -62,10 +62,10 @@ struct layout {
 
 /* The state of the file, as known to this mount, on which a write is based. */
 struct file_basis {
-    bool is_late;    /* it has outlived its lease, lock or session: must not
-                        replace what other mounts have written since */
-    bool must_match; /* -ESTALE unless the file still has data_version */
-    uint64_t data_version; /* UINT64_MAX: unknown */
+    bool is_late; /* it has outlived its lease, lock or session: must not
+                     replace what other mounts have written since */
+    bool must_match TRANSIENT; /* -ESTALE unless the file has data_version */
+    uint64_t data_version;     /* UINT64_MAX: unknown */
     uint64_t attr_version;
     int64_t mtime_ns;
 };
@@ -127,7 +127,7 @@ struct file_origin {
     uint64_t parent;
     uint32_t uid;
     uint32_t gid;
-    uint32_t policy;
+    uint32_t policy SAVED_AS(policy);
     char name[NAME_MAX + 1];
 };
 
@@ -183,4 +183,4 @@ struct file_meta {
     void (*new_object_id)(struct file_meta *meta,
                           uint32_t pool,
                           struct object_id *ret_id);
-};
+} REBUILT;

@@ -7,6 +7,8 @@
 
 #include "common/thread/lock_guard.h"
 
+#include "client/ledger/handover_marks.h"
+
 /* The window is this many times the product, plus one. */
 #define GAIN 2
 
@@ -35,7 +37,7 @@ struct io_window {
     int64_t latency_set_ns; /* when that was measured */
     int64_t drained_ns;     /* when a transfer last began alone, or a drain */
     double product;         /* the estimate, in transfers */
-};
+} HINT;
 
 int io_window_new(const char *name,
                   uint64_t n_max,

@@ -12,7 +12,7 @@
 struct layout_map {
     struct extent_map extents;
     struct extent_map complete; /* where bytes without an extent are holes */
-};
+} CACHED;
 
 void layout_map_clear(struct layout_map *map);
 

@@ -22,7 +22,7 @@ struct stripe {
     size_t length;             /* bytes in use */
     int64_t queued_ms;         /* when it was queued, clock_mono_ms() */
     int rc;                    /* FAILED: why */
-};
+} TRANSIENT;
 
 void log_stripe_free(struct stripe *stripe);
 

@@ -7,6 +7,8 @@
 
 #include "common/object/objio.h"
 
+#include "client/ledger/handover_marks.h"
+
 /* The members may describe different attempts; they only decide whether to
  * try and how long to wait. Zero-initialise. */
 struct log_outage {
@@ -16,7 +18,7 @@ struct log_outage {
         failed_ms; /* of the last lack of nodes; 0: a success has followed */
     _Atomic int64_t lasted_ms; /* how long that attempt took */
     _Atomic int rc;            /* its error */
-};
+} HINT;
 
 /* Record the result of an attempt that began at `start_ms`. */
 void log_outage_note(struct log_outage *outage, int64_t start_ms, int rc);

@@ -19,20 +19,22 @@
 
 /* Zero-initialise; release with pending_clear(). May be moved by assignment. */
 struct pending {
-    struct extent_map map;       /* its sources are log objects and `small` */
-    struct source *small;        /* counted, or NULL */
-    size_t small_size;           /* end of the written bytes in `small` */
-    struct log_object **objects; /* owned, each counted: all that this
-                                    generation wrote to, even if unused now */
-    size_t n_objects;            /* in use */
-    uint64_t end;                /* minimum file size; 0: no constraint */
-    bool sets_size;              /* truncated: the size is exactly `end` */
-    struct extent_map holes;     /* ranges in which older data is removed */
+    struct extent_map map SAVED_AS(piece); /* onto log objects and `small` */
+    struct source *small REBUILT;          /* counted, or NULL */
+    size_t small_size REBUILT; /* end of the written bytes in `small` */
+    /* Owned, each counted: all that this generation wrote to, even if unused
+     * now. */
+    struct log_object **objects REBUILT;
+    size_t n_objects REBUILT; /* in use */
+    uint64_t end;             /* minimum file size; 0: no constraint */
+    bool sets_size;           /* truncated: the size is exactly `end` */
+    struct extent_map holes SAVED_AS(piece); /* where older data is removed */
     int64_t mtime_ns;    /* of the last write or later setattr; 0: unchanged */
     struct file_set set; /* its mtime is kept in mtime_ns */
     struct file_basis basis; /* used if some of the data is late */
     bool is_fenced;          /* its lock has expired: must not be resent */
-    bool is_exclusive; /* written under an exclusive lease, which is ending */
+    /* Written under an exclusive lease, which is ending. */
+    bool is_exclusive REBUILT;
     bool is_pinned;    /* its bytes stay in memory: see file_promise.c */
     uint64_t promised; /* the space granted for pinned data; 0: none */
     uint64_t n_losses; /* session_n_data_losses() when it began */

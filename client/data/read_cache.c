@@ -11,6 +11,8 @@
 #include "common/hash_table.h"
 #include "common/thread/lock_guard.h"
 
+#include "client/ledger/handover_marks.h"
+
 /* A chunk is cached once this many small files have been read from it. The
  * count is kept for N_TOUCHED chunks. */
 #define NEIGHBOURS_MIN 3u
@@ -60,7 +62,7 @@ struct read_chunk {
     unsigned n_small; /* small files read from it */
     unsigned pins;    /* readers and the queued job; prevent eviction */
     int rc;           /* FAILED: why */
-};
+} CACHED;
 
 /* A chunk from which small files have been read without caching it. */
 struct touched {
@@ -82,7 +84,7 @@ struct read_cache {
     TAILQ_HEAD(, read_chunk) lru;      /* owned, least recently used first */
     struct touched touched[N_TOUCHED]; /* by hash */
     struct hash_table entries;         /* by object and index */
-};
+} CACHED;
 
 int read_cache_new(struct objio *objio,
                    struct io_window *window,

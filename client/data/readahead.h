@@ -9,6 +9,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "client/ledger/handover_marks.h"
+
 #define READAHEAD_STREAMS 4u
 
 /* Reads of this size are usually part of a sequential stream. */
@@ -25,7 +27,7 @@ struct readahead_stream {
 /* Zero-initialise. */
 struct readahead {
     struct readahead_stream streams[READAHEAD_STREAMS]; /* latest first */
-};
+} HINT;
 
 /* How to serve a read. */
 struct readahead_advice {

@@ -12,6 +12,8 @@
 #include "common/err.h"
 #include "common/object/objio.h"
 
+#include "client/ledger/handover_marks.h"
+
 struct log_object;
 
 struct source {
@@ -22,7 +24,7 @@ struct source {
     struct log_object *log;  /* the object written by this mount that contains
                                 this source, or NULL */
     void (*destroy)(struct source *source); /* frees it after the last unref */
-};
+} REBUILT;
 
 /* Create a source for an object that the shard returned. Returns NULL when out
  * of memory. */

@@ -47,7 +47,7 @@ struct log_env {
     size_t stripe_buf_size;      /* with parity */
     uint64_t object_size_max;    /* whole stripes */
     bool is_large;               /* its blocks are enlarged for streams */
-};
+} REBUILT;
 
 /* Whether stored stripes stay in memory. */
 enum log_keeping {
@@ -57,30 +57,30 @@ enum log_keeping {
 };
 
 struct log_object {
-    struct source source;      /* its refs are the object's */
-    const struct log_env *env; /* borrowed until synced */
-    _Atomic bool is_synced;    /* all that is stored is durable */
-    _Atomic bool committed;    /* set by the flush: the shard knows it */
+    struct source source SAVED_AS(object); /* its refs are the object's */
+    const struct log_env *env REBUILT;     /* borrowed until synced */
+    _Atomic bool is_synced REBUILT;        /* all that is stored is durable */
+    _Atomic bool committed REBUILT; /* set by the flush: the shard knows it */
     /* It can be committed only as a copy (log_copy_get()): its last sync has
      * failed, or the flush has found that the shard refuses its id. */
-    _Atomic bool needs_copy;
-    uint32_t tag;            /* for the flushing thread */
-    struct log_object *copy; /* counted, or NULL; for the flushing thread */
+    _Atomic bool needs_copy TRANSIENT;
+    uint32_t tag TRANSIENT;            /* for the flushing thread */
+    struct log_object *copy TRANSIENT; /* counted, or NULL; for the flush */
 
     /* Private to the files that include log_impl.h. */
-    pthread_mutex_t sync_lock;    /* one sync at a time; before `lock` */
-    pthread_mutex_t lock;         /* guards all below */
-    pthread_cond_t stored;        /* a stripe is no longer QUEUED */
-    struct object_writer *writer; /* owned; NULL once synced */
-    struct stripe **stripes;      /* owned, each owned */
-    size_t n_stripes;             /* the last ones may be empty */
-    uint64_t size;                /* bytes appended */
-    size_t n_queued;              /* stripes QUEUED */
-    size_t n_unstored;            /* stripes not STORED */
-    enum log_keeping keeping;
-    _Atomic int *put_error;     /* see log_object_new() */
-    struct ledger *ledger;      /* borrowed: has its record; or NULL */
-    _Atomic int64_t refused_ms; /* of the last ENOSPC, or 0 */
+    pthread_mutex_t sync_lock; /* one sync at a time; before `lock` */
+    pthread_mutex_t lock;      /* guards all below */
+    pthread_cond_t stored;     /* a stripe is no longer QUEUED */
+    struct object_writer *writer REBUILT; /* owned; NULL once synced */
+    struct stripe **stripes TRANSIENT;    /* owned, each owned */
+    size_t n_stripes TRANSIENT;           /* the last ones may be empty */
+    uint64_t size;                        /* bytes appended */
+    size_t n_queued TRANSIENT;            /* stripes QUEUED */
+    size_t n_unstored TRANSIENT;          /* stripes not STORED */
+    enum log_keeping keeping TRANSIENT;
+    _Atomic int *put_error TRANSIENT; /* see log_object_new() */
+    struct ledger *ledger;            /* borrowed: has its record; or NULL */
+    _Atomic int64_t refused_ms HINT;  /* of the last ENOSPC, or 0 */
 };
 
 /* ---------------------------------------------------------------- objects */
@@ -184,7 +184,7 @@ struct stripe_log {
     uint64_t previous_size;     /* the same, at that call */
     uint64_t stream;            /* see object_writer_join_stream() */
     bool is_counted;            /* by write_memory_add_stream() */
-};
+} TRANSIENT;
 
 /* The location of appended data. */
 struct log_range {

@@ -21,11 +21,11 @@
 
 struct unsynced_entry {
     TAILQ_ENTRY(unsynced_entry) link;
-    uint64_t number;           /* ascends in the list */
-    uint64_t ino;              /* of the file */
-    struct log_object *object; /* counted */
-    int64_t since_ms;          /* when it was added, clock_mono_ms() */
-    unsigned tries;            /* background syncs that failed with -EIO */
+    uint64_t number REBUILT;                    /* ascends in the list */
+    uint64_t ino SAVED_AS(ino);                 /* of the file */
+    struct log_object *object SAVED_AS(object); /* counted */
+    int64_t since_ms HINT; /* when it was added, clock_mono_ms() */
+    unsigned tries HINT;   /* background syncs that failed with -EIO */
 };
 
 void unsynced_init(struct unsynced *list,

@@ -18,13 +18,14 @@
 
 /* All members are private. */
 struct unsynced {
-    struct file_meta *meta;               /* borrowed */
-    struct objio *objio;                  /* borrowed */
-    pthread_mutex_t lock;                 /* guards all below */
-    TAILQ_HEAD(, unsynced_entry) entries; /* owned, oldest first */
-    _Atomic size_t count;                 /* entries */
-    _Atomic uint64_t n_lost;              /* see unsynced_n_lost() */
-    uint64_t n_added;                     /* the number of the last one */
+    struct file_meta *meta REBUILT; /* borrowed */
+    struct objio *objio REBUILT;    /* borrowed */
+    pthread_mutex_t lock;           /* guards all below */
+    /* Owned, oldest first. */
+    TAILQ_HEAD(, unsynced_entry) entries SAVED_AS(object);
+    _Atomic size_t count REBUILT;               /* entries */
+    _Atomic uint64_t n_lost SAVED_AS(lost_ino); /* see unsynced_n_lost() */
+    uint64_t n_added REBUILT;                   /* the number of the last one */
 };
 
 /* `meta` and `objio` are borrowed. */

@@ -11,6 +11,7 @@
 #include "common/thread/lock_guard.h"
 
 #include "client/data/io_window.h"
+#include "client/ledger/handover_marks.h"
 
 /* Stripe buffers kept for reuse. */
 #define FREE_MAX 16u
@@ -40,7 +41,7 @@ struct write_memory {
     size_t free_size;                 /* bytes in free_list */
     size_t n_free;                    /* in free_list */
     struct iovec free_list[FREE_MAX]; /* owned */
-};
+} REBUILT;
 
 int write_memory_new(uint64_t limit,
                      size_t stripe_size,

@@ -41,7 +41,7 @@ struct file_store_config {
     /* Whether the calling thread should fail a read with -EINTR although
      * objio_must_retry() would retry it. May be NULL. */
     bool (*is_interrupted)(void);
-};
+} REBUILT;
 
 struct file_store;
 
@@ -79,9 +79,9 @@ MUST_CHECK int file_store_commit(struct file_store *store, uint32_t shard);
 
 /* The writes of a thread's process after a moment. */
 struct file_writer {
-    pid_t thread;
-    uint64_t after;   /* the number of earlier writes */
-    uint64_t promise; /* session_order.last at that moment */
+    pid_t thread SAVED_AS(scope_thread);
+    uint64_t after REBUILT;   /* the number of earlier writes */
+    uint64_t promise REBUILT; /* session_order.last at that moment */
 };
 
 /* The moment is now. */

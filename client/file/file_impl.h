@@ -28,61 +28,67 @@ struct file_recorded {
     uint64_t first; /* of `flushing` */
     uint64_t split; /* the first of `active` */
     uint64_t end;
-    uint64_t flushing_size;
-    uint64_t active_size;
+    uint64_t flushing_size REBUILT;
+    uint64_t active_size REBUILT;
     uint64_t commit; /* the id of the commit of `flushing`; 0: none yet */
 };
 
 struct file {
-    struct file_store *store; /* borrowed */
-    uint64_t ino;
-    unsigned refs;         /* guarded by the store's lock */
+    struct file_store *store REBUILT; /* borrowed */
+    uint64_t ino SAVED_AS(ino);
+    unsigned refs REBUILT; /* guarded by the store's lock */
     struct hash_link link; /* guarded by the store's lock */
     struct file_order order;
-    _Atomic int64_t urgent_until_ms; /* a lock waits for its data until then */
-    _Atomic int64_t syncs_until_ms;  /* another fsync is likely until then */
+    _Atomic int64_t urgent_until_ms HINT; /* a lock waits for it until then */
+    _Atomic int64_t syncs_until_ms HINT;  /* an fsync is likely until then */
 
     /* Guarded by order.flush_lock. */
-    struct commit_ticket *ticket; /* counted, if `flushing` is in doubt */
-    uint64_t ticket_version;      /* data version known at that commit */
+    /* Counted, if `flushing` is in doubt. */
+    struct commit_ticket *ticket SAVED_AS(commit);
+    uint64_t ticket_version; /* data version known at that commit */
 
     pthread_mutex_t lock; /* guards all below */
     struct file_view view;
 
     /* Only file_state.c changes these four. */
-    _Atomic state_id state;  /* enum file_state */
-    _Atomic bool has_failed; /* its last flush did not end with FLUSH_OK */
-    _Atomic bool is_stuck;   /* see file_is_stuck() */
-    bool is_left; /* it is dirty, and no close or fsync is going to flush it */
+    _Atomic state_id state REBUILT;  /* enum file_state */
+    _Atomic bool has_failed REBUILT; /* its last flush was not FLUSH_OK */
+    _Atomic bool is_stuck TRANSIENT; /* see file_is_stuck() */
+    /* It is dirty, and no close or fsync is going to flush it. */
+    bool is_left SAVED_AS(is_closed);
 
     /* The calls of applications. */
-    state_id age_state;    /* enum file_age_state */
-    bool is_closed;        /* file_close() was called */
-    bool is_gone;          /* the shard does not have the inode */
-    bool is_fenced;        /* see file_is_fenced() */
-    unsigned n_changes;    /* see file_begin_change() */
-    int lost_error;        /* data was discarded; reported once; 0: none */
-    _Atomic int put_error; /* data is not stored yet; reported once; or 0 */
-    uint64_t n_losses;     /* see file_check_losses() */
+    state_id age_state REBUILT;   /* enum file_age_state */
+    bool is_closed HINT;          /* file_close() was called */
+    bool is_gone CACHED;          /* the shard does not have the inode */
+    bool is_fenced TRANSIENT;     /* see file_is_fenced() */
+    unsigned n_changes TRANSIENT; /* see file_begin_change() */
+    /* Data was discarded; reported once; 0: none. */
+    int lost_error SAVED_AS(has_loss);
+    /* Data is not stored yet; reported once; or 0. */
+    _Atomic int put_error TRANSIENT;
+    uint64_t n_losses SAVED_AS(has_loss); /* see file_check_losses() */
 
     /* The pending data. */
-    struct pending active;    /* newest bytes */
-    struct pending flushing;  /* being committed */
-    struct stripe_log log;    /* where bytes of `active` are appended */
-    _Atomic uint32_t policy;  /* see file_set_policy() */
-    uint32_t log_policy;      /* the policy of log.env */
-    struct file_basis base;   /* see file_set_base_locked() */
-    uint64_t checked_version; /* known not to overtake the late data */
+    struct pending active;                      /* newest bytes */
+    struct pending flushing SAVED_AS(flushing); /* being committed */
+    struct stripe_log log REBUILT;   /* where bytes of `active` are appended */
+    _Atomic uint32_t policy;         /* see file_set_policy() */
+    uint32_t log_policy REBUILT;     /* the policy of log.env */
+    struct file_basis base;          /* see file_set_base_locked() */
+    uint64_t checked_version CACHED; /* known not to overtake the late data */
     uint64_t removed_at; /* see file_store_discard(); or OP_POSITION_NONE */
-    int64_t storing_since_ms; /* start of a flush's LOG_WAIT_FULL; 0: none */
-    _Atomic bool is_stream;   /* see file_expect_stream() */
+    /* Start of a flush's LOG_WAIT_FULL; 0: none. */
+    int64_t storing_since_ms TRANSIENT;
+    _Atomic bool is_stream HINT; /* see file_expect_stream() */
     struct file_recorded recorded;
 
     /* The promise of that data. */
-    _Atomic bool is_refused;    /* see file_promise_refused() */
-    uint32_t promise_shard;     /* that has granted `promised` */
-    _Atomic uint64_t promised;  /* the granted bytes that it holds */
-    struct file_origin *origin; /* owned, or NULL: only while it is dirty */
+    _Atomic bool is_refused TRANSIENT; /* see file_promise_refused() */
+    uint32_t promise_shard REBUILT;    /* that has granted `promised` */
+    _Atomic uint64_t promised REBUILT; /* the granted bytes that it holds */
+    /* Owned, or NULL: only while it is dirty. */
+    struct file_origin *origin SAVED_AS(name);
 };
 
 static inline bool file_is_dirty(const struct file *file)

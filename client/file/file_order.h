@@ -20,33 +20,34 @@ enum file_hold_state {
 };
 
 struct file_order {
-    struct file *file;          /* borrowed: contains this */
-    struct file_store *store;   /* borrowed */
+    struct file *file REBUILT;        /* borrowed: contains this */
+    struct file_store *store REBUILT; /* borrowed */
     pthread_mutex_t flush_lock; /* one flush, truncation or clone at a time */
 
     /* These change under the file's lock. */
     _Atomic uint64_t active_since; /* `since` of `active` alone */
     /* Ascends as files become dirty, or have committed data destroyed. */
     _Atomic uint64_t dirty_number;
-    _Atomic state_id hold; /* enum file_hold_state */
-    _Atomic uint64_t own;  /* the promises after `follows` up to this are its */
+    _Atomic state_id hold SAVED_AS(has_hold); /* enum file_hold_state */
+    /* The promises after `follows` up to this are its. */
+    _Atomic uint64_t own REBUILT;
 
     /* The position of the oldest pending data, or OP_POSITION_NONE. It changes
      * under both the store's and the file's lock. */
-    _Atomic uint64_t since;
+    _Atomic uint64_t since SAVED_AS(since);
 
     /* These change under the store's lock. */
     TAILQ_ENTRY(file_order) dirty_link;
-    int64_t dirty_since_ms;       /* 0: flush soon */
+    int64_t dirty_since_ms HINT;  /* 0: flush soon */
     _Atomic uint64_t follows;     /* session_order.last at the latest change */
     _Atomic uint64_t op_position; /* at that time */
     _Atomic bool is_interleaved;  /* a promise came between its changes */
-    bool is_frozen;               /* a flush relies on these members */
+    bool is_frozen TRANSIENT;     /* a flush relies on these members */
 
-    _Atomic bool may_retry; /* its flush has begun, and not yet succeeded */
+    _Atomic bool may_retry REBUILT; /* a flush has begun, and not succeeded */
     /* Of the last write, unless a flush has reported its result since. */
-    _Atomic uint64_t write_number; /* 0: none */
-    _Atomic pid_t write_thread;
+    _Atomic uint64_t write_number REBUILT; /* 0: none */
+    _Atomic pid_t write_thread REBUILT;
 };
 
 struct file_order *file_order(struct file *file);

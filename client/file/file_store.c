@@ -31,7 +31,7 @@
 struct policy_env {
     struct log_env env;
     struct hash_link link;
-};
+} REBUILT;
 
 /* ---------------------------------------------------------------- writeback */
 

@@ -26,38 +26,40 @@
 #define FILE_STORE_TICK_MS 250
 
 struct file_store {
-    struct file_store_config config;
-    struct log_env env;          /* of the configured policy; owns its window */
-    struct log_outage outage;    /* for env */
-    struct io_window *reads;     /* owned */
-    struct write_memory *memory; /* owned */
-    struct read_cache *cache;    /* owned */
-    struct unsynced unsynced;
-    int64_t retry_ms;             /* when writeback next retries a stuck file */
-    _Atomic bool is_failing;      /* the last commit attempt failed */
-    _Atomic uint64_t n_dirtied;   /* the last dirty_number */
-    _Atomic uint64_t n_writes;    /* the last write_number */
-    _Atomic uint64_t n_losses;    /* of all files, also the freed ones */
-    _Atomic int refusal_rc;       /* see file_store_refusal() */
-    _Atomic size_t n_refused;     /* files with is_refused set */
-    _Atomic uint64_t promised;    /* the sum over the files */
-    _Atomic size_t n_left;        /* files with is_left set */
-    _Atomic uint64_t short_bytes; /* buffers held by short objects */
-    _Atomic uint64_t n_cursors;   /* layout cursors that may cache */
-    _Atomic uint64_t n_extents_fetched;
-    _Atomic uint64_t n_commits;     /* the last file_commit.id */
-    _Atomic uint64_t recorded_size; /* the sum over the files */
-    int64_t trim_ms;                /* when writeback trims the ledger */
+    struct file_store_config config REBUILT;
+    struct log_env env REBUILT; /* of the configured policy; owns its window */
+    struct log_outage outage HINT;       /* for env */
+    struct io_window *reads HINT;        /* owned */
+    struct write_memory *memory REBUILT; /* owned */
+    struct read_cache *cache CACHED;     /* owned */
+    struct unsynced unsynced SAVED_AS(object);
+    int64_t retry_ms HINT; /* when writeback next retries a stuck file */
+    _Atomic bool is_failing TRANSIENT;  /* the last commit attempt failed */
+    _Atomic uint64_t n_dirtied REBUILT; /* the last dirty_number */
+    _Atomic uint64_t n_writes REBUILT;  /* the last write_number */
+    /* Of all files, also the freed ones. */
+    _Atomic uint64_t n_losses SAVED_AS(has_unreported_loss);
+    _Atomic int refusal_rc TRANSIENT;       /* see file_store_refusal() */
+    _Atomic size_t n_refused TRANSIENT;     /* files with is_refused set */
+    _Atomic uint64_t promised REBUILT;      /* the sum over the files */
+    _Atomic size_t n_left REBUILT;          /* files with is_left set */
+    _Atomic uint64_t short_bytes TRANSIENT; /* buffers held by short objects */
+    _Atomic uint64_t n_cursors TRANSIENT;   /* layout cursors that may cache */
+    _Atomic uint64_t n_extents_fetched HINT;
+    _Atomic uint64_t n_commits REBUILT;     /* the last file_commit.id */
+    _Atomic uint64_t recorded_size REBUILT; /* the sum over the files */
+    int64_t trim_ms HINT; /* when writeback trims the ledger */
     struct worker writeback;
-    _Atomic int64_t delayed_ms;     /* when an fsync last met closed files */
-    _Atomic int64_t eager_until_ms; /* until then, closes limit their backlog */
-    struct log_limit flush_limit;   /* for writeback failures */
-    struct log_limit sync_limit;    /* for background sync failures */
-    pthread_mutex_t lock;           /* guards all below */
-    TAILQ_HEAD(, file_order) dirty; /* counted, oldest first */
-    uint64_t followed;              /* the greatest file_order.follows */
-    struct hash_table policies;     /* owned: never shrinks */
-    struct hash_table files;        /* by inode number */
+    _Atomic int64_t delayed_ms HINT; /* when an fsync last met closed files */
+    /* Until then, closes limit their backlog. */
+    _Atomic int64_t eager_until_ms HINT;
+    struct log_limit flush_limit; /* for writeback failures */
+    struct log_limit sync_limit;  /* for background sync failures */
+    pthread_mutex_t lock;         /* guards all below */
+    TAILQ_HEAD(, file_order) dirty SAVED_AS(file); /* counted, oldest first */
+    uint64_t followed REBUILT;          /* the greatest file_order.follows */
+    struct hash_table policies REBUILT; /* owned: never shrinks */
+    struct hash_table files REBUILT;    /* by inode number */
 };
 
 /* Wait until write memory may be available, flushing files to free some if

@@ -32,26 +32,27 @@ struct file_inlined {
     int64_t pack_after_ms;    /* earliest next packing; clock_mono_ms() */
     bool is_known;            /* little is inline apart from `ranges` */
     bool is_synced_here;      /* has small synced writes of this mount */
-};
+} HINT;
 
 struct file_view {
-    struct file_store *store; /* borrowed */
-    uint64_t ino;
-    pthread_mutex_t *lock;          /* borrowed: the file's; guards all below */
-    const struct pending *active;   /* borrowed */
-    const struct pending *flushing; /* borrowed */
+    struct file_store *store REBUILT; /* borrowed */
+    uint64_t ino REBUILT;
+    pthread_mutex_t *lock REBUILT; /* borrowed: the file's; guards all below */
+    const struct pending *active REBUILT;   /* borrowed */
+    const struct pending *flushing REBUILT; /* borrowed */
 
-    state_id known_state;  /* enum file_known_state */
-    struct file_attr attr; /* latest from the shard */
-    struct layout_map layout;
-    uint64_t layout_version; /* data version of layout */
-    uint64_t layout_base;    /* see layout_fetch.c */
-    uint64_t fetched_size;   /* file size when layout was fetched */
-    uint64_t truncated_size; /* largest size before a local truncation */
-    uint64_t loading_offset; /* of the first page that is being fetched */
-    pthread_cond_t changed;  /* signaled when that becomes LOADING_NONE */
-    struct file_inlined inlined;
-    struct readahead readahead;
+    state_id known_state CACHED;              /* enum file_known_state */
+    struct file_attr attr SAVED_AS(has_attr); /* latest from the shard */
+    struct layout_map layout CACHED;
+    uint64_t layout_version CACHED; /* data version of layout */
+    uint64_t layout_base CACHED;    /* see layout_fetch.c */
+    uint64_t fetched_size CACHED;   /* file size when layout was fetched */
+    uint64_t truncated_size;        /* largest size before a local truncation */
+    /* Of the first page that is being fetched. */
+    uint64_t loading_offset TRANSIENT;
+    pthread_cond_t changed; /* signaled when that becomes LOADING_NONE */
+    struct file_inlined inlined HINT;
+    struct readahead readahead HINT;
 };
 
 struct file_view *file_view(struct file *file);

@@ -42,62 +42,64 @@
 
 /* All members are owned, and set for the lifetime of the client. */
 struct client {
-    struct client_config config;  /* its strings are borrowed */
-    bool (*is_interrupted)(void); /* see fs_connect(); may be NULL */
-    struct fs_cache_hooks cache;  /* zeroed if the front end has no cache */
-    struct rpc_client *rpc;
-    struct cluster_map *map; /* counted: the map at mount time */
-    struct meta_client *meta;
-    struct map_watch *watch;
+    struct client_config config REBUILT; /* its strings are borrowed */
+    bool (*is_interrupted)(void);        /* see fs_connect(); may be NULL */
+    struct fs_cache_hooks cache REBUILT; /* zeroed if the front end has none */
+    struct rpc_client *rpc REBUILT;
+    struct cluster_map *map REBUILT; /* counted: the map at mount time */
+    struct meta_client *meta REBUILT;
+    struct map_watch *watch REBUILT;
     struct session *session;
-    struct session_marker *mark; /* NULL: no directory is available for it */
-    struct mount_report report;  /* used by the session's heartbeats */
-    struct mapped_files mapped;
+    struct session_marker *mark REBUILT; /* NULL: it has no directory */
+    struct mount_report report REBUILT;  /* used by the session's heartbeats */
+    struct mapped_files mapped HINT;
     struct unsaved unsaved;
-    struct block_client *blocks;
-    struct objio *objio;
-    struct file_meta_rpc file_meta;
+    struct block_client *blocks REBUILT;
+    struct objio *objio REBUILT;
+    struct file_meta_rpc file_meta REBUILT;
     struct file_store *files;
     struct inode_table *inodes;
-    struct name_cache *names;
-    struct thread_pool *listings; /* fetches pages ahead */
-    struct rename_guard *renames;
-    struct removal_series removals;
-    struct lost_creates *lost_creates;
-    struct dir_placement placement;
-    struct inspect_queue inspections;
+    struct name_cache *names CACHED;
+    struct thread_pool *listings REBUILT; /* fetches pages ahead */
+    struct rename_guard *renames TRANSIENT;
+    struct removal_series removals HINT;
+    struct lost_creates *lost_creates TRANSIENT;
+    struct dir_placement placement HINT;
+    struct inspect_queue inspections TRANSIENT;
     struct lease_renewer *renewer;
-    struct statfs_cache statfs;
-    struct mount_keys *keys;
-    struct policies policies;
+    struct statfs_cache statfs CACHED;
+    struct mount_keys *keys CACHED;
+    struct policies policies CACHED;
     struct fs_snapshots *snapshots;
     uint64_t snapshot_root; /* id of the mounted snapshot; 0: none */
-    struct quotas *quotas;
+    struct quotas *quotas REBUILT;
     struct file_locks *locks;
     /* By inode number: until when a handle with a flock may be closing. */
-    _Atomic int64_t closing_ms[64];
+    _Atomic int64_t closing_ms[64] REBUILT;
     /* Until when a mapping may predate the last lock that a shard granted. */
-    _Atomic int64_t refresh_until_ms;
+    _Atomic int64_t refresh_until_ms REBUILT;
     struct fs_appends *appends;
-    struct atime_writer *atimes; /* NULL: access times are not updated */
-    struct leases *leases;       /* NULL if nothing is buffered under leases */
-    uint64_t root;               /* inode number of the mounted directory */
-    struct inode *root_inode;    /* counted: `root` is never looked up */
-    unsigned root_depth;         /* depth of `root` in the filesystem */
-    bool is_read_only;           /* the cluster grants read-only access */
-    Gabion__Squash squash; /* what the nodes do with the ids of this client */
-    bool is_squashed;      /* root squash: see cluster/meta/root_only.h */
-    uint32_t ops_max; /* atomic: the cluster's limit on this client's calls per
-                         second; 0: unlimited */
-    uint32_t default_policy; /* atomic: file_store_config.newest_policy */
-    uint64_t n_lost;         /* atomic: number of sessions that have expired */
-    bool has_lost_slots;     /* atomic: a restore has undone moves of slots */
+    struct atime_writer *atimes REBUILT; /* NULL: no access times are set */
+    struct leases *leases; /* NULL if nothing is buffered under leases */
+    uint64_t root REBUILT; /* inode number of the mounted directory */
+    struct inode *root_inode REBUILT; /* counted: `root` is never looked up */
+    unsigned root_depth CACHED;       /* depth of `root` in the filesystem */
+    bool is_read_only CACHED;         /* the cluster grants read-only access */
+    Gabion__Squash squash CACHED; /* what the nodes do with this client's ids */
+    bool is_squashed CACHED; /* root squash: see cluster/meta/root_only.h */
+    /* Atomic: the cluster's limit on this client's calls per second; 0:
+     * unlimited. */
+    uint32_t ops_max CACHED;
+    /* Atomic: file_store_config.newest_policy. */
+    uint32_t default_policy CACHED;
+    uint64_t n_lost HINT; /* atomic: number of sessions that have expired */
+    bool has_lost_slots CACHED; /* atomic: a restore has undone slot moves */
     /* Sends all cached changes when a map has draining realms. */
     struct worker drainer;
-    _Atomic bool is_draining; /* set before `meta` refuses writes there */
-    _Atomic uint64_t draining_version; /* of the current map; 0: it has none */
-    _Atomic uint64_t drained_version;  /* as in MountReport */
-    struct log_limit io_errors;        /* for failed reads and writes */
+    _Atomic bool is_draining CACHED; /* set before `meta` refuses writes */
+    _Atomic uint64_t draining_version CACHED; /* of the current map; or 0 */
+    _Atomic uint64_t drained_version REBUILT; /* as in MountReport */
+    struct log_limit io_errors;               /* for failed reads and writes */
 };
 
 static inline bool client_has_leases(const struct client *client)

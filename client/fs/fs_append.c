@@ -42,13 +42,13 @@
 struct append_lock {
     Gabion__LockFile lock;
     struct file_lock_holder holder;
-    struct inode *inode; /* held by inode_open() */
-    struct file *file;   /* borrowed from inode */
+    struct inode *inode REBUILT; /* held by inode_open() */
+    struct file *file REBUILT;   /* borrowed from inode */
     /* While it is retained; guarded by fs_appends.mutex. */
     LIST_ENTRY(append_lock) link;
-    const struct fs_file *handle; /* that wrote last; only compared */
-    bool is_expiring;             /* ticks are being counted */
-    unsigned n_ticks;
+    const struct fs_file *handle REBUILT; /* that wrote last; only compared */
+    bool is_expiring REBUILT;             /* ticks are being counted */
+    unsigned n_ticks HINT;
 };
 LIST_HEAD(append_locks, append_lock);
 
@@ -57,18 +57,18 @@ struct append_request {
     LIST_ENTRY(append_request) link;
     struct inode *inode; /* borrowed */
     uint64_t offset;
-};
+} TRANSIENT;
 
 struct fs_appends {
-    struct client *client; /* borrowed */
+    struct client *client REBUILT; /* borrowed */
     struct worker timer;
-    pthread_mutex_t mutex;        /* guards all below */
-    struct append_locks retained; /* owned */
-    _Atomic size_t n_retained;    /* lets appends and closes skip the mutex */
-    _Atomic bool is_releasing;    /* the timer has taken locks off that list */
-    bool is_ticking;              /* the timer will run again */
+    pthread_mutex_t mutex;                              /* guards all below */
+    struct append_locks retained SAVED_AS(append_lock); /* owned */
+    _Atomic size_t n_retained REBUILT;   /* lets calls skip the mutex */
+    _Atomic bool is_releasing TRANSIENT; /* the timer has unlisted locks */
+    bool is_ticking REBUILT;             /* the timer will run again */
     pthread_cond_t request_ended;
-    LIST_HEAD(, append_request) requests; /* borrowed */
+    LIST_HEAD(, append_request) requests TRANSIENT; /* borrowed */
 };
 
 /* --------------------------------------------------------- the append lock */
@@ -101,7 +101,7 @@ static int acquire(const struct fs_caller *caller, struct append_lock *lock)
  * apart from those of an earlier process of the mount. */
 static uint64_t new_owner(void)
 {
-    static _Atomic uint64_t n_owners;
+    static _Atomic uint64_t n_owners REBUILT;
 
     return mix64(mix64((uint64_t)clock_boot_ns()) + n_owners++);
 }

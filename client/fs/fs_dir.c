@@ -54,30 +54,31 @@ struct page_ahead {
     bool is_claimed;            /* by the reader */
     Gabion__ReadDirReply *page; /* owned; NULL: not fetched */
     _Atomic unsigned n_users;
-};
+} CACHED;
 
 struct fs_dir {
-    struct client *client; /* borrowed */
-    struct inode *inode;   /* held by inode_open() */
-    uint64_t parent;       /* inode number of ".." */
-    uint64_t number;       /* of its record in the ledger; 0: none */
-    uint64_t error_seq;    /* for leases_sync() */
-    _Atomic bool has_loss; /* as in struct fs_file */
-    bool is_cached;        /* the front end caches what it reads */
-    bool shows_snapdir;    /* see fs_cache_show_snapdir() */
-    bool is_small;         /* up to EXAMINED_MAX names */
-    bool is_removed;       /* when it was opened */
+    struct client *client REBUILT;     /* borrowed */
+    struct inode *inode SAVED_AS(ino); /* held by inode_open() */
+    uint64_t parent;                   /* inode number of ".." */
+    uint64_t number SAVED_AS(number); /* of its record in the ledger; 0: none */
+    uint64_t error_seq;               /* for leases_sync() */
+    _Atomic bool has_loss;            /* as in struct fs_file */
+    bool is_cached;                   /* the front end caches what it reads */
+    bool shows_snapdir;               /* see fs_cache_show_snapdir() */
+    bool is_small HINT;               /* up to EXAMINED_MAX names */
+    bool is_removed TRANSIENT;        /* when it was opened */
     pthread_mutex_t lock;
     /* Guarded by lock. */
-    Gabion__ReadDirReply *page; /* owned; NULL: none yet */
-    uint64_t after;             /* cookie before its first entry */
-    size_t next;                /* index of the next entry in it */
-    inode_stamp started;        /* with a page: when the first was requested */
-    uint64_t end;             /* first cookie assigned since then; 0: unknown */
-    uint64_t inherited_end;   /* `end` from an earlier process, or 0 */
-    struct page_ahead *ahead; /* counted, or NULL */
-    uint64_t n_lookups;       /* in the directory, when the listing began */
-    int64_t kept_from_ms;     /* see check_end_locked() */
+    Gabion__ReadDirReply *page CACHED; /* owned; NULL: none yet */
+    uint64_t after CACHED;             /* cookie before its first entry */
+    size_t next CACHED;                /* index of the next entry in it */
+    inode_stamp started CACHED; /* with a page: when the first was requested */
+    /* First cookie assigned since then; 0: unknown. */
+    uint64_t end SAVED_AS(end_cookie);
+    uint64_t inherited_end SAVED_AS(end_cookie); /* of an earlier process */
+    struct page_ahead *ahead CACHED;             /* counted, or NULL */
+    uint64_t n_lookups HINT;   /* in the directory, when the listing began */
+    int64_t kept_from_ms HINT; /* see check_end_locked() */
 };
 
 static void release_ahead(struct page_ahead *ahead)

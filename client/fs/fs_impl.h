@@ -10,29 +10,29 @@
 #include "client/lock/lock_scope.h"
 
 struct fs_file {
-    struct client *client;     /* borrowed */
-    struct inode *inode;       /* held by inode_open() */
-    struct file *file;         /* borrowed from inode */
-    int flags;                 /* of open(2) */
-    uint64_t error_seq;        /* for leases_sync() */
-    uint64_t file_losses;      /* for file_check_losses() */
-    _Atomic bool has_loss;     /* of an earlier process, for its next fsync */
-    _Atomic bool is_broken;    /* see fs_break_handle() */
-    _Atomic bool is_unchecked; /* inherited, and its file may be gone */
+    struct client *client REBUILT;           /* borrowed */
+    struct inode *inode;                     /* held by inode_open() */
+    struct file *file REBUILT;               /* borrowed from inode */
+    int flags SAVED_AS(flags);               /* of open(2) */
+    uint64_t error_seq;                      /* for leases_sync() */
+    uint64_t file_losses SAVED_AS(has_loss); /* for file_check_losses() */
+    _Atomic bool has_loss; /* of an earlier process, for its next fsync */
+    _Atomic bool is_broken SAVED_AS(is_broken); /* see fs_break_handle() */
+    _Atomic bool is_unchecked REBUILT; /* inherited, and its file may be gone */
     struct file_lock_holder locks;
     struct lock_scope scope;
-    struct write_pattern pattern; /* for struct leased_write */
-    _Atomic bool was_synced;      /* since its last unlock: see fs_lock.c */
-    _Atomic int64_t *_Atomic closing_ms; /* in `client`; NULL: no flock yet */
-    int64_t first_charge_ms;             /* atomic: see fs_quota.c */
-    _Atomic bool has_written_back;       /* pages of a mapping */
-    _Atomic int64_t full_until_ms;       /* see fs_cache.c */
+    struct write_pattern pattern HINT; /* for struct leased_write */
+    _Atomic bool was_synced; /* since its last unlock: see fs_lock.c */
+    _Atomic int64_t *_Atomic closing_ms REBUILT; /* borrowed; NULL: no flock */
+    int64_t first_charge_ms HINT;                /* atomic: see fs_quota.c */
+    _Atomic bool has_written_back HINT;          /* pages of a mapping */
+    _Atomic int64_t full_until_ms HINT;          /* see fs_cache.c */
     /* For the front end's cache; constant after fs_cache_open(). */
-    uint64_t data_version; /* when it was opened, unless it is new */
-    bool is_new;           /* opened by fs_create() */
-    bool has_changed;      /* atomic: see fs_io.c */
-    bool has_valid_pages;  /* when it was opened */
-    bool has_cache;        /* fs_cache_open() was called */
+    uint64_t data_version HINT;     /* when it was opened, unless it is new */
+    bool is_new HINT;               /* opened by fs_create() */
+    bool has_changed HINT;          /* atomic: see fs_io.c */
+    bool has_valid_pages TRANSIENT; /* when it was opened */
+    bool has_cache REBUILT;         /* fs_cache_open() was called */
     bool bypasses_cache;
 };
 

@@ -22,12 +22,12 @@
 #define OP_READS_MAX 512u
 
 struct atime_writer {
-    struct atime_writer_config config;
+    struct atime_writer_config config REBUILT;
     struct worker worker;
     pthread_mutex_t lock; /* guards `n` and `read` */
-    size_t n;
-    struct inode *read[READS_MAX];  /* counted */
-    struct inode *taken[READS_MAX]; /* counted: being saved */
+    size_t n TRANSIENT;
+    struct inode *read[READS_MAX] TRANSIENT;  /* counted */
+    struct inode *taken[READS_MAX] TRANSIENT; /* counted: being saved */
 };
 
 #define DAY_NS (INT64_C(86400) * 1000000000)

@@ -25,7 +25,7 @@ struct atime_writer_config {
     struct inode_table *inodes;
     bool is_strict;      /* every read updates the access time */
     bool no_directories; /* do not update directories */
-};
+} REBUILT;
 
 /* Errors: -ENOMEM, -EAGAIN no thread */
 MUST_CHECK int atime_writer_new(const struct atime_writer_config *config,

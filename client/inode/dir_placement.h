@@ -76,7 +76,7 @@ struct dir_placement {
     pthread_mutex_t lock; /* guards what follows; held during queries */
     uint64_t n_inodes[SHARDS_MAX];
     int64_t fresh_until_ms[SHARDS_MAX]; /* clock_mono_ms() */
-};
+} HINT;
 
 /* The arguments are borrowed. The struct needs no closing. */
 void dir_placement_init(struct dir_placement *placement,

@@ -26,7 +26,7 @@ struct file_meta_rpc {
                                uint32_t limit,
                                struct layout *ret_layout);
     void *context; /* borrowed */
-};
+} REBUILT;
 
 /* The value of `base`. */
 extern const struct file_meta file_meta_rpc_calls;

@@ -27,44 +27,44 @@ struct pages_worker;
 
 /* The state of a file in the kernel's page cache: see inode_pages.h. */
 struct inode_pages {
-    LIST_ENTRY(inode) watched_link; /* if is_watched */
-    SLIST_ENTRY(inode) queued_link; /* if is_queued */
-    struct pages_waiter *waiters;   /* owned: for the next invalidation */
-    uint64_t version;               /* if is_cached: of the data, or `owned` */
-    uint64_t marked_from;           /* an offset, if is_marked */
-    uint64_t cached_end;            /* no page is cached from this offset on */
-    uint64_t kernel_size;     /* that the kernel has; UINT64_MAX: unknown */
-    uint64_t resized_version; /* of the attributes that changed that size */
-    uint64_t append_end;      /* see inode_pages_appended() */
-    int64_t retry_ms;         /* no revalidation before; clock_mono_ms() */
-    uint32_t n_read_write;    /* handles opened with O_RDWR */
-    int32_t n_broken;         /* see inode_pages_count_broken() */
-    uint32_t n_reading;       /* see inode_pages_begin_read() */
-    uint32_t n_getattrs;      /* see inode_pages_begin_getattr() */
-    uint32_t n_scans_stale;   /* scans that have found stale pages */
-    bool was_opened;
+    LIST_ENTRY(inode) watched_link;         /* if is_watched */
+    SLIST_ENTRY(inode) queued_link;         /* if is_queued */
+    struct pages_waiter *waiters TRANSIENT; /* owned: for the next round */
+    uint64_t version;             /* if is_cached: of the data, or `owned` */
+    uint64_t marked_from REBUILT; /* an offset, if is_marked */
+    uint64_t cached_end REBUILT;  /* no page is cached from this offset on */
+    uint64_t kernel_size;         /* that the kernel has; UINT64_MAX: unknown */
+    uint64_t resized_version HINT; /* of the attributes that changed it */
+    uint64_t append_end;           /* see inode_pages_appended() */
+    int64_t retry_ms HINT;         /* no revalidation before; clock_mono_ms() */
+    uint32_t n_read_write REBUILT; /* handles opened with O_RDWR */
+    int32_t n_broken REBUILT;      /* see inode_pages_count_broken() */
+    uint32_t n_reading TRANSIENT;  /* see inode_pages_begin_read() */
+    uint32_t n_getattrs TRANSIENT; /* see inode_pages_begin_getattr() */
+    uint32_t n_scans_stale HINT;   /* scans that have found stale pages */
+    bool was_opened REBUILT;
     bool is_cached; /* the kernel may have pages */
     bool is_marked; /* some pages are stale, whatever the version */
-    bool is_watched;
-    bool is_queued;
-    bool is_invalidating;
-    bool has_thread; /* a thread invalidates and calls the waiters */
+    bool is_watched REBUILT;
+    bool is_queued TRANSIENT;
+    bool is_invalidating TRANSIENT;
+    bool has_thread TRANSIENT; /* a thread invalidates and calls the waiters */
 };
 
 /* See inode_name.h. */
 struct inode_name {
-    char *text; /* owned, or NULL */
-    uint64_t hash;
+    char *text SAVED_AS(name); /* owned, or NULL */
+    uint64_t hash REBUILT;
     /* The directory whose lease covers the name in use. For names in several
      * directories it is the inode itself, whose ctime a rename changes. */
-    uint64_t covered_by;
-    inode_stamp stamp;     /* of that lease */
-    int64_t used_until_ms; /* clock_mono_ms(); 0: no name is in use */
-    int64_t inherited_ms;  /* see inode_inherited_move_ms() */
-    bool is_exclusive;     /* the kind of that lease */
-    bool is_moving;        /* see inode_name_set_moving() */
-    bool is_wal_index;
-    uint32_t database; /* hash of NAME in NAME-shm and NAME-wal; otherwise 0 */
+    uint64_t covered_by CACHED;
+    inode_stamp stamp CACHED;     /* of that lease */
+    int64_t used_until_ms;        /* clock_mono_ms(); 0: no name is in use */
+    int64_t inherited_ms REBUILT; /* see inode_inherited_move_ms() */
+    bool is_exclusive CACHED;     /* the kind of that lease */
+    bool is_moving;               /* see inode_name_set_moving() */
+    bool is_wal_index REBUILT;
+    uint32_t database REBUILT; /* hash of NAME in NAME-shm and NAME-wal, or 0 */
 };
 
 /* Upper bounds of the stamps of an inode that is not in the table. */
@@ -81,7 +81,7 @@ struct inode_trace {
     struct inode_history own;    /* of `ino` */
     struct inode_history others; /* of all the rest */
     uint64_t released_ino; /* the latest that inode_orphaned() has released */
-};
+} TRANSIENT;
 
 /* The shared leases from one shard. */
 struct inode_term {
@@ -90,92 +90,92 @@ struct inode_term {
     size_t n_draining;     /* the shard's inodes in OWN_DRAINING */
     int64_t used_ms;       /* see inode_table_use_term(); clock_boot_ms() */
     struct worker *waiter; /* borrowed: see inode_table_suspend_term() */
-};
+} CACHED;
 
 /* Guarded by the table's lock, except `table` and `ino`, which never change. */
 struct inode {
-    struct inode_table *table; /* borrowed */
-    uint64_t ino;
-    struct hash_link link;            /* in the table */
-    TAILQ_ENTRY(inode) idle_link;     /* if INODE_FILE_IDLE */
-    TAILQ_ENTRY(inode) recent_link;   /* if KERNEL_RECENT */
-    struct file *file;                /* counted: one reference, or NULL */
-    struct inode_xattr_entry *xattrs; /* owned, or NULL */
-    uint64_t lookups;                 /* the kernel's lookup count */
-    uint64_t found_in;                /* see struct inode_info */
-    uint32_t refs;                    /* inode_get() minus inode_put() */
-    uint32_t generation;              /* see struct inode_info */
-    uint32_t n_open;                  /* handles */
-    uint32_t n_changing;              /* local changes in progress */
-    uint32_t n_removing;              /* of those, removals of a name */
-    uint32_t n_committing;            /* of those, commits of data */
-    uint32_t n_deferred;              /* changes not yet at the shard */
-    uint32_t n_owned_uses;            /* see inode_begin_owned() */
-    int64_t attr_exported_ms; /* last cacheable reply of attr; 0: never */
-    int64_t attr_expires_ms;  /* see may_have_attr_locked() */
-    int64_t named_until_ms;   /* expiry of its names in the kernel's cache */
-    int64_t names_until_ms;   /* expiry of its entries in the kernel's cache */
-    int64_t contended_until_ms; /* the kernel may cache no entries until then */
-    uint64_t uncontended_version; /* data version before the contention began */
-    inode_stamp recalled;         /* last recall of its shared lease */
-    inode_stamp swept;            /* latest inode_term.recalled applied to it */
-    inode_stamp xattrs_changed;   /* when xattrs were dropped or edited */
-    inode_stamp owned;            /* when it last became owned */
-    inode_stamp touched;          /* when a local change last began or ended */
-    inode_stamp arrived;          /* when a deferred change last arrived */
-    inode_stamp attr_stamp; /* stamp of the request or change behind attr */
-    uint64_t last_deferred; /* see inode_deferred() */
-    uint64_t own_epoch;     /* equals the table's if owned: see inode_own() */
-    state_id attr_state;    /* enum inode_attr_state */
-    state_id own_state;     /* enum inode_own_state */
-    state_id link_state;    /* enum inode_link_state */
-    state_id file_state;    /* enum inode_file_state */
-    state_id kernel_state;  /* enum inode_kernel_state */
-    uint8_t draining_shard; /* whose n_draining counts it */
-    bool was_written;       /* see struct inode_info */
-    bool has_all_xattrs;    /* `xattrs` is complete: see inode_xattr.c */
-    bool is_read_unsaved;   /* read_ns has not been taken by atime_writer.c */
-    int64_t read_ns;        /* see atime_writer.c */
-    uint64_t
-        unconfirmed_number; /* among unconfirmed orphans, from 1; 0: none */
-    Gabion__Attr attr;      /* last known */
+    struct inode_table *table REBUILT; /* borrowed */
+    uint64_t ino SAVED_AS(ino);
+    struct hash_link link;          /* in the table */
+    TAILQ_ENTRY(inode) idle_link;   /* if INODE_FILE_IDLE */
+    TAILQ_ENTRY(inode) recent_link; /* if KERNEL_RECENT */
+    struct file *file REBUILT;      /* counted: one reference, or NULL */
+    struct inode_xattr_entry *xattrs CACHED; /* owned, or NULL */
+    uint64_t lookups SAVED_AS(lookups);      /* the kernel's lookup count */
+    uint64_t found_in SAVED_AS(found_in);    /* see struct inode_info */
+    uint32_t refs REBUILT;                   /* inode_get() minus inode_put() */
+    uint32_t generation;                     /* see struct inode_info */
+    uint32_t n_open REBUILT;                 /* handles */
+    uint32_t n_changing TRANSIENT;           /* local changes in progress */
+    uint32_t n_removing TRANSIENT;           /* of those, removals of a name */
+    uint32_t n_committing TRANSIENT;         /* of those, commits of data */
+    uint32_t n_deferred REBUILT;             /* changes not yet at the shard */
+    uint32_t n_owned_uses TRANSIENT;         /* see inode_begin_owned() */
+    int64_t attr_exported_ms;       /* last cacheable reply of attr; 0: never */
+    int64_t attr_expires_ms;        /* see may_have_attr_locked() */
+    int64_t named_until_ms REBUILT; /* expiry of its names in the kernel */
+    int64_t names_until_ms; /* expiry of its entries in the kernel's cache */
+    int64_t contended_until_ms HINT;   /* until then, no entries are cached */
+    uint64_t uncontended_version HINT; /* data version before the contention */
+    inode_stamp recalled CACHED;       /* last recall of its shared lease */
+    inode_stamp swept CACHED; /* latest inode_term.recalled applied to it */
+    inode_stamp xattrs_changed CACHED; /* when xattrs were dropped or edited */
+    inode_stamp owned CACHED;          /* when it last became owned */
+    inode_stamp touched TRANSIENT; /* when a local change last began or ended */
+    inode_stamp arrived TRANSIENT; /* when a deferred change last arrived */
+    inode_stamp attr_stamp CACHED; /* of the request or change behind attr */
+    uint64_t last_deferred REBUILT; /* see inode_deferred() */
+    uint64_t own_epoch CACHED;      /* the table's, if owned: see inode_own() */
+    state_id attr_state CACHED;     /* enum inode_attr_state */
+    state_id own_state CACHED;      /* enum inode_own_state */
+    state_id link_state;            /* enum inode_link_state */
+    state_id file_state REBUILT;    /* enum inode_file_state */
+    state_id kernel_state REBUILT;  /* enum inode_kernel_state */
+    uint8_t draining_shard TRANSIENT; /* whose n_draining counts it */
+    bool was_written;                 /* see struct inode_info */
+    bool has_all_xattrs CACHED; /* `xattrs` is complete: see inode_xattr.c */
+    bool is_read_unsaved TRANSIENT; /* read_ns has not been taken yet */
+    int64_t read_ns TRANSIENT;      /* see atime_writer.c */
+    /* Among unconfirmed orphans, from 1; 0: none. */
+    uint64_t unconfirmed_number HINT;
+    Gabion__Attr attr; /* last known */
     struct inode_pages pages;
     struct inode_name name;
 };
 
 struct inode_table {
-    struct ledger *ledger; /* borrowed; may be NULL */
+    struct ledger *ledger REBUILT; /* borrowed; may be NULL */
     /* Each is held while its callback runs, and never with `lock`. Changing the
      * next three members takes both, in this order. */
     pthread_mutex_t kernel_lock;
     pthread_mutex_t prune_lock;
     inode_invalidate *invalidate; /* NULL: there is no kernel */
     inode_prune *prune;           /* likewise */
-    void *kernel;                 /* borrowed, for both */
+    void *kernel REBUILT;         /* borrowed, for both */
 
     pthread_mutex_t lock;
-    uint8_t shards[METADATA_SLOTS]; /* by slot */
-    pthread_cond_t removed;         /* n_removing or n_draining has decreased */
-    struct file_store *store; /* borrowed; NULL until something is opened */
-    int64_t attr_ms;          /* maximum kernel cache timeout */
-    size_t idle_max;          /* idle files to keep */
+    uint8_t shards[METADATA_SLOTS] CACHED; /* by slot */
+    pthread_cond_t removed; /* n_removing or n_draining has decreased */
+    struct file_store *store REBUILT; /* borrowed; NULL until the first open */
+    int64_t attr_ms REBUILT;          /* maximum kernel cache timeout */
+    size_t idle_max REBUILT;          /* idle files to keep */
     /* The rest is guarded by lock. */
-    struct hash_table inodes; /* owned, by number */
-    TAILQ_HEAD(, inode) idle; /* with an unused file, oldest first */
-    size_t n_idle;
-    TAILQ_HEAD(, inode) recent; /* by their last lookup, oldest first */
-    size_t n_recent;
-    size_t recent_max;
-    uint64_t n_unconfirmed; /* unconfirmed orphans so far: see inode_orphan.c */
-    inode_stamp clock;
-    struct inode_trace traces[INODE_HISTORY_SLOTS];
-    struct inode_term terms[SHARDS_MAX]; /* by shard */
-    uint64_t own_epoch;                  /* of owned inodes, from 1 */
-    int64_t owned_until_ms;            /* see inode_table_extend_ownership() */
-    _Atomic int64_t awaited_until_ms;  /* see inode_is_used_alone() */
-    int64_t no_names_until_ms;         /* see inode_recall() */
-    struct worker *watcher;            /* see inode_table_watch_recalls() */
-    struct pages_worker *pages_worker; /* owned; see inode_pages_start() */
+    struct hash_table inodes SAVED_AS(inode); /* owned, by number */
+    TAILQ_HEAD(, inode) idle CACHED; /* with an unused file, oldest first */
+    size_t n_idle CACHED;
+    TAILQ_HEAD(, inode) recent REBUILT; /* by their last lookup, oldest first */
+    size_t n_recent REBUILT;
+    size_t recent_max REBUILT;
+    uint64_t n_unconfirmed HINT; /* orphans so far: see inode_orphan.c */
+    inode_stamp clock REBUILT;
+    struct inode_trace traces[INODE_HISTORY_SLOTS] TRANSIENT;
+    struct inode_term terms[SHARDS_MAX] CACHED; /* by shard */
+    uint64_t own_epoch REBUILT;                 /* of owned inodes, from 1 */
+    int64_t owned_until_ms CACHED; /* see inode_table_extend_ownership() */
+    _Atomic int64_t awaited_until_ms HINT; /* see inode_is_used_alone() */
+    int64_t no_names_until_ms HINT;        /* see inode_recall() */
+    struct worker *watcher REBUILT;        /* see inode_table_watch_recalls() */
+    struct pages_worker *pages_worker REBUILT; /* owned, or NULL */
 };
 
 /* inode.c -------------------------------------------------------------------

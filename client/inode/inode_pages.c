@@ -53,7 +53,7 @@ struct pages_waiter {
     struct pages_waiter *next;
     void (*done)(const void *argument);
     max_align_t argument[];
-};
+} TRANSIENT;
 
 /* Revalidations at one shard, so that an unreachable shard delays no other. */
 struct pages_queue {
@@ -61,7 +61,7 @@ struct pages_queue {
     SLIST_HEAD(, inode) inodes; /* counted */
     struct worker worker;       /* started on first use */
     bool has_thread;
-};
+} TRANSIENT;
 
 /* Guarded by the table's lock, but for `hooks` and `scanner`. */
 struct pages_worker {
@@ -72,7 +72,7 @@ struct pages_worker {
     unsigned n_invalidating;
     bool is_stopped;
     struct pages_queue queues[SHARDS_MAX];
-};
+} REBUILT;
 
 /* ------------------------------------------------------------------- state */
 

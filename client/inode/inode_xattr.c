@@ -29,7 +29,7 @@ struct inode_xattr_entry {
     enum entry_state state;
     size_t size;  /* of the value; 0 unless ENTRY_VALUE */
     char bytes[]; /* the value, then the NUL-terminated name */
-};
+} CACHED;
 
 static const char *name_of(const struct inode_xattr_entry *entry)
 {

@@ -61,7 +61,7 @@ struct entry {
     int64_t due_ms;                 /* readers wait for it until then */
     uint64_t serial;                /* in the order of the requests */
     bool is_expected; /* has been passed to file_meta_prefetch() */
-};
+} CACHED;
 
 struct layout_cache {
     struct layout_cache_config config;
@@ -80,7 +80,7 @@ struct layout_cache {
     uint64_t last_serial; /* of the last layout that was used */
     unsigned streak;
     unsigned n_until_batches; /* uses before the next background requests */
-};
+} CACHED;
 
 /* One request, with the layouts that it prefetches. */
 struct batch {

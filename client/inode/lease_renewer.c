@@ -32,24 +32,24 @@ enum state {
 
 /* The shared leases from one shard. */
 struct watch {
-    struct lease_renewer *renewer; /* borrowed */
-    uint32_t shard;
+    struct lease_renewer *renewer REBUILT; /* borrowed */
+    uint32_t shard REBUILT;
     struct worker worker;
     /* Guarded by lease_renewer.lock. */
-    bool is_running;
+    bool is_running REBUILT;
     enum state state;
-    uint64_t session;            /* that holds the leases; 0: none */
-    uint64_t acked;              /* RenewSharesRequest.acked */
-    int64_t until_ms;            /* end of the term; clock_boot_ms() */
+    uint64_t session REBUILT;    /* that holds the leases; 0: none */
+    uint64_t acked REBUILT;      /* RenewSharesRequest.acked */
+    int64_t until_ms REBUILT;    /* end of the term; clock_boot_ms() */
     int64_t recall_all_until_ms; /* clock_mono_ms() */
 };
 
 struct lease_renewer {
-    struct lease_renewer_config config;
-    pthread_mutex_t lock;    /* guards all below; before the table's */
-    struct session *session; /* borrowed; may be NULL */
-    unsigned n_users;        /* threads that use `session` without the lock */
-    pthread_cond_t unused;   /* `n_users` has decreased */
+    struct lease_renewer_config config REBUILT;
+    pthread_mutex_t lock;            /* guards all below; before the table's */
+    struct session *session REBUILT; /* borrowed; may be NULL */
+    unsigned n_users TRANSIENT; /* threads using `session` without the lock */
+    pthread_cond_t unused;      /* `n_users` has decreased */
     struct watch watches[SHARDS_MAX];
 };
 

@@ -13,6 +13,8 @@
 #include "cluster/meta/mapped_limits.h"
 #include "proto/metadata.pb-c.h"
 
+#include "client/ledger/handover_marks.h"
+
 struct inode_table;
 
 struct mapped_file {
@@ -32,7 +34,7 @@ struct mapped_files {
     Gabion__MappedFile messages[MAPPED_FILES_MAX];
     Gabion__MappedFile *list[MAPPED_FILES_MAX];
     char paths[MAPPED_FILES_MAX][MAPPED_PATH_SIZE];
-};
+} HINT;
 
 void mapped_files_init(struct mapped_files *mapped);
 

@@ -62,35 +62,35 @@ static const struct state_machine machine = {
 TAILQ_HEAD(entry_list, entry);
 
 struct entry {
-    struct lease lease;
+    struct lease lease SAVED_AS(lease);
     struct hash_link link;
     TAILQ_ENTRY(entry) in_list;
-    struct entry_list *list; /* borrowed; NULL: it is in none */
-    state_id state;
-    uint32_t shard;
-    uint32_t turn_ms;   /* 0: it has not been recalled */
-    int64_t granted_ms; /* 0: not yet */
-    int64_t used_ms;
-    int64_t pause_ms;
-    struct byte_set *ranges; /* owned */
-    size_t n_ranges;
-    uint64_t session;  /* that holds `ranges` */
-    unsigned n_writes; /* in progress under them */
+    struct entry_list *list REBUILT; /* borrowed; NULL: it is in none */
+    state_id state REBUILT;
+    uint32_t shard REBUILT;
+    uint32_t turn_ms HINT;   /* 0: it has not been recalled */
+    int64_t granted_ms HINT; /* 0: not yet */
+    int64_t used_ms HINT;
+    int64_t pause_ms HINT;
+    struct byte_set *ranges CACHED; /* owned */
+    size_t n_ranges CACHED;
+    uint64_t session CACHED;     /* that holds `ranges` */
+    unsigned n_writes TRANSIENT; /* in progress under them */
 };
 
 struct lease_table {
-    struct ledger *ledger; /* borrowed; may be NULL */
-    uint64_t root;
-    pthread_mutex_t lock;      /* guards all below */
-    pthread_cond_t settled;    /* also signaled when writes have ended */
-    struct hash_table entries; /* owned, by inode */
-    int64_t used_ms;           /* of any lease */
+    struct ledger *ledger REBUILT; /* borrowed; may be NULL */
+    uint64_t root REBUILT;
+    pthread_mutex_t lock;   /* guards all below */
+    pthread_cond_t settled; /* also signaled when writes have ended */
+    struct hash_table entries SAVED_AS(lease); /* owned, by inode */
+    int64_t used_ms HINT;                      /* of any lease */
     /* Held leases, least recently used first. One of locks alone is ended by
      * client/lock, and is in neither list. */
-    struct entry_list directories;
-    struct entry_list brief;
-    struct entry_list recalled[SHARDS_MAX];
-    size_t n_entries[SHARDS_MAX];
+    struct entry_list directories REBUILT;
+    struct entry_list brief REBUILT;
+    struct entry_list recalled[SHARDS_MAX] CACHED;
+    size_t n_entries[SHARDS_MAX] REBUILT;
 };
 
 /* ------------------------------------------------------------------ entries */

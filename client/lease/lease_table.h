@@ -35,18 +35,19 @@ struct lease_grant {
     Gabion__Attr attr;         /* of the inode, when granted */
     inode_stamp request_stamp; /* taken before the request */
     uint64_t session;          /* the holder */
-};
+} CACHED;
 
 /* The part of a lease that belongs to the thread that takes or returns it. */
 struct lease {
-    uint64_t ino;
+    uint64_t ino SAVED_AS(ino);
     enum lease_kind kind;
-    bool has_locks;
-    bool had_locks;      /* the shard may still have the lease of its locks */
-    bool is_brief;       /* its turn ends with the first change */
-    uint64_t n_changes;  /* counted by lease_table_use() */
-    struct inode *inode; /* counted, so that a file stays owned; or NULL */
-    struct lease_grant *grant; /* owned: of a directory leased ahead; or NULL */
+    bool has_locks REBUILT;
+    bool had_locks;     /* the shard may still have the lease of its locks */
+    bool is_brief HINT; /* its turn ends with the first change */
+    uint64_t n_changes HINT;    /* counted by lease_table_use() */
+    struct inode *inode CACHED; /* counted, to keep a file owned; or NULL */
+    /* Owned: of a directory leased ahead; or NULL. */
+    struct lease_grant *grant CACHED;
 };
 
 struct lease_table;

@@ -25,7 +25,7 @@ struct lease_history {
     uint32_t n_skips;      /* changes to make without the lease */
     uint32_t n_skipped;
     bool was_written; /* locks: the last turn has ended with buffered writes */
-};
+} HINT;
 
 /* How long a call waits for another request of this mount for the inode. */
 #define LEASE_SETTLE_MS 1000
@@ -39,7 +39,7 @@ struct lease_returner {
     uint32_t shard;
     struct worker worker;
     bool is_running; /* guarded by the leases' lock */
-};
+} REBUILT;
 
 /* State of the flush of local changes to the shards. One thread flushes, in
  * rounds. Other threads wait for a round that began after their request. */
@@ -51,7 +51,7 @@ struct flush_state {
     int rc;           /* result of the last round */
     bool is_wanted;   /* a thread is waiting for the next round */
     uint32_t shard;   /* to flush in the next round; UINT32_MAX: all */
-};
+} TRANSIENT;
 
 /* Files with buffered data that only a directory's lease covers, whose local
  * state has ended. */
@@ -59,32 +59,32 @@ struct uncovered_files {
     pthread_mutex_t lock;
     uint64_t *inos; /* owned */
     size_t n;
-};
+} REBUILT;
 
 struct leases {
-    struct leases_config config;
+    struct leases_config config REBUILT;
     struct log_limit refusals;
     struct lease_table *table; /* owned */
     /* Makes a local change atomic with deferring its op, and excludes the start
      * and end of a lease meanwhile. Never held across an RPC. */
     pthread_mutex_t change_lock;
     struct worker writeback;
-    int64_t flushed_ms; /* for `writeback`: last time with nothing deferred */
-    _Atomic int64_t busy_until_ms; /* until then, `writeback` starts early */
-    bool was_clean;         /* for `writeback`: its last step left nothing */
+    int64_t flushed_ms HINT; /* for `writeback`: when nothing was deferred */
+    _Atomic int64_t busy_until_ms HINT; /* `writeback` is eager until then */
+    bool was_clean HINT;    /* for `writeback`: its last step left nothing */
     struct worker fallback; /* flushes while `writeback` is blocked */
     struct worker trimmer;  /* releases surplus leases */
-    struct uncovered_files uncovered;
+    struct uncovered_files uncovered REBUILT;
 
     pthread_mutex_t lock; /* guards what follows */
-    bool is_stopping;
-    uint64_t error_seq;          /* highest session_n_lost() reported */
-    int64_t early_until_ms;      /* leases_acquire_early(); clock_mono_ms() */
-    int credits[LEASE_FILE + 1]; /* see lease_ahead.c */
-    struct lease_history files;  /* of all files together */
-    struct flush_state flush_state;
-    struct lease_returner returners[SHARDS_MAX];
-    struct lease_history seen[LEASE_HISTORY_SLOTS]; /* by hash of the inode */
+    bool is_stopping TRANSIENT;
+    uint64_t error_seq SAVED_AS(error_seq); /* last session_n_lost() reported */
+    int64_t early_until_ms HINT; /* leases_acquire_early(); clock_mono_ms() */
+    int credits[LEASE_FILE + 1] HINT; /* see lease_ahead.c */
+    struct lease_history files HINT;  /* of all files together */
+    struct flush_state flush_state TRANSIENT;
+    struct lease_returner returners[SHARDS_MAX] REBUILT;
+    struct lease_history seen[LEASE_HISTORY_SLOTS] HINT; /* by inode hash */
 };
 
 /* leases.c ------------------------------------------------------------------

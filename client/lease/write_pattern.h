@@ -10,12 +10,14 @@
 
 #include "cluster/meta/byte_set.h"
 
+#include "client/ledger/handover_marks.h"
+
 struct write_pattern {
     struct byte_set span;  /* of the writes since the last long block */
     struct byte_set block; /* the current one; its stride and length describe
                               the one before */
     bool is_regular;       /* they also describe the one before that */
-};
+} HINT;
 
 /* Record a write of at least one byte. Returns the bytes to lease for it, which
  * include its own. */

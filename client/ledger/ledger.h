@@ -15,6 +15,7 @@
 
 #include "common/err.h"
 
+#include "client/ledger/handover_marks.h"
 #include "client/ledger/saved.h"
 
 /* The numbers of the fields of SavedMount, each with the parts of its key. */
@@ -39,9 +40,9 @@ enum ledger_table {
 };
 
 struct ledger_key {
-    enum ledger_table table;
-    uint64_t major;
-    uint64_t minor;
+    enum ledger_table table REBUILT;
+    uint64_t major SAVED_AS(id);
+    uint64_t minor SAVED_AS(step);
 };
 
 #define LEDGER_KEY(table, major, minor) \

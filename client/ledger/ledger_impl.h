@@ -78,7 +78,7 @@ struct slot_entry {
     SLIST_ENTRY(slot_entry) next;
     unsigned size_class;
     size_t n_mapped; /* bytes whose pages this process has written to */
-};
+} REBUILT;
 
 SLIST_HEAD(slot_list, slot_entry);
 
@@ -95,7 +95,7 @@ struct ledger {
     struct slot_list trimmed[LEDGER_N_CLASSES]; /* owned: free, without pages */
     size_t spare_size;          /* of the slots in `free` that can be trimmed */
     struct slot_list inherited; /* owned: buffers */
-};
+} REBUILT;
 
 static inline size_t ledger_class_size(unsigned size_class)
 {

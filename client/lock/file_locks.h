@@ -36,7 +36,7 @@ struct file_locks_config {
     struct file_store *files; /* to be fenced; may be NULL */
     struct inode_table *inodes;
     struct ledger *ledger; /* may be NULL */
-};
+} REBUILT;
 
 /* Errors: -ENOMEM, -EAGAIN no thread */
 MUST_CHECK int file_locks_new(const struct file_locks_config *config,
@@ -53,7 +53,7 @@ struct file_lock_holder {
     _Atomic bool is_lost;
     /* While it is set, the loss of the holder's locks does not fence
      * the file. The owner clears it, then tests is_lost. */
-    _Atomic bool is_idle;
+    _Atomic bool is_idle REBUILT;
     uint64_t handle; /* the number of its open file in the ledger */
 };
 
@@ -62,7 +62,7 @@ struct file_lock_grant {
     uint64_t session;          /* that holds the lock */
     inode_stamp request_stamp; /* see inode_cache_attr() */
     Gabion__Attr attr;
-};
+} TRANSIENT;
 
 /* Acquire, change or release (FILE_LOCK_NONE) a lock, without waiting for other
  * owners. `ret_view` describes the file if other mounts may have locked it
@@ -111,7 +111,7 @@ struct file_lock_wait {
     void (*done)(struct file_lock_wait *wait,
                  int rc,
                  const struct file_lock_grant *view);
-};
+} TRANSIENT;
 
 /* Wait for the lock in the background. The caller owns `wait`,
  * which must stay valid until the worker calls done(). */

@@ -18,16 +18,16 @@
  * may hold at the shard through one holder. */
 struct held {
     struct hash_link link;
-    uint64_t ino;
+    uint64_t ino SAVED_AS(ino);
     uint64_t owner;
     bool whole;
-    struct file_lock_holder *holder; /* borrowed; NULL: closed */
-    unsigned n_trying;               /* lock ops in flight */
-    bool is_held;                    /* the shard may have such locks */
-    bool is_releasing;               /* being released */
-    bool is_for_append;              /* it guards only its own file */
-    bool is_admitted;                /* see file_locks_admit() */
-    int64_t due_ms;                  /* if closed: next release attempt */
+    struct file_lock_holder *holder REBUILT; /* borrowed; NULL: closed */
+    unsigned n_trying TRANSIENT;             /* lock ops in flight */
+    bool is_held;                            /* the shard may have such locks */
+    bool is_releasing TRANSIENT;             /* being released */
+    bool is_for_append;                      /* it guards only its own file */
+    bool is_admitted;                        /* see file_locks_admit() */
+    int64_t due_ms HINT; /* if closed: next release attempt */
 };
 
 enum lock_lease_state {
@@ -39,12 +39,12 @@ enum lock_lease_state {
 /* A file whose locks this mount has leased, or is about to lease. */
 struct leased_file {
     struct hash_link link;
-    uint64_t ino;
-    struct lock_range *ranges;   /* owned: the locked ranges */
-    struct file_lock_grant view; /* for the first lock; then attr.ino is 0 */
-    state_id state;              /* enum lock_lease_state */
-    int64_t used_ms;             /* clock_mono_ms() */
-    bool is_lost;                /* the session has ended since the grant */
+    uint64_t ino SAVED_AS(ino);
+    struct lock_range *ranges SAVED_AS(leased); /* owned: the locked ranges */
+    struct file_lock_grant view TRANSIENT; /* attr.ino is 0 after one lock */
+    state_id state REBUILT;                /* enum lock_lease_state */
+    int64_t used_ms HINT;                  /* clock_mono_ms() */
+    bool is_lost TRANSIENT; /* the session has ended since the grant */
 };
 
 /* A file's recent grants by the shard, and recalls. */
@@ -53,7 +53,7 @@ struct lock_run {
     uint64_t length;
     int64_t last_ms;
     bool has_waited; /* the last grant came from the queue */
-};
+} HINT;
 
 #define LOCK_RUNS 64u
 
@@ -67,19 +67,20 @@ struct lost_lock {
 };
 
 struct file_locks {
-    struct file_locks_config config;
+    struct file_locks_config config REBUILT;
     struct worker retrier;
     pthread_mutex_t lock;   /* guards all below */
     pthread_cond_t changed; /* signaled on a release or a lease change */
-    struct hash_table held; /* owned: struct held, by inode */
-    struct hash_table own;  /* owned: struct leased_file, by inode */
-    size_t n_unreleased;    /* entries of `held` with no holder */
-    TAILQ_HEAD(, file_lock_wait) waits; /* in order of arrival */
-    Gabion__LockFile *abandoned; /* owned by the worker: places to give up */
-    size_t n_abandoned;
-    int64_t trim_due_ms;             /* of leased_locks_trim_locked() */
-    struct lock_run runs[LOCK_RUNS]; /* by hash of the inode */
-    struct lost_lock *lost;          /* owned array: see lost_locks.c */
+    struct hash_table held SAVED_AS(held);  /* owned: struct held, by inode */
+    struct hash_table own SAVED_AS(leased); /* owned: leased_file, by inode */
+    size_t n_unreleased REBUILT; /* entries of `held` with no holder */
+    TAILQ_HEAD(, file_lock_wait) waits TRANSIENT; /* in order of arrival */
+    /* Owned by the worker: places to give up. */
+    Gabion__LockFile *abandoned SAVED_AS(place);
+    size_t n_abandoned REBUILT;
+    int64_t trim_due_ms HINT;             /* of leased_locks_trim_locked() */
+    struct lock_run runs[LOCK_RUNS] HINT; /* by hash of the inode */
+    struct lost_lock *lost;               /* owned array: see lost_locks.c */
     _Atomic size_t n_lost;
 };
 

@@ -144,8 +144,11 @@ int file_locks_load(struct file_locks *locks,
         rc = ARRAY_GROW(&locks->lost, locks->n_lost);
         if (rc == 0) {
             locks->lost[locks->n_lost++] =
-                (struct lost_lock){ ino, lost->owner, lost->whole, holder,
-                                    lost->fences_journal };
+                (struct lost_lock){ .ino = ino,
+                                    .owner = lost->owner,
+                                    .whole = lost->whole,
+                                    .holder = holder,
+                                    .fences_journal = lost->fences_journal };
         }
     }
     return rc;

@@ -8,13 +8,15 @@
 #include "common/err.h"
 #include "proto/metadata.pb-c.h"
 
+#include "client/ledger/handover_marks.h"
+
 struct file_lock_holder;
 
 /* A byte range that one owner has locked with one lock type. */
 struct lock_range {
-    struct lock_range *next;         /* unordered */
-    Gabion__LockFile lock;           /* never of type 0 */
-    struct file_lock_holder *holder; /* borrowed: the open file that took it */
+    struct lock_range *next REBUILT;         /* unordered */
+    Gabion__LockFile lock SAVED_AS(leased);  /* never of type 0 */
+    struct file_lock_holder *holder REBUILT; /* borrowed: has taken it */
 };
 
 /* Find another owner's range that conflicts with `lock`, or return NULL. Of

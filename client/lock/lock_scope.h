@@ -11,8 +11,8 @@
 /* All members are private. */
 struct lock_scope {
     pthread_mutex_t lock;
-    struct lock_range *ranges; /* owned */
-    struct file_writer writer; /* if there are ranges */
+    struct lock_range *ranges SAVED_AS(scope);        /* owned */
+    struct file_writer writer SAVED_AS(scope_thread); /* if there are ranges */
 };
 
 void lock_scope_init(struct lock_scope *scope);

@@ -8,9 +8,9 @@
 #include "client/meta/session_impl.h"
 
 struct inherited_step {
-    uint64_t call;
-    enum call_step step;
-    struct commit_ticket *ticket; /* counted */
+    uint64_t call SAVED_AS(id);
+    enum call_step step SAVED_AS(step);
+    struct commit_ticket *ticket REBUILT; /* counted */
 };
 
 static _Thread_local struct {

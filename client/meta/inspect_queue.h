@@ -11,6 +11,7 @@
 #include <pthread.h>
 #include <sys/queue.h>
 
+#include "client/ledger/handover_marks.h"
 #include "client/meta/meta_client.h"
 
 struct inspect_shard {
@@ -23,7 +24,7 @@ struct inspect_queue {
     struct meta_client *meta; /* borrowed */
     pthread_mutex_t lock;     /* guards `shards` and the waiters' states */
     struct inspect_shard shards[SHARDS_MAX];
-};
+} TRANSIENT;
 
 /* `meta` is borrowed. The queue needs no closing. */
 void inspect_queue_init(struct inspect_queue *queue, struct meta_client *meta);

@@ -128,16 +128,17 @@ struct commit_ticket {
     uint32_t shard;
     uint64_t number;                /* of the session */
     LIST_ENTRY(commit_ticket) link; /* in the shard's list */
-    _Atomic unsigned refs;
+    _Atomic unsigned refs REBUILT;
     enum ticket_state state;
-    uint64_t sequence;           /* of the op; while sending, a lower bound */
+    /* Of the op; while sending, a lower bound. */
+    uint64_t sequence SAVED_AS(sequence);
     enum commit_outcome outcome; /* once resolved */
 
     /* Its record in the ledger. */
     struct ledger_key key; /* `major` is 0 if it has none */
     uint64_t value;
-    const Gabion__Op *op; /* while sending; only compared */
-    bool owns_record;
+    const Gabion__Op *op TRANSIENT; /* while sending; only compared */
+    bool owns_record REBUILT;
 };
 
 static void record_locked(const struct commit_ticket *ticket, uint64_t sequence)

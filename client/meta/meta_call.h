@@ -11,6 +11,7 @@
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 
+#include "client/ledger/handover_marks.h"
 #include "client/meta/meta_client.h"
 #include "client/meta/shard_routes.h"
 
@@ -27,7 +28,7 @@ struct meta_caller {
     _Atomic bool stopping; /* no more retries */
     _Atomic bool refusing; /* see meta_client_refuse_calls() */
     bool (*is_interrupted)(void);
-};
+} REBUILT;
 
 struct meta_call {
     uint32_t shard;

@@ -5,18 +5,18 @@
 #include "client/meta/meta_client.h"
 
 struct meta_client {
-    struct meta_caller caller;
-    uint64_t cluster; /* its id */
+    struct meta_caller caller REBUILT;
+    uint64_t cluster REBUILT; /* its id */
     meta_attach attach;
-    void *context; /* borrowed, for attach */
+    void *context REBUILT; /* borrowed, for attach */
     /* Called when a slot has moved; NULL: another thread follows the map. */
     void (*fetch_map)(void *context);
-    void *fetch_context; /* borrowed */
-    _Atomic bool is_mirror;
-    _Atomic bool is_undo;
-    _Atomic bool stays_full;    /* an undo has waited for space in vain */
-    _Atomic unsigned n_resumed; /* submissions that succeeded after a wait */
-    _Atomic int64_t space_wait_end_ms; /* of the latest wait; 0: none */
-    _Atomic uint32_t stamp;            /* of all ops (op_stamp.h); 0: none */
-    _Atomic bool is_mirrored[MAP_CLIENTS_MAX + 1]; /* by realm */
+    void *fetch_context REBUILT; /* borrowed */
+    _Atomic bool is_mirror REBUILT;
+    _Atomic bool is_undo REBUILT;
+    _Atomic bool stays_full HINT;    /* an undo has waited for space in vain */
+    _Atomic unsigned n_resumed HINT; /* submissions that a wait has saved */
+    _Atomic int64_t space_wait_end_ms HINT; /* of the latest wait; 0: none */
+    _Atomic uint32_t stamp CACHED; /* of all ops (op_stamp.h); 0: none */
+    _Atomic bool is_mirrored[MAP_CLIENTS_MAX + 1] CACHED; /* by realm */
 };

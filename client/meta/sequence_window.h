@@ -14,6 +14,8 @@
 
 #include "cluster/validate/validate.h"
 
+#include "client/ledger/handover_marks.h"
+
 /* Maximum number of ops in flight. Exceeds the number of submitting threads
  * plus the deferred ops of one message. */
 #define SEQUENCE_WINDOW_SIZE 512u
@@ -22,12 +24,13 @@ _Static_assert(SEQUENCE_WINDOW_SIZE <= OP_ABANDONED_MAX,
                "an op can name all that were abandoned");
 
 struct sequence_window {
-    uint64_t next;                            /* next to assign, from 1 */
-    uint64_t in_flight[SEQUENCE_WINDOW_SIZE]; /* ascending */
-    size_t n_in_flight;
-    uint64_t given_up[SEQUENCE_WINDOW_SIZE]; /* above the acked mark */
-    uint64_t held;                           /* see sequence_window_hold() */
-    size_t n_given_up; /* with n_in_flight at most SEQUENCE_WINDOW_SIZE */
+    uint64_t next; /* next to assign, from 1 */
+    uint64_t in_flight[SEQUENCE_WINDOW_SIZE] REBUILT; /* ascending */
+    size_t n_in_flight REBUILT;
+    uint64_t given_up[SEQUENCE_WINDOW_SIZE] TRANSIENT; /* not yet acked */
+    uint64_t held REBUILT; /* see sequence_window_hold() */
+    /* Together with n_in_flight, at most SEQUENCE_WINDOW_SIZE. */
+    size_t n_given_up TRANSIENT;
 };
 
 void sequence_window_init(struct sequence_window *window);

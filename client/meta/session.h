@@ -23,6 +23,7 @@
 #include "common/op_flags.h"
 #include "proto/metadata.pb-c.h"
 
+#include "client/ledger/handover_marks.h"
 #include "client/meta/meta_client.h"
 
 struct session;
@@ -105,7 +106,7 @@ struct session_config {
      * them takes about a second. May be NULL. */
     const uint32_t *ops_max;
     struct unsaved *unsaved; /* borrowed, for the deferred ops; may be NULL */
-};
+} REBUILT;
 
 /* Register the mount and start the worker.
  * Errors: those of meta_client_submit(), -EAGAIN no thread; with the reason in
@@ -168,7 +169,7 @@ uint64_t session_op_changed_ino(const Gabion__Op *op);
 struct session_result {
     Gabion__SubmitReply *reply; /* owned; NULL after an error */
     const Gabion__OpResult *op; /* borrowed from reply; NULL after an error */
-};
+} TRANSIENT;
 
 /* Submit one op to the shard of `ino`. The op is applied exactly once, and is
  * durable when the shard replies. Deferred ops are sent first only if they

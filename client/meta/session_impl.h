@@ -24,7 +24,7 @@ struct ino_range {
     /* Under which it was reserved. A slot that arrives later may have inodes
      * with these numbers. */
     uint64_t slots_version;
-};
+} CACHED;
 
 TAILQ_HEAD(deferred_queue, deferred);
 
@@ -35,26 +35,26 @@ struct session_diversion {
     size_t n_ops;   /* in the carrier's queue, once per inode in this shard */
     uint64_t first; /* order of the op that began the diversion */
     uint64_t last; /* order of its latest op; 0: the shard was never diverted */
-};
+} REBUILT;
 
 /* The latest run of heartbeats with the same outcome; clock_mono_ms(). */
 struct session_beats {
     bool are_missed;
     int64_t first_ms;
     int64_t last_ms;
-};
+} HINT;
 
 /* The turn of the open shard: see session_order.h. Times: clock_mono_ms(). */
 struct session_turn {
-    uint32_t shard;
-    size_t n_holds; /* deferred ops, and files with promises */
-    uint64_t first; /* as in struct session_order */
-    uint64_t last;
-    int64_t since_ms;
-    int64_t used_ms;           /* time of the latest promise */
-    int64_t reserved_until_ms; /* until then, only `next` gets a promise */
-    uint32_t next;
-    unsigned n_impatient; /* calls that will not wait for a pause */
+    uint32_t shard SAVED_AS(queue);
+    size_t n_holds REBUILT; /* deferred ops, and files with promises */
+    uint64_t first REBUILT; /* as in struct session_order */
+    uint64_t last REBUILT;
+    int64_t since_ms HINT;
+    int64_t used_ms HINT;           /* time of the latest promise */
+    int64_t reserved_until_ms HINT; /* until then, only `next` gets a promise */
+    uint32_t next HINT;
+    unsigned n_impatient TRANSIENT; /* calls that will not wait for a pause */
 };
 
 /* The session's state for one shard. */
@@ -62,40 +62,40 @@ struct session_shard {
     /* Guarded by the session's lock. Atomic ones may be read without it. */
     _Atomic uint64_t number; /* of the attached session; 0: never attached */
     struct sequence_window window;
-    LIST_HEAD(, commit_ticket) tickets; /* borrowed: the unresolved ones */
-    struct ino_range numbers;
-    struct ino_range prefetched; /* used after `numbers` */
-    bool is_refilling;           /* a thread is fetching a range */
-    bool wants_refill;           /* the worker should fetch a range */
-    bool is_at_rest;        /* as of the last heartbeat: see session_config */
+    LIST_HEAD(, commit_ticket) tickets REBUILT; /* borrowed: unresolved */
+    struct ino_range numbers CACHED;
+    struct ino_range prefetched CACHED; /* used after `numbers` */
+    bool is_refilling TRANSIENT;        /* a thread is fetching a range */
+    bool wants_refill TRANSIENT;        /* the worker should fetch a range */
+    bool is_at_rest HINT;   /* as of the last heartbeat: see session_config */
     int64_t expiry_ms;      /* the shard's session timeout */
     int64_t alive_until_ms; /* the session cannot expire earlier */
-    _Atomic uint32_t feature_level; /* see session_feature_level() */
-    _Atomic uint32_t n_writers;     /* see session_n_writers() */
-    int64_t next_beat_ms;           /* when the worker next serves this shard */
-    struct session_beats beats;
-    bool may_be_attached; /* an op that attaches has been sent */
+    _Atomic uint32_t feature_level;    /* see session_feature_level() */
+    _Atomic uint32_t n_writers CACHED; /* see session_n_writers() */
+    int64_t next_beat_ms HINT; /* when the worker next serves this shard */
+    struct session_beats beats HINT;
+    bool may_be_attached SAVED_AS(number); /* an attaching op has been sent */
 
     /* Ops that wait to be sent: see session_defer.c. */
-    struct deferred_queue queue; /* owned; only the sender removes any */
-    uint64_t queue_number; /* the session of all queued ops; 0: not known */
-    size_t n_deferred;
-    bool is_sending; /* a thread is sending; ops submitted meanwhile wait */
-    int64_t sending_since_ms; /* start of the send, or its last reply */
-    struct session_diversion diversion;
-    bool is_stuck;             /* the last send failed */
-    uint64_t grant;            /* SubmitReply.grant */
-    _Atomic uint64_t promised; /* bytes: see session_promise.h */
+    struct deferred_queue queue;   /* owned; only the sender removes any */
+    uint64_t queue_number REBUILT; /* the session of all queued ops, or 0 */
+    size_t n_deferred REBUILT;
+    bool is_sending TRANSIENT; /* ops that are submitted meanwhile wait */
+    int64_t sending_since_ms TRANSIENT; /* its start, or its last reply */
+    struct session_diversion diversion REBUILT;
+    bool is_stuck HINT;                /* the last send failed */
+    uint64_t grant CACHED;             /* SubmitReply.grant */
+    _Atomic uint64_t promised REBUILT; /* bytes: see session_promise.h */
 
     /* Guarded by beat_lock. */
-    uint64_t beat_number;  /* session that the members below refer to */
-    uint64_t beat_before;  /* the lost session before it; 0: none */
-    uint64_t orphans_seen; /* highest orphan number processed */
-    uint64_t *held;        /* owned: unlinked inodes reported as open */
-    size_t n_held;
-    bool is_unresponsive; /* the last heartbeat got no reply */
-    bool may_combine;     /* see struct meta_heartbeat */
-    bool wants_known;     /* the next heartbeat reports the inodes */
+    uint64_t beat_number REBUILT; /* session that the members below refer to */
+    uint64_t beat_before HINT;    /* the lost session before it; 0: none */
+    uint64_t orphans_seen CACHED; /* highest orphan number processed */
+    uint64_t *held CACHED;        /* owned: unlinked inodes reported as open */
+    size_t n_held CACHED;
+    bool is_unresponsive HINT; /* the last heartbeat got no reply */
+    bool may_combine CACHED;   /* see struct meta_heartbeat */
+    bool wants_known REBUILT;  /* the next heartbeat reports the inodes */
 };
 
 /* Storage for the list of abandoned ops that an op reports to its shard.
@@ -132,35 +132,35 @@ enum deferred_past {
  * ordered among the deferred ones. */
 struct deferred {
     TAILQ_ENTRY(deferred) link;
-    uint64_t id;    /* in the ledger; 0: it is not there */
-    uint64_t order; /* see session_last_deferred() */
-    Gabion__Op *op; /* owned, unless synchronous */
-    size_t size;    /* of the packed op */
+    uint64_t id;         /* in the ledger; 0: it is not there */
+    uint64_t order;      /* see session_last_deferred() */
+    Gabion__Op *op;      /* owned, unless synchronous */
+    size_t size REBUILT; /* of the packed op */
     uint32_t shards[SESSION_OP_INODES_MAX]; /* of `inos`, with Op.cross_shard */
     size_t n_shards;                        /* 0 for any other op */
     uint64_t number;                        /* of the session */
-    size_t n_seen; /* of Op.seen, which is sent only once the op is late */
+    size_t n_seen REBUILT; /* of Op.seen, which only a late op sends */
     enum deferred_past past;
     bool gets_receipt;      /* it was deferred at FEATURE_LEVEL_RECEIPTS */
     bool has_conflict_name; /* see session_rename_conflict() */
     bool is_cancelled;      /* it must not be sent (W2) */
     uint64_t promised;      /* the granted bytes that it uses */
-    uint64_t losses_max;    /* for the waiter: see struct session_commit */
-    uint64_t inos[SESSION_OP_INODES_MAX]; /* affected inodes; 0: none */
-    struct session_result *result;        /* the waiter's, borrowed; or NULL */
-    int rc;                               /* for the waiter */
-    bool is_done;                         /* for the waiter */
+    uint64_t losses_max TRANSIENT; /* for the waiter: see session_commit */
+    uint64_t inos[SESSION_OP_INODES_MAX] SAVED_AS(ino); /* affected; 0: none */
+    struct session_result *result TRANSIENT; /* the waiter's, or NULL */
+    int rc TRANSIENT;                        /* for the waiter */
+    bool is_done TRANSIENT;                  /* for the waiter */
 };
 
 struct session {
-    struct session_config config; /* its host is the copy below */
-    char host[256];
+    struct session_config config REBUILT; /* its host is the copy below */
+    char host[256] REBUILT;
     struct worker heartbeat;
     struct session_shard shards[SHARDS_MAX];
     /* Includes every shard that was ever attached. Rises under `lock`. */
-    _Atomic size_t n_shards;
-    atomic_bool has_quotas;   /* see session_has_quotas() */
-    atomic_bool knows_quotas; /* shard 0 has replied to a heartbeat */
+    _Atomic size_t n_shards REBUILT;
+    atomic_bool has_quotas CACHED;   /* see session_has_quotas() */
+    atomic_bool knows_quotas CACHED; /* shard 0 has replied to a heartbeat */
     /* The shard of each slot, as far as the worker has followed. It changes
      * them under `lock`. */
     uint16_t followed[METADATA_SLOTS];
@@ -175,27 +175,27 @@ struct session {
     /* Guarded by lock. The atomic ones may be read without it. */
     _Atomic uint64_t number;   /* of the session */
     _Atomic uint64_t previous; /* the session that was lost last; 0: none */
-    _Atomic bool is_evicted;
-    uint64_t serial;         /* of the last object id allocated */
-    _Atomic bool has_trash;  /* see session_has_trash() */
-    bool is_frozen;          /* see session_handover.h */
-    bool is_renewing;        /* a thread is opening a new session */
-    int renewal_rc;          /* result of the last renewal */
-    _Atomic uint64_t n_lost; /* see session_n_lost() */
-    uint64_t last_order;     /* see session_last_deferred() */
-    uint64_t writer;         /* Op.writer */
-    uint64_t promised;       /* the sum over the shards */
+    _Atomic bool is_evicted CACHED;
+    uint64_t serial;             /* of the last object id allocated */
+    _Atomic bool has_trash;      /* see session_has_trash() */
+    bool is_frozen REBUILT;      /* see session_handover.h */
+    bool is_renewing TRANSIENT;  /* a thread is opening a new session */
+    int renewal_rc TRANSIENT;    /* result of the last renewal */
+    _Atomic uint64_t n_lost;     /* see session_n_lost() */
+    uint64_t last_order REBUILT; /* see session_last_deferred() */
+    uint64_t writer;             /* Op.writer */
+    uint64_t promised REBUILT;   /* the sum over the shards */
     _Atomic uint64_t n_data_losses;
     int protect_rc; /* see session_check_destroy() */
     int64_t protect_until_ms;
-    struct session_turn turn;
-    struct ledger *ledger; /* borrowed, or NULL: see session_record.c */
-    unsigned n_reserved;   /* numbers that its record still covers */
-    uint64_t last_op_id;
-    struct inherited_step *steps; /* owned array: see call_step.c */
-    _Atomic size_t n_steps;
+    struct session_turn turn REBUILT;
+    struct ledger *ledger REBUILT; /* borrowed, or NULL: see session_record.c */
+    unsigned n_reserved REBUILT;   /* numbers that its record still covers */
+    uint64_t last_op_id REBUILT;
+    struct inherited_step *steps SAVED_AS(outcome); /* owned: see call_step.c */
+    _Atomic size_t n_steps REBUILT;
     /* A counting Bloom filter of the inodes that deferred ops affect. */
-    uint32_t deferred_counts[SESSION_DEFERRED_SLOTS];
+    uint32_t deferred_counts[SESSION_DEFERRED_SLOTS] REBUILT;
 };
 
 /* session.c -----------------------------------------------------------------

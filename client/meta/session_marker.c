@@ -34,7 +34,7 @@ struct session_marker {
     int file;   /* locked; -1: none */
     uint64_t cluster;
     char name[NAME_SIZE];
-};
+} REBUILT;
 
 static void name_of(uint64_t cluster, uint64_t number, char ret_name[NAME_SIZE])
 {

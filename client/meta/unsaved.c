@@ -10,8 +10,8 @@
 
 struct entry {
     struct hash_link link;
-    uint64_t ino;
-    bool is_inherited;
+    uint64_t ino SAVED_AS(lost_ino);
+    bool is_inherited REBUILT;
 };
 
 void unsaved_init(struct unsaved *set, struct ledger *ledger)

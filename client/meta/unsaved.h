@@ -11,15 +11,17 @@
 
 #include "common/hash_table.h"
 
+#include "client/ledger/handover_marks.h"
+
 struct arena;
 struct ledger;
 
 /* All members are private. */
 struct unsaved {
-    struct ledger *ledger; /* borrowed; may be NULL */
+    struct ledger *ledger REBUILT; /* borrowed; may be NULL */
     pthread_mutex_t lock;
-    struct hash_table entries; /* owned, by inode */
-    _Atomic size_t n_lost;
+    struct hash_table entries SAVED_AS(lost_ino); /* owned, by inode */
+    _Atomic size_t n_lost REBUILT;
 };
 
 void unsaved_init(struct unsaved *set, struct ledger *ledger);

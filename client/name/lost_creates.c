@@ -27,7 +27,7 @@ struct lost_creates {
     struct inode_table *inodes;    /* borrowed */
     pthread_mutex_t lock;          /* guards the rest */
     LIST_HEAD(, lost_create) list; /* owned; the latest first */
-};
+} TRANSIENT;
 
 int lost_creates_new(struct inode_table *inodes,
                      struct lost_creates **ret_creates)

@@ -37,7 +37,7 @@ struct name_entry {
     bool is_pinned;
     bool is_unused; /* it was prefetched, and no lookup has found it yet */
     char name[];
-};
+} CACHED;
 
 TAILQ_HEAD(name_list, name_entry);
 
@@ -94,7 +94,7 @@ struct name_dir {
     struct name_attr *blobs[NAME_BLOBS]; /* owned, or NULL */
     inode_stamp annotated;               /* when the annotation arrived */
     struct name_usage usage;
-};
+} CACHED;
 
 /* A leased directory has no name in [first, end), except for live entries. */
 struct name_gap {
@@ -120,7 +120,7 @@ struct name_cache {
     /* A request for subtrees is in flight. Another would fetch the same ones.
      */
     int64_t spending_until_ms;
-};
+} CACHED;
 
 /* name_table.c */
 

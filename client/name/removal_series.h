@@ -6,6 +6,8 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "client/ledger/handover_marks.h"
+
 #define REMOVAL_SERIES_SLOTS 256u
 
 /* Zero it. The tables are indexed by the low bits of an id. A collision or a
@@ -17,7 +19,7 @@ struct removal_series {
         _Atomic pid_t process; /* 0: none */
         _Atomic int64_t series, last_ns;
     } slots[REMOVAL_SERIES_SLOTS];
-};
+} HINT;
 
 /* Note a removal by `thread`, and return its series (trash_series.h).
  * Returns 0 if `thread` is 0, which stands for an unknown one. */

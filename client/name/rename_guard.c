@@ -61,7 +61,7 @@ struct thread {
     uint64_t getattr_sequence;
     int64_t getattr_ms;
     struct move move;
-};
+} TRANSIENT;
 
 struct removal {
     uint64_t hash;
@@ -76,7 +76,7 @@ struct rename_guard {
     TAILQ_HEAD(, thread) recent; /* by their last lookup, oldest first */
     struct removal removals[REMOVALS_MAX]; /* by hash; may be overwritten */
     struct thread pool[THREADS_MAX];
-};
+} TRANSIENT;
 
 /* What a thread's earlier requests mean for its lookup. A rename walks both
  * paths before it looks up the two names, and sends nothing between those. */

@@ -38,7 +38,7 @@ struct account {
     struct nameless surveyed;     /* by the one in progress */
     int64_t until_ms;             /* of `left`, in clock_boot_ms() */
     bool is_used;                 /* since the worker last renewed it */
-};
+} CACHED;
 
 static const struct quota_amount nothing = { 0, 0 };
 

@@ -49,7 +49,7 @@ struct allowances {
     uint64_t n_begun;         /* steps of the worker */
     uint64_t n_ended;
     bool wants_flush;
-};
+} CACHED;
 
 /* The arguments are borrowed; `leases` may be NULL. */
 void allowances_init(struct allowances *allowances,

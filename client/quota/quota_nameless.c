@@ -14,7 +14,7 @@ struct nameless_file {
     struct hash_link link;
     uint64_t ino;
     struct nameless_file *next; /* in that survey */
-};
+} CACHED;
 
 /* A draft has never had a name, and its writer charges it. Without memory the
  * file is noted again at the next heartbeat. */

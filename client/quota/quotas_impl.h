@@ -10,15 +10,15 @@ struct known_parent {
     uint64_t ino;
     uint64_t parent;
     int64_t read_ms;
-};
+} CACHED;
 
 struct quotas {
-    struct quotas_config config;
-    struct allowances allowances;
+    struct quotas_config config REBUILT;
+    struct allowances allowances CACHED;
     pthread_mutex_t
         lock; /* taken before those of `allowances`; guards the rest */
-    struct known_parent parents[QUOTA_PARENTS_SIZE];
-    struct hash_table nameless; /* owned: see quota_nameless.c */
+    struct known_parent parents[QUOTA_PARENTS_SIZE] CACHED;
+    struct hash_table nameless CACHED; /* owned: see quota_nameless.c */
 };
 
 /* Query the directory towards which an inode counts. */

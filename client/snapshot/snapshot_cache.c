@@ -31,7 +31,7 @@ struct cached_entry {
     bool is_requested[PARTS];
     uint8_t name_size;
     char name[];
-};
+} CACHED;
 
 static uint64_t hash_inode(uint64_t snapshot, uint64_t ino)
 {

@@ -9,6 +9,7 @@
 #include "common/hash_table.h"
 
 #include "client/api/snapshot_find.h"
+#include "client/ledger/handover_marks.h"
 #include "client/meta/meta_client.h"
 
 /* All members are private. */
@@ -20,7 +21,7 @@ struct snapshot_cache {
     TAILQ_HEAD(cached_entries, cached_entry) entries; /* owned; oldest first */
     struct hash_table by_name;
     struct hash_table by_ino;
-};
+} CACHED;
 
 void snapshot_cache_init(struct snapshot_cache *cache,
                          struct meta_client *meta,

@@ -21,11 +21,11 @@
 #define N_DOTS 2u
 
 struct fs_snapshot_dir {
-    struct client *client; /* borrowed */
-    uint64_t id;
-    struct snapshot_node node;
-    Gabion__ReadDirReply *page; /* owned; may be NULL */
-    uint64_t page_after;        /* the cookie that precedes it */
+    struct client *client REBUILT; /* borrowed */
+    uint64_t id SAVED_AS(ino);
+    struct snapshot_node node REBUILT;
+    Gabion__ReadDirReply *page CACHED; /* owned; may be NULL */
+    uint64_t page_after CACHED;        /* the cookie that precedes it */
 };
 
 /* ----------------------------------------------------------------- lookups */

@@ -24,7 +24,7 @@ struct snapshot_hold {
     int64_t began_ms;
     int64_t closed_ms;
     int64_t renew_ms; /* 0: the cluster has no hold yet */
-};
+} REBUILT;
 
 /* A `keep_s` of 0 ends the hold. Returns false if that is worth a retry. */
 static bool set_reader(struct client *client,

@@ -43,7 +43,7 @@ struct group {
     uint64_t number; /* an id without its low bits */
     uint64_t fields[N_FIELDS];
     bool is_saved;
-};
+} REBUILT;
 
 static uint64_t number_of(const struct group *group)
 {

@@ -14,6 +14,8 @@
 #include "common/hash_table.h"
 #include "proto/snapshot.pb-c.h"
 
+#include "client/ledger/handover_marks.h"
+
 /* What an id stands for: see struct snapshot_node. */
 struct snapshot_key {
     uint64_t snapshot;
@@ -27,7 +29,7 @@ struct snapshot_ids {
     pthread_mutex_t lock;     /* guards what follows */
     struct hash_table groups; /* owned: by number */
     DIR *dir;                 /* owned; NULL: groups are only in memory */
-};
+} REBUILT;
 
 void snapshot_ids_init(struct snapshot_ids *ids);
 void snapshot_ids_close(struct snapshot_ids *ids);

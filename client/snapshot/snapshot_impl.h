@@ -29,7 +29,7 @@ struct snapshot_recent {
     char name[NAME_LENGTH_MAX + 1];
     int64_t until_ms;
     struct snapshot_node node;
-};
+} CACHED;
 
 #define SNAPSHOT_RECENT_SIZE 64u
 
@@ -37,23 +37,23 @@ struct snapshot_recent {
 struct snapshot_catalog {
     Gabion__ListSnapshotsReply *list; /* owned */
     unsigned n_refs;                  /* atomic */
-};
+} CACHED;
 
 struct fs_snapshots {
-    struct ledger *ledger; /* borrowed; may be NULL */
-    struct snapshot_cache cache;
-    struct snapshot_ids ids; /* its lock comes after `lock` */
+    struct ledger *ledger REBUILT; /* borrowed; may be NULL */
+    struct snapshot_cache cache CACHED;
+    struct snapshot_ids ids REBUILT; /* its lock comes after `lock` */
     struct worker holder;
-    pthread_mutex_t lock;    /* guards what follows */
-    struct hash_table by_id; /* owns the nodes */
-    struct hash_table by_inode;
-    struct hash_table tags;           /* owned: see snapshot_st_ino() */
-    struct snapshot_catalog *catalog; /* counted; NULL: not fetched yet */
-    struct snapshot_recent recent[SNAPSHOT_RECENT_SIZE]; /* by a hash */
-    struct snapshot_hold *holds; /* owned: see snapshot_hold.c */
-    size_t n_holds;
-    bool has_holder;
-    bool is_hold_denied; /* the holder's */
+    pthread_mutex_t lock;                   /* guards what follows */
+    struct hash_table by_id SAVED_AS(node); /* owns the nodes */
+    struct hash_table by_inode REBUILT;
+    struct hash_table tags;                  /* owned: see snapshot_st_ino() */
+    struct snapshot_catalog *catalog CACHED; /* counted; NULL: not fetched */
+    struct snapshot_recent recent[SNAPSHOT_RECENT_SIZE] CACHED; /* by a hash */
+    struct snapshot_hold *holds REBUILT; /* owned: see snapshot_hold.c */
+    size_t n_holds REBUILT;
+    bool has_holder REBUILT;
+    bool is_hold_denied CACHED; /* the holder's */
 };
 
 /* --------------------------------------------------------- snapshot_node.c */

@@ -22,11 +22,11 @@
 struct referenced {
     struct hash_link by_id;
     struct hash_link by_inode;
-    uint64_t id;
-    uint64_t n_refs;
-    struct snapshot_node node;
-    uint64_t next_page; /* the cookie after which to prefetch */
-    unsigned n_misses;
+    uint64_t id SAVED_AS(id);
+    uint64_t n_refs SAVED_AS(n_refs);
+    struct snapshot_node node SAVED_AS(node);
+    uint64_t next_page HINT; /* the cookie after which to prefetch */
+    unsigned n_misses HINT;
 };
 
 /* A short number for a range in a snapshot. */

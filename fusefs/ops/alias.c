@@ -17,9 +17,9 @@ struct alias {
 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards both */
-static struct hash_table aliases;                        /* owned, by node id */
-static uint64_t n_added;
-static struct ledger *ledger; /* borrowed; may be NULL */
+static struct hash_table aliases SAVED_AS(alias);        /* owned, by node id */
+static uint64_t n_added REBUILT;
+static struct ledger *ledger REBUILT; /* borrowed; may be NULL */
 
 void alias_set_ledger(struct ledger *shared)
 {

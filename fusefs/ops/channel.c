@@ -39,7 +39,7 @@ struct prune_message {
  * to the cost. So a thread that reads a FORGET meanwhile pauses, and the
  * following ones arrive in a batch. */
 #define FORGET_PAUSE_NS 1000000
-static atomic_uint n_pruning;
+static atomic_uint n_pruning TRANSIENT;
 
 /* A libfuse thread serves each request before it reads the next. */
 static _Thread_local bool must_kill_suidgid;

@@ -26,33 +26,34 @@ struct intake;
 struct metric_table;
 
 struct channel {
-    uint64_t init_unique; /* of the INIT request; 0 before it */
-    uint64_t init[32];    /* a copy of that request */
-    size_t init_size;
-    uint32_t max_write;   /* of its reply */
-    bool is_inherited;    /* an earlier process has replied to INIT */
-    bool refuses_changes; /* read-only, although the kernel allows writes */
-    bool kills_priv;      /* FUSE_HANDLE_KILLPRIV_V2 was negotiated */
-    bool maps_direct;     /* FUSE_DIRECT_IO_ALLOW_MMAP was negotiated */
-    bool wants_syncfs;    /* accept FUSE_HAS_SYNCFS; set before INIT */
-    bool has_syncfs;      /* it was negotiated */
+    uint64_t init_unique REBUILT; /* of the INIT request; 0 before it */
+    uint64_t init[32] REBUILT;    /* a copy of that request */
+    size_t init_size REBUILT;
+    uint32_t max_write REBUILT;   /* of its reply */
+    bool is_inherited REBUILT;    /* an earlier process has replied to INIT */
+    bool refuses_changes REBUILT; /* although the kernel allows them */
+    bool kills_priv REBUILT;      /* FUSE_HANDLE_KILLPRIV_V2 was negotiated */
+    bool maps_direct REBUILT;     /* FUSE_DIRECT_IO_ALLOW_MMAP was negotiated */
+    bool wants_syncfs REBUILT;    /* accept FUSE_HAS_SYNCFS; set before INIT */
+    bool has_syncfs REBUILT;      /* it was negotiated */
     /* Called once, when the kernel has received the INIT reply and the mount is
      * usable. May be NULL. */
     void (*ready)(void *context);
-    void *context;                 /* borrowed, for ready */
-    struct metric_table *requests; /* borrowed: counts requests by operation,
-                                      from reading to reply; may be NULL */
-    struct inflight
-        *inflight;         /* borrowed: requests without a reply; may be NULL */
-    struct intake *intake; /* borrowed; may be NULL */
-    _Atomic unsigned n_replying; /* threads in channel_writev() */
+    void *context REBUILT; /* borrowed, for ready */
+    /* Borrowed: counts requests by operation, from reading to reply; may be
+     * NULL. */
+    struct metric_table *requests HINT;
+    /* Borrowed: requests without a reply; may be NULL. */
+    struct inflight *inflight TRANSIENT;
+    struct intake *intake;                 /* borrowed; may be NULL */
+    _Atomic unsigned n_replying TRANSIENT; /* threads in channel_writev() */
     /* Called with each node of a request. An error becomes its reply. May be
      * NULL. */
     int (*admit)(void *context,
                  const struct fuse_in_header *header,
                  uint64_t node);
-    void *admit_context;     /* borrowed */
-    struct client_load load; /* the requests that have been replied to */
+    void *admit_context REBUILT;  /* borrowed */
+    struct client_load load HINT; /* the requests that have been replied to */
 };
 
 /* As read(2) and writev(2) on the device, for struct fuse_custom_io. */

@@ -13,12 +13,12 @@
 
 struct entry {
     struct hash_link link;
-    struct fs_handle handle;
+    struct fs_handle handle SAVED_AS(handle);
 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* guards both */
-static struct hash_table entries;                        /* owned, by number */
-static uint64_t last_number;
+static struct hash_table entries SAVED_AS(handle);       /* owned, by number */
+static uint64_t last_number REBUILT;
 
 static struct entry *find(uint64_t number, bool removes)
 {

@@ -9,6 +9,8 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
+#include "client/ledger/handover_marks.h"
+
 /* How often the watchdog checks callers, while there are requests. */
 #define TICK_MS 100
 
@@ -19,7 +21,7 @@ struct entry {
     int64_t since_ms;
     bool is_signaled;
     bool is_abandoned;
-};
+} TRANSIENT;
 
 struct inflight {
     struct inflight_config config;
@@ -30,7 +32,7 @@ struct inflight {
     size_t n_entries;
     size_t n_abandoned; /* also read atomically without the lock */
     size_t n_signaled;  /* also read atomically without the lock */
-};
+} TRANSIENT;
 
 /* The request that this thread has added and not yet entered. Only this thread
  * can reply to it until then. */

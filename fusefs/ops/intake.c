@@ -34,23 +34,23 @@ struct reader {
     _Atomic enum reader_state state;
     struct ledger_buffer *buffer; /* owned, during a read; or NULL */
     const void *write_data;       /* in the ledger; or NULL */
-};
+} TRANSIENT;
 
 struct parked {
     STAILQ_ENTRY(parked) link;
-    size_t size;
-    uint8_t request[];
+    size_t size SAVED_AS(request);
+    uint8_t request[] SAVED_AS(request);
 };
 
 struct intake {
-    struct ledger *ledger; /* borrowed */
-    pthread_key_t key;     /* unlists a thread that libfuse ends */
-    pthread_mutex_t lock;  /* held to change what follows */
+    struct ledger *ledger REBUILT; /* borrowed */
+    pthread_key_t key;             /* unlists a thread that libfuse ends */
+    pthread_mutex_t lock;          /* held to change what follows */
     pthread_cond_t resumed;
-    LIST_HEAD(, reader) readers;  /* borrowed */
-    STAILQ_HEAD(, parked) parked; /* owned, oldest first */
-    _Atomic size_t n_parked;
-    _Atomic bool is_paused;
+    LIST_HEAD(, reader) readers REBUILT;            /* borrowed */
+    STAILQ_HEAD(, parked) parked SAVED_AS(request); /* owned, oldest first */
+    _Atomic size_t n_parked REBUILT;
+    _Atomic bool is_paused TRANSIENT;
 };
 
 static _Thread_local struct reader self;

@@ -20,19 +20,19 @@
 
 /* The user data of the FUSE session. */
 struct ops_context {
-    struct client *client;        /* borrowed */
-    struct fuse_session *session; /* borrowed: for notifications */
+    struct client *client;                /* borrowed */
+    struct fuse_session *session REBUILT; /* borrowed: for notifications */
     struct channel channel;
     _Atomic uint64_t n_losses_reported; /* of ops_n_losses(), by syncfs(2) */
-    bool has_inherited_loss; /* that no syncfs(2) of an earlier process has
-                                reported */
+    /* An earlier process had a loss that no syncfs(2) has reported. */
+    bool has_inherited_loss SAVED_AS(has_unreported_loss);
     /* Serve and reply to the request of upgrade_request.h, with
      * channel.context. */
     void (*upgrade)(void *context, fuse_req_t req);
-    struct ledger *ledger; /* borrowed; may be NULL */
-    struct errmsg damage;  /* why a crash has lost changes; or empty */
-    _Atomic bool
-        has_unknown_requests; /* it may have left some without a reply */
+    struct ledger *ledger REBUILT; /* borrowed; may be NULL */
+    struct errmsg damage;          /* why a crash has lost changes; or empty */
+    /* That crash may have left requests without a reply. */
+    _Atomic bool has_unknown_requests REBUILT;
 };
 
 static inline bool ops_has_damage(const struct ops_context *ops)

@@ -483,3 +483,6 @@ test('durability', files('test_durability.py'), suite: 'extended', priority: 20,
 
 test('call_order', find_program('call_order.sh'), suite: 'unit',
   args: [client_lib, meson.project_source_root() / 'client/fs'])
+
+test('handover_state', files('client/test_handover_state.py'), suite: ['unit', 'slow'],
+  args: meson.project_build_root(), depends: generated, timeout: 300)

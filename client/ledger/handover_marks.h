@@ -1,0 +1,27 @@
+/* Why a member needs no place in a handover (docs/design/handover.md).
+ *
+ * The test `handover_state` requires one of these marks after the name of each
+ * long-lived member or static variable that is not both saved and loaded. After
+ * the closing brace of a struct, a mark covers all that the struct has. */
+#pragma once
+
+#ifndef HANDOVER_MARK /* only that test defines it */
+#define HANDOVER_MARK(text)
+#endif
+
+/* Each process sets it up, or derives it from the state that it loads. */
+#define REBUILT HANDOVER_MARK("rebuilt")
+
+/* The cluster has the original, and the successor fetches that again. */
+#define CACHED HANDOVER_MARK("cached")
+
+/* It belongs to work in progress, which an upgrade finishes first, and which
+ * the successor of a crash begins again. */
+#define TRANSIENT HANDOVER_MARK("transient")
+
+/* It only tunes a heuristic or a timer, or feeds a report. */
+#define HINT HANDOVER_MARK("hint")
+
+/* It is carried in this field of proto/handover.proto, but through a helper
+ * function, so that the test cannot see that. */
+#define SAVED_AS(field) HANDOVER_MARK("." #field)
