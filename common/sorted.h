@@ -82,19 +82,19 @@
     const struct object_id *: object_id_compare)
 /* clang-format on */
 
-static inline int sorted_compare_signed(int64_t a, int64_t b)
+static inline int sorted_compare_signed(int64_t left, int64_t right)
 {
-    return (a > b) - (a < b);
+    return (left > right) - (left < right);
 }
 
-static inline int sorted_compare_unsigned(uint64_t a, uint64_t b)
+static inline int sorted_compare_unsigned(uint64_t left, uint64_t right)
 {
-    return (a > b) - (a < b);
+    return (left > right) - (left < right);
 }
 
-static inline int sorted_compare_double(double a, double b)
+static inline int sorted_compare_double(double left, double right)
 {
-    return (a > b) - (a < b);
+    return (left > right) - (left < right);
 }
 
 typedef int sorted_order(const void *left, const void *right);
