@@ -180,11 +180,24 @@ static bool is_open(void *context, uint64_t ino)
     return false;
 }
 
+/* session_config.report. Without one, the cluster would take the command for a
+ * mount of release 0.1, and refuse to move slots. */
+static Gabion__MountReport *report(void *context, uint64_t number)
+{
+    struct client *client = context;
+
+    return mount_report_update(&client->report, number, &(struct expiry){ 0 },
+                               0);
+}
+
 /* The client gets only the components through which a queue submits. */
 int light_client_begin(struct light_client *light, struct op_queue *queue)
 {
-    struct session_config config = { .host = "gabion", .is_open = is_open };
     struct client *client = calloc(1, sizeof *client);
+    struct session_config config = { .host = "gabion",
+                                     .is_open = is_open,
+                                     .report = report,
+                                     .context = client };
     int rc = client != NULL ? prepare(light) : -ENOMEM;
 
     assert(queue->client == NULL && queue->series == 0);
@@ -193,6 +206,7 @@ int light_client_begin(struct light_client *light, struct op_queue *queue)
         assert(light->meta->attach == NULL); /* one session at a time */
         client->config.whole_files_only = true;
         client->meta = config.meta = light->meta;
+        mount_report_init(&client->report, &client->config.description, 0);
         rc = inode_table_new(0, 0, &client->inodes);
     }
     return rc != 0 ? rc : session_open(&config, &client->session, NULL);

@@ -13,6 +13,8 @@
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
 
+#include "client/bulk/light_client.h"
+
 #define N_NODES 3u
 
 static struct node_world world;
@@ -118,6 +120,33 @@ START_TEST(an_evicted_session_is_refused_also_after_its_end_and_a_restart)
 }
 END_TEST
 
+/* A session whose heartbeats have no report keeps slots from moving. */
+START_TEST(a_command_is_not_taken_for_a_mount_of_the_first_release)
+{
+    struct light_client light = { .rpc = world.rpc, .map = map, .msg = &msg };
+    int64_t deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+    struct op_queue queue = { 0 };
+    bool has_heartbeat = false;
+
+    ck_assert_int_eq(light_client_begin(&light, &queue), 0);
+    while (!has_heartbeat) {
+        Gabion__ListMountsReply *list;
+
+        ck_assert_int_eq(
+            mount_list_fetch(world.rpc, map, deadline_ms, &list, &msg), 0);
+        for (size_t i = 0; i < list->n_mount; i++) {
+            if (list->mount[i]->address[0] != '\0') {
+                has_heartbeat = true;
+                ck_assert_uint_ne(list->mount[i]->report->pid, 0);
+            }
+        }
+        gabion__list_mounts_reply__free_unpacked(list, NULL);
+    }
+    ck_assert_int_eq(light_client_end(&light, &queue, 0, "test"), 0);
+    light_client_close(&light);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("meta_mounts");
@@ -127,6 +156,8 @@ int main(void)
     tcase_set_timeout(tcase, 180);
     tcase_add_test(
         tcase, an_evicted_session_is_refused_also_after_its_end_and_a_restart);
+    tcase_add_test(tcase,
+                   a_command_is_not_taken_for_a_mount_of_the_first_release);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
