@@ -1,4 +1,4 @@
-/* The byte strings of protobuf-c. */
+/* The byte strings of protobuf-c, and messages on the heap. */
 #pragma once
 
 #include <errno.h>
@@ -9,6 +9,8 @@
 #include <string.h>
 
 #include <protobuf-c/protobuf-c.h>
+
+#include "common/array.h"
 
 /* Wrap constant bytes for protobuf-c, whose type is not const although packing
  * never writes to it. Nothing is copied, so the bytes must outlive the
@@ -58,4 +60,39 @@ static inline int wire_copy(ProtobufCBinaryData *field,
     memcpy(field->data, data, size);
     field->len = size;
     return 0;
+}
+
+/* An empty message, as unpacking would allocate it. NULL when out of memory. */
+static inline void *wire_new(const ProtobufCMessageDescriptor *type)
+{
+    void *message = malloc(type->sizeof_message);
+
+    if (message != NULL) {
+        protobuf_c_message_init(type, message);
+    }
+    return message;
+}
+
+/* Append an empty message to a repeated field that only this macro allocates,
+ * as in WIRE_ADD(reply, entry, dir_entry). Returns the message, which `parent`
+ * owns, or NULL when out of memory. A wrong `type` does not compile. */
+#define WIRE_ADD(parent, field, type)                                  \
+    ((void)sizeof gabion__##type##__get_packed_size(*(parent)->field), \
+     (__typeof__(*(parent)->field))wire_add(&(parent)->field,          \
+                                            &(parent)->n_##field,      \
+                                            &gabion__##type##__descriptor))
+
+static inline void *wire_add(void *field,
+                             size_t *n,
+                             const ProtobufCMessageDescriptor *type)
+{
+    void *message =
+        array_grow(field, *n, sizeof message) == 0 ? wire_new(type) : NULL;
+    void **messages;
+
+    if (message != NULL) {
+        memcpy(&messages, field, sizeof messages);
+        messages[(*n)++] = message;
+    }
+    return message;
 }

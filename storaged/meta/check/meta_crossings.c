@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "cluster/validate/validate.h"
+#include "proto/wire.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
 /* SQLite asks whether to go on after that many of its steps. */
@@ -241,37 +242,33 @@ void meta_crossings_free(struct meta_crossings *crossings)
 
 static int add_name(Gabion__ListCrossingsReply *reply, sqlite3_stmt *row)
 {
-    Gabion__CrossingName *name = malloc(sizeof *name);
+    Gabion__CrossingName *name = WIRE_ADD(reply, name, crossing_name);
 
     if (name == NULL) {
         return -ENOMEM;
     }
-    gabion__crossing_name__init(name);
     name->ino = meta_sql_u64(row, 2);
     name->type = (uint32_t)sqlite3_column_int64(row, 3);
     name->parent = meta_sql_u64(row, 4);
     name->cookie = meta_sql_u64(row, 5);
     name->top = meta_sql_u64(row, 6);
     name->way = meta_sql_u64(row, 7);
-    reply->name[reply->n_name++] = name;
     return 0;
 }
 
 static int add_inode(Gabion__ListCrossingsReply *reply, sqlite3_stmt *row)
 {
-    Gabion__CrossingInode *inode = malloc(sizeof *inode);
+    Gabion__CrossingInode *inode = WIRE_ADD(reply, inode, crossing_inode);
 
     if (inode == NULL) {
         return -ENOMEM;
     }
-    gabion__crossing_inode__init(inode);
     inode->ino = meta_sql_u64(row, 2);
     inode->type = (uint32_t)sqlite3_column_int64(row, 3);
     inode->parent = meta_sql_u64(row, 4);
     inode->nlink = (uint32_t)sqlite3_column_int64(row, 5);
     inode->n_names = (uint32_t)sqlite3_column_int64(row, 6);
     inode->ctime_ns = sqlite3_column_int64(row, 7);
-    reply->inode[reply->n_inode++] = inode;
     return 0;
 }
 
@@ -297,10 +294,8 @@ static int fill_page(struct meta_crossings *crossings,
     size_t n = 0;
     int rc = 0;
 
-    reply->name = calloc(META_CROSSINGS_PAGE, sizeof(void *));
-    reply->inode = calloc(META_CROSSINGS_PAGE, sizeof(void *));
     reply->busy = calloc(META_CROSSINGS_PAGE, sizeof reply->busy[0]);
-    if (reply->name == NULL || reply->inode == NULL || reply->busy == NULL) {
+    if (reply->busy == NULL) {
         return -ENOMEM;
     }
     meta_sql_bind(rows, SQL_VALUES(after, META_CROSSINGS_PAGE));

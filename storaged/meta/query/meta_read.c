@@ -320,15 +320,13 @@ static int add_entry(struct meta_reader *reader,
                      const Gabion__ReadDirRequest *request,
                      Gabion__ReadDirReply *reply)
 {
-    Gabion__DirEntry *entry = malloc(sizeof *entry);
+    Gabion__DirEntry *entry = WIRE_ADD(reply, entry, dir_entry);
     struct meta_inode inode;
     int rc;
 
     if (entry == NULL) {
         return -ENOMEM;
     }
-    gabion__dir_entry__init(entry);
-    reply->entry[reply->n_entry++] = entry;
     entry->ino = meta_sql_u64(row, 1);
     entry->cookie = meta_sql_u64(row, 2);
     entry->mode = (uint32_t)sqlite3_column_int64(row, 3);
@@ -367,10 +365,6 @@ static int fill_dir(struct meta_reader *reader,
     if (rc != 0 || request->after > INT64_MAX || inode.size == 0) {
         reply->end = true;
         return rc;
-    }
-    reply->entry = calloc(request->limit, sizeof(Gabion__DirEntry *));
-    if (reply->entry == NULL) {
-        return -ENOMEM;
     }
     /* One extra row shows whether this is the end. */
     rows = meta_reader_statement(
@@ -485,7 +479,7 @@ static int add_extent(struct meta_reader *reader,
                       struct meta_object_tally *objects,
                       Gabion__GetLayoutReply *reply)
 {
-    Gabion__Extent *extent = malloc(sizeof *extent);
+    Gabion__Extent *extent = WIRE_ADD(reply, extent, extent);
     struct object_id id;
     size_t index;
     int rc;
@@ -493,8 +487,6 @@ static int add_extent(struct meta_reader *reader,
     if (extent == NULL) {
         return -ENOMEM;
     }
-    gabion__extent__init(extent);
-    reply->extent[reply->n_extent++] = extent;
     extent->offset = meta_sql_u64(row, 0);
     extent->length = meta_sql_u64(row, 1);
     id.session = meta_sql_u64(row, 2);
@@ -548,21 +540,12 @@ static int add_objects(struct meta_reader *reader,
 {
     int rc = 0;
 
-    if (objects->n == 0) {
-        return 0;
-    }
-    reply->object = calloc(objects->n, sizeof(Gabion__ObjectInfo *));
-    if (reply->object == NULL) {
-        return -ENOMEM;
-    }
     for (size_t i = 0; rc == 0 && i < objects->n; i++) {
-        Gabion__ObjectInfo *info = malloc(sizeof *info);
+        Gabion__ObjectInfo *info = WIRE_ADD(reply, object, object_info);
 
         if (info == NULL) {
             return -ENOMEM;
         }
-        gabion__object_info__init(info);
-        reply->object[reply->n_object++] = info;
         rc = read_object(reader, &objects->changes[i].id, info);
     }
     return rc;
@@ -659,10 +642,6 @@ static int add_extents(struct meta_reader *reader,
     struct meta_cut cut;
     int rc = meta_read_cut(reader, request->ino, 0, &cut);
 
-    reply->extent = calloc(request->limit, sizeof(Gabion__Extent *));
-    if (reply->extent == NULL) {
-        return -ENOMEM;
-    }
     reply->end = true;
     if (rc == -ENOENT) {
         return add_range(reader, &page, 0, INT64_MAX);

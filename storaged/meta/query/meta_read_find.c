@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "cluster/validate/validate.h"
-#include "common/array.h"
 #include "common/sorted.h"
 #include "proto/wire.h"
 #include "storaged/meta/query/meta_read_internal.h"
@@ -185,13 +184,10 @@ static int take_extent(struct meta_reader *reader,
     if (place < 0) {
         return 0;
     }
-    extent = malloc(sizeof *extent);
-    if (extent == NULL || ARRAY_GROW(&reply->extent, reply->n_extent) != 0) {
-        free(extent);
+    extent = WIRE_ADD(reply, extent, found_extent);
+    if (extent == NULL) {
         return -ENOMEM;
     }
-    gabion__found_extent__init(extent);
-    reply->extent[reply->n_extent++] = extent;
     extent->ino = meta_sql_u64(row, 0);
     extent->offset = reply->offset;
     extent->length = meta_sql_u64(row, 2);
@@ -244,17 +240,13 @@ static int take_name(sqlite3_stmt *row,
     if (SEARCH(request->ino, request->n_ino, by_u64, ino) == NULL) {
         return 0;
     }
-    found = malloc(sizeof *found);
-    if (found == NULL || ARRAY_GROW(&reply->found, reply->n_found) != 0) {
-        free(found);
+    found = WIRE_ADD(reply, found, found_name);
+    if (found == NULL) {
         return -ENOMEM;
     }
-    gabion__found_name__init(found);
-    reply->found[reply->n_found++] = found;
     found->ino = ino;
     found->parent = meta_sql_u64(row, 0);
-    return wire_copy(&found->name, sqlite3_column_blob(row, 1),
-                     (size_t)sqlite3_column_bytes(row, 1));
+    return meta_reader_copy_bytes(&found->name, row, 1);
 }
 
 /* Look through a stretch. Errors: -ENOENT it was the last one */

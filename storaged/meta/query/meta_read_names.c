@@ -11,6 +11,7 @@
 
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate.h"
+#include "proto/wire.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 /* Entries of each directory of a subtree. */
@@ -27,12 +28,10 @@ static int add_changed(void *context, const char *name)
     if (reply->n_changed == DIR_CHANGES_MAX) {
         return -ERANGE;
     }
-    entry = malloc(sizeof *entry);
+    entry = WIRE_ADD(reply, changed, dir_entry);
     if (entry == NULL) {
         return -ENOMEM;
     }
-    gabion__dir_entry__init(entry);
-    reply->changed[reply->n_changed++] = entry;
     entry->name =
         (ProtobufCBinaryData){ strlen(name), (uint8_t *)strdup(name) };
     return entry->name.data != NULL ? 0 : -ENOMEM;
@@ -93,14 +92,9 @@ static int add_changes(struct meta_reader *reader,
                        const Gabion__ReadDirRequest *request,
                        Gabion__ReadDirReply *reply)
 {
-    int rc;
+    int rc = name_log_read(&reader->db->names, request->ino, request->since,
+                           add_changed, reply);
 
-    reply->changed = calloc(DIR_CHANGES_MAX, sizeof(Gabion__DirEntry *));
-    if (reply->changed == NULL) {
-        return -ENOMEM;
-    }
-    rc = name_log_read(&reader->db->names, request->ino, request->since,
-                       add_changed, reply);
     if (rc == 0 && reply->n_changed > 0) {
         rc = meta_reader_run(reader, resolve_all, NULL, request, reply);
     }

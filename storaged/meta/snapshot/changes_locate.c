@@ -2,8 +2,8 @@
  * rows of `link` for the others (storaged/meta/usage/rows/parents.h). */
 #include <stdlib.h>
 
-#include "common/array.h"
 #include "common/sorted.h"
+#include "proto/wire.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/snapshot/changes.h"
 #include "storaged/meta/snapshot/changes_sql.h"
@@ -34,17 +34,13 @@ static int add_location(Gabion__LocateReply *reply,
                         uint64_t parent,
                         sqlite3_stmt *row)
 {
-    Gabion__Location *location = malloc(sizeof *location);
+    Gabion__Location *location = WIRE_ADD(reply, location, location);
 
-    if (location == NULL ||
-        ARRAY_GROW(&reply->location, reply->n_location) != 0) {
-        free(location);
+    if (location == NULL) {
         return -ENOMEM;
     }
-    gabion__location__init(location);
     location->ino = ino;
     location->parent = parent;
-    reply->location[reply->n_location++] = location;
     return row != NULL ? meta_reader_copy_bytes(&location->name, row, 2) : 0;
 }
 

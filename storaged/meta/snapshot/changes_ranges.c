@@ -4,6 +4,7 @@
 #include <sys/param.h>
 
 #include "common/array.h"
+#include "proto/wire.h"
 #include "storaged/meta/query/meta_read_cut.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/snapshot/changes.h"
@@ -96,14 +97,12 @@ static int add_range(Gabion__ChangedRangesReply *reply, struct span span)
 
     if (range == NULL || range->offset + range->length != span.start ||
         range->is_hole != span.is_hole) {
-        if (ARRAY_GROW(&reply->range, reply->n_range) != 0 ||
-            (range = malloc(sizeof *range)) == NULL) {
+        range = WIRE_ADD(reply, range, changed_range);
+        if (range == NULL) {
             return -ENOMEM;
         }
-        gabion__changed_range__init(range);
         range->offset = span.start;
         range->is_hole = span.is_hole;
-        reply->range[reply->n_range++] = range;
     }
     range->length = span.end - range->offset;
     return 0;

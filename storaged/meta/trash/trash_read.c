@@ -5,8 +5,8 @@
 
 #include "cluster/meta/name_order.h"
 #include "cluster/meta/trash_key.h"
-#include "common/array.h"
 #include "common/feature.h"
+#include "proto/wire.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
@@ -57,18 +57,14 @@ static int add_entry(struct meta_reader *reader,
                      Gabion__ReadTrashReply *reply,
                      sqlite3_stmt *row)
 {
-    Gabion__TrashEntry *entry = ARRAY_GROW(&reply->entry, reply->n_entry) == 0
-                                    ? malloc(sizeof *entry)
-                                    : NULL;
+    Gabion__TrashEntry *entry = WIRE_ADD(reply, entry, trash_entry);
     struct meta_inode inode;
     int rc;
 
     if (entry == NULL) {
         return -ENOMEM;
     }
-    reply->entry[reply->n_entry++] = entry;
     meta_inode_from_row(row, FIRST_INODE_COLUMN, &inode);
-    gabion__trash_entry__init(entry);
     entry->ino = inode.ino;
     entry->removed_ns = sqlite3_column_int64(row, 2);
     entry->since_ms = sqlite3_column_int64(row, 3);
@@ -86,17 +82,13 @@ static int add_entry(struct meta_reader *reader,
 
 static int add_rule(Gabion__ReadTrashReply *reply, sqlite3_stmt *row)
 {
-    Gabion__TrashRule *rule = ARRAY_GROW(&reply->rule, reply->n_rule) == 0
-                                  ? malloc(sizeof *rule)
-                                  : NULL;
+    Gabion__TrashRule *rule = WIRE_ADD(reply, rule, trash_rule);
     ProtobufCBinaryData key = { 0, NULL };
     int rc;
 
     if (rule == NULL) {
         return -ENOMEM;
     }
-    reply->rule[reply->n_rule++] = rule;
-    gabion__trash_rule__init(rule);
     rule->ino = meta_sql_u64(row, 0);
     rule->is_set = sqlite3_column_int(row, 1) != 0;
     rule->keep_s = (uint32_t)sqlite3_column_int64(row, 2);
@@ -168,15 +160,11 @@ static int list_moves(struct meta_reader *reader,
                        SQL_VALUES(ino), &rows);
 
     SQL_FOR_ROWS (rows, &rc) {
-        Gabion__TrashMove *move = ARRAY_GROW(&reply->move, reply->n_move) == 0
-                                      ? malloc(sizeof *move)
-                                      : NULL;
+        Gabion__TrashMove *move = WIRE_ADD(reply, move, trash_move);
 
         if (move == NULL) {
             return -ENOMEM;
         }
-        reply->move[reply->n_move++] = move;
-        gabion__trash_move__init(move);
         move->ino = ino;
         move->parent = meta_sql_u64(rows, 0);
         move->moved_ns = sqlite3_column_int64(rows, 1);

@@ -4,8 +4,8 @@
 #include <stdlib.h>
 
 #include "cluster/usage/usage_client.h"
-#include "common/array.h"
 #include "common/mix64.h"
+#include "proto/wire.h"
 #include "storaged/meta/shard/shard.h"
 #include "storaged/meta/usage/rows/usage_shares.h"
 
@@ -65,21 +65,6 @@ int usage_read_position(struct usage_view *view,
     return 0;
 }
 
-void *usage_append(void *array,
-                   size_t *n,
-                   const ProtobufCMessageDescriptor *type)
-{
-    void ***messages = array;
-    void *message =
-        ARRAY_GROW(messages, *n) == 0 ? malloc(type->sizeof_message) : NULL;
-
-    if (message != NULL) {
-        protobuf_c_message_init(type, message);
-        (*messages)[(*n)++] = message;
-    }
-    return message;
-}
-
 /* The rows of a frozen slot are still complete. */
 static int check_slot(const struct usage_view *view, uint64_t ino)
 {
@@ -94,8 +79,7 @@ static int check_slot(const struct usage_view *view, uint64_t ino)
 
 static int add_owner(Gabion__DirectoryUsage *usage, sqlite3_stmt *row)
 {
-    Gabion__OwnerUsage *owner = usage_append(&usage->owner, &usage->n_owner,
-                                             &gabion__owner_usage__descriptor);
+    Gabion__OwnerUsage *owner = WIRE_ADD(usage, owner, owner_usage);
 
     if (owner == NULL) {
         return -ENOMEM;
@@ -112,9 +96,7 @@ static int add_total(struct usage_view *view,
                      bool by_owner,
                      Gabion__UsageReply *reply)
 {
-    Gabion__DirectoryUsage *usage =
-        usage_append(&reply->directory, &reply->n_directory,
-                     &gabion__directory_usage__descriptor);
+    Gabion__DirectoryUsage *usage = WIRE_ADD(reply, directory, directory_usage);
     sqlite3_stmt *rows = NULL;
     int rc = usage != NULL ? check_slot(view, ino) : -ENOMEM;
 
@@ -134,8 +116,7 @@ static int add_total(struct usage_view *view,
 
 static int add_child(Gabion__UsageReply *reply, sqlite3_stmt *entry)
 {
-    Gabion__DirectoryUsage *child = usage_append(
-        &reply->child, &reply->n_child, &gabion__directory_usage__descriptor);
+    Gabion__DirectoryUsage *child = WIRE_ADD(reply, child, directory_usage);
 
     if (child == NULL) {
         return -ENOMEM;
@@ -327,8 +308,7 @@ int usage_read_quotas(struct usage_view *view, void *argument)
         usage_sql_bind(&view->sql, USAGE_QUOTA_ALL, USAGE_VALUES(0), &rows);
 
     SQL_FOR_ROWS (rows, &rc) {
-        Gabion__Quota *quota = usage_append(&reply->quota, &reply->n_quota,
-                                            &gabion__quota__descriptor);
+        Gabion__Quota *quota = WIRE_ADD(reply, quota, quota);
 
         if (quota == NULL) {
             return -ENOMEM;

@@ -36,12 +36,6 @@ struct usage_position {
 MUST_CHECK int usage_read_position(struct usage_view *view,
                                    struct usage_position *ret_position);
 
-/* Append a new message of this type to a repeated field, whose array only this
- * function allocates. Returns NULL when out of memory. */
-void *usage_append(void *array,
-                   size_t *n,
-                   const ProtobufCMessageDescriptor *type);
-
 /* The argument of the queries below, which fill in an empty reply on the heap.
  * Errors: -EINVAL; -ERR_SLOT_MOVED the shard does not have an inode's slot */
 struct usage_exchange {

@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "proto/services.pb-c.h"
+#include "proto/wire.h"
 #include "storaged/access/access.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/usage/name_pass.h"
@@ -84,15 +85,12 @@ static int serve_read(const struct usage_service *service,
                       struct rpc_request *rpc,
                       usage_query *query)
 {
-    const ProtobufCMessageDescriptor *type =
-        rpc_request_method(rpc)->reply_type;
-    ProtobufCMessage *reply = malloc(type->sizeof_message);
+    ProtobufCMessage *reply = wire_new(rpc_request_method(rpc)->reply_type);
     int rc;
 
     if (reply == NULL) {
         return -ENOMEM;
     }
-    protobuf_c_message_init(type, reply);
     rc = usage_read_shard(service->job.shard, query,
                           &(struct usage_exchange){ message_of(rpc), reply });
     if (rc == 0) {
