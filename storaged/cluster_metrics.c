@@ -1,5 +1,6 @@
 #include "storaged/cluster_metrics.h"
 
+#include "cluster/map/id_list.h"
 #include "common/clock.h"
 #include "common/metrics.h"
 
@@ -40,16 +41,6 @@ static void write_result(const struct cluster_metrics *metrics, FILE *page)
                  "Zones that may still fail", metrics->hosts.n_losable_zones);
 }
 
-static bool has_replica(const struct cluster_shard *shard, uint32_t node)
-{
-    for (size_t i = 0; i < shard->n_replicas; i++) {
-        if (shard->replicas[i] == node) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void cluster_metrics_write(struct cluster_metrics *metrics,
                            const struct node_report *sources,
                            uint32_t node,
@@ -57,7 +48,8 @@ void cluster_metrics_write(struct cluster_metrics *metrics,
 {
     struct cluster_map *map = map_tracker_get(sources->maps);
 
-    if (has_replica(&map->shards[0], node)) {
+    if (id_list_has32(map->shards[0].replicas, map->shards[0].n_replicas,
+                      node)) {
         if (clock_mono_ms() >= metrics->valid_until_ms) {
             refresh(metrics, sources->rpc, map);
         }

@@ -16,6 +16,7 @@
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc/rpc_prepare.h"
 #include "common/thread/job_local.h"
+#include "common/thread/lock_guard.h"
 #include "proto/stubs.pb-c.h"
 
 /* Reads up to this size use the control channel. */
@@ -86,15 +87,10 @@ static struct block_client *client_of(struct block_io *io)
 static struct block_node *find_node(struct block_client *client, uint32_t id)
 {
     const struct cluster_node *node;
-    struct block_node *found = NULL;
 
-    (void)pthread_mutex_lock(&client->lock);
+    LOCK_GUARD(&client->lock);
     node = cluster_map_node(client->map, id);
-    if (node != NULL) {
-        found = client->nodes[node - client->map->nodes];
-    }
-    (void)pthread_mutex_unlock(&client->lock);
-    return found;
+    return node != NULL ? client->nodes[node - client->map->nodes] : NULL;
 }
 
 static bool is_silent(const struct block_node *node)
@@ -631,12 +627,8 @@ static int set_map_locked(struct block_client *client, struct cluster_map *map)
 
 int block_client_set_map(struct block_client *client, struct cluster_map *map)
 {
-    int rc;
-
-    (void)pthread_mutex_lock(&client->lock);
-    rc = set_map_locked(client, map);
-    (void)pthread_mutex_unlock(&client->lock);
-    return rc;
+    LOCK_GUARD(&client->lock);
+    return set_map_locked(client, map);
 }
 
 int block_client_new(struct rpc_client *rpc,

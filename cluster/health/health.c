@@ -6,6 +6,7 @@
 #include "cluster/health/link_status.h"
 #include "cluster/health/repair_status.h"
 #include "cluster/health/space_status.h"
+#include "cluster/map/id_list.h"
 
 /* The result for one of the things that files need. */
 struct assessment {
@@ -14,16 +15,6 @@ struct assessment {
 };
 
 /* ----------------------------------------------------------------- metadata */
-
-static bool is_member(const struct replica_status *leader, uint64_t id)
-{
-    for (size_t i = 0; i < leader->n_members; i++) {
-        if (leader->members[i] == id) {
-            return true;
-        }
-    }
-    return false;
-}
 
 /* A replica that is not yet a member of the Raft group does not count as up. */
 static void exclude_non_members(struct shard_status *shard,
@@ -36,7 +27,9 @@ static void exclude_non_members(struct shard_status *shard,
     for (size_t i = 0; i < shard->n_replicas; i++) {
         struct replica_status *replica = &shard->replicas[i];
 
-        if (replica->up && !is_member(shard->leader, place->replica_ids[i])) {
+        if (replica->up &&
+            !id_list_has64(shard->leader->members, shard->leader->n_members,
+                           place->replica_ids[i])) {
             replica->up = false;
             errmsg_set(&replica->failure, "joining the Raft group");
         }
@@ -126,12 +119,9 @@ static void assess_shard(const struct cluster_status *status,
 static bool has_verified(const struct replica_status *leader,
                          const struct node_status *node)
 {
-    bool has = leader == NULL || !leader->reply->verifies;
-
-    for (size_t i = 0; !has && i < leader->reply->n_verified; i++) {
-        has = leader->reply->verified[i] == node->instance;
-    }
-    return has;
+    return leader == NULL || !leader->reply->verifies ||
+           id_list_has64(leader->reply->verified, leader->reply->n_verified,
+                         node->instance);
 }
 
 static void find_unverified(struct cluster_status *status)

@@ -5,6 +5,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/map/id_list.h"
+
 const char *cluster_aliases_find(const struct cluster_map *map, uint64_t id)
 {
     for (size_t i = 0; i < map->n_aliases; i++) {
@@ -57,10 +59,8 @@ int cluster_aliases_change(Gabion__ClusterMap *message,
     for (size_t i = 0; i < message->n_client; i++) {
         is_wanted &= message->client[i]->id != alias->id;
     }
-    for (size_t i = 0; i < message->n_forgotten; i++) {
-        is_wanted &= message->forgotten[i] != alias->id;
-    }
-    if (!is_wanted) {
+    if (!is_wanted ||
+        id_list_has64(message->forgotten, message->n_forgotten, alias->id)) {
         return 0;
     }
     return message->n_alias < CLUSTER_ALIASES_MAX

@@ -12,9 +12,11 @@
 #include "cluster/map/cluster_settings.h"
 #include "cluster/map/cluster_slots.h"
 #include "cluster/map/failure_domain.h"
+#include "cluster/map/id_list.h"
 #include "cluster/validate/validate.h"
 #include "common/mix64.h"
 #include "common/sorted.h"
+#include "proto/wire.h"
 
 DEFINE_ORDER(by_node_id, struct cluster_node, node, node->id);
 
@@ -264,17 +266,6 @@ int cluster_map_decode(const Gabion__ClusterMap *message,
 
 /* ------------------------------------------------------------------ encode */
 
-/* A message from the heap, as unpacking would make it. */
-static void *new_message(const ProtobufCMessageDescriptor *type)
-{
-    void *message = malloc(type->sizeof_message);
-
-    if (message != NULL) {
-        protobuf_c_message_init(type, message);
-    }
-    return message;
-}
-
 static void *duplicate(const void *data, size_t size)
 {
     void *copy = malloc(size);
@@ -308,7 +299,7 @@ static int encode_nodes(const struct cluster_map *map,
         return -ENOMEM;
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
-        Gabion__Node *node = new_message(&gabion__node__descriptor);
+        Gabion__Node *node = wire_new(&gabion__node__descriptor);
         char *address = strdup(map->nodes[i].address);
 
         if (node == NULL || address == NULL) {
@@ -339,7 +330,7 @@ static int encode_nodes(const struct cluster_map *map,
 static Gabion__Confines *encode_confines(
     const struct cluster_restrictions *confines)
 {
-    Gabion__Confines *message = new_message(&gabion__confines__descriptor);
+    Gabion__Confines *message = wire_new(&gabion__confines__descriptor);
     char *path = strdup(confines->path);
 
     if (message == NULL || path == NULL) {
@@ -359,7 +350,7 @@ static Gabion__Confines *encode_confines(
 static int encode_s3_user(const struct cluster_s3_user *user,
                           Gabion__Client *client)
 {
-    client->s3 = new_message(&gabion__s3_user__descriptor);
+    client->s3 = wire_new(&gabion__s3_user__descriptor);
     if (client->s3 == NULL) {
         return -ENOMEM;
     }
@@ -367,15 +358,12 @@ static int encode_s3_user(const struct cluster_s3_user *user,
     client->s3->gid = user->gid;
     client->s3->owns_client = user->owns_client;
     if (user->import.id[0] != '\0') {
-        ProtobufCBinaryData *sealed = &client->s3->sealed_secret;
-
         client->s3->imported_key = strdup(user->import.id);
-        sealed->data = malloc(sizeof user->import.sealed);
-        if (client->s3->imported_key == NULL || sealed->data == NULL) {
+        if (client->s3->imported_key == NULL ||
+            wire_copy(&client->s3->sealed_secret, user->import.sealed,
+                      sizeof user->import.sealed) != 0) {
             return -ENOMEM;
         }
-        sealed->len = sizeof user->import.sealed;
-        memcpy(sealed->data, user->import.sealed, sealed->len);
     }
     client->s3->access_key = strdup(user->access_key);
     return client->s3->access_key != NULL ? 0 : -ENOMEM;
@@ -384,7 +372,7 @@ static int encode_s3_user(const struct cluster_s3_user *user,
 static int encode_client(const struct cluster_client_entry *client,
                          Gabion__ClusterMap *message)
 {
-    Gabion__Client *added = new_message(&gabion__client__descriptor);
+    Gabion__Client *added = wire_new(&gabion__client__descriptor);
 
     if (added == NULL) {
         return -ENOMEM;
@@ -397,7 +385,7 @@ static int encode_client(const struct cluster_client_entry *client,
         return -ENOMEM;
     }
     if (client->limits.ops != 0 || client->limits.bytes != 0) {
-        added->limits = new_message(&gabion__client_limits__descriptor);
+        added->limits = wire_new(&gabion__client_limits__descriptor);
         if (added->limits == NULL) {
             return -ENOMEM;
         }
@@ -452,7 +440,7 @@ static int encode_initial_replicas(const struct cluster_shard *shard,
 static int encode_shard(const struct cluster_shard *shard,
                         Gabion__ClusterMap *message)
 {
-    Gabion__Shard *added = new_message(&gabion__shard__descriptor);
+    Gabion__Shard *added = wire_new(&gabion__shard__descriptor);
     size_t n = shard->n_replicas;
 
     if (added == NULL) {
@@ -539,7 +527,7 @@ static int encode_placement(const struct cluster_map *map,
 
 Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
 {
-    Gabion__ClusterMap *message = new_message(&gabion__cluster_map__descriptor);
+    Gabion__ClusterMap *message = wire_new(&gabion__cluster_map__descriptor);
 
     if (message == NULL) {
         return NULL;
@@ -553,7 +541,7 @@ Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)
     message->former_homes = map->n_assigned_before;
     message->min_replicas = map->n_replicas_min;
     cluster_settings_encode(map, message);
-    message->policy = new_message(&gabion__policy__descriptor);
+    message->policy = wire_new(&gabion__policy__descriptor);
     if (message->policy == NULL || encode_nodes(map, message) != 0 ||
         encode_clients(map, message) != 0 || encode_shards(map, message) != 0 ||
         cluster_keys_encode(map, message) != 0 ||
@@ -694,12 +682,7 @@ uint64_t cluster_shard_replica_on(const struct cluster_shard *shard,
 
 bool cluster_map_is_evicted(const struct cluster_map *map, uint64_t session)
 {
-    for (size_t i = 0; i < map->n_evicted; i++) {
-        if (map->evicted[i] == session) {
-            return true;
-        }
-    }
-    return false;
+    return id_list_has64(map->evicted, map->n_evicted, session);
 }
 
 uint32_t cluster_map_newest_key(const struct cluster_map *map)

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/map/id_list.h"
 #include "cluster/meta/session_number.h"
 
 #define ID_PREFIX_SHIFT       48
@@ -28,12 +29,8 @@ bool cluster_reuse_is_removed(const struct cluster_map *map, uint64_t id)
     if (client != NULL) {
         return client->is_removed;
     }
-    for (size_t i = 0; i < map->n_forgotten; i++) {
-        if (map->forgotten[i] == id) {
-            return true;
-        }
-    }
-    return id_floor(map) != 0 && id <= id_floor(map);
+    return id_list_has64(map->forgotten, map->n_forgotten, id) ||
+           (id_floor(map) != 0 && id <= id_floor(map));
 }
 
 uint64_t cluster_reuse_id_prefix(const struct cluster_map *map)

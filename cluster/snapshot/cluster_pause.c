@@ -5,6 +5,7 @@
 #include <time.h>
 
 #include "cluster/calls/leader_call.h"
+#include "cluster/map/id_list.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -70,12 +71,8 @@ int cluster_pause_end(struct cluster_pause *pause)
 
 static void add_late(struct cluster_pause *pause, uint64_t session)
 {
-    for (size_t i = 0; i < pause->n_late; i++) {
-        if (pause->late[i] == session) {
-            return;
-        }
-    }
-    if (pause->n_late < CLUSTER_PAUSE_LATE_MAX) {
+    if (!id_list_has64(pause->late, pause->n_late, session) &&
+        pause->n_late < CLUSTER_PAUSE_LATE_MAX) {
         pause->late[pause->n_late++] = session;
     }
 }
@@ -132,12 +129,7 @@ static bool is_committed(const struct shard_calls *calls,
         return false; /* the caller finds that shards have been added */
     }
     reply = reply_of(calls, txn->coordinator);
-    for (size_t i = 0; i < reply->n_committed; i++) {
-        if (reply->committed[i] == txn->number) {
-            return true;
-        }
-    }
-    return false;
+    return id_list_has64(reply->committed, reply->n_committed, txn->number);
 }
 
 /* Choose the shards to poll again, and return whether there are any. */

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 #include <time.h>
 
+#include "cluster/map/id_list.h"
 #include "cluster/validate/validate.h"
 
 #define HOUR_MS  INT64_C(3600000)
@@ -57,12 +58,8 @@ int snapshot_check_name(const char *what, const char *name, struct errmsg *msg)
 
 bool snapshot_covers(const Gabion__Snapshot *snapshot, uint32_t realm)
 {
-    bool covers = snapshot->n_realm == 0;
-
-    for (size_t i = 0; i < snapshot->n_realm && !covers; i++) {
-        covers = snapshot->realm[i] == realm;
-    }
-    return covers;
+    return snapshot->n_realm == 0 ||
+           id_list_has32(snapshot->realm, snapshot->n_realm, realm);
 }
 
 int snapshot_check_limits(const Gabion__ListSnapshotsReply *list,

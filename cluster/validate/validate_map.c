@@ -6,6 +6,7 @@
 #include "cluster/map/cluster_keys.h"
 #include "cluster/map/cluster_map.h"
 #include "cluster/map/cluster_reuse.h"
+#include "cluster/map/id_list.h"
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate_internal.h"
 #include "common/object/placement.h"
@@ -154,12 +155,10 @@ static int validate_replicas(const Gabion__Shard *shard,
                 msg, "shard %" PRIu32 " has a replica on unknown node %" PRIu32,
                 shard->id, shard->replica[i]);
         }
-        for (size_t j = 0; j < i; j++) {
-            if (shard->replica[j] == shard->replica[i]) {
-                return INVALID(
-                    msg, "shard %" PRIu32 " has two replicas on node %" PRIu32,
-                    shard->id, shard->replica[i]);
-            }
+        if (id_list_has32(shard->replica, i, shard->replica[i])) {
+            return INVALID(
+                msg, "shard %" PRIu32 " has two replicas on node %" PRIu32,
+                shard->id, shard->replica[i]);
         }
     }
     return 0;
@@ -174,12 +173,8 @@ static int validate_replica_ids(const Gabion__Shard *shard, struct errmsg *msg)
                        shard->id);
     }
     for (size_t i = 0; i < shard->n_replica_id; i++) {
-        bool is_good = shard->replica_id[i] != 0;
-
-        for (size_t j = 0; j < i; j++) {
-            is_good = is_good && shard->replica_id[j] != shard->replica_id[i];
-        }
-        if (!is_good) {
+        if (shard->replica_id[i] == 0 ||
+            id_list_has64(shard->replica_id, i, shard->replica_id[i])) {
             return INVALID(
                 msg, "shard %" PRIu32 " has a missing or duplicate replica id",
                 shard->id);
@@ -337,13 +332,12 @@ static int validate_placement(const Gabion__ClusterMap *map,
                            "the placement table lists unknown node %" PRIu32,
                            map->placement[i]);
         }
-        for (size_t j = first; j < i; j++) {
-            if (map->placement[j] == map->placement[i]) {
-                return INVALID(msg,
-                               "the placement table lists node %" PRIu32
-                               " twice in a partition",
-                               map->placement[i]);
-            }
+        if (id_list_has32(map->placement + first, i - first,
+                          map->placement[i])) {
+            return INVALID(msg,
+                           "the placement table lists node %" PRIu32
+                           " twice in a partition",
+                           map->placement[i]);
         }
     }
     return 0;

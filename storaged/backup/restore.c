@@ -275,12 +275,9 @@ static int read_map(struct meta_db *db, Gabion__ClusterMap **ret_map)
 
 static const char *address_of(const Gabion__ClusterMap *map, uint32_t node)
 {
-    for (size_t i = 0; i < map->n_node; i++) {
-        if (map->node[i]->id == node) {
-            return map->node[i]->address;
-        }
-    }
-    return "";
+    const Gabion__Node *found = map_edit_find_node(map, node);
+
+    return found != NULL ? found->address : "";
 }
 
 /* If the saved map is missing, other nodes may hold the map of an earlier

@@ -15,6 +15,7 @@
 #include "common/feature.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/join/formation_file.h"
@@ -692,12 +693,8 @@ void formation_stop(struct formation *formation)
 
 enum formation_state formation_state(struct formation *formation)
 {
-    enum formation_state state;
-
-    (void)pthread_mutex_lock(&formation->lock);
-    state = formation->state;
-    (void)pthread_mutex_unlock(&formation->lock);
-    return state;
+    LOCK_GUARD(&formation->lock);
+    return formation->state;
 }
 
 const struct formation_list *formation_get_list(struct formation *formation)

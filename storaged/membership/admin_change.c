@@ -7,9 +7,11 @@
 #include <sys/param.h>
 
 #include "cluster/map/cluster_settings.h"
+#include "cluster/map/id_list.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
 #include "storaged/membership/identity_change.h"
+#include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/membership/slot_change.h"
 
@@ -103,19 +105,15 @@ static int set_maintenance(Gabion__ClusterMap *map,
         return -EINVAL;
     }
     for (size_t i = 0; i < change->n_node; i++) {
-        size_t j = 0;
+        Gabion__Node *node = map_edit_find_node(map, change->node[i]);
 
-        while (j < map->n_node && map->node[j]->id != change->node[i]) {
-            j++;
-        }
-        if (j == map->n_node) {
+        if (node == NULL) {
             errmsg_set(msg, "the cluster has no node %" PRIu32,
                        change->node[i]);
             return -ENOENT;
         }
-        if (!map->node[j]->dead &&
-            map->node[j]->maintenance_until_ms != until_ms) {
-            map->node[j]->maintenance_until_ms = until_ms;
+        if (!node->dead && node->maintenance_until_ms != until_ms) {
+            node->maintenance_until_ms = until_ms;
             rc = 0;
         }
     }
@@ -145,10 +143,8 @@ int admin_change_end_maintenance(Gabion__ClusterMap *map, uint64_t now_ms)
  * for CLUSTER_EVICTED_MAX. Returns false if the session is listed already. */
 static bool add_evicted(Gabion__ClusterMap *map, uint64_t session)
 {
-    for (size_t i = 0; i < map->n_evicted; i++) {
-        if (map->evicted[i] == session) {
-            return false;
-        }
+    if (id_list_has64(map->evicted, map->n_evicted, session)) {
+        return false;
     }
     if (map->n_evicted == CLUSTER_EVICTED_MAX) {
         memmove(map->evicted, map->evicted + 1,

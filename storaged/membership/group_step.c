@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <stddef.h>
 
+#include "cluster/map/id_list.h"
 #include "storaged/raft/log/raft_members.h"
 
 /* --------------------------------------------------------------- predicates */
@@ -10,12 +11,7 @@
 /* Whether the map lists the replica. */
 static bool is_listed(const struct cluster_shard *shard, uint64_t id)
 {
-    for (size_t i = 0; i < shard->n_replicas; i++) {
-        if (shard->replica_ids[i] == id) {
-            return true;
-        }
-    }
-    return false;
+    return id_list_has64(shard->replica_ids, shard->n_replicas, id);
 }
 
 /* Whether the map lists another replica on this one's node. */

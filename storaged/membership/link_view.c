@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "cluster/map/id_list.h"
 #include "common/clock.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/thread/worker.h"
@@ -81,12 +82,7 @@ size_t link_view_list(struct link_view *view,
 
 bool link_view_has(const struct bad_links *links, uint32_t node)
 {
-    for (size_t i = 0; i < links->n; i++) {
-        if (links->nodes[i] == node) {
-            return true;
-        }
-    }
-    return false;
+    return id_list_has32(links->nodes, links->n, node);
 }
 
 unsigned link_view_handicap(const struct bad_links *links,

@@ -23,7 +23,7 @@ int map_edit_new_id(uint64_t *ret_id)
     return 0;
 }
 
-static Gabion__Node *find_node(const Gabion__ClusterMap *map, uint32_t id)
+Gabion__Node *map_edit_find_node(const Gabion__ClusterMap *map, uint32_t id)
 {
     for (size_t i = 0; i < map->n_node; i++) {
         if (map->node[i]->id == id) {
@@ -55,7 +55,7 @@ int map_edit_announce(Gabion__ClusterMap *map,
                       uint64_t incarnation,
                       const char *address)
 {
-    Gabion__Node *found = find_node(map, node);
+    Gabion__Node *found = map_edit_find_node(map, node);
     bool is_new;
     char *copy;
     int rc = 0;
@@ -91,7 +91,7 @@ int map_edit_admit_join(Gabion__ClusterMap *map,
                         uint64_t made_ms,
                         uint64_t join)
 {
-    Gabion__Node *found = find_node(map, node);
+    Gabion__Node *found = map_edit_find_node(map, node);
 
     if (found == NULL) {
         return -ENOENT;
@@ -108,7 +108,7 @@ int map_edit_admit_join(Gabion__ClusterMap *map,
 
 int map_edit_declare_dead(Gabion__ClusterMap *map, uint32_t node)
 {
-    Gabion__Node *found = find_node(map, node);
+    Gabion__Node *found = map_edit_find_node(map, node);
 
     if (found == NULL || found->dead) {
         return found == NULL ? -ENOENT : -EALREADY;
@@ -120,7 +120,7 @@ int map_edit_declare_dead(Gabion__ClusterMap *map, uint32_t node)
 
 int map_edit_drain(Gabion__ClusterMap *map, uint32_t node, bool drains)
 {
-    Gabion__Node *found = find_node(map, node);
+    Gabion__Node *found = map_edit_find_node(map, node);
 
     if (found == NULL || found->draining == drains) {
         return found == NULL ? -ENOENT : -EALREADY;
@@ -135,7 +135,7 @@ int map_edit_set_weight(Gabion__ClusterMap *map,
                         uint32_t weight,
                         Gabion__WeightSource source)
 {
-    Gabion__Node *found = find_node(map, node);
+    Gabion__Node *found = map_edit_find_node(map, node);
 
     if (found == NULL) {
         return -ENOENT;
@@ -160,7 +160,7 @@ int map_edit_set_zone(Gabion__ClusterMap *map,
                       uint32_t zone,
                       const char *name)
 {
-    const Gabion__Node *found = find_node(map, node);
+    const Gabion__Node *found = map_edit_find_node(map, node);
     bool is_one_host = true;
     int rc = -EALREADY;
 
@@ -198,7 +198,7 @@ static bool has_replica(const Gabion__ClusterMap *map, uint32_t node)
 
 int map_edit_remove(Gabion__ClusterMap *map, uint32_t node)
 {
-    Gabion__Node *found = find_node(map, node);
+    Gabion__Node *found = map_edit_find_node(map, node);
     size_t place = 0;
 
     if (found == NULL) {
@@ -259,7 +259,7 @@ int map_edit_reclaim(Gabion__ClusterMap *map,
     if (found == NULL || id == 0 || found->n_replica_id != found->n_replica) {
         return -EINVAL;
     }
-    if (find_node(map, node) == NULL) {
+    if (map_edit_find_node(map, node) == NULL) {
         return -ENOENT;
     }
     place = find_place(map, found, node);

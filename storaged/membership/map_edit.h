@@ -8,6 +8,9 @@
 #include "cluster/map/cluster_map.h"
 #include "common/err.h"
 
+/* The node with this id, or NULL. Borrowed from the map. */
+Gabion__Node *map_edit_find_node(const Gabion__ClusterMap *map, uint32_t id);
+
 /* Record that the node is up at `address` with this data directory, and no
  * longer dead. If the directory differs from the previous one, its old content
  * is lost, and the node's replicas get new ids. A weight that was measured is

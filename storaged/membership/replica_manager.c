@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "cluster/calls/routes.h"
+#include "cluster/map/id_list.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
 
@@ -43,12 +44,11 @@ static bool confirms_removal(struct replica_manager *manager,
     int rc = CALL_SHARD_STATS(
         TO_NODE(manager->config.announce.rpc, map->id, other, CALL_MS), &reply,
         .shard = shard);
-    bool is_removed = rc == 0 && reply->leads && reply->settled &&
-                      reply->n_member > 0 && reply->term >= view->term;
+    bool is_removed =
+        rc == 0 && reply->leads && reply->settled && reply->n_member > 0 &&
+        reply->term >= view->term &&
+        !id_list_has64(reply->member, reply->n_member, view->replica);
 
-    for (size_t i = 0; is_removed && i < reply->n_member; i++) {
-        is_removed = reply->member[i] != view->replica;
-    }
     gabion__shard_stats_reply__free_unpacked(reply, NULL);
     return is_removed;
 }

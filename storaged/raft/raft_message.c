@@ -7,6 +7,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "proto/wire.h"
+
 /* ------------------------------------------------------------------ encoding
  */
 
@@ -60,14 +62,9 @@ static Gabion__RaftEntry *encode_entry(const struct log_entry *entry)
     gabion__raft_entry__init(out);
     out->term = entry->term;
     out->kind = entry->kind;
-    out->data.len = entry->data->size;
-    if (out->data.len > 0) {
-        out->data.data = malloc(out->data.len);
-        if (out->data.data == NULL) {
-            free(out);
-            return NULL;
-        }
-        memcpy(out->data.data, entry->data->data, out->data.len);
+    if (wire_copy(&out->data, entry->data->data, entry->data->size) != 0) {
+        free(out);
+        return NULL;
     }
     return out;
 }
@@ -147,6 +144,7 @@ static int encode_install_snapshot(const struct raft_sender *sender,
     const struct raft_snapshot_ref *snapshot = sender->snapshot;
     Gabion__RaftInstallSnapshot *body;
     struct buf *members;
+    int rc;
 
     if (snapshot->index != in->last_index || snapshot->term != in->last_term) {
         return -EBADMSG;
@@ -166,13 +164,9 @@ static int encode_install_snapshot(const struct raft_sender *sender,
     if (raft_members_encode(&snapshot->members, &members) != 0) {
         return -ENOMEM;
     }
-    body->members.data = malloc(members->size);
-    if (body->members.data != NULL) {
-        body->members.len = members->size;
-        memcpy(body->members.data, members->data, members->size);
-    }
+    rc = wire_copy(&body->members, members->data, members->size);
     buf_unref(members);
-    return body->members.data != NULL ? 0 : -ENOMEM;
+    return rc;
 }
 
 static int encode_timeout_now(const struct raft_timeout_now *in,

@@ -6,8 +6,10 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "cluster/map/id_list.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "storaged/meta/service/meta_router.h"
 #include "storaged/meta/service/meta_space.h"
@@ -102,12 +104,8 @@ bool leader_balance_resign(struct leader_balance *balance,
 /* Return the space that the shard's resignation needs; 0: none is requested. */
 static uint64_t requested_bytes(struct leader_balance *balance, uint32_t shard)
 {
-    uint64_t bytes;
-
-    (void)pthread_mutex_lock(&balance->lock);
-    bytes = balance->resignations[shard].bytes;
-    (void)pthread_mutex_unlock(&balance->lock);
-    return bytes;
+    LOCK_GUARD(&balance->lock);
+    return balance->resignations[shard].bytes;
 }
 
 /* Clear the request, because another node leads. */
@@ -274,10 +272,9 @@ static bool is_fit(const struct rooms *rooms,
     if (room == NULL || room->available < move->room) {
         return false;
     }
-    for (size_t i = 0; !move->is_resignation && i < room->n_lagging; i++) {
-        if (room->lagging[i] == move->shard) {
-            return false;
-        }
+    if (!move->is_resignation &&
+        id_list_has32(room->lagging, room->n_lagging, move->shard)) {
+        return false;
     }
     links = (struct bad_links){ room->badly_linked, room->n_badly_linked };
     handicap = link_view_handicap(&links, move->map, move->shard);

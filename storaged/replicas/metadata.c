@@ -13,6 +13,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/rpc/path/path_watch.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/service/meta_admission.h"
 #include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/replicas/metadata_internal.h"
@@ -69,12 +70,8 @@ static int view(void *context, uint32_t group, struct raft_view *ret_view)
 
 struct cluster_map *metadata_get_map(struct metadata *metadata)
 {
-    struct cluster_map *map;
-
-    (void)pthread_mutex_lock(&metadata->lock);
-    map = cluster_map_ref(metadata->map);
-    (void)pthread_mutex_unlock(&metadata->lock);
-    return map;
+    LOCK_GUARD(&metadata->lock);
+    return cluster_map_ref(metadata->map);
 }
 
 static struct cluster_map *current_map(void *context)

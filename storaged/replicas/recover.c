@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "cluster/map/id_list.h"
 #include "common/fd_io.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/meta/apply/apply.h"
@@ -252,16 +253,6 @@ static int recover_shard(const struct recover *recover,
 
 /* -------------------------------------------------------------- entry point */
 
-static bool is_here(const uint32_t *groups, size_t n, uint32_t shard)
-{
-    for (size_t i = 0; i < n; i++) {
-        if (groups[i] == shard) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Errors: -EINVAL neither "all" nor numbers with commas between them; -ENOENT
  * one of them has no replica here */
 static int check_list(const char *list,
@@ -282,7 +273,7 @@ static int check_list(const char *list,
                        list);
             return -EINVAL;
         }
-        if (!is_here(groups, n, shard)) {
+        if (!id_list_has32(groups, n, shard)) {
             errmsg_set(msg,
                        "this node has no replica of shard %" PRIu32
                        ": nothing has been changed",

@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
 /* The most blocks that one step reads. */
@@ -278,12 +279,8 @@ static int64_t continue_pass(struct scrubber *scrubber, int *ret_rc)
 
 static bool is_requested(struct scrubber *scrubber)
 {
-    bool requested;
-
-    (void)pthread_mutex_lock(&scrubber->lock);
-    requested = scrubber->is_requested;
-    (void)pthread_mutex_unlock(&scrubber->lock);
-    return requested;
+    LOCK_GUARD(&scrubber->lock);
+    return scrubber->is_requested;
 }
 
 static int run(struct scrubber *scrubber, uint64_t period_s, int64_t *ret_wait)

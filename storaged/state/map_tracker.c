@@ -16,6 +16,7 @@
 #include "cluster/calls/map_follow.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "storaged/state/state_file.h"
 
@@ -218,12 +219,8 @@ static int64_t follow(void *context)
 
 struct cluster_map *map_tracker_get(struct map_tracker *tracker)
 {
-    struct cluster_map *map;
-
-    (void)pthread_mutex_lock(&tracker->lock);
-    map = cluster_map_ref(tracker->map);
-    (void)pthread_mutex_unlock(&tracker->lock);
-    return map;
+    LOCK_GUARD(&tracker->lock);
+    return cluster_map_ref(tracker->map);
 }
 
 void map_tracker_offer(struct map_tracker *tracker, struct cluster_map *map)

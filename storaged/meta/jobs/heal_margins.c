@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/map/id_list.h"
 #include "common/array.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/query/meta_read.h"
@@ -40,12 +41,8 @@ static void begin_survey(struct survey *survey, uint64_t next_mark)
 
 static void add_holder(struct survey *survey, uint32_t node)
 {
-    for (size_t i = 0; i < survey->n_holders; i++) {
-        if (survey->holders[i] == node) {
-            return;
-        }
-    }
-    if (survey->n_holders < PLACEMENT_NODES_MAX) {
+    if (!id_list_has32(survey->holders, survey->n_holders, node) &&
+        survey->n_holders < PLACEMENT_NODES_MAX) {
         survey->holders[survey->n_holders++] = node;
     }
 }

@@ -9,6 +9,7 @@
 #include "cluster/snapshot/cluster_pause.h"
 #include "common/container.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/query/meta_read_txn.h"
@@ -70,12 +71,8 @@ void meta_pause_end(struct meta_pause *pause)
 
 static bool is_paused_by(struct meta_pause *pause, uint64_t id)
 {
-    bool is_own;
-
-    (void)pthread_mutex_lock(&pause->lock);
-    is_own = pause->id == id;
-    (void)pthread_mutex_unlock(&pause->lock);
-    return is_own;
+    LOCK_GUARD(&pause->lock);
+    return pause->id == id;
 }
 
 /* txn_timer.run */

@@ -161,11 +161,6 @@ static struct source_group *find_work(const struct copy_source *source)
 
 /* ----------------------------------------------------------------- replies */
 
-static void refuse(struct rpc_request *rpc, int error, const char *detail)
-{
-    meta_reply_error(rpc, error, detail);
-}
-
 static void answer_chunk(struct source_group *group,
                          const struct meta_copy_state *state,
                          struct rpc_request *rpc)
@@ -179,12 +174,12 @@ static void answer_chunk(struct source_group *group,
 
     if (request->offset % META_COPY_CHUNK != 0 ||
         request->offset >= state->size) {
-        refuse(rpc, EINVAL, "invalid offset in the database copy");
+        meta_reply_error(rpc, EINVAL, "invalid offset in the database copy");
         return;
     }
     buf = buf_new(META_COPY_CHUNK);
     if (buf == NULL) {
-        refuse(rpc, ENOMEM, NULL);
+        meta_reply_error(rpc, ENOMEM, NULL);
         return;
     }
     gabion__fetch_database_reply__init(&reply);
@@ -198,7 +193,7 @@ static void answer_chunk(struct source_group *group,
         log_warn("copy of metadata is damaged shard=%u error=\"%s\"",
                  group->group, err_text(rc));
         drop_copy(group);
-        refuse(rpc, ENOENT, "the database copy is damaged");
+        meta_reply_error(rpc, ENOENT, "the database copy is damaged");
     } else {
         rpc_reply(rpc, &reply.base, buf, 0, size);
     }
@@ -260,12 +255,12 @@ static void answer(struct copy_source *source,
     int rc;
 
     if (group == NULL) {
-        refuse(rpc, ENOENT, "this node has no replica of the shard");
+        meta_reply_error(rpc, ENOENT, "this node has no replica of the shard");
         return;
     }
     rc = find_copy(source, group, request, &state);
     if (rc != 0) {
-        refuse(rpc, -rc, NULL);
+        meta_reply_error(rpc, -rc, NULL);
         return;
     }
     group->requested_ms = clock_mono_ms();
@@ -413,7 +408,7 @@ static void handle_fetch(struct rpc_request *rpc, void *context)
     }
     waiting = calloc(1, sizeof *waiting);
     if (waiting == NULL) {
-        refuse(rpc, ENOMEM, NULL);
+        meta_reply_error(rpc, ENOMEM, NULL);
         return;
     }
     waiting->rpc = rpc;
@@ -430,7 +425,7 @@ static void handle_fetch(struct rpc_request *rpc, void *context)
     (void)pthread_mutex_unlock(&source->lock);
     if (error != 0) {
         free(waiting);
-        refuse(rpc, error, NULL);
+        meta_reply_error(rpc, error, NULL);
     }
 }
 
@@ -579,7 +574,7 @@ void copy_source_stop(struct copy_source *source)
     }
     (void)pthread_cond_broadcast(&source->left);
     while ((waiting = take_waiting_locked(source)) != NULL) {
-        refuse(waiting->rpc, ECANCELED, NULL);
+        meta_reply_error(waiting->rpc, ECANCELED, NULL);
         free(waiting);
     }
 }
