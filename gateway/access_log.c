@@ -118,9 +118,8 @@ void access_log_write(struct access_log *log,
     if (log->fd < 0) {
         return;
     }
-    text_printf(&line, "%.19s.%03dZ",
-                date_format_iso(request->arena, request->time_ns),
-                (int)(request->time_ns % NS_PER_S / 1000000));
+    text_add(&line,
+             date_format_iso_ms(request->arena, request->time_ns / 1000000));
     add_pair(&line, "request", request->id);
     add_peer(&line, http->peer);
     add_pair(&line, "user", request->user != NULL ? request->user->name : "-");

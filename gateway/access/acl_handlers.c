@@ -83,8 +83,7 @@ enum s3_error handle_get_bucket_acl(struct s3_request *request)
 static void set_version_header(struct s3_request *request,
                                const struct object *object)
 {
-    if (request->bucket->settings->versioning !=
-        GABION__S3__BUCKET__VERSIONING__UNVERSIONED) {
+    if (bucket_has_versions(request->bucket)) {
         http_set_header(request->http, "x-amz-version-id", object->version_id);
     }
 }

@@ -8,6 +8,7 @@
 #include "gateway/access/action.h"
 #include "gateway/access/bucket_policy.h"
 #include "gateway/access/wildcard.h"
+#include "gateway/http/text.h"
 
 #define S3_ARN "arn:aws:s3:::"
 
@@ -93,13 +94,7 @@ static bool check_members(struct parser *parser,
         return refuse(parser, "Expected an object with members", what);
     }
     json_object_foreach (json, name, value) {
-        size_t i = 0;
-
-        while (names != NULL && names[i] != NULL &&
-               strcmp(names[i], name) != 0) {
-            i++;
-        }
-        if (names != NULL && names[i] == NULL) {
+        if (names != NULL && !text_is_among(name, names)) {
             return refuse(parser, "Unsupported element", name);
         }
     }
@@ -134,13 +129,13 @@ static const char *principal_name(struct arena *arena, const char *principal)
     if (strcmp(principal, "*") == 0) {
         return principal;
     }
-    if (strncmp(principal, IAM_ARN, strlen(IAM_ARN)) == 0) {
+    if (text_starts_with(principal, IAM_ARN)) {
         const char *account = principal + strlen(IAM_ARN);
         size_t size = strcspn(account, ":");
 
         if (strcmp(account + size, ":root") == 0) {
             name = arena_copy(arena, account, size);
-        } else if (strncmp(account + size, ":user/", strlen(":user/")) == 0) {
+        } else if (text_starts_with(account + size, ":user/")) {
             name = account + size + strlen(":user/");
         }
     }
@@ -225,7 +220,7 @@ static const char *resource_pattern(const struct parser *parser,
     if (strcmp(arn, "*") == 0) {
         return arn;
     }
-    if (strncmp(arn, S3_ARN, strlen(S3_ARN)) != 0 ||
+    if (!text_starts_with(arn, S3_ARN) ||
         (parser->has_variables && !wildcard_variables_are_known(arn))) {
         return NULL;
     }

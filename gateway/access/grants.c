@@ -3,9 +3,11 @@
 #include <string.h>
 #include <strings.h>
 
+#include "gateway/http/text.h"
 #include "gateway/protocol/xml_schema.h"
 
 #define GROUPS_URI "http://acs.amazonaws.com/groups/global/"
+#define PADDING    " \t\""
 
 struct permission_names {
     enum permission permission;
@@ -128,19 +130,6 @@ static enum s3_error parse_canned(struct s3_request *request,
     return S3_OK;
 }
 
-/* Remove spaces and quotes from both ends. */
-static char *trim(char *text)
-{
-    size_t size;
-
-    text += strspn(text, " \t\"");
-    size = strlen(text);
-    while (size > 0 && strchr(" \t\"", text[size - 1]) != NULL) {
-        text[--size] = '\0';
-    }
-    return text;
-}
-
 /* Parse a list such as: id="ann", uri=http://... */
 static enum s3_error parse_grantees(struct s3_request *request,
                                     const char *header,
@@ -158,8 +147,9 @@ static enum s3_error parse_grantees(struct s3_request *request,
             return s3_fail(request, S3_INVALID_ARGUMENT, "Invalid grant: %s",
                            header);
         }
-        error =
-            add_grantee(request, grants, trim(kind), trim(value), permission);
+        error = add_grantee(
+            request, grants, text_trim(request->arena, kind, PADDING),
+            text_trim(request->arena, value, PADDING), permission);
     }
     return error;
 }

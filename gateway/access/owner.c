@@ -64,11 +64,6 @@ static const char *key_path(const struct s3_request *request,
                 arena_printf(request->arena, "%s/%s", bucket_name, key));
 }
 
-static bool starts_with(const char *text, const char *start)
-{
-    return strncmp(text, start, strlen(start)) == 0;
-}
-
 bool owner_is_confined(const struct s3_request *request)
 {
     return request->user != NULL && request->user->path[0] != '\0';
@@ -80,14 +75,15 @@ bool owner_path_contains(const struct s3_request *request,
                          const char *bucket_name,
                          const char *prefix)
 {
-    return starts_with(
+    return text_starts_with(
         key_path(request, bucket_name, prefix != NULL ? prefix : ""),
         user_path(request));
 }
 
 bool owner_path_is_in(const struct s3_request *request, const char *bucket_name)
 {
-    return starts_with(user_path(request), key_path(request, bucket_name, ""));
+    return text_starts_with(user_path(request),
+                            key_path(request, bucket_name, ""));
 }
 
 enum s3_error owner_check_name(struct s3_request *request,

@@ -9,6 +9,7 @@
 
 #include "gateway/access/wildcard.h"
 #include "gateway/auth/users.h"
+#include "gateway/http/text.h"
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
 
@@ -193,7 +194,7 @@ static bool is_valid_value(const struct policy_condition *condition,
 
 static bool skip(const char **text, const char *word)
 {
-    bool is_found = strncmp(*text, word, strlen(word)) == 0;
+    bool is_found = text_starts_with(*text, word);
 
     if (is_found) {
         *text += strlen(word);

@@ -10,6 +10,7 @@
 #include "gateway/auth/signature_v2.h"
 #include "gateway/auth/signature_v4.h"
 #include "gateway/auth/users.h"
+#include "gateway/http/text.h"
 #include "gateway/protocol/encoding.h"
 
 /* The values of x-amz-content-sha256 that announce aws-chunked. */
@@ -50,11 +51,9 @@ static enum s3_error detect_scheme(struct s3_request *request,
         if (is_query_v2 || is_query_v4) {
             ret_scheme->version = is_query_v2 ? VERSION_2 : VERSION_4;
         }
-    } else if (strncmp(header, SIGNATURE_V2_PREFIX,
-                       strlen(SIGNATURE_V2_PREFIX)) == 0) {
+    } else if (text_starts_with(header, SIGNATURE_V2_PREFIX)) {
         ret_scheme->version = VERSION_2;
-    } else if (strncmp(header, SIGNATURE_V4_ALGORITHM,
-                       strlen(SIGNATURE_V4_ALGORITHM)) == 0) {
+    } else if (text_starts_with(header, SIGNATURE_V4_ALGORITHM)) {
         ret_scheme->version = VERSION_4;
     } else {
         return s3_fail(

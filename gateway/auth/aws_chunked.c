@@ -8,6 +8,7 @@
 #include "common/container.h"
 
 #include "gateway/auth/signature_v4.h"
+#include "gateway/http/text.h"
 
 #define PIECE_SIZE        (1u << 20) /* requested from the encoded source */
 #define LINE_SIZE         256u
@@ -98,7 +99,7 @@ static enum s3_error begin_signed_chunk(struct decoder *decoder,
 {
     struct s3_request *request = decoder->source.request;
 
-    if (strncmp(extension, CHUNK_SIGNATURE, strlen(CHUNK_SIGNATURE)) != 0) {
+    if (!text_starts_with(extension, CHUNK_SIGNATURE)) {
         return s3_fail(request, S3_SIGNATURE_DOES_NOT_MATCH,
                        "A chunk has no signature.");
     }

@@ -7,7 +7,7 @@ static enum s3_error read_http(struct body_source *source,
 {
     struct s3_request *request = source->request;
     int rc = http_read(request->http, size_max, ret_data, ret_size);
-    enum s3_error error = rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    enum s3_error error = s3_fail_errno(request, rc);
 
     if (error == S3_OK && request->on_large_body != NULL &&
         request->http->n_received > S3_SMALL_BODY_SIZE_MAX) {

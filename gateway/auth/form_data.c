@@ -1,6 +1,5 @@
 #include "gateway/auth/form_data.h"
 
-#include <ctype.h>
 #include <string.h>
 #include <strings.h>
 
@@ -228,11 +227,8 @@ static enum s3_error read_field(struct parser *parser,
                                 struct form_data *form)
 {
     struct http_header *field = &form->fields[form->n_fields];
-    char *lower = arena_strdup(parser->arena, name);
+    const char *lower = text_lower(parser->arena, name);
 
-    for (char *c = lower; *c != '\0'; c++) {
-        *c = (char)tolower((unsigned char)*c);
-    }
     for (size_t i = 0; i < form->n_fields; i++) {
         if (strcmp(form->fields[i].name, lower) == 0) {
             return s3_fail(parser->body->request, S3_INVALID_ARGUMENT,

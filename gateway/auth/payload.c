@@ -224,7 +224,7 @@ static enum s3_error begin(struct s3_request *request,
     if (rc == 0 && payload->sha256 != NULL) {
         rc = digest_new(DIGEST_SHA256, &payload->sha256_state);
     }
-    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    return s3_fail_errno(request, rc);
 }
 
 enum s3_error payload_begin(struct s3_request *request,

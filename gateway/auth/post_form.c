@@ -26,8 +26,7 @@ static enum s3_error set_key(struct s3_request *request, const char *filename)
     struct text key = { .arena = request->arena };
 
     while (pattern != NULL && *pattern != '\0' && key.size <= S3_KEY_SIZE_MAX) {
-        if (strncmp(pattern, FILENAME_VARIABLE, strlen(FILENAME_VARIABLE)) ==
-            0) {
+        if (text_starts_with(pattern, FILENAME_VARIABLE)) {
             text_add(&key, filename);
             pattern += strlen(FILENAME_VARIABLE);
         } else {

@@ -7,6 +7,7 @@
 #include "common/encoding.h"
 
 #include "gateway/auth/s3_checksum.h"
+#include "gateway/http/text.h"
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
 
@@ -22,11 +23,6 @@ static enum s3_error invalid(struct s3_request *request, const char *reason)
 {
     return s3_fail(request, S3_INVALID_POLICY_DOCUMENT, "Invalid Policy: %s.",
                    reason);
-}
-
-static bool starts_with(const char *text, const char *prefix)
-{
-    return strncmp(text, prefix, strlen(prefix)) == 0;
 }
 
 /* --------------------------------------------------------------- conditions */
@@ -57,11 +53,11 @@ static bool all_types_start_with(const char *types, const char *prefix)
 {
     for (const char *comma = strchr(types, ','); comma != NULL;
          comma = strchr(comma + 1, ',')) {
-        if (!starts_with(comma + 1 + strspn(comma + 1, " \t"), prefix)) {
+        if (!text_starts_with(comma + 1 + strspn(comma + 1, " \t"), prefix)) {
             return false;
         }
     }
-    return starts_with(types, prefix);
+    return text_starts_with(types, prefix);
 }
 
 static enum s3_error check_field(struct check *check,
@@ -82,7 +78,7 @@ static enum s3_error check_field(struct check *check,
     } else if (strcasecmp(name, "content-type") == 0) {
         is_met = all_types_start_with(value, wanted);
     } else {
-        is_met = starts_with(value, wanted);
+        is_met = text_starts_with(value, wanted);
     }
     if (!is_met && check->failed == NULL) {
         check->failed = name;
@@ -159,8 +155,8 @@ static bool needs_condition(const char *name)
     return strcmp(name, "policy") != 0 && strcmp(name, "signature") != 0 &&
            strcmp(name, "awsaccesskeyid") != 0 &&
            strcmp(name, "x-amz-signature") != 0 &&
-           !starts_with(name, "x-ignore-") &&
-           !starts_with(name, S3_CHECKSUM_HEADER_PREFIX);
+           !text_starts_with(name, "x-ignore-") &&
+           !text_starts_with(name, S3_CHECKSUM_HEADER_PREFIX);
 }
 
 static enum s3_error decide(const struct check *check, int64_t expiry_s)

@@ -4,6 +4,7 @@
 #include <pthread.h>
 #include <stdlib.h>
 
+#include "common/thread/lock_guard.h"
 #include "common/token_bucket.h"
 
 struct account {
@@ -82,7 +83,7 @@ bool rate_limiter_admit(struct rate_limiter *limiter,
     if (limits.ops == 0 && limits.bytes == 0) {
         return true;
     }
-    (void)pthread_mutex_lock(&limiter->lock);
+    LOCK_GUARD(&limiter->lock);
     account = find_account_locked(limiter, client->id, now_ns);
     is_admitted =
         token_bucket_wait_ns(&account->requests, &request, now_ns) == 0 &&
@@ -91,7 +92,6 @@ bool rate_limiter_admit(struct rate_limiter *limiter,
     if (is_admitted) {
         token_bucket_take(&account->requests, &limits, &request, now_ns);
     }
-    (void)pthread_mutex_unlock(&limiter->lock);
     return is_admitted;
 }
 
@@ -104,16 +104,13 @@ int64_t rate_limiter_charge(struct rate_limiter *limiter,
     const struct token_count limits = { .bytes = client->limits.bytes };
     const struct token_count cost = { .bytes = size };
     struct token_bucket *bucket;
-    int64_t wait_ns;
 
     if (limits.bytes == 0) {
         return 0;
     }
-    (void)pthread_mutex_lock(&limiter->lock);
+    LOCK_GUARD(&limiter->lock);
     bucket =
         &find_account_locked(limiter, client->id, now_ns)->bytes[direction];
     token_bucket_take(bucket, &limits, &cost, now_ns);
-    wait_ns = token_bucket_wait_ns(bucket, &cost, now_ns);
-    (void)pthread_mutex_unlock(&limiter->lock);
-    return wait_ns;
+    return token_bucket_wait_ns(bucket, &cost, now_ns);
 }

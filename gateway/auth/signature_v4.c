@@ -94,21 +94,20 @@ static void find_in_form(const struct s3_request *request,
     signature->value = s3_header(request, "x-amz-signature");
 }
 
-/* Set the timestamp from a date in the format of ISO 8601 or of HTTP. */
+/* Set the time and timestamp from a date in the format of ISO 8601 or HTTP. */
 static bool parse_date(struct arena *arena,
                        const char *date,
-                       struct signature *signature,
-                       int64_t *ret_time_s)
+                       struct signature *signature)
 {
     char *timestamp = arena_alloc(arena, TIMESTAMP_SIZE);
     time_t time;
     struct tm tm;
 
-    if (date == NULL || (!date_parse_iso(date, ret_time_s) &&
-                         !date_parse_http(date, ret_time_s))) {
+    if (date == NULL || (!date_parse_iso(date, &signature->time_s) &&
+                         !date_parse_http(date, &signature->time_s))) {
         return false;
     }
-    time = (time_t)*ret_time_s;
+    time = (time_t)signature->time_s;
     signature->timestamp = timestamp;
     return time >= 0 && gmtime_r(&time, &tm) != NULL &&
            strftime(timestamp, TIMESTAMP_SIZE, "%Y%m%dT%H%M%SZ", &tm) > 0;
@@ -209,11 +208,11 @@ enum s3_error signature_v4_parse(struct s3_request *request,
             request, ret_signature,
             "A signed form needs the field policy before the file.");
     }
-    if (!parse_date(request->arena, fields.date, ret_signature, &time_s)) {
+    if (!parse_date(request->arena, fields.date, ret_signature)) {
         return s3_fail(request, S3_ACCESS_DENIED,
                        "Authentication requires a valid Date or x-amz-date.");
     }
-    ret_signature->time_s = time_s;
+    time_s = ret_signature->time_s;
     if (place == SIGNATURE_IN_HEADER) {
         error = signature_check_skew(request, time_s);
     } else if (place == SIGNATURE_IN_QUERY) {
@@ -228,24 +227,18 @@ enum s3_error signature_v4_parse(struct s3_request *request,
 
 /* ---------------------------------------------------- the canonical request */
 
-/* The first item of a list such as "host;range" that equals the `length` bytes
- * at `name`, or NULL. */
-static const char *find_item(const char *list, const char *name, size_t length)
+/* The signed headers are a list such as "host;range". */
+static bool is_signed(const struct signature *signature, const char *name)
 {
-    while (*list != '\0') {
+    for (const char *list = signature->signed_headers; *list != '\0';) {
         size_t n = strcspn(list, ";");
 
-        if (n == length && memcmp(list, name, n) == 0) {
-            return list;
+        if (n == strlen(name) && memcmp(list, name, n) == 0) {
+            return true;
         }
         list += n + (list[n] == ';');
     }
-    return NULL;
-}
-
-static bool is_signed(const struct signature *signature, const char *name)
-{
-    return find_item(signature->signed_headers, name, strlen(name)) != NULL;
+    return false;
 }
 
 /* Refuse headers that change the meaning of the request but are not signed.

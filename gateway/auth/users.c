@@ -9,6 +9,8 @@
 #include "cluster/map/cluster_aliases.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
+#include "common/text/path.h"
+#include "common/timespec.h"
 
 #include "client/api/fs_whole.h"
 #include "gateway/auth/rate_limiter.h"
@@ -60,8 +62,7 @@ void users_free(struct users *users)
 static void sleep_ns(int64_t duration_ns)
 {
     if (duration_ns > 0) {
-        const struct timespec duration = { duration_ns / NS_PER_S,
-                                           duration_ns % NS_PER_S };
+        const struct timespec duration = timespec_of_ns(duration_ns);
 
         (void)nanosleep(&duration, NULL);
     }
@@ -182,12 +183,8 @@ static bool has_key(const struct cluster_client_entry *client, const void *key)
 static bool is_within(const struct cluster_client_entry *client,
                       const void *directory)
 {
-    const char *path = client->confines.path;
-    size_t size = strlen(directory);
-
     return client->confines.number != 0 &&
-           strncmp(path, directory, size) == 0 &&
-           (path[size] == '\0' || path[size] == '/');
+           path_is_within(client->confines.path, directory);
 }
 
 const struct user *users_find_within(struct s3_request *request,
@@ -278,7 +275,7 @@ enum s3_error users_find_key(struct s3_request *request,
     }
     explicit_bzero(&master, sizeof master);
     *ret_user = user;
-    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    return s3_fail_errno(request, rc);
 }
 
 /* -------------------------------------------------------------- rate limits */

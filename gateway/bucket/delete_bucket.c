@@ -18,15 +18,13 @@
 #include "gateway/bucket/key_walk.h"
 #include "gateway/bucket/page.h"
 #include "gateway/bucket/upload_dirs.h"
+#include "gateway/http/text.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/store/history.h"
 #include "gateway/store/protection.h"
 
 #define UPLOADS_KEY STORE_RESERVED_NAME "/" UPLOAD_DIRS_NAME "/"
 #define HISTORY_KEY STORE_RESERVED_NAME "/" HISTORY_DIRECTORY "/"
-
-/* The most directories that a key can have. */
-#define DEPTH_MAX (S3_KEY_SIZE_MAX / 2)
 
 #define ATTEMPTS_MAX 3u
 
@@ -49,16 +47,11 @@ static int stat_removable(struct client *client,
     return rc;
 }
 
-static bool is_in_history(const char *key)
-{
-    return strncmp(key, HISTORY_KEY, strlen(HISTORY_KEY)) == 0;
-}
-
 /* A walk omits very long paths, so it cannot show that a directory with a long
  * path is empty. The history's paths are longer than the keys in them. */
 static bool is_too_long(const char *key)
 {
-    return strlen(key) > S3_KEY_SIZE_MAX && !is_in_history(key);
+    return strlen(key) > S3_KEY_SIZE_MAX && !text_starts_with(key, HISTORY_KEY);
 }
 
 /* Errors: -ENOTEMPTY `*ret_key` is the first entry that prevents the deletion.
@@ -116,7 +109,7 @@ static enum s3_error check_empty(struct s3_request *request)
     }
     key_walk_free(walk);
     if (rc != -ENOTEMPTY) {
-        return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+        return s3_fail_errno(request, rc);
     }
     if (rule != PROPERTIES) {
         return s3_fail(request, S3_INVALID_BUCKET_STATE,
@@ -124,7 +117,7 @@ static enum s3_error check_empty(struct s3_request *request)
                        "remove that, or the directory.",
                        request->bucket->name, key, property_name(rule));
     }
-    if (is_in_history(key)) {
+    if (text_starts_with(key, HISTORY_KEY)) {
         return s3_fail(request, S3_BUCKET_NOT_EMPTY,
                        "The bucket contains versions or delete markers.");
     }
@@ -140,8 +133,7 @@ static int remove_subdirectories(struct client *client,
 {
     struct dir_scan scan = { .client = client, .directory = directory };
     const struct fs_list_entry *entry;
-    int rc = depth <= DEPTH_MAX ? 0 : -ENOTEMPTY;
-    int scan_rc;
+    int rc = depth <= S3_KEY_DEPTH_MAX ? 0 : -ENOTEMPTY;
 
     while (rc == 0 && (entry = dir_scan_next(&scan)) != NULL) {
         struct fs_name name = { directory, entry->name };
@@ -157,18 +149,17 @@ static int remove_subdirectories(struct client *client,
         fs_info_clear(&info);
         rc = rc == -ENOENT ? 0 : rc;
     }
-    scan_rc = dir_scan_close(&scan);
+    rc = dir_scan_close(&scan, rc);
     if (rc == FS_CONDITION_FAILED) {
         return -ENOTEMPTY; /* a directory has become a folder */
     }
-    return rc != 0 ? rc : scan_rc;
+    return rc;
 }
 
 static int remove_uploads(const struct store *store, uint64_t bucket_ino)
 {
     struct dir_scan scan = { .client = store->client };
     const struct fs_list_entry *entry;
-    int scan_rc;
     int rc = bucket_find_reserved(store, bucket_ino, UPLOAD_DIRS_NAME,
                                   &scan.directory);
 
@@ -177,8 +168,7 @@ static int remove_uploads(const struct store *store, uint64_t bucket_ino)
 
         rc = upload_dirs_remove(store->client, name, entry->info.ino);
     }
-    scan_rc = dir_scan_close(&scan);
-    rc = rc != 0 ? rc : scan_rc;
+    rc = dir_scan_close(&scan, rc);
     return rc == -ENOENT ? 0 : rc;
 }
 

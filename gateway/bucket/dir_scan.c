@@ -44,8 +44,8 @@ const struct fs_list_entry *dir_scan_next(struct dir_scan *scan)
     return &scan->page.entries[scan->index++];
 }
 
-int dir_scan_close(struct dir_scan *scan)
+int dir_scan_close(struct dir_scan *scan, int rc)
 {
     fs_listing_clear(&scan->page);
-    return scan->rc;
+    return rc != 0 ? rc : scan->rc;
 }

@@ -6,7 +6,7 @@
  *     while ((entry = dir_scan_next(&scan)) != NULL) {
  *         ...
  *     }
- *     rc = dir_scan_close(&scan);
+ *     rc = dir_scan_close(&scan, 0);
  *
  * Entries may be added and removed meanwhile. */
 #pragma once
@@ -38,6 +38,6 @@ void dir_scan_seek(struct dir_scan *scan, const char *from);
  * or after an error. */
 const struct fs_list_entry *dir_scan_next(struct dir_scan *scan);
 
-/* Free the scan's memory. Returns the error of fs_whole_list() that has ended
- * it, or 0. */
-MUST_CHECK int dir_scan_close(struct dir_scan *scan);
+/* Free the scan's memory. Returns `rc` if that is an error, or else the error
+ * of fs_whole_list() that has ended the scan, or 0. */
+MUST_CHECK int dir_scan_close(struct dir_scan *scan, int rc);

@@ -8,6 +8,7 @@
 #include "gateway/access/access.h"
 #include "gateway/auth/payload.h"
 #include "gateway/bucket/handlers.h"
+#include "gateway/http/text.h"
 #include "gateway/object/metadata.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/store/protection.h"
@@ -38,12 +39,10 @@ static enum s3_error check_rule(struct s3_request *request,
                                 const struct xml_node *rule)
 {
     const struct xml_node *by_default = xml_child(rule, BY_DEFAULT);
-    const char *cipher =
-        by_default != NULL ? xml_child_text(by_default, "SSEAlgorithm") : NULL;
+    const char *cipher = xml_child_text(by_default, "SSEAlgorithm");
     const char *key;
 
-    if (cipher != NULL &&
-        strncmp(cipher, KMS_PREFIX, strlen(KMS_PREFIX)) == 0) {
+    if (cipher != NULL && text_starts_with(cipher, KMS_PREFIX)) {
         return s3_fail(request, S3_NOT_IMPLEMENTED,
                        "KMS is not implemented. Use " METADATA_CIPHER ".");
     }
@@ -65,8 +64,7 @@ static enum s3_error set_rule(struct s3_request *request,
                               void *context)
 {
     const struct xml_node *rule = *(const struct xml_node **)context;
-    const char *bucket_key =
-        rule != NULL ? xml_child_text(rule, "BucketKeyEnabled") : NULL;
+    const char *bucket_key = xml_child_text(rule, "BucketKeyEnabled");
     int rc = rule != NULL
                  ? protection_encrypt(request->store->client, &bucket->info)
                  : 0;
@@ -74,7 +72,7 @@ static enum s3_error set_rule(struct s3_request *request,
     bucket->settings->encrypts = rule != NULL;
     bucket->settings->has_bucket_key =
         bucket_key != NULL && strcmp(bucket_key, "true") == 0;
-    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    return s3_fail_errno(request, rc);
 }
 
 enum s3_error handle_put_bucket_encryption(struct s3_request *request)

@@ -94,7 +94,6 @@ static void drop_page(struct level *level)
         level->deferred[i].info = NULL;
     }
     fs_listing_clear(&level->page);
-    level->page = (struct fs_listing){ 0 };
     level->index = 0;
 }
 

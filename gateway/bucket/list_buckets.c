@@ -71,7 +71,7 @@ static enum s3_error add_buckets(struct bucket_list *list, const char *from)
             error = add_bucket(list, entry->name);
         }
     }
-    rc = dir_scan_close(&scan);
+    rc = dir_scan_close(&scan, 0);
     return rc != 0 && rc != -ENOENT ? s3_fail_errno(request, rc) : error;
 }
 

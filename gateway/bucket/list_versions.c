@@ -7,6 +7,7 @@
 #include "gateway/bucket/handlers.h"
 #include "gateway/bucket/key_page.h"
 #include "gateway/bucket/object_xml.h"
+#include "gateway/http/text.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/store/history.h"
 
@@ -185,9 +186,9 @@ static int read_versions(struct merge *merge,
 {
     struct s3_request *request = merge->request;
     const struct page_query *query = &merge->query;
-    bool is_within_key =
-        version_id[0] != '\0' && page_common_size(query, key) == 0 &&
-        strncmp(key, query->prefix, strlen(query->prefix)) == 0;
+    bool is_within_key = version_id[0] != '\0' &&
+                         page_common_size(query, key) == 0 &&
+                         text_starts_with(key, query->prefix);
     int rc;
 
     merge->versions =

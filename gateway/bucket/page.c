@@ -6,6 +6,7 @@
 
 #include "common/encoding.h"
 
+#include "gateway/http/text.h"
 #include "gateway/protocol/encoding.h"
 
 const char *page_param(const struct s3_request *request, const char *name)
@@ -75,17 +76,12 @@ bool page_can_list(const struct page_query *query, const char *key)
 
 size_t page_common_size(const struct page_query *query, const char *key)
 {
-    size_t prefix_size;
     const char *found;
 
-    if (query->delimiter[0] == '\0') {
+    if (query->delimiter[0] == '\0' || !text_starts_with(key, query->prefix)) {
         return 0;
     }
-    prefix_size = strlen(query->prefix);
-    if (strncmp(key, query->prefix, prefix_size) != 0) {
-        return 0;
-    }
-    found = strstr(key + prefix_size, query->delimiter);
+    found = strstr(key + strlen(query->prefix), query->delimiter);
     return found != NULL ? (size_t)(found - key) + strlen(query->delimiter) : 0;
 }
 

@@ -11,6 +11,7 @@
 #include <sys/socket.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 
 #define SWEEP_MS          250
 #define SWEEP_DRAINING_MS 20
@@ -208,12 +209,8 @@ void connection_set_close(struct connection_set *set)
 
 unsigned connection_set_count(struct connection_set *set)
 {
-    unsigned n;
-
-    pthread_mutex_lock(&set->lock);
-    n = set->n;
-    pthread_mutex_unlock(&set->lock);
-    return n;
+    LOCK_GUARD(&set->lock);
+    return set->n;
 }
 
 bool connection_set_wait_for_room(struct connection_set *set)

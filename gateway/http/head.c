@@ -1,6 +1,5 @@
 #include "gateway/http/head.h"
 
-#include <ctype.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
@@ -37,18 +36,8 @@ struct http_header head_make_header(struct arena *arena,
                                     const char *name,
                                     const char *value)
 {
-    char *lower = arena_strdup(arena, name);
-    size_t size;
-
-    for (char *c = lower; *c != '\0'; c++) {
-        *c = (char)tolower((unsigned char)*c);
-    }
-    value += strspn(value, " \t");
-    size = strlen(value);
-    while (size > 0 && (value[size - 1] == ' ' || value[size - 1] == '\t')) {
-        size--;
-    }
-    return (struct http_header){ lower, arena_copy(arena, value, size) };
+    return (struct http_header){ text_lower(arena, name),
+                                 text_trim(arena, value, " \t") };
 }
 
 const char *http_header(const struct http_request *request, const char *name)
@@ -137,17 +126,8 @@ static const char *const list_headers[] = {
     "x-amz-grant-read-acp",
     "x-amz-grant-write",
     "x-amz-grant-write-acp",
+    NULL,
 };
-
-static bool is_list(const char *name)
-{
-    for (size_t i = 0; i < sizeof list_headers / sizeof *list_headers; i++) {
-        if (strcmp(name, list_headers[i]) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
 
 /* Join the repeats of the first header to it, and return the new count. */
 static size_t join_repeats(struct arena *arena,
@@ -175,7 +155,7 @@ size_t head_join_lists(struct arena *arena,
                        size_t n)
 {
     for (size_t i = 0; i < n; i++) {
-        if (is_list(headers[i].name)) {
+        if (text_is_among(headers[i].name, list_headers)) {
             n = i + join_repeats(arena, headers + i, n - i);
         }
     }

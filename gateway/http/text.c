@@ -1,5 +1,6 @@
 #include "gateway/http/text.h"
 
+#include <ctype.h>
 #include <string.h>
 
 #define CAPACITY_MIN 512u
@@ -55,4 +56,38 @@ void text_printf(struct text *text, const char *format, ...)
 const char *text_get(const struct text *text)
 {
     return text->data != NULL ? text->data : "";
+}
+
+char *text_lower(struct arena *arena, const char *string)
+{
+    char *lower = arena_strdup(arena, string);
+
+    for (char *c = lower; *c != '\0'; c++) {
+        *c = (char)tolower((unsigned char)*c);
+    }
+    return lower;
+}
+
+char *text_trim(struct arena *arena, const char *string, const char *ignored)
+{
+    const char *start = string + strspn(string, ignored);
+    size_t size = strlen(start);
+
+    while (size > 0 && strchr(ignored, start[size - 1]) != NULL) {
+        size--;
+    }
+    return arena_copy(arena, start, size);
+}
+
+bool text_starts_with(const char *string, const char *prefix)
+{
+    return strncmp(string, prefix, strlen(prefix)) == 0;
+}
+
+bool text_is_among(const char *string, const char *const *names)
+{
+    while (*names != NULL && strcmp(*names, string) != 0) {
+        names++;
+    }
+    return *names != NULL;
 }

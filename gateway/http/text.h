@@ -1,4 +1,4 @@
-/* A string that grows in an arena:
+/* Functions for strings, and a string that grows in an arena:
  *
  *     struct text text = { .arena = arena };
  *
@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 
 #include "common/err.h"
@@ -27,3 +28,14 @@ void text_printf(struct text *text, const char *format, ...) PRINTF_LIKE(2, 3);
 
 /* The string so far, never NULL. Valid until more is added. */
 const char *text_get(const struct text *text);
+
+/* Return a copy in lower case. */
+char *text_lower(struct arena *arena, const char *string);
+
+/* Return a copy without the bytes at both ends that are in `ignored`. */
+char *text_trim(struct arena *arena, const char *string, const char *ignored);
+
+bool text_starts_with(const char *string, const char *prefix);
+
+/* Whether the string is one of `names`, which end with NULL. */
+bool text_is_among(const char *string, const char *const *names);

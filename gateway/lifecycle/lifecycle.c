@@ -205,13 +205,11 @@ static int64_t run_round(void *context)
 
     lifecycle->has_more = false;
     unpin_begin_round(&lifecycle->unpin);
-    if (rc == 0) {
-        while (!worker_is_stopping(&lifecycle->worker) &&
-               (entry = dir_scan_next(&scan)) != NULL) {
-            visit_bucket(lifecycle, entry->name);
-        }
-        rc = dir_scan_close(&scan);
+    while (rc == 0 && !worker_is_stopping(&lifecycle->worker) &&
+           (entry = dir_scan_next(&scan)) != NULL) {
+        visit_bucket(lifecycle, entry->name);
     }
+    rc = dir_scan_close(&scan, rc);
     if (rc == 0) {
         unpin_end_round(&lifecycle->unpin);
     }

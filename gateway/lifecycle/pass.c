@@ -9,6 +9,7 @@
 #include "common/log.h"
 
 #include "gateway/bucket/dir_scan.h"
+#include "gateway/bucket/page.h"
 #include "gateway/bucket/upload_dirs.h"
 #include "gateway/multipart/upload.h"
 #include "gateway/object/expiration.h"
@@ -363,8 +364,7 @@ static enum s3_error visit_key(struct pass *pass,
     if (error == S3_OK) {
         error = visit_versions(pass, &versions, history, entry);
     } else if (count(pass, &arena, versions.key, error) == S3_OK) {
-        error =
-            seek(history, arena_printf(&arena, "%s\x01", versions.key), entry);
+        error = seek(history, page_after_key(&arena, versions.key), entry);
     }
     arena_close(&arena);
     return error;
@@ -453,7 +453,7 @@ static enum s3_error scan_uploads(struct pass *pass)
     if (entry == NULL) {
         (void)move_to(pass, NULL);
     }
-    rc = rc != 0 ? rc : dir_scan_close(&scan);
+    rc = dir_scan_close(&scan, rc);
     return error != S3_OK || rc == -ENOENT ? error : s3_error_from_errno(rc);
 }
 

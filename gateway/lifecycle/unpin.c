@@ -19,9 +19,6 @@
 #define DIRECTORY_PAUSE_MS 100
 #define PAUSE_MS_MAX       (S_PER_DAY * MS_PER_S)
 
-/* The most directories that a key can have. */
-#define DEPTH_MAX (S3_KEY_SIZE_MAX / 2)
-
 struct pause {
     struct hash_link link; /* by the bucket's inode */
     int64_t until_ms;      /* in clock_mono_ms() */
@@ -64,7 +61,6 @@ static int scan_entries(struct sweep *sweep,
 {
     struct dir_scan scan = { .client = sweep->client, .directory = ino };
     const struct fs_list_entry *entry;
-    int scan_rc;
     int rc = 0;
 
     *ret_is_needed = false;
@@ -82,8 +78,7 @@ static int scan_entries(struct sweep *sweep,
         }
         *ret_is_needed = *ret_is_needed || is_pinned(&child);
     }
-    scan_rc = dir_scan_close(&scan);
-    return rc != 0 ? rc : scan_rc;
+    return dir_scan_close(&scan, rc);
 }
 
 /* The four steps of unpin.h. A pin that proves to be needed stays loose. */
@@ -139,7 +134,7 @@ static int64_t run_sweep(const struct unpin *unpin,
     int rc;
 
     cluster_map_unref(map);
-    rc = can_unpin ? release(&sweep, ino, is_bucket ? DEPTH_MAX : 0) : 0;
+    rc = can_unpin ? release(&sweep, ino, is_bucket ? S3_KEY_DEPTH_MAX : 0) : 0;
     /* The target of a mirror is read-only. */
     if (rc != 0 && rc != -EROFS && !worker_is_stopping(unpin->worker)) {
         log_warn("cannot release pinned directories, will retry ino=%" PRIu64

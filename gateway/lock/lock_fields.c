@@ -4,6 +4,7 @@
 #include <strings.h>
 
 #include "gateway/access/access.h"
+#include "gateway/http/text.h"
 #include "gateway/protocol/date.h"
 #include "gateway/store/retention_names.h"
 
@@ -45,7 +46,7 @@ static enum s3_error check_headers(struct s3_request *request)
     for (size_t i = 0; i < request->n_headers; i++) {
         const char *name = request->headers[i].name;
 
-        if (strncmp(name, HEADER_PREFIX, strlen(HEADER_PREFIX)) != 0) {
+        if (!text_starts_with(name, HEADER_PREFIX)) {
             continue;
         }
         if (strcmp(name, MODE_HEADER) != 0 && strcmp(name, DATE_HEADER) != 0 &&

@@ -44,17 +44,16 @@ static int visit_subdirectories(struct upload_expiry *expiry,
                              .directory = parent };
     const struct fs_list_entry *entry;
     int first_rc = 0;
-    int rc;
 
     while (!worker_is_stopping(&expiry->worker) &&
            (entry = dir_scan_next(&scan)) != NULL) {
-        rc = S_ISDIR(entry->info.mode) ? visit(expiry, parent, entry) : 0;
+        int rc = S_ISDIR(entry->info.mode) ? visit(expiry, parent, entry) : 0;
+
         if (first_rc == 0 && rc != -ENOENT) {
             first_rc = rc;
         }
     }
-    rc = dir_scan_close(&scan);
-    return first_rc != 0 ? first_rc : rc;
+    return dir_scan_close(&scan, first_rc);
 }
 
 static bool is_recent(const struct upload_expiry *expiry, int64_t time_ns)
@@ -80,7 +79,7 @@ static int check_due(const struct upload_expiry *expiry,
     while (*ret_is_due && (entry = dir_scan_next(&scan)) != NULL) {
         *ret_is_due = !is_recent(expiry, entry->info.mtime_ns);
     }
-    return dir_scan_close(&scan);
+    return dir_scan_close(&scan, 0);
 }
 
 static int remove_upload(struct arena *arena,

@@ -5,14 +5,12 @@
 #include "gateway/object/metadata.h"
 #include "gateway/protocol/reply.h"
 
-static void add_part(struct xml_writer *xml,
-                     struct arena *arena,
-                     const struct part *part)
+static void add_part(struct xml_writer *xml, const struct part *part)
 {
     xml_open(xml, "Part");
     xml_add_number(xml, "PartNumber", part->number);
     xml_add_date(xml, "LastModified", part->mtime_ns);
-    xml_add(xml, "ETag", part_etag(arena, part));
+    xml_add(xml, "ETag", part_etag(xml->text.arena, part));
     xml_add_number(xml, "Size", part->size);
     metadata_write_checksum(xml, &part->checksum);
     xml_close(xml);
@@ -20,7 +18,6 @@ static void add_part(struct xml_writer *xml,
 
 /* `list` has one part beyond the limit if the page is truncated. */
 static void add_page(struct xml_writer *xml,
-                     struct arena *arena,
                      const struct part_list *list,
                      uint32_t limit)
 {
@@ -31,7 +28,7 @@ static void add_page(struct xml_writer *xml,
     xml_add_number(xml, "MaxParts", limit);
     xml_add_bool(xml, "IsTruncated", limit > 0 && list->n_parts > limit);
     for (size_t i = 0; i < n_parts; i++) {
-        add_part(xml, arena, &list->parts[i]);
+        add_part(xml, &list->parts[i]);
     }
 }
 
@@ -70,6 +67,6 @@ enum s3_error handle_list_parts(struct s3_request *request)
     xml_add(&xml, "UploadId", id);
     upload_add_xml(&xml, request, &upload);
     xml_add_number(&xml, "PartNumberMarker", after);
-    add_page(&xml, request->arena, &list, limit);
+    add_page(&xml, &list, limit);
     return s3_reply_xml(request, &xml);
 }

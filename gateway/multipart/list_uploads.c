@@ -10,6 +10,7 @@
 #include "gateway/bucket/dir_scan.h"
 #include "gateway/bucket/page.h"
 #include "gateway/bucket/upload_dirs.h"
+#include "gateway/http/text.h"
 #include "gateway/multipart/handlers.h"
 #include "gateway/multipart/upload.h"
 #include "gateway/protocol/reply.h"
@@ -79,8 +80,7 @@ static void consider(struct upload_page *page,
     struct item item = { .key = key, .upload = upload };
 
     upload_id_format(upload->id, item.id);
-    if (strncmp(key, prefix, strlen(prefix)) != 0 ||
-        !page_can_list(&page->query, key) ||
+    if (!text_starts_with(key, prefix) || !page_can_list(&page->query, key) ||
         compare_item(&item, page->from, page->after_id) <= 0) {
         return;
     }
@@ -133,7 +133,6 @@ static int fill(struct upload_page *page)
     };
     const struct fs_list_entry *entry;
     struct upload_id id;
-    int scan_rc;
     int rc = bucket_find_reserved(request->store, request->bucket->info.ino,
                                   UPLOAD_DIRS_NAME, &scan.directory);
 
@@ -146,8 +145,7 @@ static int fill(struct upload_page *page)
            !is_beyond(page, entry->name)) {
         rc = visit(page, &scan, entry->name);
     }
-    scan_rc = dir_scan_close(&scan);
-    rc = rc != 0 ? rc : scan_rc;
+    rc = dir_scan_close(&scan, rc);
     return rc == -ENOENT ? 0 : rc;
 }
 

@@ -5,6 +5,7 @@
 
 #include "common/encoding.h"
 
+#include "gateway/http/text.h"
 #include "gateway/protocol/encoding.h"
 
 #define SPACE " \t\r\n"
@@ -17,17 +18,8 @@ static const char *trimmed_text(struct arena *arena,
                                 const char *ignored)
 {
     const char *text = xml_child_text(parent, name);
-    size_t size;
 
-    if (text == NULL) {
-        return NULL;
-    }
-    text += strspn(text, ignored);
-    size = strlen(text);
-    while (size > 0 && strchr(ignored, text[size - 1]) != NULL) {
-        size--;
-    }
-    return arena_copy(arena, text, size);
+    return text != NULL ? text_trim(arena, text, ignored) : NULL;
 }
 
 /* Returns false if a checksum is malformed, or there are several. */

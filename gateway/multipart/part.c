@@ -77,7 +77,7 @@ int part_read_list(struct arena *arena,
         }
         arena_close(&scratch);
     }
-    return dir_scan_close(&scan);
+    return dir_scan_close(&scan, 0);
 }
 
 enum s3_error part_publish(struct s3_request *request,

@@ -107,7 +107,7 @@ static enum s3_error combine(struct s3_request *request,
         rc = s3_checksum_finish(&state, ret_checksum);
     }
     s3_checksum_close(&state);
-    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    return s3_fail_errno(request, rc);
 }
 
 enum s3_error totals_check(struct s3_request *request,

@@ -168,18 +168,12 @@ enum s3_error upload_create(struct s3_request *request,
     for (unsigned i = 0; rc == -ENOENT && i < STORE_ATTEMPTS_MAX; i++) {
         rc = make_directory(request, put, *ret_id);
     }
-    if (rc == -ENOENT) {
-        return S3_NO_SUCH_BUCKET;
-    }
-    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    return rc == -ENOENT ? S3_NO_SUCH_BUCKET : s3_fail_errno(request, rc);
 }
 
 enum s3_error upload_error(struct s3_request *request, int rc)
 {
-    if (rc == -ENOENT) {
-        return S3_NO_SUCH_UPLOAD;
-    }
-    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    return rc == -ENOENT ? S3_NO_SUCH_UPLOAD : s3_fail_errno(request, rc);
 }
 
 enum s3_error upload_find(struct s3_request *request, struct upload *ret_upload)

@@ -4,6 +4,7 @@
 
 #include "gateway/auth/payload.h"
 #include "gateway/bucket/page.h"
+#include "gateway/http/text.h"
 #include "gateway/multipart/handlers.h"
 #include "gateway/multipart/part.h"
 #include "gateway/object/body.h"
@@ -77,14 +78,14 @@ enum s3_error handle_upload_part(struct s3_request *request)
 /* Parse "bytes=FIRST-LAST". */
 static bool parse_range(struct arena *arena,
                         const char *text,
-                        struct copy_range *ret_range)
+                        struct range *ret_range)
 {
     static const char unit[] = "bytes=";
     const char *dash = strchr(text, '-');
     uint64_t first;
     uint64_t last;
 
-    if (strncmp(text, unit, strlen(unit)) != 0 || dash == NULL) {
+    if (!text_starts_with(text, unit) || dash == NULL) {
         return false;
     }
     text += strlen(unit);
@@ -93,17 +94,17 @@ static bool parse_range(struct arena *arena,
         !decimal_parse(dash + 1, INT64_MAX, &last) || last < first) {
         return false;
     }
-    *ret_range = (struct copy_range){ first, last - first + 1 };
+    *ret_range = (struct range){ first, last - first + 1 };
     return true;
 }
 
 static enum s3_error choose_range(struct s3_request *request,
                                   uint64_t size,
-                                  struct copy_range *ret_range)
+                                  struct range *ret_range)
 {
     const char *text = s3_header(request, "x-amz-copy-source-range");
 
-    *ret_range = (struct copy_range){ 0, size };
+    *ret_range = (struct range){ 0, size };
     if (text != NULL && !parse_range(request->arena, text, ret_range)) {
         return s3_fail(request, S3_INVALID_ARGUMENT,
                        "x-amz-copy-source-range must have the form "
@@ -123,7 +124,7 @@ static enum s3_error copy_bytes(struct s3_request *request,
                                 struct incoming_part *incoming)
 {
     struct copy_source source;
-    struct copy_range range;
+    struct range range;
     enum s3_error error = copy_source_open(request, &source);
 
     if (error == S3_OK) {

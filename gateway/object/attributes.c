@@ -1,5 +1,6 @@
 /* GetObjectAttributes. */
 #include <string.h>
+#include <sys/param.h>
 
 #include "gateway/access/access.h"
 #include "gateway/object/handlers.h"
@@ -96,9 +97,7 @@ static enum s3_error parse_query(struct s3_request *request,
                        "x-amz-max-parts and x-amz-part-number-marker must be "
                        "numbers.");
     }
-    if (ret_query->n_parts_max > PAGE_PARTS_MAX) {
-        ret_query->n_parts_max = PAGE_PARTS_MAX;
-    }
+    ret_query->n_parts_max = MIN(ret_query->n_parts_max, PAGE_PARTS_MAX);
     return S3_OK;
 }
 

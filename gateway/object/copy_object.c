@@ -114,7 +114,7 @@ static enum s3_error copy_content(struct s3_request *request, struct copy *copy)
 {
     const struct object *source = &copy->source.object;
     Gabion__S3__Content *content = copy->put.record->content;
-    struct copy_range all = { 0, source->size };
+    struct range all = { 0, source->size };
     enum s3_error error =
         copy->put.draft != NULL
             ? copy_source_append(request, &copy->source, all, copy->put.draft)

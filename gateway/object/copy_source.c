@@ -67,14 +67,14 @@ static enum s3_error to_error(struct s3_request *request, int rc)
         return s3_fail(request, S3_OPERATION_ABORTED,
                        "The source was changed while it was being copied.");
     }
-    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    return s3_fail_errno(request, rc);
 }
 
 /* Remove at most `size_max` bytes from the start of `range`, and return them.
  */
-static struct copy_range take(struct copy_range *range, uint64_t size_max)
+static struct range take(struct range *range, uint64_t size_max)
 {
-    struct copy_range start = {
+    struct range start = {
         .offset = range->offset,
         .length = range->length < size_max ? range->length : size_max,
     };
@@ -85,7 +85,7 @@ static struct copy_range take(struct copy_range *range, uint64_t size_max)
 }
 
 static int append_slice(const struct object *object,
-                        struct copy_range slice,
+                        struct range slice,
                         struct fs_draft *draft)
 {
     struct fs_range range = {
@@ -105,7 +105,7 @@ static int append_slice(const struct object *object,
 
 enum s3_error copy_source_append(struct s3_request *request,
                                  const struct copy_source *source,
-                                 struct copy_range range,
+                                 struct range range,
                                  struct fs_draft *draft)
 {
     int rc = 0;
@@ -120,7 +120,7 @@ enum s3_error copy_source_append(struct s3_request *request,
 
 static int read_into_digests(struct s3_request *request,
                              const struct object *object,
-                             struct copy_range range,
+                             struct range range,
                              struct digest *md5,
                              struct s3_checksum_state *checksum)
 {
@@ -130,7 +130,7 @@ static int read_into_digests(struct s3_request *request,
         fs_reader_set_end(object->reader, range.offset + range.length);
     }
     while (range.length > 0) {
-        struct copy_range piece = take(&range, DIGEST_BUFFER_SIZE);
+        struct range piece = take(&range, DIGEST_BUFFER_SIZE);
         int rc = object_read(object, piece.offset, buffer, piece.length);
 
         if (rc != 0) {
@@ -145,7 +145,7 @@ static int read_into_digests(struct s3_request *request,
 
 enum s3_error copy_source_digest(struct s3_request *request,
                                  const struct copy_source *source,
-                                 struct copy_range range,
+                                 struct range range,
                                  enum s3_checksum_algorithm algorithm,
                                  Gabion__S3__Content *content)
 {

@@ -4,6 +4,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "gateway/object/range.h"
 #include "gateway/store/object.h"
 
 struct copy_source {
@@ -19,18 +20,12 @@ struct copy_source {
 MUST_CHECK enum s3_error copy_source_open(struct s3_request *request,
                                           struct copy_source *ret_source);
 
-/* Bytes of the source. */
-struct copy_range {
-    uint64_t offset;
-    uint64_t length;
-};
-
 /* Append bytes of the source to a draft, sharing extents where that is
  * possible. Keeps the client waiting with s3_keep_alive().
  * Errors: S3_OPERATION_ABORTED a mount has changed the source meanwhile */
 MUST_CHECK enum s3_error copy_source_append(struct s3_request *request,
                                             const struct copy_source *source,
-                                            struct copy_range range,
+                                            struct range range,
                                             struct fs_draft *draft);
 
 /* Read bytes of the source, and record their MD5 and their checksum of
@@ -39,6 +34,6 @@ MUST_CHECK enum s3_error copy_source_append(struct s3_request *request,
 MUST_CHECK enum s3_error copy_source_digest(
     struct s3_request *request,
     const struct copy_source *source,
-    struct copy_range range,
+    struct range range,
     enum s3_checksum_algorithm algorithm,
     Gabion__S3__Content *content);

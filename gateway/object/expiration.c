@@ -3,6 +3,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "gateway/http/text.h"
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
 #include "gateway/store/key.h"
@@ -53,7 +54,7 @@ static bool passes_filter(const Gabion__S3__LifecycleRule *rule,
             return false;
         }
     }
-    return strncmp(subject->key, rule->prefix, strlen(rule->prefix)) == 0 &&
+    return text_starts_with(subject->key, rule->prefix) &&
            subject->size >= rule->size_min &&
            (rule->size_below == 0 || subject->size < rule->size_below);
 }

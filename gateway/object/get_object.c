@@ -200,7 +200,7 @@ static enum s3_error send_body(struct download *download)
     if (download->error != S3_OK) {
         return download->error;
     }
-    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    return s3_fail_errno(request, rc);
 }
 
 /* The range that the request selects, if that does not depend on the object. */

@@ -16,30 +16,27 @@
 
 #define USER_PREFIX "x-amz-meta-"
 
-/* The characters of a header's name (RFC 9110, section 5.6.2). */
-#define TOKEN_CHARACTERS "abcdefghijklmnopqrstuvwxyz0123456789!#$%&'*+-.^_`|~"
-
 /* Describes the transfer of a body, and not the object. */
 #define TRANSFER_CODING "aws-chunked"
 
 static bool is_user_header(const char *name)
 {
-    return strncmp(name, USER_PREFIX, strlen(USER_PREFIX)) == 0;
+    return text_starts_with(name, USER_PREFIX);
 }
 
 bool metadata_is_standard_header(const char *name)
 {
     static const char *const names[] = {
-        "cache-control",    "content-disposition", "content-encoding",
-        "content-language", "content-type",        "expires",
+        "cache-control",
+        "content-disposition",
+        "content-encoding",
+        "content-language",
+        "content-type",
+        "expires",
+        NULL,
     };
 
-    for (size_t i = 0; i < sizeof(names) / sizeof(*names); i++) {
-        if (strcmp(names[i], name) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return text_is_among(name, names);
 }
 
 static Gabion__S3__Pair *find_header(const Gabion__S3__Object *record,
@@ -102,7 +99,7 @@ static enum s3_error check_headers(struct s3_request *request)
         size_t header_size = strlen(name) + strlen(request->headers[i].value);
 
         if (is_user_header(name)) {
-            if (name[strspn(name, TOKEN_CHARACTERS)] != '\0') {
+            if (!http_is_header_name(name)) {
                 return s3_fail(request, S3_INVALID_ARGUMENT,
                                "\"%s\" cannot be the name of a header.", name);
             }

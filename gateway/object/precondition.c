@@ -1,21 +1,16 @@
 #include "gateway/object/precondition.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "gateway/protocol/date.h"
 #include "gateway/store/condition.h"
 
-#define HEADER_NAME_SIZE 64u
-
 static const char *get_header(const struct s3_request *request,
                               const char *prefix,
                               const char *suffix)
 {
-    char name[HEADER_NAME_SIZE];
-
-    (void)snprintf(name, sizeof(name), "%s%s", prefix, suffix);
-    return s3_header(request, name);
+    return s3_header(request,
+                     arena_printf(request->arena, "%s%s", prefix, suffix));
 }
 
 static bool parse_date(const char *text, int64_t *ret_time_s)

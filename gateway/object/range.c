@@ -1,6 +1,7 @@
 #include "gateway/object/range.h"
 
 #include <stdbool.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -10,17 +11,11 @@
  * becomes UINT64_MAX. */
 static bool take_number(const char **text, uint64_t *ret_number)
 {
-    const char *start = *text;
-    uint64_t number = 0;
+    size_t n_digits = strspn(*text, "0123456789");
 
-    for (; **text >= '0' && **text <= '9'; (*text)++) {
-        unsigned digit = (unsigned)(**text - '0');
-
-        number = number > (UINT64_MAX - digit) / 10 ? UINT64_MAX
-                                                    : number * 10 + digit;
-    }
-    *ret_number = number;
-    return *text != start;
+    *ret_number = n_digits > 0 ? strtoull(*text, NULL, 10) : 0;
+    *text += n_digits;
+    return n_digits > 0;
 }
 
 enum range_result range_parse(const char *header,

@@ -4,8 +4,9 @@
 #include <strings.h>
 
 #include "common/sorted.h"
+#include "common/text/utf8.h"
 
-#include "gateway/protocol/encoding.h"
+#include "gateway/protocol/address.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/protocol/xml_schema.h"
 
@@ -108,21 +109,6 @@ enum s3_error tags_parse_xml(struct s3_request *request,
                           ret_tags);
 }
 
-/* Parse "key" or "key=value". Returns NULL if it is not URL-encoded. */
-static Gabion__S3__Pair *parse_pair(struct arena *arena,
-                                    const char *text,
-                                    size_t length)
-{
-    size_t key_length = strcspn(text, "=&");
-    size_t value_offset = key_length < length ? key_length + 1 : length;
-    const char *key = url_decode_query(arena, text, key_length);
-    const char *value =
-        url_decode_query(arena, text + value_offset, length - value_offset);
-
-    return key != NULL && value != NULL ? annotation_new_pair(arena, key, value)
-                                        : NULL;
-}
-
 static enum s3_error parse_query(struct s3_request *request,
                                  const char *text,
                                  struct tags *ret_tags)
@@ -131,9 +117,9 @@ static enum s3_error parse_query(struct s3_request *request,
     text += strspn(text, "&");
     while (*text != '\0') {
         size_t length = strcspn(text, "&");
-        Gabion__S3__Pair *tag = parse_pair(request->arena, text, length);
+        struct s3_param tag;
 
-        if (tag == NULL) {
+        if (!address_parse_param(request->arena, text, length, &tag)) {
             return s3_fail(request, S3_INVALID_ARGUMENT,
                            "The header x-amz-tagging must be encoded like the "
                            "query of a URL.");
@@ -141,7 +127,8 @@ static enum s3_error parse_query(struct s3_request *request,
         if (ret_tags->n_pairs == TAGS_PER_OBJECT_MAX) {
             return fail_too_many(request, TAGS_PER_OBJECT_MAX);
         }
-        ret_tags->pairs[ret_tags->n_pairs++] = tag;
+        ret_tags->pairs[ret_tags->n_pairs++] =
+            annotation_new_pair(request->arena, tag.name, tag.value);
         text += length;
         text += strspn(text, "&");
     }

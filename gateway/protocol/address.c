@@ -1,10 +1,10 @@
 #include "gateway/protocol/address.h"
 
-#include <ctype.h>
 #include <string.h>
 #include <strings.h>
 
 #include "gateway/http/head.h"
+#include "gateway/http/text.h"
 #include "gateway/protocol/encoding.h"
 
 #define PARAMS_MAX 256u
@@ -18,7 +18,6 @@ static const char *bucket_of_host(struct s3_request *request,
     const char *host = http_header(request->http, "host");
     size_t host_size;
     size_t size;
-    char *name;
 
     if (host == NULL || domain == NULL) {
         return NULL;
@@ -32,11 +31,7 @@ static const char *bucket_of_host(struct s3_request *request,
         strncasecmp(host + size + 1, domain, strlen(domain)) != 0) {
         return NULL;
     }
-    name = arena_copy(request->arena, host, size);
-    for (char *c = name; *c != '\0'; c++) {
-        *c = (char)tolower((unsigned char)*c);
-    }
-    return name;
+    return text_lower(request->arena, arena_copy(request->arena, host, size));
 }
 
 /* Decode a part of the path. Returns NULL unless the result is UTF-8. */
@@ -83,15 +78,14 @@ static enum s3_error parse_path(struct s3_request *request)
     return S3_OK;
 }
 
-static bool parse_param(struct arena *arena,
-                        const char *text,
-                        size_t size,
-                        struct s3_param *ret_param)
+bool address_parse_param(struct arena *arena,
+                         const char *text,
+                         size_t size,
+                         struct s3_param *ret_param)
 {
     size_t name_size = strcspn(text, "=&");
     size_t value_index = name_size + (name_size < size);
 
-    ret_param->has_value = name_size < size;
     ret_param->name = url_decode_query(arena, text, name_size);
     ret_param->value =
         url_decode_query(arena, text + value_index, size - value_index);
@@ -116,8 +110,8 @@ static enum s3_error parse_query(struct s3_request *request)
     for (rest += strspn(rest, "&"); *rest != '\0'; rest += strspn(rest, "&")) {
         size_t size = strcspn(rest, "&");
 
-        if (!parse_param(request->arena, rest, size,
-                         &params[request->n_params])) {
+        if (!address_parse_param(request->arena, rest, size,
+                                 &params[request->n_params])) {
             return S3_INVALID_URI;
         }
         request->n_params++;

@@ -10,6 +10,13 @@
 MUST_CHECK enum s3_error address_parse(struct s3_request *request,
                                        const char *domain);
 
+/* Parse "NAME" or "NAME=VALUE", the `size` bytes of a query up to the next '&'.
+ * Returns false if they are not URL-encoded. */
+bool address_parse_param(struct arena *arena,
+                         const char *text,
+                         size_t size,
+                         struct s3_param *ret_param);
+
 /* The source of a copy. The strings are in the arena or in the header. */
 struct source_address {
     const char *bucket_name;

@@ -6,33 +6,24 @@
 #include <string.h>
 #include <time.h>
 
+#include "common/timespec.h"
+
 #define DATE_SIZE 32
-
-static struct tm split(int64_t time_ns)
-{
-    time_t seconds = time_ns / NS_PER_S - (time_ns % NS_PER_S < 0);
-    struct tm utc = { 0 };
-
-    (void)gmtime_r(&seconds, &utc);
-    return utc;
-}
 
 char *date_format_http(struct arena *arena, int64_t time_ns)
 {
-    struct tm utc = split(time_ns);
+    time_t seconds = timespec_of_ns(time_ns).tv_sec;
+    struct tm utc = { 0 };
     char *text = arena_alloc(arena, DATE_SIZE);
 
+    (void)gmtime_r(&seconds, &utc);
     (void)strftime(text, DATE_SIZE, "%a, %d %b %Y %H:%M:%S GMT", &utc);
     return text;
 }
 
 char *date_format_iso(struct arena *arena, int64_t time_ns)
 {
-    struct tm utc = split(time_ns);
-    char *text = arena_alloc(arena, DATE_SIZE);
-
-    (void)strftime(text, DATE_SIZE, "%Y-%m-%dT%H:%M:%S.000Z", &utc);
-    return text;
+    return date_format_iso_ms(arena, timespec_of_ns(time_ns).tv_sec * MS_PER_S);
 }
 
 /* Returns false for a day that the month does not have. */

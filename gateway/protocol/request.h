@@ -16,7 +16,8 @@
 #include "gateway/protocol/error.h"
 #include "gateway/protocol/operation.h"
 
-#define S3_KEY_SIZE_MAX 1024u
+#define S3_KEY_SIZE_MAX  1024u
+#define S3_KEY_DEPTH_MAX (S3_KEY_SIZE_MAX / 2) /* directories in a key */
 
 #define S3_SMALL_BODY_SIZE_MAX 4096u
 
@@ -24,7 +25,6 @@
 struct s3_param {
     const char *name;
     const char *value; /* never NULL */
-    bool has_value;    /* "name=" rather than "name" */
 };
 
 /* All pointers are borrowed, and valid until the arena is closed. */
@@ -112,7 +112,8 @@ MUST_CHECK enum s3_error s3_fail(struct s3_request *request,
                                  const char *format,
                                  ...) PRINTF_LIKE(3, 4);
 
-/* Return s3_error_from_errno(rc), with a message that describes `rc`. */
+/* Return s3_error_from_errno(rc), with a message that describes `rc`. That is
+ * S3_OK, without a message, if `rc` is 0. */
 MUST_CHECK enum s3_error s3_fail_errno(struct s3_request *request, int rc);
 
 /* The message that s3_fail() has set for `error`, or else its default. */

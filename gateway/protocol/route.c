@@ -92,7 +92,7 @@ static const char *const subresources[] = {
     "object-lock", "ownershipControls", "policy", "policyStatus",
     "publicAccessBlock", "renameObject", "replication", "requestPayment",
     "restore", "retention", "select", "session", "tagging", "torrent",
-    "uploadId", "uploads", "versioning", "versions", "website",
+    "uploadId", "uploads", "versioning", "versions", "website", NULL,
     /* clang-format on */
 };
 
@@ -104,6 +104,7 @@ static const char *const arguments[] = {
     "fetch-owner", "key-marker", "marker", "max-buckets", "max-keys",
     "max-parts", "max-uploads", "part-number-marker", "partNumber", "prefix",
     "start-after", "upload-id-marker", "version-id-marker", "versionId",
+    NULL,
     /* clang-format on */
 };
 
@@ -122,16 +123,6 @@ static const struct {
     { "x-amz-rename-source", "Renaming an object" },
 };
 
-static bool is_among(const char *name, const char *const *names, size_t n)
-{
-    for (size_t i = 0; i < n; i++) {
-        if (strcmp(name, names[i]) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
 static bool has_prefix(const char *text, const char *prefix)
 {
     return strncasecmp(text, prefix, strlen(prefix)) == 0;
@@ -148,7 +139,7 @@ static bool is_method(const struct s3_request *request, const char *method)
 static bool is_subresource(const struct s3_request *request,
                            const struct s3_param *param)
 {
-    if (is_among(param->name, subresources, COUNT(subresources))) {
+    if (text_is_among(param->name, subresources)) {
         return true;
     }
     if (request->key != NULL &&
@@ -157,7 +148,7 @@ static bool is_subresource(const struct s3_request *request,
     }
     return param->value[0] == '\0' && !has_prefix(param->name, "x-amz-") &&
            !has_prefix(param->name, "response-") &&
-           !is_among(param->name, arguments, COUNT(arguments));
+           !text_is_among(param->name, arguments);
 }
 
 /* The names of the request's subresources, joined by '&'; "" if it has none. */

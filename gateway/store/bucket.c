@@ -123,7 +123,7 @@ enum s3_error bucket_create(struct s3_request *request,
     if (rc == -EEXIST) {
         return S3_BUCKET_ALREADY_EXISTS;
     }
-    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    return s3_fail_errno(request, rc);
 }
 
 enum s3_error bucket_update(struct s3_request *request,

@@ -4,6 +4,7 @@
 #include <limits.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "gateway/store/history_name.h"
 
@@ -136,10 +137,8 @@ static int read_page(struct history_cursor *cursor)
         query.directory = cursor->directories[cursor->depth];
         rc = fs_whole_list(cursor->store->client, &query, &cursor->page);
     }
-    cursor->page_limit *= PAGE_GROWTH;
-    if (cursor->page_limit > FS_LIST_LIMIT_MAX) {
-        cursor->page_limit = FS_LIST_LIMIT_MAX;
-    }
+    cursor->page_limit =
+        MIN(cursor->page_limit * PAGE_GROWTH, FS_LIST_LIMIT_MAX);
     if (rc == -ENOENT) {
         cursor->page.is_end = true;
         return 0;

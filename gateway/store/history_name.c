@@ -10,24 +10,18 @@
 #define KEY_END         ' '
 #define POSITION_DIGITS 16u
 
-/* Returns the end of the code. */
-static char *escape(const char *key, char *code)
+char *history_name_escape(const char *key, char ret_code[HISTORY_NAME_SIZE])
 {
     for (size_t i = 0; i <= S3_KEY_SIZE_MAX && key[i] != '\0'; i++) {
-        code = history_escape(key[i], code);
+        ret_code = history_escape(key[i], ret_code);
     }
-    *code = '\0';
-    return code;
-}
-
-void history_name_escape(const char *key, char ret_code[HISTORY_NAME_SIZE])
-{
-    (void)escape(key, ret_code);
+    *ret_code = '\0';
+    return ret_code;
 }
 
 void history_name_of_key(const char *key, char ret_code[HISTORY_NAME_SIZE])
 {
-    char *end = escape(key, ret_code);
+    char *end = history_name_escape(key, ret_code);
 
     end[0] = KEY_END;
     end[1] = '\0';
@@ -37,8 +31,8 @@ void history_name_code(const char *key,
                        uint64_t position,
                        char ret_code[HISTORY_NAME_SIZE])
 {
-    (void)snprintf(escape(key, ret_code), POSITION_DIGITS + 2, "%c%016" PRIx64,
-                   KEY_END, ~position);
+    (void)snprintf(history_name_escape(key, ret_code), POSITION_DIGITS + 2,
+                   "%c%016" PRIx64, KEY_END, ~position);
 }
 
 size_t history_name_first_length(const char *code)

@@ -31,8 +31,9 @@
 #define HISTORY_NAME_SIZE (2 * S3_KEY_SIZE_MAX + 512u)
 
 /* Escape a key, or the start of one. Of a string that is too long for a key,
- * only so much is used that its order among keys stays the same. */
-void history_name_escape(const char *key, char ret_code[HISTORY_NAME_SIZE]);
+ * only so much is used that its order among keys stays the same. Returns the
+ * end of the code. */
+char *history_name_escape(const char *key, char ret_code[HISTORY_NAME_SIZE]);
 
 /* Get the start that the codes of exactly this key share. */
 void history_name_of_key(const char *key, char ret_code[HISTORY_NAME_SIZE]);

@@ -502,7 +502,7 @@ enum s3_error object_update(struct s3_request *request,
             request->store->client, &before, lookup.annotation,
             S_ISDIR(before.mode) ? before.mode : ret_object->info.mode);
         if (!store_is_conflict(rc)) {
-            return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+            return s3_fail_errno(request, rc);
         }
     }
     return S3_OPERATION_ABORTED;

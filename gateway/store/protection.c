@@ -30,7 +30,7 @@ enum s3_error protection_admit_encryption(struct s3_request *request)
                        "must give all nodes the same key file (%s).",
                        msg.text);
     }
-    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    return s3_fail_errno(request, rc);
 }
 
 int protection_encrypt_draft(struct client *client, struct fs_draft *draft)

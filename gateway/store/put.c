@@ -110,7 +110,7 @@ enum s3_error put_begin(struct s3_request *request, struct put *put)
     if (put->encrypts) {
         rc = protection_encrypt_draft(request->store->client, put->draft);
     }
-    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    return s3_fail_errno(request, rc);
 }
 
 enum s3_error put_charge(struct s3_request *request,
@@ -135,7 +135,7 @@ enum s3_error put_charge(struct s3_request *request,
     if (rc == 0 || rc == -ENOENT || rc == -ENOTDIR) {
         rc = fs_whole_charge(tree.client, &growth, ret_charge);
     }
-    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    return s3_fail_errno(request, rc);
 }
 
 /* The body of a folder is stored in an annotation, which is never encrypted. */
@@ -181,8 +181,6 @@ enum s3_error put_write(struct s3_request *request,
                         const void *data,
                         size_t size)
 {
-    int rc;
-
     if (put->draft == NULL) {
         enum s3_error error =
             size > 0 ? check_folder_is_plain(request, put) : S3_OK;
@@ -191,8 +189,7 @@ enum s3_error put_write(struct s3_request *request,
                               : write_folder(request, &put->record->folder_body,
                                              data, size);
     }
-    rc = fs_draft_write(put->draft, data, size);
-    return rc == 0 ? S3_OK : s3_fail_errno(request, rc);
+    return s3_fail_errno(request, fs_draft_write(put->draft, data, size));
 }
 
 static int attempt_folder(struct change *change, void *context)

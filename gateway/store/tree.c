@@ -10,9 +10,6 @@
 #include "gateway/store/protection.h"
 #include "gateway/store/store.h"
 
-/* The most directories that a key can have. */
-#define DEPTH_MAX (S3_KEY_SIZE_MAX / 2)
-
 /* The length of what precedes the last slash in `length` bytes, or 0. */
 static size_t before_last_slash(const char *path, size_t length)
 {
@@ -326,5 +323,5 @@ void tree_prune(struct tree tree, const char *path)
 
 int tree_remove_unused(struct client *client, struct fs_name name)
 {
-    return remove_unused(client, name, DEPTH_MAX);
+    return remove_unused(client, name, S3_KEY_DEPTH_MAX);
 }

@@ -1,5 +1,7 @@
 #include "gateway/store/versioning.h"
 
+#include <sys/param.h>
+
 #include "cluster/meta/ino.h"
 
 #include "client/annotation/record.h"
@@ -364,19 +366,14 @@ void versioning_finish(struct change *change)
 
 /* ----------------------------------------------------------------- changes */
 
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
-
 static uint64_t position_of_current(const struct change *change,
                                     const struct history_entry *newest)
 {
     if (newest != NULL && is_current(change, newest)) {
         return newest->position;
     }
-    return max_u64(history_lowest_position(change->current->version),
-                   newest != NULL ? newest->position + 1 : 1);
+    return MAX(history_lowest_position(change->current->version),
+               newest != NULL ? newest->position + 1 : 1);
 }
 
 /* Remove the entry of a version that a mount has made current again.

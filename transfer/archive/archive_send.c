@@ -423,8 +423,7 @@ static int add_backup(struct sender *sender, struct backup *base)
 
     manifest->id = (struct backup_id){ 1, (uint32_t)snapshot_new_id() };
     if (archive->n_backups > 0) {
-        manifest->id.number +=
-            archive->backups[archive->n_backups - 1].manifest.id.number;
+        manifest->id.number += last_backup(sender)->manifest.id.number;
     }
     if (base != NULL) {
         manifest->base = base->manifest.id;

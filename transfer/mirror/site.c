@@ -14,6 +14,7 @@
 #include "common/config.h"
 #include "common/text/path.h"
 
+#include "client/api/mount_source.h"
 #include "client/bulk/bulk.h"
 #include "transfer/receive/receive.h"
 #include "transfer/receive/receive_lost.h"
@@ -94,10 +95,7 @@ void site_close(struct site *site)
     cluster_map_unref(site->map);
     rpc_client_free(site->cluster.rpc);
     if (site->is_source) {
-        for (size_t i = 0; i < site->address.n_seeds; i++) {
-            free(site->address.seeds[i]);
-        }
-        free(site->address.seeds);
+        mount_source_free_seeds(site->address.seeds, site->address.n_seeds);
     }
     *site = (struct site){ 0 };
 }

@@ -35,7 +35,7 @@ static void set_up(void)
         { "x-amz-acl", "private" },
         { "x-amz-copy-source", "/b/%73ecret" },
     };
-    static const struct s3_param max_keys = { "max-keys", "10", true };
+    static const struct s3_param max_keys = { "max-keys", "10" };
     static const struct user ann = { .id = 1, .name = "ann", .path = "" };
     static const struct bucket bucket = { .name = "b" };
     Gabion__S3__Object *object = annotation_new_object(&arena);
