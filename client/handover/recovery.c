@@ -19,8 +19,8 @@
  * - The ledger is damaged, or one successor after another has crashed on it.
  *   fs_drop_changes() then runs first, and drops the session with all changes
  *   and locks (H6). It breaks each handle that can write, had a lock, or
- * belongs to a file that is known to have lost changes. Any record may be
- * missing, so no function here relies on finding one.
+ *   belongs to a file that is known to have lost changes. Any record may be
+ *   missing, so no function here relies on finding one.
  * - The successor crashes too. Only fs_recover_calls() changes the ledger, and
  *   it erases only what the next successor would drop as well. */
 #include <assert.h>

@@ -16,10 +16,10 @@
  *
  * - The file changes again during an invalidation. A waiter that arrives
  *   meanwhile is left for the thread's next round, which checks the pages
- * again.
+ *   again.
  * - The kernel blocks the invalidation. Only this inode's waiters are delayed.
  * - The shard is unreachable. A mapping keeps its pages, and the revalidation
- * is repeated after RETRY_MS. It is not repeated for a file that is gone.
+ *   is repeated after RETRY_MS. It is not repeated for a file that is gone.
  * - There is no memory or no thread for a waiter. It is called at once, so its
  *   read may see old data. The pages still count as stale, and the scanner or
  *   the next request invalidates them. */

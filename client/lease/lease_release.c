@@ -15,8 +15,8 @@
  * This can go wrong:
  *
  * - The shard is unreachable in steps 3 to 5. The lease stays in the table
- * (L6), but is not used, until it is idle or the shard repeats its recall. If
- * its locks could not be registered, the mount goes on granting them.
+ *   (L6), but is not used, until it is idle or the shard repeats its recall. If
+ *   its locks could not be registered, the mount goes on granting them.
  * - The nodes do not take the data of an open file. The flush leaves it behind,
  *   and the file keeps its lease until the data is committed or late (W6). The
  *   lease of its directory is returned nevertheless.

@@ -21,7 +21,7 @@
  * - The lease is refused, or arrives for a session that has ended. The entry is
  *   removed, and the caller requests its lock from the shard.
  * - The registration fails. The entry becomes LEASED again, and the next
- * attempt first releases whatever the shard has got.
+ *   attempt first releases whatever the shard has got.
  * - The session expires. leased_locks_session_lost_locked() passes the locks to
  *   lost_locks.c, which fences the file. If another thread is working on the
  *   entry, that thread finds `is_lost` and removes it. */

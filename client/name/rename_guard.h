@@ -3,8 +3,9 @@
  * The kernel has two problems with such an inode:
  *
  * - For rename(2) it looks up the old name and then the new one. If both lead
- * to one inode, vfs_rename() takes them for hard links and returns 0 without a
- *   request. They also do if another mount moves the inode between the lookups.
+ *   to one inode, vfs_rename() takes them for hard links and returns 0 without
+ *   a request. They also do if another mount moves the inode between the
+ *   lookups.
  * - It has one entry for a directory, which a lookup in another parent moves.
  *   That fails with ESTALE during any rename between directories, and while the
  *   old parent is locked (__d_unalias()).

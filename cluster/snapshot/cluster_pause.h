@@ -8,9 +8,9 @@
  * 2. Have the mounts send their deferred changes.
  * 3. Pause the shard, and poll until no entry is in flight. A shard that has a
  *    prepared part of a committed transaction also applies that part's
- * TxnFinish.
+ *    TxnFinish.
  * 4. Capture the shard's state, and end the pause. If a pause had already
- * ended, or a leader has changed, the attempt has failed.
+ *    ended, or a leader has changed, the attempt has failed.
  *
  * Claim: the captured states are those of one moment T, between steps 3 and 4,
  * and contain each transaction completely or not at all.

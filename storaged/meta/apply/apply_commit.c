@@ -14,7 +14,8 @@
  * What can go wrong:
  *
  * - A transaction has locked the file, or another session has leased it or
- * these bytes. The op gets EINPROGRESS, and the leader submits it again later.
+ *   these bytes. The op gets EINPROGRESS, and the leader submits it again
+ *   later.
  * - The file has been freed. It is skipped, and has inode 0 in the result.
  * - The shard has refused an object, whose blocks may be deleted by now
  *   (apply_refuse.c), or the file is retained or sealed. The op gets ESTALE.

@@ -15,13 +15,13 @@
  * What can go wrong:
  *
  * - An inode is in another shard, or check_ring() cannot rule out a cycle
- * within this one. The op gets ERR_CROSS_SHARD, and the leader plans a
- * transaction.
+ *   within this one. The op gets ERR_CROSS_SHARD, and the leader plans a
+ *   transaction.
  * - A transaction has locked a name or inode, or another session has leased it.
  *   The op gets EINPROGRESS, and the leader submits it again later.
  * - A mount repeats the op in a new session. It recognizes its earlier success
- * by the error (done_before()). If another client has changed the inode since,
- * a late Unlink or Rename fails with EUCLEAN.
+ *   by the error (done_before()). If another client has changed the inode
+ *   since, a late Unlink or Rename fails with EUCLEAN.
  * - An entry refers to a missing inode, or SQLite fails. The replica stops
  *   without committing the log entry.
  *

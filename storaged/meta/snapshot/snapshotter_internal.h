@@ -3,12 +3,12 @@
  *
  * Invariants:
  * 1. A snapshot enters the catalog only after all shards list it, and only if
- * the catalog's version is still the one from before the first of them did.
+ *    the catalog's version is still the one from before the first of them did.
  * 2. A shard drops a snapshot only if the catalog has lacked it at a change of
- * its version that followed the shard's listing it. So no leader, current or
- * deposed, drops a snapshot that is or will be in the catalog. What a failed
- * attempt leaves in the shards has no name, and is dropped like a deleted
- * snapshot. */
+ *    its version that followed the shard's listing it. So no leader, current or
+ *    deposed, drops a snapshot that is or will be in the catalog. What a failed
+ *    attempt leaves in the shards has no name, and is dropped like a deleted
+ *    snapshot. */
 #pragma once
 
 #include <stdatomic.h>

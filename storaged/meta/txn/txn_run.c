@@ -18,12 +18,12 @@
  *
  * An *ordered* transaction has its record from a Begin, which has prepared part
  * 0. Its other parts are prepared one after another, so that a cycle check
- * (walked()) or an error holds under the locks of the earlier ones.
+ *    (walked()) or an error holds under the locks of the earlier ones.
  *
  * What can go wrong:
  *
  * - A shard reports a lock, a lease or an outdated plan. The transaction
- * aborts, which releases its locks, and the op is tried again after a delay.
+ *   aborts, which releases its locks, and the op is tried again after a delay.
  * - A shard refuses an op. count_vote() ends a batch of stated ops there. A
  *   planned op aborts, and gets its error only from an ordered transaction.
  * - A reply is missing. txn_tick() repeats the call. It aborts a transaction
@@ -32,8 +32,8 @@
  *   follows, which fails if the transaction has committed. The next scan then
  *   resumes it, and the repeated op gets its stored result.
  * - The leader changes, and all state in this file is lost. The new leader
- * calls txn_resume() for each record: it finishes those that have committed,
- * and aborts the others. */
+ *   calls txn_resume() for each record: it finishes those that have committed,
+ *   and aborts the others. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
