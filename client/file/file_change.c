@@ -53,7 +53,7 @@ static int prepare_change_held(struct file *file)
     has_cuts = pending_has_cuts(&file->active);
     (void)pthread_mutex_unlock(&file->lock);
     return rc == 0 && has_cuts
-               ? file_flush_held(file, FLUSH_COMMIT, LOG_WAIT_FULL).error
+               ? file_flush_held(file, HOW_COMMIT, LOG_WAIT_FULL).error
                : rc;
 }
 
@@ -338,7 +338,7 @@ static int copy_bytes(struct file *source,
 static int flush_first(struct file *file)
 {
     LOCK_GUARD(&file->order.flush_lock);
-    return file_flush_held(file, FLUSH_COMMIT, LOG_WAIT_FULL).error;
+    return file_flush_held(file, HOW_COMMIT, LOG_WAIT_FULL).error;
 }
 
 static bool replaces(struct file *file, uint64_t offset)
@@ -380,7 +380,7 @@ static int share_extents(struct file *source,
         return rc;
     }
     LOCK_GUARD(&file->order.flush_lock);
-    rc = file_flush_held(file, FLUSH_COMMIT, LOG_WAIT_FULL).error;
+    rc = file_flush_held(file, HOW_COMMIT, LOG_WAIT_FULL).error;
     if (rc == 0) {
         /* The source's blocks may not be durable yet. */
         rc = unsynced_add_clone(&file->store->unsynced, source->ino, file->ino);

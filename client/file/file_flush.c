@@ -140,7 +140,7 @@ struct flush_result file_flush_held(struct file *file,
 {
     struct flush_item item = flush_item_of(file);
 
-    assert(file->state != FILE_FLUSHING && how != FLUSH_DEFER);
+    assert(file->state != FILE_FLUSHING && how != HOW_DEFER);
     repeat(&item, how, wait);
     assert(item.result.outcome != FLUSH_STALLED || !item.is_promised); /* W1 */
     /* Data that is still in doubt was not taken, but may be promised. */
@@ -201,7 +201,7 @@ int file_store_commit_older(struct file *file, uint64_t *ret_last)
         (list.n == 1 || !file->order.is_interleaved)) {
         file_put(list.files[--list.n]); /* the caller flushes it */
     }
-    rc = flush_list(store, list, FLUSH_COMMIT, LOG_WAIT_BRIEF).error;
+    rc = flush_list(store, list, HOW_COMMIT, LOG_WAIT_BRIEF).error;
     return file_error_is_transient(rc) ? rc : 0;
 }
 
@@ -243,12 +243,12 @@ static int flush_and_report(struct file *file, enum flush_how how)
 
 int file_flush(struct file *file)
 {
-    return flush_and_report(file, FLUSH_COMMIT);
+    return flush_and_report(file, HOW_COMMIT);
 }
 
 int file_flush_keep_errors(struct file *file)
 {
-    struct flush_result result = flush_in_order(file, FLUSH_COMMIT);
+    struct flush_result result = flush_in_order(file, HOW_COMMIT);
 
     if (result.outcome == FLUSH_LOST) {
         file_note_result(file, result);
@@ -332,12 +332,12 @@ int file_commit_deferred_attr(struct file *file)
     struct file_set set;
 
     file_deferred_attr(file, &set);
-    return set.valid != 0 ? flush_in_order(file, FLUSH_COMMIT).error : 0;
+    return set.valid != 0 ? flush_in_order(file, HOW_COMMIT).error : 0;
 }
 
 int file_fsync(struct file *file)
 {
-    int rc = flush_and_report(file, FLUSH_INLINE);
+    int rc = flush_and_report(file, HOW_INLINE);
 
     if (rc != 0) {
         return rc;
@@ -374,7 +374,7 @@ static int defer_commit(struct file *file)
              pending_logged_bytes(&file->active) <= FILE_INLINE_WRITE_MAX;
     (void)pthread_mutex_unlock(&file->lock);
     if (is_new) {
-        flush_batch_run(file->store, &item, 1, FLUSH_DEFER, LOG_WAIT_BRIEF);
+        flush_batch_run(file->store, &item, 1, HOW_DEFER, LOG_WAIT_BRIEF);
     }
     return item.result.outcome == FLUSH_RESTART ? 0 : item.result.error;
 }

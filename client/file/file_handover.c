@@ -184,6 +184,8 @@ static int load_flushing_locked(const struct loading *loading,
     file->order.active_since = saved->active_since;
     file->recorded.commit = saved->commit;
     file->ticket_version = saved->commit_version;
+    file->is_sent_late =
+        file->flushing.basis.is_late; /* or it became late since */
     file_set_in_doubt_locked(file, ticket);
     return 0;
 }

@@ -45,7 +45,8 @@ struct file {
     /* Guarded by order.flush_lock. */
     /* Counted, if `flushing` is in doubt. */
     struct commit_ticket *ticket SAVED_AS(commit);
-    uint64_t ticket_version; /* data version known at that commit */
+    uint64_t ticket_version;   /* data version known at that commit */
+    bool is_sent_late REBUILT; /* `flushing` was late when it was taken */
 
     pthread_mutex_t lock; /* guards all below */
     struct file_view view;
@@ -59,7 +60,7 @@ struct file {
 
     /* The calls of applications. */
     state_id age_state REBUILT;   /* enum file_age_state */
-    bool is_closed HINT;          /* file_close() was called */
+    bool is_closed HINT;          /* a close has promised its data */
     bool is_gone CACHED;          /* the shard does not have the inode */
     bool is_fenced TRANSIENT;     /* see file_is_fenced() */
     unsigned n_changes TRANSIENT; /* see file_begin_change() */

@@ -10,7 +10,8 @@
  * data is pinned, and also has granted space at its shard.
  *
  * Data is *late* once other clients may write to its file. The shard commits it
- * only if none has. Otherwise it is *overtaken*, and is discarded. */
+ * only if none has. Otherwise it is *overtaken*, and is discarded. If it was
+ * promised, it is first saved as a conflict file. */
 #include <assert.h>
 #include <sys/param.h>
 
@@ -228,7 +229,7 @@ int file_store_hand_over(struct file_store *store, uint64_t flushed)
             file_put(list.files[i]);
         }
     }
-    rc = flush_list(store, list, FLUSH_COMMIT, LOG_WAIT_BRIEF).error;
+    rc = flush_list(store, list, HOW_COMMIT, LOG_WAIT_BRIEF).error;
     return file_error_is_transient(rc)
                ? rc
                : session_order_flush(store->config.session);
@@ -406,7 +407,7 @@ int file_keep_conflict_held(struct file *file)
     int rc;
 
     (void)pthread_mutex_lock(&file->lock);
-    assert(file->state == FILE_FLUSHING);
+    assert(file_is_flushing(file));
     is_due = file->flushing.promised > 0 && !file->flushing.is_fenced;
     if (file->origin != NULL) {
         origin = *file->origin;

@@ -272,10 +272,11 @@ static void choose_basis_locked(enum flush_how how, struct flush_item *item)
     struct file *file = item->file;
 
     item->basis = file->flushing.basis;
+    file->is_sent_late = item->basis.is_late;
     EXTENT_MAP_FOR_EACH (extent, &file->flushing.map) {
         if (extent.source->log != NULL) {
             item->must_sync =
-                item->must_sync || how != FLUSH_COMMIT || item->basis.is_late ||
+                item->must_sync || how != HOW_COMMIT || item->basis.is_late ||
                 file_view_is_replaced_at(&file->view, extent.offset);
             item->basis.must_match = !item->must_sync;
             break;
@@ -297,18 +298,18 @@ static bool choose_inline_locked(enum flush_how how, struct file *file)
 {
     bool is_urgent = file->urgent_until_ms > clock_mono_ms();
     bool is_synced =
-        how == FLUSH_INLINE ||
-        (how == FLUSH_COMMIT && file->removed_at == OP_POSITION_NONE &&
+        how == HOW_INLINE ||
+        (how == HOW_COMMIT && file->removed_at == OP_POSITION_NONE &&
          (is_urgent || file->syncs_until_ms > clock_mono_ms()));
     const uint8_t *data;
     size_t length;
 
-    if ((!is_synced && how != FLUSH_DEFER) || file->flushing.n_objects != 1 ||
+    if ((!is_synced && how != HOW_DEFER) || file->flushing.n_objects != 1 ||
         !log_object_is_short(file->flushing.objects[0], &data, &length) ||
         length > FILE_INLINE_WRITE_MAX) {
         return false;
     }
-    return how == FLUSH_DEFER || file_view_admit_inline(&file->view, is_urgent);
+    return how == HOW_DEFER || file_view_admit_inline(&file->view, is_urgent);
 }
 
 void file_take(struct flush_item *item, enum flush_how how, enum log_wait *wait)
@@ -333,8 +334,7 @@ void file_take(struct flush_item *item, enum flush_how how, enum log_wait *wait)
     if (item->destroys) {
         item->result = file_check_destroy_locked(file);
     }
-    if (how == FLUSH_DEFER && !item->is_inline &&
-        file->flushing.n_objects > 0) {
+    if (how == HOW_DEFER && !item->is_inline && file->flushing.n_objects > 0) {
         flush_fail_item(item, flush_result_for(FLUSH_RESTART));
     }
     *wait = item->is_pinned ? LOG_WAIT_BRIEF : *wait;
@@ -406,23 +406,41 @@ static void rebase_locked(struct file *file, const struct file_attr *attr)
     }
 }
 
-/* Whether the file has promised data that this mount has not removed. */
-static bool is_wanted(struct file *file)
+/* Whether the flush has promised data, and this mount has not removed it. */
+static bool is_wanted_locked(const struct file *file)
 {
-    LOCK_GUARD(&file->lock);
     return file->flushing.promised > 0 && file->removed_at == OP_POSITION_NONE;
+}
+
+/* file_keep_conflict_held(), during which the file's lock is released. */
+static int keep_conflict_locked(struct file *file)
+{
+    int rc;
+
+    (void)pthread_mutex_unlock(&file->lock);
+    rc = file_keep_conflict_held(file);
+    (void)pthread_mutex_lock(&file->lock);
+    return rc;
+}
+
+/* Whether an applied commit has put promised data into a file that another
+ * client may have removed before. */
+static bool has_missed_locked(const struct file *file,
+                              const struct file_attr *attr)
+{
+    return attr->is_nameless && file->is_sent_late && is_wanted_locked(file);
 }
 
 void file_committed(struct file *file,
                     const struct file_write *write,
                     const struct file_attr *attr)
 {
-    bool is_lost = attr->is_nameless && write->basis.is_late && is_wanted(file);
+    LOCK_GUARD(&file->lock);
+    bool is_lost = has_missed_locked(file, attr);
 
     if (is_lost) {
-        (void)file_keep_conflict_held(file); /* or else W2 applies */
+        (void)keep_conflict_locked(file); /* or else W2 applies */
     }
-    LOCK_GUARD(&file->lock);
     file_view_commit(&file->view, write, attr);
     rebase_locked(file, attr);
     file_set_base_locked(file);
@@ -557,10 +575,26 @@ static enum commit_outcome infer_locked(const struct file *file,
                : COMMIT_FORGOTTEN;
 }
 
-static void end_doubt_locked(struct file *file,
-                             enum commit_outcome outcome,
-                             const struct file_attr *attr)
+/* Errors: those of file_keep_conflict_held(); the doubt then remains */
+static int end_doubt_locked(struct file *file,
+                            enum commit_outcome outcome,
+                            const struct file_attr *attr)
 {
+    bool has_missed =
+        outcome == COMMIT_APPLIED && has_missed_locked(file, attr);
+    int rc =
+        has_missed || (outcome == COMMIT_FORGOTTEN && is_wanted_locked(file))
+            ? keep_conflict_locked(file)
+            : 0;
+
+    if (rc != 0) {
+        return rc;
+        return 0;
+    }
+    if (has_missed) {
+        file_discarded_locked(file, file->flushing.map.bytes,
+                              "the file has been removed since");
+    }
     if (outcome == COMMIT_APPLIED && attr->data_version == 0) {
         file->is_gone = true;
     } else if (outcome == COMMIT_APPLIED) {
@@ -608,6 +642,5 @@ int file_resolve_held(struct file *file)
     if (outcome == COMMIT_FORGOTTEN) {
         outcome = infer_locked(file, &attr, &last);
     }
-    end_doubt_locked(file, outcome, &attr);
-    return 0;
+    return end_doubt_locked(file, outcome, &attr);
 }

@@ -26,10 +26,10 @@ enum file_state {
 
 /* The guarantee that a flush provides. */
 enum flush_how {
-    FLUSH_COMMIT, /* the data is visible to other mounts */
-    FLUSH_SYNC,   /* also sync the blocks; the commit is always durable */
-    FLUSH_INLINE, /* as FLUSH_SYNC, but inline small writes: file_inline.c */
-    FLUSH_DEFER,  /* inline, with file_commit.is_deferred */
+    HOW_COMMIT, /* the data is visible to other mounts */
+    HOW_SYNC,   /* also sync the blocks; the commit is always durable */
+    HOW_INLINE, /* as HOW_SYNC, but inline small writes: file_inline.c */
+    HOW_DEFER,  /* inline, with file_commit.is_deferred */
 };
 
 /* These need no lock. A stuck file is flushed only by its own calls, and in

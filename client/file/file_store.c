@@ -50,7 +50,7 @@ static struct flush_result commit_oldest(struct file_store *store,
     struct file_list list = file_list_collect(store, wanted);
 
     *ret_n = list.n;
-    return flush_list(store, list, FLUSH_COMMIT, wait);
+    return flush_list(store, list, HOW_COMMIT, wait);
 }
 
 static void log_failure(struct log_limit *limit, const char *what, int rc)
@@ -97,8 +97,8 @@ static struct flush_result retry_stuck(struct file_store *store)
                                                .also = file,
                                                .omits_stuck = true };
 
-        result = flush_list(store, file_list_collect(store, wanted),
-                            FLUSH_COMMIT, LOG_WAIT_BRIEF);
+        result = flush_list(store, file_list_collect(store, wanted), HOW_COMMIT,
+                            LOG_WAIT_BRIEF);
         if (file_is_stuck(file)) {
             store->retry_ms = clock_mono_ms() + store->config.writeback_ms;
         }
@@ -378,7 +378,7 @@ int file_store_commit(struct file_store *store, uint32_t shard)
                                            .before = OP_POSITION_NONE,
                                            .omits_stuck = true };
 
-    return flush_list(store, file_list_collect(store, wanted), FLUSH_COMMIT,
+    return flush_list(store, file_list_collect(store, wanted), HOW_COMMIT,
                       LOG_WAIT_BRIEF)
         .error;
 }
@@ -421,7 +421,7 @@ void file_store_abandon(struct file_store *store)
 int file_store_sync(struct file_store *store, uint64_t *ret_lost)
 {
     int rc = flush_list(store, file_list_collect(store, FILES_ALL_DIRTY),
-                        FLUSH_SYNC, LOG_WAIT_FULL)
+                        HOW_SYNC, LOG_WAIT_FULL)
                  .error;
     int sync_rc = unsynced_sync(&store->unsynced, UNSYNCED_ALL);
 
@@ -433,7 +433,7 @@ int file_store_sync(struct file_store *store, uint64_t *ret_lost)
 int file_store_try_sync(struct file_store *store)
 {
     struct flush_result result =
-        flush_list(store, file_list_collect(store, FILES_ALL_DIRTY), FLUSH_SYNC,
+        flush_list(store, file_list_collect(store, FILES_ALL_DIRTY), HOW_SYNC,
                    LOG_WAIT_BRIEF);
     int rc = result.error;
 

@@ -315,7 +315,7 @@ static void limit_backlog(struct file *file, enum file_backlog backlog)
     file_order_expedite(&file->order);
     if (backlog == BACKLOG_TOO_LARGE &&
         file_store_commit_older(file, &last) == 0) {
-        (void)file_flush_waiting(file, last, FLUSH_COMMIT);
+        (void)file_flush_waiting(file, last, HOW_COMMIT);
     }
 }
 

@@ -330,7 +330,7 @@ static int call_commit(struct flush *flush,
                                   .writes = writes,
                                   .n_writes = n,
                                   .op_position = flush->op_position,
-                                  .is_deferred = flush->how == FLUSH_DEFER,
+                                  .is_deferred = flush->how == HOW_DEFER,
                                   .n_losses = UINT64_MAX,
                                   .session = flush->session,
                                   .ret_ticket = &flush->ticket };
@@ -418,7 +418,7 @@ static struct flush_result fail_commit(const struct flush *flush,
     assert(rc != 0 && flush_item_is_ok(item));
     /* struct file_commit explains these two errors. */
     if (is_restart || rc == -ECANCELED ||
-        (rc == -EAGAIN && flush->how == FLUSH_DEFER)) {
+        (rc == -EAGAIN && flush->how == HOW_DEFER)) {
         return flush_result_for(FLUSH_RESTART);
     }
     if (rc == -EUCLEAN && flush->n_items == 1 && !item->is_dropped) {
@@ -518,7 +518,7 @@ void flush_batch_run(struct file_store *store,
 
     assert(n <= FLUSH_FILES_MAX);
     assert(n == 1 || wait == LOG_WAIT_BRIEF); /* W4 */
-    assert(n == 1 || how != FLUSH_DEFER);
+    assert(n == 1 || how != HOW_DEFER);
     /* Before the data is taken: if the session is lost from here on, the data
      * is not sent under the next one without being checked again. */
     flush->session = session_number(store->config.session);
@@ -529,7 +529,7 @@ void flush_batch_run(struct file_store *store,
         is_any_taken = is_any_taken || items[i].is_taken;
     }
     if (is_any_taken) {
-        flush->op_position = how == FLUSH_DEFER
+        flush->op_position = how == HOW_DEFER
                                  ? items[0].order->since
                                  : file_order_position(items, n, now);
     }

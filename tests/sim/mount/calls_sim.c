@@ -82,16 +82,16 @@ static int serve(const struct meta_caller *caller,
         caller == faulty_caller ? current_fault : CALLS_SIM_NONE;
     bool is_submit =
         call->request->descriptor == &gabion__submit_request__descriptor;
-    int rc;
+    bool is_commit = is_submit && has_commit((const void *)call->request);
+int rc;
 
     if (fault == CALLS_SIM_PARTITION ||
         (is_submit && lacks_participant((const void *)call->request)) ||
-        (fault == CALLS_SIM_LOSE_COMMITS && is_submit &&
-         has_commit((const void *)call->request))) {
+        (fault == CALLS_SIM_LOSE_COMMITS && is_commit)) {
         return -EREMCHG;
     }
     rc = shards_sim_serve(call, ret_reply);
-    if (rc == 0 && fault == CALLS_SIM_LOSE_RESULTS && is_submit) {
+    if (rc == 0 && ((fault == CALLS_SIM_LOSE_RESULTS && is_submit) || (fault == CALLS_SIM_LOSE_COMMIT_RESULTS && is_commit))) {
         protobuf_c_message_free_unpacked(*ret_reply, NULL);
         return -EREMCHG;
     }

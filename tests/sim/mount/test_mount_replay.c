@@ -226,6 +226,42 @@ START_TEST(a_conflict_reverts_nothing_else)
 }
 END_TEST
 
+START_TEST(a_commit_in_doubt_to_a_removed_file_is_kept)
+{
+    pair_begin((uint64_t)_i, 1);
+    put_and_hold("shared", 'w');
+    become_idle();
+    pair_set_paused(true);
+    append("shared", 'w');
+    expire_session();
+    OK(mount_sim_remove(other, "/d/shared", false));
+    calls_sim_set_fault(pair_client(writer)->meta,
+                        CALLS_SIM_LOSE_COMMIT_RESULTS);
+    ck_assert_int_eq(pair_sync(), -ETIMEDOUT);
+    ck_assert_int_eq(resume(), -EIO);
+    ck_assert(pair_has_conflict("shared", 'w', SMALL));
+    end();
+}
+END_TEST
+
+START_TEST(a_commit_that_the_shard_has_forgotten_is_kept)
+{
+    pair_begin((uint64_t)_i, 1);
+    put_and_hold("shared", 'w');
+    become_idle();
+    calls_sim_set_fault(pair_client(writer)->meta, CALLS_SIM_LOSE_COMMITS);
+    append("shared", 'w');
+    pair_wait_s(2);
+    expire_session();
+    OK(pair_overwrite(other, "/d/shared", 'x', SMALL));
+    pair_wait_s(70);
+    shards_sim_forget_receipts();
+    ck_assert_int_eq(resume(), -EIO);
+    ck_assert(pair_has_conflict("shared", 'w', SMALL));
+    end();
+}
+END_TEST
+
 START_TEST(a_temporary_name_is_reused_after_a_conflict)
 {
     pair_begin((uint64_t)_i, 1);
@@ -419,6 +455,10 @@ int main(void)
                         0, 4);
     tcase_add_loop_test(tcase, a_conflict_reverts_nothing_else, 0,
                         2 * N_CONFLICTS);
+    tcase_add_loop_test(tcase, a_commit_in_doubt_to_a_removed_file_is_kept, 0,
+                        2);
+    tcase_add_loop_test(tcase, a_commit_that_the_shard_has_forgotten_is_kept, 0,
+                        2);
     tcase_add_loop_test(tcase, a_temporary_name_is_reused_after_a_conflict, 0,
                         2);
     tcase_add_loop_test(tcase, the_source_of_a_lost_open_copy_stays, 0, 2);
