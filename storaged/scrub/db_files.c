@@ -23,7 +23,9 @@
 
 #define SHARDS "meta/shard-*.db"
 
-/* The name of a directory `damaged-TIME` while its files move back. */
+/* The names of a directory `damaged-TIME` while files move into it, and back.
+ */
+#define LEAVING   "damaged-leaving"
 #define RETURNING "damaged-returning"
 
 /* With fewer replicas, the others are no majority without this one. */
@@ -158,32 +160,36 @@ static int move_into(const char *directory, const char *path)
 static int move_all(const char *data,
                     const char *log,
                     const glob_t *shards,
-                    const char *state)
+                    bool is_discarded)
 {
-    char *directory;
+    char leaving[PATH_MAX];
+    char directory[PATH_MAX];
     int rc;
 
-    if (asprintf(&directory, "%s/meta/damaged-%" PRId64, data,
-                 clock_real_ns() / 1000000) < 0) {
-        return -ENOMEM;
-    }
-    rc = mkdir(directory, 0700) == 0 ? move_into(directory, log) : -errno;
+    (void)snprintf(leaving, sizeof leaving, "%s/meta/" LEAVING, data);
+    (void)snprintf(directory, sizeof directory, "%s/meta/%s-%" PRId64, data,
+                   is_discarded ? "discarded" : "damaged",
+                   clock_real_ns() / 1000000);
+    rc = mkdir(leaving, 0700) == 0 || errno == EEXIST ? move_into(leaving, log)
+                                                      : -errno;
     for (size_t i = 0; i < shards->gl_pathc && rc == 0; i++) {
-        rc = move_into(directory, shards->gl_pathv[i]);
+        rc = move_into(leaving, shards->gl_pathv[i]);
+    }
+    if (rc == 0) {
+        rc = rename(leaving, directory) == 0 ? fd_sync_parent(directory)
+                                             : -errno;
     }
     if (rc == 0) {
         log_error("the Raft log is %s: the replicas of this "
                   "node have been moved aside and will be rebuilt. Delete the "
                   "directory once the cluster is healthy directory=%s",
-                  state, directory);
+                  is_discarded ? "discarded" : "damaged or missing", directory);
     }
-    free(directory);
     return rc;
 }
 
-/* Move the log and the shard databases aside, if anything of them is left.
- * `state` describes the log in the message. */
-static int set_aside(const char *data, const char *log, const char *state)
+/* Move the log and the shard databases aside, if anything of them is left. */
+static int set_aside(const char *data, const char *log, bool is_discarded)
 {
     glob_t shards = { 0 };
     glob_t remains = { 0 };
@@ -195,8 +201,11 @@ static int set_aside(const char *data, const char *log, const char *state)
                                "}",
                   GLOB_BRACE, &remains);
     }
+    if (rc == 0) {
+        rc = find(data, "meta/" LEAVING, GLOB_APPEND, &remains);
+    }
     if (rc == 0 && shards.gl_pathc + remains.gl_pathc > 0) {
-        rc = move_all(data, log, &shards, state);
+        rc = move_all(data, log, &shards, is_discarded);
     }
     globfree(&remains);
     globfree(&shards);
@@ -225,8 +234,16 @@ int db_files_check_log(const char *data,
                        uint32_t node,
                        struct errmsg *msg)
 {
+    char returning[PATH_MAX];
     char *log;
     int rc;
+
+    (void)snprintf(returning, sizeof returning, "%s/meta/" RETURNING, data);
+    if (access(returning, F_OK) == 0) {
+        errmsg_set(msg, "'gabion recover --accept-older-log' was interrupted "
+                        "on this node: run it again");
+        return -EBADMSG;
+    }
 
     if (asprintf(&log, "%s/" DB_FILES_LOG, data) < 0) {
         return -ENOMEM;
@@ -240,9 +257,7 @@ int db_files_check_log(const char *data,
                    "node, 'gabion restore' or 'gabion extract'",
                    log);
     } else if (rc != 0) {
-        rc = rc == -EBADMSG || rc == -ENOENT
-                 ? set_aside(data, log, "damaged or missing")
-                 : rc;
+        rc = rc == -EBADMSG || rc == -ENOENT ? set_aside(data, log, false) : rc;
         if (rc != 0) {
             errmsg_set(msg, "cannot check the Raft log %s: %s", log,
                        err_text(rc));
@@ -260,18 +275,23 @@ int db_files_discard(const char *data,
                      uint32_t node,
                      struct errmsg *msg)
 {
+    size_t n_replicas = fewest_replicas(superblock, map, node);
     char *log;
     int rc;
 
-    if (fewest_replicas(superblock, map, node) == 1) {
+    if (n_replicas == 1) {
         errmsg_set(msg, "this node has the only replica of a shard: nothing "
                         "has been changed");
         return -EPERM;
     }
+    if (n_replicas < REPLICAS_MIN) {
+        log_warn("a shard has only one other replica: it has no quorum until "
+                 "'gabion recover' has run on that node");
+    }
     if (asprintf(&log, "%s/" DB_FILES_LOG, data) < 0) {
         return -ENOMEM;
     }
-    rc = set_aside(data, log, "discarded");
+    rc = set_aside(data, log, true);
     free(log);
     return rc;
 }
@@ -305,6 +325,7 @@ static int choose_returning(const char *data, const char *returning)
             char *newest = logs.gl_pathv[logs.gl_pathc - 1];
 
             *strrchr(newest, '/') = '\0';
+            log_info("bringing the replicas back directory=%s", newest);
             rc = rename(newest, returning) == 0 ? fd_sync_parent(returning)
                                                 : -errno;
         }
@@ -360,6 +381,9 @@ int db_files_accept_older(const char *data,
     if (rc == -EBADMSG) {
         rc = unseal(data, log);
         rc = rc != 0 ? rc : verify_log(log, cluster);
+        if (rc == -EBADMSG && page_seal_mark_damaged(log) != 0) {
+            rc = -EIO;
+        }
     }
     if (rc == -EBADMSG || rc == -ENOENT) {
         errmsg_set(msg,

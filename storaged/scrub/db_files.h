@@ -31,14 +31,15 @@ MUST_CHECK int db_files_convert(const char *data,
  * A damaged log stays in place if the other replicas of some shard are too few
  * to replace this one. `map` is used unless the directory has a saved one.
  *
- * Errors, described in `msg`: -EBADMSG it stays in place; errors of the disk */
+ * Errors, described in `msg`: -EBADMSG it stays in place, or
+ * db_files_accept_older() is unfinished; errors of the disk */
 MUST_CHECK int db_files_check_log(const char *data,
                                   struct superblock *superblock,
                                   const struct cluster_map *map,
                                   uint32_t node,
                                   struct errmsg *msg);
 
-/* Move the replicas aside as if their log were damaged. The arguments are those
+/* Move the replicas to `meta/discarded-TIME`, for good. The arguments are those
  * of db_files_check_log().
  *
  * Errors: -EPERM, described in `msg`: a shard has no other replica; errors of

@@ -34,10 +34,8 @@ start_and_check "after a restart"
 rm -r "$work/cluster/node1/data"
 mv "$work/older" "$work/cluster/node1/data"
 recover 1 --discard-replicas
+expect_error "is missing" recover 1 --accept-older-log
 start_and_check "with new replicas"
-recover 1 --accept-older-log
-has_moved_aside 1 || fail "the discarded replicas have replaced the new ones"
-rm -r "$work"/cluster/node1/data/meta/damaged-*
 
 echo "all logs are older than their seals"
 for id in $(node_ids); do

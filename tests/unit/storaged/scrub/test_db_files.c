@@ -133,10 +133,20 @@ START_TEST(a_log_that_has_lost_a_recorded_turn_moves_aside)
                     " -a ! -e raft.db-redo-seal -a -e damaged-*/shard-0.db",
                     data_dir(0));
 
+    /* As after a start that was interrupted. */
+    file_damage_run("cd %s/meta && mv damaged-* damaged-leaving && mv "
+                    "damaged-*/shard-0.db .",
+                    data_dir(0));
+    ck_assert_int_eq(check(), 0);
+    file_damage_run(
+        "cd %s/meta/damaged-[0-9]* && test -e raft.db -a -e shard-0.db",
+        data_dir(0));
+
     /* As after a command that was interrupted. */
     file_damage_run("cd %s/meta && mv damaged-* damaged-returning && mv "
                     "damaged-*/raft.db .",
                     data_dir(0));
+    ck_assert_int_eq(check(), -EBADMSG);
     db_scrubber_free(
         scrubber); /* it would create seals, as in a running node */
     ck_assert_int_eq(db_files_accept_older(data_dir(0), CLUSTER, &msg), 0);
