@@ -21,11 +21,9 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
-#include <string.h>
 #include <unistd.h>
 
 #include "cluster/time/agreed_time.h"
-#include "cluster/validate/validate.h"
 #include "common/log.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"

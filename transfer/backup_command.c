@@ -15,7 +15,6 @@
 #include "common/terminal/path_print.h"
 
 #include "client/api/fs_whole.h"
-#include "transfer/apply/properties.h"
 #include "transfer/archive/archive_hold.h"
 #include "transfer/archive/archive_send.h"
 #include "transfer/archive/archive_source.h"

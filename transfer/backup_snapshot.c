@@ -11,7 +11,6 @@
 #include "proto/wire.h"
 
 #include "client/api/snapshot_find.h"
-#include "transfer/apply/properties.h"
 #include "transfer/stream/stream_token.h"
 
 /* How long to try for a moment between the transfers of a nested mirror. */

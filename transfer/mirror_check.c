@@ -1,7 +1,6 @@
 /* `gabion mirror check`: what a failover now would leave missing or change. */
 #include <errno.h>
 #include <stdarg.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "cli/output/json.h"

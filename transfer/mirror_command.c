@@ -4,14 +4,12 @@
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/param.h>
 
 #include "cli/admin/snapshot_consent.h"
 #include "cli/admin/snapshot_options.h"
 #include "cli/admin/volume.h"
 #include "cli/output/json.h"
 #include "cli/output/mirror_hold.h"
-#include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/config.h"
 #include "common/feature.h"

@@ -11,7 +11,6 @@
 #include "cli/admin/snapshot_options.h"
 #include "cli/output/json.h"
 #include "cluster/meta/ino.h"
-#include "cluster/snapshot/snapshot_rules.h"
 #include "common/feature.h"
 #include "common/terminal/path_print.h"
 

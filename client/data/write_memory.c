@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
-#include <sys/param.h>
 #include <sys/uio.h>
 
 #include "common/clock.h"

@@ -2,8 +2,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/clock.h"
-
 #include "client/file/file_impl.h"
 
 const struct state_machine file_age_machine = {

@@ -4,7 +4,6 @@
  * process can start again if this one dies too. */
 #include "client/file/file_handover.h"
 
-#include <assert.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/param.h>

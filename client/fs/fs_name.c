@@ -1,12 +1,10 @@
 /* Creating, linking and removing names. A change is made locally if the
  * directory is leased (client/lease/leases.h), and otherwise by its shard. */
-#include <string.h>
 
 #include "cluster/meta/ino.h"
 #include "cluster/meta/property_table.h"
 #include "cluster/meta/root_only.h"
 #include "cluster/meta/trash_series.h"
-#include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "proto/wire.h"

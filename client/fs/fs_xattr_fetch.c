@@ -2,7 +2,6 @@
  * (chown -R, rsync -X, ls -l) probably needs those of its siblings next, so
  * they are prefetched. */
 #include <string.h>
-#include <sys/param.h>
 
 #include "cluster/validate/validate.h"
 #include "common/acl.h"

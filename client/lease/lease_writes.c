@@ -5,9 +5,7 @@
  * if it is the only one. Committing it at once would be as consistent. But
  * another mount's lease could block that commit, and the commit would block the
  * return of this mount's leases, so two mounts could wait for each other. */
-#include <errno.h>
 
-#include "common/clock.h"
 #include "common/feature.h"
 
 #include "client/lease/leases_internal.h"

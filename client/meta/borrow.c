@@ -7,7 +7,6 @@
 #include "cluster/meta/object_info.h"
 #include "cluster/validate/validate.h"
 #include "common/feature.h"
-#include "common/object_id.h"
 
 #include "client/meta/session_impl.h"
 

@@ -8,7 +8,6 @@
  * A shard recalls all exclusive leases before it hands slots over, and grants
  * none to a mount that has not seen the move. Deferred ops therefore meet a
  * move only when they are replayed after a lost session. */
-#include <errno.h>
 
 #include "cluster/meta/op.h"
 #include "common/clock.h"

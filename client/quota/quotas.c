@@ -8,7 +8,6 @@
 
 #include "cluster/meta/ino.h"
 #include "cluster/meta/root_only.h"
-#include "cluster/usage/usage_client.h"
 #include "common/clock.h"
 #include "common/mix64.h"
 #include "common/thread/lock_guard.h"

@@ -1,7 +1,6 @@
 /* The rules that an administrator has set on a directory. */
 #include <assert.h>
 
-#include "cluster/snapshot/snapshot_client.h"
 #include "common/feature.h"
 #include "proto/stubs.pb-c.h"
 

@@ -1,8 +1,6 @@
 #include "cluster/identity/renewal.h"
 
 #include <errno.h>
-#include <stdlib.h>
-#include <string.h>
 #include <time.h>
 
 #include "cluster/calls/routes.h"

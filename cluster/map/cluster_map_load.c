@@ -18,7 +18,6 @@
 #include "cluster/validate/validate.h"
 #include "common/config/setting.h"
 #include "common/object/ec.h"
-#include "common/object/policy.h"
 
 #define ID_DIGITS 16u
 

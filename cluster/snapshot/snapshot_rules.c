@@ -1,7 +1,6 @@
 #include "cluster/snapshot/snapshot_rules.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>

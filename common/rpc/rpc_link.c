@@ -14,7 +14,6 @@
 
 #include "common/clock.h"
 #include "common/rpc/rpc_args.h"
-#include "common/rpc/rpc_credentials.h"
 #include "common/thread/backoff.h"
 
 /* The first pause between new channels. It doubles up to ATTEMPT_MS, because

@@ -1,7 +1,6 @@
 /* `gabion snapshot list`, and the output of snapshots. */
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "cli/admin/tree_path.h"
 #include "cli/output/size_text.h"

@@ -1,7 +1,6 @@
 #include "gateway/access/bucket_policy.h"
 
 #include <assert.h>
-#include <string.h>
 
 #include "gateway/access/action.h"
 #include "gateway/access/wildcard.h"

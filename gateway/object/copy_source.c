@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <string.h>
 
 #include "gateway/access/access.h"
 #include "gateway/object/precondition.h"

@@ -1,7 +1,6 @@
 #include "storaged/backup/backup.h"
 
 #include <errno.h>
-#include <inttypes.h>
 #include <pthread.h>
 #include <stdlib.h>
 #include <string.h>

@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/meta/ino.h"
 #include "common/log.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/extract/file_copy.h"
@@ -17,7 +16,6 @@
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_txn.h"
 #include "storaged/raft/log/raft_log.h"
-#include "storaged/replicas/metadata_bootstrap.h"
 #include "storaged/sql/page_convert.h"
 #include "storaged/sql/page_scrub.h"
 #include "storaged/sql/page_seal.h"

@@ -12,7 +12,6 @@
 #include "common/terminal/path_print.h"
 #include "common/timespec.h"
 #include "proto/stubs.pb-c.h"
-#include "storaged/meta/apply/apply.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_find.h"
 

@@ -1,6 +1,5 @@
 #include "storaged/join/registrar.h"
 
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>

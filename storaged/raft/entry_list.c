@@ -1,7 +1,6 @@
 #include "storaged/raft/entry_list.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>

@@ -10,7 +10,6 @@
  *
  * A busy group trims its log at snapshots. A quiet one is reported to its state
  * machine, which can then trim all that every member has. */
-#include <errno.h>
 #include <sys/param.h>
 
 #include "common/clock.h"

@@ -1,6 +1,5 @@
 /* Passes messages from other replicas to libraft, after filtering or splitting
  * those that it would mishandle. */
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 

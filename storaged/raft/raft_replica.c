@@ -1,6 +1,5 @@
 /* One replica on the raft thread. The callbacks of its group are queued during
  * a step, and delivered after the new view has been published. */
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>

@@ -1,6 +1,5 @@
 /* Adding and removing replicas, and the restart thread, which reopens the log,
  * reloads failed replicas and restarts their state machines. */
-#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "common/array.h"
-#include "common/log.h"
 #include "storaged/raft/raft_group_internal.h"
 
 int group_errno(int code)

@@ -4,7 +4,6 @@
  * timeout. This file chooses the successor and decides when it is ready: a
  * voter that has just acknowledged the whole log is alive and has synced it.
  * Only one voter is sent TIMEOUT_NOW, because two could split the vote. */
-#include <errno.h>
 
 #include "storaged/raft/raft_group_internal.h"
 

@@ -1,8 +1,6 @@
 /* The log thread, and the batches of writes that are collected for it. */
-#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 
 #include "common/array.h"
 #include "common/clock.h"

@@ -2,7 +2,6 @@
 
 #include <assert.h>
 #include <endian.h>
-#include <errno.h>
 #include <string.h>
 #include <unistd.h>
 

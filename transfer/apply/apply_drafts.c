@@ -1,13 +1,11 @@
 /* Builds regular files as nameless drafts, and publishes each when it is
  * complete. The shard reclaims the drafts of an interrupted command. */
-#include <errno.h>
 #include <stdlib.h>
 
 #include "cluster/meta/ino.h"
 
 #include "client/annotation/portable.h"
 #include "client/api/snapshot_find.h"
-#include "client/bulk/bulk.h"
 #include "transfer/apply/apply_impl.h"
 
 #define PUBLISHED_CONTENT_VERSION 1u

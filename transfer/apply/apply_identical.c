@@ -4,7 +4,6 @@
  * and needs no space for what is already in place. */
 #include <errno.h>
 #include <stdlib.h>
-#include <sys/param.h>
 
 #include "cluster/meta/ino.h"
 #include "cluster/meta/name_order.h"

@@ -4,7 +4,6 @@
 
 #include "cluster/meta/name_order.h"
 
-#include "client/bulk/bulk.h"
 #include "transfer/apply/apply_impl.h"
 #include "transfer/apply/properties.h"
 

@@ -6,7 +6,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "client/bulk/bulk.h"
 #include "transfer/apply/apply_impl.h"
 
 int apply_leave(void *context, const void *subject, int rc)

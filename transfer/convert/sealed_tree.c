@@ -3,7 +3,6 @@
 #include "transfer/convert/sealed_tree.h"
 
 #include <assert.h>
-#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 

@@ -5,7 +5,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "cli/admin/tree_path.h"
 #include "common/text/path.h"
 
 #include "transfer/stream/stream_plan.h"

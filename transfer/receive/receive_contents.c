@@ -2,7 +2,6 @@
  * collects all other work in a batch. A second thread meanwhile finishes the
  * previous batch. The attributes of an ordinary new file travel with the commit
  * of its data, which the file layer shares among many files. */
-#include <errno.h>
 #include <semaphore.h>
 #include <sys/param.h>
 

@@ -6,7 +6,6 @@
  * sum, over all inodes, of how far those versions are beyond the base. Only the
  * write of another client raises the sum. The token records it, so the next
  * receiver checks it after an interruption. */
-#include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
 

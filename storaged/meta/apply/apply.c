@@ -13,8 +13,6 @@
 #include <errno.h>
 #include <stdlib.h>
 
-#include "cluster/meta/session_number.h"
-#include "cluster/validate/validate.h"
 #include "common/array.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/apply/apply_slots.h"

@@ -39,7 +39,6 @@
  * lock. */
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 
 #include "proto/wire.h"

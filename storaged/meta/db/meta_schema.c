@@ -1,5 +1,4 @@
 /* The tables of a metadata shard and the writer's statements on them. */
-#include <assert.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>

@@ -9,7 +9,6 @@
 #include "cluster/map/id_list.h"
 #include "common/array.h"
 #include "common/thread/lock_guard.h"
-#include "storaged/meta/query/meta_read.h"
 
 /* A report is built on a poller thread, so its work is limited. */
 #define OBJECTS_MAX 32768u

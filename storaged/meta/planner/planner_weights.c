@@ -4,7 +4,6 @@
  * once for each data directory that it gets. The size of a filesystem that
  * shares a pool with others changes all the time, and must not move data. */
 #include <errno.h>
-#include <inttypes.h>
 
 #include "cluster/map/cluster_space.h"
 #include "common/log.h"

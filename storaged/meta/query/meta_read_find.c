@@ -4,7 +4,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/validate/validate.h"
 #include "common/sorted.h"
 #include "proto/wire.h"
 #include "storaged/meta/query/meta_read_internal.h"

@@ -5,7 +5,6 @@
 
 #include "cluster/validate/validate.h"
 #include "common/coarse_set.h"
-#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/service/meta_mounts.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/trash/rows/trash_rows.h"

@@ -10,7 +10,6 @@
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/container.h"
-#include "common/log.h"
 #include "common/memory/arena.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/apply/apply.h"

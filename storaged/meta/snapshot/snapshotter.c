@@ -1,11 +1,9 @@
 #include "storaged/meta/snapshot/snapshotter.h"
 
 #include <errno.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "cluster/snapshot/backup_job.h"
-#include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/rpc/rpc_caller.h"

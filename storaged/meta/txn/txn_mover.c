@@ -3,7 +3,6 @@
 #include <errno.h>
 
 #include "cluster/meta/object_info.h"
-#include "common/object_id.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/slots/slot_export.h"

@@ -40,7 +40,6 @@
 #include <string.h>
 
 #include "common/state_machine.h"
-#include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/txn/txn_internal.h"

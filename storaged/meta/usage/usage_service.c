@@ -4,7 +4,6 @@
 
 #include <errno.h>
 #include <inttypes.h>
-#include <stdlib.h>
 
 #include "cluster/usage/usage_client.h"
 #include "common/clock.h"
