@@ -112,12 +112,11 @@ static void await_recovery(struct mount *mount)
 /* Returns only when there is something to unmount. */
 static void end_unless_attached(struct mount *mount)
 {
-    (void)pthread_mutex_lock(&mount->lock);
+    LOCK_GUARD(&mount->lock);
     if (!mount->is_attached) {
         daemon_failed(mount->daemon, DAEMON_EXIT_INTERRUPTED, "interrupted");
         _exit(DAEMON_EXIT_INTERRUPTED);
     }
-    (void)pthread_mutex_unlock(&mount->lock);
 }
 
 static void *wait_for_signals(void *context)

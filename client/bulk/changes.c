@@ -8,6 +8,7 @@
 
 #include "cluster/map/slot_set.h"
 #include "common/array.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/parallel.h"
 #include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
@@ -35,7 +36,7 @@ static int add_page(struct fetch *fetch, Gabion__ChangesReply *page)
     for (size_t i = 0; rc == 0 && i < page->n_entry; i++) {
         rc = validate_name(&page->entry[i]->name, NULL) == 0 ? 0 : -EPROTO;
     }
-    (void)pthread_mutex_lock(&fetch->lock);
+    LOCK_GUARD(&fetch->lock);
     if (rc == 0) {
         rc = ARRAY_GROW(&changes->pages, changes->n_pages);
     }
@@ -44,7 +45,6 @@ static int add_page(struct fetch *fetch, Gabion__ChangesReply *page)
     } else {
         gabion__changes_reply__free_unpacked(page, NULL);
     }
-    (void)pthread_mutex_unlock(&fetch->lock);
     return rc;
 }
 

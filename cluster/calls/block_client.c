@@ -561,9 +561,8 @@ static struct block_queue *make_queue(struct block_client *client)
         free(queue);
         return NULL;
     }
-    (void)pthread_mutex_lock(&client->lock);
+    LOCK_GUARD(&client->lock);
     LIST_INSERT_HEAD(&client->queues, queue, link);
-    (void)pthread_mutex_unlock(&client->lock);
     return queue;
 }
 
@@ -668,14 +667,13 @@ int block_client_new(struct rpc_client *rpc,
 
 void block_client_prepare(struct block_client *client)
 {
-    (void)pthread_mutex_lock(&client->lock);
+    LOCK_GUARD(&client->lock);
     if (!client->is_prepared && client->map->n_nodes <= PREPARED_NODES_MAX) {
         client->is_prepared = true;
         for (size_t i = 0; i < client->map->n_nodes; i++) {
             rpc_peer_prepare(client->nodes[i]->peer);
         }
     }
-    (void)pthread_mutex_unlock(&client->lock);
 }
 
 void block_client_set_background(struct block_client *client)

@@ -10,6 +10,7 @@
 #include "common/log.h"
 #include "common/metrics.h"
 #include "common/thread/backoff.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
 #define NS_PER_MS INT64_C(1000000)
@@ -173,7 +174,7 @@ int agreed_time_get(struct agreed_time *time, int64_t *ret_ns)
         *ret_ns = clock_local_ns();
         return 0;
     }
-    (void)pthread_mutex_lock(&time->lock);
+    LOCK_GUARD(&time->lock);
     if (clock_boot_ms() < time->valid_until_ms) {
         *ret_ns = time->boot_ns + clock_boot_ns();
         rc = 0;
@@ -181,7 +182,6 @@ int agreed_time_get(struct agreed_time *time, int64_t *ret_ns)
     if (has_stepped_locked(time)) {
         worker_wake(&time->worker);
     }
-    (void)pthread_mutex_unlock(&time->lock);
     return rc;
 }
 
@@ -205,7 +205,7 @@ void agreed_time_refresh(struct agreed_time *time)
     if (time == NULL) {
         return;
     }
-    (void)pthread_mutex_lock(&time->lock);
+    LOCK_GUARD(&time->lock);
     while ((time->fresh_until_ms <= start_ms || has_stepped_locked(time)) &&
            !worker_is_stopping(&time->worker)) {
         time->due_ms = 0;
@@ -214,7 +214,6 @@ void agreed_time_refresh(struct agreed_time *time)
             break;
         }
     }
-    (void)pthread_mutex_unlock(&time->lock);
 }
 
 /* A pause of the process between two readings must not look like an offset. */

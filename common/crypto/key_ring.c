@@ -6,6 +6,8 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "common/thread/lock_guard.h"
+
 struct entry {
     struct entry *next; /* owned */
     uint32_t realm;
@@ -59,7 +61,7 @@ void key_ring_set_newest(struct key_ring *ring, uint32_t number)
 
 static void drop_realm(struct key_ring *ring, uint32_t realm)
 {
-    (void)pthread_mutex_lock(&ring->lock);
+    LOCK_GUARD(&ring->lock);
     for (struct entry **link = &ring->entries; *link != NULL;) {
         struct entry *entry = *link;
 
@@ -71,7 +73,6 @@ static void drop_realm(struct key_ring *ring, uint32_t realm)
             link = &entry->next;
         }
     }
-    (void)pthread_mutex_unlock(&ring->lock);
 }
 
 void key_ring_set_generation(struct key_ring *ring,
@@ -144,10 +145,9 @@ static int add(struct key_ring *ring,
         return -ENOMEM;
     }
     *entry = (struct entry){ .realm = realm, .version = version, .key = *key };
-    (void)pthread_mutex_lock(&ring->lock);
+    LOCK_GUARD(&ring->lock);
     entry->next = ring->entries;
     ring->entries = entry;
-    (void)pthread_mutex_unlock(&ring->lock);
     return 0;
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "common/hash_table.h"
+#include "common/thread/lock_guard.h"
 
 struct frame_cache_entry {
     struct object_id id;
@@ -48,7 +49,7 @@ bool frame_cache_get(struct frame_cache *cache,
     const struct frame_cache_entry *entry;
     bool is_found;
 
-    (void)pthread_mutex_lock(&cache->lock);
+    LOCK_GUARD(&cache->lock);
     entry = cache->slots != NULL ? cache->slots[slot_of(id, stripe)] : NULL;
     is_found = entry != NULL && object_id_compare(&entry->id, id) == 0 &&
                entry->stripe == stripe && entry->length == table->length;
@@ -56,7 +57,6 @@ bool frame_cache_get(struct frame_cache *cache,
         table->block_size = entry->block_size;
         memcpy(table->ends, entry->ends, ends_size(table));
     }
-    (void)pthread_mutex_unlock(&cache->lock);
     return is_found;
 }
 

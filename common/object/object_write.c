@@ -19,6 +19,7 @@
 #include "common/clock.h"
 #include "common/object/object_writer.h"
 #include "common/object/write_quorum.h"
+#include "common/thread/lock_guard.h"
 
 #define NO_NODE UINT32_MAX
 
@@ -220,12 +221,8 @@ static int reserve_locked(struct object_writer *writer, uint32_t stripe)
 
 static int reserve(struct object_writer *writer, uint32_t stripe)
 {
-    int rc;
-
-    (void)pthread_mutex_lock(&writer->lock);
-    rc = reserve_locked(writer, stripe);
-    (void)pthread_mutex_unlock(&writer->lock);
-    return rc;
+    LOCK_GUARD(&writer->lock);
+    return reserve_locked(writer, stripe);
 }
 
 static void record(struct put *put)

@@ -5,6 +5,7 @@
 
 #include "common/object/objio_impl.h"
 #include "common/thread/backoff.h"
+#include "common/thread/lock_guard.h"
 
 /* A small read waits at most this long for others to join it. */
 #define MERGE_HOLD_MS 4
@@ -93,10 +94,9 @@ struct objio_place objio_take_place(struct objio *objio)
 {
     struct objio_place place;
 
-    (void)pthread_mutex_lock(&objio->place_lock);
+    LOCK_GUARD(&objio->place_lock);
     place = objio->place;
     (void)placement_ref(place.placement);
-    (void)pthread_mutex_unlock(&objio->place_lock);
     return place;
 }
 

@@ -24,6 +24,7 @@
 #include "common/rpc/rpc_message.h"
 #include "common/rpc/rpc_metrics.h"
 #include "common/rpc/rpc_peer.h"
+#include "common/thread/lock_guard.h"
 
 /* TCP takes at least 200 ms to repeat the last packet of a message. */
 #define SLOW_NS INT64_C(190000000)
@@ -108,12 +109,11 @@ static void cancel_all(struct rpc_queue *queue)
  * callbacks. */
 static void drain_shared(struct rpc_queue *queue)
 {
-    (void)pthread_mutex_lock(&queue->lock);
+    LOCK_GUARD(&queue->lock);
     cancel_all(queue);
     while (queue->n_busy > 0) {
         (void)pthread_cond_wait(&queue->idle, &queue->lock);
     }
-    (void)pthread_mutex_unlock(&queue->lock);
 }
 
 static void drain_own(struct rpc_queue *queue)
@@ -312,13 +312,12 @@ void rpc_queue_cancel(struct rpc_queue *queue, struct rpc_call *call)
 {
     struct rpc_call_impl *impl;
 
-    (void)pthread_mutex_lock(&queue->lock);
+    LOCK_GUARD(&queue->lock);
     LIST_FOREACH (impl, &queue->in_flight, link) {
         if (impl->call == call) {
             rpc_call_cancel(call);
         }
     }
-    (void)pthread_mutex_unlock(&queue->lock);
 }
 
 /* -------------------------------------------------------- finishing a call */
@@ -445,12 +444,11 @@ static void run_done(struct rpc_call *call)
 /* The call's last access to the queue, which may be freed afterwards. */
 static void leave_queue(struct rpc_queue *queue)
 {
-    (void)pthread_mutex_lock(&queue->lock);
+    LOCK_GUARD(&queue->lock);
     queue->n_busy--;
     if (queue->is_shared && queue->n_busy == 0) {
         (void)pthread_cond_broadcast(&queue->idle);
     }
-    (void)pthread_mutex_unlock(&queue->lock);
 }
 
 static void finish(struct rpc_call_impl *impl)

@@ -18,6 +18,7 @@
 #include "common/rpc/rpc_pin.h"
 #include "common/rpc/rpc_timers.h"
 #include "common/thread/job_local.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "common/tls/identity.h"
 
@@ -214,27 +215,19 @@ int rpc_client_set_identity(struct rpc_client *client,
 
 bool rpc_client_has_identity(struct rpc_client *client)
 {
-    bool has_identity;
-
-    (void)pthread_mutex_lock(&client->lock);
-    has_identity = client->identity != NULL;
-    (void)pthread_mutex_unlock(&client->lock);
-    return has_identity;
+    LOCK_GUARD(&client->lock);
+    return client->identity != NULL;
 }
 
 struct rpc_extension *rpc_client_extend(
     struct rpc_client *client,
     struct rpc_extension *(*create)(struct rpc_client *client))
 {
-    struct rpc_extension *extension;
-
-    (void)pthread_mutex_lock(&client->lock);
+    LOCK_GUARD(&client->lock);
     if (client->extension == NULL) {
         client->extension = create(client);
     }
-    extension = client->extension;
-    (void)pthread_mutex_unlock(&client->lock);
-    return extension;
+    return client->extension;
 }
 
 const struct metric_table *rpc_client_calls(const struct rpc_client *client)
@@ -350,16 +343,14 @@ int rpc_client_peer(struct rpc_client *client,
 
 void rpc_client_add_queue(struct rpc_client *client)
 {
-    (void)pthread_mutex_lock(&client->lock);
+    LOCK_GUARD(&client->lock);
     client->n_queues++;
-    (void)pthread_mutex_unlock(&client->lock);
 }
 
 void rpc_client_remove_queue(struct rpc_client *client)
 {
-    (void)pthread_mutex_lock(&client->lock);
+    LOCK_GUARD(&client->lock);
     client->n_queues--;
-    (void)pthread_mutex_unlock(&client->lock);
 }
 
 struct rpc_queue *rpc_client_thread_queue(struct rpc_client *client)

@@ -10,6 +10,7 @@
 #include "common/log.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc_address.h"
+#include "common/thread/lock_guard.h"
 #include "common/tls/identity.h"
 
 #define LOG_PERIOD_MS 10000
@@ -154,14 +155,13 @@ static grpc_ssl_certificate_config_reload_status fetch_config(
     grpc_ssl_certificate_config_reload_status status =
         GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_UNCHANGED;
 
-    (void)pthread_mutex_lock(&server_identity->lock);
+    LOCK_GUARD(&server_identity->lock);
     if (server_identity->is_changed) {
         *ret_config = make_config(server_identity);
         server_identity->is_changed = *ret_config == NULL;
         status = *ret_config != NULL ? GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_NEW
                                      : GRPC_SSL_CERTIFICATE_CONFIG_RELOAD_FAIL;
     }
-    (void)pthread_mutex_unlock(&server_identity->lock);
     return status;
 }
 

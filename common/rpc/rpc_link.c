@@ -15,6 +15,7 @@
 #include "common/clock.h"
 #include "common/rpc/rpc_args.h"
 #include "common/thread/backoff.h"
+#include "common/thread/lock_guard.h"
 
 /* The first pause between new channels. It doubles up to ATTEMPT_MS, because
  * with TLS each costs milliseconds of CPU time. */
@@ -191,7 +192,7 @@ static int64_t check(void *context, int64_t now_ms)
     struct rpc_channel *channel;
     int64_t due_ms = INT64_MAX;
 
-    (void)pthread_mutex_lock(&link->lock);
+    LOCK_GUARD(&link->lock);
     if (link->lookup != NULL) {
         check_lookup_locked(link);
     }
@@ -209,7 +210,6 @@ static int64_t check(void *context, int64_t now_ms)
         due_ms = MIN(due_ms, next_ms);
     }
     free_replaced_locked(link);
-    (void)pthread_mutex_unlock(&link->lock);
     return due_ms;
 }
 
@@ -220,7 +220,7 @@ int rpc_link_begin(struct rpc_link *link, struct rpc_exchange *exchange)
     int64_t now_ms = clock_mono_ms();
     int rc = -ENOMEM;
 
-    (void)pthread_mutex_lock(&link->lock);
+    LOCK_GUARD(&link->lock);
     link->used_ms = now_ms;
     try_next_locked(link);
     if (link->current != NULL && link->current->is_patient &&
@@ -236,13 +236,12 @@ int rpc_link_begin(struct rpc_link *link, struct rpc_exchange *exchange)
                           rpc_channel_add(link->current, exchange, now_ms));
         rc = exchange->call != NULL ? 0 : -EINPROGRESS;
     }
-    (void)pthread_mutex_unlock(&link->lock);
     return rc;
 }
 
 void rpc_link_prepare(struct rpc_link *link)
 {
-    (void)pthread_mutex_lock(&link->lock);
+    LOCK_GUARD(&link->lock);
     if (link->current == NULL) {
         link->used_ms = clock_mono_ms();
         link->current = add_channel_locked(link, link->used_ms);
@@ -251,34 +250,28 @@ void rpc_link_prepare(struct rpc_link *link)
     if (link->current != NULL) {
         (void)rpc_channel_state(link->current, true);
     }
-    (void)pthread_mutex_unlock(&link->lock);
 }
 
 void rpc_link_cancel(struct rpc_link *link, struct rpc_exchange *exchange)
 {
-    (void)pthread_mutex_lock(&link->lock);
+    LOCK_GUARD(&link->lock);
     if (exchange->channel != NULL) {
         rpc_channel_abort(exchange, GRPC_STATUS_CANCELLED, "cancelled");
     }
-    (void)pthread_mutex_unlock(&link->lock);
 }
 
 bool rpc_link_has_moved(struct rpc_link *link,
                         const struct rpc_exchange *exchange)
 {
-    bool has_moved;
-
-    (void)pthread_mutex_lock(&link->lock);
-    has_moved = link->current != NULL && link->current != exchange->channel;
-    (void)pthread_mutex_unlock(&link->lock);
-    return has_moved;
+    LOCK_GUARD(&link->lock);
+    return link->current != NULL && link->current != exchange->channel;
 }
 
 grpc_status_code rpc_link_end(struct rpc_link *link,
                               struct rpc_exchange *exchange,
                               grpc_status_code status)
 {
-    (void)pthread_mutex_lock(&link->lock);
+    LOCK_GUARD(&link->lock);
     if (rpc_status_is_reply(status)) {
         exchange->abort_reason = NULL; /* the reply was first */
     } else if (exchange->abort_reason != NULL) {
@@ -289,7 +282,6 @@ grpc_status_code rpc_link_end(struct rpc_link *link,
         rpc_timer_advance(&link->timer, next_check_ms(clock_mono_ms()));
     }
     rpc_channel_remove(exchange, status);
-    (void)pthread_mutex_unlock(&link->lock);
     return status;
 }
 
@@ -323,7 +315,7 @@ void rpc_link_close(struct rpc_link *link)
 void rpc_link_set_credentials(struct rpc_link *link,
                               grpc_channel_credentials *credentials)
 {
-    (void)pthread_mutex_lock(&link->lock);
+    LOCK_GUARD(&link->lock);
     grpc_channel_credentials_release(link->route.credentials);
     link->route.credentials = credentials;
     if (link->current != NULL) {
@@ -331,7 +323,6 @@ void rpc_link_set_credentials(struct rpc_link *link,
         link->next = add_channel_locked(link, clock_mono_ms());
         try_next_locked(link);
     }
-    (void)pthread_mutex_unlock(&link->lock);
 }
 
 /* ------------------------------------------------------------- examinations */
@@ -339,29 +330,19 @@ void rpc_link_set_credentials(struct rpc_link *link,
 void rpc_link_get_target(struct rpc_link *link,
                          char ret_target[RPC_LOOKUP_TARGET_SIZE])
 {
-    (void)pthread_mutex_lock(&link->lock);
+    LOCK_GUARD(&link->lock);
     memcpy(ret_target, link->route.target, sizeof link->route.target);
-    (void)pthread_mutex_unlock(&link->lock);
 }
 
 bool rpc_link_is_connected(struct rpc_link *link)
 {
-    bool is_connected;
-
-    (void)pthread_mutex_lock(&link->lock);
-    is_connected =
-        link->current != NULL &&
-        rpc_channel_state(link->current, false) == GRPC_CHANNEL_READY;
-    (void)pthread_mutex_unlock(&link->lock);
-    return is_connected;
+    LOCK_GUARD(&link->lock);
+    return link->current != NULL &&
+           rpc_channel_state(link->current, false) == GRPC_CHANNEL_READY;
 }
 
 grpc_channel *rpc_link_connect(struct rpc_link *link, const char *target)
 {
-    grpc_channel *channel;
-
-    (void)pthread_mutex_lock(&link->lock);
-    channel = rpc_channel_create_grpc(&link->route, target, true);
-    (void)pthread_mutex_unlock(&link->lock);
-    return channel;
+    LOCK_GUARD(&link->lock);
+    return rpc_channel_create_grpc(&link->route, target, true);
 }

@@ -15,6 +15,7 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_client_internal.h"
 #include "common/rpc/rpc_event.h"
+#include "common/thread/lock_guard.h"
 
 /* How often a long poll checks whether to abort, if no other thread does. */
 #define SLICE_MS 200
@@ -37,25 +38,21 @@ static void on_finished(struct rpc_call *call)
 {
     struct waiter *waiter = call->context;
 
-    (void)pthread_mutex_lock(&waiter->lock);
+    LOCK_GUARD(&waiter->lock);
     waiter->is_finished = true;
     (void)pthread_cond_signal(&waiter->finished);
-    (void)pthread_mutex_unlock(&waiter->lock);
 }
 
 /* Returns whether the call has finished. */
 static bool wait_a_slice(struct waiter *waiter)
 {
     int64_t end_ms = clock_mono_ms() + SLICE_MS;
-    bool is_finished;
 
-    (void)pthread_mutex_lock(&waiter->lock);
+    LOCK_GUARD(&waiter->lock);
     while (!waiter->is_finished &&
            clock_cond_wait(&waiter->finished, &waiter->lock, end_ms)) {
     }
-    is_finished = waiter->is_finished;
-    (void)pthread_mutex_unlock(&waiter->lock);
-    return is_finished;
+    return waiter->is_finished;
 }
 
 static int run_on_server(struct rpc_client *client,
@@ -94,15 +91,12 @@ static void check(const struct rpc_long_poll *poll)
 bool rpc_long_polls_check(struct rpc_long_polls *polls)
 {
     const struct rpc_long_poll *poll;
-    bool has_any;
 
-    (void)pthread_mutex_lock(&polls->lock);
+    LOCK_GUARD(&polls->lock);
     LIST_FOREACH (poll, &polls->list, link) {
         check(poll);
     }
-    has_any = !LIST_EMPTY(&polls->list);
-    (void)pthread_mutex_unlock(&polls->lock);
-    return has_any;
+    return !LIST_EMPTY(&polls->list);
 }
 
 /* The first check covers changes from before the poll was listed. */

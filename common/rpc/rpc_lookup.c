@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "common/rpc_address.h"
+#include "common/thread/lock_guard.h"
 
 /* Freed by its owner or by its thread, whichever finishes last. */
 struct rpc_lookup {
@@ -56,14 +57,13 @@ static void *resolve(void *context)
         }
         freeaddrinfo(infos);
     }
-    (void)pthread_mutex_lock(&lock);
+    LOCK_GUARD(&lock);
     lookup->rc = lookup->target[0] != '\0' ? 0 : -EHOSTUNREACH;
     if (lookup->done != NULL) {
         lookup->done(lookup->context);
     } else {
         free(lookup);
     }
-    (void)pthread_mutex_unlock(&lock);
     return NULL;
 }
 
@@ -111,10 +111,9 @@ void rpc_lookup_free(struct rpc_lookup *lookup)
     if (lookup == NULL) {
         return;
     }
-    (void)pthread_mutex_lock(&lock);
+    LOCK_GUARD(&lock);
     lookup->done = NULL;
     if (lookup->rc != -EINPROGRESS) {
         free(lookup);
     }
-    (void)pthread_mutex_unlock(&lock);
 }

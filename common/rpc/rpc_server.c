@@ -23,6 +23,7 @@
 #include "common/rpc/rpc_server_internal.h"
 #include "common/rpc/rpc_server_stream.h"
 #include "common/rpc_address.h"
+#include "common/thread/lock_guard.h"
 
 #define ARMED_PER_METHOD 32
 
@@ -158,10 +159,9 @@ static void on_shut_down(struct rpc_event *event, bool is_ok)
     struct rpc_server *server = (struct rpc_server *)event;
 
     (void)is_ok;
-    (void)pthread_mutex_lock(&server->lock);
+    LOCK_GUARD(&server->lock);
     server->is_shut_down = true;
     (void)pthread_cond_broadcast(&server->idle);
-    (void)pthread_mutex_unlock(&server->lock);
 }
 
 /* When the poller must collect replies even if it has no event.
@@ -473,23 +473,21 @@ void rpc_server_run_long_polls(struct rpc_server *server,
 /* Wait until gRPC has shut down, `deadline_ms` at most. */
 static void await_shut_down(struct rpc_server *server, int64_t deadline_ms)
 {
-    (void)pthread_mutex_lock(&server->lock);
+    LOCK_GUARD(&server->lock);
     while (!server->is_shut_down &&
            clock_cond_wait(&server->idle, &server->lock, deadline_ms)) {
     }
-    (void)pthread_mutex_unlock(&server->lock);
 }
 
 /* Wait until gRPC has shut down and every reply has been sent. */
 static void await_idle(struct rpc_server *server)
 {
     __atomic_store_n(&server->is_closed, true, __ATOMIC_SEQ_CST);
-    (void)pthread_mutex_lock(&server->lock);
+    LOCK_GUARD(&server->lock);
     while (!server->is_shut_down ||
            __atomic_load_n(&server->n_serving, __ATOMIC_SEQ_CST) > 0) {
         (void)pthread_cond_wait(&server->idle, &server->lock);
     }
-    (void)pthread_mutex_unlock(&server->lock);
 }
 
 /* Stop the pollers. No further batch may be started on their queues. */

@@ -25,6 +25,7 @@
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_server_internal.h"
+#include "common/thread/lock_guard.h"
 
 #define ARMED_PER_LANE 4u
 #define OPEN_MAX       256u
@@ -418,12 +419,11 @@ void rpc_server_streams_end(struct rpc_server_streams *streams)
 {
     struct server_stream *stream;
 
-    (void)pthread_mutex_lock(&streams->lock);
+    LOCK_GUARD(&streams->lock);
     streams->is_ending = true;
     LIST_FOREACH (stream, &streams->open, link) {
         (void)grpc_call_cancel(stream->call, NULL);
     }
-    (void)pthread_mutex_unlock(&streams->lock);
 }
 
 void rpc_server_streams_free(struct rpc_server_streams *streams)

@@ -30,6 +30,7 @@
 #include "common/rpc/rpc_message.h"
 #include "common/rpc/rpc_peer.h"
 #include "common/thread/backoff.h"
+#include "common/thread/lock_guard.h"
 
 #define NAP_MS_UP   100
 #define NAP_MS_DOWN 50
@@ -367,9 +368,8 @@ static bool collect_one(struct rpc_streams *streams, int64_t deadline_ms)
     if (event.type != GRPC_OP_COMPLETE) {
         return false;
     }
-    (void)pthread_mutex_lock(&streams->lock);
+    LOCK_GUARD(&streams->lock);
     tag->handle(tag->stream, event.success != 0);
-    (void)pthread_mutex_unlock(&streams->lock);
     return true;
 }
 
@@ -593,7 +593,6 @@ int rpc_stream_send(struct rpc_stream *stream, struct buf *frame)
 void rpc_stream_get_status(struct rpc_stream *stream,
                            struct rpc_stream_status *ret_status)
 {
-    (void)pthread_mutex_lock(&stream->streams->lock);
+    LOCK_GUARD(&stream->streams->lock);
     *ret_status = stream->status;
-    (void)pthread_mutex_unlock(&stream->streams->lock);
 }

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_event.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
 /* A wait that is this late is interrupted. */
@@ -63,10 +64,9 @@ void rpc_timers_add(struct rpc_timers *timers, struct rpc_timer *timer)
 {
     timer->timers = timers;
     timer->due_ms = INT64_MAX;
-    (void)pthread_mutex_lock(&timers->lock);
+    LOCK_GUARD(&timers->lock);
     timer->next = timers->first;
     timers->first = timer;
-    (void)pthread_mutex_unlock(&timers->lock);
 }
 
 static void run_events(struct rpc_timers *timers, gpr_timespec deadline)
@@ -127,7 +127,7 @@ static int64_t interrupt_overdue(void *context, int64_t now_ms)
     int64_t next_ms = INT64_MAX;
     struct wait *wait;
 
-    (void)pthread_mutex_lock(&timers->lock);
+    LOCK_GUARD(&timers->lock);
     LIST_FOREACH (wait, &timers->waits, link) {
         if (wait->overdue_ms <= now_ms) {
             interrupt(timers, wait->cq);
@@ -135,7 +135,6 @@ static int64_t interrupt_overdue(void *context, int64_t now_ms)
         }
         next_ms = MIN(next_ms, wait->overdue_ms);
     }
-    (void)pthread_mutex_unlock(&timers->lock);
     return next_ms;
 }
 

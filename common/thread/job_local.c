@@ -4,6 +4,8 @@
 #include <stdbool.h>
 #include <stdlib.h>
 
+#include "common/thread/lock_guard.h"
+
 struct job_value {
     struct job_local *local; /* borrowed */
     void *value;
@@ -53,11 +55,10 @@ void *job_local_get(const struct job_local *local)
     if (adopted == NULL) {
         return pthread_getspecific(local->key);
     }
-    (void)pthread_mutex_lock(&lock);
+    LOCK_GUARD(&lock);
     LIST_FOREACH (entry, adopted, of_worker) {
         value = entry->local == local ? entry->value : value;
     }
-    (void)pthread_mutex_unlock(&lock);
     return value;
 }
 
@@ -73,10 +74,9 @@ int job_local_set(struct job_local *local, void *value)
         return -ENOMEM;
     }
     *entry = (struct job_value){ .local = local, .value = value };
-    (void)pthread_mutex_lock(&lock);
+    LOCK_GUARD(&lock);
     LIST_INSERT_HEAD(&local->values, entry, of_local);
     LIST_INSERT_HEAD(adopted, entry, of_worker);
-    (void)pthread_mutex_unlock(&lock);
     return 0;
 }
 

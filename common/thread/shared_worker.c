@@ -8,6 +8,7 @@
 #include <errno.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker_impl.h"
 
 #define IDLE_MAX 3u
@@ -172,7 +173,7 @@ int worker_start_shared(struct worker *worker,
     worker->context = context;
     worker->pause_ms = pause_ms;
     worker->lock = &shared.lock;
-    (void)pthread_mutex_lock(&shared.lock);
+    LOCK_GUARD(&shared.lock);
     rc = ensure_watcher_locked();
     if (rc == 0) {
         worker->is_started = true;
@@ -180,7 +181,6 @@ int worker_start_shared(struct worker *worker,
         (void)pthread_cond_signal(&shared.changed);
         (void)pthread_cond_broadcast(&shared.ended);
     }
-    (void)pthread_mutex_unlock(&shared.lock);
     return rc;
 }
 

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
 struct pool_thread {
@@ -94,14 +95,13 @@ static int64_t run_due(void *context)
     struct thread_pool *pool = thread->pool;
     int64_t delay_ms = 0;
 
-    (void)pthread_mutex_lock(&pool->lock);
+    LOCK_GUARD(&pool->lock);
     thread->is_idle = false;
     while (delay_ms == 0) {
         delay_ms = run_job_locked(thread) ? 0 : run_task_locked(thread);
     }
     thread->is_idle = true;
     (void)pthread_cond_broadcast(&pool->done);
-    (void)pthread_mutex_unlock(&pool->lock);
     return delay_ms;
 }
 
@@ -227,21 +227,19 @@ void thread_pool_resize(struct thread_pool *pool, unsigned n_threads)
     const struct pool_job *job;
 
     assert(n_threads >= 1 && n_threads <= pool->n_max);
-    (void)pthread_mutex_lock(&pool->lock);
+    LOCK_GUARD(&pool->lock);
     pool->n_active = n_threads;
     job = STAILQ_FIRST(&pool->jobs);
     while (job != NULL && call_thread_locked(pool)) {
         job = STAILQ_NEXT(job, link);
     }
-    (void)pthread_mutex_unlock(&pool->lock);
 }
 
 void thread_pool_submit(struct thread_pool *pool, struct pool_job *job)
 {
-    (void)pthread_mutex_lock(&pool->lock);
+    LOCK_GUARD(&pool->lock);
     STAILQ_INSERT_TAIL(&pool->jobs, job, link);
     (void)call_thread_locked(pool);
-    (void)pthread_mutex_unlock(&pool->lock);
 }
 
 void pool_task_init(struct pool_task *task,
@@ -258,7 +256,7 @@ static void post(struct pool_task *task, int64_t due_ms)
 {
     struct pool_thread *thread = task->thread;
 
-    (void)pthread_mutex_lock(&thread->pool->lock);
+    LOCK_GUARD(&thread->pool->lock);
     if (!task->is_posted || due_ms < task->due_ms) {
         task->due_ms = due_ms;
         wake_locked(thread);
@@ -267,7 +265,6 @@ static void post(struct pool_task *task, int64_t due_ms)
         task->is_posted = true;
         TAILQ_INSERT_TAIL(&thread->tasks, task, link);
     }
-    (void)pthread_mutex_unlock(&thread->pool->lock);
 }
 
 void pool_task_post(struct pool_task *task)
@@ -285,7 +282,7 @@ void pool_task_cancel(struct pool_task *task)
     struct thread_pool *pool = task->thread->pool;
 
     assert(!worker_is_current(&task->thread->worker));
-    (void)pthread_mutex_lock(&pool->lock);
+    LOCK_GUARD(&pool->lock);
     while (task->is_posted || task->is_running) {
         if (task->is_posted) {
             dequeue_locked(task);
@@ -294,5 +291,4 @@ void pool_task_cancel(struct pool_task *task)
             (void)pthread_cond_wait(&pool->done, &pool->lock);
         }
     }
-    (void)pthread_mutex_unlock(&pool->lock);
 }

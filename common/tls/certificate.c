@@ -12,6 +12,7 @@
 #include <time.h>
 
 #include "common/checksum.h"
+#include "common/thread/lock_guard.h"
 #include "common/tls/pem_file.h"
 
 /* The cache is set-associative, with room for all identities of a cluster. */
@@ -73,14 +74,13 @@ static bool look_up(struct entry *const *set,
 {
     bool is_found = false;
 
-    (void)pthread_mutex_lock(&lock);
+    LOCK_GUARD(&lock);
     for (size_t i = 0; !is_found && i < N_WAYS && set[i] != NULL; i++) {
         is_found = strcmp(set[i]->pem, pem) == 0;
         if (is_found) {
             *ret_certificate = set[i]->certificate;
         }
     }
-    (void)pthread_mutex_unlock(&lock);
     return is_found;
 }
 
@@ -97,11 +97,10 @@ static void store(struct entry **set,
     }
     entry->certificate = *certificate;
     memcpy(entry->pem, pem, size);
-    (void)pthread_mutex_lock(&lock);
+    LOCK_GUARD(&lock);
     free(set[N_WAYS - 1]);
     memmove(set + 1, set, (N_WAYS - 1) * sizeof(struct entry *));
     set[0] = entry;
-    (void)pthread_mutex_unlock(&lock);
 }
 
 int certificate_read(const char *pem, struct certificate *ret_certificate)

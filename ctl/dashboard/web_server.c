@@ -17,6 +17,7 @@
 #include "common/fd_io.h"
 #include "common/log.h"
 #include "common/rpc_address.h"
+#include "common/thread/lock_guard.h"
 #include "ctl/dashboard/assets.h"
 #include "ctl/dashboard/login.h"
 
@@ -403,11 +404,10 @@ const char *web_server_url(const struct web_server *server)
 
 void web_server_publish(struct web_server *server, char *json)
 {
-    (void)pthread_mutex_lock(&server->lock);
+    LOCK_GUARD(&server->lock);
     free(server->state);
     server->state = json;
     server->published_ms = clock_mono_ms();
-    (void)pthread_mutex_unlock(&server->lock);
 }
 
 void web_server_stop(struct web_server *server)

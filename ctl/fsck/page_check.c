@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "common/container.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/thread_pool.h"
 
 #define THREADS 4u
@@ -44,7 +45,7 @@ static struct checked_object *next_object(struct page_work *work,
 {
     struct checked_object *found = NULL;
 
-    (void)pthread_mutex_lock(&work->lock);
+    LOCK_GUARD(&work->lock);
     if (last != NULL && work->check->on_checked != NULL) {
         work->check->on_checked(work->check->context, last->info.size);
     }
@@ -54,7 +55,6 @@ static struct checked_object *next_object(struct page_work *work,
 
         found = object->needs_check ? object : NULL;
     }
-    (void)pthread_mutex_unlock(&work->lock);
     return found;
 }
 

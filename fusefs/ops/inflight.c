@@ -237,14 +237,13 @@ static struct entry copy_entry(struct inflight *table, const void *handle)
 {
     struct entry copy = { .older = NULL };
 
-    (void)pthread_mutex_lock(&table->lock);
+    LOCK_GUARD(&table->lock);
     for (const struct entry *e = table->newest; e != NULL; e = e->older) {
         if (__atomic_load_n(&e->handle, __ATOMIC_RELAXED) == handle) {
             copy = *e;
             break;
         }
     }
-    (void)pthread_mutex_unlock(&table->lock);
     return copy;
 }
 

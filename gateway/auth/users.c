@@ -10,6 +10,7 @@
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/text/path.h"
+#include "common/thread/lock_guard.h"
 #include "common/timespec.h"
 
 #include "client/api/fs_whole.h"
@@ -76,13 +77,12 @@ static void refresh_map(struct users *users)
 {
     int64_t called_ns = clock_mono_ns();
 
-    (void)pthread_mutex_lock(&users->refresh_lock);
+    LOCK_GUARD(&users->refresh_lock);
     if (users->refresh_ns <= called_ns) {
         sleep_ns(users->refresh_ns + REFRESH_PERIOD_NS - clock_mono_ns());
         users->refresh_ns = clock_mono_ns();
         fs_whole_refresh_map(users->client);
     }
-    (void)pthread_mutex_unlock(&users->refresh_lock);
 }
 
 typedef bool match_cb(const struct cluster_client_entry *client,

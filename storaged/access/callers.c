@@ -10,6 +10,7 @@
 #include "cluster/map/cluster_admins.h"
 #include "cluster/map/cluster_reuse.h"
 #include "common/array.h"
+#include "common/thread/lock_guard.h"
 
 /* Twice the number of clients that a cluster can have. */
 #define ENTRIES_MAX 4096u
@@ -45,12 +46,11 @@ void callers_note(struct callers *callers,
 
     (void)snprintf(entry.name, sizeof entry.name, "%s/%s",
                    role->kind == ROLE_ADMIN ? "admin" : "client", role->name);
-    (void)pthread_mutex_lock(&callers->lock);
+    LOCK_GUARD(&callers->lock);
     remove_locked(callers, entry.name);
     if (ARRAY_GROW(&callers->entries, callers->n) == 0) {
         callers->entries[callers->n++] = entry;
     }
-    (void)pthread_mutex_unlock(&callers->lock);
 }
 
 static bool is_removed(const struct cluster_map *map,
@@ -75,7 +75,7 @@ struct callers_entry *callers_list(struct callers *callers,
     struct callers_entry *list;
 
     *ret_n = 0;
-    (void)pthread_mutex_lock(&callers->lock);
+    LOCK_GUARD(&callers->lock);
     list = calloc(callers->n + 1, sizeof *list);
     for (size_t i = 0; list != NULL && i < callers->n; i++) {
         const struct callers_entry *entry = &callers->entries[i];
@@ -84,7 +84,6 @@ struct callers_entry *callers_list(struct callers *callers,
             list[(*ret_n)++] = *entry;
         }
     }
-    (void)pthread_mutex_unlock(&callers->lock);
     return list;
 }
 

@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/hash_table.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "common/token_bucket.h"
 #include "storaged/access/call_cost.h"
@@ -181,7 +182,7 @@ static struct held *take_due(struct throttle *throttle, int64_t *ret_wait_ms)
 {
     struct held *first;
 
-    (void)pthread_mutex_lock(&throttle->lock);
+    LOCK_GUARD(&throttle->lock);
     first = throttle->held;
     *ret_wait_ms = first != NULL ? first->due_ms - clock_mono_ms() : -1;
     if (*ret_wait_ms > 0 && !throttle->is_stopped) {
@@ -192,7 +193,6 @@ static struct held *take_due(struct throttle *throttle, int64_t *ret_wait_ms)
         throttle->n_held--;
         first->account->n_held--;
     }
-    (void)pthread_mutex_unlock(&throttle->lock);
     return first;
 }
 

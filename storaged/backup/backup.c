@@ -10,6 +10,7 @@
 #include "common/container.h"
 #include "common/fd_io.h"
 #include "common/terminal/progress.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/thread_pool.h"
 #include "storaged/backup/backup_hold.h"
 #include "storaged/backup/backup_manifest.h"
@@ -73,7 +74,7 @@ static void note_progress(void *context, uint64_t done, uint64_t size)
     uint64_t all_done = 0;
     uint64_t all = 0;
 
-    (void)pthread_mutex_lock(&run->lock);
+    LOCK_GUARD(&run->lock);
     job->done = done;
     job->size = size;
     for (size_t i = 0; i < run->n_shards; i++) {
@@ -81,7 +82,6 @@ static void note_progress(void *context, uint64_t done, uint64_t size)
         all += run->jobs[i].size;
     }
     progress_show(&run->progress, all_done, all, "copying metadata");
-    (void)pthread_mutex_unlock(&run->lock);
 }
 
 /* Copies at the same log index are equal, whichever replica made them. Errors:

@@ -13,6 +13,7 @@
 #include "common/metrics.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/rpc_address.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/health/pace_peers.h"
@@ -99,11 +100,10 @@ static void publish(struct pace_watch *watch,
 {
     struct part *parts = watch->parts;
 
-    (void)pthread_mutex_lock(&watch->lock);
+    LOCK_GUARD(&watch->lock);
     set_part(&parts[index], is_slow ? watch->config.node : 0, path);
     watch->own->is_slow =
         parts[OWN_DISK].node != 0 || parts[OWN_LINK].node != 0;
-    (void)pthread_mutex_unlock(&watch->lock);
 }
 
 /* A new neighbour replaces the one that has reported longest ago. */

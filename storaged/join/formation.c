@@ -221,7 +221,7 @@ static void handle_hello(struct rpc_request *rpc, void *context)
     self.started_ns = formation->self.started_ns;
     reply.error = check_request(formation, request, &msg);
     reply.detail = msg.text;
-    (void)pthread_mutex_lock(&formation->lock);
+    LOCK_GUARD(&formation->lock);
     if (reply.error == 0) {
         reply.self = &self;
         reply.conf = formation->conf;
@@ -237,7 +237,6 @@ static void handle_hello(struct rpc_request *rpc, void *context)
             reply.agreed && request->joins ? formation->choice : NULL;
     }
     rpc_reply(rpc, &reply.base, NULL, 0, 0); /* packs the list */
-    (void)pthread_mutex_unlock(&formation->lock);
 }
 
 /* ------------------------------------------------------------------ replies */

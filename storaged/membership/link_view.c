@@ -7,6 +7,7 @@
 #include "cluster/map/id_list.h"
 #include "common/clock.h"
 #include "common/rpc/path/path_watch.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/stubs.pb-c.h"
 
@@ -39,7 +40,7 @@ static bool note(struct link_view *view, uint32_t node)
     size_t i = 0;
     bool is_new;
 
-    (void)pthread_mutex_lock(&view->lock);
+    LOCK_GUARD(&view->lock);
     while (i < view->n_links && view->links[i].node != node) {
         i++;
     }
@@ -49,7 +50,6 @@ static bool note(struct link_view *view, uint32_t node)
             (struct bad_link){ node, clock_mono_ms() + LINK_VIEW_HOLD_MS };
         view->n_links += is_new;
     }
-    (void)pthread_mutex_unlock(&view->lock);
     return is_new;
 }
 
@@ -68,7 +68,7 @@ size_t link_view_list(struct link_view *view,
     for (size_t i = 0; i < n_own && own[i].is_certain; i++) {
         (void)note(view, own[i].node);
     }
-    (void)pthread_mutex_lock(&view->lock);
+    LOCK_GUARD(&view->lock);
     for (size_t i = 0; i < view->n_links; i++) {
         if (view->links[i].until_ms > now_ms) {
             ret_nodes[n] = view->links[i].node;
@@ -76,7 +76,6 @@ size_t link_view_list(struct link_view *view,
         }
     }
     view->n_links = n;
-    (void)pthread_mutex_unlock(&view->lock);
     return n;
 }
 

@@ -111,9 +111,8 @@ static uint64_t requested_bytes(struct leader_balance *balance, uint32_t shard)
 /* Clear the request, because another node leads. */
 static void end_resignation(struct leader_balance *balance, uint32_t shard)
 {
-    (void)pthread_mutex_lock(&balance->lock);
+    LOCK_GUARD(&balance->lock);
     balance->resignations[shard].bytes = 0;
-    (void)pthread_mutex_unlock(&balance->lock);
 }
 
 /* Drop the request if no node can take over, or if it is overdue. */
@@ -124,12 +123,11 @@ static void expire_resignation(struct leader_balance *balance,
     struct resignation *resignation = &balance->resignations[shard];
     int64_t now_ms = clock_mono_ms();
 
-    (void)pthread_mutex_lock(&balance->lock);
+    LOCK_GUARD(&balance->lock);
     if (is_impossible || is_overdue(resignation, now_ms)) {
         resignation->bytes = 0;
         resignation->refused_until_ms = now_ms + LEADER_BALANCE_REFUSE_MS;
     }
-    (void)pthread_mutex_unlock(&balance->lock);
 }
 
 /* -------------------------------------------------------------------- moves */

@@ -421,10 +421,9 @@ static int followers_new(struct metadata *metadata)
     if (rc == 0 && metadata->config.incarnation != 0) {
         rc = replicas_new(metadata, &manager);
     }
-    (void)pthread_mutex_lock(&metadata->lock);
+    LOCK_GUARD(&metadata->lock);
     metadata->reconciler = reconciler;
     metadata->replica_manager = manager;
-    (void)pthread_mutex_unlock(&metadata->lock);
     return rc;
 }
 

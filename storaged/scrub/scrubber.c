@@ -110,10 +110,9 @@ static void publish_errors(struct scrubber *scrubber)
                  "recent_errors=%" PRIu64,
                  errors.n_recent);
     }
-    (void)pthread_mutex_lock(&scrubber->lock);
+    LOCK_GUARD(&scrubber->lock);
     scrubber->errors = errors;
     scrubber->metadata_errors = metadata_errors;
-    (void)pthread_mutex_unlock(&scrubber->lock);
 }
 
 /* Add the blocks that have been marked since the last call. A pass at full
@@ -172,19 +171,17 @@ static int end_pass(struct scrubber *scrubber)
 static void count_checked(struct scrubber *scrubber,
                           const struct block_info *block)
 {
-    (void)pthread_mutex_lock(&scrubber->lock);
+    LOCK_GUARD(&scrubber->lock);
     scrubber->vars[VAR_NEXT] = block->place;
     scrubber->vars[VAR_DONE] += block->length;
     scrubber->checked_bytes += block->length;
-    (void)pthread_mutex_unlock(&scrubber->lock);
 }
 
 static void count_damaged(struct scrubber *scrubber)
 {
-    (void)pthread_mutex_lock(&scrubber->lock);
+    LOCK_GUARD(&scrubber->lock);
     scrubber->vars[VAR_FOUND]++;
     scrubber->n_damaged++;
-    (void)pthread_mutex_unlock(&scrubber->lock);
 }
 
 /* Record any damage that `rc`, the result of a check, indicates. A block that
@@ -399,7 +396,7 @@ void scrubber_get_state(struct scrubber *scrubber,
 {
     const uint64_t *vars = scrubber->vars;
 
-    (void)pthread_mutex_lock(&scrubber->lock);
+    LOCK_GUARD(&scrubber->lock);
     *ret_state = (struct scrub_state){
         .is_running = vars[VAR_END] != 0 || scrubber->is_requested,
         .is_manual = vars[VAR_MANUAL] != 0 || scrubber->is_requested,
@@ -413,5 +410,4 @@ void scrubber_get_state(struct scrubber *scrubber,
         .checked_bytes = scrubber->checked_bytes,
         .n_damaged = scrubber->n_damaged,
     };
-    (void)pthread_mutex_unlock(&scrubber->lock);
 }

@@ -10,6 +10,7 @@
 #include "common/crypto/key_file.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 
 #define LOG_PERIOD_MS 60000
 
@@ -75,13 +76,12 @@ static uint64_t expected_check(struct data_keys *keys, uint32_t number)
 {
     uint64_t check = 0;
 
-    (void)pthread_mutex_lock(&keys->lock);
+    LOCK_GUARD(&keys->lock);
     for (size_t i = 0; i < keys->map->n_keys; i++) {
         if (keys->map->keys[i].number == number) {
             check = keys->map->keys[i].check;
         }
     }
-    (void)pthread_mutex_unlock(&keys->lock);
     return check;
 }
 

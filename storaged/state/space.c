@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 
 /* How long the free space figure is cached. */
 #define CACHE_MS 200
@@ -65,7 +66,7 @@ int space_take(struct space *space, uint64_t size, bool makes_room)
     uint64_t headroom = 0;
     int rc = 0;
 
-    (void)pthread_mutex_lock(&space->lock);
+    LOCK_GUARD(&space->lock);
     if (space->budget < size || now_ms - space->refreshed_ms > CACHE_MS) {
         rc = refresh_locked(space, now_ms, &headroom);
     }
@@ -74,7 +75,6 @@ int space_take(struct space *space, uint64_t size, bool makes_room)
     } else if (rc == 0 && (!makes_room || headroom < size)) {
         rc = -ENOSPC;
     }
-    (void)pthread_mutex_unlock(&space->lock);
     return rc;
 }
 

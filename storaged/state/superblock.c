@@ -27,6 +27,7 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/fd_io.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/state/bad_sector.h"
 #include "storaged/state/data_dir.h"
 #include "storaged/state/disk_probe.h"
@@ -292,7 +293,7 @@ int superblock_renew(struct superblock *superblock)
     struct content content;
     int rc;
 
-    (void)pthread_mutex_lock(&superblock->mutex);
+    LOCK_GUARD(&superblock->mutex);
     content = superblock->content;
     rc = random_incarnation(&content.incarnation);
     if (rc == 0) {
@@ -301,7 +302,6 @@ int superblock_renew(struct superblock *superblock)
     if (rc == 0) {
         superblock->content.incarnation = content.incarnation;
     }
-    (void)pthread_mutex_unlock(&superblock->mutex);
     return rc;
 }
 
@@ -314,7 +314,7 @@ int superblock_require_level(struct superblock *superblock,
     if (feature_level > FEATURE_LEVEL_MAX) {
         return -EINVAL;
     }
-    (void)pthread_mutex_lock(&superblock->mutex);
+    LOCK_GUARD(&superblock->mutex);
     content = superblock->content;
     content.format = SUPERBLOCK_FORMAT_BASE + feature_level;
     if (content.format > superblock->content.format) {
@@ -323,7 +323,6 @@ int superblock_require_level(struct superblock *superblock,
             superblock->content.format = content.format;
         }
     }
-    (void)pthread_mutex_unlock(&superblock->mutex);
     return rc;
 }
 

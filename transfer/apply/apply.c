@@ -13,6 +13,7 @@
 #include "common/object/policy.h"
 #include "common/sorted.h"
 #include "common/terminal/path_print.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/parallel.h"
 
 #include "transfer/apply/apply_impl.h"
@@ -55,23 +56,21 @@ struct protections apply_protections(const struct apply *apply,
 
 void apply_count_kept(struct apply *apply, const struct protections *merge)
 {
-    (void)pthread_mutex_lock(&apply->lock);
+    LOCK_GUARD(&apply->lock);
     for (enum property property = 0; property < PROPERTIES; property++) {
         apply->totals.n_kept[property] += merge->is_kept[property];
     }
     apply->totals.n_buckets += merge->revives_bucket;
-    (void)pthread_mutex_unlock(&apply->lock);
 }
 
 void apply_count_data(struct apply *apply,
                       const Gabion__Attr *goal,
                       uint64_t target)
 {
-    (void)pthread_mutex_lock(&apply->lock);
+    LOCK_GUARD(&apply->lock);
     *(ino_realm(goal->ino) == ino_realm(target) ? &apply->totals.cloned_size
                                                 : &apply->totals.copied_size) +=
         goal->allocated;
-    (void)pthread_mutex_unlock(&apply->lock);
 }
 
 static const char *problem_text(int rc)
@@ -296,13 +295,12 @@ static int run_chunk(void *context, size_t first, size_t n)
                               .context = apply };
     int rc = op_queue_finish(&queue, run_steps(apply, &queue, steps, n));
 
-    (void)pthread_mutex_lock(&apply->lock);
+    LOCK_GUARD(&apply->lock);
     apply->n_done += n;
     if (apply->config->progress != NULL) {
         progress_show(apply->config->progress, apply->n_done, plan->n_steps,
                       has_names ? "changing names" : "restoring contents");
     }
-    (void)pthread_mutex_unlock(&apply->lock);
     return rc;
 }
 

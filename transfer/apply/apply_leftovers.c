@@ -6,6 +6,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/thread/lock_guard.h"
+
 #include "transfer/apply/apply_impl.h"
 
 int apply_leave(void *context, const void *subject, int rc)
@@ -15,9 +17,8 @@ int apply_leave(void *context, const void *subject, int rc)
     if (rc != -EPERM && rc != -ENOTEMPTY) {
         return apply_failed(apply, subject, rc);
     }
-    (void)pthread_mutex_lock(&apply->lock);
+    LOCK_GUARD(&apply->lock);
     apply->totals.n_leftovers++;
-    (void)pthread_mutex_unlock(&apply->lock);
     return 0;
 }
 

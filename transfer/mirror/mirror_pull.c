@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 
 #include "client/bulk/bulk.h"
 #include "transfer/receive/receive_lost.h"
@@ -41,12 +42,11 @@ struct transfer {
 
 static void note_result(struct transfer *transfer, int rc, const char *text)
 {
-    (void)pthread_mutex_lock(&transfer->lock);
+    LOCK_GUARD(&transfer->lock);
     if (rc != 0 && transfer->rc == 0) {
         transfer->rc = rc;
         errmsg_set(transfer->msg, "%s", text[0] != '\0' ? text : err_text(rc));
     }
-    (void)pthread_mutex_unlock(&transfer->lock);
 }
 
 /* Returns whether the receiver's end has been shut down within the time. */

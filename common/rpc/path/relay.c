@@ -26,6 +26,7 @@
 #include "common/rpc/rpc_caller.h"
 #include "common/rpc/rpc_peer.h"
 #include "common/rpc/rpc_request.h"
+#include "common/thread/lock_guard.h"
 
 #define METHOD_SIZE 64
 
@@ -238,12 +239,11 @@ void relay_stop(struct relay *relay)
 {
     struct forward *forward;
 
-    (void)pthread_mutex_lock(&relay->lock);
+    LOCK_GUARD(&relay->lock);
     relay->is_stopped = true;
     LIST_FOREACH (forward, &relay->forwards, link) {
         raw_call_cancel(&forward->call);
     }
-    (void)pthread_mutex_unlock(&relay->lock);
 }
 
 void relay_free(struct relay *relay)

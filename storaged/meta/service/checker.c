@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
+#include "common/thread/lock_guard.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/check/meta_check.h"
 #include "storaged/meta/check/meta_crossings.h"
@@ -66,11 +67,10 @@ static void run_check(struct checker *checker)
     if (rc == 0) {
         log_findings(&findings);
     }
-    (void)pthread_mutex_lock(&checker->job.lock);
+    LOCK_GUARD(&checker->job.lock);
     checker->rc = rc;
     checker->findings = findings;
     checker->is_running = false;
-    (void)pthread_mutex_unlock(&checker->job.lock);
 }
 
 static void run_listing(struct checker *checker)
@@ -83,12 +83,11 @@ static void run_listing(struct checker *checker)
         rc = meta_crossings_new(db, is_stopping, checker, &list);
         shard_release(checker->job.shard);
     }
-    (void)pthread_mutex_lock(&checker->job.lock);
+    LOCK_GUARD(&checker->job.lock);
     checker->list_rc = rc;
     checker->list = list;
     checker->kept_until_ms = rc == 0 ? clock_mono_ms() + LIST_KEPT_MS : 0;
     checker->is_listing = false;
-    (void)pthread_mutex_unlock(&checker->job.lock);
 }
 
 /* worker_step: run the requested scans. */
@@ -149,7 +148,7 @@ void checker_serve(struct checker *checker, struct rpc_request *rpc)
     const Gabion__CheckShardRequest *request =
         (const Gabion__CheckShardRequest *)rpc_request_message(rpc);
 
-    (void)pthread_mutex_lock(&checker->job.lock);
+    LOCK_GUARD(&checker->job.lock);
     if (request->check == 0) {
         begin_locked(checker);
     }
@@ -161,7 +160,6 @@ void checker_serve(struct checker *checker, struct rpc_request *rpc)
     } else {
         answer_locked(checker, rpc);
     }
-    (void)pthread_mutex_unlock(&checker->job.lock);
 }
 
 /* ----------------------------------------------------------- list requests */

@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/container.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/service/lease_service_impl.h"
 #include "storaged/meta/shard/meta_reply.h"
 
@@ -80,9 +81,8 @@ static void flush_locked(struct lease_service *service)
 
 static void flush(struct lease_service *service)
 {
-    (void)pthread_mutex_lock(&service->lock);
+    LOCK_GUARD(&service->lock);
     flush_locked(service);
-    (void)pthread_mutex_unlock(&service->lock);
 }
 
 static void keep_ticking_locked(struct lease_service *service)
@@ -99,11 +99,10 @@ static void tick(struct txn_timer *timer)
     struct lease_service *service =
         CONTAINER_OF(timer, struct lease_service, tick);
 
-    (void)pthread_mutex_lock(&service->lock);
+    LOCK_GUARD(&service->lock);
     service->is_ticking = false;
     flush_locked(service);
     keep_ticking_locked(service);
-    (void)pthread_mutex_unlock(&service->lock);
 }
 
 void lease_service_reply(struct lease_service *service,
@@ -126,11 +125,10 @@ void lease_service_reply(struct lease_service *service,
     *held = (struct held_reply){
         .rpc = rpc, .session = session, .reply = copy, .ticket = ticket
     };
-    (void)pthread_mutex_lock(&service->lock);
+    LOCK_GUARD(&service->lock);
     LIST_INSERT_HEAD(&service->replies, held, link);
     try_reply_locked(service, held);
     keep_ticking_locked(service);
-    (void)pthread_mutex_unlock(&service->lock);
 }
 
 /* A deposed leader must not renew leases, because its successor waits for only
@@ -238,7 +236,7 @@ void lease_service_applied(struct lease_service *service,
 
 void lease_service_lead(struct lease_service *service, bool leads)
 {
-    (void)pthread_mutex_lock(&service->lock);
+    LOCK_GUARD(&service->lock);
     if (!leads) {
         shared_leases_resign(service->source.shared_leases);
     }
@@ -249,7 +247,6 @@ void lease_service_lead(struct lease_service *service, bool leads)
     }
     service->is_leading = leads;
     flush_locked(service);
-    (void)pthread_mutex_unlock(&service->lock);
 }
 
 int lease_service_new(struct shard *shard,

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "common/container.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 #define WAIT_MS_MAX 60000u
@@ -80,7 +81,7 @@ void legacy_recall_notify(struct legacy_recall *recall, uint64_t session)
 {
     struct legacy_poll *poll;
 
-    (void)pthread_mutex_lock(&recall->lock);
+    LOCK_GUARD(&recall->lock);
     poll = LIST_FIRST(&recall->polls);
     while (poll != NULL && poll->session != session) {
         poll = LIST_NEXT(poll, link);
@@ -88,17 +89,15 @@ void legacy_recall_notify(struct legacy_recall *recall, uint64_t session)
     if (poll != NULL) {
         try_reply_locked(poll, false);
     }
-    (void)pthread_mutex_unlock(&recall->lock);
 }
 
 void legacy_recall_lead(struct legacy_recall *recall, bool leads)
 {
-    (void)pthread_mutex_lock(&recall->lock);
+    LOCK_GUARD(&recall->lock);
     recall->is_leading = leads;
     while (!LIST_EMPTY(&recall->polls)) {
         try_reply_locked(LIST_FIRST(&recall->polls), true);
     }
-    (void)pthread_mutex_unlock(&recall->lock);
 }
 
 void legacy_recall_init(struct legacy_recall *recall, struct lease_queue *queue)

@@ -63,10 +63,9 @@ int meta_pause_end_with(struct meta_pause *pause,
 
 void meta_pause_end(struct meta_pause *pause)
 {
-    (void)pthread_mutex_lock(&pause->lock);
+    LOCK_GUARD(&pause->lock);
     pause->id = 0;
     shard_pause(pause->shard, false);
-    (void)pthread_mutex_unlock(&pause->lock);
 }
 
 static bool is_paused_by(struct meta_pause *pause, uint64_t id)

@@ -10,6 +10,7 @@
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate.h"
 #include "common/rpc/rpc_caller.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/thread_pool.h"
 #include "storaged/meta/shard/meta_reply.h"
 
@@ -159,7 +160,7 @@ bool pin_guard_take(struct pin_guard *guard, struct rpc_request *rpc)
          caller.role.kind == ROLE_CLIENT)) {
         return false;
     }
-    (void)pthread_mutex_lock(&guard->lock);
+    LOCK_GUARD(&guard->lock);
     check = guard->is_stopping ? NULL : malloc(sizeof *check);
     if (check != NULL) {
         *check =
@@ -168,7 +169,6 @@ bool pin_guard_take(struct pin_guard *guard, struct rpc_request *rpc)
     } else {
         meta_reply_error(rpc, EAGAIN, NULL);
     }
-    (void)pthread_mutex_unlock(&guard->lock);
     return true;
 }
 

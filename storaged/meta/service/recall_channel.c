@@ -8,6 +8,7 @@
 
 #include "common/clock.h"
 #include "common/hash_table.h"
+#include "common/thread/lock_guard.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 /* The scope of a channel for all shards. */
@@ -189,7 +190,7 @@ void recall_channel_hold(struct recall_source *source,
     const struct renewal renewal = { rpc, source, until_ms, is_renewed };
     struct recall_channel *channel;
 
-    (void)pthread_mutex_lock(&source->channels->lock);
+    LOCK_GUARD(&source->channels->lock);
     channel = use_locked(source, (const void *)rpc_request_message(rpc));
     if (channel == NULL) {
         recall_channel_refuse(rpc, -ENOMEM);
@@ -199,7 +200,6 @@ void recall_channel_hold(struct recall_source *source,
         channel->held = renewal;
         LIST_INSERT_HEAD(&source->held, channel, of_source);
     }
-    (void)pthread_mutex_unlock(&source->channels->lock);
 }
 
 /* `channel` may be NULL. */
@@ -216,32 +216,29 @@ void recall_channel_notify(struct recall_source *source, uint64_t session)
 {
     struct recall_channels *channels = source->channels;
 
-    (void)pthread_mutex_lock(&channels->lock);
+    LOCK_GUARD(&channels->lock);
     notify_locked(find_locked(channels, session, WHOLE_NODE), source->shard);
     notify_locked(find_locked(channels, session, source->shard), source->shard);
-    (void)pthread_mutex_unlock(&channels->lock);
 }
 
 void recall_channel_notify_all(struct recall_source *source)
 {
     struct recall_channel *channel;
 
-    (void)pthread_mutex_lock(&source->channels->lock);
+    LOCK_GUARD(&source->channels->lock);
     TAILQ_FOREACH (channel, &source->channels->by_age, by_age) {
         if (channel->scope == WHOLE_NODE || channel->scope == source->shard) {
             notify_locked(channel, source->shard);
         }
     }
-    (void)pthread_mutex_unlock(&source->channels->lock);
 }
 
 bool recall_channel_expire(struct recall_source *source)
 {
     int64_t now_ms = clock_mono_ms();
     struct recall_channel *next;
-    bool holds;
 
-    (void)pthread_mutex_lock(&source->channels->lock);
+    LOCK_GUARD(&source->channels->lock);
     next = LIST_FIRST(&source->held);
     while (next != NULL) {
         struct recall_channel *channel = next;
@@ -251,9 +248,7 @@ bool recall_channel_expire(struct recall_source *source)
             try_held_locked(channel, false);
         }
     }
-    holds = !LIST_EMPTY(&source->held);
-    (void)pthread_mutex_unlock(&source->channels->lock);
-    return holds;
+    return !LIST_EMPTY(&source->held);
 }
 
 /* ---------------------------------------------------------------- lifecycle */

@@ -10,6 +10,7 @@
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/container.h"
+#include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 #include "proto/services.pb-c.h"
 #include "storaged/meta/session/lease_rules.h"
@@ -102,10 +103,9 @@ static void push(struct txn_runner *runner, const struct event *event)
     /* A lost event would leave a request waiting forever. */
     assert(copy != NULL);
     *copy = *event;
-    (void)pthread_mutex_lock(&runner->lock);
+    LOCK_GUARD(&runner->lock);
     STAILQ_INSERT_TAIL(&runner->events, copy, link);
     worker_wake(&runner->worker);
-    (void)pthread_mutex_unlock(&runner->lock);
 }
 
 void txn_shard_start(struct txn_shard *shard,
@@ -161,10 +161,9 @@ static void call_end(struct call *call, int rc, Gabion__TxnReply *reply)
                                   .reply = reply });
     gabion__txn_request__free_unpacked(call->request, NULL);
     free(call);
-    (void)pthread_mutex_lock(&runner->lock);
+    LOCK_GUARD(&runner->lock);
     shard->n_calls--;
     (void)pthread_cond_broadcast(&runner->idle);
-    (void)pthread_mutex_unlock(&runner->lock);
 }
 
 /* The target is not the leader or is unreachable: try `leader`, or else the
@@ -223,11 +222,10 @@ static void forget_leader(const struct call *call)
     struct txn_runner *runner = call->shard->runner;
     uint32_t *leader = &runner->leaders[call->request->shard].node;
 
-    (void)pthread_mutex_lock(&runner->lock);
+    LOCK_GUARD(&runner->lock);
     if (*leader == call->search.node) {
         *leader = 0;
     }
-    (void)pthread_mutex_unlock(&runner->lock);
 }
 
 static void call_send(struct call *call)
@@ -294,12 +292,8 @@ static void job_done(struct txn_job *job, const Gabion__TxnReply *reply)
 /* A record may name a shard that was added after this node's newest map. */
 static bool is_known(struct txn_runner *runner, uint32_t shard)
 {
-    bool is;
-
-    (void)pthread_mutex_lock(&runner->lock);
-    is = shard < runner->map->n_shards;
-    (void)pthread_mutex_unlock(&runner->lock);
-    return is;
+    LOCK_GUARD(&runner->lock);
+    return shard < runner->map->n_shards;
 }
 
 static void host_call(void *context,
@@ -370,7 +364,7 @@ static bool host_find_move(void *context, struct txn_move *ret_move)
     struct txn_runner *runner = shard->runner;
     bool is_found = false;
 
-    (void)pthread_mutex_lock(&runner->lock);
+    LOCK_GUARD(&runner->lock);
     for (size_t i = 0; i < runner->map->n_moves; i++) {
         const struct cluster_move *move = &runner->map->moves[i];
 
@@ -380,7 +374,6 @@ static bool host_find_move(void *context, struct txn_move *ret_move)
             is_found = true;
         }
     }
-    (void)pthread_mutex_unlock(&runner->lock);
     return is_found;
 }
 
@@ -450,10 +443,9 @@ static void run_laters(struct txn_runner *runner,
 
 static void set_and_signal(struct txn_runner *runner, bool *flag)
 {
-    (void)pthread_mutex_lock(&runner->lock);
+    LOCK_GUARD(&runner->lock);
     *flag = true;
     (void)pthread_cond_broadcast(&runner->idle);
-    (void)pthread_mutex_unlock(&runner->lock);
 }
 
 static void do_remove(struct txn_runner *runner, struct txn_shard *shard)

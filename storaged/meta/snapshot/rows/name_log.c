@@ -10,6 +10,7 @@
 
 #include "common/clock.h"
 #include "common/mix64.h"
+#include "common/thread/lock_guard.h"
 
 #define LOST_SLOTS 1024u
 
@@ -52,7 +53,7 @@ void name_log_add(struct name_log *log,
 {
     struct name_record *record = NULL;
 
-    (void)pthread_mutex_lock(&log->lock);
+    LOCK_GUARD(&log->lock);
     if (log->ring != NULL) {
         record = &log->ring->records[log->next % NAME_LOG_RECORDS];
         log->ring->lost[mix64(record->parent) % LOST_SLOTS] =
@@ -65,34 +66,27 @@ void name_log_add(struct name_log *log,
     if (record == NULL || record->name == NULL) {
         log->first = log->next;
     }
-    (void)pthread_mutex_unlock(&log->lock);
 }
 
 void name_log_add_all(struct name_log *log)
 {
-    (void)pthread_mutex_lock(&log->lock);
+    LOCK_GUARD(&log->lock);
     log->first = ++log->next;
-    (void)pthread_mutex_unlock(&log->lock);
 }
 
 void name_log_commit(struct name_log *log)
 {
-    (void)pthread_mutex_lock(&log->lock);
+    LOCK_GUARD(&log->lock);
     log->committed = log->next;
-    (void)pthread_mutex_unlock(&log->lock);
 }
 
 uint64_t name_log_version(struct name_log *log)
 {
-    uint64_t version;
-
-    (void)pthread_mutex_lock(&log->lock);
+    LOCK_GUARD(&log->lock);
     if (log->ring == NULL) {
         log->ring = calloc(1, sizeof *log->ring);
     }
-    version = log->committed;
-    (void)pthread_mutex_unlock(&log->lock);
-    return version;
+    return log->committed;
 }
 
 int name_log_read(struct name_log *log,
@@ -103,7 +97,7 @@ int name_log_read(struct name_log *log,
 {
     int rc = 0;
 
-    (void)pthread_mutex_lock(&log->lock);
+    LOCK_GUARD(&log->lock);
     if (log->ring == NULL || since < log->first || since > log->committed ||
         since < log->ring->lost[mix64(parent) % LOST_SLOTS]) {
         rc = -ERANGE;
@@ -118,6 +112,5 @@ int name_log_read(struct name_log *log,
             rc = visit(context, record->name);
         }
     }
-    (void)pthread_mutex_unlock(&log->lock);
     return rc;
 }
