@@ -1,4 +1,5 @@
 /* The file reader of common/config.h. */
+#include <assert.h>
 #include <ctype.h>
 #include <errno.h>
 #include <iconv.h>
@@ -218,6 +219,7 @@ static void describe_unknown(struct reader *reader, const char *name)
     bool has_section = false;
     const char *suffix;
 
+    assert(format->tables[0] != NULL);
     for (size_t i = 0; format->tables[i] != NULL; i++) {
         const struct setting_table *table = format->tables[i];
 
