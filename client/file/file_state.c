@@ -589,7 +589,6 @@ static int end_doubt_locked(struct file *file,
 
     if (rc != 0) {
         return rc;
-        return 0;
     }
     if (has_missed) {
         file_discarded_locked(file, file->flushing.map.bytes,
@@ -618,6 +617,7 @@ static int end_doubt_locked(struct file *file,
         file_set_base_locked(file);
     }
     file_end_flush_locked(file);
+    return 0;
 }
 
 int file_resolve_held(struct file *file)
