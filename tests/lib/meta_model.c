@@ -725,9 +725,8 @@ static void apply_own(struct model *model,
         model->shards[model->shard].next_object++;
     } else if (op->body_case == GABION__OP__BODY_MOVE_EXTENTS) {
         model_move(model, op->move_extents);
-    } else if (op->body_case == GABION__OP__BODY_MIGRATE) {
-        model->shards[model->shard].is_migrated = true;
-    } else if (op->body_case != GABION__OP__BODY_MARK_OBJECTS) {
+    } else if (op->body_case != GABION__OP__BODY_MIGRATE &&
+               op->body_case != GABION__OP__BODY_MARK_OBJECTS) {
         (void)model_refuse(result, ESTALE);
     }
 }

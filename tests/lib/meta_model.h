@@ -68,7 +68,6 @@ struct model_shard {
     uint64_t next_session;
     uint64_t layout; /* that objects are brought to */
     uint64_t next_object;
-    bool is_migrated; /* to FEATURE_LEVEL_WHOLE_FILES */
     size_t n_sessions;
     uint64_t sessions[MODEL_SESSIONS_MAX];
     size_t n_gone;
