@@ -40,6 +40,7 @@ static void choose_coding(unsigned n_nodes)
         c->n_replicas = 5;
     }
     c->n_needed = MAX(c->k + c->m, c->n_replicas);
+    c->may_need_all = c->min_write == c->k + c->m;
 }
 
 static void choose_settings(void)

@@ -41,6 +41,9 @@ struct sim_cluster {
     /* The nodes that the replicas and the widest policy so far need. */
     unsigned n_needed;
 
+    /* With some policy so far, a write needs all nodes of its stripe. */
+    bool may_need_all;
+
     /* The settings at first, and again once the faults have ended. */
     int64_t dead_after_ns;
     int64_t orphan_after_ns;

@@ -55,3 +55,18 @@ bool events_between(unsigned kinds,
     }
     return false;
 }
+
+bool events_change_between(unsigned kinds, int64_t from_ns, int64_t to_ns)
+{
+    for (const struct event *event = STAILQ_FIRST(&events);
+         event != NULL && event->begin_ns <= to_ns;
+         event = STAILQ_NEXT(event, link)) {
+        int64_t last_ns =
+            event->end_ns <= to_ns ? event->end_ns : event->begin_ns;
+
+        if (matches(event, kinds, NULL) && last_ns >= from_ns) {
+            return true;
+        }
+    }
+    return false;
+}

@@ -26,6 +26,9 @@ enum event_kind {
     /* What can keep any mount from reaching a shard. */
     EVENT_OUTAGE = EVENT_NODE_DOWN | EVENT_NETWORK | EVENT_DISK_FULL |
                    EVENT_DISK_SLOW | EVENT_DISK_FAILING | EVENT_DAMAGE,
+
+    /* What can hold up a call. */
+    EVENT_DELAY = EVENT_ANY_FAULT & ~EVENT_CLOCK,
 };
 
 struct event;
@@ -40,3 +43,6 @@ bool events_between(unsigned kinds,
                     const struct machine *machine,
                     int64_t from_ns,
                     int64_t to_ns);
+
+/* Whether an event of one of the `kinds` has begun or ended in that time. */
+bool events_change_between(unsigned kinds, int64_t from_ns, int64_t to_ns);

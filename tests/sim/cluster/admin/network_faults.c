@@ -22,12 +22,16 @@ static const char *name_of(const struct machine *machine)
     return machine != NULL ? machine->name : "all";
 }
 
-static void apply(struct link_fault *faults, size_t n, struct rng *rng)
+/* All the links end at `machine`, unless that is NULL. */
+static void apply(struct link_fault *faults,
+                  size_t n,
+                  const struct machine *machine,
+                  struct rng *rng)
 {
     for (size_t i = 0; i < n; i++) {
         network_add_fault(&faults[i]);
     }
-    fault_last(EVENT_NETWORK, NULL, rng);
+    fault_last(EVENT_NETWORK, machine, rng);
     for (size_t i = 0; i < n; i++) {
         network_remove_fault(&faults[i]);
     }
@@ -56,7 +60,7 @@ static bool disturb(const char *what,
     both[0].to = both[1].from = ends[1 - first];
     trace(TRACE_STEPS, "fault: %s %s %s %s", what, name_of(both[0].from), arrow,
           name_of(both[0].to));
-    apply(both, is_one_way ? 1 : 2, rng);
+    apply(both, is_one_way ? 1 : 2, ends[0], rng);
     trace(TRACE_STEPS, "fault ends: %s %s %s %s", what, name_of(both[0].from),
           arrow, name_of(both[0].to));
     return true;
@@ -124,7 +128,7 @@ static bool partition(struct rng *rng)
     }
     (void)fclose(list);
     trace(TRACE_STEPS, "fault: partition of%s", names);
-    apply(faults, n_faults, rng);
+    apply(faults, n_faults, NULL, rng);
     trace(TRACE_STEPS, "fault ends: partition of%s", names);
     free(names);
     free(faults);
@@ -145,7 +149,7 @@ static bool reset(struct rng *rng)
     }
     trace(TRACE_STEPS, "fault: reset %s <-> %s", process->name, name_of(other));
     n_connections = network_reset(process, other);
-    event_end(event_begin(EVENT_NETWORK, NULL));
+    event_end(event_begin(EVENT_NETWORK, process->machine));
     process_resume(process);
     return n_connections > 0;
 }

@@ -39,6 +39,7 @@ static struct coding draw_coding(unsigned m_min, struct rng *rng)
 
     coding.k = 1 + (unsigned)rng_below(rng, width - coding.m);
     c->n_needed = MAX(c->n_needed, coding.k + coding.m);
+    c->may_need_all |= coding.m < 2;
     return coding;
 }
 

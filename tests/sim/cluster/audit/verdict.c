@@ -225,7 +225,7 @@ struct sim_census *verdict_check(struct claim *ret_claim)
  * can raise the alarm (failures.md, "The mass-deletion alarm"). */
 static void end_alarm(int64_t limit_ns)
 {
-    if (events_between(EVENT_ANY_FAULT & ~EVENT_CLOCK, NULL, 0, now_ns())) {
+    if (events_between(EVENT_DELAY, NULL, 0, now_ns())) {
         report_count("audit.alarm");
         (void)gabion_run(limit_ns, "scrub --allow-deletion");
     }

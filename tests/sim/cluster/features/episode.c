@@ -8,6 +8,8 @@
 #include "tests/sim/cluster/admin/command.h"
 #include "tests/sim/cluster/admin/history.h"
 #include "tests/sim/cluster/workload/contact.h"
+#include "tests/sim/cluster/workload/errors.h"
+#include "tests/sim/cluster/workload/redundancy.h"
 
 /* How long a fault may still make calls fail, or delay background work. */
 #define AFTERMATH_NS (40 * SECOND)
@@ -62,31 +64,52 @@ void episode_claim(struct episode *episode,
              episode->path, text);
 }
 
-/* failures.md, and the errors of client/api/fs_whole.h. */
-static bool is_due_to_fault(const struct episode *episode, int rc)
+/* mount.md: statfs and setting a policy time out even with `hard`. */
+static bool may_time_out_anyway(const struct episode *episode,
+                                const struct mount *mount)
 {
-    int64_t from_ns = episode->began_ns - AFTERMATH_NS;
+    return (episode->feature == &feature_quota ||
+            episode->feature == &feature_policy) &&
+           redundancy_may_stall(episode->began_ns - AFTERMATH_NS,
+                                mount->options.timeout_ns - SECOND);
+}
 
-    switch (-rc) {
-    case ENOSPC:
-        return events_between(EVENT_DISK_FULL, NULL, from_ns, now_ns());
-    case EACCES:
-        return events_between(EVENT_EVICTION, NULL, from_ns, now_ns());
-    case ETIMEDOUT:
-    case EHOSTUNREACH:
-    case ENOTCONN:
-    case EAGAIN:
-    case ENOLCK:
-    case EIO:
-        return episode_has_faults(episode);
+/* Any call may report the failure of an earlier change, so the episode counts
+ * as one long change. Its files are new, and have no older errors. */
+static bool may_fail_on(const struct episode *episode,
+                        const struct mount *mount,
+                        int rc)
+{
+    const struct call whole = { .mount = mount,
+                                .begin_ns = episode->began_ns,
+                                .is_change = true };
+
+    switch (rc) {
+    case SHORT_WRITE:
+        return error_may_be_hidden(&whole, NULL);
+    case -EAGAIN: /* failures.md, "No agreed time" */
+        return mount->kind == MOUNT_GATEWAY && episode_has_faults(episode);
     default:
-        return false;
+        return error_is_allowed(&whole, NULL, rc) ||
+               (rc == -ETIMEDOUT && may_time_out_anyway(episode, mount));
     }
+}
+
+bool episode_allows_error(const struct episode *episode, int rc)
+{
+    for (unsigned i = 0; i < mounts_count() && episode->uses_gateways; i++) {
+        if (mounts_get(i)->kind == MOUNT_GATEWAY &&
+            may_fail_on(episode, mounts_get(i), rc)) {
+            return true;
+        }
+    }
+    return may_fail_on(episode, episode->users[0].mount, rc) ||
+           may_fail_on(episode, episode->users[1].mount, rc);
 }
 
 int episode_check(struct episode *episode, int rc, int wanted, const char *call)
 {
-    if (is_due_to_fault(episode, rc)) {
+    if (episode_allows_error(episode, rc)) {
         abandon(episode);
     } else if (wanted == SUCCESS ? rc < 0 : rc != wanted) {
         episode_claim(
@@ -172,6 +195,7 @@ struct mount *episode_gateway(struct episode *episode)
             chosen = mounts_get(i);
         }
     }
+    episode->uses_gateways = chosen != NULL;
     return chosen;
 }
 
@@ -257,7 +281,7 @@ int write_whole(struct program *program,
 {
     int n = sys_pwrite(program, fd, bytes, size, offset);
 
-    return n >= 0 && (size_t)n < size ? -EIO : n;
+    return n >= 0 && (size_t)n < size ? SHORT_WRITE : n;
 }
 
 void episode_write(struct episode *episode,

@@ -12,6 +12,9 @@
 /* Any result that is no error. */
 #define SUCCESS INT_MAX
 
+/* The result of a write whose later part has failed with an unknown error. */
+#define SHORT_WRITE (-EMSGSIZE)
+
 /* Make a call, unless the episode is abandoned. The value is its result, and
  * negative if the episode is abandoned afterwards. */
 #define EXPECT(episode, call, wanted)     \
@@ -38,6 +41,7 @@ struct episode {
     struct episode_user users[EPISODE_USERS]; /* root, on different mounts */
     const struct manifest *kept; /* a tree that stays as it is, or NULL */
     struct episode *next;
+    bool uses_gateways;
 };
 
 struct feature {
@@ -63,6 +67,9 @@ void episode_claim(struct episode *episode,
 
 /* Whether any fault can have affected it. */
 bool episode_has_faults(const struct episode *episode);
+
+/* Whether the manual allows `rc` for one of its clients, given the faults. */
+bool episode_allows_error(const struct episode *episode, int rc);
 
 /* Sleep between two tests of a condition, which must hold soon after `since_ns`
  * and the last fault. Returns false if the episode is abandoned. */
@@ -101,7 +108,7 @@ const char *episode_gabion(struct episode *episode,
 /* Random bytes, which may compress well. The caller frees them. */
 uint8_t *episode_bytes(struct episode *episode, size_t size);
 
-/* sys_pwrite(), with -EIO for a short count. */
+/* sys_pwrite(), with SHORT_WRITE for a short count. */
 int write_whole(struct program *program,
                 int fd,
                 const void *bytes,

@@ -3,6 +3,8 @@
 #include "tests/sim/cluster/features/image_objects.h"
 #include "tests/sim/cluster/features/manifest.h"
 
+#include "client/api/fs_whole.h"
+
 #define PORTABLE_XATTR "trusted.gabion.s3"
 
 /* A mount can copy the annotation, as `cp -a` does. */
@@ -35,8 +37,11 @@ static void count(struct episode *episode, unsigned user, void *counter)
     for (unsigned i = 0; i < 8 + user; i++) {
         int rc =
             gateway_run(episode_gateway(episode), "objects_count", counter);
+        /* A mutex ends with its session, and a failed change may be late. */
+        bool is_overtaken =
+            rc == FS_CONDITION_FAILED && episode_has_faults(episode);
 
-        if (!episode_has_faults(episode)) {
+        if (!is_overtaken && !episode_allows_error(episode, rc)) {
             (void)episode_check(episode, rc, 0, "objects_count");
         }
         thread_sleep(rng_scale(&episode->rng, MICROSECOND, SECOND));

@@ -116,12 +116,15 @@ bool handle_sync(struct actor *actor, struct handle *handle)
     struct inode *inode = handle->inode;
     struct call *call = actor_begin(actor, "fsync #%u", inode->tag);
     bool is_fenced = handle->is_fenced;
+    int rc = sys_fsync(actor->program, handle->fd);
 
-    if (!actor_end(actor, call, handle,
-                   sys_fsync(actor->program, handle->fd))) {
+    if (!actor_end(actor, call, handle, rc)) {
         handle->clean_ns = now_ns();
+        handle->reported_ns = call->begin_ns;
+        handle->reported_error = rc;
         return false;
     }
+    handle->synced_ns = call->begin_ns;
     /* durability.md, "Expired locks". */
     if (is_fenced && handle->has_written) {
         sim_fail("expired lock", "%s: %s has succeeded", actor->mount->name,

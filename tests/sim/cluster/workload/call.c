@@ -5,6 +5,7 @@
 
 #include "tests/sim/cluster/admin/history.h"
 #include "tests/sim/cluster/workload/contact.h"
+#include "tests/sim/cluster/workload/redundancy.h"
 
 /* A request can outlast its call for as long as its session does. */
 #define DOUBT_NS (30 * SECOND)
@@ -240,8 +241,7 @@ void calls_fail(const struct call *failed, const struct inode *file)
 
 void calls_age(void)
 {
-    if (events_between(EVENT_ANY_FAULT & ~EVENT_CLOCK, NULL,
-                       now_ns() - AFTERMATH_NS, now_ns())) {
+    if (events_between(EVENT_DELAY, NULL, now_ns() - AFTERMATH_NS, now_ns())) {
         return;
     }
     for (struct call *old = newest_change; old != NULL; old = old->older) {
@@ -286,7 +286,9 @@ bool calls_may_be_unreadable(const struct inode *file)
         if (old->file == file &&
             events_between(EVENT_NODE_POWER, NULL,
                            old->is_copy ? 0 : old->begin_ns,
-                           old->is_copy ? NEVER : old->synced_ns)) {
+                           old->is_copy ? NEVER : old->synced_ns) &&
+            redundancy_may_lack_blocks(
+                old->is_copy ? 0 : old->dirty_ns - AFTERMATH_NS)) {
             return true;
         }
     }

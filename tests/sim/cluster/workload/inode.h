@@ -35,6 +35,7 @@ struct inode {
     bool is_in_tree;       /* it is a top directory, or below one */
     bool is_private;       /* it was created under a private name */
     bool is_new;           /* its creator has not closed it */
+    bool was_locked;       /* a program has asked for a lock on it */
     unsigned n_links;      /* calls of link(2) that have begun */
     int64_t named_ns; /* a call that began then has found it under a name */
     /* After it had a name at this time, this mount has written and synced it.

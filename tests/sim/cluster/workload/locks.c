@@ -112,6 +112,7 @@ static struct claim *acquire(struct actor *actor,
 
     *claim = wanted;
     claim->inode = handle->inode;
+    handle->inode->was_locked = true;
     claim->call =
         actor_begin(actor, "%s %s #%u [%u, %u)",
                     wanted.is_exclusive ? "exclusive" : "shared",

@@ -11,6 +11,7 @@ sim_sources += files(
   'logfile.c',
   'locks.c',
   'names.c',
+  'redundancy.c',
   'snapshots.c',
   'stamp.c',
   'steps.c',
