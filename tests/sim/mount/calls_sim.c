@@ -83,7 +83,7 @@ static int serve(const struct meta_caller *caller,
     bool is_submit =
         call->request->descriptor == &gabion__submit_request__descriptor;
     bool is_commit = is_submit && has_commit((const void *)call->request);
-int rc;
+    int rc;
 
     if (fault == CALLS_SIM_PARTITION ||
         (is_submit && lacks_participant((const void *)call->request)) ||
@@ -91,7 +91,8 @@ int rc;
         return -EREMCHG;
     }
     rc = shards_sim_serve(call, ret_reply);
-    if (rc == 0 && ((fault == CALLS_SIM_LOSE_RESULTS && is_submit) || (fault == CALLS_SIM_LOSE_COMMIT_RESULTS && is_commit))) {
+    if (rc == 0 && ((fault == CALLS_SIM_LOSE_RESULTS && is_submit) ||
+                    (fault == CALLS_SIM_LOSE_COMMIT_RESULTS && is_commit))) {
         protobuf_c_message_free_unpacked(*ret_reply, NULL);
         return -EREMCHG;
     }
