@@ -82,8 +82,10 @@ void takeover_configure(struct mount *mount, struct client_config *config)
     }
     config->session = saved->session != NULL ? saved->session->number : 0;
     config->read_only = config->read_only || saved->damage != NULL;
-    if (saved->n_lease + saved->n_op > 0) { /* client.conf may have changed */
-        config->leases = true;
+    /* client.conf may have gained `sync`, with which leases could not even be
+     * returned. That then acts as `dirsync` until the next handover. */
+    if (config->sync_data && saved->n_lease + saved->n_op > 0) {
+        config->leases = false;
         config->sync_data = false;
     }
 }

@@ -395,14 +395,12 @@ static int find_root(struct client *client, struct errmsg *msg)
 
 static int open_locks(struct client *client)
 {
-    const struct file_locks_config config = {
-        .meta = client->meta,
-        .session = client->session,
-        .leases = client_has_leases(client) ? client->leases : NULL,
-        .ledger = client->config.ledger,
-        .files = client->files,
-        .inodes = client->inodes
-    };
+    const struct file_locks_config config = { .meta = client->meta,
+                                              .session = client->session,
+                                              .leases = client->leases,
+                                              .ledger = client->config.ledger,
+                                              .files = client->files,
+                                              .inodes = client->inodes };
 
     return file_locks_new(&config, &client->locks);
 }

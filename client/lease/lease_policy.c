@@ -325,7 +325,8 @@ void leases_acquire_locks(struct leases *leases,
                                      .locks_taken = taken,
                                      .context = context };
 
-    if (extend_run(leases, LOCKS_OF(ino)) >= RUN_MIN) {
+    if (!leases->config.is_for_writes_only &&
+        extend_run(leases, LOCKS_OF(ino)) >= RUN_MIN) {
         (void)take(leases, &wish, get_contention(leases, LOCKS_OF(ino), true));
     }
 }

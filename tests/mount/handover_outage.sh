@@ -45,5 +45,18 @@ echo >"$work/turn"
 wait "$holder"
 [ "$(cat "$dir/written")" = "a known secret" ] || fail "a write is lost"
 ! grep -rlaF "a known secret" "$work"/cluster/node*/data || fail "a write was not encrypted"
+
+echo "leases=no outlasts a crash during which a write is leased"
+has_restarted() { [ "$(grep -c "serving again" "$work/cluster/mount.log")" -eq "$1" ]; }
+pid=$(mount_pid)
+{ echo text && kill -9 "$pid"; } >"$mnt/buffered"
+wait_until 60 has_restarted 2 || fail "the mount has not restarted"
+pid=$(mount_pid)
+for i in {1..50}; do
+    : >"$mnt/new$i"
+done
+kill -9 "$pid"
+wait_until 60 has_restarted 3 || fail "the mount has not restarted again"
+! grep "deferred_ops=[1-9]" "$work/cluster/mount.log" || fail "changes were deferred"
 cluster umount "$mnt"
 loads=()
