@@ -174,6 +174,8 @@ static int list_rules(const struct trash_view *view, json_t **array)
             const Gabion__TrashRule *rule = rules.pages[i]->rule[j];
 
             rc = rule->is_set ? list_rule(view, rule, array) : 0;
+            /* A repetition would print the earlier rules twice. */
+            rc = rc == -ERR_SLOT_MOVED ? -EAGAIN : rc;
         }
     }
     trash_pages_close(&rules);
@@ -254,6 +256,6 @@ const struct tree_group trash_group = {
     .name = "trash",
     .summary = "keep removed files, and bring them back",
     .help = help,
-    .flags = TREE_ON_PATHS,
+    .flags = TREE_ON_PATHS | TREE_FOLLOWS_SLOTS,
     .subcommands = subcommands,
 };
