@@ -125,19 +125,32 @@ static int check_spread(const struct planner *planner,
 {
     size_t n_nodes = 0;
     size_t n_have = 0;
+    size_t n_lack = 0;
 
     for (size_t i = 0; i < map->n_node; i++) {
         const Gabion__Node *node = map->node[i];
         bool is_up = !node->dead && planner_nodes_is_up(planner, node->id);
+        int rc = node->id == planner->job.host->node ? 0 : -EHOSTUNREACH;
 
         n_nodes += !node->dead;
-        n_have +=
-            node->id == planner->job.host->node ||
-            (is_up && key_client_confirm(planner->job.host->rpc, node->id,
-                                         node->address, map->id, key) == 0);
+        if (is_up && node->id != planner->job.host->node) {
+            rc = key_client_confirm(planner->job.host->rpc, node->id,
+                                    node->address, map->id, key);
+        }
+        n_have += rc == 0;
+        n_lack += rc == -ENOKEY;
     }
     if (2 * n_have > n_nodes) {
         return 0;
+    }
+    if (n_lack == 0) {
+        errmsg_set(
+            msg,
+            "only %zu of %zu nodes have confirmed encryption key %" PRIu32
+            ": the others are down or cannot read their key files, see gabion "
+            "status",
+            n_have, n_nodes, key->number);
+        return -ENOKEY;
     }
     errmsg_set(msg,
                "only %zu of %zu nodes have encryption key %" PRIu32

@@ -87,6 +87,9 @@ static bool may_fail_on(const struct episode *episode,
     switch (rc) {
     case SHORT_WRITE:
         return error_may_be_hidden(&whole, NULL);
+    case -ENOKEY: /* policies.md: a new key needs most nodes */
+        return episode->feature == &feature_policy &&
+               redundancy_may_lack_blocks(episode->began_ns - AFTERMATH_NS);
     case -EAGAIN: /* failures.md, "No agreed time" */
         return mount->kind == MOUNT_GATEWAY && episode_has_faults(episode);
     default:
