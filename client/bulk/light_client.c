@@ -227,7 +227,12 @@ int light_client_end(struct light_client *light,
         free(client);
         queue->client = NULL;
     }
-    if (lacks_reply(rc)) {
+    if (lacks_reply(rc) && has_leader(light, queue->ino)) {
+        errmsg_set(light->msg, "cannot %s in time: run the command again",
+                   purpose);
+        return -EHOSTUNREACH;
+    }
+    if (lacks_reply(rc) || rc == -ENOSPC || rc == -EACCES) {
         return fail_at_shard(light, queue->ino, rc);
     }
     if (rc != 0) {

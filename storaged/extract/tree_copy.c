@@ -378,7 +378,6 @@ static int copy_entry(struct tree_copy *copy,
 
 /* The name is validated, because a damaged one could lead out of the target. */
 static int copy_name(struct tree_copy *copy,
-
                      const char *parent,
                      const Gabion__DirEntry *entry)
 {
@@ -402,11 +401,8 @@ static int copy_name(struct tree_copy *copy,
     return rc;
 }
 
-/* Copy all entries of the directory `ino` into `dir`. */
-static int copy_names(struct tree_copy *copy,
-                      uint64_t ino,
-
-                      const char *path)
+/* Copy all entries of the directory `ino`. */
+static int copy_names(struct tree_copy *copy, uint64_t ino, const char *path)
 {
     struct meta_reader *reader = shard_copies_reader(copy->shards, ino);
     Gabion__ReadDirRequest request =
