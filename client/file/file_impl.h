@@ -189,9 +189,8 @@ void file_set_base_locked(struct file *file);
 /* As file_set_late(), with the file's lock held. */
 void file_set_late_locked(struct file *file);
 
-/* A flush has not committed the pending data. If the file `is_left` or its
- * lease is ending, the lease may end without that data, which thus becomes late
- * (W3). */
+/* A flush has not committed the pending data. If its lease may end without that
+ * data, the data becomes late (W3). */
 void file_left_behind_locked(struct file *file);
 
 /* ------------------------------------------------------------- file_write.c */

@@ -367,8 +367,13 @@ void file_store_disowned(struct file_store *store, uint64_t ino)
 
 void file_left_behind_locked(struct file *file)
 {
+    bool keeps_lease =
+        file->promised == 0 &&
+        session_feature_level(file->store->config.session, file_shard(file)) >=
+            FEATURE_LEVEL_COHERENCE; /* W6 */
+
     if (file->active.is_exclusive || file->flushing.is_exclusive ||
-        file->is_left) {
+        (file->is_left && !keeps_lease)) {
         file_set_late_locked(file);
     }
 }

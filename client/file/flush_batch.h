@@ -21,16 +21,16 @@ struct flush_item {
     bool must_sync;           /* sync the blocks even if they replace nothing */
     bool was_refused; /* the shard has refused its objects, which are copied */
 
-    /* Set by file_take(). */
+    /* Set by file_take(), except for is_dropped. */
     bool is_taken;    /* the file had pending data, which is `flushing` now */
     bool is_promised; /* that data had been promised */
     bool is_pinned;   /* it is in memory, so it can go inline */
     bool is_inline;   /* the bytes travel in the commit */
     bool destroys;    /* it removes or overwrites committed data */
+    bool is_dropped;  /* the file is removed, and its data was not stored */
     struct file_basis basis;
 
     /* Set by the later steps. */
-    bool is_dropped; /* the file is removed, and its data was not stored */
     size_t first_extent;
     size_t n_extents;
     struct commit_ticket *ticket; /* borrowed, if its commit is in doubt */

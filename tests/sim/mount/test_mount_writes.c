@@ -240,7 +240,8 @@ START_TEST(appends_outlast_an_outage_of_the_nodes)
 }
 END_TEST
 
-/* The file loses the lease of its directory by a recall, or by a rename. */
+/* The file loses the lease of its directory by a recall, or by a rename. In the
+ * third case it also has a local truncation. */
 START_TEST(writes_to_a_new_file_outlast_an_outage_of_the_nodes)
 {
     static const uint64_t record[32768] = { 7 };
@@ -250,11 +251,17 @@ START_TEST(writes_to_a_new_file_outlast_an_outage_of_the_nodes)
     pthread_t thread;
 
     pair_begin(1, 1);
-    OK(pair_put(writer, "new", 'n', 0));
+    OK(pair_put(writer, "new", 'n', _i == 2 ? 100 : 0));
     open_as(&ours, writer, "new");
     OK(pair_sync());
+    if (_i == 2) {
+        OK(fs_setattr(CALLER(writer), inode_number(ours.file->inode),
+                      &(struct fs_setattr){ .valid = FS_SET_SIZE },
+                      &(struct fs_attr){ 0 }));
+    }
     pair_set_nodes(3, FAKE_GONE);
-    OK(fs_append(CALLER(writer), ours.file, record, sizeof record));
+    OK(_i == 2 ? fs_write(CALLER(writer), ours.file, 0, record, sizeof record)
+               : fs_append(CALLER(writer), ours.file, record, sizeof record));
     OK(pthread_create(&thread, NULL, end_outage, NULL));
     if (_i == 1) {
         OK(mount_sim_rename(writer, "new", "/moved"));
@@ -407,7 +414,7 @@ int main(void)
                         0, 4);
     tcase_add_loop_test(tcase, appends_outlast_an_outage_of_the_nodes, 0, 2);
     tcase_add_loop_test(
-        tcase, writes_to_a_new_file_outlast_an_outage_of_the_nodes, 0, 2);
+        tcase, writes_to_a_new_file_outlast_an_outage_of_the_nodes, 0, 3);
     tcase_add_test(tcase, a_write_that_outlives_its_session_replaces_nothing);
     tcase_add_loop_test(tcase, a_write_does_not_join_data_that_was_overtaken, 0,
                         2);
