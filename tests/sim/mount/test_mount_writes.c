@@ -240,8 +240,7 @@ START_TEST(appends_outlast_an_outage_of_the_nodes)
 }
 END_TEST
 
-/* The file loses the lease of its directory by a recall, or by a rename. In the
- * third case it also has a local truncation. */
+/* The file loses the lease of its directory by a recall, or by a rename. */
 START_TEST(writes_to_a_new_file_outlast_an_outage_of_the_nodes)
 {
     static const uint64_t record[32768] = { 7 };
@@ -251,17 +250,11 @@ START_TEST(writes_to_a_new_file_outlast_an_outage_of_the_nodes)
     pthread_t thread;
 
     pair_begin(1, 1);
-    OK(pair_put(writer, "new", 'n', _i == 2 ? 100 : 0));
+    OK(pair_put(writer, "new", 'n', 0));
     open_as(&ours, writer, "new");
     OK(pair_sync());
-    if (_i == 2) {
-        OK(fs_setattr(CALLER(writer), inode_number(ours.file->inode),
-                      &(struct fs_setattr){ .valid = FS_SET_SIZE },
-                      &(struct fs_attr){ 0 }));
-    }
     pair_set_nodes(3, FAKE_GONE);
-    OK(_i == 2 ? fs_write(CALLER(writer), ours.file, 0, record, sizeof record)
-               : fs_append(CALLER(writer), ours.file, record, sizeof record));
+    OK(fs_append(CALLER(writer), ours.file, record, sizeof record));
     OK(pthread_create(&thread, NULL, end_outage, NULL));
     if (_i == 1) {
         OK(mount_sim_rename(writer, "new", "/moved"));
@@ -271,6 +264,33 @@ START_TEST(writes_to_a_new_file_outlast_an_outage_of_the_nodes)
     OK(fs_append(CALLER(other), theirs.file, &last, sizeof last));
     OK(pthread_join(thread, NULL));
     ck_assert_uint_eq(get(&ours, sizeof record), last);
+    OK(fs_close(ours.file, NULL, NULL));
+    OK(fs_close(theirs.file, NULL, NULL));
+    pair_end();
+}
+END_TEST
+
+START_TEST(writes_to_a_truncated_file_outlast_an_outage_of_the_nodes)
+{
+    static const uint64_t record[65536] = { 7 };
+    struct fs_setattr set = { .valid = FS_SET_SIZE, .size = 2 * sizeof record };
+    struct rank ours;
+    struct rank theirs;
+    struct fs_attr attr;
+    pthread_t thread;
+
+    pair_begin(1, 1);
+    OK(pair_put(writer, "new", 'n', 100));
+    open_as(&ours, writer, "new");
+    OK(pair_sync());
+    pair_set_nodes(3, FAKE_GONE);
+    OK(fs_write(CALLER(writer), ours.file, 0, record, sizeof record));
+    set.file = ours.file;
+    OK(fs_setattr(CALLER(writer), inode_number(ours.file->inode), &set, &attr));
+    OK(pthread_create(&thread, NULL, end_outage, NULL));
+    open_as(&theirs, other, "/d/new");
+    ck_assert_uint_eq(get(&theirs, 0), 7);
+    OK(pthread_join(thread, NULL));
     OK(fs_close(ours.file, NULL, NULL));
     OK(fs_close(theirs.file, NULL, NULL));
     pair_end();
@@ -414,7 +434,9 @@ int main(void)
                         0, 4);
     tcase_add_loop_test(tcase, appends_outlast_an_outage_of_the_nodes, 0, 2);
     tcase_add_loop_test(
-        tcase, writes_to_a_new_file_outlast_an_outage_of_the_nodes, 0, 3);
+        tcase, writes_to_a_new_file_outlast_an_outage_of_the_nodes, 0, 2);
+    tcase_add_test(tcase,
+                   writes_to_a_truncated_file_outlast_an_outage_of_the_nodes);
     tcase_add_test(tcase, a_write_that_outlives_its_session_replaces_nothing);
     tcase_add_loop_test(tcase, a_write_does_not_join_data_that_was_overtaken, 0,
                         2);
