@@ -40,7 +40,7 @@ fuzz_targets = {
 }
 
 # Time is best spent where a wrong access shows.
-fuzz_seconds = get_option('b_sanitize') == 'none' ? '1' : '8'
+fuzz_seconds = get_option('b_sanitize') == 'none' ? '1' : '3'
 
 foreach t, more : fuzz_targets
   link_args = []

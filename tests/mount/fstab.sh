@@ -86,7 +86,7 @@ mapfile -t majority < <(seq $((N_NODES * 2 / 3)))
 printf la >&7 # takes the lease under which the rest is buffered
 signal_nodes STOP "${majority[@]}"
 echo te >&7
-kill_majority
+(exec 7>&- && kill_majority) # each process that inherits the file waits for it when it exits
 exec 7>&- || true
 exits 32 "could not be saved" umount "$mnt"
 grep -qF "still mounted" "$work/said" || fail "umount does not say that it has left the mount: $(cat "$work/said")"

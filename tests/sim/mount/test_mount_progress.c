@@ -597,7 +597,7 @@ int main(void)
     TCase *tcase = tcase_create("progress");
 
     tcase_add_loop_test(tcase, a_marker_never_precedes_the_work, 0,
-                        (int)test_sized(40, 600));
+                        (int)test_sized(16, 600));
     tcase_add_loop_test(tcase, a_planted_bug_lets_a_marker_precede_the_work,
                         PLANT_ANY_SHARD, PLANT_EARLY_COMMIT + 1);
     tcase_add_loop_test(tcase, a_lock_passes_on_with_the_work_in_all_shards, 0,

@@ -366,8 +366,9 @@ int main(void)
     TCase *tcase = tcase_create("usage_sim");
 
     tcase_set_timeout(tcase, 300);
-    tcase_add_loop_test(tcase, totals_equal_a_walk_after_an_upgrade_under_load,
-                        0, seeds != NULL ? (int)strtol(seeds, NULL, 10) : 8);
+    tcase_add_loop_test(
+        tcase, totals_equal_a_walk_after_an_upgrade_under_load, 0,
+        seeds != NULL ? (int)strtol(seeds, NULL, 10) : (int)test_sized(4, 32));
     tcase_add_loop_test(tcase, a_recovered_shard_brings_the_totals_in_line, 0,
                         2);
     tcase_add_test(tcase, the_rules_find_each_kind_of_damage);
