@@ -39,7 +39,9 @@ static int read_direct(int fd, const struct iovec *part, uint64_t *offset)
 
     for (size_t done = 0; done < part->iov_len;) {
         size_t skip = *offset % BAD_SECTOR_SIZE;
-        ssize_t n = fd_pread_all(fd, sector, sizeof sector, *offset - skip);
+        /* A short read has reached the end. A second one would be unaligned. */
+        ssize_t n = TEMP_FAILURE_RETRY(
+            pread(fd, sector, sizeof sector, (off_t)(*offset - skip)));
         size_t size;
 
         if (n <= (ssize_t)skip) {
