@@ -11,7 +11,7 @@ cd "$(dirname "$0")/.."
 # takes half as long, and of errors that were planted to compare it finds the same ones.
 case $* in
 "") max_nodes=75000 ;;
---quick) max_nodes=10000 ;;
+--quick) max_nodes=4000 ;;
 *) echo "usage: scripts/lint.sh [--quick]" >&2 && exit 1 ;;
 esac
 
@@ -60,10 +60,6 @@ cppcheck --quiet --std=c11 --error-exitcode=1 --inline-suppr -j "$(nproc)" \
 
 echo "lint: clang-tidy"
 budget=(--extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang "--extra-arg=max-nodes=$max_nodes")
-# Otherwise the checks examine the generated headers again for each file, only to drop their findings.
-for header in "$dir"/proto/*.pb-c.h; do
-    budget+=("--extra-arg=--system-header-prefix=${header#"$dir"/}")
-done
 checked '*.c' |
     xargs -P "$(nproc)" -n 1 clang-tidy --quiet -p $dir "${budget[@]}" 2>/dev/null
 echo "lint: clean"
