@@ -54,6 +54,7 @@ static void merge_hosts(struct voter *voters, size_t n, struct clock_vote *vote)
 {
     size_t end = 0;
 
+    assert(vote->n_replied == 0);
     SORT(voters, n, by_host);
     while (end < n) {
         size_t first = end;
