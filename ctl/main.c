@@ -1,4 +1,5 @@
 /* gabion: the administrator's command. */
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 
@@ -76,6 +77,7 @@ static int run_once(struct tree_call *call, struct errmsg *msg)
     call->progress = tree_call_progress_file(call);
     if ((call->flags & TREE_UNCONNECTED) == 0) {
         rc = tree_call_connect(call, &call->rpc, &call->map, msg);
+        assert(rc != 0 || call->map != NULL);
         if (rc == 0 && awaits_level(call)) {
             rc = newest_map_await_level(call->rpc, &call->map);
         }

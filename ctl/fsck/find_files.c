@@ -372,13 +372,13 @@ static int find_names(struct finder *finder,
                       size_t n)
 {
     Gabion__FindNamesRequest request =
-        FIND_NAMES_REQUEST(.ino = inos, .snapshot = finder->snapshot,
-                           .n_ino = n);
+        FIND_NAMES_REQUEST(.snapshot = finder->snapshot, .n_ino = n);
     uint8_t name[NAME_LENGTH_MAX];
     struct errmsg why = { "" };
     bool is_end = false;
     int rc = 0;
 
+    request.ino = inos;
     request.name.data = name;
     while (rc == 0 && !is_end) {
         Gabion__FindNamesReply *reply;
