@@ -431,7 +431,8 @@ durations = {
 slow = ['apply_slots', 'block_scale', 'data_repair', 'failure_domain', 'fs_idle', 'lease', 'lifetime', 'membership',
         'meta_healer', 'meta_rewriter', 'metadata_faults', 'mount_fencing', 'mount_progress', 'mount_promises',
         'mount_replay', 'mount_tools', 'mount_turns', 'objio', 'packer', 'placement_change', 'raft_sim',
-        'replica_divergence', 'rpc_link', 'shard_repair', 'apply_file_lock', 'block_recovery', 'objio_write', 'usage_sim']
+        'replica_divergence', 'rpc_link', 'shard_repair', 'apply_file_lock', 'block_recovery', 'objio_write', 'usage_sim',
+        'mount_order', 'mount_writes']
 
 # Optimizing a test takes longer than it saves, except for these.
 optimized = ['block_recovery', 'ec', 'extent_map', 'file_flush', 'file_model', 'objio', 'objio_write',
