@@ -355,7 +355,8 @@ static int write_acl(struct apply *apply,
     struct apply_acl acl = { 0 };
 
     if (op->source == GABION__PUBLISH_SOURCE__PUBLISH_LINKED ||
-        op->properties->access_acl.len == 0 || inode->n_xattrs > 0) {
+        op->properties == NULL || op->properties->access_acl.len == 0 ||
+        inode->n_xattrs > 0) {
         return 0;
     }
     acl.access = op->properties->access_acl.data;

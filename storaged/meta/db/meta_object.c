@@ -321,9 +321,11 @@ int meta_object_mark(struct meta_db *db,
     if (is_borrowed(db, id)) {
         return 0;
     }
-    return meta_db_run(db, META_REPAIR_MARK,
-                       SQL_VALUES(id->session, id->serial, lacking,
-                                  (int64_t)db->counters.next_mark++, more));
+    int64_t mark = (int64_t)db->counters.next_mark++;
+
+    return meta_db_run(
+        db, META_REPAIR_MARK,
+        SQL_VALUES(id->session, id->serial, lacking, mark, more));
 }
 
 /* Run a statement on the object; `*ret_changed`: it changed a row. */
@@ -363,9 +365,10 @@ int meta_object_refuse(struct meta_db *db, const struct object_id *id)
 /* Remember that the object was known. */
 static int remember(struct meta_db *db, const struct object_id *id)
 {
-    return meta_db_run(
-        db, META_FORGOTTEN_INSERT,
-        SQL_VALUES(id->session, id->serial, (int64_t)db->counters.next_mark++));
+    int64_t mark = (int64_t)db->counters.next_mark++;
+
+    return meta_db_run(db, META_FORGOTTEN_INSERT,
+                       SQL_VALUES(id->session, id->serial, mark));
 }
 
 int meta_object_forget(struct meta_db *db, const struct object_id *id)

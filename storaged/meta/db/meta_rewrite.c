@@ -8,8 +8,9 @@ int meta_rewrite_enqueue(struct meta_db *db,
                          uint64_t ino,
                          enum meta_rewrite_reason why)
 {
-    return meta_db_run(db, META_REWRITE_ENQUEUE,
-                       SQL_VALUES(ino, why, (int64_t)db->counters.next_mark++));
+    int64_t mark = (int64_t)db->counters.next_mark++;
+
+    return meta_db_run(db, META_REWRITE_ENQUEUE, SQL_VALUES(ino, why, mark));
 }
 
 int meta_rewrite_enqueue_copy(struct meta_db *db, uint64_t source, uint64_t ino)
