@@ -39,7 +39,7 @@ MUST_CHECK int db_files_check_log(const char *data,
                                   uint32_t node,
                                   struct errmsg *msg);
 
-/* Move the replicas to `meta/discarded-TIME`, for good. The arguments are those
+/* Move the replicas to `meta/discarded-TIME`. The arguments are those
  * of db_files_check_log().
  *
  * Errors: -EPERM, described in `msg`: a shard has no other replica; errors of
