@@ -47,7 +47,7 @@ MUST_CHECK int volume_create_root(struct rpc_client *rpc,
                                   struct tree_path *path,
                                   struct errmsg *msg);
 
-/* Record the new root of a volume whose old one is gone for good.
+/* Record the new root of a volume whose old one no longer exists.
  * Errors: -EBUSY a client is confined to it, or `old` is not its root;
  * those of to_planner() */
 MUST_CHECK int volume_replace_root(const struct tree_call *call,
