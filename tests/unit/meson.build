@@ -368,7 +368,7 @@ wrapped = {
     'shard_routes_slots_version'],
   'meta_transaction': ['clock_mono_ms', 'page_vfs_is_damaged'],
   'page_vfs': ['posix_fadvise64'],
-  'raft_log_redo': ['fd_pread_all'],
+  'raft_log_redo': ['pread64'],
   'recall_channel': ['rpc_reply', 'rpc_request_message', 'rpc_request_method'],
   'redo_log': ['fd_pwrite_all', 'statx'],
   'replica_divergence': ['rpc_call_start'],

@@ -34,18 +34,22 @@ static uint64_t last_index; /* of both groups */
 static int64_t bad_offset;  /* in the redo log; 0: none */
 
 /* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*) */
-ssize_t __real_fd_pread_all(int fd, void *data, size_t size, uint64_t offset);
-ssize_t __wrap_fd_pread_all(int fd, void *data, size_t size, uint64_t offset);
+ssize_t __real_pread64(int fd, void *data, size_t size, off_t offset);
+ssize_t __wrap_pread64(int fd, void *data, size_t size, off_t offset);
 /* NOLINTEND(bugprone-reserved-identifier,cert-dcl*) */
 
-ssize_t __wrap_fd_pread_all(int fd, void *data, size_t size, uint64_t offset)
+ssize_t __wrap_pread64(int fd, void *data, size_t size, off_t offset)
 {
     struct stat st;
     bool is_bad = bad_offset > 0 && fstat(fd, &st) == 0 &&
                   st.st_size == REDO_LOG_SIZE &&
-                  (uint64_t)bad_offset - offset < size;
+                  (uint64_t)(bad_offset - offset) < size;
 
-    return is_bad ? -EIO : __real_fd_pread_all(fd, data, size, offset);
+    if (is_bad) {
+        errno = EIO;
+        return -1;
+    }
+    return __real_pread64(fd, data, size, offset);
 }
 
 static void open_log(void)
