@@ -29,6 +29,7 @@ static uint32_t encode(struct block_store *store,
         }
         return length;
     }
+    assert(deletion->blocks != NULL || deletion->n == 0);
     LOCK_GUARD(&store->index_lock);
     for (size_t i = 0; i < deletion->n; i++) {
         uint64_t place = deletion->blocks[i].place;
