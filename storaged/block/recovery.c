@@ -16,10 +16,14 @@
 #include "storaged/block/dead_range.h"
 #include "storaged/block/index_stamp.h"
 #include "storaged/block/index_tx.h"
+#include "storaged/state/bad_sector.h"
 
 /* Only the last segments of a disk's snapshot can have had open runs or
  * unsynced writes. Runs are closed a little after they have expired. */
 #define RECENT_SEGMENTS (2 * (size_t)LAG_SEGMENTS_MAX)
+
+/* More failed reads in one segment are a fault of the whole disk. */
+#define EXAMINED_READS_MAX 64u
 
 struct recovery {
     struct block_store *store; /* borrowed */
@@ -40,6 +44,8 @@ struct watch {
     struct disk disk;  /* first */
     struct disk *real; /* borrowed: the store's */
     uint64_t n_failed;
+    bool is_unexplained; /* a read has failed, but not at a bad sector */
+    off_t bad_end;       /* of the last bad sector; 0: none */
 };
 
 /* The scan of one segment. */
@@ -180,6 +186,20 @@ static int push_removed(struct recovery *recovery, const uint8_t *entry)
     return 0;
 }
 
+/* A disk can spend seconds on a bad sector, so each is examined only once. */
+static void note_failed_read(struct watch *watch, int fd, off_t offset)
+{
+    off_t end = offset - offset % BAD_SECTOR_SIZE + BAD_SECTOR_SIZE;
+
+    watch->n_failed++;
+    if (!watch->is_unexplained && end != watch->bad_end) {
+        watch->is_unexplained =
+            watch->n_failed > EXAMINED_READS_MAX ||
+            !bad_sector_is_in(fd, (uint64_t)offset, (uint64_t)end);
+        watch->bad_end = end;
+    }
+}
+
 static ssize_t watched_read(struct disk *disk,
                             int fd,
                             const struct iovec *iov,
@@ -190,7 +210,9 @@ static ssize_t watched_read(struct disk *disk,
     struct watch *watch = (struct watch *)disk;
     ssize_t n = watch->real->read(watch->real, fd, iov, n_iov, offset, flags);
 
-    watch->n_failed += n < 0;
+    if (n < 0) {
+        note_failed_read(watch, fd, offset);
+    }
     return n;
 }
 
@@ -356,6 +378,14 @@ static void keep_unreadable(struct scan *scan)
     segment_set_mark_unreadable(&scan->recovery->store->set, scan->segment);
 }
 
+/* The records in bad sectors are lost, and the shards rebuild their blocks. The
+ * segment takes no more, but is compacted and unlinked like any other. */
+static void accept_bad_sectors(struct scan *scan)
+{
+    note_lost_synced(scan->recovery);
+    segment_set_seal(&scan->recovery->store->set, scan->segment);
+}
+
 /* After a failed sync the kernel may keep clean pages that never reached the
  * disk, so the scan must bypass the cache. The result of this sync does not
  * matter: the scan does not find what it could not write. */
@@ -377,8 +407,10 @@ static int scan_segment(struct scan *scan, bool is_last)
     scan->end = segment->covered;
     drop_cached(scan);
     rc = scan_records(scan, segment->covered);
-    if (rc == 0 && scan->watch.n_failed > 0) {
+    if (rc == 0 && scan->watch.is_unexplained) {
         keep_unreadable(scan);
+    } else if (rc == 0 && scan->watch.n_failed > 0) {
+        accept_bad_sectors(scan);
     } else if (rc == 0 && is_last) {
         rc = truncate_tail(scan);
     }
@@ -393,7 +425,7 @@ static int recover_segment(struct recovery *recovery,
                            bool is_last)
 {
     struct block_store *store = recovery->store;
-    struct scan scan = { .watch = { *store->disk, store->disk, 0 },
+    struct scan scan = { .watch = { .disk = *store->disk, .real = store->disk },
                          .recovery = recovery };
     struct stat status;
     /* The index may have outlived unsynced records in a power failure. Above

@@ -5,10 +5,11 @@
  * the range that the previous process may have been writing when it ended, the
  * payload must be valid too. Invalid data is skipped up to the next header, and
  * truncated after the last one. Tombstones and removals apply to all records,
- * regardless of position. A segment with unreadable parts is left unchanged and
- * is scanned again at the next start. A segment that has the final size in the
- * index is not opened, and none of its rows is read, unless it is among the
- * last ones of a disk that may have been rolled back. */
+ * regardless of position. A bad sector counts as invalid data. After any other
+ * failed read, the segment is left unchanged and is scanned again at the next
+ * start. A segment that has the final size in the index is not opened, and none
+ * of its rows is read, unless it is among the last ones of a disk that may have
+ * been rolled back. */
 #pragma once
 
 #include <stdbool.h>

@@ -152,6 +152,24 @@ START_TEST(a_sector_costs_one_block)
 }
 END_TEST
 
+START_TEST(a_segment_that_was_scanned_with_a_bad_sector_is_freed)
+{
+    struct block_store *store;
+    char path[128];
+
+    block_store_close(fill(LENGTH));
+    ck_assert(fixture_segment(0, path));
+    spoil(path, 20 * record_size(LENGTH));
+    fixture_lose_index();
+    store = fixture_open();
+    for (uint32_t i = 0; i < N_BLOCKS; i++) {
+        delete_object(store, i + 1);
+    }
+    ck_assert_int_ne(access(path, F_OK), 0);
+    block_store_close(store);
+}
+END_TEST
+
 START_TEST(erasing_beside_a_bad_sector_marks_the_neighbour)
 {
     struct block_store *store = fill(LENGTH);
@@ -313,6 +331,8 @@ static void add_tests(TCase *tcase)
 {
     tcase_add_test(tcase, deleting_frees_space_in_the_last_segment);
     tcase_add_test(tcase, a_sector_costs_one_block);
+    tcase_add_test(tcase,
+                   a_segment_that_was_scanned_with_a_bad_sector_is_freed);
     tcase_add_test(tcase, erasing_beside_a_bad_sector_marks_the_neighbour);
     tcase_add_test(tcase, the_log_continues_after_a_bad_last_sector);
     tcase_add_loop_test(tcase,
