@@ -11,6 +11,7 @@ subdir('admin')
 subdir('mount')
 subdir('workload')
 subdir('features')
+subdir('patterns')
 subdir('audit')
 subdir('undone')
 
@@ -47,3 +48,4 @@ simulation = executable('simulation', sim_sources, include_directories: root, ex
 alias_target('simulate', simulation, image)
 test('fixed_seeds', files('fixed_seeds.sh'), args: meson.project_build_root(), depends: [simulation, image],
   suite: 'simulation', priority: 190, timeout: 1200)
+test('patterns', simulation, args: ['--patterns', '*', '1'], depends: image, suite: 'simulation', timeout: 600)

@@ -234,6 +234,13 @@ void call_receive(grpc_call *call, struct packet *packet)
 
 /* ------------------------------------------------------------------ sending */
 
+static request_observer *observer;
+
+void network_observe(request_observer *observe)
+{
+    observer = observe;
+}
+
 static void send_packet(grpc_call *call, struct packet *packet)
 {
     struct exchange *exchange = call->exchange;
@@ -244,6 +251,9 @@ static void send_packet(grpc_call *call, struct packet *packet)
     }
     if (is_traced(TRACE_MESSAGES)) {
         trace_packet(call, packet);
+    }
+    if (observer != NULL && call->side == CLIENT && packet->has_message) {
+        observer(call->process->machine, exchange->method);
     }
     report_hash_bytes(GRPC_SLICE_START_PTR(packet->message),
                       GRPC_SLICE_LENGTH(packet->message));

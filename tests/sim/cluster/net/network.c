@@ -47,7 +47,8 @@ int64_t network_transit_ns(const struct machine *from,
         if (rng_below(&rng, 100) < fault->loss_percent) {
             return NEVER;
         }
-        ns += (int64_t)rng_below(&rng, fault->delay_ns + 1);
+        ns +=
+            fault->distance_ns + (int64_t)rng_below(&rng, fault->delay_ns + 1);
     }
     return ns;
 }

@@ -14,6 +14,7 @@ struct link_fault {
     unsigned loss_percent;      /* 100: the link is cut */
     bool spares_small;          /* only large packets are lost: a wrong MTU */
     int64_t delay_ns;           /* each packet takes up to this much longer */
+    int64_t distance_ns;        /* and always this much */
     LIST_ENTRY(link_fault) link;
 };
 
@@ -26,6 +27,10 @@ void network_remove_fault(struct link_fault *fault);
  * connections. */
 unsigned network_reset(const struct process *process,
                        const struct machine *other);
+
+/* Call `observe` for each request from now on, also for those in streams. */
+typedef void request_observer(const struct machine *from, const char *method);
+void network_observe(request_observer *observe);
 
 /* For process.c: close its connections and ports. */
 void network_end_process(const struct process *process);

@@ -8,6 +8,7 @@
 #include "tests/sim/cluster/admin/scenario.h"
 #include "tests/sim/cluster/os/image.h"
 #include "tests/sim/cluster/os/thread.h"
+#include "tests/sim/cluster/patterns/patterns.h"
 #include "tests/sim/cluster/run/lane.h"
 #include "tests/sim/cluster/run/report.h"
 
@@ -16,7 +17,7 @@ static _Noreturn void usage(void)
     (void)fputs("usage: simulation [--trace TOPIC,...] [--set NAME=NUMBER]... "
                 "[--keep LANE=STEPS]...\n"
                 "                  [--stop SECONDS] [--debug] [--image FILE] "
-                "SEED\n"
+                "[--patterns GLOB] SEED\n"
                 "topics: steps, logs, messages, files, threads, stacks\n",
                 stderr);
     exit(2);
@@ -68,8 +69,13 @@ static void stop(void *context)
 
 static void run(void *context)
 {
-    (void)context;
-    scenario_run();
+    const char *patterns = context;
+
+    if (patterns != NULL) {
+        patterns_run(patterns);
+    } else {
+        scenario_run();
+    }
     sim_pass();
 }
 
@@ -81,11 +87,13 @@ int main(int argc, char **argv)
         { "keep", required_argument, NULL, 'k' },
         { "stop", required_argument, NULL, 'e' },
         { "image", required_argument, NULL, 'i' },
+        { "patterns", required_argument, NULL, 'p' },
         { "debug", no_argument, NULL, 'd' },
         { NULL, 0, NULL, 0 },
     };
     static struct timer stop_timer = { .fire = stop };
     const char *image = NULL;
+    char *patterns = NULL;
     unsigned topics = 0;
     bool is_debugged = false;
     int option;
@@ -101,6 +109,9 @@ int main(int argc, char **argv)
             timer_set(&stop_timer, (int64_t)(strtod(optarg, NULL) * SECOND));
         } else if (option == 'i') {
             image = optarg;
+        } else if (option == 'p') {
+            patterns = optarg;
+            patterns_fix_choices();
         } else if (option == 'd') {
             is_debugged = true;
         } else {
@@ -114,5 +125,5 @@ int main(int argc, char **argv)
     seed_init(parse_number(argv[optind]));
     report_init(topics);
     image_init(image, is_debugged);
-    threads_run(run, NULL);
+    threads_run(run, patterns);
 }

@@ -1,0 +1,140 @@
+/* Patterns that use one file again and again. */
+#include "tests/sim/cluster/patterns/job.h"
+
+#define N_STEPS   200u
+#define N_SYNCS   40u
+#define FILE_SIZE 40960u
+#define LINE_SIZE 80u
+#define PAGE      4096u
+
+static void make_file(struct job *job)
+{
+    job_put(job, job_path(job, "file"), O_EXCL, FILE_SIZE);
+}
+
+/* echo line >>file */
+static void append(struct job *job)
+{
+    (void)job_get(job, job_path(job, "file"));
+    for (unsigned i = 0; i < N_STEPS; i++) {
+        job_put(job, job_path(job, "file"), O_APPEND, LINE_SIZE);
+    }
+}
+
+static void append_open(struct job *job)
+{
+    int fd = CALL(job, open, job_path(job, "file"), O_WRONLY | O_APPEND, 0);
+
+    for (unsigned i = 0; i < N_STEPS; i++) {
+        job_write(job, fd, LINE_SIZE, 0);
+    }
+    CALL(job, close, fd);
+}
+
+/* A script runs commands with its output redirected. Each closes its copy of
+ * the descriptor, which another handle stands for here. */
+static void script_output(struct job *job)
+{
+    int fd = CALL(job, open, job_path(job, "file"), O_WRONLY | O_APPEND, 0);
+    struct stat attr;
+
+    for (unsigned i = 0; i < N_STEPS; i++) {
+        job_write(job, fd, LINE_SIZE, 0);
+        CALL(job, stat, job_path(job, "file"), &attr);
+        CALL(job, close, CALL(job, open, job_path(job, "file"), O_WRONLY, 0));
+    }
+    CALL(job, close, fd);
+}
+
+/* echo line >file */
+static void overwrite(struct job *job)
+{
+    for (unsigned i = 0; i < N_STEPS; i++) {
+        job_put(job, job_path(job, "file"), O_TRUNC, LINE_SIZE);
+    }
+}
+
+static void update(struct job *job)
+{
+    for (uint64_t i = 0; i < N_STEPS; i++) {
+        int fd = CALL(job, open, job_path(job, "file"), O_RDWR, 0);
+        char record[LINE_SIZE];
+
+        CALL(job, pread, fd, record, sizeof record, i * sizeof record);
+        job_write(job, fd, sizeof record, i * sizeof record);
+        CALL(job, close, fd);
+    }
+}
+
+static void update_synced(struct job *job)
+{
+    int fd = CALL(job, open, job_path(job, "file"), O_RDWR, 0);
+
+    for (uint64_t i = 0; i < N_SYNCS; i++) {
+        job_write(job, fd, PAGE, i * PAGE % FILE_SIZE);
+        CALL(job, fsync, fd);
+    }
+    CALL(job, close, fd);
+}
+
+static void replace(struct job *job)
+{
+    for (unsigned i = 0; i < N_STEPS; i++) {
+        job_put(job, job_path(job, "new"), O_EXCL, LINE_SIZE);
+        CALL(job, rename, job_path(job, "new"), job_path(job, "file"), 0);
+    }
+}
+
+static void use_temporary(struct job *job)
+{
+    for (unsigned i = 0; i < N_STEPS; i++) {
+        job_put(job, job_path(job, "temporary"), O_EXCL, LINE_SIZE);
+        (void)job_get(job, job_path(job, "temporary"));
+        CALL(job, unlink, job_path(job, "temporary"));
+    }
+}
+
+static void touch(struct job *job)
+{
+    for (unsigned i = 0; i < N_STEPS; i++) {
+        CALL(job, utimens, job_path(job, "file"), NULL);
+    }
+}
+
+/* A program searches a path for its configuration. */
+static void search(struct job *job)
+{
+    struct stat attr;
+
+    for (unsigned i = 0; i < N_STEPS; i++) {
+        (void)TRY(job, stat, job_path(job, "missing%u", i), &attr);
+        (void)job_get(job, job_path(job, "file"));
+    }
+}
+
+/* clang-format off */
+const struct pattern file_patterns[] = {
+    /*  alone         cold          other-made    other-read */
+    { "append", make_file, append,
+      { {  15,  10 }, {  40,  30 }, {  45,  30 }, {  40,  25 } } },
+    { "append-open", make_file, append_open,
+      { {  15,  10 }, {  25,  20 }, {  25,  20 }, {  25,  20 } } },
+    { "script-output", make_file, script_output,
+      { {  15,  10 }, { 1760, 760 }, { 1760, 765 }, { 1755, 760 } } },
+    { "overwrite", make_file, overwrite,
+      { {   5,   5 }, {  20,  20 }, {  20,  20 }, {  20,  20 } } },
+    { "update", make_file, update,
+      { {  20,  10 }, { 305,  90 }, { 300,  90 }, { 300,  85 } } },
+    { "update-synced", make_file, update_synced,
+      { {  55,  55 }, {  60,  60 }, {  60,  60 }, {  60,  60 } } },
+    { "replace", make_file, replace,
+      { {  10,  10 }, {  20,  20 }, {  20,  25 }, {  20,  45 } } },
+    { "temporary", make_file, use_temporary,
+      { {   5,   5 }, {  20,  15 }, {  20,  20 }, {  15,  45 } } },
+    { "touch", make_file, touch,
+      { {   5,   5 }, {  10,  10 }, {  10,  15 }, {  10,  10 } } },
+    { "search", make_file, search,
+      { {   5,   5 }, {  10,  10 }, {  10,  10 }, {  10,   5 } } },
+    { .name = NULL },
+};
+/* clang-format on */

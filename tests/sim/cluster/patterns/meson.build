@@ -1,0 +1,6 @@
+sim_sources += files(
+  'files.c',
+  'job.c',
+  'patterns.c',
+  'trees.c',
+)

@@ -1,0 +1,202 @@
+/* Only the links of the mounts are slow. The time that a call takes therefore
+ * shows how many round trips it has waited for, whichever thread made them. */
+#include "tests/sim/cluster/patterns/patterns.h"
+
+#include <fnmatch.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "tests/sim/cluster/admin/cluster.h"
+#include "tests/sim/cluster/net/network.h"
+#include "tests/sim/cluster/patterns/job.h"
+#include "tests/sim/cluster/run/report.h"
+
+#define MOUNT_NS (60 * SECOND)
+
+static const struct pattern *const tables[] = {
+    file_patterns,
+    tree_patterns,
+    NULL,
+};
+
+static const char *const situations[N_SITUATIONS] = {
+    [ALONE] = "alone",
+    [COLD] = "cold",
+    [OTHER_MADE] = "other-made",
+    [OTHER_READ] = "other-read",
+};
+
+static struct mount *measured;
+static struct mount *other;
+static int64_t round_trip_ns;
+static unsigned n_rpcs; /* of `measured` */
+
+void patterns_fix_choices(void)
+{
+    static const struct {
+        const char *pattern;
+        int64_t value;
+    } choices[] = {
+        { "fault.*", 0 },
+        { "limit.*.shrinks", 0 },
+        { "limit.open_files", 4096 },
+        { "limit.cached_rows", 4096 },
+        { "shape.*", 0 },
+        { "shape.nodes", 3 },
+        { "shape.shards", 1 },
+        { "shape.k", 2 },
+        { "shape.m", 1 },
+        { "shape.unit_shift", 6 },
+        { "shape.disk_mib", 65536 },
+        { "setting.*_after", 3600 },
+        { "setting.scrubs", 0 },
+        { "cpu.cores", 4 },
+        { "cpu.saturated", 0 },
+        { "cpu.points_per_turn", 1000 },
+        { "cpu.stall_us", 1 },
+        { "disk.rotational", 0 },
+        { "disk.latency_us", 30 },
+        { "net.latency_us", 20 },
+        { "net.mb_per_s", 2000 },
+        { "kernel.readahead_pages", 256 },
+    };
+
+    for (size_t i = 0; i < sizeof choices / sizeof *choices; i++) {
+        choice_override(choices[i].pattern, choices[i].value);
+    }
+}
+
+static void count_request(const struct machine *from, const char *method)
+{
+    n_rpcs += from == measured->machine &&
+              fnmatch("*/@(Heartbeat|RenewShares|AwaitRecall|GetMap|Hello)",
+                      method, FNM_EXTMATCH) != 0;
+}
+
+static void await_mount(struct mount *mount)
+{
+    if (!mount_await(mount, now_ns() + MOUNT_NS)) {
+        sim_fail("mount fails", "%s", mount->name);
+    }
+}
+
+static struct mount *start_mount(const char *name)
+{
+    struct mount *mount = mount_new(name, MOUNT_PLAIN);
+    struct link_fault *links = sim_alloc(2 * sizeof *links);
+
+    links[0].from = links[1].to = mount->machine;
+    for (size_t i = 0; i < 2; i++) {
+        links[i].distance_ns = round_trip_ns / 2;
+        network_add_fault(&links[i]);
+    }
+    await_mount(mount);
+    return mount;
+}
+
+static void remount(struct mount *mount)
+{
+    (void)job_require("umount", mount_remount(mount));
+    await_mount(mount);
+}
+
+static struct cost run_job(struct mount *mount,
+                           const char *directory,
+                           void (*run)(struct job *job))
+{
+    struct job job = { .program = program_new(mount, 0),
+                       .directory = directory,
+                       .round_trip_ns = round_trip_ns,
+                       .resumed_ns = now_ns() };
+
+    n_rpcs = 0;
+    run(&job);
+    (void)job_require("syncfs",
+                      job_end_call(&job, "syncfs", sys_syncfs(job.program)));
+    program_free(job.program);
+    return (struct cost){ n_rpcs, job.n_waits };
+}
+
+static void make_directory(struct job *job)
+{
+    CALL(job, mkdir, job->directory, 0755);
+}
+
+/* New mounts follow, so that no measurement depends on an earlier one. */
+static struct cost measure(const struct pattern *pattern,
+                           enum situation situation)
+{
+    char *directory =
+        sim_format("/%s.%s", pattern->name, situations[situation]);
+    struct mount *maker = situation == OTHER_MADE ? other : measured;
+    struct cost cost;
+
+    (void)run_job(maker, directory, make_directory);
+    (void)run_job(maker, directory, pattern->prepare);
+    if (situation == COLD) {
+        remount(measured);
+    } else if (situation == OTHER_READ) {
+        (void)run_job(other, directory, job_read_all);
+    }
+    trace(TRACE_STEPS, "the pattern begins");
+    cost = run_job(measured, directory, pattern->run);
+    trace(TRACE_STEPS, "the pattern has ended");
+    remount(measured);
+    if (situation == OTHER_MADE || situation == OTHER_READ) {
+        remount(other);
+    }
+    free(directory);
+    return cost;
+}
+
+struct tally {
+    unsigned n_measured;
+    unsigned n_exceeded;
+};
+
+static void check(const struct pattern *pattern,
+                  const char *wanted,
+                  struct tally *tally)
+{
+    for (enum situation i = 0; i < N_SITUATIONS; i++) {
+        char *name = sim_format("%s/%s", pattern->name, situations[i]);
+
+        if (fnmatch(wanted, name, 0) == 0) {
+            struct cost max = pattern->max[i];
+            struct cost cost = measure(pattern, i);
+            bool exceeds =
+                cost.n_rpcs > max.n_rpcs || cost.n_waits > max.n_waits;
+
+            (void)printf("%-32s %4u RPCs of %4u, %4u waits of %4u%s\n", name,
+                         cost.n_rpcs, max.n_rpcs, cost.n_waits, max.n_waits,
+                         exceeds ? "  TOO MANY" : "");
+            tally->n_measured++;
+            tally->n_exceeded += exceeds;
+        }
+        free(name);
+    }
+}
+
+void patterns_run(const char *wanted)
+{
+    struct tally tally = { 0, 0 };
+
+    round_trip_ns = choose("patterns.round_trip_ms", 10, 10) * MILLISECOND;
+    cluster_form();
+    mounts_set_seeds(sim_cluster.seeds);
+    measured = start_mount("measured");
+    other = start_mount("other");
+    network_observe(count_request);
+    for (size_t i = 0; tables[i] != NULL; i++) {
+        for (const struct pattern *row = tables[i]; row->name != NULL; row++) {
+            check(row, wanted, &tally);
+        }
+    }
+    if (tally.n_measured == 0) {
+        sim_fail("no such pattern", "%s", wanted);
+    }
+    if (tally.n_exceeded > 0) {
+        sim_fail("pattern costs too much", "%u of %u", tally.n_exceeded,
+                 tally.n_measured);
+    }
+}
