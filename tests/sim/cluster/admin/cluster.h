@@ -24,6 +24,7 @@ struct sim_node {
 struct sim_cluster {
     struct machine *hosts[HOSTS_MAX]; /* borrowed */
     unsigned n_hosts;
+    bool needs_right_time; /* a check waits for the end of a period */
     struct sim_node nodes[NODES_MAX];
     unsigned n_nodes;
     struct machine *console; /* borrowed: runs commands, and has no faults */

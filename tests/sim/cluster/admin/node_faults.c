@@ -87,9 +87,20 @@ static bool cut_all_hosts(struct rng *rng)
     return true;
 }
 
+/* Periods count by the clocks of a majority (failures.md, "Clocks"), so a lock
+ * of seconds can last a month if those are ahead when it is set. */
 static bool step_clock(struct rng *rng)
 {
-    return fault_step_clock(fault_pick_node(rng)->machine, rng);
+    struct machine *machine = fault_pick_node(rng)->machine;
+    unsigned n_wrong = 0;
+
+    for (unsigned i = 0; i < sim_cluster.n_hosts; i++) {
+        n_wrong += sim_cluster.hosts[i] == machine ||
+                   sim_cluster.hosts[i]->wall_error_ns != 0;
+    }
+    return (!sim_cluster.needs_right_time ||
+            2 * n_wrong <= sim_cluster.n_hosts) &&
+           fault_step_clock(machine, rng);
 }
 
 const struct action node_faults[] = {

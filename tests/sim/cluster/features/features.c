@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/cluster/admin/cluster.h"
 #include "tests/sim/cluster/admin/command.h"
 #include "tests/sim/cluster/features/manifest.h"
 #include "tests/sim/cluster/run/lane.h"
@@ -28,6 +29,12 @@ static struct episode *newest;
 static bool is_running;
 static struct wait_queue ended;
 
+static bool has_periods(const struct feature *feature)
+{
+    return feature == &feature_trash || feature == &feature_expiry ||
+           feature == &feature_schedule || feature == &feature_retention;
+}
+
 /* It is a volume, so that its snapshots keep no other data. */
 void features_prepare(void)
 {
@@ -38,6 +45,7 @@ void features_prepare(void)
 
         if (choose_flag(flag, features[i]->percent)) {
             chosen[n_chosen++] = features[i];
+            sim_cluster.needs_right_time |= has_periods(features[i]);
         }
         free(flag);
     }

@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
@@ -48,6 +49,19 @@ void data_expect_size(struct inode *inode, struct call *call, uint64_t size)
     }
 }
 
+/* The kernel splits a large read, and a truncation between two parts ends it
+ * there. For a hole, no value of the record shows that. */
+static bool is_cut_hole(struct cell *reaches,
+                        struct call *call,
+                        const char *bytes,
+                        size_t size)
+{
+    struct values possible = cell_possible(reaches, call);
+
+    return values_are_several(&possible) && bytes[0] == 0 &&
+           memcmp(bytes, bytes + 1, size - 1) == 0;
+}
+
 static void expect_records(struct actor *actor,
                            struct call *call,
                            struct inode *inode,
@@ -59,6 +73,11 @@ static void expect_records(struct actor *actor,
         size_t offset = (i - span.first) * inode->record_size;
         uint32_t stamp;
 
+        if (offset < size && size - offset < inode->record_size &&
+            is_cut_hole(&inode->reaches[i], call, bytes + offset,
+                        size - offset)) {
+            return;
+        }
         cell_expect(&inode->reaches[i], call, offset < size);
         if (offset >= size) {
             return;
