@@ -4,6 +4,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 struct sim_node;
@@ -20,6 +21,9 @@ bool audit_permits_loss(const struct sim_node *node);
 
 /* The same for damage to its segments and its index only. */
 bool audit_permits_block_loss(const struct sim_node *node);
+
+/* Called with each line that a process logs. */
+void audit_note_log(const char *line, size_t size);
 
 /* Once the faults and the administrator's commands have ended, and all nodes
  * are started: redundancy returns, garbage is collected, the replicas agree and

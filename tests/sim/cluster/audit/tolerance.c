@@ -1,5 +1,9 @@
 /* Whether a further loss is one that the cluster promises to survive. In doubt
  * it is not. */
+#include <assert.h>
+#include <stdlib.h>
+#include <string.h>
+
 #include "tests/sim/cluster/audit/audit.h"
 #include "tests/sim/cluster/audit/census.h"
 
@@ -7,6 +11,24 @@
 
 /* When the loss of each node's files was last permitted, or 0. */
 static int64_t permitted_ns[NODES_MAX];
+
+/* When a replica on each node was last removed from its group, or 0. */
+static int64_t removed_ns[NODES_MAX];
+
+/* A node that was declared dead loses its votes, even if it returns with its
+ * files. A group of three then survives no loss until it has a new voter. */
+void audit_note_log(const char *line, size_t size)
+{
+    static const char words[] = " step=\"remove\" replica=";
+
+    if (memmem(line, size, words, sizeof words - 1) != NULL) {
+        const char *last = memrchr(line, '=', size);
+        unsigned long id = strtoul(last + 1, NULL, 10);
+
+        assert(id >= 1 && id <= NODES_MAX);
+        removed_ns[id - 1] = now_ns();
+    }
+}
 
 static bool has_damaged_metadata(const struct disk *disk)
 {
@@ -23,6 +45,7 @@ static bool has_damaged_metadata(const struct disk *disk)
 static bool may_lack_votes(const struct sim_node *node)
 {
     return !claim_has_shards_healed(permitted_ns[node->id - 1]) ||
+           !claim_has_shards_healed(removed_ns[node->id - 1]) ||
            (cluster_has(node) && (has_damaged_metadata(node->disk) ||
                                   has_damaged_metadata(node->ssd)));
 }

@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "tests/sim/cluster/audit/audit.h"
 #include "tests/sim/cluster/disk/damage.h"
 #include "tests/sim/cluster/disk/file_io.h"
 #include "tests/sim/cluster/disk/pages.h"
@@ -99,6 +100,7 @@ ssize_t sim_write(int fd, const void *bytes, size_t size)
 
     if (fd == STDOUT_FILENO || fd == STDERR_FILENO) {
         damage_check_log(bytes, size);
+        audit_note_log(bytes, size);
         return process_write(fd, bytes, size);
     }
     if (fusefs_is_device(fd)) {

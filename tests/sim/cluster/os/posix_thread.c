@@ -128,7 +128,6 @@ int sim_pthread_once(pthread_once_t *once, void (*run)(void))
     return 0;
 }
 
-/* A deleted key is not used again, so no thread has an old value for a key. */
 int sim_pthread_key_create(pthread_key_t *ret_key, void (*destroy)(void *value))
 {
     struct process *process = process_self();
@@ -147,6 +146,8 @@ int sim_pthread_key_create(pthread_key_t *ret_key, void (*destroy)(void *value))
 int sim_pthread_key_delete(pthread_key_t key)
 {
     process_self()->keys[key].destroy = NULL;
+    process_self()->keys[key].is_used = false;
+    threads_clear_key(process_self(), key);
     return 0;
 }
 

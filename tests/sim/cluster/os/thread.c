@@ -266,3 +266,14 @@ void threads_run(void (*run)(void *context), void *context)
         }
     }
 }
+
+void threads_clear_key(const struct process *process, unsigned key)
+{
+    struct thread *thread;
+
+    LIST_FOREACH (thread, &all, in_all) {
+        if (thread->process == process) {
+            thread->specific[key] = NULL;
+        }
+    }
+}

@@ -75,3 +75,6 @@ void thread_point(enum point point);
 void threads_end(const struct process *process);
 
 void threads_report_stacks(void);
+
+/* Forget the values that the threads of a process have for a deleted key. */
+void threads_clear_key(const struct process *process, unsigned key);
