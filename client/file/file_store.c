@@ -8,6 +8,7 @@
 #include "common/object/stripe.h"
 
 #include "client/file/file_handover.h"
+#include "client/file/file_writeback.h"
 #include "client/file/flush_batch.h"
 #include "client/ledger/ledger.h"
 
@@ -372,15 +373,27 @@ void file_store_session_lost(struct file_store *store)
     file_list_release(list);
 }
 
-int file_store_commit(struct file_store *store, uint32_t shard)
+static int commit_before(struct file_store *store,
+                         uint32_t shard,
+                         uint64_t op_position)
 {
     const struct file_selection wanted = { .shard = shard,
-                                           .before = OP_POSITION_NONE,
+                                           .before = op_position,
                                            .omits_stuck = true };
 
     return flush_list(store, file_list_collect(store, wanted), HOW_COMMIT,
                       LOG_WAIT_BRIEF)
         .error;
+}
+
+int file_store_commit(struct file_store *store, uint32_t shard)
+{
+    return commit_before(store, shard, OP_POSITION_NONE);
+}
+
+int file_store_commit_before(struct file_store *store, uint64_t op_position)
+{
+    return commit_before(store, UINT32_MAX, op_position);
 }
 
 bool file_store_has_closed(struct file_store *store)

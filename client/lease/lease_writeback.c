@@ -7,9 +7,11 @@
  * the timeout, or indefinitely with `hard`. A fallback worker then flushes to
  * the other shards, so that a crash loses no more there than usual. */
 #include <errno.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 
+#include "client/file/file_writeback.h"
 #include "client/lease/leases_internal.h"
 
 /* Number of deferred ops that triggers a round before
@@ -19,6 +21,12 @@
  * unless the nodes are far. */
 #define OPS_MANY  512u
 #define OPS_BURST 2048u
+
+/* Such a round is *partial*: it leaves out this many of the latest ops, and the
+ * files that have been written since. Programs are still working on those, and
+ * a rename of one would wait for the whole round and for a commit of its own.
+ */
+#define OPS_RECENT 32u
 
 /* The polling interval while there are deferred ops. */
 #define TICK_MS 250
@@ -31,9 +39,14 @@
 /* Interval between fallback flushes. */
 #define FALLBACK_MS 1000
 
+struct round {
+    uint32_t shard; /* UINT32_MAX: all */
+    bool is_partial;
+};
+
 /* Begin a round if a thread is waiting for one, or the deferred ops are many or
- * old. `*ret_shard` is the shard to flush. */
-static bool begin_round(struct leases *leases, uint32_t *ret_shard)
+ * old. */
+static bool begin_round(struct leases *leases, struct round *ret_round)
 {
     struct flush_state *flush_state = &leases->flush_state;
     size_t n = session_n_deferred(leases->config.session);
@@ -41,9 +54,9 @@ static bool begin_round(struct leases *leases, uint32_t *ret_shard)
     bool is_eager =
         now_ms < leases->busy_until_ms ||
         meta_client_round_trip_ms(leases->config.meta) >= META_FAR_MS;
-    bool is_due =
-        n >= (is_eager ? OPS_MANY : OPS_BURST) ||
-        (n > 0 && now_ms - leases->flushed_ms >= leases->config.writeback_ms);
+    bool is_old =
+        n > 0 && now_ms - leases->flushed_ms >= leases->config.writeback_ms;
+    bool is_due = is_old || n >= (is_eager ? OPS_MANY : OPS_BURST);
     bool begins;
 
     if (is_due && n >= OPS_MANY) {
@@ -51,7 +64,8 @@ static bool begin_round(struct leases *leases, uint32_t *ret_shard)
     }
 
     LOCK_GUARD(&leases->lock);
-    *ret_shard = is_due ? UINT32_MAX : flush_state->shard;
+    ret_round->shard = is_due ? UINT32_MAX : flush_state->shard;
+    ret_round->is_partial = !is_old && !flush_state->is_wanted;
     begins = is_due || flush_state->is_wanted;
     if (begins) {
         flush_state->n_begun++;
@@ -69,24 +83,41 @@ static void end_round(struct leases *leases, int rc)
     (void)pthread_cond_broadcast(&leases->flush_state.done);
 }
 
+/* The ops that stay are younger than the previous partial round.
+ * Errors: as leases_flush_shard() */
+static int flush_part(struct leases *leases)
+{
+    uint64_t last = session_last_deferred(leases->config.session);
+    int rc;
+
+    leases->flushed_ms = MAX(leases->flushed_ms, leases->partial_ms);
+    leases->partial_ms = clock_mono_ms();
+    last -= MIN(last, OPS_RECENT);
+    rc = file_store_commit_before(leases->config.files, last);
+    return file_error_is_transient(rc)
+               ? rc
+               : session_flush(leases->config.session, UINT32_MAX, last);
+}
+
 /* A worker_step: run a round if one is due. */
 static int64_t write_back(void *context)
 {
     struct leases *leases = context;
-    uint32_t shard;
+    struct round round;
 
     if (leases->was_clean) { /* at most a tick ago */
         leases->flushed_ms = clock_mono_ms() - TICK_MS;
     }
-    if (begin_round(leases, &shard)) {
-        int rc = leases_flush_shard(leases, shard);
+    if (begin_round(leases, &round)) {
+        int rc = round.is_partial ? flush_part(leases)
+                                  : leases_flush_shard(leases, round.shard);
 
         end_round(leases, rc);
         if (rc != 0 && !session_is_evicted(leases->config.session)) {
             log_warn("metadata writeback failed, retrying ops=%zu error=%s",
                      session_n_deferred(leases->config.session), err_text(rc));
         }
-        if (shard == UINT32_MAX) {
+        if (round.shard == UINT32_MAX && !round.is_partial) {
             leases->flushed_ms = clock_mono_ms();
         }
     }

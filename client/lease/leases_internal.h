@@ -70,6 +70,7 @@ struct leases {
     pthread_mutex_t change_lock;
     struct worker writeback;
     int64_t flushed_ms HINT; /* for `writeback`: when nothing was deferred */
+    int64_t partial_ms HINT; /* and when its last partial round began */
     _Atomic int64_t busy_until_ms HINT; /* `writeback` is eager until then */
     bool was_clean HINT;    /* for `writeback`: its last step left nothing */
     struct worker fallback; /* flushes while `writeback` is blocked */

@@ -464,6 +464,7 @@ static int flush_queue(struct session *session,
                        ? session_queue_put_locked(session, shard, last, own)
                        : session_queue_count_locked(shard, last);
 
+        shard->sending_last = own != NULL ? own->order : last;
         (void)pthread_mutex_unlock(&session->lock);
         rc = send_first(session, index, n, deadline_ms);
         (void)pthread_mutex_lock(&session->lock);

@@ -80,7 +80,8 @@ struct session_shard {
     struct deferred_queue queue;   /* owned; only the sender removes any */
     uint64_t queue_number REBUILT; /* the session of all queued ops, or 0 */
     size_t n_deferred REBUILT;
-    bool is_sending TRANSIENT; /* ops that are submitted meanwhile wait */
+    bool is_sending TRANSIENT;       /* ops that are submitted meanwhile wait */
+    uint64_t sending_last TRANSIENT; /* the sender takes no later op */
     int64_t sending_since_ms TRANSIENT; /* its start, or its last reply */
     struct session_diversion diversion REBUILT;
     bool is_stuck HINT;                /* the last send failed */

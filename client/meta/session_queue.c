@@ -242,6 +242,15 @@ static size_t deferred_max(const struct session *session)
     return ops_max != 0 && ops_max < DEFERRED_MAX ? ops_max : DEFERRED_MAX;
 }
 
+/* Whether the op has been sent, or is among those that the sender has counted.
+ */
+static bool is_taken_locked(const struct session_shard *shard,
+                            const struct deferred *deferred)
+{
+    return deferred->op->sequence != 0 ||
+           (shard->is_sending && deferred->order <= shard->sending_last);
+}
+
 /* Queue the op before those that were deferred after `last`.
  * Errors: -EAGAIN as in session_defer() */
 static int enqueue_locked(struct session *session,
@@ -258,7 +267,7 @@ static int enqueue_locked(struct session *session,
         before = TAILQ_PREV(before, deferred_queue, link);
     }
     if (last == 0 || shard->n_deferred >= deferred_max(session) ||
-        (next != NULL && (shard->is_sending || next->op->sequence != 0)) ||
+        (next != NULL && is_taken_locked(shard, next)) ||
         !session_order_admits_locked(session, index) ||
         !session_promise_op_locked(session, shard, deferred)) {
         return -EAGAIN;

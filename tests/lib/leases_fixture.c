@@ -29,6 +29,8 @@ int listing_error;
 /* ----------------------------------------------------------- in their place */
 
 int __wrap_file_store_commit(struct file_store *store, uint32_t shard);
+int __wrap_file_store_commit_before(struct file_store *store,
+                                    uint64_t op_position);
 int __wrap_file_store_commit_closed(struct file_store *store, uint64_t ino);
 bool __wrap_file_store_has_buffered(struct file_store *store, uint64_t ino);
 bool __wrap_file_store_has_closed(struct file_store *store);
@@ -49,6 +51,13 @@ int __wrap_file_store_commit(struct file_store *store, uint32_t shard)
         when_committing();
     }
     return 0;
+}
+
+int __wrap_file_store_commit_before(struct file_store *store,
+                                    uint64_t op_position)
+{
+    (void)op_position;
+    return __wrap_file_store_commit(store, UINT32_MAX);
 }
 
 int __wrap_file_store_commit_closed(struct file_store *store, uint64_t ino)

@@ -130,9 +130,11 @@ START_TEST(names_do_not_go_ahead_of_their_bytes)
 }
 END_TEST
 
-/* The shard applies them while the program goes on. */
+/* The shard applies them while the program goes on with the latest ones. */
 START_TEST(many_ops_are_sent_before_they_are_old)
 {
+    const unsigned n_recent = 32;
+    const unsigned n = 2048 + 512 - n_recent;
     char name[16];
 
     tear_down();
@@ -141,15 +143,17 @@ START_TEST(many_ops_are_sent_before_they_are_old)
     writeback_ms = 1000;
     know(DIR);
     work_in(DIR);
-    for (unsigned i = 0; i < 2048 + 512; i++) {
+    for (unsigned i = 0; i < n; i++) {
         (void)snprintf(name, sizeof name, "%u", i);
         know(900 + i);
         ck_assert_int_eq(create(DIR, name, 900 + i), 0);
-        while (i >= 2047 && i % 512 == 511 && session_n_deferred(session) > 0) {
+        while ((i == 2047 || i == n - 1) &&
+               session_n_deferred(session) > n_recent) {
             (void)nanosleep(&(struct timespec){ .tv_nsec = 10000000 }, NULL);
         }
         ck_assert(i >= 2047 || session_n_deferred(session) == i + 1);
     }
+    ck_assert_uint_eq(session_n_deferred(session), n_recent);
 }
 END_TEST
 
