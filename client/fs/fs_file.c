@@ -92,6 +92,7 @@ static int prepare_handle(const struct fs_caller *caller,
     if ((handle->flags & O_TRUNC) == 0) {
         return 0;
     }
+    handle->has_changed = true;
     rc = fs_drop_privileges(caller, handle->inode, !caller->keeps_setid);
     return rc != 0 ? rc
                    : fs_truncate_data(handle->client, handle->inode,
@@ -167,6 +168,8 @@ int fs_create(const struct fs_caller *caller,
     rc = fs_new_handle(caller->client, inode, flags & ~O_TRUNC, &handle);
     if (rc == 0) {
         handle->is_new = true;
+        handle->has_changed =
+            true; /* it is owned, or others use its directory */
         file_set_policy(handle->file, attr.policy);
         mark_created(handle->file, &attr);
         fs_fill_entry(caller->client, inode, &attr, 0, &ret_created->entry);
@@ -232,6 +235,7 @@ int fs_flush(struct fs_file *file, uint64_t lock_owner)
     rc = rc != 0 ? rc : lock_rc;
     file_locks_release_owner(locks, ino, lock_owner);
     expect_close(file, clock_mono_ms() + CLOSING_MS);
+    __atomic_store_n(&file->has_changed, false, __ATOMIC_RELAXED);
     if (rc == 0 && fs_is_writable(file)) {
         file_compact(file->file, true);
     }

@@ -51,12 +51,12 @@ int fs_cache_read(struct fs_file *file,
 
 /* ------------------------------------------------------------------- write */
 
-/* The handle's first write may take the file's lease. A new file is either
- * owned already, or in a directory that others use. */
+/* Without the file's lease, each close(2) of a descriptor commits. So the first
+ * change of a handle may take that lease, and so may the first after a close,
+ * as when the commands of a script share their output. */
 static void note_data_change(struct fs_file *handle)
 {
-    if (!__atomic_exchange_n(&handle->has_changed, true, __ATOMIC_RELAXED) &&
-        !handle->is_new && (handle->flags & O_TRUNC) == 0) {
+    if (!__atomic_exchange_n(&handle->has_changed, true, __ATOMIC_RELAXED)) {
         (void)leases_acquire_inode(handle->client->leases,
                                    inode_number(handle->inode));
     }

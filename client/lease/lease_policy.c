@@ -22,6 +22,10 @@
 #define RUN_ROOT    16u
 #define RUN_ROOT_MS 250
 
+/* A longer run of files is probably a walk, as by chmod -R. Each directory
+ * whose attributes the shard had to change would then cost a flush. */
+#define RUN_TREE 16u
+
 /* The changes that make a turn useful; and how many changes do without the
  * lease otherwise, which doubles with each failure. */
 #define USEFUL_CHANGES 4u
@@ -301,9 +305,14 @@ bool leases_acquire_inode(struct leases *leases, uint64_t ino)
         (void)lease_ahead_add_credit(leases, LEASE_FILE, CREDIT_RESET);
     }
     info = inode_info_of(leases->config.inodes, ino);
+    if (!info.is_owned && S_ISDIR(info.mode)) {
+        return run_length > RUN_TREE && ino != leases->config.root &&
+               !lease_is_contended(leases, ino) &&
+               take_directory(leases, ino, UNCONTENDED);
+    }
     if (!info.is_owned &&
         (run_length < RUN_FILES || !leases_cover_files(leases, ino) ||
-         info.mode == 0 || S_ISDIR(info.mode) ||
+         info.mode == 0 ||
          !take(leases, &wish, get_contention(leases, ino, true)))) {
         return false;
     }

@@ -6,7 +6,6 @@ everyday_inodes.py hollow TOP                  shorten each file, and put zeros 
 everyday_inodes.py tag TOP                     set an xattr on each file
 everyday_inodes.py retag TOP                   change it; some files get large or many xattrs
 everyday_inodes.py default-acl DIR...          grant a group access to what is created below
-everyday_inodes.py log FILE N                  open, append a line and close, N times
 everyday_inodes.py describe TOP                print the mode, owner and xattrs of each inode
 """
 import os
@@ -65,12 +64,6 @@ def default_acl(*directories):
         os.setxattr(directory, "system.posix_acl_default", acl)
 
 
-def log(path, n):
-    for i in range(int(n)):
-        with open(path, "a", encoding="ascii") as file:
-            file.write(f"line {i}".ljust(99) + "\n")
-
-
 def describe(top):
     for path in [top] + sorted(files(top)):
         stat = os.stat(path)
@@ -80,5 +73,5 @@ def describe(top):
 
 
 COMMANDS = {"fill": fill, "grow": grow, "hollow": hollow, "tag": tag, "default-acl": default_acl,
-            "retag": retag, "log": log, "describe": describe}
+            "retag": retag, "describe": describe}
 COMMANDS[sys.argv[1]](*sys.argv[2:])

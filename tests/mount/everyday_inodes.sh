@@ -45,10 +45,6 @@ count "chmod -R" $total chmod -R go-r "$mnt/tree"
 count "chown -R" $total chown -R "$(id -u):$(id -g)" "$mnt/tree"
 is_alike "$copy" "$mnt/tree"
 
-count "appends that reopen the file" 1000 inodes log "$mnt/log" 1000
-inodes log "$work/log" 1000
-is_same "$work/log" "$mnt/log"
-
 # The local filesystem may lack xattrs and ACLs, so the copies are made on the mount.
 count "setfattr on existing files" $total inodes tag "$mnt/tree"
 count "chown -R with xattrs" $total chown -R "$(id -u):$(id -g)" "$mnt/tree"

@@ -201,6 +201,14 @@ int sys_close(struct program *program, int fd)
     return syscall_end(program, "close @%d", fd);
 }
 
+int sys_close_copy(struct program *program, int fd)
+{
+    while (syscall_tries(program, SYSTEM_CALL_OTHER)) {
+        program->result = flush(program, fd);
+    }
+    return syscall_end(program, "close a copy of @%d", fd);
+}
+
 int sys_syncfs(struct program *program)
 {
     const struct fuse_syncfs_in in = { 0 };

@@ -109,6 +109,9 @@ int sys_open(struct program *program, const char *path, int flags, mode_t mode);
 /* The last part, which ends a flock(2) lock, runs in the background. */
 int sys_close(struct program *program, int fd);
 
+/* close(dup(fd)) */
+int sys_close_copy(struct program *program, int fd);
+
 /* The kernel splits these at some page boundaries, so they are not atomic. If a
  * later part of a write fails, it returns a short count, and that part may have
  * taken effect. A read is short only at the end of the file. With O_APPEND, the

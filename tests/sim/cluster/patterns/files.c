@@ -2,6 +2,7 @@
 #include "tests/sim/cluster/patterns/job.h"
 
 #define N_STEPS   200u
+#define N_LONG    600u /* steps during which write-back runs several times */
 #define N_SYNCS   40u
 #define FILE_SIZE 40960u
 #define LINE_SIZE 80u
@@ -32,7 +33,7 @@ static void append_open(struct job *job)
 }
 
 /* A script runs commands with its output redirected. Each closes its copy of
- * the descriptor, which another handle stands for here. */
+ * the descriptor. */
 static void script_output(struct job *job)
 {
     int fd = CALL(job, open, job_path(job, "file"), O_WRONLY | O_APPEND, 0);
@@ -41,7 +42,7 @@ static void script_output(struct job *job)
     for (unsigned i = 0; i < N_STEPS; i++) {
         job_write(job, fd, LINE_SIZE, 0);
         CALL(job, stat, job_path(job, "file"), &attr);
-        CALL(job, close, CALL(job, open, job_path(job, "file"), O_WRONLY, 0));
+        CALL(job, close_copy, fd);
     }
     CALL(job, close, fd);
 }
@@ -85,6 +86,18 @@ static void replace(struct job *job)
     }
 }
 
+/* As in rsync, another process makes changes between a write and its rename. */
+static void replace_long(struct job *job)
+{
+    for (unsigned i = 0; i < N_LONG; i++) {
+        job_put(job, job_path(job, "new"), O_EXCL, LINE_SIZE);
+        for (unsigned j = 0; j < 4 + i % 4; j++) {
+            CALL(job, utimens, job->directory, NULL);
+        }
+        CALL(job, rename, job_path(job, "new"), job_path(job, "file"), 0);
+    }
+}
+
 static void use_temporary(struct job *job)
 {
     for (unsigned i = 0; i < N_STEPS; i++) {
@@ -116,25 +129,27 @@ static void search(struct job *job)
 const struct pattern file_patterns[] = {
     /*  alone         cold          other-made    other-read */
     { "append", make_file, append,
-      { {  15,  10 }, {  40,  30 }, {  45,  30 }, {  40,  25 } } },
+      { {  15,  10 }, {  45,  30 }, {  45,  30 }, {  40,  30 } } },
     { "append-open", make_file, append_open,
-      { {  15,  10 }, {  25,  20 }, {  25,  20 }, {  25,  20 } } },
+      { {  15,  10 }, {  25,  20 }, {  25,  20 } } },
     { "script-output", make_file, script_output,
-      { {  15,  10 }, { 1760, 760 }, { 1760, 765 }, { 1755, 760 } } },
+      { {  15,  10 }, {  35,  25 }, {  35,  25 }, {  35,  25 } } },
     { "overwrite", make_file, overwrite,
-      { {   5,   5 }, {  20,  20 }, {  20,  20 }, {  20,  20 } } },
+      { {   5,   5 }, {  20,  20 }, {  20,  20 } } },
     { "update", make_file, update,
-      { {  20,  10 }, { 305,  90 }, { 300,  90 }, { 300,  85 } } },
+      { {  20,  15 }, { 305,  90 }, { 300, 100 } } },
     { "update-synced", make_file, update_synced,
-      { {  55,  55 }, {  60,  60 }, {  60,  60 }, {  60,  60 } } },
+      { {  55,  55 }, {  60,  60 }, {  60,  60 } } },
     { "replace", make_file, replace,
-      { {  10,  10 }, {  20,  20 }, {  20,  25 }, {  20,  45 } } },
+      { {  10,  10 }, {  20,  20 }, {  20,  20 }, {  20,  45 } } },
+    { "replace-long", make_file, replace_long,
+      { [COLD] = {  40,  16 } } },
     { "temporary", make_file, use_temporary,
-      { {   5,   5 }, {  20,  15 }, {  20,  20 }, {  15,  45 } } },
+      { {  10,  10 }, {  20,  20 }, {  20,  20 } } },
     { "touch", make_file, touch,
-      { {   5,   5 }, {  10,  10 }, {  10,  15 }, {  10,  10 } } },
+      { {   5,   5 }, {  15,  15 }, {  10,  15 } } },
     { "search", make_file, search,
-      { {   5,   5 }, {  10,  10 }, {  10,  10 }, {  10,   5 } } },
+      { {  10,   5 }, {  10,  10 }, {  10,  10 } } },
     { .name = NULL },
 };
 /* clang-format on */

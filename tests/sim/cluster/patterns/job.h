@@ -31,7 +31,7 @@ struct pattern {
     const char *name; /* NULL ends a table */
     void (*prepare)(struct job *job);
     void (*run)(struct job *job);
-    struct cost max[N_SITUATIONS];
+    struct cost max[N_SITUATIONS]; /* one without bounds is left out */
 };
 
 extern const struct pattern file_patterns[];

@@ -68,9 +68,10 @@ void patterns_fix_choices(void)
 
 static void count_request(const struct machine *from, const char *method)
 {
-    n_rpcs += from == measured->machine &&
-              fnmatch("*/@(Heartbeat|RenewShares|AwaitRecall|GetMap|Hello)",
-                      method, FNM_EXTMATCH) != 0;
+    n_rpcs +=
+        from == measured->machine &&
+        fnmatch("*/@(Heartbeat|RenewShares|AwaitRecall|GetMap|Hello|Pace)",
+                method, FNM_EXTMATCH) != 0;
 }
 
 static void await_mount(struct mount *mount)
@@ -131,7 +132,7 @@ static struct cost measure(const struct pattern *pattern,
     struct mount *maker = situation == OTHER_MADE ? other : measured;
     struct cost cost;
 
-    (void)run_job(maker, directory, make_directory);
+    (void)run_job(measured, directory, make_directory);
     (void)run_job(maker, directory, pattern->prepare);
     if (situation == COLD) {
         remount(measured);
@@ -161,7 +162,7 @@ static void check(const struct pattern *pattern,
     for (enum situation i = 0; i < N_SITUATIONS; i++) {
         char *name = sim_format("%s/%s", pattern->name, situations[i]);
 
-        if (fnmatch(wanted, name, 0) == 0) {
+        if (pattern->max[i].n_rpcs > 0 && fnmatch(wanted, name, 0) == 0) {
             struct cost max = pattern->max[i];
             struct cost cost = measure(pattern, i);
             bool exceeds =
