@@ -45,6 +45,11 @@
 #define FEW_SMALL_FILES 192u
 #define FEW_BYTES       (512u << 10)
 
+/* However long the queue is, a commit can carry half a message of ops from its
+ * oldest file on (session_message_limit()). That is enough for this many
+ * changes, a deferred commit for each, and those of FEW_FILES. */
+#define FEW_CHANGES 32u
+
 static const struct state_machine file_hold_machine = {
     "file_hold",
     { [HOLD_NONE] = { "none", STATE_BIT(HOLD_ACTIVE) },
@@ -104,19 +109,29 @@ void file_order_renew_locked(struct file_order *order)
 
 /* ------------------------------------------------------------------ changes */
 
-/* Whether one commit can have all dirty files of this one's shard. */
-static bool fits_one_commit_locked(const struct file_order *order)
+/* Whether one commit can have all dirty files of this one's shard, and the
+ * ops that have been deferred since they became dirty. */
+static bool fits_one_commit_locked(const struct file_order *order,
+                                   const struct session_order *now)
 {
     const struct file_store *store = order->store;
-    size_t room = store->promised <= FEW_BYTES ? FEW_SMALL_FILES : FEW_FILES;
+    size_t room = now->has_few_ops && store->promised <= FEW_BYTES
+                      ? FEW_SMALL_FILES
+                      : FEW_FILES;
     const struct file_order *other;
     uint32_t pool = file_pool(order->file);
 
     TAILQ_FOREACH (other, &store->dirty, dirty_link) {
         uint32_t other_pool = file_pool(other->file);
 
-        if (object_pool_shard(other_pool) == object_pool_shard(pool) &&
-            !file_is_stuck(other->file) &&
+        if (object_pool_shard(other_pool) != object_pool_shard(pool)) {
+            continue;
+        }
+        if (!now->has_few_ops &&
+            other->since + FEW_CHANGES < now->op_position) {
+            return false;
+        }
+        if (!file_is_stuck(other->file) &&
             (room-- == 0 || other_pool != pool ||
              file_policy(other->file) != file_policy(order->file))) {
             return false;
@@ -133,7 +148,7 @@ static bool follow(struct file_order *order, const struct session_order *now)
                        now->shard == file_shard(order->file);
 
     if (order->is_frozen || order->may_retry ||
-        (interleaves && !(now->has_few_ops && fits_one_commit_locked(order)))) {
+        (interleaves && !fits_one_commit_locked(order, now))) {
         return false;
     }
     order->follows = MAX(order->follows, now->last);

@@ -301,18 +301,34 @@ static bool has_outputs(const struct job *job)
     return true;
 }
 
+/* Defer more ops than one message takes. */
+static void fill_queue(void)
+{
+    char path[PATH_SIZE];
+
+    for (unsigned i = 0; i < SESSION_MESSAGE_OPS + 20; i++) {
+        (void)snprintf(path, sizeof path, "older%u", i);
+        OK(mount_sim_mkdir(writer, path));
+    }
+}
+
 /* The check is repeated while the writer replays its changes. */
 static bool markers_hold(uint64_t seed, enum plant planted)
 {
     struct job jobs[N_JOBS];
     size_t n = 1 + seed % N_JOBS;
+    bool has_backlog = seed % 3 == 2;
     bool holds = true;
 
     begin(seed, planted);
     for (size_t i = 0; i < n; i++) {
         prepare(&jobs[i], (char)('a' + i));
     }
-    last_message = n_messages + 1 + (unsigned)thread_sim_random(14);
+    if (has_backlog) {
+        fill_queue();
+    }
+    last_message =
+        n_messages + 1 + (unsigned)thread_sim_random(has_backlog ? 3 : 14);
     for (size_t i = 0; i < n; i++) {
         OK(pthread_create(&jobs[i].thread, NULL, work, &jobs[i]));
     }

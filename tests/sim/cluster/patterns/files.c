@@ -94,6 +94,7 @@ static void replace_long(struct job *job)
         for (unsigned j = 0; j < 4 + i % 4; j++) {
             CALL(job, utimens, job->directory, NULL);
         }
+        CALL(job, utimens, job_path(job, "new"), NULL);
         CALL(job, rename, job_path(job, "new"), job_path(job, "file"), 0);
     }
 }
