@@ -5,7 +5,9 @@
  * run. After ending expired holds, loans and trash entries, which can make more
  * garbage, the pass takes the object through these steps:
  *
- * 1. read_portion() reads it with the next GARBAGE_BATCH objects, by id.
+ * 1. read_portion() reads it with the next GARBAGE_BATCH objects, by id. If
+ *    the shard has little garbage, should_gather() may leave it to a later
+ * pass.
  * 2. confirm_portion() has a majority of the shard's replicas confirm that it
  *    is garbage.
  * 3. list_objects() lists it for each node of its partition, including the
@@ -46,14 +48,20 @@
 #include "common/thread/backoff.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/membership/verdict_quorum.h"
+#include "storaged/meta/jobs/garbage_gather.h"
 #include "storaged/meta/jobs/hold_expiry.h"
 #include "storaged/meta/jobs/loans.h"
 #include "storaged/meta/jobs/retention_expiry.h"
 #include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_repair.h"
 #include "storaged/meta/trash/trash_expiry.h"
 
 /* Most changes wake the collector. One pass serves all of this period. */
-#define GATHER_MS 250
+#define WAKE_MS 250
+
+/* With less space than this on its own disk, the leader lets no garbage wait.
+ */
+#define URGENT_SIZE (256u << 20)
 
 #define CALL_DEADLINE_MS 10000
 /* How often to check for a stop while calls are in flight. */
@@ -106,6 +114,7 @@ struct garbage {
     struct waiting_list next;    /* being gathered by this one */
     size_t waiting_index;        /* this pass's position in `waiting` */
 
+    struct garbage_gather gather;
     struct hold_expiry holds;
     int64_t trash_wait_ms;     /* see trash_expiry_run() */
     int64_t retention_wait_ms; /* from retention_expiry_run() */
@@ -120,7 +129,7 @@ struct garbage {
     uint32_t answered[GARBAGE_BATCH];           /* as in struct waiting */
     size_t n_objects;
     struct verdict_claim claims[GARBAGE_BATCH]; /* of confirm_portion() */
-    bool has_unconfirmed;               /* the last pass has left objects out */
+    bool has_postponed;                 /* the last pass has left objects out */
     atomic_int_least64_t held_until_ms; /* see garbage_hold_packs() */
 };
 
@@ -320,7 +329,7 @@ static int confirm_portion(struct garbage *garbage)
     }
     for (size_t i = 0; i < garbage->n_objects; i++) {
         if (garbage->answered[i] == 0 && !(next++)->is_confirmed) {
-            garbage->has_unconfirmed = true;
+            garbage->has_postponed = true;
             continue;
         }
         garbage->objects[n_kept] = garbage->objects[i];
@@ -536,6 +545,48 @@ static void collect_loans_and_trash(struct garbage *garbage)
                          retention_expiry_now_ms(garbage->job.host->time));
 }
 
+/* Whether to wait for more garbage. The first portion of a pass is at hand. */
+static bool should_gather(struct garbage *garbage)
+{
+    const struct shard_jobs *host = garbage->job.host;
+    uint64_t total = 0;
+
+    if (garbage->n_objects == GARBAGE_BATCH) {
+        return false;
+    }
+    for (size_t i = 0; i < garbage->n_objects; i++) {
+        struct object_id id;
+        uint64_t size = 0;
+
+        object_id_decode(garbage->objects[i].object, &id);
+        if (SHARD_QUERY(garbage->job.shard, meta_read_object_size, &id,
+                        &size) != 0) {
+            return false;
+        }
+        total += size;
+    }
+    return garbage_gather_should_wait(&garbage->gather, total,
+                                      garbage->map->n_nodes) &&
+           host->has_room(host->context, URGENT_SIZE);
+}
+
+static int delete_portion(struct garbage *garbage)
+{
+    int rc;
+
+    for (size_t i = 0; i < garbage->n_objects; i++) {
+        garbage->answered[i] = waiting_answers(garbage, &garbage->objects[i]);
+    }
+    rc = confirm_portion(garbage);
+    if (rc != 0) {
+        return rc;
+    }
+    if (list_objects(garbage)) {
+        send_deletions(garbage);
+    }
+    return settle_portion(garbage);
+}
+
 static int pass(struct garbage *garbage)
 {
     struct shard_job_round round;
@@ -559,30 +610,23 @@ static int pass(struct garbage *garbage)
     }
     collect_loans_and_trash(garbage);
     end_back_offs(garbage);
-    garbage->has_unconfirmed = false;
-    do {
-        rc = read_portion(garbage, &round);
-        if (rc < 0 || garbage->n_objects == 0) {
-            break;
-        }
+    rc = read_portion(garbage, &round);
+    garbage->has_postponed = rc == 0 && should_gather(garbage);
+    if (garbage->has_postponed) {
+        return 0;
+    }
+    while (rc == 0 && garbage->n_objects > 0) {
         if (clock_mono_ms() < atomic_load(&garbage->held_until_ms)) {
-            garbage->has_unconfirmed = true;
+            garbage->has_postponed = true;
             break;
         }
-        for (size_t i = 0; i < garbage->n_objects; i++) {
-            garbage->answered[i] =
-                waiting_answers(garbage, &garbage->objects[i]);
-        }
-        rc = confirm_portion(garbage);
-        if (rc != 0) {
+        rc = delete_portion(garbage);
+        if (rc != 0 || round.is_over ||
+            worker_is_stopping(&garbage->job.worker)) {
             break;
         }
-        if (list_objects(garbage)) {
-            send_deletions(garbage);
-        }
-        rc = settle_portion(garbage);
-    } while (rc == 0 && !round.is_over &&
-             !worker_is_stopping(&garbage->job.worker));
+        rc = read_portion(garbage, &round);
+    }
     waiting_swap(garbage);
     return rc;
 }
@@ -605,7 +649,7 @@ static int64_t garbage_step(void *context)
         return GARBAGE_BACK_OFF_MAX_MS;
     }
     return earlier(
-        garbage->has_unconfirmed ? GARBAGE_PERIOD_MS : next_retry_ms(garbage),
+        garbage->has_postponed ? GARBAGE_PERIOD_MS : next_retry_ms(garbage),
         earlier(earlier(garbage->loans_wait_ms, garbage->trash_wait_ms),
                 earlier(garbage->holds.wait_ms, garbage->retention_wait_ms)));
 }
@@ -621,7 +665,7 @@ void garbage_hold_packs(struct garbage *garbage, uint32_t ms)
 
 void garbage_wake(struct garbage *garbage)
 {
-    worker_wake_in(&garbage->job.worker, GATHER_MS);
+    worker_wake_in(&garbage->job.worker, WAKE_MS);
 }
 
 static int init_job(void *state)

@@ -4,6 +4,7 @@ storaged_sources += files(
   'coding_search.c',
   'extent_mover.c',
   'garbage.c',
+  'garbage_gather.c',
   'heal_inbox.c',
   'heal_margins.c',
   'heal_nodes.c',

@@ -101,6 +101,21 @@ int meta_read_last_object(struct meta_reader *reader,
     return rc == -ENOENT ? 0 : rc;
 }
 
+int meta_read_object_size(struct meta_reader *reader,
+                          const struct object_id *id,
+                          uint64_t *ret_size)
+{
+    sqlite3_stmt *rows = meta_reader_statement(
+        reader, READ_OBJECT, SQL_VALUES(id->session, id->serial));
+    int rc = 0;
+
+    *ret_size = 0;
+    SQL_FOR_ROWS (rows, &rc) {
+        *ret_size = meta_sql_u64(rows, 0);
+    }
+    return rc;
+}
+
 int meta_read_recent_objects(struct meta_reader *reader,
                              int64_t since_ms,
                              struct meta_object_list *ret_list)

@@ -49,6 +49,11 @@ MUST_CHECK int meta_read_last_object(struct meta_reader *reader,
                                      uint64_t session,
                                      struct object_id *ret_id);
 
+/* Read the size of an object, live or not. It is 0 if the object is unknown. */
+MUST_CHECK int meta_read_object_size(struct meta_reader *reader,
+                                     const struct object_id *id,
+                                     uint64_t *ret_size);
+
 /* A position in a list of object ids. */
 struct meta_object_list {
     struct object_id *ids; /* owned: ascending, possibly with duplicates */

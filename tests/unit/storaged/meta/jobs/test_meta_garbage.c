@@ -5,6 +5,8 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "storaged/meta/jobs/garbage.h"
+#include "storaged/meta/jobs/garbage_gather.h"
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
 
@@ -185,6 +187,45 @@ START_TEST(what_is_deleted_is_refused_in_the_end)
 }
 END_TEST
 
+START_TEST(little_garbage_is_left_to_a_later_pass)
+{
+    struct mount mount = mount_open();
+    const struct object_id id = { mount.session, 1 };
+    int64_t start_ms;
+
+    /* The pause after an earlier pass would delay the deletion too. */
+    (void)usleep(1000 * GARBAGE_PERIOD_MS / 2);
+    start_ms = clock_mono_ms();
+    write_and_delete(&mount, &id);
+    ck_assert_int_ge(clock_mono_ms() - start_ms, GARBAGE_PERIOD_MS);
+}
+END_TEST
+
+/* The garbage that successive passes find, on six nodes. */
+static const struct {
+    uint64_t sizes_mib[8];
+    const char *actions; /* w: the pass waits; d: it deletes */
+} gatherings[] = {
+    { { 0, 0 }, "dd" },
+    { { 1, 57, 57, 1, 1 }, "wwdwd" },
+    { { 95, 96, 1000 }, "wdd" },
+    { { 1, 2, 3, 4, 5, 1, 2 }, "wwwwdww" },
+};
+
+START_TEST(garbage_waits_only_while_it_is_small_and_growing)
+{
+    const char *actions = gatherings[_i].actions;
+    struct garbage_gather gather = { 0 };
+
+    for (size_t i = 0; actions[i] != '\0'; i++) {
+        uint64_t size = gatherings[_i].sizes_mib[i] << 20;
+
+        ck_assert_int_eq(garbage_gather_should_wait(&gather, size, 6),
+                         actions[i] == 'w');
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("meta_garbage");
@@ -196,6 +237,11 @@ int main(void)
     tcase_add_test(tcase, a_node_that_is_down_holds_up_only_its_own_garbage);
     tcase_add_test(tcase, what_is_deleted_is_refused_in_the_end);
     tcase_add_test(tcase, new_garbage_does_not_hold_up_lower_ids);
+    tcase_add_test(tcase, little_garbage_is_left_to_a_later_pass);
+    suite_add_tcase(suite, tcase);
+    tcase = tcase_create("gather");
+    tcase_add_loop_test(tcase, garbage_waits_only_while_it_is_small_and_growing,
+                        0, sizeof gatherings / sizeof *gatherings);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
