@@ -23,6 +23,7 @@ NODES = range(1, 7)
 METRICS_PORT = 17700  # plus the node's id
 SCALE = 4
 SIZE = 32 * MIB
+IDLE_CYCLE_SECONDS = 6  # three probes of a disk, and one commit of its journal
 
 
 class HardDisks(Gabion):
@@ -211,9 +212,36 @@ def delete(disks: HardDisks) -> Iterator[Row]:
     yield Row("deleting two of eight files", "disk ms/MiB", busy_ms * MIB / (4 * SIZE))
 
 
+def deletion_ms(disks: HardDisks, paths: list[Path], size: int) -> int:
+    """The disks' time for deleting the files, less what idle disks spend in as long a period."""
+    with disks.cold(1):
+        run("sync", "--file-system", *map(disks.disk, NODES))
+        left = metric("blocks_bytes") - 1.49 * len(paths) * size
+        before, start = disks.busy_ms(), time.monotonic()
+        for path in paths:
+            path.unlink()
+        wait_until(lambda: metric("blocks_bytes") <= left)
+        time.sleep(IDLE_CYCLE_SECONDS + (start - time.monotonic()) % IDLE_CYCLE_SECONDS)
+        after, period = disks.busy_ms(), time.monotonic() - start
+        time.sleep(period)
+        return (after - before) - (disks.busy_ms() - after)
+
+
+def delete_small(disks: HardDisks) -> Iterator[Row]:
+    for name, size, streams, step in (
+            ("deleting 300 files of 200 kB", 200_000, 1, 1),
+            ("deleting every second of 300 files of 500 kB", 500_000, 8, 2)):
+        paths = [disks.mountpoint / f"small{size}-{i}" for i in range(300)]
+        transfer(write_file, paths, size, streams)
+        deleted = paths[::step]
+        busy_ms = deletion_ms(disks, deleted, size)
+        yield Row(name, "disk ms/MiB above idle", busy_ms * MIB / (len(deleted) * size))
+
+
 DISK_WORKLOADS: dict[str, Callable[[HardDisks], Iterator[Row]]] = {
     "stream": stream,
     "fsync": fsync,
     "rebuild": rebuild,
     "delete": delete,
+    "delete-small": delete_small,
 }

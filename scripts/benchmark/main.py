@@ -2,6 +2,7 @@
 
 The systems take turns in each round, each time with a new, empty filesystem.
 'scripts/bench disks' measures Gabion alone on emulated hard disks, with workloads of its own.
+'scripts/bench latency' compares small operations with the least that FUSE and TLS cost.
 'scripts/bench links' measures faulty networks instead: see tests/bench/links.sh.
 """
 import argparse
@@ -12,78 +13,76 @@ import tempfile
 from collections.abc import Callable
 from pathlib import Path
 
+from benchmark import latency
+from benchmark.applications import APPLICATIONS
 from benchmark.ceph import Ceph
 from benchmark.disks import DISK_WORKLOADS, HardDisks
+from benchmark.options import add_common_options, positive
 from benchmark.report import Results, rounded
 from benchmark.systems import TOP, Gabion, GabionTls, Gluster, Passthrough, System, run
 from benchmark.workloads import WORKLOADS, Job
 
 PEERS: dict[str, Callable[[str, Path], System]] = {
     "Gabion-TLS": GabionTls, "GlusterFS": Gluster, "CephFS": Ceph, "passthrough_ll": Passthrough}
-
-
-def positive(text: str) -> int:
-    if not text.isdecimal() or int(text) == 0:
-        raise argparse.ArgumentTypeError(f"'{text}' is not a positive number")
-    return int(text)
+PEER_WORKLOADS = WORKLOADS | APPLICATIONS
 
 
 def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="scripts/bench", description=__doc__)
     add = parser.add_argument
     on_disks = "disks" in sys.argv[1:2]
-    workloads = list(DISK_WORKLOADS) if on_disks else list(WORKLOADS)
+    workloads = list(DISK_WORKLOADS) if on_disks else list(PEER_WORKLOADS)
     peers = [] if on_disks else list(PEERS)
     parser.set_defaults(on_disks=on_disks)
-    add("--only", nargs="+", choices=workloads, default=workloads, help="workloads to run")
+    add_common_options(parser, workloads, size_mib=512, seconds=10)
     add("--peers", nargs="*", choices=peers, default=peers, help="systems to compare with")
-    add("--baseline", type=Path, metavar="BUILD", help="also measure this build folder of Gabion")
-    add("--rounds", type=positive, default=3, help="default: %(default)s")
     add("--files", type=positive, default=1000,
         help="files or operations in a row; default: %(default)s")
-    add("--size", type=positive, default=512, metavar="MIB",
-        help="size of the large file; default: %(default)s")
-    add("--dir", type=Path, default=Path("/var/tmp"),
-        help="a directory on the disk to use; default: %(default)s")
     add("--chart", type=Path, metavar="FILE.svg", help="also draw a chart")
     arguments = parser.parse_args(sys.argv[2 if on_disks else 1:])
     if "large" in arguments.only and arguments.files > arguments.size * 256:
         parser.error("the large file has fewer 4 KiB pages than --files; raise --size")
-    if arguments.baseline and not (arguments.baseline / "storaged/gabion-storaged").exists():
-        parser.error(f"--baseline: {arguments.baseline} is not a build folder of Gabion")
     return arguments
+
+
+def system_names(arguments: argparse.Namespace) -> list[str]:
+    """The baseline follows Gabion, and also Gabion-TLS."""
+    names = []
+    for name in "Gabion", *arguments.peers:
+        names.append(name)
+        if arguments.baseline and name.startswith("Gabion"):
+            names.append(name.replace("Gabion", "baseline"))
+    return names
 
 
 def make_system(name: str, directory: Path, arguments: argparse.Namespace) -> System:
     if name in PEERS:
         return PEERS[name](name, directory)
-    build = TOP / "build" if name == "Gabion" else arguments.baseline.resolve()
+    if name == "baseline-TLS":
+        return GabionTls(name, directory, arguments.baseline)
+    build = TOP / "build" if name == "Gabion" else arguments.baseline
     return (HardDisks if arguments.on_disks else Gabion)(name, directory, build)
 
 
 def run_workloads(system: System, arguments: argparse.Namespace, results: Results) -> None:
-    job = Job(system, system.directory, arguments.files, arguments.size)
-    system.mountpoint.mkdir()
-    system.start()
-    try:
-        system.mount()
+    job = Job(system, system.directory, arguments.files, arguments.size, arguments.seconds)
+    with system.running():
         for workload in arguments.only:
             for row in (DISK_WORKLOADS[workload](system) if isinstance(system, HardDisks)
-                        else WORKLOADS[workload](job)):
+                        else PEER_WORKLOADS[workload](job)):
                 print(f"{system.name}: {row.name}: {rounded(row.rate)} {row.unit}", file=sys.stderr)
                 results.add(system.name, row)
-    finally:
-        if system.mountpoint.is_mount():
-            system.unmount()
-        system.stop()
 
 
 def main() -> None:
+    if sys.argv[1:2] == ["latency"]:
+        latency.main(sys.argv[2:])
+        return
     arguments = parse_arguments()
     _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
     resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
     run("ip", "link", "set", "lo", "up")
-    results = Results(["Gabion", *(["baseline"] if arguments.baseline else []), *arguments.peers])
+    results = Results(system_names(arguments))
     for _ in range(arguments.rounds):
         for name in results.systems:
             with tempfile.TemporaryDirectory(prefix="gabion-bench.", dir=arguments.dir) as state:

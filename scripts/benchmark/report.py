@@ -5,12 +5,18 @@ from pathlib import Path
 
 from benchmark.workloads import Row
 
-COLOURS = ("#0072b2", "#e69f00", "#999999", "#009e73", "#cc79a7", "#d55e00")
+COLOURS = ("#0072b2", "#e69f00", "#999999", "#009e73", "#cc79a7", "#d55e00", "#56b4e9")
 
 
 def rounded(rate: float) -> str:
     """Three significant digits."""
     return f"{float(f'{rate:.3g}'):,.10g}"
+
+
+def markdown(columns: list[str], rows: list[list[str]]) -> str:
+    """A table. Each row has a workload, a unit and a figure for each column."""
+    lines = [["workload", "unit", *columns], ["---", "---"] + ["--:"] * len(columns), *rows]
+    return "\n".join("| " + " | ".join(line) + " |" for line in lines)
 
 
 class Results:
@@ -27,16 +33,17 @@ class Results:
         return statistics.median(self.rates[name, system])
 
     def cell(self, name: str, system: str) -> str:
-        rates = self.rates[name, system]
+        rates = self.rates.get((name, system))
+        if rates is None:
+            return "–"
         spread = f" ({rounded(min(rates))}–{rounded(max(rates))})" if len(rates) > 1 else ""
         return rounded(self.median(name, system)) + spread
 
     def table(self) -> str:
         """The median of the rounds, and their range."""
-        lines = [["workload", "unit", *self.systems], ["---", "---"] + ["--:"] * len(self.systems)]
-        for name, unit in self.units.items():
-            lines.append([name, unit, *(self.cell(name, system) for system in self.systems)])
-        return "\n".join("| " + " | ".join(line) + " |" for line in lines)
+        return markdown(self.systems, [
+            [name, unit, *(self.cell(name, system) for system in self.systems)]
+            for name, unit in self.units.items()])
 
     def write_chart(self, path: Path) -> None:
         """An SVG bar chart of the median rates. Each row is scaled to its fastest system."""
@@ -54,8 +61,11 @@ class Results:
         for i, system in enumerate(self.systems):
             script.append(f"$bars{i} << END")
             for j, (name, unit) in enumerate(units.items()):
+                measured = [other for other in self.systems if (name, other) in self.rates]
+                if system not in measured:
+                    continue
                 rate = self.median(name, system)
-                length = rate / max(self.median(name, other) for other in self.systems)
+                length = rate / max(self.median(name, other) for other in measured)
                 script.append(f'{length} {j + (i + 1) * height - 0.5} "{rounded(rate)} {unit}"')
             script.append("END")
             plots += [

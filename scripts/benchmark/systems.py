@@ -8,6 +8,7 @@ import os
 import shlex
 import subprocess
 import time
+from collections.abc import Iterable, Iterator
 from pathlib import Path
 
 TOP = Path(__file__).resolve().parents[2]
@@ -28,17 +29,27 @@ def run_until_it_works(*command: object, seconds: float = 60) -> None:
         time.sleep(0.3)
 
 
-def server_seconds() -> float:
-    """The CPU time of all other processes of the pid namespace: the servers and the client."""
+def cpu_seconds(pids: Iterable[str]) -> float:
     ticks = 0
-    for path in Path("/proc").glob("[0-9]*/stat"):
-        if path.parent.name != str(os.getpid()):
-            with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-                ticks += sum(map(int, path.read_text().rpartition(")")[2].split()[11:13]))
+    for pid in pids:
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+            ticks += sum(map(int, fields[11:13]))
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
+def server_seconds() -> float:
+    """The CPU time of all other processes of the pid namespace: the servers and the client."""
+    return cpu_seconds({path.name for path in Path("/proc").glob("[0-9]*")} - {str(os.getpid())})
+
+
+def drop_kernel_caches() -> None:
+    Path("/proc/sys/vm/drop_caches").write_text("3")
+
+
 class System(abc.ABC):
+    has_direct_io = True
+
     def __init__(self, name: str, directory: Path) -> None:
         self.name = name
         self.directory = directory
@@ -59,27 +70,46 @@ class System(abc.ABC):
     def stop(self) -> None:
         """Stop the servers."""
 
+    @contextlib.contextmanager
+    def running(self) -> Iterator[None]:
+        """Provide a new, mounted filesystem."""
+        self.mountpoint.mkdir(parents=True)
+        self.start()
+        try:
+            self.mount()
+            yield
+        finally:
+            if self.mountpoint.is_mount():
+                self.unmount()
+            self.stop()
+
     def drop_caches(self) -> None:
         """Empty the client's caches by mounting again, and then the kernel's."""
         self.unmount()
         self.mount()
         os.sync()
-        Path("/proc/sys/vm/drop_caches").write_text("3")
+        drop_kernel_caches()
 
 
 class Gabion(System):
     """Six nodes with the default 4+2 policy, without TLS."""
 
-    def __init__(self, name: str, directory: Path, build: Path = TOP / "build") -> None:
+    def __init__(self, name: str, directory: Path, build: Path = TOP / "build",
+                 port: int = 7700) -> None:
         super().__init__(name, directory)
         self.build = build
+        self.port = port
+        self.address = f"127.0.0.1:{port + 1}"
 
     def cluster(self, *arguments: object) -> str:
-        return run(TOP / "scripts/dev-cluster", "--build", self.build,
+        return run(TOP / "scripts/dev-cluster", "--build", self.build, "--port", self.port,
                    "--dir", self.directory / "cluster", *arguments)
 
+    def pids(self) -> list[str]:
+        return self.cluster("pids").split()
+
     def gabion(self, command: str) -> None:
-        run_until_it_works(self.build / "ctl/gabion", command, "--cluster", "127.0.0.1:7701")
+        run_until_it_works(self.build / "ctl/gabion", command, "--cluster", self.address)
 
     def start(self) -> None:
         self.cluster("up")
@@ -101,7 +131,7 @@ class GabionTls(Gabion):
     def start(self) -> None:
         self.cluster("up", "--tls")
         run_until_it_works("env", f"GABION_IDENTITY={self.directory}/cluster/identities/admin.pem",
-                           self.build / "ctl/gabion", "status", "--cluster", "127.0.0.1:7701")
+                           self.build / "ctl/gabion", "status", "--cluster", self.address)
 
 
 class Gluster(System):
@@ -148,6 +178,7 @@ class Passthrough(System):
     """libfuse's example that mirrors a local directory: the cost of FUSE alone."""
 
     SOURCE = Path("/usr/share/doc/libfuse3-dev/examples/passthrough_ll.c")
+    has_direct_io = False  # it passes O_DIRECT on, but does not align its buffers
 
     def start(self) -> None:
         (self.directory / "data").mkdir()

@@ -30,6 +30,7 @@ class Job:
     scratch: Path  # on a local disk
     n_files: int
     size_mib: int
+    seconds: int
 
     @property
     def root(self) -> Path:

@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
 
-from benchmark.main import positive
+from benchmark.options import positive
 from benchmark.report import Results, rounded
 from benchmark.s3.bucket import Bucket
 from benchmark.s3.connection import TIMEOUT_SECONDS, Failure
