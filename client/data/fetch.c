@@ -6,6 +6,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/checksum.h"
 #include "common/sorted.h"
 
 /* Transferring this many unwanted bytes costs less than another RPC. */
@@ -95,8 +96,8 @@ static int read_piece(const struct fetch_env *env,
         read_cache_pin(env->cache, &piece->object, piece->offset, piece->length,
                        &chunk) == 0) {
         slices_copy(read_cache_bytes(chunk),
-                    piece->offset % read_cache_chunk_size(&piece->object),
-                    piece->length, piece->target);
+                    piece->offset - read_cache_start(chunk), piece->length,
+                    piece->target);
         read_cache_unpin(chunk);
         return 0;
     }
@@ -224,31 +225,97 @@ int fetch_pieces(const struct fetch_env *env,
 
 /* -------------------------------------------------------------- read-ahead */
 
+/* One call of fetch_ahead(). */
+struct ahead {
+    struct read_cache *cache; /* borrowed */
+    enum read_need need;
+    unsigned n_chunks;        /* started */
+    struct read_range *parts; /* owned, with room for all pieces */
+    size_t n_parts;
+};
+
+/* Add the parts for `n` pieces of one chunk. A part has whole checksum units,
+ * since a node sends no less. */
+static void add_parts(struct ahead *ahead,
+                      const struct fetch_piece *pieces,
+                      size_t n)
+{
+    struct read_range *part = NULL;
+
+    for (const struct fetch_piece *piece = pieces; piece < pieces + n;
+         piece++) {
+        uint64_t start = piece->offset - piece->offset % CHECKSUM_UNIT;
+        uint64_t end =
+            MIN(roundup(piece->offset + piece->length, CHECKSUM_UNIT),
+                piece->object.size);
+
+        if (part == NULL || start > part->offset + part->length) {
+            part = &ahead->parts[ahead->n_parts++];
+            *part = (struct read_range){ &piece->object, start, 0, 0 };
+        }
+        part->length = MAX(part->length, end - part->offset);
+        part->wanted_size += piece->length;
+    }
+}
+
+/* Read ahead for `n` pieces of one chunk, if they are as dense as specified. */
+static void add_chunk(struct ahead *ahead,
+                      const struct fetch_piece *pieces,
+                      size_t n,
+                      bool is_dense)
+{
+    struct read_range range = { &pieces->object, pieces->offset, pieces->length,
+                                0 };
+    uint64_t chunk = read_cache_chunk_size(range.object);
+    uint64_t size =
+        MIN(chunk, range.object->size - range.offset / chunk * chunk);
+    bool use_cache = false;
+
+    for (size_t i = 0; i < n; i++) {
+        use_cache = use_cache || pieces[i].use_cache;
+        range.wanted_size += pieces[i].length;
+    }
+    if (is_dense != (use_cache || range.wanted_size * DENSITY_MIN >= size)) {
+        return;
+    }
+    if (!is_dense || ahead->n_chunks++ >= AHEAD_CHUNKS_MAX ||
+        !read_cache_prefetch_chunk(
+            ahead->cache, &range,
+            2 * range.wanted_size < size ? READ_GUESS : ahead->need)) {
+        add_parts(ahead, pieces, n);
+    }
+}
+
+static void start_ahead(struct ahead *ahead,
+                        const struct fetch_piece *pieces,
+                        size_t n,
+                        bool is_dense)
+{
+    ahead->n_parts = 0;
+    for (size_t first = 0, end = 1; end <= n; end++) {
+        if (end == n || !is_same_chunk(&pieces[first], &pieces[end])) {
+            add_chunk(ahead, &pieces[first], end - first, is_dense);
+            first = end;
+        }
+    }
+    read_cache_prefetch_parts(ahead->cache, ahead->parts, ahead->n_parts,
+                              ahead->need);
+}
+
+/* Scattered pieces come first, because the first read needs all their batches.
+ */
 void fetch_ahead(struct read_cache *cache,
                  struct fetch_piece *pieces,
                  size_t n,
                  enum read_need need)
 {
-    unsigned n_chunks = 0;
-    size_t i = 0;
+    struct ahead ahead = { .cache = cache, .need = need };
 
-    SORT(pieces, n, by_place);
-    while (i < n && n_chunks < AHEAD_CHUNKS_MAX) {
-        const struct fetch_piece *first = &pieces[i];
-        uint64_t chunk = read_cache_chunk_size(&first->object);
-        uint64_t size =
-            MIN(chunk, first->object.size - first->offset / chunk * chunk);
-        bool use_cache = false;
-        uint64_t wanted = 0;
-
-        for (; i < n && is_same_chunk(first, &pieces[i]); i++) {
-            use_cache = use_cache || pieces[i].use_cache;
-            wanted += pieces[i].length;
-        }
-        if (use_cache || wanted * DENSITY_MIN >= size) {
-            read_cache_prefetch(cache, &first->object, first->offset,
-                                2 * wanted < size ? READ_GUESS : need);
-            n_chunks++;
-        }
+    ahead.parts = n > 0 ? malloc(n * sizeof *ahead.parts) : NULL;
+    if (ahead.parts != NULL) {
+        SORT(pieces, n, by_place);
+        start_ahead(&ahead, pieces, n, false);
+        start_ahead(&ahead, pieces, n, true);
+        free(ahead.parts);
     }
 }

@@ -33,10 +33,11 @@ MUST_CHECK int fetch_pieces(const struct fetch_env *env,
                             struct fetch_piece *pieces,
                             size_t n);
 
-/* Start loading the chunks that a sequential reader is going to need: those of
- * the pieces with `use_cache`, and those of which the pieces cover a large
- * part. Each piece must stay within one chunk, and needs no target. Reorders
- * the pieces. Chunks that are less than half covered are always guesses. */
+/* Start loading what a sequential reader is going to need. A whole chunk is
+ * loaded if it has a piece with `use_cache`, or if the pieces cover much of it.
+ * It is a guess if they cover less than half. The other pieces are loaded as
+ * parts. Each piece must stay within one chunk, and needs no target. Reorders
+ * the pieces. */
 void fetch_ahead(struct read_cache *cache,
                  struct fetch_piece *pieces,
                  size_t n,

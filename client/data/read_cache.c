@@ -9,6 +9,7 @@
 
 #include "common/clock.h"
 #include "common/hash_table.h"
+#include "common/object/small_read.h"
 #include "common/thread/lock_guard.h"
 
 #include "client/ledger/handover_marks.h"
@@ -38,6 +39,9 @@
 /* The most chunks of a degraded stripe that are loaded together. */
 #define GROUP_MAX 4u
 
+/* The most parts in a batch. That fills a few RPCs for each node. */
+#define BATCH_MAX 512u
+
 enum entry_state {
     ENTRY_QUEUED,  /* it waits for its reader, or an I/O thread */
     ENTRY_LOADING, /* a thread is reading it */
@@ -51,17 +55,28 @@ struct read_chunk {
     struct hash_link link;            /* not while FAILED */
     TAILQ_ENTRY(read_chunk) lru_link; /* not while FAILED */
     struct object_info object;
-    uint64_t index;        /* of the chunk in the object */
-    struct slices bytes;   /* once READY */
-    size_t size;           /* of the chunk */
+    uint64_t start;      /* in the object */
+    struct slices bytes; /* once READY */
+    size_t size;
+    size_t wanted_size;    /* that read-ahead expects to be read from it */
     size_t read_size;      /* of all reads from it */
+    struct batch *batch;   /* borrowed, while it is QUEUED; or NULL */
     int64_t kept_until_ms; /* while it is not used */
     enum read_need need;
     enum entry_state state;
+    bool is_part;
     bool is_used;     /* a reader has used it */
     unsigned n_small; /* small files read from it */
     unsigned pins;    /* readers and the queued job; prevent eviction */
     int rc;           /* FAILED: why */
+} CACHED;
+
+/* Small parts that are loaded together, by the job of the first one or by a
+ * reader of any. That thread frees the batch. */
+struct batch {
+    size_t n;
+    struct read_chunk *parts[BATCH_MAX]; /* pinned */
+    struct small_read reads[BATCH_MAX];
 } CACHED;
 
 /* A chunk from which small files have been read without caching it. */
@@ -83,7 +98,7 @@ struct read_cache {
     uint64_t last_touched;             /* hash of a chunk */
     TAILQ_HEAD(, read_chunk) lru;      /* owned, least recently used first */
     struct touched touched[N_TOUCHED]; /* by hash */
-    struct hash_table entries;         /* by object and index */
+    struct hash_table entries;         /* by object and chunk */
 } CACHED;
 
 int read_cache_new(struct objio *objio,
@@ -118,26 +133,47 @@ uint32_t read_cache_chunk_size(const struct object_info *object)
 
 /* ---------------------------------------------------------- list and table */
 
-static uint64_t hash_of(const struct object_id *id, uint64_t index)
+/* The whole chunk that has the byte at `offset`. */
+static struct read_range chunk_at(const struct object_info *object,
+                                  uint64_t offset)
 {
-    uint64_t h = (id->session * 31 + id->serial) * 131 + index;
+    uint64_t chunk = read_cache_chunk_size(object);
+    uint64_t start = offset - offset % chunk;
+    size_t size = MIN(chunk, object->size - start);
+
+    return (struct read_range){ object, start, size, size };
+}
+
+static uint64_t hash_of(const struct object_info *object, uint64_t offset)
+{
+    uint64_t h = (object->id.session * 31 + object->id.serial) * 131 +
+                 offset / read_cache_chunk_size(object);
 
     return (h * 0x9e3779b97f4a7c15u) >> 32;
 }
 
+/* An entry that has the whole range. A part comes before its chunk, because it
+ * stays until it is read. */
 static struct read_chunk *find(struct read_cache *cache,
-                               const struct object_id *id,
-                               uint64_t index)
+                               const struct object_info *object,
+                               uint64_t offset,
+                               size_t length)
 {
-    HASH_TABLE_FOR_EACH_MATCH (link, &cache->entries, hash_of(id, index)) {
+    struct read_chunk *found = NULL;
+
+    HASH_TABLE_FOR_EACH_MATCH (link, &cache->entries, hash_of(object, offset)) {
         struct read_chunk *entry = HASH_ENTRY(link, struct read_chunk, link);
 
-        if (entry->index == index &&
-            object_id_compare(&entry->object.id, id) == 0) {
-            return entry;
+        if (entry->start <= offset &&
+            offset + length <= entry->start + entry->size &&
+            object_id_compare(&entry->object.id, &object->id) == 0) {
+            if (entry->is_part) {
+                return entry;
+            }
+            found = entry;
         }
     }
-    return NULL;
+    return found;
 }
 
 /* Remove the entry from the cache without freeing it. */
@@ -176,6 +212,11 @@ void read_cache_free(struct read_cache *cache)
 
 /* ----------------------------------------------------------------- entries */
 
+static bool is_guess(enum read_need need)
+{
+    return need == READ_GUESS || need == READ_PASSING_GUESS;
+}
+
 /* Make room for `size` bytes. */
 static void evict(struct read_cache *cache, size_t size)
 {
@@ -196,28 +237,25 @@ static void evict(struct read_cache *cache, size_t size)
 
 /* A new entry in the cache. NULL when out of memory or credit. */
 static struct read_chunk *add(struct read_cache *cache,
-                              const struct object_info *object,
-                              uint64_t index,
+                              struct read_range range,
                               enum read_need need)
 {
-    bool is_guess = need == READ_GUESS;
-    size_t chunk = read_cache_chunk_size(object);
-    uint64_t left = object->size - index * chunk;
     struct read_chunk *entry =
-        !is_guess || cache->credit > 0 ? calloc(1, sizeof *entry) : NULL;
+        !is_guess(need) || cache->credit > 0 ? calloc(1, sizeof *entry) : NULL;
 
     if (entry == NULL) {
         return NULL;
     }
-    entry->size = left < chunk ? (size_t)left : chunk;
+    entry->size = range.length;
     evict(cache, entry->size);
     entry->cache = cache;
-    entry->object = *object;
-    entry->index = index;
+    entry->object = *range.object;
+    entry->start = range.offset;
+    entry->is_part = range.length < chunk_at(range.object, range.offset).length;
     entry->need = need;
-    cache->credit -= is_guess ? (int64_t)entry->size : 0;
+    cache->credit -= is_guess(need) ? (int64_t)entry->size : 0;
     hash_table_insert(&cache->entries, &entry->link,
-                      hash_of(&object->id, index));
+                      hash_of(range.object, range.offset));
     TAILQ_INSERT_TAIL(&cache->lru, entry, lru_link);
     cache->stats.used += entry->size;
     cache->ahead += entry->size;
@@ -225,11 +263,13 @@ static struct read_chunk *add(struct read_cache *cache,
 }
 
 /* Only eviction removes abandoned read-ahead, so passing chunks stay while
- * there may be much of that. */
+ * there may be much of that: more than one reader has ahead of it. */
 static bool has_passed(const struct read_chunk *entry)
 {
-    return entry->need == READ_PASSING && entry->read_size >= entry->size &&
-           entry->cache->ahead <= entry->cache->limit / 4;
+    return (entry->need == READ_PASSING || entry->need == READ_PASSING_GUESS ||
+            entry->is_part) &&
+           entry->wanted_size > 0 && entry->read_size >= entry->wanted_size &&
+           entry->cache->ahead <= entry->cache->limit / 8 * 3;
 }
 
 static void unpin(struct read_chunk *entry)
@@ -254,17 +294,20 @@ static size_t extend_group(struct read_cache *cache,
     const struct object_info *object = &first->object;
     uint64_t chunk = read_cache_chunk_size(object);
     uint64_t stripe = (uint64_t)object->k * object_unit(object);
-    uint64_t end = MIN(roundup(first->index * chunk + 1, stripe), object->size);
+    uint64_t end = MIN(roundup(first->start + 1, stripe), object->size);
     size_t n = 1;
 
-    if (stripe <= chunk || !objio_is_degraded(cache->objio, object)) {
+    if (first->is_part || stripe <= chunk ||
+        !objio_is_degraded(cache->objio, object)) {
         return 1;
     }
-    while (n < GROUP_MAX && (first->index + n) * chunk < end) {
-        struct read_chunk *next = find(cache, &object->id, first->index + n);
+    while (n < GROUP_MAX && first->start + n * chunk < end) {
+        struct read_range range = chunk_at(object, first->start + n * chunk);
+        struct read_chunk *next =
+            find(cache, object, range.offset, range.length);
 
         if (next == NULL && cache->ahead < cache->limit / 2) {
-            next = add(cache, object, first->index + n, first->need);
+            next = add(cache, range, first->need);
         }
         if (next == NULL || next->state != ENTRY_QUEUED) {
             break;
@@ -282,7 +325,7 @@ static int read_group(struct objio *objio, struct read_chunk **group, size_t n)
     struct read_chunk *first = group[0];
     size_t chunk = read_cache_chunk_size(&first->object);
     struct slices all = { .n_iov = 0 };
-    int rc = objio_read_slices(objio, &first->object, first->index * chunk,
+    int rc = objio_read_slices(objio, &first->object, first->start,
                                (n - 1) * chunk + group[n - 1]->size,
                                n > 1 ? &all : &first->bytes);
 
@@ -299,8 +342,17 @@ static int read_group(struct objio *objio, struct read_chunk **group, size_t n)
     return rc;
 }
 
-/* Read the pinned and queued entry. The lock is dropped meanwhile. */
-static void load(struct read_cache *cache, struct read_chunk *entry)
+static void end_loading(struct read_chunk *entry, int rc)
+{
+    assert(entry->state == ENTRY_LOADING);
+    entry->rc = rc;
+    entry->state = rc == 0 ? ENTRY_READY : ENTRY_FAILED;
+    if (rc != 0) {
+        unlink_entry(entry->cache, entry);
+    }
+}
+
+static void load_group(struct read_cache *cache, struct read_chunk *entry)
 {
     bool is_full = entry->size == read_cache_chunk_size(&entry->object);
     struct read_chunk *group[GROUP_MAX] = { entry };
@@ -315,14 +367,49 @@ static void load(struct read_cache *cache, struct read_chunk *entry)
     io_window_end(cache->window, &sample, rc == 0 && is_full, clock_mono_ns());
     (void)pthread_mutex_lock(&cache->lock);
     for (size_t i = 0; i < n; i++) {
-        group[i]->rc = rc;
-        group[i]->state = rc == 0 ? ENTRY_READY : ENTRY_FAILED;
-        if (rc != 0) {
-            unlink_entry(cache, group[i]);
-        }
+        end_loading(group[i], rc);
         if (i > 0) {
             unpin(group[i]);
         }
+    }
+}
+
+static void load_batch(struct read_cache *cache, struct batch *batch)
+{
+    struct io_sample sample;
+    size_t n = 0;
+
+    for (size_t i = 0; i < batch->n; i++) {
+        assert(batch->parts[i]->state == ENTRY_QUEUED);
+        batch->parts[i]->state = ENTRY_LOADING;
+        batch->parts[i]->batch = NULL;
+    }
+    (void)pthread_mutex_unlock(&cache->lock);
+    for (; n < batch->n; n++) {
+        batch->reads[n].target =
+            slices_init(&batch->parts[n]->bytes, batch->reads[n].length);
+        if (batch->reads[n].target == NULL) {
+            break;
+        }
+    }
+    sample = io_window_begin(cache->window, clock_mono_ns());
+    small_read_all(cache->objio, batch->reads, n);
+    io_window_end(cache->window, &sample, false, clock_mono_ns());
+    (void)pthread_mutex_lock(&cache->lock);
+    for (size_t i = 0; i < batch->n; i++) {
+        end_loading(batch->parts[i], batch->reads[i].is_done ? 0 : -EIO);
+        unpin(batch->parts[i]);
+    }
+    free(batch);
+}
+
+/* Read the pinned and queued entry. The lock is dropped meanwhile. */
+static void load(struct read_cache *cache, struct read_chunk *entry)
+{
+    if (entry->batch != NULL) {
+        load_batch(cache, entry->batch);
+    } else {
+        load_group(cache, entry);
     }
     (void)pthread_cond_broadcast(&cache->done);
 }
@@ -360,15 +447,19 @@ static bool touch(struct read_cache *cache,
     return false;
 }
 
-bool read_cache_has(struct read_cache *cache,
-                    const struct object_info *object,
-                    uint64_t offset)
+enum read_presence read_cache_find(struct read_cache *cache,
+                                   const struct object_info *object,
+                                   uint64_t offset,
+                                   size_t length)
 {
-    uint64_t index = offset / read_cache_chunk_size(object);
     LOCK_GUARD(&cache->lock);
-    const struct read_chunk *entry = find(cache, &object->id, index);
+    const struct read_chunk *entry = find(cache, object, offset, length);
 
-    return entry != NULL && (entry->state != ENTRY_QUEUED || entry->pins > 0);
+    if (entry == NULL) {
+        return READ_ABSENT;
+    }
+    return entry->state == ENTRY_QUEUED && entry->pins == 0 ? READ_ADMITTED
+                                                            : READ_PRESENT;
 }
 
 bool read_cache_admit(struct read_cache *cache,
@@ -385,16 +476,15 @@ bool read_cache_admit(struct read_cache *cache,
 
     assert(offset % chunk + length <= chunk);
     (void)pthread_mutex_lock(&cache->lock);
-    entry = find(cache, &object->id, index);
+    entry = find(cache, object, offset, length);
     is_scan = is_small && entry != NULL && ++entry->n_small == NEIGHBOURS_AHEAD;
     if (entry == NULL &&
-        (is_small ? touch(cache, hash_of(&object->id, index), offset, length)
+        (is_small ? touch(cache, hash_of(object, offset), offset, length)
                   : hint == READ_SEQUENTIAL)) {
-        entry = add(cache, object, index, READ_GUESS);
+        entry = add(cache, chunk_at(object, offset), READ_GUESS);
     }
-    earn(cache, entry != NULL && entry->need == READ_GUESS
-                    ? HIT_GAIN * length
-                    : length / MISS_PART);
+    earn(cache, entry != NULL && is_guess(entry->need) ? HIT_GAIN * length
+                                                       : length / MISS_PART);
     (void)pthread_mutex_unlock(&cache->lock);
     if (is_scan && (index + 1) * chunk < object->size) {
         read_cache_prefetch(cache, object, (index + 1) * chunk, READ_GUESS);
@@ -420,13 +510,12 @@ int read_cache_pin(struct read_cache *cache,
                    size_t length,
                    struct read_chunk **ret_chunk)
 {
-    uint64_t chunk = read_cache_chunk_size(object);
-    uint64_t index = offset / chunk;
     int rc;
     LOCK_GUARD(&cache->lock);
-    struct read_chunk *entry = find(cache, &object->id, index);
+    struct read_chunk *entry = find(cache, object, offset, length);
 
-    entry = entry != NULL ? entry : add(cache, object, index, READ_WANTED);
+    entry = entry != NULL ? entry
+                          : add(cache, chunk_at(object, offset), READ_WANTED);
     if (entry == NULL) {
         return -ENOMEM;
     }
@@ -450,7 +539,7 @@ int read_cache_pin(struct read_cache *cache,
     }
     rc = entry->rc;
     if (rc == 0) {
-        assert(offset - index * chunk + length <= entry->size);
+        assert(offset - entry->start + length <= entry->size);
         cache->stats.bytes += length;
         *ret_chunk = entry;
         entry->read_size += length;
@@ -473,6 +562,11 @@ const struct slices *read_cache_bytes(const struct read_chunk *chunk)
     return &chunk->bytes;
 }
 
+uint64_t read_cache_start(const struct read_chunk *chunk)
+{
+    return chunk->start;
+}
+
 enum read_need read_cache_stream_need(const struct read_cache *cache,
                                       uint64_t size)
 {
@@ -486,27 +580,98 @@ uint64_t read_cache_ahead_max(struct read_cache *cache)
     return MIN(n_chunks * READ_CHUNK_MAX, cache->limit / 4);
 }
 
+/* Note that the range will be read. Returns its entry, or NULL if the limits
+ * allow none. A new entry is pinned, and the caller must have it loaded. */
+static struct read_chunk *expect(struct read_cache *cache,
+                                 struct read_range range,
+                                 enum read_need need,
+                                 bool *ret_is_new)
+{
+    struct read_chunk *entry =
+        find(cache, range.object, range.offset, range.length);
+
+    *ret_is_new = false;
+    if (entry == NULL && cache->ahead < cache->limit / 2 &&
+        (entry = add(cache, range, need)) != NULL) {
+        entry->pins++;
+        entry->kept_until_ms = clock_mono_ms() + AHEAD_KEPT_MS;
+        entry->job.run = run_ahead;
+        *ret_is_new = true;
+    }
+    if (entry != NULL) {
+        entry->wanted_size += range.wanted_size;
+    }
+    return entry;
+}
+
+bool read_cache_prefetch_chunk(struct read_cache *cache,
+                               const struct read_range *range,
+                               enum read_need need)
+{
+    struct read_range chunk = chunk_at(range->object, range->offset);
+    struct read_chunk *entry;
+    bool is_new;
+
+    chunk.wanted_size = range->wanted_size;
+    LOCK_GUARD(&cache->lock);
+    entry = expect(cache, chunk, need, &is_new);
+    if (is_new) {
+        io_window_submit(cache->window, &entry->job);
+    }
+    return entry != NULL;
+}
+
 void read_cache_prefetch(struct read_cache *cache,
                          const struct object_info *object,
                          uint64_t offset,
                          enum read_need need)
 {
-    uint64_t index = offset / read_cache_chunk_size(object);
-    struct read_chunk *entry = NULL;
+    const struct read_range chunk = chunk_at(object, offset);
+
+    (void)read_cache_prefetch_chunk(cache, &chunk, need);
+}
+
+/* Pass a new entry and its pin to `*batch`, or to a new batch if that is NULL
+ * or full. Returns false if the entry must be loaded alone. No batch starts
+ * while the lock is held. */
+static bool join_batch(struct read_chunk *entry, struct batch **batch)
+{
+    const struct small_read read = { .object = &entry->object,
+                                     .offset = entry->start,
+                                     .length = entry->size };
+
+    if (!entry->is_part || !small_read_suits(entry->cache->objio, &read)) {
+        return false;
+    }
+    if (*batch == NULL || (*batch)->n == BATCH_MAX) {
+        *batch = calloc(1, sizeof **batch);
+        if (*batch == NULL) {
+            return false;
+        }
+        entry->pins++;
+        io_window_submit(entry->cache->window, &entry->job);
+    }
+    entry->batch = *batch;
+    (*batch)->reads[(*batch)->n] = read;
+    (*batch)->parts[(*batch)->n++] = entry;
+    return true;
+}
+
+void read_cache_prefetch_parts(struct read_cache *cache,
+                               const struct read_range *ranges,
+                               size_t n,
+                               enum read_need need)
+{
+    struct batch *batch = NULL;
 
     LOCK_GUARD(&cache->lock);
-    struct read_chunk *found = find(cache, &object->id, index);
+    for (size_t i = 0; i < n; i++) {
+        bool is_new;
+        struct read_chunk *entry = expect(cache, ranges[i], need, &is_new);
 
-    if (found == NULL && cache->ahead < cache->limit / 2) {
-        entry = add(cache, object, index, need);
-    } else if (found != NULL && found->need == READ_PASSING) {
-        found->need = READ_WANTED; /* it may have a second reader */
-    }
-    if (entry != NULL) {
-        entry->pins++;
-        entry->kept_until_ms = clock_mono_ms() + AHEAD_KEPT_MS;
-        entry->job.run = run_ahead;
-        io_window_submit(cache->window, &entry->job);
+        if (is_new && !join_batch(entry, &batch)) {
+            io_window_submit(cache->window, &entry->job);
+        }
     }
 }
 

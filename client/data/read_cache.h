@@ -11,7 +11,11 @@
  *
  * A file that is larger than the cache would evict its own chunks before they
  * are read again. They are therefore *passing*: freed as soon as they have been
- * read, so that the next ones use memory which the processor has cached. */
+ * read, so that the next ones use memory which the processor has cached.
+ *
+ * Where random writes have scattered a file, read-ahead loads only the *parts*
+ * of chunks that it needs. A part is an entry like a chunk, and always passes.
+ * Small parts are loaded in batches, which share their RPCs. */
 #pragma once
 
 #include <stdbool.h>
@@ -43,10 +47,17 @@ void read_cache_free(struct read_cache *cache);
 /* Bytes in a chunk of the object. */
 uint32_t read_cache_chunk_size(const struct object_info *object);
 
-/* Whether the chunk at `offset` is cached or being loaded. */
-bool read_cache_has(struct read_cache *cache,
-                    const struct object_info *object,
-                    uint64_t offset);
+enum read_presence {
+    READ_ABSENT,
+    READ_ADMITTED, /* the first reader will load it */
+    READ_PRESENT,  /* cached, being loaded, or queued for that */
+};
+
+/* The state of a range within one chunk. */
+enum read_presence read_cache_find(struct read_cache *cache,
+                                   const struct object_info *object,
+                                   uint64_t offset,
+                                   size_t length);
 
 /* What a read suggests about the rest of its chunk. */
 enum read_hint {
@@ -64,8 +75,8 @@ bool read_cache_admit(struct read_cache *cache,
                       size_t length,
                       enum read_hint hint);
 
-/* Pin the chunk that has all `length` bytes at `offset`. The chunk is read
- * unless it is cached. Errors: those of objio_read() */
+/* Pin the chunk or part that has all `length` bytes at `offset`. The chunk is
+ * read if neither is cached. Errors: those of objio_read() */
 MUST_CHECK int read_cache_pin(struct read_cache *cache,
                               const struct object_info *object,
                               uint64_t offset,
@@ -73,8 +84,10 @@ MUST_CHECK int read_cache_pin(struct read_cache *cache,
                               struct read_chunk **ret_chunk);
 void read_cache_unpin(struct read_chunk *chunk);
 
-/* The bytes of the whole chunk, valid while it is pinned. */
+/* The bytes of the whole chunk or part, valid while it is pinned; the offset of
+ * the first one in the object. */
 const struct slices *read_cache_bytes(const struct read_chunk *chunk);
+uint64_t read_cache_start(const struct read_chunk *chunk);
 
 /* How many bytes one sequential reader should read ahead at most. */
 uint64_t read_cache_ahead_max(struct read_cache *cache);
@@ -84,6 +97,7 @@ enum read_need {
     READ_GUESS,
     READ_WANTED,
     READ_PASSING,
+    READ_PASSING_GUESS,
 };
 
 /* The need of a sequential reader of a file of `size` bytes. */
@@ -96,6 +110,26 @@ void read_cache_prefetch(struct read_cache *cache,
                          const struct object_info *object,
                          uint64_t offset,
                          enum read_need need);
+
+/* A range within one chunk, of which a reader is going to read some bytes. */
+struct read_range {
+    const struct object_info *object; /* borrowed */
+    uint64_t offset;
+    size_t length;
+    size_t wanted_size;
+};
+
+/* read_cache_prefetch() for the chunk of the range. It passes once the wanted
+ * bytes have been read. Returns whether the cache has the chunk or loads it. */
+bool read_cache_prefetch_chunk(struct read_cache *cache,
+                               const struct read_range *range,
+                               enum read_need need);
+
+/* Start reading exactly these ranges as parts, within the same limits. */
+void read_cache_prefetch_parts(struct read_cache *cache,
+                               const struct read_range *ranges,
+                               size_t n,
+                               enum read_need need);
 
 struct read_cache_stats {
     uint64_t used;   /* bytes of chunks in the cache */

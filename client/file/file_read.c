@@ -11,13 +11,13 @@
 #include "client/file/file_view.h"
 
 /* A shorter run of an object does not load its chunk even in a sequential read,
- * because most of the chunk might be wasted. It is read from a chunk that
- * read-ahead has loaded for many such runs (fetch_ahead()), or from which other
+ * because most of the chunk might be wasted. It is read from what
+ * read-ahead has loaded (fetch_ahead()), or from a chunk from which other
  * small files are read (read_cache_admit()). */
 #define RUN_MIN ((size_t)64 << 10)
 
-/* A shorter piece is cheaper to copy than to add to a view. */
-#define VIEWED_MIN ((size_t)16 << 10)
+/* A piece of up to this size is cheaper to copy than to add to a view. */
+#define COPIED_MAX ((size_t)8 << 10)
 
 /* Data may be moved to another object repeatedly while it is being read. */
 #define ATTEMPTS_MAX 8u
@@ -188,9 +188,11 @@ static bool collect_ahead_locked(struct read *read)
     readahead_record(&view->readahead, read->offset, read->length,
                      read_cache_ahead_max(view->store->cache), &read->advice);
     read->need =
-        read->advice.is_guess
-            ? READ_GUESS
-            : read_cache_stream_need(view->store->cache, file_view_size(view));
+        read_cache_stream_need(view->store->cache, file_view_size(view));
+    if (read->advice.is_guess) {
+        read->need =
+            read->need == READ_PASSING ? READ_PASSING_GUESS : READ_GUESS;
+    }
     start = read->advice.ahead_from;
     end = MIN(read->advice.ahead_to, file_view_size(view));
     while (rc == 0 && start < end) {
@@ -338,32 +340,59 @@ void read_view_close(struct read_view *view)
     view->n_iov = view->length = view->n_chunks = 0;
 }
 
-/* Add the piece to the view if the cache has its chunk or is loading it. */
-static bool add_to_view(struct read *read, struct fetch_piece *piece)
+/* The target may need an entry before the slices, and one after them. */
+static bool can_lend(const struct read_view *view,
+                     const struct read_chunk *chunk,
+                     size_t length)
+{
+    return view != NULL && length > COPIED_MAX &&
+           view->n_chunks < READ_VIEW_CHUNKS_MAX &&
+           view->n_iov + read_cache_bytes(chunk)->n_iov + 2 <=
+               READ_VIEW_IOV_MAX;
+}
+
+/* Pass the pin to the view. Consecutive pieces of a chunk need only one. */
+static void keep_pinned(struct read_view *view, struct read_chunk *chunk)
+{
+    if (view->n_chunks > 0 && view->chunks[view->n_chunks - 1] == chunk) {
+        read_cache_unpin(chunk);
+    } else {
+        view->chunks[view->n_chunks++] = chunk;
+    }
+}
+
+/* Add the piece to the view or copy it, if the cache has it or is loading it.
+ */
+static bool take_cached(struct read *read, struct fetch_piece *piece)
 {
     struct read_cache *cache = read->view->store->cache;
-    struct read_chunk *chunk;
+    enum read_presence presence =
+        piece->use_cache ? read_cache_find(cache, &piece->object, piece->offset,
+                                           piece->length)
+                         : READ_ABSENT;
     struct read_view *view = read->result;
+    struct read_chunk *chunk;
+    size_t skip;
 
-    /* The target may need an entry before the slices, and one after them. */
-    if (view == NULL || view->n_chunks == READ_VIEW_CHUNKS_MAX ||
-        view->n_iov + BLOCK_SLICES_MAX + 2 > READ_VIEW_IOV_MAX ||
-        !piece->use_cache || piece->length < VIEWED_MIN ||
-        !read_cache_has(cache, &piece->object, piece->offset)) {
-        return false;
-    }
-    if (read_cache_pin(cache, &piece->object, piece->offset, piece->length,
+    /* An entry that has failed or passed is not loaded a second time. */
+    piece->use_cache = presence == READ_ADMITTED;
+    if (presence != READ_PRESENT ||
+        read_cache_pin(cache, &piece->object, piece->offset, piece->length,
                        &chunk) != 0) {
-        piece->use_cache = false; /* do not wait for the chunk a second time */
         return false;
     }
-    extend_view(read, (size_t)(piece->target - read->target));
-    view->n_iov +=
-        slices_select(read_cache_bytes(chunk),
-                      piece->offset % read_cache_chunk_size(&piece->object),
-                      piece->length, &view->iov[view->n_iov]);
-    view->length += piece->length;
-    view->chunks[view->n_chunks++] = chunk;
+    skip = piece->offset - read_cache_start(chunk);
+    if (can_lend(view, chunk, piece->length)) {
+        extend_view(read, (size_t)(piece->target - read->target));
+        view->n_iov += slices_select(read_cache_bytes(chunk), skip,
+                                     piece->length, &view->iov[view->n_iov]);
+        view->length += piece->length;
+        keep_pinned(view, chunk);
+    } else {
+        slices_copy(read_cache_bytes(chunk), skip, piece->length,
+                    piece->target);
+        read_cache_unpin(chunk);
+    }
     return true;
 }
 
@@ -376,7 +405,7 @@ static int fetch(struct read *read)
     fetch_ahead(store->cache, read->ahead, read->n_ahead, read->need);
     read->n_ahead = 0;
     for (size_t i = 0; i < read->n_pieces; i++) {
-        if (!add_to_view(read, &read->pieces[i])) {
+        if (!take_cached(read, &read->pieces[i])) {
             read->pieces[n_left++] = read->pieces[i];
         }
     }

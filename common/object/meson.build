@@ -18,6 +18,7 @@ common_sources += files(
   'policy.c',
   'recent_syncs.c',
   'restore_stream.c',
+  'small_read.c',
   'stripe.c',
   'stripe_read.c',
   'write_quorum.c',

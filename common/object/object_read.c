@@ -1,11 +1,11 @@
 #include <assert.h>
 #include <errno.h>
 #include <stddef.h>
-#include <string.h>
 
 #include "common/clock.h"
 #include "common/memory/slices.h"
 #include "common/object/compressed_read.h"
+#include "common/object/small_read.h"
 #include "common/object/stripe_read.h"
 
 /* Limits on the transfers that one call has in flight. */
@@ -160,76 +160,6 @@ static struct placement *next_placement(struct objio *objio,
     return newest;
 }
 
-/* Describe the get for a range of the object. Returns false unless the range is
- * small and within one block. `*ret_skip` is its offset in what the get
- * returns. */
-static bool plan_small_get(const struct object_info *object,
-                           uint64_t offset,
-                           size_t length,
-                           struct block_op *op,
-                           uint32_t *ret_skip)
-{
-    uint32_t capacity = object->k * object_unit(object);
-    uint32_t stripe = (uint32_t)(offset / capacity);
-    uint32_t start = (uint32_t)(offset % capacity);
-    uint32_t block_size = stripe_block_size(
-        stripe_length(object->size, object->k, object_unit(object), stripe),
-        object->k);
-    struct block_range wanted = { start % block_size, (uint32_t)length };
-    struct block_range range;
-
-    if (length > block_size - wanted.start) {
-        return false;
-    }
-    range = block_range_widen(wanted, block_size);
-    op->key = (struct block_key){ object->id, stripe, start / block_size };
-    op->offset = range.start;
-    op->length = range.length;
-    *ret_skip = wanted.start - range.start;
-    return range.length <= BLOCK_MORE_LENGTH_MAX;
-}
-
-/* Set the op's node to the assigned one. Returns whether that is up. */
-static bool find_assigned_node(struct objio *objio, struct block_op *op)
-{
-    struct block_io *io = objio->config.io;
-    struct placement *placement = objio_take_place(objio).placement;
-    bool is_assigned = op->key.index < placement_width(placement);
-
-    if (is_assigned) {
-        op->node = placement_nodes(placement, &op->key.object)[op->key.index];
-    }
-    placement_unref(placement);
-    return is_assigned && io->is_up(io, op->node);
-}
-
-/* Try a small read once on its assigned node, in an RPC that other threads may
- * share. Returns false unless it has succeeded by `deadline_ms`: everything
- * that can go wrong is left to the ordinary read. */
-static bool try_merged(struct objio *objio,
-                       const struct object_info *object,
-                       uint64_t offset,
-                       size_t length,
-                       uint8_t *target,
-                       int64_t deadline_ms)
-{
-    uint8_t data[BLOCK_MORE_LENGTH_MAX];
-    struct block_op op = { .type = BLOCK_GET,
-                           .target = data,
-                           .deadline_ms = deadline_ms };
-    uint32_t skip;
-
-    if (!plan_small_get(object, offset, length, &op, &skip) ||
-        !find_assigned_node(objio, &op) ||
-        get_merger_run(objio->merger, &op) != 0 ||
-        op.result_length != op.length) {
-        return false;
-    }
-    memcpy(target, data + skip, length);
-    OBJIO_COUNT(objio, blocks_got);
-    return true;
-}
-
 static bool should_merge(const struct objio_config *config, size_t length)
 {
     return length > 0 && length <= BLOCK_MORE_LENGTH_MAX &&
@@ -248,15 +178,17 @@ static int read_stored(struct objio *objio,
     const struct objio_config *config = &objio->config;
     struct placement *placement;
     struct placement *tried = NULL;
+    const struct small_read small = { object, offset, length, target.data,
+                                      false };
     struct object_read read; /* big: only what is used is set */
     int64_t begin_ms = clock_mono_ms();
     int rc;
 
     read.context.deadline_ms = begin_ms + config->timeout_ms;
     if (ret_block_size == NULL && should_merge(config, length) &&
-        try_merged(objio, object, offset, length, target.data,
-                   earlier(stripe_read_slow_ms(objio, length, begin_ms),
-                           read.context.deadline_ms))) {
+        small_read_merged(objio, &small,
+                          earlier(stripe_read_slow_ms(objio, length, begin_ms),
+                                  read.context.deadline_ms))) {
         stripe_read_learn(objio, length, clock_mono_ms() - begin_ms);
         return 0;
     }
@@ -376,7 +308,7 @@ bool objio_is_degraded(struct objio *objio, const struct object_info *object)
 {
     struct block_op op = { .key.object = object->id };
 
-    while (op.key.index < object->k && find_assigned_node(objio, &op)) {
+    while (op.key.index < object->k && objio_assign_node(objio, &op)) {
         op.key.index++;
     }
     return op.key.index < object->k ||

@@ -172,3 +172,16 @@ void objio_get_stats(struct objio *objio, struct objio_stats *ret_stats)
     ret_stats->writes_degraded =
         __atomic_load_n(&stats->writes_degraded, __ATOMIC_RELAXED);
 }
+
+bool objio_assign_node(struct objio *objio, struct block_op *op)
+{
+    struct block_io *io = objio->config.io;
+    struct placement *placement = objio_take_place(objio).placement;
+    bool is_assigned = op->key.index < placement_width(placement);
+
+    if (is_assigned) {
+        op->node = placement_nodes(placement, &op->key.object)[op->key.index];
+    }
+    placement_unref(placement);
+    return is_assigned && io->is_up(io, op->node);
+}

@@ -51,6 +51,9 @@ MUST_CHECK int objio_codec(struct objio *objio,
 /* Return the current placement with a reference, which the caller releases. */
 struct objio_place objio_take_place(struct objio *objio);
 
+/* Set the op's node to the assigned one. Returns whether that is up. */
+bool objio_assign_node(struct objio *objio, struct block_op *op);
+
 /* As objio_read(), for a valid range of a valid, uncompressed object. Unless
  * `ret_block_size` is NULL, it receives the real size of a block that was
  * read. */

@@ -1,7 +1,7 @@
 /* Read-ahead for repair, by place instead of by object. Repair proceeds in
  * about the order in which objects were written, so it soon needs a block's
  * neighbours: further stripes, small objects, or objects that an earlier
- * release has interleaved. */
+ * release has interleaved. The scan of a scattered file needs them too. */
 #pragma once
 
 #include <stdbool.h>

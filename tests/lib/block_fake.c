@@ -205,6 +205,9 @@ static int act(struct fake_node *node, struct block_op *op)
     case BLOCK_PUT:
         return do_put(node, op);
     case BLOCK_GET:
+        for (size_t i = 0; i < op->n_more; i++) {
+            op->more[i]->rc = do_get(node, op->more[i]);
+        }
         return do_get(node, op);
     default:
         return do_sync(node);

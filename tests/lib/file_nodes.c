@@ -108,7 +108,6 @@ static int get_block(struct file_nodes *nodes, struct block_op *op)
 {
     struct block *block = *find_block(nodes, &op->key, op->node);
 
-    nodes->n_gets++;
     nodes->got_size += op->length;
     if (nodes->discard) {
         op->result_length = op->length;
@@ -189,7 +188,11 @@ static void start(struct block_io *io,
     } else if (op->type == BLOCK_PUT) {
         op->rc = put_block(nodes, op);
     } else if (op->type == BLOCK_GET) {
+        nodes->n_gets++;
         op->rc = get_block(nodes, op);
+        for (size_t i = 0; i < op->n_more; i++) {
+            op->more[i]->rc = get_block(nodes, op->more[i]);
+        }
     } else {
         nodes->n_block_syncs++;
         sync_node(nodes, op->node);

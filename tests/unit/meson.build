@@ -80,6 +80,7 @@ unit_tests = {
   'common/object/test_compressed.c': ['lib/block_fake.c', 'lib/objio_world.c'],
   'common/object/test_ec.c': [],
   'common/object/test_get_merger.c': ['lib/block_fake.c', 'lib/objio_world.c'],
+  'common/object/test_small_read.c': ['lib/block_fake.c', 'lib/objio_world.c'],
   'common/object/test_objio.c': ['lib/block_fake.c', 'lib/objio_world.c'],
   'common/object/test_objio_write.c': ['lib/block_fake.c', 'lib/objio_world.c'],
   'common/object/test_placement.c': [],

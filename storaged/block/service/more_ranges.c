@@ -3,6 +3,11 @@
 #include <errno.h>
 
 #include "cluster/validate/validate.h"
+#include "storaged/block/block_prefetch.h"
+
+/* So many consecutive ranges of one block indicate a scan of a file that was
+ * written at random, which is going to need the rest of the block too. */
+#define SCAN_RANGES 3u
 
 int more_ranges_check(const Gabion__GetBlockRequest *request,
                       struct errmsg *msg)
@@ -55,6 +60,26 @@ static void read_range(struct block_store *store,
     }
 }
 
+static void prefetch_scanned(struct block_store *store,
+                             const Gabion__GetBlockRequest *request)
+{
+    struct block_key previous = { .stripe = 0 };
+    struct block_key key;
+    struct errmsg unused;
+    unsigned n_same = 0;
+
+    for (size_t i = 0;
+         i < request->n_more &&
+         validate_block_key(request->more[i]->key, &key, &unused) == 0;
+         i++) {
+        n_same = block_key_compare(&key, &previous) == 0 ? n_same + 1 : 1;
+        previous = key;
+        if (n_same == SCAN_RANGES) {
+            block_prefetch(store, &key, UINT32_MAX, true);
+        }
+    }
+}
+
 bool more_ranges_read(struct more_ranges *more,
                       struct block_store *store,
                       const Gabion__GetBlockRequest *request,
@@ -62,6 +87,9 @@ bool more_ranges_read(struct more_ranges *more,
 {
     bool would_block = false;
 
+    if (!cached) {
+        prefetch_scanned(store, request);
+    }
     more->n = request->n_more;
     for (size_t i = 0; i < more->n; i++) {
         read_range(store, request->more[i], cached, &more->pieces[i],

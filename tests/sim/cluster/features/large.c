@@ -112,6 +112,23 @@ static void write_stream(struct episode *episode, unsigned user, void *context)
     MUST(episode, sys_close(program, fd));
 }
 
+/* Random writes leave extents that read-ahead fetches in batches. */
+static void scatter_stream(struct episode *episode, struct stream *stream)
+{
+    struct program *program = episode_writer(episode, 0);
+    int fd = MUST(episode, sys_open(program, stream->path, O_WRONLY, 0));
+    size_t size = (size_t)rng_scale(&episode->rng, 1000, 20000);
+
+    for (int64_t n = rng_scale(&episode->rng, 30, 200); n > 0; n--) {
+        size_t at = rng_below(&episode->rng, stream->size - size);
+
+        (void)memfrob(stream->bytes + at, size);
+        MUST(episode, write_whole(program, fd, stream->bytes + at, size, at));
+    }
+    MUST(episode, sys_fsync(program, fd));
+    MUST(episode, sys_close(program, fd));
+}
+
 static void read_stream(struct episode *episode, unsigned user, void *context)
 {
     const struct stream *stream = context;
@@ -170,6 +187,9 @@ static void run_stream(struct episode *episode)
     } else {
         stream.n_writers = EPISODE_USERS;
         episode_share(episode, write_stream, &stream);
+    }
+    if (rng_one_in(&episode->rng, 2)) {
+        scatter_stream(episode, &stream);
     }
     if (rng_one_in(&episode->rng, 2)) {
         replace_by_copy(episode, &stream);

@@ -101,10 +101,10 @@ START_TEST(other_readers_evict_only_abandoned_read_ahead)
     read_cache_prefetch(cache, &object, 0, READ_WANTED);
     submitted->run(submitted);
     fill_cache();
-    ck_assert(read_cache_has(cache, &object, 0));
+    ck_assert(read_cache_find(cache, &object, 0, 1) == READ_PRESENT);
     now_ms += 60000;
     fill_cache();
-    ck_assert(!read_cache_has(cache, &object, 0));
+    ck_assert(read_cache_find(cache, &object, 0, 1) == READ_ABSENT);
 }
 END_TEST
 

@@ -16,6 +16,9 @@
 #define STRIDE ((size_t)64 * KIB)
 #define BLOCK  ((size_t)256 * KIB)
 
+/* Six times the read cache. */
+#define SET_SIZE ((size_t)3 * (size_t)CACHE)
+
 static struct file *make_sparse(void)
 {
     struct file *file = create_file(INO);
@@ -38,7 +41,7 @@ static void expect_range(struct file *file, size_t offset, size_t length)
 
     ck_assert_int_eq(file_read(file, offset, length, buffer, &got), 0);
     ck_assert_uint_eq(got, length);
-    ck_assert(memcmp(buffer, bytes + offset, length) == 0);
+    ck_assert(memcmp(buffer, bytes + offset % SIZE, length) == 0);
 }
 
 START_TEST(extents_that_are_adjacent_in_their_object_take_one_get)
@@ -109,7 +112,58 @@ START_TEST(scattered_pages_do_not_read_their_chunks_ahead)
     file = open_in(file_fake_second_store(fake), INO);
     expect_range(file, 0, READ);
     file_store_get_stats(file_fake_second_store(fake), &stats);
-    ck_assert_uint_eq(stats.read_bytes, 0);
+    ck_assert_uint_eq(stats.read_bytes, MIB);
+    file_put(file);
+}
+END_TEST
+
+#define N_SCATTERED 1500u
+
+/* A file of SET_SIZE that repeats `bytes`, after random writes of `length`. */
+static struct file *make_scattered(size_t length)
+{
+    struct file *file = create_file(INO);
+    unsigned seed = 1;
+
+    for (size_t offset = 0; offset < SET_SIZE; offset += SIZE) {
+        ck_assert_int_eq(file_write(file, offset, SIZE, bytes, false), 0);
+    }
+    ck_assert_int_eq(file_fsync(file), 0);
+    for (unsigned i = 0; i < N_SCATTERED; i++) {
+        size_t start = (size_t)rand_r(&seed) % (SET_SIZE / SIZE) * SIZE;
+        size_t at = (size_t)rand_r(&seed) % (SIZE / length) * length;
+
+        ck_assert_int_eq(
+            file_write(file, start + at, length, bytes + at, false), 0);
+    }
+    ck_assert_int_eq(file_fsync(file), 0);
+    file_put(file);
+    return open_in(file_fake_second_store(fake), INO);
+}
+
+START_TEST(a_scan_after_random_writes_gets_many_extents_at_a_time)
+{
+    size_t length = _i == 0 ? PAGE / 2 : 5000;
+    struct file *file = make_scattered(length);
+
+    for (size_t offset = 0; offset < SET_SIZE; offset += MIB) {
+        expect_range(file, offset, MIB);
+    }
+    ck_assert_uint_le(counts_now().n_gets, SET_SIZE / BLOCK + N_SCATTERED / 4);
+    ck_assert_uint_le(counts_now().got_size,
+                      SET_SIZE + 3 * length * N_SCATTERED);
+    file_put(file);
+}
+END_TEST
+
+START_TEST(a_scan_after_random_writes_survives_the_loss_of_a_node)
+{
+    struct file *file = make_scattered(PAGE);
+
+    for (size_t offset = 0; offset < 2 * SIZE; offset += READ) {
+        expect_range(file, offset, READ);
+        file_fake_set_node(fake, 1, offset % MIB == 0 ? FAKE_OK : FAKE_GONE);
+    }
     file_put(file);
 }
 END_TEST
@@ -174,9 +228,6 @@ START_TEST(a_failed_read_leaves_its_view_empty)
     file_put(file);
 }
 END_TEST
-
-/* Six times the read cache. */
-#define SET_SIZE ((size_t)3 * (size_t)CACHE)
 
 /* Store the set as files of `size` bytes, which share objects if they are
  * small. Returns their number. */
@@ -247,6 +298,10 @@ int main(void)
         tcase, a_sequential_read_of_a_sparse_file_gets_whole_blocks, 0, 3);
     tcase_add_test(tcase, overwritten_pages_take_one_get_for_each_object);
     tcase_add_test(tcase, scattered_pages_do_not_read_their_chunks_ahead);
+    tcase_add_loop_test(
+        tcase, a_scan_after_random_writes_gets_many_extents_at_a_time, 0, 2);
+    tcase_add_test(tcase,
+                   a_scan_after_random_writes_survives_the_loss_of_a_node);
     tcase_add_test(tcase, a_view_refers_to_the_chunks_that_were_read_ahead);
     tcase_add_loop_test(tcase, random_reads_fetch_little_more_than_they_use, 0,
                         3);

@@ -138,14 +138,19 @@ START_TEST(only_a_file_that_fits_stays_in_the_cache)
 {
     struct file_store *store = file_fake_second_store(fake);
     uint64_t n_mib = _i == 0 ? 8 : CACHE_MIB;
+    uint64_t n_kept = _i == 0 ? n_mib : 1; /* the first is not read ahead */
     struct file_store_stats stats;
+    int64_t until_ms;
 
     make_large_blocks(n_mib);
     read_mib(n_mib);
-    file_store_get_stats(store, &stats);
+    until_ms = clock_mono_ms() + PATIENCE_MS;
+    do { /* a queued job pins its chunk */
+        (void)usleep(1000);
+        file_store_get_stats(store, &stats);
+    } while (stats.read_bytes / MIB > n_kept && clock_mono_ms() < until_ms);
     ck_assert_uint_eq(counts_now().n_gets, n_mib);
-    ck_assert_uint_ge(stats.read_bytes / MIB, 8);
-    ck_assert_uint_lt(stats.read_bytes / MIB, CACHE_MIB / 2);
+    ck_assert_uint_eq(stats.read_bytes / MIB, n_kept);
 }
 END_TEST
 

@@ -8,6 +8,7 @@
 #include <check.h>
 
 #include "storaged/block/block_get.h"
+#include "storaged/block/service/more_ranges.h"
 #include "storaged/block/service/read_ahead.h"
 #include "tests/lib/block_fixture.h"
 #include "tests/run_suite.h"
@@ -126,6 +127,49 @@ START_TEST(an_early_second_get_waits_for_the_first_turn)
 }
 END_TEST
 
+static off_t prefetched_size;
+
+static void count_prefetch(struct disk *unused,
+                           int fd,
+                           off_t offset,
+                           off_t size)
+{
+    (void)unused;
+    (void)fd;
+    (void)offset;
+    prefetched_size += size;
+}
+
+START_TEST(three_further_ranges_of_a_block_read_all_of_it)
+{
+    const struct block_key key = fixture_key(4, 0, 0);
+    Gabion__GetBlockRequest request = GABION__GET_BLOCK_REQUEST__INIT;
+    Gabion__BlockRange range = GABION__BLOCK_RANGE__INIT;
+    Gabion__BlockKey wire = GABION__BLOCK_KEY__INIT;
+    uint8_t id[OBJECT_ID_SIZE];
+    struct more_ranges more;
+
+    /* A restart puts all blocks into the index. */
+    read_ahead_free(ahead);
+    ahead = NULL;
+    block_store_close(store);
+    disk.disk.prefetch = count_prefetch;
+    store = fixture_open();
+
+    object_id_encode(&key.object, id);
+    wire.object = (ProtobufCBinaryData){ sizeof id, id };
+    range.key = &wire;
+    range.length = CHECKSUM_UNIT;
+    request.more = (Gabion__BlockRange *[]){ &range, &range, &range };
+    for (request.n_more = 2; request.n_more <= 3; request.n_more++) {
+        prefetched_size = 0;
+        ck_assert(more_ranges_read(&more, store, &request, false));
+        more_ranges_close(&more);
+        ck_assert_int_eq(prefetched_size >= FULL_LENGTH, request.n_more == 3);
+    }
+}
+END_TEST
+
 START_TEST(scattered_gets_read_nothing_ahead)
 {
     for (uint32_t i = 0; i < N_STRIPES; i++) {
@@ -169,6 +213,7 @@ int main(void)
     tcase_add_test(tcase, gets_in_order_are_read_ahead);
     tcase_add_test(tcase, an_early_second_get_waits_for_the_first_turn);
     tcase_add_test(tcase, scattered_gets_read_nothing_ahead);
+    tcase_add_test(tcase, three_further_ranges_of_a_block_read_all_of_it);
     tcase_add_test(tcase, the_store_serves_what_cannot_be_read_ahead);
     tcase_add_test(tcase, deleted_blocks_are_not_read_ahead);
     suite_add_tcase(suite, tcase);
