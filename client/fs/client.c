@@ -20,6 +20,7 @@
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_handover.h"
 #include "client/inode/inode_pages.h"
+#include "client/name/inspect_cache.h"
 #include "client/quota/quotas.h"
 
 /* How long to wait for the first node, which may still be booting. */
@@ -32,10 +33,11 @@
  * per this many bytes of cache_size: four times its maximum inline size. */
 #define CACHE_PER_IDLE_FILE (4 * (uint64_t)FILE_INLINE_MAX)
 
-/* Cached names and layouts may use these fractions of cache_size, in addition
- * to it. */
-#define NAMES_PART   4
-#define LAYOUTS_PART 16u
+/* Cached names, layouts and results of Inspect may use these fractions of
+ * cache_size, in addition to it. */
+#define NAMES_PART     4
+#define LAYOUTS_PART   16u
+#define INSPECTED_PART 8u
 
 static int find_cluster(struct client *client, struct errmsg *msg)
 {
@@ -97,6 +99,11 @@ static int open_metadata(struct client *client)
         };
 
         rc = name_cache_new(&names, &client->names);
+    }
+    if (rc == 0 && settings->whole_files_only) {
+        rc = inspect_cache_new(client->inodes,
+                               (size_t)settings->cache_size / INSPECTED_PART,
+                               &client->inspected);
     }
     if (rc == 0) {
         rc = thread_pool_new("listings", 1, &client->listings);
@@ -718,6 +725,7 @@ static void free_client(struct client *client)
     rpc_client_free(client->rpc);
     lost_creates_free(client->lost_creates);
     rename_guard_free(client->renames);
+    inspect_cache_free(client->inspected);
     name_cache_free(client->names);
     layout_cache_free(client->file_meta.ahead);
     unsaved_close(&client->unsaved);

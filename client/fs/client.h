@@ -66,6 +66,7 @@ struct client {
     struct lost_creates *lost_creates TRANSIENT;
     struct dir_placement placement HINT;
     struct inspect_queue inspections TRANSIENT;
+    struct inspect_cache *inspected CACHED; /* NULL: files are not cached */
     struct lease_renewer *renewer;
     struct statfs_cache statfs CACHED;
     struct mount_keys *keys CACHED;

@@ -12,6 +12,7 @@
 #include "client/fs/client.h"
 #include "client/meta/session_promise.h"
 #include "client/meta/session_replay.h"
+#include "client/name/inspect_cache.h"
 #include "client/quota/quotas.h"
 
 /* session_config.is_open */
@@ -98,6 +99,7 @@ static void abandoned(void *context, uint32_t shard)
     struct client *client = context;
 
     lease_renewer_op_abandoned(client->renewer, shard);
+    inspect_cache_op_abandoned(client->inspected);
 }
 
 /* session_config.is_fenced */

@@ -1,4 +1,5 @@
 client_sources += files(
+  'inspect_cache.c',
   'lost_creates.c',
   'name_cache.c',
   'name_fetch.c',

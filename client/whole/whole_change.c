@@ -6,6 +6,7 @@
 #include "cluster/meta/ino.h"
 #include "proto/wire.h"
 
+#include "client/name/inspect_cache.h"
 #include "client/whole/whole_impl.h"
 
 Gabion__Condition whole_encode_condition(struct fs_condition condition)
@@ -65,6 +66,26 @@ struct removals {
     Gabion__Remove bodies[WHOLE_BATCH_MAX];
 };
 
+/* The effect of a batch has only its first name. */
+static int submit_removals(struct client *client,
+                           uint64_t parent,
+                           const char *const *names,
+                           struct whole_batch *batch)
+{
+    size_t n_names = batch->n_ops;
+    int rc;
+
+    for (size_t i = 0; i < n_names; i++) {
+        inspect_cache_begin_change(client->inspected, parent, names[i]);
+    }
+    rc = whole_batch_submit(
+        client, on_name((struct fs_name){ parent, names[0] }, 0), batch);
+    for (size_t i = 0; i < n_names; i++) {
+        inspect_cache_end_change(client->inspected, parent, names[i]);
+    }
+    return rc;
+}
+
 /* Remove the first of the names; `batch.n_ops` is then their number. */
 static int remove_some(struct client *client,
                        uint64_t parent,
@@ -80,8 +101,7 @@ static int remove_some(struct client *client,
                             &removals->bodies[i], whole_batch_add(batch));
     }
     if (rc == 0) {
-        rc = whole_batch_submit(
-            client, on_name((struct fs_name){ parent, names[0] }, 0), batch);
+        rc = submit_removals(client, parent, names, batch);
     }
     for (size_t i = 0; rc == 0 && i < batch->n_ops; i++) {
         int error = whole_batch_result(batch, i)->error;

@@ -35,6 +35,12 @@ MUST_CHECK int whole_inspect(struct client *client,
                              const Gabion__InodeQuery *query,
                              Gabion__InodeInfo **ret_info);
 
+/* As whole_inspect(), but the result for a file's name may come from the cache.
+ * Its layout may then have more extents than requested. */
+MUST_CHECK int whole_inspect_cached(struct client *client,
+                                    const Gabion__InodeQuery *query,
+                                    Gabion__InodeInfo **ret_info);
+
 /* Get a directory's attributes, from the cache if possible. */
 MUST_CHECK int whole_directory_attr(struct client *client,
                                     uint64_t ino,

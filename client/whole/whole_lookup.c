@@ -1,4 +1,4 @@
-/* Lookups by number, name and path, through the cache of directories. */
+/* Lookups by number, name and path, through the caches. */
 #include <stdlib.h>
 #include <string.h>
 
@@ -7,6 +7,7 @@
 #include "common/thread/backoff.h"
 #include "proto/wire.h"
 
+#include "client/name/inspect_cache.h"
 #include "client/whole/whole_impl.h"
 
 /* Maximum number of attempts of a lookup whose inode is removed before its own
@@ -183,6 +184,8 @@ static int inspect_once(struct client *client,
 
     if (rc == 0 && S_ISDIR((*ret_info)->attr->mode)) {
         cache_directory(client, &query, *ret_info, stamp);
+    } else if (rc == 0 && query.wants_lease) {
+        inspect_cache_put(client->inspected, &query, *ret_info, stamp);
     }
     return rc;
 }
@@ -205,6 +208,7 @@ int whole_inspect(struct client *client,
         }
         by_number.ino = (*ret_info)->attr->ino;
         by_number.name.len = 0;
+        by_number.wants_lease = false;
         gabion__inode_info__free_unpacked(*ret_info, NULL);
         rc = inspect_once(client, by_number, ret_info);
         if (rc != -ENOENT) {
@@ -212,6 +216,18 @@ int whole_inspect(struct client *client,
         }
     }
     return -EIO;
+}
+
+int whole_inspect_cached(struct client *client,
+                         const Gabion__InodeQuery *query,
+                         Gabion__InodeInfo **ret_info)
+{
+    Gabion__InodeQuery sent = *query;
+
+    *ret_info = client->inspected != NULL && query->name.len > 0
+                    ? inspect_cache_find(client->inspected, &sent)
+                    : NULL;
+    return *ret_info != NULL ? 0 : whole_inspect(client, &sent, ret_info);
 }
 
 /* Call `use` with the inode `ino` or, unless `name` is NULL, with the inode of
@@ -233,7 +249,7 @@ static int use_inode(struct client *client,
     }
     query.ino = cached != 0 ? cached : ino;
     query.name = wire_text(cached != 0 || name == NULL ? "" : name);
-    rc = whole_inspect(client, &query, &info);
+    rc = whole_inspect_cached(client, &query, &info);
     if (rc != 0) {
         return rc;
     }

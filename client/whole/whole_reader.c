@@ -74,17 +74,18 @@ static int fetch_page(struct fs_reader *reader, uint64_t offset)
 
 /* ----------------------------------------------------------------- opening */
 
-static int open_once(struct client *client,
-                     const Gabion__InodeQuery *query,
-                     struct fs_reader **ret_reader)
+/* Make a reader from the result of the query, and free that result. */
+static int make_reader(struct client *client,
+                       const Gabion__InodeQuery *query,
+                       Gabion__InodeInfo *info,
+                       struct fs_reader **ret_reader)
 {
     struct fs_reader *reader = calloc(1, sizeof *reader);
-    Gabion__InodeInfo *info;
-    int rc = reader != NULL ? whole_inspect(client, query, &info) : -ENOMEM;
+    int rc = 0;
 
-    if (rc != 0) {
-        free(reader);
-        return rc;
+    if (reader == NULL) {
+        gabion__inode_info__free_unpacked(info, NULL);
+        return -ENOMEM;
     }
     reader->client = client;
     reader->info = whole_info(client, info);
@@ -117,6 +118,7 @@ int whole_reader_open(struct client *client,
                       struct fs_reader **ret_reader)
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
+    Gabion__InodeInfo *info;
     struct fs_reader *reader;
     int rc;
 
@@ -128,7 +130,10 @@ int whole_reader_open(struct client *client,
             ? LAYOUT_PAGE_SHORT
             : (uint32_t)MIN(expected.length / USUAL_EXTENT_SIZE + 4,
                             LAYOUT_PAGE_SHORT);
-    rc = open_once(client, &query, &reader);
+    rc = whole_inspect_cached(client, &query, &info);
+    if (rc == 0) {
+        rc = make_reader(client, &query, info, &reader);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -144,7 +149,10 @@ int whole_reader_open(struct client *client,
         *ret_reader = reader;
         return 0;
     }
-    rc = open_once(client, &query, ret_reader);
+    rc = whole_inspect(client, &query, &info);
+    if (rc == 0) {
+        rc = make_reader(client, &query, info, ret_reader);
+    }
     fs_reader_close(reader);
     return rc;
 }

@@ -3,6 +3,7 @@
 
 #include "cluster/meta/ino.h"
 
+#include "client/name/inspect_cache.h"
 #include "client/whole/whole_impl.h"
 
 int whole_new_ino(struct client *client,
@@ -36,7 +37,10 @@ static int submit(struct client *client,
         rc = leases_flush_to_destroy(client->leases, 0);
     }
     if (rc == 0) {
+        inspect_cache_begin_change(client->inspected, effect.parent,
+                                   effect.name);
         rc = fs_submit(client, &submission);
+        inspect_cache_end_change(client->inspected, effect.parent, effect.name);
     }
     if (rc == 0) {
         fs_invalidate_names(client, &submission, 0);

@@ -18,6 +18,7 @@ enum fault {
     EXPIRED_BEFORE, /* the request is lost, and then the session */
     N_FAULTS,
     FULL_AFTER, /* the reply is lost, and a full leader refuses the retry */
+    DELAYED,    /* the call times out, and its op waits in `delayed` */
 };
 
 /* The fault that the calling thread's next message with such an op meets. */
@@ -26,6 +27,8 @@ static _Thread_local struct {
     enum fault fault;
     void (*meanwhile)(void); /* runs after the first attempt; may be NULL */
 } planned;
+
+static Gabion__Op *delayed;
 
 int __real_meta_client_submit(struct meta_client *client,
                               struct meta_submission *submission,
@@ -86,6 +89,15 @@ static int submit_as_planned(struct meta_client *client,
         return __real_meta_client_submit(client, submission, ret_reply);
     }
     planned.body = 0;
+    if (planned.fault == DELAYED) {
+        uint8_t bytes[KIB];
+
+        ck_assert_uint_le(gabion__op__get_packed_size(submission->ops[0]),
+                          sizeof bytes);
+        delayed = gabion__op__unpack(
+            NULL, gabion__op__pack(submission->ops[0], bytes), bytes);
+        return -ETIMEDOUT;
+    }
     if (planned.fault != EXPIRED_BEFORE) {
         OK(__real_meta_client_submit(client, submission, ret_reply));
         gabion__submit_reply__free_unpacked(*ret_reply, NULL);
@@ -141,6 +153,24 @@ static void replace_file(void)
     OK(publish(draft, at("f"), ANY, NULL));
     fs_draft_free(draft);
 }
+
+START_TEST(a_removal_that_is_applied_after_its_timeout_is_visible)
+{
+    struct meta_submission submission = { .ops = &delayed, .n_ops = 1 };
+    Gabion__SubmitReply *reply;
+    struct fs_info info = put(at("f"), 1, INLINE_SIZE);
+
+    plan(GABION__OP__BODY_REMOVE, DELAYED, NULL);
+    FAILS(fs_whole_remove(one, at("f"), ANY, NULL), ETIMEDOUT);
+    OK(fs_whole_lookup(one, at("f"), &info));
+    OK(fs_whole_lookup(one, at("f"), &info));
+    OK(__real_meta_client_submit(one->meta, &submission, &reply));
+    OK(reply->result[0]->error);
+    FAILS(fs_whole_lookup(one, at("f"), &info), ENOENT);
+    gabion__submit_reply__free_unpacked(reply, NULL);
+    gabion__op__free_unpacked(delayed, NULL);
+}
+END_TEST
 
 START_TEST(an_applied_conditional_publish_succeeds)
 {
@@ -354,6 +384,8 @@ int main(void)
                         only_a_staged_draft_is_published_in_the_next_session, 0,
                         N_SIZES);
     tcase_add_test(calls, a_lost_publish_still_has_its_condition);
+    tcase_add_test(calls,
+                   a_removal_that_is_applied_after_its_timeout_is_visible);
     tcase_add_test(calls, an_applied_message_does_not_fail_for_lack_of_space);
     tcase_add_loop_test(calls, a_draft_outlives_its_session, 0, N_SIZES);
     tcase_add_loop_test(calls,

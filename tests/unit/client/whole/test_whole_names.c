@@ -11,6 +11,8 @@
 #include "client/meta/meta_client.h"
 
 static _Thread_local unsigned n_queries;
+static _Thread_local unsigned n_lease_requests;
+static _Thread_local void (*after_reply)(void); /* runs once */
 static atomic_bool saw_batch;
 
 int __real_meta_client_inspect(struct meta_client *client,
@@ -24,11 +26,19 @@ int __wrap_meta_client_inspect(struct meta_client *client,
                                size_t n,
                                Gabion__InspectReply **ret_reply)
 {
+    void (*hook)(void) = after_reply;
+    int rc = __real_meta_client_inspect(client, queries, n, ret_reply);
+
     n_queries++;
+    n_lease_requests += queries[0]->wants_lease;
     if (n > 1) {
         saw_batch = true;
     }
-    return __real_meta_client_inspect(client, queries, n, ret_reply);
+    after_reply = NULL;
+    if (hook != NULL) {
+        hook();
+    }
+    return rc;
 }
 
 static int walk(const char *path, uint64_t *ret_ino)
@@ -179,6 +189,135 @@ START_TEST(a_cached_directory_shows_all_changes_at_once)
     cache_subdirectory("e");
     OK(fs_whole_rmdir(two, at("e"), NULL));
     FAILS(walk("e", &ino), ENOENT);
+}
+END_TEST
+
+/* Read the file "f" through `one`, and return the number of queries. */
+static unsigned read_file(unsigned seed, size_t size)
+{
+    struct fs_reader *reader;
+
+    n_queries = 0;
+    reader = open_reader(one, at("f"));
+    ck_assert_uint_eq(fs_reader_info(reader)->size, size);
+    ck_assert(has_pattern(reader, 0, size, seed, 0));
+    fs_reader_close(reader);
+    return n_queries;
+}
+
+/* Create the file "f", and wait until `one` has it in its cache. The lookups
+ * cache it without its layout at first. */
+static struct fs_info cache_file(size_t size)
+{
+    struct fs_info info = put(at("f"), 1, size);
+    int64_t since_ms = 0;
+
+    ck_assert_uint_eq(find(one, at("f")), info.ino);
+    ck_assert_uint_eq(find(one, at("f")), info.ino);
+    while (read_file(1, size) > 0) {
+        keep_waiting(&since_ms);
+    }
+    return info;
+}
+
+static void replace_through(struct client *client)
+{
+    struct fs_draft *draft = make_draft(client, dir, 2, INLINE_SIZE);
+
+    OK(publish(draft, at("f"), ANY, NULL));
+    fs_draft_free(draft);
+}
+
+/* In the next four tests, `_i` is whether another client makes the change. */
+START_TEST(a_cached_file_is_replaced_at_once)
+{
+    (void)cache_file(SHORT_SIZE);
+    replace_through(_i ? two : one);
+    (void)read_file(2, INLINE_SIZE);
+}
+END_TEST
+
+START_TEST(a_cached_file_is_removed_at_once)
+{
+    (void)cache_file(INLINE_SIZE);
+    OK(fs_whole_remove_all(_i ? two : one, dir, (const char *[]){ "e", "f" },
+                           2));
+    ck_assert_uint_eq(find(one, at("f")), 0);
+}
+END_TEST
+
+START_TEST(a_cached_file_is_annotated_at_once)
+{
+    struct fs_info info = cache_file(INLINE_SIZE);
+
+    OK(annotate(_i ? two : one, info.ino, "", "new"));
+    OK(fs_whole_lookup(one, at("f"), &info));
+    expect_note(&info, "new");
+    fs_info_clear(&info);
+}
+END_TEST
+
+START_TEST(a_file_shows_the_removal_of_its_other_name)
+{
+    struct fs_info info = put(at("f"), 1, INLINE_SIZE);
+
+    OK(fs_whole_link(one, &info, at("g"), ABSENT));
+    (void)read_file(1, INLINE_SIZE);
+    (void)read_file(1, INLINE_SIZE);
+    OK(fs_whole_remove(_i ? two : one, at("g"), ANY, NULL));
+    OK(fs_whole_lookup(one, at("f"), &info));
+    ck_assert_uint_eq(info.n_links, 1);
+}
+END_TEST
+
+START_TEST(a_cached_file_shows_the_write_of_a_mount)
+{
+    mount_write(cache_file(INLINE_SIZE).ino, 2, 0, INLINE_SIZE);
+    (void)read_file(2, INLINE_SIZE);
+}
+END_TEST
+
+/* The mount leases the directory, so the shard does not see the rename. */
+START_TEST(a_cached_file_shows_the_deferred_rename_of_a_mount)
+{
+    struct fs_entry link;
+
+    (void)cache_file(INLINE_SIZE);
+    for (char name[] = "0"; name[0] < '4'; name[0]++) {
+        OK(fs_symlink(&mounted, dir, name, "f", &link));
+    }
+    OK(fs_rename(&mounted, dir, "f", dir, "g", 0));
+    ck_assert_uint_eq(find(one, at("f")), 0);
+}
+END_TEST
+
+static void replace_through_one(void)
+{
+    replace_through(one);
+}
+
+START_TEST(a_reply_that_an_own_change_overtakes_is_not_cached)
+{
+    int64_t since_ms = 0;
+
+    (void)put(at("f"), 1, INLINE_SIZE);
+    (void)read_file(1, INLINE_SIZE);
+    after_reply = replace_through_one;
+    (void)read_file(1, INLINE_SIZE);
+    while (read_file(2, INLINE_SIZE) > 0) {
+        keep_waiting(&since_ms);
+    }
+}
+END_TEST
+
+START_TEST(only_the_second_read_of_a_file_requests_a_lease)
+{
+    (void)put(at("f"), 1, INLINE_SIZE);
+    n_lease_requests = 0;
+    (void)read_file(1, INLINE_SIZE);
+    ck_assert_uint_eq(n_lease_requests, 0);
+    (void)read_file(1, INLINE_SIZE);
+    ck_assert_uint_eq(n_lease_requests, 1);
 }
 END_TEST
 
@@ -554,6 +693,15 @@ int main(void)
     tcase_add_test(calls, publishing_does_not_evict_the_directory);
     tcase_add_loop_test(calls, a_cached_directory_shows_all_changes_at_once, 0,
                         2);
+    tcase_add_loop_test(calls, a_cached_file_is_replaced_at_once, 0, 2);
+    tcase_add_loop_test(calls, a_cached_file_is_removed_at_once, 0, 2);
+    tcase_add_loop_test(calls, a_cached_file_is_annotated_at_once, 0, 2);
+    tcase_add_loop_test(calls, a_file_shows_the_removal_of_its_other_name, 0,
+                        2);
+    tcase_add_test(calls, a_cached_file_shows_the_write_of_a_mount);
+    tcase_add_test(calls, a_cached_file_shows_the_deferred_rename_of_a_mount);
+    tcase_add_test(calls, a_reply_that_an_own_change_overtakes_is_not_cached);
+    tcase_add_test(calls, only_the_second_read_of_a_file_requests_a_lease);
     tcase_add_test(calls, directories_near_the_root_are_spread);
     tcase_add_test(calls, the_map_follows_the_cluster);
     tcase_add_test(calls, a_listing_is_in_byte_order);
