@@ -1,7 +1,8 @@
 """Objects of 4 KiB under one prefix: PUT, GET, HEAD, listing and DELETE.
 
 Requests are signed before the clock starts, and connections are kept open. The bytes of every GET
-and the keys of the listing are compared. Caches are not dropped.
+and the keys of the listing are compared. Caches are not dropped. The row "first GET" reads each
+object once at most. The rows GET and HEAD repeat their keys, which a server may then have cached.
 """
 import hashlib
 import itertools
@@ -100,6 +101,7 @@ def small_objects(bucket: Bucket, n_keys: int, seconds: float, n_connections: in
     del keys[n_stored:]
     random.Random(2).shuffle(keys)
     gets = [(bucket.request("GET", key), bodies[key]) for key in keys]
+    yield measure("first GET", gets, seconds)[0]
     yield measure("GET", itertools.cycle(gets), seconds)[0]
     heads = [(bucket.request("HEAD", key), None) for key in keys]
     yield measure("HEAD", itertools.cycle(heads), seconds)[0]
