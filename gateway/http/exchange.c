@@ -20,9 +20,10 @@
 #define STREAM_BLOCK_SIZE (128u << 10)
 
 /* A few long streams have a larger buffer, which saves system calls and
- * wake-ups. Each piece must be sent within the idle timeout, so only a client
- * that keeps up the rate gets larger pieces. */
-#define WIDE_BLOCK_SIZE      (512u << 10)
+ * wake-ups. It must still fit into a core's cache, with its source and its copy
+ * in the socket. Each piece must be sent within the idle timeout, so only a
+ * client that keeps up the rate gets larger pieces. */
+#define WIDE_BLOCK_SIZE      (256u << 10)
 #define WIDE_STREAM_SIZE_MIN (4u << 20)
 #define WIDE_STREAMS_MAX     8u
 #define WIDE_BYTES_PER_MS    10000u
