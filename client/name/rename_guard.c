@@ -220,7 +220,9 @@ static void record(struct rename_guard *guard,
     thread->repeats_alias = false;
     note_use_locked(guard, thread, lookup->parent);
     set_last_locked(guard, thread, lookup, hash);
-    if (lookup->began_ms < thread->move.until_ms &&
+    /* The walk of a repeated call can wait for a shard for any time. */
+    if ((lookup->began_ms < thread->move.until_ms ||
+         thread->move.ino == thread->last.ino) &&
         MAX(before->sequence, thread->getattr_sequence) >
             thread->move.sequence) {
         ret_history->failed = thread->move;

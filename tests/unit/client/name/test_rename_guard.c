@@ -19,6 +19,7 @@ static struct inode *inode;
 static Gabion__Attr attr;
 static struct system_call call;
 static uint32_t caller;
+static int64_t stalled_ms;
 
 static struct system_call probe(uint32_t thread)
 {
@@ -31,7 +32,8 @@ static enum rename_guard_verdict look_up(uint64_t parent, const char *name)
     const struct rename_guard_lookup lookup = { .thread = caller,
                                                 .parent = parent,
                                                 .name = name,
-                                                .began_ms = clock_mono_ms(),
+                                                .began_ms = clock_mono_ms() +
+                                                            stalled_ms,
                                                 .inode = inode,
                                                 .attr = &attr,
                                                 .probe = probe };
@@ -59,6 +61,7 @@ static void begin(uint32_t mode, enum system_call_kind kind)
 
 static void set_up(void)
 {
+    stalled_ms = 0;
     caller = 1;
     ck_assert_int_eq(inode_table_new(1000, 0, &table), 0);
     ck_assert_int_eq(rename_guard_new(table, &guard), 0);
@@ -103,6 +106,17 @@ START_TEST(a_failed_move_is_not_tried_again_in_that_call)
     GETS(2, "new", MOVE);
     rename_guard_note_getattr(guard, 1, 7);
     GETS(2, "new", PASS);
+}
+END_TEST
+
+START_TEST(a_repeated_call_may_wait_for_an_outage)
+{
+    begin(S_IFDIR, SYSTEM_CALL_OTHER);
+    call.hash = 5;
+    GETS(2, "new", MOVE);
+    rename_guard_note_getattr(guard, 1, 2);
+    stalled_ms = 60000;
+    GETS(2, "new", ALIAS);
 }
 END_TEST
 
@@ -185,6 +199,7 @@ int main(void)
     tcase_add_loop_test(tcase, other_calls_get_the_inode, 0, 2);
     tcase_add_test(tcase, a_failed_move_is_not_tried_again_in_that_call);
     tcase_add_test(tcase, only_the_latest_move_can_be_confirmed);
+    tcase_add_test(tcase, a_repeated_call_may_wait_for_an_outage);
     tcase_add_loop_test(tcase, renames_and_creates_move_no_directory, 0, 2);
     tcase_add_loop_test(tcase, a_successor_knows_the_names_of_the_kernel, 0, 4);
     tcase_add_test(tcase, a_rename_of_a_replaced_name_confirms_no_move);
