@@ -248,7 +248,7 @@ static int query(const struct commit_ticket *ticket,
     if (rc == 0) {
         rc = session_is_current(ticket->session, ticket->number)
                  ? session_replace_if_lost(ticket->session, ticket->shard,
-                                           ticket->number)
+                                           ticket->number, 0)
                  : session_renew(ticket->session, ticket->number);
     }
     /* A living session has reported the commit as abandoned before it arrived.

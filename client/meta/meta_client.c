@@ -23,6 +23,9 @@
 /* How long an fsync or close waits for the shard to pack the file. */
 #define PACK_MS 2000
 
+/* This lets the heartbeats of other shards take their turn. */
+#define REPEAT_PAUSE_MS 20
+
 /* How long meta_client_await_slots() waits, and how often it polls. */
 #define SLOTS_MS      200
 #define SLOTS_POLL_MS 10
@@ -114,6 +117,23 @@ size_t meta_client_round_trip_ms(const struct meta_client *client)
 {
     return (size_t)(client->caller.fastest_ms -
                     (client->caller.fastest_ms > 0));
+}
+
+bool meta_client_should_repeat(const struct meta_client *client,
+                               int *rc,
+                               int64_t deadline_ms)
+{
+    struct backoff pause = { deadline_ms, REPEAT_PAUSE_MS, REPEAT_PAUSE_MS,
+                             client->caller.is_interrupted };
+    int pause_rc;
+
+    if ((*rc != -ETIMEDOUT && *rc != -EHOSTUNREACH) ||
+        client->caller.stopping) {
+        return false;
+    }
+    pause_rc = backoff_wait(&pause);
+    *rc = pause_rc == -EINTR ? pause_rc : *rc;
+    return pause_rc == 0;
 }
 
 bool meta_client_is_interrupted(const struct meta_client *client)

@@ -81,6 +81,12 @@ void meta_client_refuse_calls(struct meta_client *client);
 int64_t meta_client_deadline_ms(const struct meta_client *client);
 bool meta_client_is_interrupted(const struct meta_client *client);
 
+/* Whether to repeat a call whose own short deadline has ended it with `*rc`.
+ * If so, this pauses briefly. An interruption changes `*rc` to -EINTR. */
+bool meta_client_should_repeat(const struct meta_client *client,
+                               int *rc,
+                               int64_t deadline_ms);
+
 /* Postpone a deadline if an undo has waited for space. The shard has replied,
  * so the timeout begins again after that wait. */
 int64_t meta_client_extend_deadline(const struct meta_client *client,

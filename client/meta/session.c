@@ -515,13 +515,20 @@ int session_renew(struct session *session, uint64_t lost)
     return rc;
 }
 
+/* A heartbeat gives up after a second, but the caller may wait longer. */
 int session_replace_if_lost(struct session *session,
                             uint32_t index,
-                            uint64_t number)
+                            uint64_t number,
+                            int64_t deadline_ms)
 {
+    const struct meta_client *meta = session->config.meta;
+    int64_t end_ms =
+        deadline_ms != 0 ? deadline_ms : meta_client_deadline_ms(meta);
     int rc;
 
-    session_send_heartbeats(session, number, &index, 1, &rc);
+    do {
+        session_send_heartbeats(session, number, &index, 1, &rc);
+    } while (meta_client_should_repeat(meta, &rc, end_ms));
     if (rc != -ESTALE) {
         return rc == 0 ? -EEXIST : rc;
     }
@@ -541,7 +548,8 @@ int session_submit_ops(struct session *session,
     if (rc != -ESTALE) {
         return rc;
     }
-    rc = session_replace_if_lost(session, submission->shard, op->session);
+    rc = session_replace_if_lost(session, submission->shard, op->session,
+                                 submission->deadline_ms);
     if (rc == -EEXIST) {
         return -ESTALE; /* the op's target is stale, not the session */
     }

@@ -275,6 +275,7 @@ static size_t take_reply(struct session *session,
 static int take_results(struct session *session,
                         uint32_t index,
                         uint64_t number,
+                        int64_t deadline_ms,
                         Gabion__SubmitReply *reply,
                         size_t *ret_done)
 {
@@ -283,7 +284,7 @@ static int take_results(struct session *session,
     int rc = 0;
 
     if (error == ESTALE) {
-        rc = session_replace_if_lost(session, index, number);
+        rc = session_replace_if_lost(session, index, number, deadline_ms);
         /* If the session is alive, the op's target is stale. */
         error = rc == -EEXIST || rc == -EIO ? error : 0;
         rc = error != 0 ? 0 : rc;
@@ -328,13 +329,13 @@ static int send_front(struct session *session,
     session_clear_abandoned(ops[0]);
     session_notify_abandoned(session, index, rc);
     if (rc == -ESTALE) {
-        rc = session_replace_if_lost(session, index, number);
+        rc = session_replace_if_lost(session, index, number, deadline_ms);
         return rc == -EEXIST ? -EIO : rc;
     }
     if (rc != 0) {
         return rc;
     }
-    return take_results(session, index, number, reply, ret_done);
+    return take_results(session, index, number, deadline_ms, reply, ret_done);
 }
 
 /* Whether the shard has rejected the message as a whole. */

@@ -261,10 +261,12 @@ void session_notify_alive(struct session *session);
 
 /* Handle -ESTALE from a shard for an op of the session `number`, which another
  * thread may have replaced already. Confirm that the session is lost, then
- * replace it. Errors: -EEXIST the session is still alive; those of the RPCs. */
+ * replace it. `deadline_ms` is as in struct meta_submission.
+ * Errors: -EEXIST the session is still alive; those of the RPCs. */
 MUST_CHECK int session_replace_if_lost(struct session *session,
                                        uint32_t index,
-                                       uint64_t number);
+                                       uint64_t number,
+                                       int64_t deadline_ms);
 
 /* Close the session at the shards that it is attached to, within a few seconds.
  * Returns the first error. */

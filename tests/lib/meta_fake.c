@@ -12,6 +12,7 @@
 
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate.h"
+#include "common/clock.h"
 #include "proto/services.pb-c.h"
 
 #include "client/meta/meta_client_internal.h"
@@ -333,8 +334,10 @@ static void handle_heartbeat(struct rpc_request *request, void *context)
     shard->held = beat->n_held > 0 ? beat->held[0] : 0;
     reply.expiry_ms = 50;
     reply.grant = node->fake->grant;
-    if (beat->session <= shard->lost_session ||
-        beat->session > shard->attached) {
+    if (clock_mono_ms() < node->fake->no_heartbeats_until_ms) {
+        reply.error = EAGAIN;
+    } else if (beat->session <= shard->lost_session ||
+               beat->session > shard->attached) {
         reply.error = ESTALE;
     } else if (shard->orphan != 0 && beat->orphans_seen == 0) {
         orphan.number = 1;

@@ -67,6 +67,7 @@ struct meta_fake {
     size_t n_shards;
     uint64_t map_version; /* of meta_fake_map(), 1 at first */
     struct meta_fake_node nodes[META_FAKE_NODES_MAX]; /* by id - 1 */
+    _Atomic int64_t no_heartbeats_until_ms; /* they are told to come again */
     pthread_mutex_t lock;
     pthread_cond_t changed;
     /* Guarded by lock. */

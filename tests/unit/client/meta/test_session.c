@@ -237,6 +237,16 @@ START_TEST(errors_of_ops_are_returned)
 }
 END_TEST
 
+START_TEST(the_check_of_a_session_outlasts_one_heartbeat)
+{
+    struct session_result result;
+
+    fake.op_error = ESTALE;
+    fake.no_heartbeats_until_ms = clock_mono_ms() + 2500;
+    ck_assert_int_eq(submit_link(&result), -ESTALE);
+}
+END_TEST
+
 START_TEST(op_is_sent_again_when_the_service_comes_back)
 {
     struct submitter submitter;
@@ -701,6 +711,7 @@ int main(void)
     const TTest *const normal[] = {
         ops_are_numbered_and_acknowledged,
         errors_of_ops_are_returned,
+        the_check_of_a_session_outlasts_one_heartbeat,
         op_is_sent_again_when_the_service_comes_back,
         op_without_an_answer_keeps_its_sequence,
         many_threads_share_the_numbers,
