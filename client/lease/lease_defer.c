@@ -13,6 +13,7 @@
 #include "common/feature.h"
 
 #include "client/lease/leases_internal.h"
+#include "client/name/name_predict.h"
 
 bool lease_is_in_one_shard(const struct leases *leases,
                            const uint64_t *inos,
@@ -109,6 +110,32 @@ static int defer_across(const struct leases *leases,
                          UINT64_MAX, dirty_since);
 }
 
+/* A replaced name keeps its cookie. A batch across shards may add its names in
+ * another order. */
+static void predict_cookie(const struct leases *leases,
+                           const Gabion__Op *op,
+                           bool crosses)
+{
+    const uint8_t *name;
+    uint64_t parent;
+
+    if (op->body_case == GABION__OP__BODY_CREATE) {
+        parent = op->create->parent;
+        name = op->create->name.data;
+    } else if (op->body_case == GABION__OP__BODY_LINK) {
+        parent = op->link->parent;
+        name = op->link->name.data;
+    } else if (op->body_case == GABION__OP__BODY_RENAME &&
+               op->rename->replaces == 0) {
+        parent = op->rename->new_parent;
+        name = op->rename->new_name.data;
+    } else {
+        return;
+    }
+    name_predict_cookie(leases->config.names, parent,
+                        crosses ? NULL : (const char *)name);
+}
+
 static int enqueue(const struct leases *leases,
                    const Gabion__Op *op,
                    const uint64_t *inos,
@@ -131,6 +158,7 @@ static int enqueue(const struct leases *leases,
     }
     inode_deferred(leases->config.inodes, inos, n_inos,
                    session_last_deferred(leases->config.session));
+    predict_cookie(leases, op, !lease_is_in_one_shard(leases, inos, n_inos));
     return 0;
 }
 

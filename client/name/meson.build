@@ -3,6 +3,7 @@ client_sources += files(
   'lost_creates.c',
   'name_cache.c',
   'name_fetch.c',
+  'name_predict.c',
   'name_table.c',
   'name_walk.c',
   'removal_series.c',

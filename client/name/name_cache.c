@@ -199,7 +199,8 @@ void name_cache_merge(struct name_cache *cache,
                   stamp);
     }
     dir->version = reply->version;
-    dir->next_cookie = reply->next_cookie;
+    dir->next_cookie = dir->next_predicted = reply->next_cookie;
+    dir->predicted_from = MAX(dir->predicted_from, stamp);
     dir->n_reported = reply->attr != NULL ? reply->attr->size : dir->n_reported;
     dir->usage.is_used = false;
     if (request->after == 0 && reply->end) {
@@ -249,6 +250,9 @@ void name_cache_note(struct name_cache *cache,
     NAME_CACHE_GUARD(cache);
     struct name_dir *dir = name_dir_use(cache, parent);
 
+    if (dir != NULL) {
+        dir->next_predicted = 0;
+    }
     if (dir != NULL && dir->cover != NAME_LEASED) {
         if (change == NULL || dir->synced > change->began) {
             name_dir_restart(cache, dir);
@@ -310,6 +314,9 @@ int name_cache_lease(struct name_cache *cache,
     if (n_names == 0 || !name_dir_is_current(cache, dir, granted)) {
         name_dir_restart(cache, dir);
         dir->scanned = n_names == 0 ? NAME_COOKIE_END : 0;
+    }
+    if (granted == 0) { /* a deferred op creates it */
+        dir->next_predicted = 1;
     }
     dir->n_reported = n_names;
     set_cover(cache, dir, NAME_LEASED, inode_table_now(cache->config.inodes));

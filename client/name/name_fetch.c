@@ -1,5 +1,6 @@
 /* Choosing and sending the RPCs that fill the cache. Each prefetch must be paid
  * for, by lookups that it would have saved or by the use of earlier ones. */
+#include <assert.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -8,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "common/sorted.h"
 #include "proto/stubs.pb-c.h"
 
 #include "client/inode/inode_name.h"
@@ -459,7 +461,7 @@ static bool copy_entry(Gabion__ReadDirReply *page,
     page->entry[page->n_entry++] = copy;
     copy->ino = entry->target.ino;
     copy->mode = entry->target.type;
-    copy->cookie = entry->cookie;
+    copy->cookie = entry->cookie != 0 ? entry->cookie : entry->predicted;
     copy->name = (ProtobufCBinaryData){ strlen(entry->name),
                                         (uint8_t *)strdup(entry->name) };
     return copy->name.data != NULL;
@@ -492,6 +494,49 @@ static Gabion__ReadDirReply *copy_page(struct name_dir *dir, struct plan plan)
     return page;
 }
 
+/* Listing more names than this takes much longer than a flush. */
+#define PREDICTED_PAGE_MAX 16384u
+
+/* Without deferred ops, the shard's page costs only one RPC, and has the
+ * attributes that prefetching needs. */
+static bool should_predict(const struct name_cache *cache,
+                           const struct name_dir *dir)
+{
+    return dir->cover == NAME_LEASED && dir->scanned == NAME_COOKIE_END &&
+           dir->next_predicted != 0 && dir->n_unlisted > 0 &&
+           dir->n_listed + dir->n_unlisted <= PREDICTED_PAGE_MAX &&
+           name_dir_is_current(cache, dir, UINT64_MAX) &&
+           !inode_is_untouched(cache->config.inodes, dir->ino, UINT64_MAX);
+}
+
+DEFINE_ORDER(by_cookie, Gabion__DirEntry *, entry, (*entry)->cookie);
+
+/* All names in one page, so that their reader does not depend on predictions,
+ * which a refused or late op makes wrong. NULL unless each name has a cookie of
+ * either kind, or when out of memory. */
+static Gabion__ReadDirReply *predict_page(struct name_dir *dir)
+{
+    const struct plan all = { .limit =
+                                  (uint32_t)(dir->n_listed + dir->n_unlisted) };
+    Gabion__ReadDirReply *page = copy_page(dir, all);
+    bool is_copied = page != NULL;
+
+    for (const struct name_entry *entry = TAILQ_FIRST(&dir->pinned);
+         is_copied && entry != NULL; entry = TAILQ_NEXT(entry, by_age)) {
+        if (entry->cookie == 0 && entry->predicted != 0) {
+            assert(page->n_entry < all.limit);
+            is_copied = copy_entry(page, entry);
+        }
+    }
+    if (!is_copied || page->n_entry < all.limit) {
+        gabion__read_dir_reply__free_unpacked(page, NULL);
+        return NULL;
+    }
+    SORT(page->entry, page->n_entry, by_cookie);
+    page->next_cookie = dir->next_predicted;
+    return page;
+}
+
 /* The page from the cache, or NULL. `*ret_update` then may make it available.
  */
 static Gabion__ReadDirReply *find_page(struct name_cache *cache,
@@ -513,6 +558,9 @@ static Gabion__ReadDirReply *find_page(struct name_cache *cache,
             (plan.after == 0 || dir->n_unlisted == 0)) {
             *ret_update = plan_update(dir);
         }
+        if (plan.after == 0 && should_predict(cache, dir)) {
+            return predict_page(dir);
+        }
     }
     return NULL;
 }
@@ -529,10 +577,10 @@ int name_fetch_page(struct name_cache *cache,
     struct plan update;
     Gabion__ReadDirReply *page = find_page(cache, ino, plan, began, &update);
     struct name_dir *dir;
-    int rc = load(cache, ino, update, NULL);
+    int rc = page == NULL ? load(cache, ino, update, NULL) : 0;
 
     *ret_stamp = began;
-    if (rc == 0 && update.limit > 0) {
+    if (rc == 0 && page == NULL && update.limit > 0) {
         *ret_stamp = inode_table_now(cache->config.inodes);
         page = find_page(cache, ino, plan, began, &update);
     }

@@ -34,6 +34,7 @@ struct name_entry {
     uint64_t cookie;   /* 0: not known */
     inode_stamp stamp; /* taken before the target was determined */
     uint64_t epoch;
+    uint64_t predicted; /* cookie, see name_predict.h; 0: none */
     bool is_pinned;
     bool is_unused; /* it was prefetched, and no lookup has found it yet */
     char name[];
@@ -81,6 +82,9 @@ struct name_dir {
     uint64_t scanned;     /* a cookie (N2) */
     uint64_t next_cookie; /* as last reported by the shard */
     uint64_t n_reported;  /* its number of names, as last reported */
+
+    uint64_t next_predicted;    /* `next_cookie` after the deferred ops, or 0 */
+    inode_stamp predicted_from; /* of the request on which that is based */
 
     struct name_list listed;   /* ascending by cookie */
     struct name_entry *finger; /* borrowed: where searches of `listed` start */

@@ -81,6 +81,7 @@ void name_dir_restart(struct name_cache *cache, struct name_dir *dir)
 {
     assert(dir->cover != NAME_LEASED); /* N4 */
     dir->cover = NAME_UNCOVERED;
+    dir->next_predicted = 0;
     dir->epoch++;
     dir->synced = dir->version = dir->scanned = dir->usage.n_probes = 0;
     dir->n_listed = dir->n_unlisted = 0;
@@ -297,7 +298,7 @@ static void unlist(struct name_entry *entry)
         assert(dir->n_unlisted > 0);
         dir->n_unlisted--;
     }
-    entry->epoch = entry->cookie = 0;
+    entry->epoch = entry->cookie = entry->predicted = 0;
 }
 
 static void list(struct name_entry *entry, uint64_t cookie)
