@@ -13,6 +13,7 @@
 
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_pages.h"
+#include "client/lease/lease_locks.h"
 
 /* A request that waits for a lock. */
 struct waiter {
@@ -82,6 +83,7 @@ static void complete(const struct fs_caller *caller,
     struct client *client = handle->client;
     struct inode *inode = handle->inode;
     int64_t now_ms = clock_mono_ms();
+    bool may_have_passed;
     Gabion__Attr attr;
 
     if (rc == 0) {
@@ -100,8 +102,10 @@ static void complete(const struct fs_caller *caller,
     } else {
         fs_cache_check_pages(client, inode);
     }
-    fs_cache_refresh_mapped(client, inode,
-                            now_ms < client->refresh_until_ms ? caller->pid : 0,
+    may_have_passed =
+        now_ms < client->refresh_until_ms ||
+        leases_has_new_file(client->leases, now_ms - PAGES_REFRESH_MS);
+    fs_cache_refresh_mapped(client, inode, may_have_passed ? caller->pid : 0,
                             done, caller->context);
 }
 
@@ -247,6 +251,19 @@ static void release_old_flock(struct fs_file *handle,
     }
 }
 
+/* An exclusive lock, or a test for one, usually precedes a write. The lease
+ * that the write would take can cover the lock too. */
+static void expect_write(const struct fs_file *handle,
+                         const Gabion__LockFile *lock)
+{
+    struct client *client = handle->client;
+
+    if (lock->type == FILE_LOCK_EXCLUSIVE &&
+        !file_locks_has(client->locks, lock->ino, lock->owner, lock->whole)) {
+        leases_acquire_for_lock(client->leases, lock->ino);
+    }
+}
+
 static int try_lock(struct fs_file *handle,
                     const Gabion__LockFile *lock,
                     struct file_lock_grant *ret_view)
@@ -269,6 +286,7 @@ static int try_lock(struct fs_file *handle,
     if (rc != -ERR_NEEDS_SHARD) {
         return rc;
     }
+    expect_write(handle, lock);
     rc = hand_over(handle, lock);
     if (rc == 0) {
         rc = file_locks_set(locks, lock, &handle->locks, ret_view);
@@ -322,6 +340,9 @@ int fs_getlk(struct fs_file *file,
     Gabion__LockFile found;
     int rc = fs_check_handle(file);
 
+    if (rc == 0 && fs_is_writable(file)) {
+        expect_write(file, &wire);
+    }
     if (rc == 0) {
         rc = file_locks_find(file->client->locks, &wire, &found, NULL);
     }

@@ -447,8 +447,7 @@ static int resume_session(struct client *client,
     assert(saved->n_lease == 0 || client->leases != NULL); /* load_session() */
     leases_load_files(client->leases, saved);
     for (size_t i = 0; i < saved->n_lease; i++) {
-        leases_load(client->leases, saved->lease[i],
-                    file_locks_are_leased(client->locks, saved->lease[i]->ino));
+        leases_load(client->leases, saved->lease[i]);
     }
     fs_appends_resume(client->appends);
     lease_renewer_resume(client->renewer, saved->session);

@@ -57,7 +57,7 @@ bool lease_can_defer(const struct leases *leases,
 /* The inode gets a name in the directory. If that is in another shard, a recall
  * of it does not flush the inode's later changes, so the inode needs a lease of
  * its own to stay owned. Errors: -ERR_NEEDS_SHARD */
-static int add_name(const struct leases *leases,
+static int add_name(struct leases *leases,
                     uint64_t ino,
                     uint64_t directory,
                     uint32_t *ret_type)
@@ -75,14 +75,15 @@ static int add_name(const struct leases *leases,
     *ret_type = attr.mode & S_IFMT;
     return lease_is_same_shard(leases, ino, directory) ||
                    inode_info_of(inodes, ino).has_file_lease ||
-                   inode_try_disown(inodes, ino)
+                   (inode_try_disown(inodes, ino) &&
+                    lease_locks_may_cross(leases, ino, directory))
                ? 0
                : -ERR_NEEDS_SHARD;
 }
 
 /* Defer a Link, Unlink or Rename. Errors: -ERR_NEEDS_SHARD; those of
  * session_defer() */
-static int defer_across(const struct leases *leases,
+static int defer_across(struct leases *leases,
                         const Gabion__Op *op,
                         const uint64_t *inos,
                         size_t n_inos)
@@ -136,7 +137,7 @@ static void predict_cookie(const struct leases *leases,
                         crosses ? NULL : (const char *)name);
 }
 
-static int enqueue(const struct leases *leases,
+static int enqueue(struct leases *leases,
                    const Gabion__Op *op,
                    const uint64_t *inos,
                    size_t n_inos)
@@ -164,7 +165,7 @@ static int enqueue(const struct leases *leases,
 
 /* Every op states the versions that the mount has seen, in case it outlives its
  * lease (W3). */
-int lease_defer(const struct leases *leases,
+int lease_defer(struct leases *leases,
                 const Gabion__Op *op,
                 const uint64_t *inos,
                 size_t n_inos)

@@ -29,18 +29,15 @@ int leases_save(struct leases *leases,
 }
 
 /* Out of memory, the lease stays until the shard recalls it. */
-void leases_load(struct leases *leases,
-                 const Gabion__SavedLease *saved,
-                 bool has_locks)
+void leases_load(struct leases *leases, const Gabion__SavedLease *saved)
 {
     struct lease *lease = lease_table_begin_take(
         leases->table, saved->ino,
         meta_client_shard(leases->config.meta, saved->ino), 0);
 
+    lease_locks_note_unlock(leases, saved->ino);
     if (lease != NULL) {
-        lease->kind =
-            has_locks && saved->is_of_locks_only ? LEASE_NOTHING : LEASE_UNUSED;
-        lease->has_locks = has_locks;
+        lease->kind = LEASE_UNUSED;
         lease->had_locks = saved->had_locks;
         lease_settle(leases, lease);
     }

@@ -1,5 +1,6 @@
 /* Passing the exclusive leases to another process, which has no local state
- * for them and soon returns them. Only leases of locks stay in use. */
+ * for them and soon returns them. The locks that were granted under any of
+ * them count as covered (lease_locks.h). */
 #pragma once
 
 #include "client/lease/leases.h"
@@ -10,10 +11,8 @@ MUST_CHECK int leases_save(struct leases *leases,
                            struct arena *arena,
                            Gabion__SavedMount *saved);
 
-/* `has_locks`: this process grants the locks of the file. */
-void leases_load(struct leases *leases,
-                 const Gabion__SavedLease *saved,
-                 bool has_locks);
+/* Call after the locks have been loaded. */
+void leases_load(struct leases *leases, const Gabion__SavedLease *saved);
 
 /* Keep the buffered data of the saved files from other clients (W6). Call
  * before leases_load(). `leases` may be NULL. */

@@ -291,6 +291,13 @@ bool leases_cover_files(struct leases *leases, uint64_t ino)
                FEATURE_LEVEL_WHOLE_FILES;
 }
 
+void lease_note_file_change(struct leases *leases, uint64_t ino)
+{
+    if (lease_table_use(leases->table, ino, true)) {
+        (void)lease_ahead_add_credit(leases, LEASE_FILE, CREDIT_USED);
+    }
+}
+
 bool leases_acquire_inode(struct leases *leases, uint64_t ino)
 {
     const struct lease_wish wish = { .ino = ino, .kind = LEASE_FILE };
@@ -316,9 +323,7 @@ bool leases_acquire_inode(struct leases *leases, uint64_t ino)
          !take(leases, &wish, get_contention(leases, ino, true)))) {
         return false;
     }
-    if (lease_table_use(leases->table, ino, true)) {
-        (void)lease_ahead_add_credit(leases, LEASE_FILE, CREDIT_USED);
-    }
+    lease_note_file_change(leases, ino);
     return true;
 }
 

@@ -5,7 +5,8 @@
  * 2. Once the mount's turn is over, end_turns() collects the lease with others
  *    of its shard, and calls release(). No other thread changes them meanwhile.
  * 3. stop_using() registers the file's locks at the shard, ends local changes,
- *    and waits for those in progress.
+ *    and waits for those in progress. lease_locks_secure() then takes care of
+ *    the locks of the other files that were owned.
  * 4. release() flushes the shard (L3), and all shards if a lock passes on (W5).
  * 5. give_part() sends GiveLeases, and lease_settle() removes the lease.
  *
@@ -166,6 +167,9 @@ static int release(struct leases *leases, const struct lease_batch *batch)
 {
     int rc = stop_using(leases, batch);
 
+    if (rc == 0) {
+        rc = lease_locks_secure(leases, batch->shard, batch); /* L8 */
+    }
     if (rc == 0 && passes_locks(batch)) {
         rc = file_store_hand_over(leases->config.files, 0);
     }

@@ -262,6 +262,14 @@ struct lease *lease_table_begin_return(struct lease_table *table, uint64_t ino)
     return entry != NULL ? &entry->lease : NULL;
 }
 
+bool lease_table_is_returning(struct lease_table *table, uint64_t ino)
+{
+    LOCK_GUARD(&table->lock);
+    const struct entry *entry = find_locked(table, ino);
+
+    return entry != NULL && entry->state == RETURNING;
+}
+
 bool lease_table_settle(struct lease_table *table,
                         struct lease *lease,
                         uint32_t shard)

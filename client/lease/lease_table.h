@@ -76,8 +76,11 @@ bool lease_table_await_return(struct lease_table *table,
 /* Begin to return the inode's lease. Returns NULL if it has none. */
 struct lease *lease_table_begin_return(struct lease_table *table, uint64_t ino);
 
-/* End either. `shard` is that of the inode by now. The lease is freed if it
- * covers nothing. Returns whether it has been recalled meanwhile. */
+bool lease_table_is_returning(struct lease_table *table, uint64_t ino);
+
+/* End the taking or the return. `shard` is that of the inode by now. The lease
+ * is freed if it covers nothing. Returns whether it has been recalled
+ * meanwhile. */
 bool lease_table_settle(struct lease_table *table,
                         struct lease *lease,
                         uint32_t shard);

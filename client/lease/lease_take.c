@@ -49,6 +49,7 @@ static int own_file(struct leases *leases,
     LOCK_GUARD(&leases->change_lock);
     rc = lease_grant_is_valid(leases, grant) ? 0 : -EAGAIN;
     if (rc == 0) {
+        leases->file_granted_ms = clock_mono_ms();
         inode_own(lease->inode, &grant->attr, true);
     }
     return rc;

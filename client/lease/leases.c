@@ -296,11 +296,17 @@ void leases_invalidate(struct leases *leases, uint64_t directory, uint64_t ino)
 int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
 {
     uint32_t shard;
+    struct inode_info info;
     int rc;
 
-    if (leases == NULL || leases_has(leases, ino) ||
-        inode_info_of(leases->config.inodes, ino).has_file_lease ||
-        (leases_has(leases, directory) &&
+    if (leases == NULL || leases_has(leases, ino)) {
+        return 0;
+    }
+    /* An open file may be locked, and the directory's lease can end before the
+     * shard has made the change. */
+    info = inode_info_of(leases->config.inodes, ino);
+    if (info.has_file_lease ||
+        (info.n_open == 0 && leases_has(leases, directory) &&
          lease_is_same_shard(leases, directory, ino))) {
         return 0;
     }
@@ -308,6 +314,9 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
     shard = meta_client_shard(leases->config.meta, ino);
     leases_await_disowned(leases, shard);
     rc = file_store_commit_closed(leases->config.files, ino);
+    if (rc == 0) {
+        rc = lease_locks_secure(leases, shard, NULL); /* L8 */
+    }
     if (rc == 0 && !leases_has_ranges(leases, ino) &&
         file_store_has_buffered(leases->config.files, ino)) {
         rc = leases_flush_shard(leases, shard); /* W6 */
@@ -397,6 +406,7 @@ int leases_new(const struct leases_config *config, struct leases **ret_leases)
     clock_cond_init(&leases->flush_state.done);
     (void)pthread_mutex_init(&leases->change_lock, NULL);
     (void)pthread_mutex_init(&leases->uncovered.lock, NULL);
+    (void)pthread_mutex_init(&leases->covered.lock, NULL);
     rc = lease_table_new(config->root, config->ledger, &leases->table);
     if (rc == 0) {
         rc = worker_start(&leases->trimmer, "lease-trim", lease_trim_step,
@@ -443,6 +453,8 @@ void leases_free(struct leases *leases)
 {
     if (leases != NULL) {
         lease_table_free(leases->table);
+        free(leases->covered.inos);
+        (void)pthread_mutex_destroy(&leases->covered.lock);
         free(leases->uncovered.inos);
         (void)pthread_mutex_destroy(&leases->uncovered.lock);
         (void)pthread_mutex_destroy(&leases->change_lock);

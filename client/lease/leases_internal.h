@@ -61,6 +61,17 @@ struct uncovered_files {
     size_t n;
 } REBUILT;
 
+/* See lease_locks.h. */
+struct covered_locks {
+    pthread_mutex_t lock; /* guards the next two */
+    uint64_t *inos;       /* owned: the files that have covered locks */
+    size_t n;
+    /* The covers that have ended in each shard, and how many of them had ended
+     * before the last file_store_hand_over(). */
+    _Atomic uint64_t n_unlocks[SHARDS_MAX];
+    _Atomic uint64_t n_handed_over[SHARDS_MAX];
+} REBUILT;
+
 struct leases {
     struct leases_config config REBUILT;
     struct log_limit refusals;
@@ -76,6 +87,8 @@ struct leases {
     struct worker fallback; /* flushes while `writeback` is blocked */
     struct worker trimmer;  /* releases surplus leases */
     struct uncovered_files uncovered REBUILT;
+    struct covered_locks covered REBUILT;
+    _Atomic int64_t file_granted_ms REBUILT; /* see leases_has_new_file() */
 
     pthread_mutex_t lock; /* guards what follows */
     bool is_stopping TRANSIENT;
@@ -150,7 +163,7 @@ bool lease_can_defer(const struct leases *leases,
 
 /* Defer the op, which affects `inos`.
  * Errors: -ERR_NEEDS_SHARD submit it instead; -ENOMEM */
-MUST_CHECK int lease_defer(const struct leases *leases,
+MUST_CHECK int lease_defer(struct leases *leases,
                            const Gabion__Op *op,
                            const uint64_t *inos,
                            size_t n_inos);
@@ -177,6 +190,26 @@ int lease_set_attr(struct leases *leases,
                    Gabion__Op op,
                    Gabion__Attr *ret_attr);
 int lease_change_xattr(struct leases *leases, Gabion__Op op);
+
+/* lease_locks.c ----------------------------------------------------------- */
+
+/* Call before other mounts can reach disowned files of the shard. Their covered
+ * locks get a lease, or else are registered, and the work under released ones
+ * is committed. `batch`, unless NULL, is being returned by the caller.
+ * Errors: those of leases_config.recalled and file_store_hand_over() */
+MUST_CHECK int lease_locks_secure(struct leases *leases,
+                                  uint32_t shard,
+                                  const struct lease_batch *batch);
+
+/* Record that a covered lock may have ended on a file that other mounts reach
+ * through the inode's shard. */
+void lease_locks_note_unlock(struct leases *leases, uint64_t ino);
+
+/* Call before a deferred op gives a disowned file a name in another shard.
+ * Returns false if its locks must be secured first. */
+bool lease_locks_may_cross(struct leases *leases,
+                           uint64_t ino,
+                           uint64_t directory);
 
 /* lease_names.c --------------------------------------------------------------
  */
@@ -210,6 +243,9 @@ void lease_note_turn(struct leases *leases, const struct lease *lease);
 
 /* Whether either has happened recently. */
 bool lease_is_contended(struct leases *leases, uint64_t ino);
+
+/* Record a change of an owned file. */
+void lease_note_file_change(struct leases *leases, uint64_t ino);
 
 /* Take a range lease on `bytes`, or on the whole file, in this mount's turn.
  * Errors: -EBUSY the shard grants none; -ETIMEDOUT, -EINTR; those of

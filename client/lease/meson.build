@@ -6,6 +6,7 @@ client_sources += files(
   'lease_create.c',
   'lease_defer.c',
   'lease_handover.c',
+  'lease_locks.c',
   'lease_names.c',
   'lease_policy.c',
   'lease_release.c',

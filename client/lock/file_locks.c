@@ -54,7 +54,7 @@ void file_locks_release_owner(struct file_locks *locks,
 
     if (file != NULL && file->ranges != NULL) {
         lock_ranges_drop_owner(&file->ranges, owner);
-        lock_waits_wake_locked(locks, ino);
+        leased_locks_changed_locked(locks, file);
     }
     if (find_by_owner_locked(locks, ino, owner, false) != NULL) {
         (void)held_release_locked(locks, ino, owner, false);
@@ -88,10 +88,9 @@ static struct leased_file *drop_own_locked(
 
     if (file != NULL) {
         lock_ranges_drop_holder(&file->ranges, holder);
-        file_locks_record_locked(locks, ino);
-        lock_waits_wake_locked(locks, ino);
+        leased_locks_changed_locked(locks, file);
     }
-    return file;
+    return leased_locks_peek_locked(locks, ino);
 }
 
 bool file_locks_begin_close(struct file_locks *locks,
@@ -276,7 +275,7 @@ static void describe(const Gabion__LockFile *other,
     ret_found->owner = is_here ? other->owner : 0;
 }
 
-/* Errors: -ERR_NEEDS_SHARD the file's locks are not leased */
+/* Errors: -ERR_NEEDS_SHARD the shard may have locks on the file */
 static int find_own(struct file_locks *locks,
                     const Gabion__LockFile *lock,
                     Gabion__LockFile *ret_found)
@@ -291,7 +290,9 @@ static int find_own(struct file_locks *locks,
     if (range != NULL) {
         describe(&range->lock, true, ret_found);
     }
-    return file != NULL ? 0 : -ERR_NEEDS_SHARD;
+    return file != NULL || leased_locks_is_alone_locked(locks, lock->ino)
+               ? 0
+               : -ERR_NEEDS_SHARD;
 }
 
 int file_locks_find(struct file_locks *locks,

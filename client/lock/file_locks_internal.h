@@ -11,6 +11,7 @@
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
 
+#include "client/lease/lease_locks.h"
 #include "client/lock/file_locks.h"
 #include "client/lock/lock_ranges.h"
 
@@ -36,7 +37,7 @@ enum lock_lease_state {
     LOCKS_DRAINING /* recalled: callers wait once no lock is left */
 };
 
-/* A file whose locks this mount has leased, or is about to lease. */
+/* A file whose locks are covered or leased, or are about to be leased. */
 struct leased_file {
     struct hash_link link;
     uint64_t ino SAVED_AS(ino);
@@ -44,6 +45,7 @@ struct leased_file {
     struct file_lock_grant view TRANSIENT; /* attr.ino is 0 after one lock */
     state_id state REBUILT;                /* enum lock_lease_state */
     int64_t used_ms HINT;                  /* clock_mono_ms() */
+    bool is_covered REBUILT;               /* until leases_end_lock_cover() */
     bool is_lost TRANSIENT; /* the session has ended since the grant */
 };
 
@@ -77,7 +79,7 @@ struct file_locks {
     TAILQ_HEAD(, file_lock_wait) waits TRANSIENT; /* in order of arrival */
     /* Owned by the worker: places to give up. */
     Gabion__LockFile *abandoned SAVED_AS(place);
-    size_t n_abandoned REBUILT;
+    _Atomic size_t n_abandoned REBUILT;
     int64_t trim_due_ms HINT;             /* of leased_locks_trim_locked() */
     struct lock_run runs[LOCK_RUNS] HINT; /* by hash of the inode */
     struct lost_lock *lost;               /* owned array: see lost_locks.c */
@@ -187,6 +189,15 @@ struct leased_file *leased_locks_peek_locked(struct file_locks *locks,
  * its entry if its locks are leased, otherwise NULL. */
 struct leased_file *leased_locks_find_locked(struct file_locks *locks,
                                              uint64_t ino);
+
+/* Whether the shard has no lock or waiting request of any mount on the file,
+ * because this mount owns it. */
+bool leased_locks_is_alone_locked(const struct file_locks *locks, uint64_t ino);
+
+/* Record a change of the entry's ranges, and wake the waiting requests. This
+ * frees a covered entry that has no lock left. */
+void leased_locks_changed_locked(struct file_locks *locks,
+                                 struct leased_file *file);
 
 /* Lease the file's locks if that is possible and worthwhile. */
 bool leased_locks_acquire(struct file_locks *locks,

@@ -13,6 +13,10 @@
  * for them (CHANGING), and removes the entry. held_locks.c has the locks from
  * then on. A lease without locks also ends at the last close, or after a while.
  *
+ * The locks of an owned file are covered (client/lease/lease_locks.h), and need
+ * no lease. Its entry is LEASED from the start, and ends with its last lock,
+ * unless the locks have got a lease meanwhile.
+ *
  * The mutex is released during RPCs. Only the thread that has made an entry
  * CHANGING may change its ranges or free it.
  *
@@ -22,6 +26,7 @@
  *   removed, and the caller requests its lock from the shard.
  * - The registration fails. The entry becomes LEASED again, and the next
  *   attempt first releases whatever the shard has got.
+ * - The shard refuses covered locks permanently. They are lost, as below.
  * - The session expires. leased_locks_session_lost_locked() passes the locks to
  *   lost_locks.c, which fences the file. If another thread is working on the
  *   entry, that thread finds `is_lost` and removes it. */
@@ -30,6 +35,7 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
+#include "common/log.h"
 
 #include "client/lock/file_locks_internal.h"
 
@@ -77,14 +83,72 @@ struct leased_file *leased_locks_find_locked(struct file_locks *locks,
     return file;
 }
 
+/* Returns whether the locks were covered, and have no lease. */
+static bool end_cover_locked(struct file_locks *locks, struct leased_file *file)
+{
+    bool was_covered = file->is_covered;
+
+    file->is_covered = false;
+    return was_covered &&
+           leases_end_lock_cover(locks->config.leases, file->ino);
+}
+
 static void remove_locked(struct file_locks *locks, struct leased_file *file)
 {
     assert(file->state != LOCKS_DRAINING); /* a recall is waiting on it */
+    (void)end_cover_locked(locks, file);
     hash_table_remove(&locks->own, &file->link);
     lock_ranges_clear(&file->ranges);
     file_locks_record_locked(locks, file->ino);
     free(file);
     (void)pthread_cond_broadcast(&locks->changed);
+}
+
+/* After a failed registration, the shard may have locks that the next attempt
+ * must release, so the entry stays. */
+void leased_locks_changed_locked(struct file_locks *locks,
+                                 struct leased_file *file)
+{
+    lock_waits_wake_locked(locks, file->ino);
+    if (file->is_covered && file->ranges == NULL &&
+        file->state == LOCKS_LEASED) {
+        if (held_first(locks, file->ino) == NULL &&
+            end_cover_locked(locks, file)) {
+            remove_locked(locks, file);
+            return;
+        }
+        worker_wake_in(&locks->retrier, UNUSED_MS);
+    }
+    file_locks_record_locked(locks, file->ino);
+}
+
+bool leased_locks_is_alone_locked(const struct file_locks *locks, uint64_t ino)
+{
+    for (const struct file_lock_wait *wait = TAILQ_FIRST(&locks->waits);
+         wait != NULL; wait = TAILQ_NEXT(wait, link)) {
+        if (wait->lock.ino == ino && wait->is_queued) {
+            return false;
+        }
+    }
+    return locks->n_abandoned == 0 && held_first(locks, ino) == NULL &&
+           leases_exclude_locks(locks->config.leases, ino);
+}
+
+/* Add an entry for the file if its locks can be covered, or return NULL. */
+static struct leased_file *cover_locked(struct file_locks *locks, uint64_t ino)
+{
+    struct leased_file *file =
+        leased_locks_is_alone_locked(locks, ino) ? malloc(sizeof *file) : NULL;
+
+    if (file == NULL || !leases_begin_lock_cover(locks->config.leases, ino)) {
+        free(file);
+        return NULL;
+    }
+    *file = (struct leased_file){ .ino = ino,
+                                  .state = LOCKS_LEASED,
+                                  .is_covered = true };
+    hash_table_insert(&locks->own, &file->link, hash_u64(ino));
+    return file;
 }
 
 /* Whether a lock blocks the request, or an earlier request that can be granted.
@@ -115,11 +179,15 @@ int leased_locks_set_locked(struct file_locks *locks,
     struct leased_file *file = leased_locks_find_locked(locks, lock->ino);
     int rc;
 
+    file = file != NULL ? file : cover_locked(locks, lock->ino);
     if (file == NULL) {
         return -ERR_NEEDS_SHARD;
     }
     if (lock->type != FILE_LOCK_NONE) {
         if (is_blocked_locked(locks, file, lock)) {
+            if (file->ranges == NULL) { /* an earlier request is ready */
+                leased_locks_changed_locked(locks, file);
+            }
             return -EBUSY;
         }
         if (file->view.attr.ino != 0) {
@@ -133,9 +201,8 @@ int leased_locks_set_locked(struct file_locks *locks,
     }
     file->used_ms = clock_mono_ms();
     holder->has_locks = true;
-    lock_waits_wake_locked(locks, lock->ino);
     rc = lock_ranges_set(&file->ranges, lock, holder);
-    file_locks_record_locked(locks, lock->ino);
+    leased_locks_changed_locked(locks, file);
     return rc;
 }
 
@@ -182,6 +249,7 @@ void leased_locks_release_locked(struct file_locks *locks,
                                  bool is_urgent)
 {
     assert(file->state == LOCKS_LEASED && file->ranges == NULL);
+    (void)end_cover_locked(locks, file);
     state_move(&machine, &file->state, LOCKS_CHANGING);
     (void)pthread_mutex_unlock(&locks->lock);
     leases_release_locks(locks->config.leases, file->ino, is_urgent);
@@ -279,7 +347,7 @@ bool leased_locks_acquire(struct file_locks *locks,
         return false;
     }
     (void)pthread_mutex_lock(&locks->lock);
-    if (locks->own.n_entries == LEASED_FILES_MAX) {
+    if (locks->own.n_entries >= LEASED_FILES_MAX) {
         (void)abandon_one_locked(locks, INT64_MAX);
     }
     taking.file =
@@ -380,12 +448,37 @@ static void register_waits_locked(struct file_locks *locks,
     }
 }
 
+/* Fence the holders of the file's locks. */
+static void lose_locked(struct file_locks *locks, struct leased_file *file)
+{
+    for (const struct lock_range *range = file->ranges; range != NULL;
+         range = range->next) {
+        lost_locks_add_locked(locks, &range->lock, range->holder);
+    }
+    file->is_lost = true;
+    file_locks_record_locked(locks, file->ino);
+}
+
+/* Covered locks can never be registered if the file's creation was lost, or if
+ * another mount has reached the file without its name, and locked it. They must
+ * not keep the lease of a whole directory from being returned. */
+static bool is_hopeless(const struct leased_file *file, int rc)
+{
+    return file->is_covered && !file->is_lost &&
+           (rc == -ENOENT || rc == -EBUSY);
+}
+
 int file_locks_recalled(struct file_locks *locks, uint64_t ino)
 {
     int rc = 0;
     LOCK_GUARD(&locks->lock);
-    struct leased_file *file = leased_locks_peek_locked(locks, ino);
+    struct leased_file *file;
 
+    /* The returns of several leases may need the same covered locks. */
+    while ((file = leased_locks_peek_locked(locks, ino)) != NULL &&
+           file->is_covered && file->state != LOCKS_LEASED) {
+        lock_waits_pause_locked(locks);
+    }
     if (file != NULL && file->state == LOCKS_LEASED) {
         int64_t until_ms = clock_mono_ms() +
                            (get_run_locked(locks, ino)->length >= RUN_FOR_TURNS
@@ -397,9 +490,17 @@ int file_locks_recalled(struct file_locks *locks, uint64_t ino)
                clock_cond_wait(&locks->changed, &locks->lock, until_ms)) {
         }
         state_move(&machine, &file->state, LOCKS_CHANGING);
+        bool has_places =
+            locks->n_abandoned > 0; /* they may block it for now */
+
         rc = register_locked(locks, file);
         if (rc == 0) {
             register_waits_locked(locks, file);
+        } else if (!has_places && is_hopeless(file, rc)) {
+            log_warn("the shard refuses a granted lock ino=%#llx error=%s",
+                     (unsigned long long)ino, err_text(rc));
+            lose_locked(locks, file);
+            rc = 0;
         }
         if (rc == 0 || file->is_lost) {
             remove_locked(locks, file);
@@ -421,12 +522,7 @@ void leased_locks_session_lost_locked(struct file_locks *locks)
     HASH_TABLE_FOR_EACH (link, &locks->own) {
         struct leased_file *file = HASH_ENTRY(link, struct leased_file, link);
 
-        for (const struct lock_range *range = file->ranges; range != NULL;
-             range = range->next) {
-            lost_locks_add_locked(locks, &range->lock, range->holder);
-        }
-        file->is_lost = true;
-        file_locks_record_locked(locks, file->ino);
+        lose_locked(locks, file);
         if (file->state == LOCKS_LEASED) {
             remove_locked(locks, file);
         } else if (file->state == LOCKS_DRAINING) {
@@ -438,7 +534,10 @@ void leased_locks_session_lost_locked(struct file_locks *locks)
 void leased_locks_free(struct file_locks *locks)
 {
     HASH_TABLE_FOR_EACH (link, &locks->own) {
-        remove_locked(locks, HASH_ENTRY(link, struct leased_file, link));
+        struct leased_file *file = HASH_ENTRY(link, struct leased_file, link);
+
+        file->is_covered = false; /* the leases may have been freed */
+        remove_locked(locks, file);
     }
     hash_table_close(&locks->own);
 }

@@ -88,11 +88,14 @@ static int load_leased_locked(struct file_locks *locks,
 
     if (file == NULL) {
         file = malloc(sizeof *file);
-        if (file == NULL) {
+        if (file == NULL ||
+            leases_load_lock_cover(locks->config.leases, lock.ino) != 0) {
+            free(file);
             return -ENOMEM;
         }
         *file = (struct leased_file){ .ino = lock.ino,
                                       .state = LOCKS_LEASED,
+                                      .is_covered = true,
                                       .used_ms = clock_mono_ms() };
         hash_table_insert(&locks->own, &file->link, hash_u64(lock.ino));
     }
@@ -152,12 +155,6 @@ int file_locks_load(struct file_locks *locks,
         }
     }
     return rc;
-}
-
-bool file_locks_are_leased(struct file_locks *locks, uint64_t ino)
-{
-    LOCK_GUARD(&locks->lock);
-    return leased_locks_peek_locked(locks, ino) != NULL;
 }
 
 /* --------------------------------------------------------------- the ledger */

@@ -26,8 +26,6 @@ MUST_CHECK int file_locks_load(struct file_locks *locks,
                                struct file_lock_holder *holder,
                                const Gabion__SavedLocks *saved);
 
-bool file_locks_are_leased(struct file_locks *locks, uint64_t ino);
-
 /* Give up the places that a crashed process had in the shards' queues. Errors:
  * -ENOMEM */
 MUST_CHECK int file_locks_load_places(struct file_locks *locks,

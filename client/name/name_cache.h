@@ -71,8 +71,8 @@ void name_cache_learn(struct name_cache *cache, const struct name_query *query);
 /* Record that a shard has made the name refer to `target`, in a change of the
  * directory by this client that has ended. If the change has no further name in
  * this directory (`is_last`), the copy stays current. If `change` is NULL, the
- * outcome is unknown and the copy starts afresh. Does nothing for a leased
- * directory. */
+ * outcome is unknown and the copy starts afresh. The names of a leased
+ * directory are left to name_cache_put(). */
 void name_cache_note(struct name_cache *cache,
                      uint64_t parent,
                      const char *name,
@@ -98,7 +98,7 @@ size_t name_cache_near(struct name_cache *cache,
 /* -------------------------------------------------------- exclusive leases */
 
 /* The directory has been leased, with `n_names`. Its copy is kept if it is
- * current, or was updated after `granted`.
+ * current, or was updated after `granted`, which is 0 for a new directory.
  * Errors: -EEXIST it is leased already; -ENOMEM */
 MUST_CHECK int name_cache_lease(struct name_cache *cache,
                                 uint64_t ino,
@@ -173,8 +173,8 @@ MUST_CHECK int name_fetch(struct name_cache *cache, struct name_query *query);
 MUST_CHECK int name_fetch_attr(struct name_cache *cache,
                                struct name_query *query);
 
-/* Get the present entries after the cookie `after`, `limit` at most. The caller
- * frees the page. `*ret_stamp` was taken before they were read. */
+/* Get up to `limit` present entries after the cookie `after`, or all if cookies
+ * are predicted. The caller frees the page. `*ret_stamp` precedes the read. */
 MUST_CHECK int name_fetch_page(struct name_cache *cache,
                                uint64_t ino,
                                uint64_t after,

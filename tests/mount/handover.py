@@ -143,6 +143,18 @@ def locks(here: str, there: str) -> Steps:
         os.truncate(here + name, 0)
 
 
+def covered_locks(here: str, there: str) -> Steps:
+    """Only the lease of their directory protects these locks."""
+    os.mkdir(here)
+    held = [(lock, create(f"{here}/{lock.__name__}")) for lock in LOCKS]
+    for lock, fd in held:
+        lock(fd, fcntl.LOCK_EX)
+    yield
+    for lock, fd in held:
+        assert is_locked(f"{there}/{lock.__name__}", lock), lock
+        os.close(fd)
+
+
 def released_locks(here: str, there: str) -> Steps:
     """Any descriptor of the file can release a lock of fcntl(2), or a part of it."""
     files = []
@@ -234,7 +246,7 @@ def crash() -> None:
 
 def main() -> None:
     checks = [saved_file, listing, dirty_mapping, mapping_follows, unlinked_file, snapshot, locks,
-              released_locks, lock_wait, long_appends, unsaved_writes]
+              released_locks, lock_wait, long_appends, covered_locks, unsaved_writes]
     running = [check(f"{MOUNT}/{check.__name__}", f"{OTHER}/{check.__name__}") for check in checks]
     for steps in running:
         next(steps)

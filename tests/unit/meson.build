@@ -315,6 +315,7 @@ unit_tests = {
   '../sim/mount/test_mount_tools.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_inodes.c': mount_sim,
   '../sim/mount/test_mount_appends.c': mount_sim + ['sim/mount/pair_sim.c'],
+  '../sim/mount/test_mount_locks.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_writes.c': mount_sim + ['sim/mount/pair_sim.c'],
   '../sim/mount/test_mount_cross.c': mount_sim,
   '../sim/mount/test_mount_turns.c': mount_sim + ['sim/mount/pair_sim.c'],
@@ -349,7 +350,7 @@ wrapped = {
   'fd_io': ['pwrite64', 'pread64'],
   'file_locks': ['session_submit', 'session_result_attr', 'session_number', 'session_alive_until',
                  'session_is_current', 'meta_client_is_interrupted', 'meta_client_shard',
-                 'session_feature_level', 'leases_note_use',
+                 'session_feature_level', 'leases_note_use', 'leases_exclude_locks',
                  'meta_to_inode', 'leases_acquire_locks', 'leases_release_locks'],
   'hash_table': ['calloc'],
   'history_model': ['history_is_seen'],
@@ -399,6 +400,7 @@ wrapped += { 'mount_writes': wrapped['mount_order'] }
 wrapped += { 'mount_cross': wrapped['mount_order'] }
 wrapped += { 'mount_replace': wrapped['mount_order'] }
 wrapped += { 'mount_appends': wrapped['mount_sim'] }
+wrapped += { 'mount_locks': wrapped['mount_sim'] }
 wrapped += { 'mount_replay': wrapped['mount_order'] }
 wrapped += { 'mount_promises': wrapped['mount_sim'] }
 wrapped += { 'mount_tools': wrapped['mount_sim'] + [

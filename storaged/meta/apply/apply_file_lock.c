@@ -7,13 +7,14 @@
  * If only one mount uses a file's locks, its session *leases* them (a row of a
  * separate kind) and grants them locally. When another session requests a lock,
  * the holder reports its locks to the shard. The request waits meanwhile, as it
- * does for a directory lease.
+ * does for a directory lease. A file lease covers the locks in the same way.
  *
  * A request that waits for a lock is a row too, whose `pid` is its position in
  * the file's queue (docs/design/locks.md). */
 #include <errno.h>
 
 #include "storaged/meta/apply/apply_internal.h"
+#include "storaged/meta/db/meta_range_lease.h"
 
 /* Rows of one file. */
 #define FILE_LOCKS_MAX 4096
@@ -85,6 +86,11 @@ static int check_room(struct apply *apply, uint64_t ino)
 static bool has_queues(const struct apply *apply)
 {
     return meta_db_feature_level(apply->db) >= FEATURE_LEVEL_LOCK_QUEUE;
+}
+
+static bool file_leases_cover_locks(const struct apply *apply)
+{
+    return meta_db_feature_level(apply->db) >= FEATURE_LEVEL_COHERENCE;
 }
 
 /* Recall the file's shared leases if a waiting request can be granted. */
@@ -179,6 +185,20 @@ static int enqueue(struct apply *apply, const Gabion__LockFile *op)
     return rc != 0 ? rc : run_on_request(apply, META_LOCK_WAIT_INSERT, op);
 }
 
+/* As apply_check_lease(), but not even a deadlock lets a lock pass a file
+ * lease, whose holder may have granted a conflicting one. */
+static int check_file_lease(struct apply *apply, const struct meta_inode *inode)
+{
+    if (!file_leases_cover_locks(apply) || inode->lease == 0 ||
+        inode->lease == apply->op->session ||
+        inode->lease == META_LEASE_RANGES) {
+        return apply_check_lease(apply, inode);
+    }
+    apply->result->leased = inode->ino;
+    apply->result->holder = inode->lease;
+    return -EINPROGRESS;
+}
+
 static int grant(struct apply *apply, const Gabion__LockFile *op)
 {
     struct meta_inode inode;
@@ -189,7 +209,7 @@ static int grant(struct apply *apply, const Gabion__LockFile *op)
         rc = apply_get_unlocked(apply, op->ino, &inode);
     }
     if (rc == 0 && !meta_inode_is_directory(&inode)) {
-        rc = apply_check_lease(apply, &inode);
+        rc = check_file_lease(apply, &inode);
     }
     if (rc == 0) {
         rc = check_lease(apply, op->ino);
@@ -247,11 +267,15 @@ int apply_lease_file_locks(struct apply *apply, const Gabion__TakeLease *op)
     return rc != 0 ? rc : wake_waiters(apply, op->ino);
 }
 
+/* Waiting requests count too if the holder of a file lease would overtake them.
+ */
 int apply_check_no_foreign_locks(struct apply *apply, uint64_t ino)
 {
     uint64_t other;
-    int rc = meta_db_integer(apply->db, META_FILE_LOCK_FOREIGN,
-                             SQL_VALUES(ino, apply->op->session), &other);
+    int rc = meta_db_integer(
+        apply->db, META_FILE_LOCK_FOREIGN,
+        SQL_VALUES(ino, apply->op->session, file_leases_cover_locks(apply)),
+        &other);
 
     if (rc == 0) {
         return -EBUSY;

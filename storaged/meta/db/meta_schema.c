@@ -250,7 +250,7 @@ const char *const meta_statement_texts[META_STATEMENTS] = {
     [META_FILE_LOCK_OTHER] = META_FILE_LOCK_CONFLICT,
     [META_FILE_LOCK_COUNT] = "SELECT count(*) FROM file_lock WHERE ino = ?1",
     [META_FILE_LOCK_FOREIGN] = "SELECT session FROM file_lock"
-                               " WHERE ino = ?1 AND kind < 3"
+                               " WHERE ino = ?1 AND (kind < 3 OR ?3)"
                                " AND session <> ?2 LIMIT 1",
     [META_FILE_LOCK_SPLIT] =
         "INSERT INTO file_lock SELECT ino, kind, session, owner, ?6 + 1, last,"

@@ -1,6 +1,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "storaged/meta/db/meta_range_lease.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 /* NULL when out of memory. */
@@ -38,6 +39,21 @@ int meta_reader_check_lock_lease(struct meta_reader *reader,
     return rc == -ENOENT ? 0 : rc;
 }
 
+/* The holder of a file lease may have granted locks that the shard lacks. */
+static int check_file_lease(struct meta_reader *reader,
+                            uint64_t ino,
+                            uint64_t session)
+{
+    struct meta_inode inode;
+    int rc = meta_reader_inode(reader, ino, &inode);
+
+    if (rc != 0 || meta_inode_is_directory(&inode) ||
+        inode.lease == META_LEASE_RANGES) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    return meta_reader_check_lease(reader, &inode, session);
+}
+
 static int fill(struct meta_reader *reader,
                 enum reader_statement which,
                 const Gabion__FindLockRequest *request,
@@ -69,6 +85,9 @@ static int find(struct meta_reader *reader,
     if (rc == 0) {
         rc = meta_reader_check_lock_lease(reader, request->lock->ino,
                                           request->session);
+    }
+    if (rc == 0) {
+        rc = check_file_lease(reader, request->lock->ino, request->session);
     }
     if (rc == 0) {
         rc = fill(reader, READ_FILE_LOCK, request, reply);

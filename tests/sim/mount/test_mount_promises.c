@@ -33,6 +33,7 @@ static const enum file_fake_mode failures[] = { FAKE_NOSPC, FAKE_GONE };
 static void begin(void)
 {
     pair_begin(4, 1);
+    mount_sim_forget_oldest(writer);
     OK(pair_put(writer, "old", 'o', LARGE));
     OK(pair_sync());
 }

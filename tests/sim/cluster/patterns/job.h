@@ -35,6 +35,7 @@ struct pattern {
 };
 
 extern const struct pattern file_patterns[];
+extern const struct pattern lock_patterns[];
 extern const struct pattern tree_patterns[];
 
 /* Make the call sys_NAME(), count the round trips that it takes, and return its

@@ -6,6 +6,7 @@
 #include "tests/sim/cluster/admin/history.h"
 #include "tests/sim/cluster/workload/contact.h"
 #include "tests/sim/cluster/workload/data.h"
+#include "tests/sim/cluster/workload/names.h"
 #include "tests/sim/cluster/workload/tree.h"
 
 /* The last part of close(2) runs in the background. */
@@ -202,6 +203,22 @@ static void work_in_rounds(struct actor *actor,
     claim->holder = NULL;
     (void)handle_close(actor, lock);
     claim->ended_ns = now_ns();
+}
+
+/* A new file is owned through its directory, until another mount comes for it,
+ * or it moves. */
+void locks_step_on_name(struct actor *actor)
+{
+    struct place place = actor_one_in(actor, 2) ? tree_pick_news(actor)
+                                                : tree_pick_place(actor, false);
+    struct handle file;
+
+    if (actor_one_in(actor, 2)) {
+        (void)names_remove(actor, &place, false);
+    }
+    if (names_open(actor, &place, O_RDWR | O_CREAT, &file)) {
+        work_in_rounds(actor, &file, &file);
+    }
 }
 
 void locks_step(struct actor *actor)

@@ -409,6 +409,7 @@ static struct kind {
     { "convert", 2, .take = convert },
     { "announce", 2, .take = work_and_announce },
     { "lock", 2, .take = locks_step },
+    { "lock_name", 1, .take = locks_step_on_name },
     { "logfile_append", 2, .take = logfile_append },
     { "logfile_read", 1, .take = logfile_read },
     { "put", 2, .take = documents_put, .suits_gateway = true },

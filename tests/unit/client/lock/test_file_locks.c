@@ -60,6 +60,7 @@ uint32_t __wrap_session_feature_level(struct session *session, uint32_t shard);
 void __wrap_leases_note_use(struct leases *leases,
                             uint64_t ino,
                             bool is_change);
+bool __wrap_leases_exclude_locks(struct leases *leases, uint64_t ino);
 
 uint32_t __wrap_meta_client_shard(struct meta_client *client, uint64_t ino)
 {
@@ -73,6 +74,14 @@ uint32_t __wrap_session_feature_level(struct session *session, uint32_t shard)
     (void)session;
     (void)shard;
     return FEATURE_LEVEL_LOCK_QUEUE;
+}
+
+/* test_mount_locks.c has the owned files. */
+bool __wrap_leases_exclude_locks(struct leases *leases, uint64_t ino)
+{
+    (void)leases;
+    (void)ino;
+    return false;
 }
 
 void __wrap_leases_note_use(struct leases *leases, uint64_t ino, bool is_change)

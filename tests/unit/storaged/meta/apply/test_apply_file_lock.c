@@ -344,6 +344,25 @@ START_TEST(only_the_first_waiter_gets_the_lease)
 }
 END_TEST
 
+START_TEST(a_file_lease_does_not_overtake_waiters)
+{
+    Gabion__Migrate migrate = GABION__MIGRATE__INIT;
+    Gabion__TakeLease op = GABION__TAKE_LEASE__INIT;
+
+    form_queue(true);
+    migrate.feature_level = FEATURE_LEVEL_COHERENCE;
+    (void)meta_fixture_apply_own(&f, GABION__OP__BODY_MIGRATE, &migrate);
+    op.ino = file;
+    op.is_file_lease = true;
+    ck_assert_int_eq(
+        meta_fixture_run(&f, GABION__OP__BODY_TAKE_LEASE, &op)->error, EBUSY);
+    ck_assert_int_eq(wait_for(1, NONE), 0);
+    become(2);
+    ck_assert_int_eq(
+        meta_fixture_run(&f, GABION__OP__BODY_TAKE_LEASE, &op)->error, 0);
+}
+END_TEST
+
 START_TEST(a_shard_with_older_replicas_has_no_queue)
 {
     form_queue(false);
@@ -372,6 +391,7 @@ int main(void)
     tcase_add_test(tcase, a_file_has_only_so_many_locks);
     tcase_add_test(tcase, waiters_are_served_in_order);
     tcase_add_test(tcase, only_the_first_waiter_gets_the_lease);
+    tcase_add_test(tcase, a_file_lease_does_not_overtake_waiters);
     tcase_add_test(tcase, a_shard_with_older_replicas_has_no_queue);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
