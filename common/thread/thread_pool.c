@@ -31,11 +31,21 @@ struct thread_pool {
     struct pool_thread threads[];
 };
 
-static void wake_locked(struct pool_thread *thread)
+/* If the thread is idle, returns its worker, which the caller must wake. */
+static struct worker *claim_locked(struct pool_thread *thread)
 {
-    if (thread->is_idle) {
-        thread->is_idle = false;
-        worker_wake(&thread->worker);
+    bool was_idle = thread->is_idle;
+
+    thread->is_idle = false;
+    return was_idle ? &thread->worker : NULL;
+}
+
+/* The woken thread needs the lock at once. `worker` may be NULL. */
+static void unlock_and_wake(struct thread_pool *pool, struct worker *worker)
+{
+    (void)pthread_mutex_unlock(&pool->lock);
+    if (worker != NULL) {
+        worker_wake(worker);
     }
 }
 
@@ -207,17 +217,18 @@ void thread_pool_free(struct thread_pool *pool)
     free(pool);
 }
 
-/* Wake an idle thread for a job, or start one. Returns false if all that may
+/* Claim an idle thread for a job, or start one. Returns NULL if all that may
  * run jobs are busy, or no thread can be created. */
-static bool call_thread_locked(struct thread_pool *pool)
+static struct worker *claim_any_locked(struct thread_pool *pool)
 {
     for (unsigned i = 0; i < MIN(pool->n_threads, pool->n_active); i++) {
         if (pool->threads[i].is_idle) {
-            wake_locked(&pool->threads[i]);
-            return true;
+            return claim_locked(&pool->threads[i]);
         }
     }
-    return pool->n_threads < pool->n_active && add_thread_locked(pool) == 0;
+    return pool->n_threads < pool->n_active && add_thread_locked(pool) == 0
+               ? &pool->threads[pool->n_threads - 1].worker
+               : NULL;
 }
 
 /* Threads are called when the pool shrinks too, because one that was woken for
@@ -225,21 +236,23 @@ static bool call_thread_locked(struct thread_pool *pool)
 void thread_pool_resize(struct thread_pool *pool, unsigned n_threads)
 {
     const struct pool_job *job;
+    struct worker *worker;
 
     assert(n_threads >= 1 && n_threads <= pool->n_max);
     LOCK_GUARD(&pool->lock);
     pool->n_active = n_threads;
     job = STAILQ_FIRST(&pool->jobs);
-    while (job != NULL && call_thread_locked(pool)) {
+    while (job != NULL && (worker = claim_any_locked(pool)) != NULL) {
+        worker_wake(worker);
         job = STAILQ_NEXT(job, link);
     }
 }
 
 void thread_pool_submit(struct thread_pool *pool, struct pool_job *job)
 {
-    LOCK_GUARD(&pool->lock);
+    (void)pthread_mutex_lock(&pool->lock);
     STAILQ_INSERT_TAIL(&pool->jobs, job, link);
-    (void)call_thread_locked(pool);
+    unlock_and_wake(pool, claim_any_locked(pool));
 }
 
 void pool_task_init(struct pool_task *task,
@@ -255,16 +268,18 @@ void pool_task_init(struct pool_task *task,
 static void post(struct pool_task *task, int64_t due_ms)
 {
     struct pool_thread *thread = task->thread;
+    struct worker *worker = NULL;
 
-    LOCK_GUARD(&thread->pool->lock);
+    (void)pthread_mutex_lock(&thread->pool->lock);
     if (!task->is_posted || due_ms < task->due_ms) {
         task->due_ms = due_ms;
-        wake_locked(thread);
+        worker = claim_locked(thread);
     }
     if (!task->is_posted) {
         task->is_posted = true;
         TAILQ_INSERT_TAIL(&thread->tasks, task, link);
     }
+    unlock_and_wake(thread->pool, worker);
 }
 
 void pool_task_post(struct pool_task *task)

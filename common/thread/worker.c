@@ -62,11 +62,15 @@ static void *run(void *context)
     return NULL;
 }
 
-static void notify_locked(struct worker *worker)
+/* A thread that is woken often preempts the waker, and would then have to sleep
+ * again for the lock. */
+static void unlock_and_notify(struct worker *worker)
 {
     if (is_shared(worker)) {
         shared_worker_notify_locked(worker);
+        (void)pthread_mutex_unlock(worker->lock);
     } else {
+        (void)pthread_mutex_unlock(worker->lock);
         (void)pthread_cond_signal(&worker->changed);
     }
 }
@@ -80,8 +84,7 @@ static void request(struct worker *worker, bool is_stop)
     } else {
         __atomic_store_n(&worker->is_up_to_date, false, __ATOMIC_SEQ_CST);
     }
-    notify_locked(worker);
-    (void)pthread_mutex_unlock(worker->lock);
+    unlock_and_notify(worker);
 }
 
 int worker_start(struct worker *worker,
@@ -142,8 +145,7 @@ void worker_wake_in(struct worker *worker, int64_t delay_ms)
     if (due_ms < __atomic_load_n(&worker->timer_ms, __ATOMIC_SEQ_CST)) {
         (void)pthread_mutex_lock(worker->lock);
         advance_timer_locked(worker, due_ms);
-        notify_locked(worker);
-        (void)pthread_mutex_unlock(worker->lock);
+        unlock_and_notify(worker);
     }
 }
 
