@@ -398,15 +398,17 @@ void node_cancel_input(struct raft_node *node)
     }
 }
 
+/* The followers have the longer way, so they get their entries before the log
+ * thread is woken and may take this processor. */
 static void finish_turn(struct raft_node *node)
 {
-    writer_submit(node);
     for (size_t i = 0; i < node->n_replicas; i++) {
         if (node->replicas[i]->is_touched) {
             replica_deliver(node->replicas[i]);
         }
     }
     send_all(node);
+    writer_submit(node);
     node_notify_finished(node);
 }
 
