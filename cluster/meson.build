@@ -36,6 +36,7 @@ cluster_sources = files(
   'map/zone.c',
   'meta/byte_set.c',
   'meta/initial_attr.c',
+  'meta/name_filter.c',
   'meta/op.c',
   'meta/stored_coding.c',
   'snapshot/backup_job.c',

@@ -339,12 +339,19 @@ static bool is_submit_reply_sane(const Gabion__SubmitReply *reply,
     return is_sane;
 }
 
+static bool is_bound_sane(const ProtobufCBinaryData *bound)
+{
+    return bound->len == 0 || (bound->len <= NAME_LENGTH_MAX &&
+                               memchr(bound->data, 0, bound->len) == NULL);
+}
+
 static bool is_lookup_sane(const Gabion__AttrReply *reply,
                            const Gabion__LookupRequest *request)
 {
     return reply->attr != NULL
-               ? is_attr_sane(reply->attr)
-               : request->wants_next && reply->next_name.len <= NAME_LENGTH_MAX;
+               ? is_attr_sane(reply->attr) && reply->cookie <= INT64_MAX
+               : request->wants_next && is_bound_sane(&reply->first_name) &&
+                     is_bound_sane(&reply->next_name);
 }
 
 /* Whether the reply is valid, or of a method that its caller validates. */
@@ -488,50 +495,16 @@ struct stub_route meta_to_shard(struct meta_client *client, uint32_t shard)
 /* ------------------------------------------------------------- attributes */
 
 int meta_client_find_name(struct meta_client *client,
-                          uint64_t parent,
-                          const char *name,
-                          Gabion__Attr *ret_attr,
-                          bool *ret_shared)
+                          const Gabion__LookupRequest *query,
+                          Gabion__AttrReply **ret_reply)
 {
-    Gabion__AttrReply *reply;
-    int rc = CALL_LOOKUP(meta_to_inode(client, parent), &reply,
-                         .parent = parent, .name = wire_text(name));
+    Gabion__LookupRequest request = *query;
+    uint32_t shard = meta_client_shard(client, request.parent);
 
-    if (rc == 0) {
-        *ret_attr = attr_copy(reply->attr);
-        *ret_shared = reply->is_shared;
-    }
-    gabion__attr_reply__free_unpacked(reply, NULL);
-    return rc;
-}
-
-int meta_client_peek_name(struct meta_client *client,
-                          uint64_t parent,
-                          const char *name,
-                          Gabion__Attr *ret_attr,
-                          char ret_next[NAME_LENGTH_MAX + 1])
-{
-    Gabion__AttrReply *reply;
-    int rc;
-
-    (void)snprintf(ret_next, NAME_LENGTH_MAX + 1, "%s", name);
-    rc = CALL_LOOKUP(meta_to_shard(client, meta_client_shard(client, parent)),
-                     &reply, .parent = parent, .name = wire_text(name),
-                     .wants_next = true);
-    if (rc != 0) {
-        return rc;
-    }
-    if (reply->attr != NULL) {
-        *ret_attr = attr_copy(reply->attr);
-    } else {
-        (void)snprintf(
-            ret_next, NAME_LENGTH_MAX + 1, "%.*s", (int)reply->next_name.len,
-            reply->next_name.len > 0 ? (const char *)reply->next_name.data
-                                     : "");
-        rc = -ENOENT;
-    }
-    gabion__attr_reply__free_unpacked(reply, NULL);
-    return rc;
+    return call_lookup(request.wants_next
+                           ? meta_to_shard(client, shard)
+                           : meta_to_inode(client, request.parent),
+                       &request, ret_reply);
 }
 
 bool meta_client_attr_is_partial(const struct meta_client *client,
@@ -549,10 +522,16 @@ int meta_client_lookup(struct meta_client *client,
 {
     for (unsigned i = 0; i < LOOKUPS_MAX; i++) {
         Gabion__Attr attr;
-        bool is_shared;
-        int rc = meta_client_find_name(client, parent, name, &attr, &is_shared);
+        Gabion__AttrReply *reply;
+        int rc = CALL_LOOKUP(meta_to_inode(client, parent), &reply,
+                             .parent = parent, .name = wire_text(name));
 
-        if (rc == 0 && meta_client_attr_is_partial(client, parent, &attr)) {
+        if (rc != 0) {
+            return rc;
+        }
+        attr = attr_copy(reply->attr);
+        gabion__attr_reply__free_unpacked(reply, NULL);
+        if (meta_client_attr_is_partial(client, parent, &attr)) {
             rc = meta_client_get_attr(client, attr.ino, &attr);
             if (rc == -ENOENT || (rc == 0 && attr.nlink == 0)) {
                 continue; /* removed between the two requests */

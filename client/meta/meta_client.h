@@ -147,27 +147,17 @@ MUST_CHECK int meta_client_get_attrs(struct meta_client *client,
 
 /* Look up a name at the directory's shard only. For an inode in another shard,
  * or a leased directory, that shard knows only the number and type.
- * meta_client_attr_is_partial() detects such partial attributes. `*ret_shared`
- * is AttrReply.is_shared. */
+ * meta_client_attr_is_partial() detects such partial attributes. The caller
+ * frees the reply.
+ *
+ * A query with `wants_next` is for a directory that the session has leased. It
+ * does not wait for deferred ops, and can also fail with -ERR_SLOT_MOVED. */
 MUST_CHECK int meta_client_find_name(struct meta_client *client,
-                                     uint64_t parent,
-                                     const char *name,
-                                     Gabion__Attr *ret_attr,
-                                     bool *ret_shared);
+                                     const Gabion__LookupRequest *query,
+                                     Gabion__AttrReply **ret_reply);
 bool meta_client_attr_is_partial(const struct meta_client *client,
                                  uint64_t parent,
                                  const Gabion__Attr *attr);
-
-/* As meta_client_find_name(), for a directory that the session has leased. It
- * does not wait for deferred ops. No name exists between `name` and `ret_next`,
- * which is empty if none follows. Additional error: -ERR_SLOT_MOVED the slot
- * has moved
- */
-MUST_CHECK int meta_client_peek_name(struct meta_client *client,
-                                     uint64_t parent,
-                                     const char *name,
-                                     Gabion__Attr *ret_attr,
-                                     char ret_next[NAME_LENGTH_MAX + 1]);
 
 /* Read at most `limit` entries whose cookies are above `after`. Entries for
  * inodes in other shards have no attributes. Older nodes do not return the

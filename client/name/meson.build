@@ -4,6 +4,7 @@ client_sources += files(
   'name_cache.c',
   'name_fetch.c',
   'name_predict.c',
+  'name_ranges.c',
   'name_table.c',
   'name_walk.c',
   'removal_series.c',

@@ -49,21 +49,6 @@ static void set_cover(struct name_cache *cache,
 
 /* ----------------------------------------------------------------- lookups */
 
-static bool is_absent(const struct name_cache *cache,
-                      const struct name_dir *dir,
-                      const char *name)
-{
-    bool is = name_dir_lacks(dir, name);
-
-    for (size_t i = 0; i < NAME_GAPS && !is && dir->cover == NAME_LEASED; i++) {
-        const struct name_gap *gap = &cache->gaps[i];
-
-        is = gap->lease == dir->synced && strcmp(gap->first, name) <= 0 &&
-             (gap->end[0] == '\0' || strcmp(name, gap->end) < 0);
-    }
-    return is;
-}
-
 static int find_locked(struct name_cache *cache,
                        struct name_dir *dir,
                        struct name_query *query)
@@ -71,7 +56,7 @@ static int find_locked(struct name_cache *cache,
     struct name_entry *entry = name_entry_find(cache, dir->ino, query->name);
 
     if (!name_entry_is_live(entry)) {
-        return is_absent(cache, dir, query->name) ? -ENOENT : -ERR_NEEDS_SHARD;
+        return name_dir_lacks(dir, query->name) ? -ENOENT : -ERR_NEEDS_SHARD;
     }
     query->n_lookups = dir->usage.n_lookups += !query->is_listing;
     query->target = entry->target;
@@ -116,7 +101,7 @@ uint64_t name_cache_hint(struct name_cache *cache,
     const struct name_entry *entry = name_entry_find(cache, parent, name);
 
     if (entry != NULL &&
-        (name_entry_is_live(entry) || !is_absent(cache, entry->dir, name))) {
+        (name_entry_is_live(entry) || !name_dir_lacks(entry->dir, name))) {
         return entry->target.ino;
     }
     return 0;
@@ -206,11 +191,13 @@ void name_cache_merge(struct name_cache *cache,
     if (request->after == 0 && reply->end) {
         name_dir_drop_filter(cache, dir);
     }
+    if (request->after != NAME_COOKIE_END) {
+        dir->usage.page_end =
+            reply->end ? 0 : reply->entry[reply->n_entry - 1]->cookie;
+    }
     if (request->after <= dir->scanned) {
-        dir->scanned =
-            reply->end
-                ? NAME_COOKIE_END
-                : MAX(dir->scanned, reply->entry[reply->n_entry - 1]->cookie);
+        dir->scanned = reply->end ? NAME_COOKIE_END
+                                  : MAX(dir->scanned, dir->usage.page_end);
     }
     for (size_t i = 0; i < reply->n_entry; i++) {
         merge_entry(cache, dir, reply->entry[i], stamp);

@@ -1,6 +1,6 @@
 /* The cache of names: a partial copy of each directory, with the attributes
  * that came with its entries. docs/design/names.md has the design and the
- * invariants N1 to N4.
+ * invariants N1 to N5.
  *
  * A copy is *current* while a lease of either kind covers it. It outlives the
  * lease, and one RPC for the changed names makes it current again.

@@ -2,15 +2,16 @@
  * for, by lookups that it would have saved or by the use of earlier ones. */
 #include <assert.h>
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/name_filter.h"
 #include "common/clock.h"
 #include "common/sorted.h"
 #include "proto/stubs.pb-c.h"
+#include "proto/wire.h"
 
 #include "client/inode/inode_name.h"
 #include "client/name/name_impl.h"
@@ -24,16 +25,24 @@
 #define REST_MS         250
 #define SUBTREE_REST_MS 10000
 
-/* The lookups that pay for a later page, and for one that displaces others.
- * HITS_PER_MISS uses of prefetched entries count as one. */
-#define MISSES_NEXT       48u
-#define MISSES_DISPLACING 384u
-#define HITS_PER_MISS     4u
+/* A later page needs this many lookups at the shard. HITS_PER_MISS uses of
+ * prefetched entries count as one. */
+#define MISSES_NEXT   48u
+#define HITS_PER_MISS 4u
 
-/* A leased directory is scanned in pages without attributes, once it has had
- * this many lookups for each such page. */
-#define SCAN_PAGE       4096u
-#define PROBES_PER_PAGE 2u
+/* A lookup at a near shard costs about as much as this many entries of a page.
+ */
+#define ENTRIES_PER_MISS 32u
+
+/* The length of a run at which its first page is fetched. */
+#define RUN_MIN 4u
+
+/* A leased directory with fewer names is read whole, without attributes. */
+#define SCAN_PAGE 4096u
+
+/* Each range of a directory allows the next to have this many more names. A few
+ * creates, or a series of numbered names, thus make the shard read little. */
+#define RANGE_GROWTH 256u
 
 /* A directory of this size is listed again, which also renews its attributes.
  */
@@ -200,6 +209,27 @@ static struct plan plan_first(struct name_cache *cache, struct name_dir *dir)
     return first_page;
 }
 
+/* Lookups in no order gain from a page only by its share of the directory, and
+ * nothing if it displaces other entries. They must first have cost as much as
+ * all the missing entries will. */
+static struct plan plan_rest(const struct name_cache *cache,
+                             struct name_dir *dir)
+{
+    struct name_usage *usage = &dir->usage;
+    uint64_t per_miss =
+        ENTRIES_PER_MISS * (1 + meta_client_round_trip_ms(cache->config.meta));
+    uint64_t n_missing = dir->n_reported - MIN(dir->n_reported, dir->n_listed);
+
+    if (usage->n_misses < MAX(n_missing / per_miss, MISSES_NEXT) ||
+        (dir->filter != NULL && !name_dir_fits(cache, dir))) {
+        return no_page;
+    }
+    usage->n_misses -= MIN(usage->n_misses, howmany(NAME_PAGE_MAX, per_miss));
+    usage->n_hits = 0;
+    return (struct plan){ dir->filter != NULL ? usage->page_end : dir->scanned,
+                          NAME_PAGE_MAX, true };
+}
+
 static struct plan plan_lookup(struct name_cache *cache,
                                struct name_dir *dir,
                                const char *name)
@@ -207,14 +237,13 @@ static struct plan plan_lookup(struct name_cache *cache,
     const struct name_entry *entry = name_entry_find(cache, dir->ino, name);
     struct name_usage *usage = &dir->usage;
     bool is_current = name_dir_is_current(cache, dir, UINT64_MAX);
-    uint64_t after = dir->filter != NULL ? usage->position : dir->scanned;
 
     if (!is_current && dir->version != 0 &&
         (name_dir_lacks(dir, name) || name_entry_is_live(entry))) {
         return plan_update(dir);
     }
     if (dir->cover == NAME_LEASED && dir->scanned != NAME_COOKIE_END &&
-        usage->n_probes >= dir->n_reported / SCAN_PAGE * PROBES_PER_PAGE) {
+        dir->n_reported < SCAN_PAGE) {
         return (struct plan){ dir->scanned, SCAN_PAGE, false };
     }
     usage->n_misses++;
@@ -228,33 +257,125 @@ static struct plan plan_lookup(struct name_cache *cache,
     if (dir->scanned == 0 || (!is_current && dir->version == 0)) {
         return plan_first(cache, dir);
     }
-    if (usage->n_misses + usage->n_hits / HITS_PER_MISS <
-        (dir->filter != NULL ? MISSES_DISPLACING : MISSES_NEXT)) {
-        return no_page;
+    /* A program has used the latest page up to its end. */
+    if (usage->page_end != 0 && usage->position == usage->page_end &&
+        usage->n_hits / HITS_PER_MISS >= MISSES_NEXT) {
+        usage->n_hits = 0;
+        return (struct plan){ usage->page_end, NAME_PAGE_MAX, true };
     }
-    usage->n_misses = usage->n_hits = 0;
-    usage->position =
-        after + NAME_PAGE_MAX < dir->next_cookie ? after + NAME_PAGE_MAX : 0;
-    return (struct plan){ after, NAME_PAGE_MAX, true };
+    return plan_rest(cache, dir);
 }
 
-/* Store the result `rc` of a Lookup, and return it. */
-static int learn(struct name_cache *cache, struct name_query *query, int rc)
+/* The page that the run of a lookup needs next, if any. */
+static struct plan plan_run(struct name_cache *cache,
+                            uint64_t ino,
+                            uint64_t cookie,
+                            struct name_run **ret_run)
 {
-    query->target = (struct name_target){ 0 };
-    if (rc == 0) {
+    NAME_CACHE_GUARD(cache);
+    struct name_dir *dir = name_dir_find(cache, ino);
+    struct name_run *run = dir != NULL && dir->version != 0
+                               ? name_walk_extend_run(cache, dir, cookie)
+                               : NULL;
+    uint32_t limit;
+
+    *ret_run = run;
+    if (run == NULL || run->length < RUN_MIN || run->is_fetching) {
+        return no_page;
+    }
+    limit = (uint32_t)MIN(run->length * ENTRIES_PER_MISS, NAME_PAGE_MAX);
+    run->is_fetching = true;
+    dir->usage.n_hits = 0;
+    return (struct plan){ cookie >= run->first ? cookie
+                                               : cookie - MIN(cookie, limit),
+                          limit, true };
+}
+
+/* Prefetch after a lookup that has found the cookie. An error only ends the
+ * run. */
+static void follow_run(struct name_cache *cache, uint64_t ino, uint64_t cookie)
+{
+    struct name_run *run;
+    struct plan plan = plan_run(cache, ino, cookie, &run);
+    Gabion__ReadDirReply *page = NULL;
+    inode_stamp stamp;
+    uint64_t last = 0;
+
+    if (run == NULL || plan.limit == 0) {
+        return;
+    }
+    if (read_dir(cache, ino, plan, &page, &stamp) == 0 && !page->end) {
+        last = page->entry[plan.after < cookie ? 0 : page->n_entry - 1]->cookie;
+    }
+    gabion__read_dir_reply__free_unpacked(page, NULL);
+    NAME_CACHE_GUARD(cache);
+    if (run->ino == ino && run->is_fetching) { /* else it has been replaced */
+        run->ino = last != 0 ? ino : 0;
+        run->last = last;
+        run->length += plan.limit;
+        run->is_fetching = false;
+    }
+}
+
+/* Store and free the reply to a Lookup, which is NULL after -ENOENT.
+ * Errors: -ENOENT */
+static int learn(struct name_cache *cache,
+                 struct name_query *query,
+                 Gabion__AttrReply *reply)
+{
+    bool exists = reply != NULL && reply->attr != NULL;
+
+    query->target = NAME_REMOVED;
+    query->attr_stamp = 0;
+    if (exists) {
+        query->attr = attr_copy(reply->attr);
         query->target =
             (struct name_target){ query->attr.ino, query->attr.mode & S_IFMT };
+        if (!meta_client_attr_is_partial(cache->config.meta, query->parent,
+                                         &query->attr)) {
+            query->attr_stamp = query->stamp;
+        }
     }
-    query->attr_stamp =
-        rc == 0 && !meta_client_attr_is_partial(cache->config.meta,
-                                                query->parent, &query->attr)
-            ? query->stamp
-            : 0;
-    if (rc == 0 || rc == -ENOENT) {
-        name_cache_learn(cache, query);
+    name_cache_learn(cache, query);
+    if (exists && reply->cookie != 0) {
+        follow_run(cache, query->parent, reply->cookie);
     }
-    return rc;
+    gabion__attr_reply__free_unpacked(reply, NULL);
+    return exists ? 0 : -ENOENT;
+}
+
+static int look_up(struct name_cache *cache, struct name_query *query)
+{
+    const Gabion__LookupRequest request =
+        LOOKUP_REQUEST(.parent = query->parent, .name = wire_text(query->name));
+    Gabion__AttrReply *reply;
+    int rc;
+
+    query->stamp = inode_table_now(cache->config.inodes);
+    rc = meta_client_find_name(cache->config.meta, &request, &reply);
+    query->is_shared = rc == 0 && reply->is_shared;
+    return rc == 0 || rc == -ENOENT ? learn(cache, query, reply) : rc;
+}
+
+/* The request of probe(), which borrows `*ret_hole`. */
+static Gabion__LookupRequest plan_probe(struct name_cache *cache,
+                                        const struct name_query *query,
+                                        struct name_bounds *ret_hole)
+{
+    Gabion__LookupRequest request =
+        LOOKUP_REQUEST(.parent = query->parent, .name = wire_text(query->name),
+                       .wants_next = true);
+    NAME_CACHE_GUARD(cache);
+    const struct name_dir *dir = name_dir_find(cache, query->parent);
+
+    if (dir != NULL && !name_dir_has_max_ranges(cache, dir) &&
+        name_ranges_find_hole(&dir->ranges, query->name, ret_hole)) {
+        request.range_limit =
+            (uint32_t)MIN(dir->ranges.n * RANGE_GROWTH, NAME_FILTER_RANGE_MAX);
+        request.range_first = wire_text(ret_hole->first);
+        request.range_end = wire_text(ret_hole->end);
+    }
+    return request;
 }
 
 /* Look up a name of a leased directory without a flush. The names that deferred
@@ -264,33 +385,39 @@ static int probe(struct name_cache *cache,
                  struct name_query *query,
                  inode_stamp lease)
 {
-    struct name_gap gap = { .lease = lease };
+    struct name_bounds hole;
+    const Gabion__LookupRequest request = plan_probe(cache, query, &hole);
+    Gabion__AttrReply *reply;
     struct name_dir *dir;
     bool is_valid;
+    bool exists;
     int rc;
 
     query->stamp = inode_table_now(cache->config.inodes);
-    rc = meta_client_peek_name(cache->config.meta, query->parent, query->name,
-                               &query->attr, gap.end);
+    rc = meta_client_find_name(cache->config.meta, &request, &reply);
     if (rc != 0 && rc != -ENOENT) {
         return file_error_is_transient(rc) ? rc : -ERR_NEEDS_SHARD;
     }
+    exists = rc == 0 && reply->attr != NULL;
     (void)pthread_mutex_lock(&cache->lock);
-    dir = name_dir_find(cache, query->parent);
-    is_valid = dir != NULL && dir->synced == lease &&
-               (rc != 0 || inode_is_untouched(cache->config.inodes,
-                                              query->attr.ino, query->stamp));
-    if (is_valid && rc != 0) {
-        (void)snprintf(gap.first, sizeof gap.first, "%s", query->name);
-        cache->gaps[cache->n_gaps++ % NAME_GAPS] = gap;
-        dir->usage.n_probes++;
-        dir->usage.n_misses -= dir->usage.n_misses > 0; /* no page has it */
+    dir = name_dir_use(cache, query->parent);
+    is_valid = dir != NULL && dir->cover == NAME_LEASED &&
+               dir->synced == lease &&
+               (!exists || inode_is_untouched(cache->config.inodes,
+                                              reply->attr->ino, query->stamp));
+    if (is_valid && !exists && rc == 0) {
+        name_dir_add_range(cache, dir, query->name, reply);
+        /* A node that sends no filters leaves the job to pages. */
+        dir->usage.n_misses -=
+            dir->usage.n_misses > 0 &&
+            (request.range_limit == 0 || reply->name_filter.len > 0);
     }
     name_cache_unlock(cache);
     if (!is_valid) {
+        gabion__attr_reply__free_unpacked(reply, NULL);
         return -ERR_NEEDS_SHARD;
     }
-    (void)learn(cache, query, rc);
+    (void)learn(cache, query, reply);
     return name_cache_find(cache, query);
 }
 
@@ -319,15 +446,7 @@ int name_fetch(struct name_cache *cache, struct name_query *query)
     if (rc == -ERR_NEEDS_SHARD && lease != 0) {
         rc = probe(cache, query, lease);
     }
-    if (rc != -ERR_NEEDS_SHARD) {
-        return rc;
-    }
-    query->stamp = inode_table_now(cache->config.inodes);
-    query->is_shared = false;
-    return learn(cache, query,
-                 meta_client_find_name(cache->config.meta, query->parent,
-                                       query->name, &query->attr,
-                                       &query->is_shared));
+    return rc != -ERR_NEEDS_SHARD ? rc : look_up(cache, query);
 }
 
 /* -------------------------------------------------------------- attributes */

@@ -8,11 +8,12 @@
 #include "common/hash_table.h"
 
 #include "client/name/name_cache.h"
+#include "client/name/name_ranges.h"
 
 /* The cookie after all entries. */
 #define NAME_COOKIE_END ((uint64_t)INT64_MAX)
 
-#define NAME_GAPS    16u
+#define NAME_RUNS    32u
 #define NAME_WALK_MS 2000 /* a pause of this length ends a walk */
 
 /* Attributes from a reply, and any bytes that came with them. */
@@ -36,7 +37,8 @@ struct name_entry {
     uint64_t epoch;
     uint64_t predicted; /* cookie, see name_predict.h; 0: none */
     bool is_pinned;
-    bool is_unused; /* it was prefetched, and no lookup has found it yet */
+    bool is_indexed; /* it is in name_dir.index */
+    bool is_unused;  /* it was prefetched, and no lookup has found it yet */
     char name[];
 } CACHED;
 
@@ -50,15 +52,15 @@ enum name_cover {
 
 /* How programs use a directory, which decides what is prefetched. */
 struct name_usage {
-    int64_t fetched_ms; /* of the first page; clock_mono_ms() */
-    uint64_t position;  /* cookie that the lookups have reached */
-    uint64_t n_back;    /* lookups in a row that have lowered it a little */
-    uint64_t n_lookups; /* see struct name_query */
-    uint64_t n_misses;  /* lookups at the shard since the last page */
-    uint64_t n_probes; /* under leases, all that a full scan would have saved */
-    uint64_t n_hits;   /* first uses of entries since the last prefetch */
-    uint64_t last_stat;      /* the last inode whose attributes were missing */
-    uint64_t last_child;     /* the last subdirectory to want leases ahead */
+    int64_t fetched_ms;  /* of the first page; clock_mono_ms() */
+    uint64_t position;   /* cookie that the lookups have reached */
+    uint64_t n_back;     /* lookups in a row that have lowered it a little */
+    uint64_t n_lookups;  /* see struct name_query */
+    uint64_t n_misses;   /* lookups at the shard that have paid for no page */
+    uint64_t page_end;   /* last cookie of the latest page; 0: none follows */
+    uint64_t n_hits;     /* first uses of entries since the last prefetch */
+    uint64_t last_stat;  /* the last inode whose attributes were missing */
+    uint64_t last_child; /* the last subdirectory to want leases ahead */
     int64_t child_until_ms;  /* for how long that counts */
     uint64_t last_read;      /* the child in which a file was last read */
     int64_t walked_until_ms; /* until then, all of it is likely to be read */
@@ -87,24 +89,32 @@ struct name_dir {
     inode_stamp predicted_from; /* of the request on which that is based */
 
     struct name_list listed;   /* ascending by cookie */
-    struct name_entry *finger; /* borrowed: where searches of `listed` start */
+    struct name_entry *finger; /* borrowed: the entry that was listed last */
     struct name_list pinned;   /* owned */
     struct name_list unpinned; /* owned, oldest first */
+    /* Owned: a sample of `listed`, ascending, for searches far from `finger`.
+     */
+    struct name_entry **index;
+    size_t n_indexed;
     size_t n_listed;
     size_t n_unlisted; /* live names that exist and have no cookie */
-    size_t size;       /* of `unpinned`, the blobs and this struct */
-    uint8_t *filter;   /* owned, or NULL: a Bloom filter of evicted names */
+    size_t size;     /* of `unpinned`, the blobs, the ranges and this struct */
+    uint8_t *filter; /* owned, or NULL: a Bloom filter of evicted names */
     size_t filter_size;
+    struct name_ranges ranges;           /* see N5 */
     struct name_attr *blobs[NAME_BLOBS]; /* owned, or NULL */
     inode_stamp annotated;               /* when the annotation arrived */
     struct name_usage usage;
 } CACHED;
 
-/* A leased directory has no name in [first, end), except for live entries. */
-struct name_gap {
-    inode_stamp lease; /* name_dir.synced */
-    char first[NAME_LENGTH_MAX + 1];
-    char end[NAME_LENGTH_MAX + 1]; /* empty: there is no limit */
+/* Lookups at the shard that follow the order of a listing, in either direction.
+ */
+struct name_run {
+    uint64_t ino;    /* of the directory; 0: unused */
+    uint64_t first;  /* cookie */
+    uint64_t last;   /* cookie that the lookups or their pages have reached */
+    uint64_t length; /* entries looked up or fetched */
+    bool is_fetching;
 };
 
 struct name_cache {
@@ -116,8 +126,8 @@ struct name_cache {
     size_t size;                            /* of those, and of all filters */
     _Atomic size_t n_pinned;
     _Atomic size_t n_leased; /* directories */
-    struct name_gap gaps[NAME_GAPS];
-    size_t n_gaps;      /* ever added */
+    struct name_run runs[NAME_RUNS];
+    size_t n_runs;      /* ever added */
     unsigned n_useless; /* first pages that were prefetched in vain */
     size_t budget;      /* entries of subtrees that may be prefetched */
     int64_t earned_ms;  /* when `budget` last rose; clock_mono_ms() */
@@ -138,8 +148,21 @@ struct name_dir *name_dir_use(struct name_cache *cache, uint64_t ino);
 void name_dir_restart(struct name_cache *cache, struct name_dir *dir);
 void name_dir_drop_filter(struct name_cache *cache, struct name_dir *dir);
 
-/* Whether a name that has no live entry is known not to exist (N2). */
+/* Whether a name that has no live entry is known not to exist (N2, N5). */
 bool name_dir_lacks(const struct name_dir *dir, const char *name);
+
+/* Whether the cache has room for all entries of the directory. */
+bool name_dir_fits(const struct name_cache *cache, const struct name_dir *dir);
+
+/* Whether a new range would replace another. */
+bool name_dir_has_max_ranges(const struct name_cache *cache,
+                             const struct name_dir *dir);
+
+/* Store the reply to a Lookup of a missing name under the present lease. */
+void name_dir_add_range(struct name_cache *cache,
+                        struct name_dir *dir,
+                        const char *name,
+                        const Gabion__AttrReply *reply);
 
 /* The first listed entry after the cookie, or NULL. */
 struct name_entry *name_dir_seek(struct name_dir *dir, uint64_t after);
@@ -213,6 +236,12 @@ void name_walk_plan(struct name_cache *cache, Gabion__ReadDirRequest *request);
 
 /* Record a lookup of a listed entry. */
 void name_walk_note(const struct name_entry *entry);
+
+/* Record that a lookup at the shard has found the cookie. Returns the run that
+ * it continues or begins. */
+struct name_run *name_walk_extend_run(struct name_cache *cache,
+                                      const struct name_dir *dir,
+                                      uint64_t cookie);
 
 /* The entry after this one in its directory, in the direction of the lookups;
  * after the last, the first. */

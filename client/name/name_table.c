@@ -5,17 +5,23 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/meta/name_filter.h"
+#include "common/array.h"
+
 #include "client/inode/inode_name.h"
 #include "client/name/name_impl.h"
 
 /* A few pages must fit, whatever the configuration. */
 #define CACHE_SIZE_MIN ((size_t)2 << 20)
 
-/* A filter errs for about one absent name in 1,700, and more often once it has
- * its maximum size, or the directory has grown. */
-#define FILTER_BYTES_PER_NAME 2u
-#define FILTER_PROBES         8u
-#define FILTER_PART           8u /* of the cache, at most */
+/* The parts of the cache that a directory's filter and its ranges may take. */
+#define FILTER_PART 8u
+#define RANGES_PART 2u
+
+/* One listed entry in this many is in the index. */
+#define INDEX_STEP 64u
+
+#define NAME_LENGTH_TYPICAL 32u
 
 /* What the allocator and the hash table add to an entry. */
 #define ENTRY_OVERHEAD 32u
@@ -77,40 +83,120 @@ void name_dir_drop_filter(struct name_cache *cache, struct name_dir *dir)
     dir->filter_size = 0;
 }
 
+/* The directory that was used last may take three quarters of the cache. */
+static size_t dir_size_max(const struct name_cache *cache)
+{
+    return cache->config.size_max / 4 * 3;
+}
+
+bool name_dir_fits(const struct name_cache *cache, const struct name_dir *dir)
+{
+    size_t size = sizeof(struct name_entry) + sizeof(struct name_attr) +
+                  ENTRY_OVERHEAD + NAME_LENGTH_TYPICAL;
+
+    return dir->n_reported <= dir_size_max(cache) / size;
+}
+
+bool name_dir_has_max_ranges(const struct name_cache *cache,
+                             const struct name_dir *dir)
+{
+    return dir->ranges.size >= cache->config.size_max / RANGES_PART;
+}
+
+void name_dir_add_range(struct name_cache *cache,
+                        struct name_dir *dir,
+                        const char *name,
+                        const Gabion__AttrReply *reply)
+{
+    size_t size = dir->ranges.size;
+
+    assert(dir->cover == NAME_LEASED); /* N5 */
+    if (name_dir_has_max_ranges(cache, dir)) {
+        name_ranges_drop_one(&dir->ranges);
+    }
+    name_ranges_learn(&dir->ranges, name, reply);
+    resize(cache, dir, size, dir->ranges.size);
+}
+
+static void drop_ranges(struct name_cache *cache, struct name_dir *dir)
+{
+    resize(cache, dir, dir->ranges.size, 0);
+    name_ranges_clear(&dir->ranges);
+}
+
 void name_dir_restart(struct name_cache *cache, struct name_dir *dir)
 {
     assert(dir->cover != NAME_LEASED); /* N4 */
     dir->cover = NAME_UNCOVERED;
     dir->next_predicted = 0;
     dir->epoch++;
-    dir->synced = dir->version = dir->scanned = dir->usage.n_probes = 0;
-    dir->n_listed = dir->n_unlisted = 0;
+    dir->synced = dir->version = dir->scanned = dir->usage.page_end = 0;
+    dir->n_listed = dir->n_unlisted = dir->n_indexed = 0;
     dir->finger = NULL;
     TAILQ_INIT(&dir->listed);
     name_dir_drop_filter(cache, dir);
-}
-
-static size_t filter_bit(const struct name_dir *dir, uint64_t hash, unsigned i)
-{
-    return (size_t)(hash_u64(hash + i) % (dir->filter_size * 8));
+    drop_ranges(cache, dir);
 }
 
 bool name_dir_lacks(const struct name_dir *dir, const char *name)
 {
-    bool may_have = dir->filter != NULL;
-    uint64_t hash = may_have ? inode_name_hash(dir->ino, name) : 0;
+    bool may_be_evicted =
+        dir->filter != NULL &&
+        name_filter_may_have(dir->filter, dir->filter_size,
+                             name_filter_hash(name, strlen(name)));
 
-    for (unsigned i = 0; i < FILTER_PROBES && may_have; i++) {
-        size_t bit = filter_bit(dir, hash, i);
+    return (dir->scanned == NAME_COOKIE_END && !may_be_evicted) ||
+           name_ranges_lack(&dir->ranges, name);
+}
 
-        may_have = (dir->filter[bit / 8] & 1u << bit % 8) != 0;
+/* ----------------------------------------------------------------- cookies */
+
+/* The number of entries in the index up to the cookie. */
+static size_t index_rank(const struct name_dir *dir, uint64_t cookie)
+{
+    size_t low = 0;
+
+    for (size_t high = dir->n_indexed; low < high;) {
+        size_t middle = low + (high - low) / 2;
+
+        if (dir->index[middle]->cookie > cookie) {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
     }
-    return dir->scanned == NAME_COOKIE_END && !may_have;
+    return low;
+}
+
+/* Add a newly listed entry to the index, if it belongs to the sample. */
+static void index_offer(struct name_dir *dir, struct name_entry *entry)
+{
+    entry->is_indexed = hash_u64(entry->cookie) % INDEX_STEP == 0 &&
+                        ARRAY_GROW(&dir->index, dir->n_indexed) == 0;
+    if (entry->is_indexed) {
+        size_t rank = index_rank(dir, entry->cookie);
+
+        memmove(&dir->index[rank + 1], &dir->index[rank],
+                (dir->n_indexed++ - rank) * sizeof(struct name_entry *));
+        dir->index[rank] = entry;
+    }
+}
+
+static void index_remove(struct name_dir *dir, const struct name_entry *entry)
+{
+    size_t rank = index_rank(dir, entry->cookie);
+
+    do { /* a faulty shard may have repeated the cookie */
+        assert(rank > 0);
+    } while (dir->index[--rank] != entry);
+    memmove(&dir->index[rank], &dir->index[rank + 1],
+            (--dir->n_indexed - rank) * sizeof(struct name_entry *));
 }
 
 struct name_entry *name_dir_seek(struct name_dir *dir, uint64_t after)
 {
     struct name_entry *entry = TAILQ_FIRST(&dir->listed);
+    size_t rank;
 
     if (entry == NULL || entry->cookie > after) {
         return entry;
@@ -118,14 +204,15 @@ struct name_entry *name_dir_seek(struct name_dir *dir, uint64_t after)
     if (TAILQ_LAST(&dir->listed, name_list)->cookie <= after) {
         return NULL;
     }
-    entry = dir->finger != NULL ? dir->finger : entry;
-    while (entry != NULL && entry->cookie > after) {
-        entry = TAILQ_PREV(entry, name_list, by_cookie);
+    rank = index_rank(dir, after);
+    entry = rank > 0 ? dir->index[rank - 1] : entry;
+    if (dir->finger != NULL && dir->finger->cookie > entry->cookie &&
+        dir->finger->cookie <= after) {
+        entry = dir->finger;
     }
     while (entry != NULL && entry->cookie <= after) {
         entry = TAILQ_NEXT(entry, by_cookie);
     }
-    dir->finger = entry;
     return entry;
 }
 
@@ -290,8 +377,10 @@ static void unlist(struct name_entry *entry)
     struct name_dir *dir = entry->dir;
 
     if (name_entry_is_live(entry) && entry->cookie != 0) {
-        dir->finger =
-            dir->finger == entry ? TAILQ_NEXT(entry, by_cookie) : dir->finger;
+        dir->finger = dir->finger == entry ? NULL : dir->finger;
+        if (entry->is_indexed) {
+            index_remove(dir, entry);
+        }
         TAILQ_REMOVE(&dir->listed, entry, by_cookie);
         dir->n_listed--;
     } else if (name_entry_is_live(entry) && entry->target.ino != 0) {
@@ -312,6 +401,10 @@ static void list(struct name_entry *entry, uint64_t cookie)
         TAILQ_INSERT_BEFORE(next, entry, by_cookie);
     } else if (cookie != 0) {
         TAILQ_INSERT_TAIL(&dir->listed, entry, by_cookie);
+    }
+    if (cookie != 0) {
+        index_offer(dir, entry);
+        dir->finger = entry;
     }
     dir->n_listed += cookie != 0;
     dir->n_unlisted += cookie == 0 && entry->target.ino != 0;
@@ -361,6 +454,7 @@ struct name_entry *name_entry_set(struct name_cache *cache,
     entry = entry != NULL ? entry : add_entry(cache, dir, name);
     if (entry == NULL) {
         dir->scanned = 0;
+        drop_ranges(cache, dir);
         return NULL;
     }
     assert(state->epoch == dir->epoch || !name_entry_is_live(entry)); /* N2 */
@@ -386,12 +480,12 @@ struct name_entry *name_entry_set(struct name_cache *cache,
 
 static void add_to_filter(struct name_cache *cache,
                           struct name_dir *dir,
-                          uint64_t hash)
+                          const char *name)
 {
     if (dir->filter == NULL) {
         uint64_t n =
             MAX(dir->n_reported, 4 * (dir->n_listed + dir->n_unlisted));
-        size_t size = MIN(n * FILTER_BYTES_PER_NAME,
+        size_t size = MIN(n * NAME_FILTER_BYTES_PER_NAME,
                           cache->config.size_max / FILTER_PART);
 
         assert(size > 0);
@@ -403,11 +497,22 @@ static void add_to_filter(struct name_cache *cache,
         dir->filter_size = size;
         cache->size += size;
     }
-    for (unsigned i = 0; i < FILTER_PROBES; i++) {
-        size_t bit = filter_bit(dir, hash, i);
+    name_filter_add(dir->filter, dir->filter_size,
+                    name_filter_hash(name, strlen(name)));
+}
 
-        dir->filter[bit / 8] |= (uint8_t)(1u << bit % 8);
+/* Keep N2 and N5 for an existing name that is about to lose its entry. */
+static void note_evicted(struct name_cache *cache,
+                         struct name_dir *dir,
+                         const char *name)
+{
+    size_t size = dir->ranges.size;
+
+    if (dir->scanned != 0) {
+        add_to_filter(cache, dir, name);
     }
+    name_ranges_add_name(&dir->ranges, name);
+    resize(cache, dir, size, dir->ranges.size);
 }
 
 /* Evict the directory's oldest entries, down to `size`. */
@@ -422,9 +527,8 @@ static void shrink_dir(struct name_cache *cache,
 
         assert(!entry->is_pinned); /* N4 */
         next = TAILQ_NEXT(entry, by_age);
-        if (dir->scanned != 0 && name_entry_is_live(entry) &&
-            entry->target.ino != 0) {
-            add_to_filter(cache, dir, entry->link.hash);
+        if (name_entry_is_live(entry) && entry->target.ino != 0) {
+            note_evicted(cache, dir, entry->name);
         }
         free_entry(cache, entry);
     }
@@ -435,6 +539,7 @@ static void evict_dir(struct name_cache *cache, struct name_dir *dir)
 {
     dequeue(cache, dir);
     if (dir->cover == NAME_LEASED || !TAILQ_EMPTY(&dir->pinned)) {
+        drop_ranges(cache, dir);
         shrink_dir(cache, dir, 0);
         return;
     }
@@ -444,17 +549,17 @@ static void evict_dir(struct name_cache *cache, struct name_dir *dir)
     for (size_t i = 0; i < NAME_BLOBS; i++) {
         free(dir->blobs[i]);
     }
+    free(dir->index);
     free(dir);
 }
 
-/* The directory that was used last may take three quarters of the cache. */
 void name_cache_unlock(struct name_cache *cache)
 {
     struct name_dir *last = TAILQ_LAST(&cache->by_use, name_dirs);
     struct name_dir *next = TAILQ_FIRST(&cache->by_use);
 
     if (last != NULL) {
-        shrink_dir(cache, last, cache->config.size_max / 4 * 3);
+        shrink_dir(cache, last, dir_size_max(cache));
     }
     while (cache->size > cache->config.size_max && next != NULL &&
            next != last) {

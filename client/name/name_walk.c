@@ -18,6 +18,11 @@
 #define BACK_MIN     4u
 #define BACK_COOKIES 16u
 
+/* A lookup continues a run if it is within one cookie of its end for every
+ * RUN_NAMES names of the directory, which a random lookup rarely is. */
+#define RUN_NAMES       1024u
+#define RUN_COOKIES_MAX 32u
+
 /* The limits of one search. */
 #define STEPS_MAX 4096u
 #define DEPTH_MAX 32u
@@ -44,6 +49,28 @@ void name_walk_note(const struct name_entry *entry)
         usage->n_back = is_back ? usage->n_back + 1 : 0;
         usage->position = entry->cookie;
     }
+}
+
+struct name_run *name_walk_extend_run(struct name_cache *cache,
+                                      const struct name_dir *dir,
+                                      uint64_t cookie)
+{
+    uint64_t near = MIN(1 + dir->n_reported / RUN_NAMES, RUN_COOKIES_MAX);
+    struct name_run *run;
+
+    for (run = cache->runs; run < cache->runs + NAME_RUNS; run++) {
+        if (run->ino == dir->ino && cookie <= run->last + near &&
+            run->last <= cookie + near) {
+            run->length += cookie != run->last;
+            run->last = cookie;
+            return run;
+        }
+    }
+    run = &cache->runs[cache->n_runs++ % NAME_RUNS];
+    *run = (struct name_run){
+        .ino = dir->ino, .first = cookie, .last = cookie, .length = 1
+    };
+    return run;
 }
 
 struct name_entry *name_walk_next(const struct name_entry *entry)

@@ -27,6 +27,11 @@ everyday add_dated "$work/flat" 600
 count "adding dated names" 600 everyday add_dated "$mnt/flat" 600
 [ "$(sent ReadDir)" -le 6 ] || fail "the whole directory was read"
 
+everyday fill "$work/flat" "$n" 600
+count "adding random names" 600 everyday fill "$mnt/flat" "$n" 600
+[ "$(sent ReadDir)" -le 6 ] || fail "the whole directory was read for random names"
+[ "$(sent Lookup)" -le $((30 + n / 1000)) ] || fail "random names were looked up one by one"
+
 everyday churn "$work/flat" "$n"
 count "changing scattered names" 900 everyday churn "$mnt/flat" "$n"
 

@@ -388,7 +388,7 @@ wrapped = {
 wrapped += { 'lease_writeback': wrapped['leases'] }
 wrapped += { 'mount_fencing': wrapped['mount_sim'] }
 wrapped += { 'name_cache': ['meta_client_attr_is_partial', 'meta_client_find_name', 'meta_client_get_attrs',
-  'meta_client_peek_name', 'meta_client_round_trip_ms', 'meta_client_read_dir', 'meta_client_shard'] }
+  'meta_client_round_trip_ms', 'meta_client_read_dir', 'meta_client_shard'] }
 wrapped += { 'mount_inodes': wrapped['mount_sim'] + [
   'map_watch_has_level', 'quotas_find_gained', 'quotas_total'] }
 wrapped += { 'mount_order': wrapped['mount_sim'] + ['meta_client_submit'] }

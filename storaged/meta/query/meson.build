@@ -9,6 +9,7 @@ storaged_sources += files(
   'meta_read_map.c',
   'meta_read_mounts.c',
   'meta_read_names.c',
+  'meta_read_range.c',
   'meta_read_repair.c',
   'meta_read_retention.c',
   'meta_read_rewrite.c',

@@ -14,6 +14,7 @@
 #include "storaged/meta/query/meta_read_cut.h"
 #include "storaged/meta/query/meta_read_inline.h"
 #include "storaged/meta/query/meta_read_internal.h"
+#include "storaged/meta/query/meta_read_range.h"
 
 #define READ_DIR_MAX 4096u
 #define LAYOUT_MAX   8192u
@@ -42,11 +43,13 @@ static int set_found(struct meta_reader *reader,
         reader, attr, meta_reader_is_leased(inode, session) ? &bare : inode);
 }
 
-/* The fast path: look up a local inode with one statement. Errors: -ENOENT the
- * name was not found, or the directory is leased to another session */
+/* The fast path: look up a local inode with one statement. `*ret_cookie` is set
+ * whenever the name exists. Errors: -ENOENT the name or its inode was not
+ * found, or the directory is leased to another session */
 static int lookup_name(struct meta_reader *reader,
                        const Gabion__LookupRequest *request,
-                       struct meta_inode *ret_inode)
+                       struct meta_inode *ret_inode,
+                       uint64_t *ret_cookie)
 {
     sqlite3_stmt *row =
         meta_reader_statement(reader, READ_LOOKUP, SQL_VALUES(request->parent));
@@ -57,10 +60,13 @@ static int lookup_name(struct meta_reader *reader,
     rc = meta_sql_row(row);
     if (rc == 0) {
         lease = meta_sql_u64(row, 0);
-        if (lease != 0 && lease != request->session) {
+        *ret_cookie = meta_sql_u64(row, 1);
+        if ((lease != 0 && lease != request->session) ||
+            sqlite3_column_type(row, 2) == SQLITE_NULL) {
             rc = -ENOENT; /* take the slow path */
+        } else {
+            meta_inode_from_row(row, 2, ret_inode);
         }
-        meta_inode_from_row(row, 1, ret_inode);
         (void)sqlite3_reset(row);
     }
     return rc;
@@ -95,30 +101,6 @@ static int get_parent(struct meta_reader *reader, struct meta_inode *inode)
     return 0;
 }
 
-/* Report the name that follows a missing one. A transaction might add one in
- * between. Errors: -ENOENT the reply remains that error */
-static int set_next_name(struct meta_reader *reader,
-                         const Gabion__LookupRequest *request,
-                         Gabion__AttrReply *reply)
-{
-    sqlite3_stmt *row;
-    int rc = meta_reader_check_inode(reader, request->parent);
-
-    if (rc != 0) {
-        return rc == -EINPROGRESS ? -ENOENT : rc;
-    }
-    row = meta_reader_statement(reader, READ_NEXT_NAME,
-                                SQL_VALUES(request->parent));
-    meta_sql_bind_bytes(row, 2, request->name.data, request->name.len);
-    rc = meta_sql_row(row);
-    if (rc != 0) {
-        return rc == -ENOENT ? 0 : rc;
-    }
-    rc = meta_reader_copy_bytes(&reply->next_name, row, 0);
-    (void)sqlite3_reset(row);
-    return rc;
-}
-
 /* The slow path: missing names, "." and "..", remote inodes, leases and locks.
  */
 static int lookup_in_transaction(struct meta_reader *reader,
@@ -143,7 +125,7 @@ static int lookup_in_transaction(struct meta_reader *reader,
 
         rc = lookup_entry(reader, request, &inode);
         if (rc == -ENOENT && wants_next) {
-            return set_next_name(reader, request, reply);
+            return meta_read_range(reader, request, reply);
         }
     }
     return rc != 0 ? rc
@@ -181,8 +163,9 @@ int meta_read_lookup(struct meta_reader *reader,
     }
     gabion__attr_reply__init(reply);
     epoch = meta_reader_epoch(reader);
-    rc =
-        request->snapshot == 0 ? lookup_name(reader, request, &inode) : -ENOENT;
+    rc = request->snapshot == 0
+             ? lookup_name(reader, request, &inode, &reply->cookie)
+             : -ENOENT;
     if (rc == 0 && meta_reader_saw_no_locks(reader, epoch)) {
         rc = set_found(reader, &reply->attr, &inode, request->session);
     } else if (rc == 0 || rc == -ENOENT) {

@@ -39,13 +39,15 @@ static const char *const reader_texts[READ_STATEMENTS] = {
     [READ_END] = "COMMIT",
     [READ_INODE] = "SELECT * FROM inode WHERE ino = ?1",
     [READ_LOOKUP] =
-        "SELECT (SELECT p.lease FROM inode AS p WHERE p.ino = ?1), *"
-        " FROM inode WHERE ino = (SELECT d.ino FROM dentry AS d"
-        " WHERE d.parent = ?1 AND d.name = ?2)",
+        "SELECT (SELECT p.lease FROM inode AS p WHERE p.ino = ?1), d.cookie,"
+        " i.* FROM dentry AS d LEFT JOIN inode AS i ON i.ino = d.ino"
+        " WHERE d.parent = ?1 AND d.name = ?2",
     [READ_ENTRY] = "SELECT ino, type, cookie FROM dentry"
                    " WHERE parent = ?1 AND name = ?2",
-    [READ_NEXT_NAME] = "SELECT name FROM dentry WHERE parent = ?1"
-                       " AND name > ?2 ORDER BY name LIMIT 1",
+    [READ_NAMES_BEFORE] = "SELECT name FROM dentry WHERE parent = ?1"
+                          " AND name < ?2 ORDER BY name DESC",
+    [READ_NAMES_AFTER] = "SELECT name FROM dentry WHERE parent = ?1"
+                         " AND name > ?2 ORDER BY name",
     [READ_DIR] = "SELECT name, ino, cookie, type FROM dentry"
                  " INDEXED BY dentry_cookie"
                  " WHERE parent = ?1 AND cookie > ?2 ORDER BY cookie LIMIT ?3",

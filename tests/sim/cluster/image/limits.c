@@ -10,6 +10,7 @@
 #include "storaged/block/segment_set_internal.h"
 #include "storaged/meta/jobs/heal_inbox.h"
 #include "storaged/meta/query/meta_read.h"
+#include "storaged/meta/query/meta_read_range.h"
 #include "storaged/meta/query/meta_read_repair.h"
 #include "storaged/meta/session/lease_quota.h"
 #include "storaged/meta/shard/shard.h"
@@ -222,6 +223,7 @@ WRAP(shard_new);
 WRAP(page_cache_set_limit);
 WRAP(lease_quota_set);
 WRAP(meta_read_dir);
+WRAP(meta_read_range);
 WRAP(meta_read_layout);
 WRAP(txn_coordinator_new);
 
@@ -253,6 +255,16 @@ int __wrap_meta_read_dir(struct meta_reader *reader,
 
     small.limit = (uint32_t)shrunk(DIR_ENTRIES, request->limit);
     return __real_meta_read_dir(reader, &small, ret_reply);
+}
+
+int __wrap_meta_read_range(struct meta_reader *reader,
+                           const Gabion__LookupRequest *request,
+                           Gabion__AttrReply *reply)
+{
+    Gabion__LookupRequest small = *request;
+
+    small.range_limit = (uint32_t)shrunk(DIR_ENTRIES, request->range_limit);
+    return __real_meta_read_range(reader, &small, reply);
 }
 
 int __wrap_meta_read_layout(struct meta_reader *reader,

@@ -35,6 +35,7 @@ struct pattern {
 };
 
 extern const struct pattern file_patterns[];
+extern const struct pattern large_directory_patterns[];
 extern const struct pattern lock_patterns[];
 extern const struct pattern tree_patterns[];
 

@@ -1,6 +1,7 @@
 sim_sources += files(
   'files.c',
   'job.c',
+  'large_directory.c',
   'locking.c',
   'patterns.c',
   'trees.c',

@@ -15,6 +15,7 @@
 
 static const struct pattern *const tables[] = {
     file_patterns,
+    large_directory_patterns,
     lock_patterns,
     tree_patterns,
     NULL,

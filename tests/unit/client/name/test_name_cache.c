@@ -2,34 +2,39 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include <check.h>
 
+#include "cluster/meta/name_filter.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/query/meta_read_names.h"
+#include "storaged/meta/query/meta_read_range.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
 #include "client/inode/inode_name.h"
 #include "client/name/name_impl.h"
 
-#define ROOT 1u
+#define ROOT      1u
+#define BATCH_MAX 128u
 
 static struct meta_fixture shard;
 static struct inode_table *inodes;
 static struct name_cache *cache;
 static uint64_t dir;
 static bool is_old_node;
+static uint32_t page_max; /* names in one reply */
 static unsigned n_rpcs;
 static size_t n_fetched;           /* entries */
+static size_t n_filtered;          /* names */
 static void (*before_reply)(void); /* called once; may be NULL */
 
 /* --------------------------------------------------------------- the shard */
 
 __typeof__(meta_client_read_dir) __wrap_meta_client_read_dir;
 __typeof__(meta_client_find_name) __wrap_meta_client_find_name;
-__typeof__(meta_client_peek_name) __wrap_meta_client_peek_name;
 __typeof__(meta_client_get_attrs) __wrap_meta_client_get_attrs;
 __typeof__(meta_client_shard) __wrap_meta_client_shard;
 __typeof__(meta_client_attr_is_partial) __wrap_meta_client_attr_is_partial;
@@ -67,9 +72,12 @@ int __wrap_meta_client_read_dir(struct meta_client *client,
                                 const Gabion__ReadDirRequest *query,
                                 Gabion__ReadDirReply **ret_reply)
 {
+    Gabion__ReadDirRequest request = *query;
+
     (void)client;
+    request.limit = MIN(request.limit, page_max);
     ck_assert_int_eq((is_old_node ? meta_read_dir : meta_read_names)(
-                         shard.reader, query, ret_reply),
+                         shard.reader, &request, ret_reply),
                      0);
     ck_assert_int_eq((*ret_reply)->error, 0);
     grant(*ret_reply);
@@ -95,29 +103,27 @@ static Gabion__Attr read_name(uint64_t parent, const char *name)
 }
 
 int __wrap_meta_client_find_name(struct meta_client *client,
-                                 uint64_t parent,
-                                 const char *name,
-                                 Gabion__Attr *ret_attr,
-                                 bool *ret_shared)
+                                 const Gabion__LookupRequest *query,
+                                 Gabion__AttrReply **ret_reply)
 {
+    Gabion__LookupRequest request = *query;
+    Gabion__AttrReply *reply;
+
     (void)client;
-    *ret_attr = read_name(parent, name);
-    *ret_shared = ret_attr->ino != 0;
+    request.range_limit = is_old_node ? 0 : MIN(request.range_limit, page_max);
+    ck_assert_int_eq(meta_read_lookup(shard.reader, &request, &reply), 0);
+    reply->is_shared = true;
+    reply->cookie = is_old_node ? 0 : reply->cookie;
+    if (reply->attr == NULL && request.wants_next) {
+        ck_assert_int_eq(meta_read_range(shard.reader, &request, reply), 0);
+        n_filtered += reply->name_filter.len / NAME_FILTER_BYTES_PER_NAME;
+    } else if (reply->attr == NULL) {
+        gabion__attr_reply__free_unpacked(reply, NULL);
+        reply = NULL;
+    }
     count_rpc();
-    return ret_attr->ino != 0 ? 0 : -ENOENT;
-}
-
-int __wrap_meta_client_peek_name(struct meta_client *client,
-                                 uint64_t parent,
-                                 const char *name,
-                                 Gabion__Attr *ret_attr,
-                                 char ret_next[NAME_LENGTH_MAX + 1])
-{
-    bool is_shared;
-
-    (void)snprintf(ret_next, NAME_LENGTH_MAX + 1, "%s", name);
-    return __wrap_meta_client_find_name(client, parent, name, ret_attr,
-                                        &is_shared);
+    *ret_reply = reply;
+    return reply != NULL ? 0 : -ENOENT;
 }
 
 int __wrap_meta_client_get_attrs(struct meta_client *client,
@@ -176,6 +182,8 @@ static void set_up(void)
     config.inodes = inodes;
     ck_assert_int_eq(name_cache_new(&config, &cache), 0);
     is_old_node = false;
+    page_max = UINT32_MAX;
+    n_filtered = 0;
     n_fetched = n_rpcs = 0;
 }
 
@@ -195,11 +203,43 @@ static const char *name_of(unsigned number)
     return name;
 }
 
+/* Create files in one transaction, which is much faster than one for each. */
+static void create_batch(uint64_t parent, unsigned first, unsigned n)
+{
+    char names[BATCH_MAX][16];
+    Gabion__Create bodies[BATCH_MAX];
+    Gabion__Op ops[BATCH_MAX];
+    Gabion__Op *list[BATCH_MAX];
+    Gabion__Batch batch = GABION__BATCH__INIT;
+
+    for (unsigned i = 0; i < n; i++) {
+        (void)snprintf(names[i], sizeof names[i], "%s", name_of(first + i));
+        gabion__create__init(&bodies[i]);
+        bodies[i].parent = parent;
+        bodies[i].name = meta_fixture_bytes(names[i]);
+        bodies[i].ino = shard.next_ino++;
+        bodies[i].mode = S_IFREG | 0644;
+        gabion__op__init(&ops[i]);
+        ops[i].session = shard.session;
+        ops[i].acked = shard.sequence;
+        ops[i].sequence = ++shard.sequence;
+        ops[i].now_ns = shard.now_ns;
+        ops[i].body_case = GABION__OP__BODY_CREATE;
+        ops[i].create = &bodies[i];
+        list[i] = &ops[i];
+        batch.version = apply_version(&ops[i]);
+    }
+    batch.n_op = n;
+    batch.op = list;
+    meta_fixture_apply_batch(&shard, &batch);
+}
+
 static void fill(uint64_t parent, unsigned n)
 {
-    for (unsigned i = 0; i < n; i++) {
-        (void)meta_fixture_file(&shard, parent, name_of(i));
+    for (unsigned i = 0; i < n; i += BATCH_MAX) {
+        create_batch(parent, i, MIN(n - i, BATCH_MAX));
     }
+    ck_assert_uint_eq(meta_fixture_attr(&shard, parent).size, n);
 }
 
 /* stat(2), which must agree with the shard. Returns the inode, or 0. */
@@ -437,12 +477,124 @@ START_TEST(a_directory_larger_than_the_cache_needs_few_rpcs)
         ck_assert_uint_eq(check_name(dir, name_of(n + i)), 0);
     }
     ck_assert_uint_le(n_rpcs, 15);
-    ck_assert_ptr_nonnull(name_dir_find(cache, dir)->filter);
     for (unsigned i = 0; i < n; i++) {
         ck_assert_uint_ne(check_name(dir, name_of(i)), 0);
     }
+    ck_assert_ptr_nonnull(name_dir_find(cache, dir)->filter);
     ck_assert_uint_le(n_rpcs, n / 20);
     ck_assert_uint_le(cache->size, cache->config.size_max);
+}
+END_TEST
+
+/* A new name that sorts next to a random one of the `n` from fill(). */
+static const char *scattered_name(unsigned number, unsigned n)
+{
+    static char name[32];
+
+    (void)snprintf(name, sizeof name, "%u.%u", (unsigned)(hash_u64(number) % n),
+                   number);
+    return name;
+}
+
+START_TEST(creating_in_turns_fetches_each_filter_once)
+{
+    const unsigned n = 10000;
+
+    fill(dir, n);
+    take_lease();
+    n_fetched = n_rpcs = 0;
+    for (unsigned i = 0; i < 1000; i++) {
+        if (i % 100 == 99) {
+            name_cache_release(cache, dir, NULL, NULL);
+            toggle_elsewhere(scattered_name(n + i, n));
+            take_lease();
+            ck_assert_uint_ne(check_name(dir, scattered_name(n + i, n)), 0);
+        }
+        ck_assert_uint_eq(check_name(dir, scattered_name(i, n)), 0);
+        toggle_here(scattered_name(i, n), true);
+    }
+    ck_assert_uint_le(n_rpcs, 50);
+    ck_assert_uint_le(n_fetched, 1010);
+    ck_assert_uint_le(n_filtered, n + 1010);
+}
+END_TEST
+
+/* The ranges fit into the cache (0) or do not (1). */
+START_TEST(filters_follow_a_directory_that_grows)
+{
+    const unsigned n = 3000;
+
+    cache->config.size_max = _i == 0 ? 32768 : 4096;
+    page_max = 256;
+    take_lease();
+    check_listing(dir);
+    for (unsigned i = 0; i < n; i++) {
+        if (i % 100 == 0) {
+            name_cache_release(cache, dir, NULL, NULL);
+            take_lease();
+        }
+        ck_assert_uint_eq(check_name(dir, scattered_name(i, n)), 0);
+        toggle_here(scattered_name(i, n), true);
+    }
+    ck_assert_uint_le(n_rpcs, _i == 0 ? n / 20 : n);
+    ck_assert_uint_le(cache->size, cache->config.size_max);
+    for (unsigned i = 0; i < n; i++) {
+        ck_assert_uint_ne(check_name(dir, scattered_name(i, n)), 0);
+    }
+}
+END_TEST
+
+START_TEST(the_bits_of_a_filter_never_change)
+{
+    const uint8_t expected[5] = { 0x32, 0x08, 0x44, 0x81, 0x00 };
+    uint8_t filter[sizeof expected] = { 0 };
+
+    name_filter_add(filter, sizeof filter, name_filter_hash("123456789", 9));
+    ck_assert_mem_eq(filter, expected, sizeof filter);
+}
+END_TEST
+
+static void empty_cache(size_t size_max)
+{
+    struct name_cache_config config = cache->config;
+
+    config.size_max = size_max;
+    name_cache_free(cache);
+    ck_assert_int_eq(name_cache_new(&config, &cache), 0);
+    n_fetched = n_rpcs = 0;
+}
+
+static void check_random_names(unsigned from, unsigned to, unsigned n)
+{
+    for (unsigned i = from; i < to; i++) {
+        (void)check_name(dir, name_of((unsigned)(hash_u64(i) % n)));
+    }
+}
+
+START_TEST(the_order_of_lookups_decides_what_is_prefetched)
+{
+    const unsigned n = 20000;
+
+    fill(dir, n);
+    check_random_names(0, 500, n);
+    ck_assert_uint_le(n_fetched, NAME_PAGE_FIRST + 500);
+    check_random_names(500, 1000, n);
+    n_fetched = 0;
+    check_random_names(1000, 3000, n);
+    ck_assert_msg(n_fetched < 2000, "pages displace each other");
+
+    empty_cache(SIZE_MAX);
+    check_random_names(0, 3000, n);
+    ck_assert_msg(n_rpcs < n / 30, "a directory that fits is not loaded");
+
+    empty_cache(SIZE_MAX);
+    for (unsigned i = 0; i < 1000; i++) {
+        (void)check_name(dir, name_of(5000 + i));
+        (void)check_name(dir, name_of(10000 + i));
+        (void)check_name(dir, name_of(19000 - i));
+    }
+    ck_assert_uint_le(n_rpcs, 25);
+    check_listing(dir);
 }
 END_TEST
 
@@ -511,13 +663,15 @@ START_TEST(a_subtree_omits_a_leased_directory_without_a_recall)
 }
 END_TEST
 
-/* With and without a log of changes, and with and without eviction. */
+/* With and without a log of changes, with and without eviction, and from 4 on
+ * with short replies. */
 START_TEST(random_steps_agree_with_the_shard)
 {
     bool is_leased = false;
 
     is_old_node = _i % 2 == 1;
-    cache->config.size_max = _i < 2 ? SIZE_MAX : 8192;
+    cache->config.size_max = _i % 4 < 2 ? SIZE_MAX : 8192;
+    page_max = _i < 4 ? UINT32_MAX : 3;
     fill(dir, 100);
     for (uint64_t i = 0; i < 3000; i++) {
         uint64_t step = hash_u64(i) % 32;
@@ -558,7 +712,11 @@ int main(void)
     tcase_add_test(tcase, a_walk_fetches_many_directories_at_once);
     tcase_add_test(tcase, concurrent_walkers_fetch_the_subtrees_once);
     tcase_add_test(tcase, a_subtree_omits_a_leased_directory_without_a_recall);
-    tcase_add_loop_test(tcase, random_steps_agree_with_the_shard, 0, 4);
+    tcase_add_loop_test(tcase, random_steps_agree_with_the_shard, 0, 8);
+    tcase_add_test(tcase, creating_in_turns_fetches_each_filter_once);
+    tcase_add_loop_test(tcase, filters_follow_a_directory_that_grows, 0, 2);
+    tcase_add_test(tcase, the_bits_of_a_filter_never_change);
+    tcase_add_test(tcase, the_order_of_lookups_decides_what_is_prefetched);
     tcase_add_test(tcase, a_new_leader_costs_a_walk_one_page);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
