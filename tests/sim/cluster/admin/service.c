@@ -99,6 +99,7 @@ static unsigned count_repairs(const struct disk *disk)
     return n;
 }
 
+/* A sync can report failed writeback from before the process has started. */
 static void check_end(struct service *service)
 {
     const struct sim_node *node = service->node;
@@ -108,7 +109,8 @@ static void check_end(struct service *service)
         return;
     }
     if ((status != PROCESS_EXECUTES && status != EXIT_NODE) ||
-        (!events_between(DISK_EVENTS, node->machine, service->started_ns,
+        (!node->process->has_failed_sync &&
+         !events_between(DISK_EVENTS, node->machine, service->started_ns,
                          now_ns()) &&
          ++service->n_repairs >
              count_repairs(node->disk) + count_repairs(node->ssd))) {

@@ -146,8 +146,12 @@ off_t sim_lseek64(int fd, off_t offset, int whence)
 int sim_fsync(int fd)
 {
     struct description *description = descriptor_get(fd);
+    int rc = io_sync(description);
 
-    return (int)result("sync", description->vnode, 0, io_sync(description));
+    if (rc == -EIO) {
+        process_self()->has_failed_sync = true;
+    }
+    return (int)result("sync", description->vnode, 0, rc);
 }
 
 int sim_fdatasync(int fd)

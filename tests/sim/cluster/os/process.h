@@ -23,6 +23,7 @@ struct process {
     pid_t pid;
     bool is_alive;
     bool is_ready;               /* it has told systemd so */
+    bool has_failed_sync;        /* with EIO */
     int status;                  /* once it has ended */
     unsigned n_pauses;           /* it runs while this is 0 */
     char *output;                /* owned: standard output, once it has ended */
