@@ -58,6 +58,7 @@ struct put {
     int rc;               /* the last failure */
     uint64_t instances[EC_BLOCKS_MAX]; /* of the nodes that stored */
     uint8_t nodes[EC_BLOCKS_MAX];      /* index of the node last tried */
+    uint8_t spares[EC_BLOCKS_MAX];     /* see vacate_spares() */
     struct block_op ops[EC_BLOCKS_MAX];
 };
 
@@ -275,6 +276,21 @@ static void encode(struct put *put, size_t length)
     }
 }
 
+/* See vacate_spares(). After a failure the block still counts on its spare. */
+static void end_move(struct put *put, const struct block_op *op)
+{
+    uint32_t index = op->key.index;
+
+    if (op->rc == 0) {
+        put->taken &= ~(1u << put->spares[index]);
+        put->instances[index] = op->result_instance;
+    } else {
+        put->taken &= ~(1u << index);
+        put->failed |= 1u << index;
+        put->nodes[index] = put->spares[index];
+    }
+}
+
 static void put_done(struct block_op *op)
 {
     struct put *put = op->context;
@@ -283,6 +299,10 @@ static void put_done(struct block_op *op)
 
     assert(put->running & bit);
     put->running &= ~bit;
+    if (put->stored & bit) {
+        end_move(put, op);
+        return;
+    }
     if (op->rc == 0) {
         put->stored |= bit;
         put->full &= ~bit;
@@ -543,6 +563,20 @@ static int put_error(const struct put *put)
     return put->full != 0 ? -ENOSPC : object_writer_error(put->rc);
 }
 
+/* Send the blocks on spares to their assigned nodes, if those have returned.
+ * That frees the spares for blocks whose nodes may never return. These cannot
+ * go to the returned nodes, where readers would not look for them. */
+static void vacate_spares(struct put *put)
+{
+    assert(put->running == 0);
+    for (uint32_t i = 0; i < put->writer->n_blocks; i++) {
+        if ((put->stored & 1u << i) != 0 && can_take(put, i, RESORT_SLOW)) {
+            put->spares[i] = put->nodes[i];
+            start_put(put, i, i);
+        }
+    }
+}
+
 /* Back off, then allow all nodes again. Returns the current time. */
 static int64_t next_round(struct put *put, int64_t now_ms)
 {
@@ -554,6 +588,9 @@ static int64_t next_round(struct put *put, int64_t now_ms)
     put->pause_ms = objio_next_backoff(put->pause_ms);
     put->full = 0;
     allow_all(put);
+    if (clock_mono_ms() < put->deadline_ms) {
+        vacate_spares(put);
+    }
     return clock_mono_ms();
 }
 

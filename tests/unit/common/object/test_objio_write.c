@@ -404,6 +404,25 @@ START_TEST(a_put_that_lacks_nodes_uses_those_that_have_joined)
 }
 END_TEST
 
+/* The only spare takes the block of the first node, which then returns. */
+START_TEST(a_node_that_returns_frees_its_spare_for_another_block)
+{
+    struct cluster *c = new_cluster(7, &ec42);
+
+    begin_object(c, STRIPE);
+    for (uint32_t i = 0; i < 3; i++) {
+        block_fake_set_mode(c->fake, c->nodes[i], FAKE_DOWN);
+    }
+    block_fake_schedule(c->fake, clock_mono_ms() + 200, c->nodes[0], FAKE_UP);
+    ck_assert_int_eq(put_stripe(c, 0), 0);
+    ck_assert_int_eq(object_writer_sync(c->writer), 0);
+    ck_assert_uint_eq(object_writer_layout(c->writer), 0);
+    block_fake_lose(c->fake, c->nodes[3]);
+    expect_readable(c);
+    free_cluster(c);
+}
+END_TEST
+
 /* The object is plain, or compressed and encrypted. */
 START_TEST(blocks_of_nodes_that_are_declared_dead_are_rebuilt)
 {
@@ -592,6 +611,8 @@ int main(void)
                    an_object_keeps_the_placement_that_it_was_begun_with);
     tcase_add_test(writes, two_of_six_down_fail_in_time_and_recover_after);
     tcase_add_test(writes, a_put_that_lacks_nodes_uses_those_that_have_joined);
+    tcase_add_test(writes,
+                   a_node_that_returns_frees_its_spare_for_another_block);
     tcase_add_test(writes, a_put_waits_for_nodes_that_come_back);
     tcase_add_loop_test(
         writes, a_node_that_is_behind_is_waited_for_with_patience, 0, 2);
