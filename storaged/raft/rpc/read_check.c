@@ -410,6 +410,10 @@ static bool take_reply_locked(struct read_check *check,
     if (request->serial > node->sent_serial ||
         !has_group(node, request->group, &group)) {
         node->is_wanted |= (request->chosen & bit(i)) != 0;
+        /* Otherwise the timeout would have to cover two round trips. */
+        if (reply != NULL && request->serial > node->sent_serial) {
+            request->submitted_ms = clock_mono_ms();
+        }
         return false;
     }
     if (reply == NULL) {

@@ -473,6 +473,29 @@ START_TEST(who_stops_leading_while_he_asks_is_refused)
 }
 END_TEST
 
+START_TEST(waiting_for_an_earlier_question_does_not_use_up_the_timeout)
+{
+    const int64_t timeout_ms = 5000;
+    struct read early;
+    struct read late;
+    int64_t released_ms;
+
+    open_world(1, SOON_MS, timeout_ms);
+    set_silent(2, true);
+    submit(&early, 0);
+    await_held(2);
+    submit(&late, 0);
+    (void)nanosleep(&(struct timespec){ .tv_nsec = 300000000 },
+                    NULL); /* a slow link */
+    released_ms = clock_mono_ms();
+    release(2);
+    ck_assert_int_eq(await(&early), 0);
+    ck_assert_int_eq(await(&late), -EREMCHG);
+    ck_assert_int_ge(clock_mono_ms() - released_ms, timeout_ms);
+    close_world();
+}
+END_TEST
+
 /* The answer to a question that left before the read arrived proves nothing. */
 START_TEST(a_read_waits_for_a_question_of_its_own)
 {
@@ -781,6 +804,8 @@ static Suite *suite(void)
     tcase_add_test(tc, another_replica_in_a_voters_place_does_not_count);
     tcase_add_loop_test(tc, who_stops_leading_while_he_asks_is_refused, 0, 3);
     tcase_add_test(tc, a_read_waits_for_a_question_of_its_own);
+    tcase_add_test(tc,
+                   waiting_for_an_earlier_question_does_not_use_up_the_timeout);
     tcase_add_test(tc, one_question_is_for_all_reads_of_all_groups);
     tcase_add_test(tc, a_lone_voter_asks_nobody);
     tcase_add_test(tc, who_does_not_lead_is_refused_at_once);
