@@ -173,7 +173,7 @@ int fs_create(const struct fs_caller *caller,
         inode_lookup_add(inode);
         ret_created->file = handle;
     }
-    inode_put(inode);
+    inode_close(inode);
     return rc;
 }
 

@@ -426,7 +426,8 @@ void fs_end_arrival(struct client *client,
 /* ---------------------------------------------------------------- fs_name.c */
 
 /* Create the inode and name. The caller fills in the parent, mode, device and
- * link target of `body`, and on success owns a reference to `*ret_inode`. */
+ * link target of `body`. On success it owns a reference to `*ret_inode`, which
+ * for a regular file it releases with inode_close(). */
 MUST_CHECK int fs_create_inode(const struct fs_caller *caller,
                                Gabion__Create *body,
                                const char *name,

@@ -94,6 +94,26 @@ static unsigned choose_slot(struct client *client,
                                : ino_slot(body->parent);
 }
 
+/* Another client may remove a new file before the reply to its creation has
+ * arrived. It counts as open meanwhile, so that the shard does not free it. */
+static int get_new(struct client *client,
+                   uint64_t ino,
+                   uint32_t mode,
+                   struct inode **ret_inode)
+{
+    return S_ISREG(mode) ? inode_hold(client->inodes, ino, NULL, ret_inode)
+                         : inode_get(client->inodes, ino, ret_inode);
+}
+
+static void put_new(struct inode *inode, uint32_t mode)
+{
+    if (S_ISREG(mode)) {
+        inode_close(inode);
+    } else {
+        inode_put(inode);
+    }
+}
+
 static int create_inode(const struct fs_caller *caller,
                         Gabion__Create *body,
                         const char *name,
@@ -111,7 +131,7 @@ static int create_inode(const struct fs_caller *caller,
         body->ino = ino_in_realm(body->ino, ino_realm(body->parent));
     }
     if (rc == 0) {
-        rc = inode_get(client->inodes, body->ino, ret_inode);
+        rc = get_new(client, body->ino, body->mode, ret_inode);
     }
     if (rc != 0) {
         return rc;
@@ -138,26 +158,28 @@ static int create_inode(const struct fs_caller *caller,
     }
     quota_charge_end(&charge);
     if (rc != 0) {
-        inode_put(*ret_inode);
+        put_new(*ret_inode, body->mode);
         *ret_inode = NULL;
     }
     return rc;
 }
 
-/* Get the inode that the call has named before a crash. */
+/* Get the inode that the call has named before a crash. `mode` is 0 unless the
+ * call has created it. */
 static int find_named(struct client *client,
                       uint64_t ino,
+                      uint32_t mode,
                       struct inode **ret_inode,
                       Gabion__Attr *ret_attr)
 {
-    int rc = inode_get(client->inodes, ino, ret_inode);
+    int rc = get_new(client, ino, mode, ret_inode);
 
     if (rc != 0) {
         return rc;
     }
     rc = fs_attr_fetch(client, *ret_inode, ret_attr);
     if (rc != 0) {
-        inode_put(*ret_inode);
+        put_new(*ret_inode, mode);
     }
     return rc;
 }
@@ -173,7 +195,8 @@ int fs_create_inode(const struct fs_caller *caller,
     if (rc == 0) {
         rc = create_inode(caller, body, name, ret_inode, ret_attr);
     } else if (rc == STEP_WAS_DONE) {
-        rc = find_named(caller->client, call_step_value(), ret_inode, ret_attr);
+        rc = find_named(caller->client, call_step_value(), body->mode,
+                        ret_inode, ret_attr);
         if (rc == 0) {
             inode_name_set(*ret_inode, body->parent, name);
         }
@@ -194,7 +217,7 @@ static int create_entry(const struct fs_caller *caller,
     if (rc == 0) {
         fs_fill_entry(caller->client, inode, &attr, 0, ret_entry);
         inode_lookup_add(inode);
-        inode_put(inode);
+        put_new(inode, body->mode);
     }
     return rc;
 }
@@ -321,7 +344,7 @@ int fs_link(struct client *client,
     if (rc == 0) {
         rc = add_link(client, ino, parent, name, ret_entry);
     } else if (rc == STEP_WAS_DONE) {
-        rc = find_named(client, ino, &inode, &attr);
+        rc = find_named(client, ino, 0, &inode, &attr);
         if (rc == 0) {
             fs_fill_entry(client, inode, &attr, 0, ret_entry);
             inode_lookup_add(inode);

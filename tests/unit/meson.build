@@ -367,6 +367,7 @@ wrapped = {
     'shard_routes_count', 'shard_routes_free', 'shard_routes_new', 'shard_routes_of_slot',
     'shard_routes_slots_version'],
   'meta_transaction': ['clock_mono_ms', 'page_vfs_is_damaged'],
+  'fs': ['fs_charge_create'],
   'page_vfs': ['posix_fadvise64'],
   'raft_log_redo': ['pread64'],
   'recall_channel': ['rpc_reply', 'rpc_request_message', 'rpc_request_method'],

@@ -12,6 +12,8 @@
 #include "tests/run_suite.h"
 
 #include "client/api/fs_cache.h"
+#include "client/fs/fs_impl.h"
+#include "client/inode/inode.h"
 
 /* ------------------------------------------------------------------- names */
 
@@ -117,6 +119,35 @@ START_TEST(an_open_file_outlives_its_name)
     fs_forget(a.client, ino, 1);
     OK(fs_close(file, NULL, NULL));
     FAILS(fs_lookup(a.client, ino, ".", &entry), ESTALE);
+}
+END_TEST
+
+static bool reports_orphan;
+static bool is_orphan_held;
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*) */
+__typeof__(fs_charge_create) __real_fs_charge_create, __wrap_fs_charge_create;
+
+int __wrap_fs_charge_create(struct client *client,
+                            const Gabion__Create *body,
+                            struct quota_charge *charge)
+{
+    if (reports_orphan) {
+        reports_orphan = false;
+        is_orphan_held = inode_orphaned(client->inodes, body->ino);
+    }
+    return __real_fs_charge_create(client, body, charge);
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl*) */
+
+/* A heartbeat can report the removal before the creation has its reply. */
+START_TEST(a_file_is_held_while_it_is_created)
+{
+    (void)begin(_i);
+    is_orphan_held = false;
+    reports_orphan = true;
+    (void)make_file("f", "text");
+    ck_assert(is_orphan_held);
 }
 END_TEST
 
@@ -370,6 +401,7 @@ int main(void)
         invalid_names_and_types_are_refused,
         links_and_removals_change_the_link_count,
         an_open_file_outlives_its_name,
+        a_file_is_held_while_it_is_created,
         a_lost_create_finds_the_file_that_was_in_its_way,
         rename_obeys_its_flags,
         a_listing_in_parts_has_each_name_once,
