@@ -88,7 +88,7 @@ struct read_request {
     /* Private. */
     struct read_request *next;
     uint64_t serial;       /* of the submissions, ascending */
-    int64_t submitted_ms;  /* clock_mono_ms() */
+    int64_t submitted_ms;  /* clock_mono_ms(); its timeout counts from here */
     int64_t chosen_ms;     /* when voters were last chosen */
     struct raft_view view; /* at the submission */
     uint16_t chosen;       /* voters to query: bits by index in view.voters */
