@@ -1,7 +1,7 @@
 /* How a request of the client library reaches the leader of its shard.
  *
  * meta_call_run() fixes the deadline, and calls run_round() for each attempt.
- * prepare() takes the presumed leader from the cache that all threads share
+ * start() takes the presumed leader from the cache that all threads share
  * (shard_routes.h), and sends the request. The thread waits on its own RPC
  * queue. conclude() records in the cache that the node has replied as the
  * leader. The caller gets the reply, or the error that the reply reports.
@@ -42,7 +42,6 @@
 #include "cluster/calls/leader_call.h"
 #include "common/clock.h"
 #include "common/log.h"
-#include "common/rpc/rpc_held.h"
 #include "common/thread/backoff.h"
 #include "proto/metadata.pb-c.h"
 
@@ -117,9 +116,10 @@ static bool conclude(struct shard_routes *routes,
     return at_once;
 }
 
-static void prepare(struct meta_caller *caller,
-                    struct meta_scatter_call *shot,
-                    int64_t deadline_ms)
+static void start(struct meta_caller *caller,
+                  struct rpc_queue *queue,
+                  struct meta_scatter_call *shot,
+                  int64_t deadline_ms)
 {
     assert(!shot->is_done && shot->reply == NULL);
     assert(shot->call.request->descriptor == shot->call.method->request_type);
@@ -129,36 +129,7 @@ static void prepare(struct meta_caller *caller,
                                    .lane = RPC_CONTROL,
                                    .request = shot->call.request,
                                    .deadline_ms = deadline_ms };
-}
-
-struct held_attempt {
-    struct shard_routes *routes;       /* borrowed */
-    const struct shard_target *target; /* borrowed */
-    int64_t patience_ms;
-};
-
-/* rpc_should_abort */
-static bool is_stuck(void *context)
-{
-    const struct held_attempt *attempt = context;
-
-    return shard_routes_is_stuck(attempt->routes, attempt->target,
-                                 attempt->patience_ms);
-}
-
-/* As a long poll, the call leaves the sockets to the threads that are busy. */
-static bool run_held(struct meta_caller *caller,
-                     struct meta_scatter_call *shot,
-                     int64_t patience_ms,
-                     int64_t deadline_ms)
-{
-    struct held_attempt attempt = { caller->routes, &shot->target,
-                                    patience_ms };
-
-    prepare(caller, shot, deadline_ms);
-    rpc_call_held(caller->rpc, shot->target.peer, &shot->rpc, is_stuck,
-                  &attempt, HELD_SLICE_MS);
-    return conclude(caller->routes, shot);
+    rpc_call_start(queue, shot->target.peer, &shot->rpc);
 }
 
 /* Make one attempt at each call that is not done, of which there must be one.
@@ -170,24 +141,20 @@ static bool run_round(struct meta_caller *caller,
                       int64_t patience_ms,
                       int64_t deadline_ms)
 {
+    int64_t slice_ms = shots[0].call.is_held ? HELD_SLICE_MS : SLICE_MS;
     size_t n_started = 0;
     bool at_once = false;
 
     assert(patience_ms >= META_PATIENCE_MS && patience_ms <= ATTEMPT_MS);
-    if (shots->call.is_held) {
-        assert(n == 1);
-        return run_held(caller, shots, patience_ms, deadline_ms);
-    }
     for (size_t i = 0; i < n; i++) {
         if (!shots[i].is_done) {
-            prepare(caller, &shots[i], deadline_ms);
-            rpc_call_start(queue, shots[i].target.peer, &shots[i].rpc);
+            start(caller, queue, &shots[i], deadline_ms);
             n_started++;
         }
     }
     assert(n_started > 0);
     for (bool is_any_running = true; is_any_running;) {
-        (void)rpc_queue_wait(queue, clock_mono_ms() + SLICE_MS);
+        (void)rpc_queue_wait(queue, clock_mono_ms() + slice_ms);
         is_any_running = false;
         for (size_t i = 0; i < n; i++) {
             bool is_running = !shots[i].is_done && !shots[i].rpc.is_finished;

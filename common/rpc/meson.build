@@ -15,7 +15,6 @@ common_sources += files(
   'rpc_request.c',
   'rpc_server.c',
   'rpc_server_stream.c',
-  'rpc_standby.c',
   'rpc_stream.c',
   'rpc_timers.c',
 )

@@ -24,7 +24,6 @@
 #include "common/rpc/rpc_message.h"
 #include "common/rpc/rpc_metrics.h"
 #include "common/rpc/rpc_peer.h"
-#include "common/rpc/rpc_standby.h"
 #include "common/thread/lock_guard.h"
 
 /* TCP takes at least 200 ms to repeat the last packet of a message. */
@@ -36,13 +35,12 @@
 /* A queue with its own cq is used by one thread, except that another may cancel
  * a call. A queue on a server's cq is used by any thread. */
 struct rpc_queue {
-    struct rpc_client *client;   /* borrowed */
-    grpc_completion_queue *cq;   /* owned, borrowed if is_shared */
-    bool is_shared;              /* cq is a server's, whose poller waits */
-    struct rpc_standby *standby; /* borrowed: told of waits; may be NULL */
-    pthread_mutex_t lock;        /* guards in_flight */
-    pthread_cond_t idle;         /* with lock: n_busy fell to 0 */
-    size_t n_busy;               /* under lock: calls that have not ended */
+    struct rpc_client *client; /* borrowed */
+    grpc_completion_queue *cq; /* owned, borrowed if is_shared */
+    bool is_shared;            /* cq is a server's, whose poller waits */
+    pthread_mutex_t lock;      /* guards in_flight */
+    pthread_cond_t idle;       /* with lock: n_busy fell to 0 */
+    size_t n_busy;             /* under lock: calls that have not ended */
     LIST_HEAD(, rpc_call_impl) in_flight; /* borrowed */
     struct rpc_call *unstarted; /* failed before gRPC, first in first out; */
     struct rpc_call **unstarted_end; /* borrowed */
@@ -83,7 +81,6 @@ int rpc_queue_new_on(struct rpc_client *client,
         return -ENOMEM;
     }
     queue->client = client;
-    queue->standby = cq == NULL ? rpc_client_standby(client) : NULL;
     queue->is_shared = cq != NULL;
     queue->cq = cq != NULL ? cq : grpc_completion_queue_create_for_next(NULL);
     (void)pthread_mutex_init(&queue->lock, NULL);
@@ -497,10 +494,10 @@ int rpc_queue_wait(struct rpc_queue *queue, int64_t deadline_ms)
         run_done(call);
         return 0;
     }
-    rpc_standby_begin_wait(queue->standby);
+    rpc_client_begin_wait(queue->client);
     event = rpc_timers_next_event(rpc_client_timers(queue->client), queue->cq,
                                   deadline_ms);
-    rpc_standby_end_wait(queue->standby);
+    rpc_client_end_wait(queue->client);
     if (event.type != GRPC_OP_COMPLETE) {
         return -ETIMEDOUT;
     }

@@ -7,26 +7,39 @@
 #include <string.h>
 
 #include <grpc/grpc.h>
+#include <grpc/support/time.h>
 
+#include "common/clock.h"
 #include "common/metrics.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_client_internal.h"
 #include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_peer.h"
 #include "common/rpc/rpc_pin.h"
-#include "common/rpc/rpc_standby.h"
 #include "common/rpc/rpc_timers.h"
 #include "common/thread/job_local.h"
 #include "common/thread/lock_guard.h"
+#include "common/thread/worker.h"
 #include "common/tls/identity.h"
+
+/* See poll_when_idle(). */
+#define POLL_PERIOD_MS 50
+#define BRIEF_POLL_MS  2
+#define RECONNECT_MS   1000
+#define LONG_POLLS_MS  2000
 
 struct rpc_client {
     struct job_local thread_queue; /* struct rpc_queue, owned by its thread */
-    struct rpc_standby *standby;   /* owned; may be NULL */
-    struct rpc_timers *timers;     /* owned */
+    grpc_completion_queue *idle;   /* owned: polled by `poller`; may be NULL */
+    struct worker poller;
+    struct rpc_timers *timers; /* owned */
     struct rpc_long_polls long_polls;
     grpc_completion_queue *server_cq; /* borrowed; may be NULL */
     struct metric_table *calls;       /* owned */
+    uint64_t waits; /* atomic: threads in rpc_queue_wait() now (low half) and
+                       how often it was entered (high half) */
+    uint64_t last_waits;           /* `waits` at the poller's previous step */
+    int64_t reconnecting_until_ms; /* atomic: see poll_when_idle() */
     _Atomic bool spreads_data;
 
     pthread_mutex_t lock;            /* guards what follows */
@@ -36,9 +49,74 @@ struct rpc_client {
     size_t n_queues;
 };
 
-struct rpc_standby *rpc_client_standby(const struct rpc_client *client)
+/* ------------------------------------------------------------- idle polling */
+
+static void poll_until(struct rpc_client *client, int64_t deadline_ms)
 {
-    return client->standby;
+    (void)rpc_timers_next_event(client->timers, client->idle, deadline_ms);
+}
+
+static bool is_reconnecting(const struct rpc_client *client)
+{
+    return clock_mono_ms() <
+           __atomic_load_n(&client->reconnecting_until_ms, __ATOMIC_RELAXED);
+}
+
+/* gRPC transfers data, connects and replies to pings only while some thread
+ * polls, and one polling thread serves all. Callers poll while they wait on
+ * their queues. Another poller would intercept their events and have to wake
+ * them, which doubles the cost of a small call. This worker therefore sleeps
+ * nearly all the time, and polls briefly only if no caller has waited since its
+ * previous step. That is enough for pings, whose timeouts are seconds.
+ *
+ * Calls to an unreachable peer are the exception: they fail without polling,
+ * and a connection attempt times out unless it is polled. For RECONNECT_MS
+ * after such a call the worker polls continuously, unless a caller is
+ * waiting.
+ *
+ * The thread of a long poll always waits, so the worker then only checks
+ * whether to abort it. */
+static int64_t poll_when_idle(void *context)
+{
+    struct rpc_client *client = context;
+    uint64_t waits = __atomic_load_n(&client->waits, __ATOMIC_RELAXED);
+    int64_t next_ms = clock_mono_ms() + POLL_PERIOD_MS;
+    bool is_unpolled = (uint32_t)waits == 0;
+    int64_t left_ms;
+
+    if (rpc_long_polls_check(&client->long_polls)) {
+        return LONG_POLLS_MS;
+    }
+    if (is_unpolled && is_reconnecting(client)) {
+        poll_until(client, next_ms);
+    } else if (is_unpolled && waits == client->last_waits) {
+        poll_until(client, clock_mono_ms() + BRIEF_POLL_MS);
+    }
+    client->last_waits = waits;
+    left_ms = next_ms - clock_mono_ms();
+    return left_ms > 0 ? left_ms : 0;
+}
+
+static int start_poller(struct rpc_client *client)
+{
+    client->idle = grpc_completion_queue_create_for_next(NULL);
+    return worker_start(&client->poller, "rpc-idle", poll_when_idle, client, 0);
+}
+
+static void stop_poller(struct rpc_client *client)
+{
+    if (client->idle == NULL) {
+        return;
+    }
+    worker_request_stop(&client->poller);
+    grpc_completion_queue_shutdown(client->idle); /* ends a poll */
+    worker_stop(&client->poller);
+    rpc_cq_free(client->idle);
+}
+
+bool rpc_client_polls(const struct rpc_client *client)
+{
+    return client->idle != NULL;
 }
 
 struct rpc_timers *rpc_client_timers(const struct rpc_client *client)
@@ -54,8 +132,13 @@ struct rpc_long_polls *rpc_client_long_polls(struct rpc_client *client)
 void rpc_client_check_long_polls(struct rpc_client *client)
 {
     if (client != NULL) {
-        rpc_standby_wake(client->standby);
+        worker_wake(&client->poller);
     }
+}
+
+void rpc_client_long_poll_ended(struct rpc_client *client)
+{
+    worker_wake_in(&client->poller, POLL_PERIOD_MS);
 }
 
 void rpc_client_set_server_cq(struct rpc_client *client,
@@ -67,6 +150,17 @@ void rpc_client_set_server_cq(struct rpc_client *client,
 grpc_completion_queue *rpc_client_server_cq(const struct rpc_client *client)
 {
     return client->server_cq;
+}
+
+void rpc_client_begin_wait(struct rpc_client *client)
+{
+    (void)__atomic_add_fetch(&client->waits, ((uint64_t)1 << 32) + 1,
+                             __ATOMIC_RELAXED);
+}
+
+void rpc_client_end_wait(struct rpc_client *client)
+{
+    (void)__atomic_sub_fetch(&client->waits, 1, __ATOMIC_RELAXED);
 }
 
 /* -------------------------------------------------------------- life cycle */
@@ -92,8 +186,7 @@ int rpc_client_new(bool polls, struct rpc_client **ret_client)
     (void)pthread_mutex_init(&client->long_polls.lock, NULL);
     if (metric_table_new(&client->calls) != 0 ||
         rpc_timers_new(&client->timers) != 0 ||
-        (polls && rpc_standby_new(client->timers, &client->long_polls,
-                                  &client->standby) != 0)) {
+        (polls && start_poller(client) != 0)) {
         rpc_client_free(client);
         return -ENOMEM;
     }
@@ -149,7 +242,8 @@ void rpc_client_count(struct rpc_client *client,
 {
     metric_table_add(client->calls, name, rc, duration_ns);
     if (rc == -EHOSTUNREACH) {
-        rpc_standby_note_unreachable(client->standby);
+        __atomic_store_n(&client->reconnecting_until_ms,
+                         clock_mono_ms() + RECONNECT_MS, __ATOMIC_RELAXED);
     }
 }
 
@@ -172,7 +266,7 @@ void rpc_client_free(struct rpc_client *client)
         client->peers = peer->next;
         rpc_peer_free(peer);
     }
-    rpc_standby_free(client->standby);
+    stop_poller(client);
     rpc_timers_free(client->timers);
     (void)pthread_mutex_destroy(&client->long_polls.lock);
     (void)pthread_mutex_destroy(&client->lock);

@@ -7,11 +7,16 @@
 
 #include "common/rpc/rpc_client.h"
 
-/* Borrowed. NULL unless the client was created with `polls`. */
-struct rpc_standby *rpc_client_standby(const struct rpc_client *client);
+/* Return the `polls` argument of rpc_client_new(). True means that no other
+ * thread in this process is guaranteed to poll. */
+bool rpc_client_polls(const struct rpc_client *client);
 
 /* Borrowed. */
 struct rpc_timers *rpc_client_timers(const struct rpc_client *client);
+
+/* Between these two calls the calling thread polls on behalf of all threads. */
+void rpc_client_begin_wait(struct rpc_client *client);
+void rpc_client_end_wait(struct rpc_client *client);
 
 /* The long polls that the client's own thread checks: see rpc_long_poll.c. */
 struct rpc_long_polls {
@@ -24,6 +29,9 @@ struct rpc_long_polls *rpc_client_long_polls(struct rpc_client *client);
 /* Cancel the long polls that should be aborted. Returns whether there is any
  * long poll. */
 bool rpc_long_polls_check(struct rpc_long_polls *polls);
+
+/* Report that the list has become empty, so that no thread may be polling. */
+void rpc_client_long_poll_ended(struct rpc_client *client);
 
 /* As rpc_call_cancel(), from any thread. The call may have finished. */
 void rpc_queue_cancel(struct rpc_queue *queue, struct rpc_call *call);

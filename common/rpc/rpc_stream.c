@@ -4,9 +4,9 @@
  * when a frame has to wait, and sends it when its predecessor completes.
  * Otherwise the thread checks the connections periodically.
  *
- * gRPC performs I/O on any thread that polls (rpc_standby.c). That is a
- * server's poller or, in a process without a server, the streams' thread while
- * a stream is down or a frame is waiting. */
+ * gRPC performs I/O on any thread that polls (rpc_client.c). That is a server's
+ * poller or, in a process without a server, the streams' thread while a stream
+ * is down or a frame is waiting. */
 #include "common/rpc/rpc_stream.h"
 
 #include <assert.h>
@@ -430,7 +430,7 @@ static void nap_locked(struct rpc_streams *streams, bool connecting)
 static void *run_streams(void *context)
 {
     struct rpc_streams *streams = context;
-    bool polls = rpc_client_standby(streams->client) != NULL;
+    bool polls = rpc_client_polls(streams->client);
 
     (void)pthread_mutex_lock(&streams->lock);
     while (!streams->is_stopping) {

@@ -110,15 +110,13 @@ static int64_t run_timers(void *context)
 
 /* -------------------------------------------------------------------- waits */
 
-/* An empty batch completes at once. */
-void rpc_timers_post(struct rpc_timers *timers,
-                     grpc_completion_queue *cq,
-                     void *tag)
+/* Post an event with the tag `timers`: an empty batch completes at once. */
+static void interrupt(struct rpc_timers *timers, grpc_completion_queue *cq)
 {
     grpc_call *call =
         rpc_grpc_call(timers->lame, cq, RPC_PROBE_METHOD, INT64_MAX);
 
-    (void)grpc_call_start_batch(call, NULL, 0, tag, NULL);
+    (void)grpc_call_start_batch(call, NULL, 0, timers, NULL);
     grpc_call_unref(call);
 }
 
@@ -132,7 +130,7 @@ static int64_t interrupt_overdue(void *context, int64_t now_ms)
     LOCK_GUARD(&timers->lock);
     LIST_FOREACH (wait, &timers->waits, link) {
         if (wait->overdue_ms <= now_ms) {
-            rpc_timers_post(timers, wait->cq, timers);
+            interrupt(timers, wait->cq);
             wait->overdue_ms = now_ms + OVERDUE_MS;
         }
         next_ms = MIN(next_ms, wait->overdue_ms);

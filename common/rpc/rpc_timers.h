@@ -50,11 +50,6 @@ grpc_completion_queue *rpc_timers_cq(const struct rpc_timers *timers);
 /* A channel on which every call fails at once. Borrowed. */
 grpc_channel *rpc_timers_lame_channel(const struct rpc_timers *timers);
 
-/* Post an event with `tag` to a queue that has not been shut down. */
-void rpc_timers_post(struct rpc_timers *timers,
-                     grpc_completion_queue *cq,
-                     void *tag);
-
 /* Like grpc_completion_queue_next(), but a step of the wall clock delays the
  * timeout only briefly. All threads that wait on `cq` must use this. `cq` must
  * not be shut down during the wait, unless the timers have been stopped. */

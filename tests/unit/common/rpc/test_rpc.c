@@ -1,11 +1,8 @@
 #include <errno.h>
 #include <pthread.h>
-#include <sched.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 
 #include <check.h>
 
@@ -434,48 +431,6 @@ START_TEST(a_long_poll_is_checked_on_request_and_otherwise_rarely)
 }
 END_TEST
 
-#define N_BUSY_CALLS 500
-
-static atomic_bool is_polling;
-static atomic_bool should_end_poll;
-
-static bool abort_on_demand(void *context)
-{
-    (void)context;
-    is_polling = true;
-    return should_end_poll;
-}
-
-static void *count_sleeps_of_long_poll(void *context)
-{
-    int rc = long_poll(ORDER_HOLD, abort_on_demand);
-
-    ck_assert(rc == -ECANCELED || rc == -ETIMEDOUT);
-    ck_assert_int_eq(getrusage(RUSAGE_THREAD, context), 0);
-    return NULL;
-}
-
-START_TEST(the_calls_of_others_do_not_wake_a_long_poll)
-{
-    struct rusage usage;
-    pthread_t thread;
-
-    ck_assert_int_eq(
-        pthread_create(&thread, NULL, count_sleeps_of_long_poll, &usage), 0);
-    while (!is_polling) {
-        (void)sched_yield();
-    }
-    for (int i = 0; i < N_BUSY_CALLS; i++) {
-        ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), 0);
-    }
-    ck_assert_int_eq(long_poll(ORDER_DEFER, never_abort), 0);
-    should_end_poll = true;
-    rpc_client_check_long_polls(client);
-    ck_assert_int_eq(pthread_join(thread, NULL), 0);
-    ck_assert_int_lt(usage.ru_nvcsw, N_BUSY_CALLS / 10);
-}
-END_TEST
-
 START_TEST(a_post_that_cannot_start_is_told_at_once)
 {
     struct rpc_queue *shared;
@@ -635,7 +590,6 @@ static Suite *suite(void)
     tcase_add_test(tc, a_long_poll_is_checked_on_request_and_otherwise_rarely);
     tcase_add_test(tc, a_post_that_cannot_start_is_told_at_once);
     tcase_add_test(tc, a_port_in_use_is_told);
-    tcase_add_test(tc, the_calls_of_others_do_not_wake_a_long_poll);
     tcase_add_test(tc, bad_arguments_are_EINVAL);
     tcase_add_test(tc, a_server_never_started_can_be_freed);
     tcase_add_test(tc, both_sides_count_calls_and_their_errors);
