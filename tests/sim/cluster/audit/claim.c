@@ -129,7 +129,8 @@ bool claim_fetch(struct claim *ret_claim)
         sim_fail("status is false", "it exits with %d after %s",
                  command->status, command->output);
     }
-    if (ret_claim->n_shards > 0) {
+    /* A command that began in an outage can end after a later one. */
+    if (ret_claim->n_shards > 0 && ret_claim->begin_ns >= latest.begin_ns) {
         latest = *ret_claim;
     }
     return ret_claim->n_shards > 0;
