@@ -18,6 +18,7 @@
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/object/object_writer.h"
+#include "common/object/patient_writer.h"
 #include "common/object/write_quorum.h"
 #include "common/thread/lock_guard.h"
 
@@ -139,6 +140,11 @@ void object_writer_free(struct object_writer *writer)
     free(writer);
 }
 
+void object_writer_be_patient(struct object_writer *writer)
+{
+    writer->is_patient = true;
+}
+
 void object_writer_use_reserve(struct object_writer *writer)
 {
     writer->makes_room = true;
@@ -193,6 +199,12 @@ int object_writer_error(int rc)
     }
 }
 
+static bool is_patient(const struct object_writer *writer)
+{
+    return writer->is_patient && object_writer_missing(writer) == 0 &&
+           !__atomic_load_n(&writer->has_misplaced, __ATOMIC_RELAXED);
+}
+
 bool object_writer_skips(const struct object_writer *writer,
                          uint32_t node,
                          int64_t lag_ms)
@@ -201,7 +213,7 @@ bool object_writer_skips(const struct object_writer *writer,
     uint32_t id = writer->nodes[node];
 
     return (lag_ms >= STRAGGLER_POLL_MS || !io->is_up(io, id)) &&
-           block_io_is_slow(io, id);
+           block_io_is_slow(io, id) && !is_patient(writer);
 }
 
 /* Make room in the record for `stripe`. Errors: -ENOMEM */
@@ -599,7 +611,7 @@ static void start_best_puts(struct put *put, int64_t now_ms)
 {
     uint32_t running;
 
-    start_puts(put, RESORT_UP);
+    start_puts(put, is_patient(put->writer) ? RESORT_SLOW : RESORT_UP);
     running = put->running;
     if (count_bits(put->stored | running) < write_quorum_get(put->writer)) {
         start_puts(put, RESORT_SLOW);

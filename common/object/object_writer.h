@@ -40,6 +40,7 @@ struct object_writer {
     uint32_t n_blocks; /* k + m */
     uint64_t stream;   /* see object_writer_join_stream() */
     bool makes_room;   /* see object_writer_use_reserve() */
+    bool is_patient;   /* see patient_writer.h */
     bool is_rebuild;   /* made by object_rebuild() */
     _Atomic bool is_cancelled;
     _Atomic bool is_waived; /* a stripe has fewer than min_write blocks */

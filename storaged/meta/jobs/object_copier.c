@@ -5,6 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/object/patient_writer.h"
 #include "common/thread/ticket_lock.h"
 
 struct object_copier {
@@ -173,6 +174,9 @@ int object_copier_run(struct object_copier *copier,
     }
     if (copy->makes_room) {
         object_writer_use_reserve(writer);
+    }
+    if (!copy->is_awaited) {
+        object_writer_be_patient(writer);
     }
     rc = copy_stripes(copier, copy, writer);
     if (rc == 0) {

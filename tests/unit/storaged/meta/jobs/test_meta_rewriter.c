@@ -498,6 +498,24 @@ START_TEST(what_cannot_be_reached_holds_up_nothing_else)
 }
 END_TEST
 
+START_TEST(a_copy_lacks_no_block_because_of_slow_nodes)
+{
+    struct object_id old = write_file(0, FILE_SIZE);
+    Gabion__GetLayoutReply *reply;
+
+    (void)write_file(0, 300000);
+    block_fake_set_mode(fake, 1, FAKE_SLOW);
+    block_fake_set_mode(fake, 2, FAKE_SLOW);
+    begin();
+    wait_until_left(&old);
+    reply = get_layout();
+    for (size_t i = 0; i < reply->n_object; i++) {
+        ck_assert_uint_eq(reply->object[i]->missing, 0);
+    }
+    free_reply(reply);
+}
+END_TEST
+
 START_TEST(objects_are_emptied_when_nodes_are_full)
 {
     struct object_id old = write_file(0, FILE_SIZE);
@@ -605,7 +623,8 @@ int main(void)
     tcase_add_test(tcase, what_is_written_meanwhile_is_kept);
     tcase_add_test(tcase, what_cannot_be_read_holds_up_nothing_else);
     tcase_add_test(tcase, what_cannot_be_reached_holds_up_nothing_else);
-    tcase_add_test(tcase, objects_are_emptied_when_nodes_are_full);
+    tcase_add_test(tcase, a_copy_lacks_no_block_because_of_slow_nodes);
+tcase_add_test(tcase, objects_are_emptied_when_nodes_are_full);
     tcase_add_test(tcase, full_nodes_take_no_copy_of_what_a_backup_holds);
     tcase_add_test(tcase,
                    what_cannot_be_read_takes_no_space_and_not_all_the_time);
