@@ -18,7 +18,7 @@ static struct {
     pthread_cond_t changed; /* for watchers: a step is due earlier */
     pthread_cond_t called;  /* for idle threads */
     pthread_cond_t ended;   /* a step of a stopping worker, or a thread */
-    TAILQ_HEAD(, worker) workers; /* borrowed */
+    TAILQ_HEAD(, worker) workers; /* borrowed; sorted by next_step_ms() */
     int64_t watched_until_ms;     /* when the watcher wakes by itself */
     unsigned n_threads;
     unsigned n_watching; /* including those that are being started or called */
@@ -54,23 +54,31 @@ static int ensure_watcher_locked(void)
     return 0;
 }
 
-/* The waiting worker that is due first, or NULL. */
-static struct worker *find_next_locked(int64_t *ret_due_ms)
+/* INT64_MAX for NULL, and for a worker that is not waiting for a time. */
+static int64_t next_step_ms(const struct worker *worker)
 {
-    struct worker *next = NULL;
-    struct worker *worker;
+    return worker == NULL || worker->is_running || worker->is_stopping
+               ? INT64_MAX
+               : worker_due_ms_locked(worker);
+}
 
-    *ret_due_ms = INT64_MAX;
-    TAILQ_FOREACH (worker, &shared.workers, link) {
-        int64_t due_ms = worker_due_ms_locked(worker);
+/* Restore the order after a change of the worker. A node has hundreds, but
+ * those that change often are near the head. */
+static void sort_in_locked(struct worker *worker)
+{
+    int64_t due_ms = next_step_ms(worker);
+    struct worker *later;
 
-        if (!worker->is_running && !worker->is_stopping &&
-            due_ms < *ret_due_ms) {
-            next = worker;
-            *ret_due_ms = due_ms;
-        }
+    TAILQ_REMOVE(&shared.workers, worker, link);
+    later = due_ms < INT64_MAX ? TAILQ_FIRST(&shared.workers) : NULL;
+    while (later != NULL && next_step_ms(later) <= due_ms) {
+        later = TAILQ_NEXT(later, link);
     }
-    return next;
+    if (later != NULL) {
+        TAILQ_INSERT_BEFORE(later, worker, link);
+    } else {
+        TAILQ_INSERT_TAIL(&shared.workers, worker, link);
+    }
 }
 
 static void run_step_locked(struct worker *worker)
@@ -79,6 +87,7 @@ static void run_step_locked(struct worker *worker)
     /* Without another thread, the other workers wait for a step to end. */
     (void)ensure_watcher_locked();
     worker->is_running = true;
+    sort_in_locked(worker);
     (void)pthread_setname_np(pthread_self(), worker->name);
     job_local_adopt(&worker->values);
     worker_step_locked(worker);
@@ -134,8 +143,8 @@ static void *run_thread(void *context)
     (void)pthread_setname_np(pthread_self(), "worker");
     (void)pthread_mutex_lock(&shared.lock);
     while (is_needed) {
-        int64_t due_ms;
-        struct worker *worker = find_next_locked(&due_ms);
+        struct worker *worker = TAILQ_FIRST(&shared.workers);
+        int64_t due_ms = next_step_ms(worker);
 
         if (worker != NULL && due_ms <= clock_mono_ms()) {
             run_step_locked(worker);
@@ -178,16 +187,20 @@ int worker_start_shared(struct worker *worker,
     if (rc == 0) {
         worker->is_started = true;
         TAILQ_INSERT_TAIL(&shared.workers, worker, link);
+        sort_in_locked(worker);
         (void)pthread_cond_signal(&shared.changed);
         (void)pthread_cond_broadcast(&shared.ended);
     }
     return rc;
 }
 
-void shared_worker_notify_locked(const struct worker *worker)
+/* A worker may be woken after its removal. */
+void shared_worker_notify_locked(struct worker *worker)
 {
-    if (!worker->is_running &&
-        worker_due_ms_locked(worker) < shared.watched_until_ms) {
+    if (worker->link.tqe_prev != NULL) {
+        sort_in_locked(worker);
+    }
+    if (next_step_ms(worker) < shared.watched_until_ms) {
         (void)pthread_cond_signal(&shared.changed);
     }
 }
@@ -201,6 +214,7 @@ void shared_worker_remove(struct worker *worker)
         (void)pthread_cond_wait(&shared.ended, &shared.lock);
     }
     TAILQ_REMOVE(&shared.workers, worker, link);
+    worker->link.tqe_prev = NULL;
     while (TAILQ_EMPTY(&shared.workers) && shared.n_threads > 0) {
         (void)pthread_cond_broadcast(&shared.changed);
         (void)pthread_cond_broadcast(&shared.called);

@@ -11,7 +11,7 @@ int64_t worker_due_ms_locked(const struct worker *worker);
 void worker_step_locked(struct worker *worker);
 
 /* A shared worker has been woken. Its lock is held. */
-void shared_worker_notify_locked(const struct worker *worker);
+void shared_worker_notify_locked(struct worker *worker);
 
 /* Wait for the running step of a shared worker that is stopping, and remove the
  * worker from the shared threads. */
