@@ -25,6 +25,26 @@ bool file_view_admit_inline(struct file_view *view, bool is_urgent)
            (is_urgent && view->inlined.ranges.bytes == 0);
 }
 
+bool file_view_prefers_object(struct file_view *view, size_t length)
+{
+    bool has_choice = length >= SYNC_ROUTE_LENGTH_MIN &&
+                      clock_mono_ms() >= view->inlined.pack_after_ms &&
+                      !objio_lacks_nodes(view->store->config.objio);
+
+    view->inlined.routed_ns = has_choice ? clock_mono_ns() : 0;
+    return has_choice && sync_route_uses_objects(&view->inlined.route);
+}
+
+static void time_route(struct file_view *view)
+{
+    LOCK_GUARD(view->lock);
+    if (view->inlined.routed_ns != 0) {
+        sync_route_note(&view->inlined.route,
+                        clock_mono_ns() - view->inlined.routed_ns);
+        view->inlined.routed_ns = 0;
+    }
+}
+
 /* Earlier writers may have left inline data that only the shard knows of. */
 static bool is_due(struct file_view *view, bool is_closed, uint64_t *ret_end)
 {
@@ -81,11 +101,11 @@ void file_compact(struct file *file, bool is_closed)
     struct file_view *view = file_view(file);
     uint64_t end;
 
-    if (!is_due(view, is_closed, &end)) {
-        return;
-    }
-    LOCK_GUARD(&file_order(file)->flush_lock);
     if (is_due(view, is_closed, &end)) {
-        pack_held(view, end);
+        LOCK_GUARD(&file_order(file)->flush_lock);
+        if (is_due(view, is_closed, &end)) {
+            pack_held(view, end);
+        }
     }
+    time_route(view);
 }

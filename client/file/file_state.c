@@ -309,7 +309,10 @@ static bool choose_inline_locked(enum flush_how how, struct file *file)
         length > FILE_INLINE_WRITE_MAX) {
         return false;
     }
-    return how == HOW_DEFER || file_view_admit_inline(&file->view, is_urgent);
+    return how == HOW_DEFER ||
+           (file_view_admit_inline(&file->view, is_urgent) &&
+            (how != HOW_INLINE || is_urgent ||
+             !file_view_prefers_object(&file->view, length)));
 }
 
 void file_take(struct flush_item *item, enum flush_how how, enum log_wait *wait)

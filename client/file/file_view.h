@@ -12,6 +12,7 @@
 #include "client/data/pending.h"
 #include "client/data/readahead.h"
 #include "client/file/file_store.h"
+#include "client/file/sync_route.h"
 
 #define FILE_SIZE_MAX ((uint64_t)INT64_MAX)
 
@@ -30,8 +31,10 @@ struct file_inlined {
     struct extent_map ranges; /* committed since the last packing */
     uint64_t end;             /* of the last inline write */
     int64_t pack_after_ms;    /* earliest next packing; clock_mono_ms() */
-    bool is_known;            /* little is inline apart from `ranges` */
-    bool is_synced_here;      /* has small synced writes of this mount */
+    struct sync_route route HINT;
+    int64_t routed_ns HINT; /* when an fsync took that route; 0: none has */
+    bool is_known;          /* little is inline apart from `ranges` */
+    bool is_synced_here;    /* has small synced writes of this mount */
 } HINT;
 
 struct file_view {
@@ -144,3 +147,7 @@ void file_view_drop_old_layout(struct file_view *view);
 /* Note a small synced write, and return whether it may be committed inline.
  * `is_urgent`: a lock waits for it. */
 bool file_view_admit_inline(struct file_view *view, bool is_urgent);
+
+/* For an fsync of `length` bytes that may go inline: whether an object is
+ * faster. The lock is held. */
+bool file_view_prefers_object(struct file_view *view, size_t length);

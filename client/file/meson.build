@@ -22,4 +22,5 @@ client_sources += files(
   'layout_fetch.c',
   'layout_read.c',
   'short_object.c',
+  'sync_route.c',
 )
