@@ -31,6 +31,7 @@ subdir('tls')
 subdir('crypto')
 subdir('object')
 subdir('rpc')
+subdir('rpc/express')
 subdir('rpc/path')
 
 tsan_args = []

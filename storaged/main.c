@@ -14,6 +14,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/metrics_http.h"
+#include "common/rpc/express/express_accept.h"
 #include "common/thread/worker.h"
 #include "common/tls/identity.h"
 #include "storaged/access/connection_limit.h"
@@ -508,7 +509,7 @@ static int run(const struct process *process,
 
 /* Replaces accept4(2) for the libraries of this program. gRPC 1.51 has no
  * connection limit and no way to refuse a connection, and after a single EMFILE
- * it never accepts again (its issue 20418). */
+ * it never accepts again (its issue 20418). Nor can it share its port. */
 int limited_accept(int listener,
                    struct sockaddr *ret_address,
                    socklen_t *address_size,
@@ -519,8 +520,12 @@ int limited_accept(int listener,
                    socklen_t *address_size,
                    int flags)
 {
-    int fd =
-        connection_limit_accept(listener, ret_address, address_size, flags);
+    int fd;
+
+    do {
+        fd =
+            connection_limit_accept(listener, ret_address, address_size, flags);
+    } while (fd >= 0 && express_accept(listener, fd));
 
     if (fd < 0) {
         errno = -fd;

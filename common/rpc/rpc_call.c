@@ -2,10 +2,12 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/queue.h>
 
 #include <grpc/byte_buffer.h>
@@ -25,12 +27,22 @@
 #include "common/rpc/rpc_metrics.h"
 #include "common/rpc/rpc_peer.h"
 #include "common/thread/lock_guard.h"
+#include "common/thread/spin.h"
 
 /* TCP takes at least 200 ms to repeat the last packet of a message. */
 #define SLOW_NS INT64_C(190000000)
 
 /* A call without a reply for this long was not just overtaken by another. */
 #define STUCK_NS INT64_C(500000000)
+
+/* Further calls of a queue use gRPC. */
+#define EXPRESS_CALLS_MAX 64u
+
+/* A thread cannot wait for gRPC and for wires at once, so it takes turns. */
+#define TURN_MS 1
+
+/* A small read from a fast disk in the same network takes less than this. */
+#define SPIN_NS 350000
 
 /* A queue with its own cq is used by one thread, except that another may cancel
  * a call. A queue on a server's cq is used by any thread. */
@@ -44,6 +56,11 @@ struct rpc_queue {
     LIST_HEAD(, rpc_call_impl) in_flight; /* borrowed */
     struct rpc_call *unstarted; /* failed before gRPC, first in first out; */
     struct rpc_call **unstarted_end; /* borrowed */
+    /* Borrowed: those in flight that have a wire, the oldest first. */
+    struct rpc_call_impl *express[EXPRESS_CALLS_MAX];
+    size_t n_express;
+    struct spin spin;
+    size_t n_in_flight; /* under lock */
 };
 
 struct rpc_call_impl {
@@ -207,21 +224,49 @@ static void start_batch(struct rpc_exchange *exchange)
 
 static void run_event(struct rpc_event *event, bool is_ok);
 
+static bool is_long_poll(const struct rpc_call *call)
+{
+    return protobuf_c_message_descriptor_get_field_by_name(
+               call->method->request_type, "wait_ms") != NULL;
+}
+
+/* Returns whether the call has begun on an express connection. An error shows
+ * when the wire is polled. */
+static bool begin_express(struct rpc_queue *queue, struct rpc_call_impl *impl)
+{
+    const struct express_frame request = { .text = impl->exchange.method,
+                                           .message = impl->sent };
+
+    if (queue->is_shared || queue->n_express == EXPRESS_CALLS_MAX ||
+        impl->relay != NULL || !rpc_peer_is_up(impl->peer) ||
+        is_long_poll(impl->call) ||
+        !rpc_link_begin_express(link_of(impl), &impl->exchange)) {
+        return false;
+    }
+    queue->express[queue->n_express++] = impl;
+    impl->sent = NULL;
+    (void)express_wire_send(impl->exchange.wire, &request);
+    return true;
+}
+
 /* The lock is held until the batch has started: the callback cannot run before
  * then, and after it the owner may free the call. Errors: -ENOMEM */
 static int enter_queue(struct rpc_queue *queue, struct rpc_call_impl *impl)
 {
+    bool is_express;
     int rc;
 
     impl->lane = choose_lane(queue, impl);
+    is_express = begin_express(queue, impl);
     (void)pthread_mutex_lock(&queue->lock);
-    rc = rpc_link_begin(link_of(impl), &impl->exchange);
+    rc = is_express ? 0 : rpc_link_begin(link_of(impl), &impl->exchange);
     if (rc == 0 || rc == -EINPROGRESS) {
         impl->call->impl = impl;
         queue->n_busy++;
+        queue->n_in_flight++;
         LIST_INSERT_HEAD(&queue->in_flight, impl, link);
     }
-    if (rc == 0) {
+    if (rc == 0 && !is_express) {
         start_batch(&impl->exchange);
     }
     (void)pthread_mutex_unlock(&queue->lock);
@@ -385,9 +430,7 @@ static void note_symptoms(const struct rpc_call_impl *impl, int64_t duration_ns)
     bool is_stuck = duration_ns >= STUCK_NS;
     unsigned symptoms = RPC_SYMPTOM_SLOW;
 
-    if (protobuf_c_message_descriptor_get_field_by_name(
-            impl->call->method->request_type, "wait_ms") != NULL ||
-        (is_broken && !is_stuck)) {
+    if (is_long_poll(impl->call) || (is_broken && !is_stuck)) {
         symptoms = is_broken ? RPC_SYMPTOM_FAILED : 0;
     } else if (!rpc_status_is_reply(impl->status)) {
         symptoms |=
@@ -423,14 +466,17 @@ static void end_grpc_call(struct rpc_call_impl *impl)
     if (impl->relay != NULL) {
         grpc_slice_unref(impl->header.value);
     }
-    grpc_byte_buffer_destroy(impl->sent);
-    impl->sent = NULL;
+
     if (impl->received != NULL) {
         grpc_byte_buffer_destroy(impl->received);
         impl->received = NULL;
     }
-    grpc_call_unref(impl->exchange.call);
-    impl->exchange.call = NULL;
+    if (impl->exchange.call != NULL) {
+        grpc_byte_buffer_destroy(impl->sent);
+        impl->sent = NULL;
+        grpc_call_unref(impl->exchange.call);
+        impl->exchange.call = NULL;
+    }
 }
 
 static void run_done(struct rpc_call *call)
@@ -458,6 +504,7 @@ static void finish(struct rpc_call_impl *impl)
 
     (void)pthread_mutex_lock(&queue->lock);
     LIST_REMOVE(impl, link);
+    queue->n_in_flight--;
     (void)pthread_mutex_unlock(&queue->lock);
     impl->status = rpc_link_end(link_of(impl), &impl->exchange, impl->status);
     rpc_peer_record_status(impl->peer, impl->status);
@@ -481,10 +528,90 @@ static void run_event(struct rpc_event *event, bool is_ok)
     finish((struct rpc_call_impl *)event);
 }
 
+/* ------------------------------------------------------------------ waiting */
+
+/* Each of the two polls returns a call that has ended, or NULL. */
+static struct rpc_call_impl *poll_grpc(struct rpc_queue *queue,
+                                       int64_t deadline_ms)
+{
+    grpc_event event;
+
+    rpc_client_begin_wait(queue->client);
+    event = rpc_timers_next_event(rpc_client_timers(queue->client), queue->cq,
+                                  deadline_ms);
+    rpc_client_end_wait(queue->client);
+    return event.type == GRPC_OP_COMPLETE ? event.tag : NULL;
+}
+
+/* Continue a call whose wire is ready. Returns whether the call has ended. */
+static bool advance_express(struct rpc_call_impl *impl)
+{
+    struct express_frame reply = { GRPC_STATUS_UNAVAILABLE,
+                                   "the connection was lost", NULL };
+    int rc = express_wire_flush(impl->exchange.wire);
+
+    if (rc == 0) {
+        rc = express_wire_receive(impl->exchange.wire, &reply);
+    }
+    if (rc == -EAGAIN) {
+        return false;
+    }
+    impl->status = reply.status;
+    impl->details = grpc_slice_from_copied_string(reply.text);
+    impl->received = reply.message;
+    return true;
+}
+
+static bool is_ready(void *fd)
+{
+    return poll(fd, 1, 0) > 0;
+}
+
+static struct rpc_call_impl *poll_express(struct rpc_queue *queue,
+                                          int64_t deadline_ms)
+{
+    int64_t now_ms = clock_mono_ms();
+    int64_t wait_ms = deadline_ms > now_ms ? deadline_ms - now_ms : 0;
+    struct pollfd fds[EXPRESS_CALLS_MAX];
+    size_t n = queue->n_express;
+
+    for (size_t i = 0; i < n; i++) {
+        fds[i] = express_wire_pollfd(queue->express[i]->exchange.wire);
+    }
+    if (n != 1 || wait_ms == 0 || queue->express[0]->lane != RPC_CONTROL ||
+        !spin_until(&queue->spin, SPIN_NS, is_ready, fds)) {
+        (void)poll(fds, n, wait_ms < INT_MAX ? (int)wait_ms : -1);
+    }
+    for (size_t i = 0; i < n; i++) {
+        struct rpc_call_impl *impl = queue->express[i];
+
+        if (fds[i].revents != 0 && advance_express(impl)) {
+            memmove(&queue->express[i], &queue->express[i + 1],
+                    (--queue->n_express - i) * sizeof(struct rpc_call_impl *));
+            return impl;
+        }
+    }
+    return NULL;
+}
+
+/* Either kind of call can be slow, so neither kind may shut out the other. */
+static struct rpc_call_impl *poll_both(struct rpc_queue *queue,
+                                       int64_t deadline_ms)
+{
+    int64_t turn_end_ms = clock_mono_ms() + TURN_MS;
+    struct rpc_call_impl *impl = poll_grpc(queue, 0);
+
+    if (impl == NULL) {
+        impl = poll_express(queue, 0);
+    }
+    return impl != NULL ? impl
+                        : poll_grpc(queue, MIN(deadline_ms, turn_end_ms));
+}
+
 int rpc_queue_wait(struct rpc_queue *queue, int64_t deadline_ms)
 {
     struct rpc_call *call = queue->unstarted;
-    grpc_event event;
+    struct rpc_call_impl *impl;
 
     if (call != NULL) {
         queue->unstarted = call->next;
@@ -494,14 +621,19 @@ int rpc_queue_wait(struct rpc_queue *queue, int64_t deadline_ms)
         run_done(call);
         return 0;
     }
-    rpc_client_begin_wait(queue->client);
-    event = rpc_timers_next_event(rpc_client_timers(queue->client), queue->cq,
-                                  deadline_ms);
-    rpc_client_end_wait(queue->client);
-    if (event.type != GRPC_OP_COMPLETE) {
+    if (queue->n_express == 0) {
+        impl = poll_grpc(queue, deadline_ms);
+    } else {
+        do {
+            impl = queue->n_express == queue->n_in_flight
+                       ? poll_express(queue, deadline_ms)
+                       : poll_both(queue, deadline_ms);
+        } while (impl == NULL && clock_mono_ms() < deadline_ms);
+    }
+    if (impl == NULL) {
         return -ETIMEDOUT;
     }
-    finish(event.tag);
+    finish(impl);
     return 0;
 }
 

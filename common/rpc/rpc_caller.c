@@ -25,7 +25,7 @@ static int parse_uri(const grpc_auth_property *uri, struct role *ret_role)
     return role_parse(uri->value + n, ret_role);
 }
 
-int rpc_caller_find(struct grpc_call *call, struct rpc_caller *ret_caller)
+static int read_role(grpc_call *call, struct role *ret_role)
 {
     grpc_auth_context *context = grpc_call_auth_context(call);
     grpc_auth_property_iterator uris =
@@ -35,12 +35,22 @@ int rpc_caller_find(struct grpc_call *call, struct rpc_caller *ret_caller)
     int rc = -EACCES;
 
     while (rc != 0 && (uri = grpc_auth_property_iterator_next(&uris)) != NULL) {
-        rc = parse_uri(uri, &ret_caller->role) == 0 ? 0 : -EACCES;
+        rc = parse_uri(uri, ret_role) == 0 ? 0 : -EACCES;
     }
     grpc_auth_context_release(context);
-    ret_caller->call = call;
-    ret_caller->forwarded_from = NULL;
     return rc;
+}
+
+int rpc_caller_find(struct grpc_call *call,
+                    const struct rpc_caller_record *record,
+                    struct rpc_caller *ret_caller)
+{
+    *ret_caller = (struct rpc_caller){ .call = call, .record = record };
+    if (record == NULL) {
+        return read_role(call, &ret_caller->role);
+    }
+    ret_caller->role = record->role;
+    return record->is_authenticated ? 0 : -EACCES;
 }
 
 /* gRPC names a peer by a URI, such as "ipv6:%5B::1%5D:7700". Decode it in
@@ -66,20 +76,31 @@ static void decode_address(char *text)
     *text = '\0';
 }
 
+void rpc_caller_peer(struct grpc_call *call, char *text, size_t size)
+{
+    char *peer = grpc_call_get_peer(call);
+
+    decode_address(peer);
+    (void)snprintf(text, size, "%s", peer);
+    gpr_free(peer);
+}
+
 void rpc_caller_address(const struct rpc_caller *caller, char *text)
 {
-    char *peer = grpc_call_get_peer(caller->call);
     size_t length = 0;
 
+    if (caller->record != NULL) {
+        memcpy(text, caller->record->address, RPC_CALLER_ADDRESS_SIZE);
+        return;
+    }
     if (caller->forwarded_from != NULL) {
         (void)snprintf(text, RPC_CALLER_ADDRESS_SIZE,
                        "%s,via=", caller->forwarded_from);
         decode_address(text);
         length = strlen(text);
     }
-    decode_address(peer);
-    (void)snprintf(text + length, RPC_CALLER_ADDRESS_SIZE - length, "%s", peer);
-    gpr_free(peer);
+    rpc_caller_peer(caller->call, text + length,
+                    RPC_CALLER_ADDRESS_SIZE - length);
 }
 
 static int read_certificate(grpc_call *call,
@@ -99,6 +120,10 @@ static int read_certificate(grpc_call *call,
 int rpc_caller_certificate(const struct rpc_caller *caller,
                            struct certificate *ret_certificate)
 {
+    if (caller->record != NULL) {
+        *ret_certificate = caller->record->certificate;
+        return caller->record->is_authenticated ? 0 : -EINVAL;
+    }
     if (caller->forwarded_from == NULL) {
         return read_certificate(caller->call, ret_certificate);
     }
@@ -106,4 +131,14 @@ int rpc_caller_certificate(const struct rpc_caller *caller,
                    "%s", caller->forwarded_serial);
     ret_certificate->ends_s = 0;
     return 0;
+}
+
+void rpc_caller_record(struct grpc_call *call,
+                       struct rpc_caller_record *ret_record)
+{
+    memset(ret_record, 0, sizeof *ret_record);
+    ret_record->is_authenticated =
+        read_role(call, &ret_record->role) == 0 &&
+        read_certificate(call, &ret_record->certificate) == 0;
+    rpc_caller_peer(call, ret_record->address, sizeof ret_record->address);
 }

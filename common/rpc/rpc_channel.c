@@ -91,8 +91,10 @@ int64_t rpc_channel_add(struct rpc_channel *channel,
         exchange->abort_reason = DEADLINE_REASON;
         exchange->abort_status = GRPC_STATUS_DEADLINE_EXCEEDED;
     }
-    if (channel->grpc != NULL || exchange->abort_reason != NULL ||
-        exchange->start == NULL) {
+    assert(exchange->wire == NULL || exchange->abort_reason == NULL);
+    if (exchange->wire == NULL &&
+        (channel->grpc != NULL || exchange->abort_reason != NULL ||
+         exchange->start == NULL)) {
         create_call(exchange);
     }
     if (channel->probe_ms != INT64_MAX || channel->close_reason != NULL) {
@@ -115,10 +117,26 @@ static void note_reply(struct rpc_channel *channel, int64_t ms)
             : INT64_MAX;
 }
 
+/* After a failure, calls use gRPC, whose paths can be examined and relayed. */
+static void return_wire(struct rpc_exchange *exchange, grpc_status_code status)
+{
+    struct express_pool *pool = &exchange->channel->express;
+    int64_t now_ms = clock_mono_ms();
+
+    express_pool_put(pool, exchange->wire, now_ms);
+    exchange->wire = NULL;
+    if (!rpc_status_is_reply(status) && status != GRPC_STATUS_CANCELLED) {
+        express_pool_pause(pool, now_ms);
+    }
+}
+
 void rpc_channel_remove(struct rpc_exchange *exchange, grpc_status_code status)
 {
     struct rpc_channel *channel = exchange->channel;
 
+    if (exchange->wire != NULL) {
+        return_wire(exchange, status);
+    }
     TAILQ_REMOVE(&channel->exchanges, exchange, link);
     channel->n_exchanges--;
     exchange->channel = NULL;
@@ -136,7 +154,9 @@ void rpc_channel_abort(struct rpc_exchange *exchange,
     }
     exchange->abort_reason = reason;
     exchange->abort_status = status;
-    if (exchange->call != NULL) {
+    if (exchange->wire != NULL) {
+        express_wire_break(exchange->wire);
+    } else if (exchange->call != NULL) {
         (void)grpc_call_cancel(exchange->call, NULL);
     } else {
         create_call(exchange);
@@ -174,9 +194,9 @@ static void send_probe(struct rpc_channel *channel)
     const struct rpc_route *route = channel->route;
     bool is_separate = is_saturated(channel);
 
-    channel->probe =
-        rpc_probe_start(is_separate ? create_grpc(channel) : channel->grpc,
-                        is_separate, rpc_timers_cq(route->timers));
+    channel->probe = rpc_probe_start(
+        is_separate ? create_grpc(channel) : channel->grpc, is_separate,
+        rpc_timers_cq(route->timers), RPC_PROBE_METHOD);
     channel->probed_ms = clock_mono_ms();
     channel->verdict_ms = on_grid(channel->probed_ms + PROBE_MS);
 }
@@ -190,6 +210,19 @@ static bool is_probe_over(const struct rpc_channel *channel)
     return rc == 0 || (rc == -EHOSTUNREACH && !is_saturated(channel));
 }
 
+static void end_probe(struct rpc_channel *channel)
+{
+    struct rpc_exchange *exchange;
+
+    TAILQ_FOREACH (exchange, &channel->exchanges, link) {
+        if (exchange->wire != NULL && rpc_probe_result(channel->probe) != 0) {
+            rpc_channel_abort(exchange, GRPC_STATUS_UNAVAILABLE,
+                              "the peer cannot be reached");
+        }
+    }
+    note_reply(channel, channel->probed_ms);
+}
+
 bool rpc_channel_check(struct rpc_channel *channel,
                        int64_t now_ms,
                        int64_t *due_ms)
@@ -200,8 +233,11 @@ bool rpc_channel_check(struct rpc_channel *channel,
     if (channel->grpc == NULL) {
         return true;
     }
+    next_ms = express_pool_check(&channel->express, channel->grpc,
+                                 rpc_timers_cq(channel->route->timers), now_ms);
+    *due_ms = MIN(*due_ms, next_ms);
     if (channel->probe != NULL && is_probe_over(channel)) {
-        note_reply(channel, channel->probed_ms);
+        end_probe(channel);
     }
     if (channel->probe != NULL && now_ms >= channel->verdict_ms) {
         if (now_ms < channel->verdict_ms + STALL_MS ||
@@ -234,6 +270,8 @@ struct rpc_channel *rpc_channel_new(const struct rpc_route *route,
     channel->is_patient = is_patient;
     TAILQ_INIT(&channel->exchanges);
     channel->probe_ms = INT64_MAX;
+    channel->express.is_bulk = route->args == &rpc_args_data;
+    channel->express.due_ms = INT64_MAX;
     if (route->target[0] != '\0') {
         rpc_channel_open(channel);
     }
@@ -268,6 +306,7 @@ void rpc_channel_close(struct rpc_channel *channel, const char *reason)
     TAILQ_FOREACH (exchange, &channel->exchanges, link) {
         rpc_channel_abort(exchange, GRPC_STATUS_UNAVAILABLE, reason);
     }
+    express_pool_pause(&channel->express, 0);
     rpc_probe_free(channel->probe);
     channel->probe = NULL;
     if (channel->grpc != NULL) {

@@ -1,5 +1,5 @@
-/* One gRPC channel and the calls on it. It enforces their deadlines, and probes
- * a server that does not reply.
+/* One gRPC channel, its express connections and the calls on both. It enforces
+ * their deadlines, and probes a server that does not reply.
  *
  * For rpc_link.c, whose lock guards the channels and their exchanges. */
 #pragma once
@@ -10,6 +10,7 @@
 
 #include <grpc/grpc.h>
 
+#include "common/rpc/express/express_pool.h"
 #include "common/rpc/rpc_lookup.h"
 
 /* How long a patient channel may take to connect. Others have a second. */
@@ -26,7 +27,7 @@ struct rpc_route {
     char target[RPC_LOOKUP_TARGET_SIZE];   /* numeric; "": not resolved yet */
 };
 
-/* One gRPC call: a unary call, or one connection of a stream. Its owner zeroes
+/* A unary call, or one connection of a stream. Its owner zeroes
  * it and sets the fields up to `start`. */
 struct rpc_exchange {
     const char *method;        /* static */
@@ -37,7 +38,8 @@ struct rpc_exchange {
      * of waiting. */
     void (*start)(struct rpc_exchange *exchange);
 
-    grpc_call *call; /* owned; NULL while it waits */
+    grpc_call *call;           /* owned; NULL while it waits, or with `wire` */
+    struct express_wire *wire; /* borrowed until the end; NULL: it uses gRPC */
     /* Why this side has ended the call: a static text, or NULL if it has not.
      */
     const char *abort_reason;
@@ -57,6 +59,7 @@ struct rpc_channel {
     TAILQ_HEAD(, rpc_exchange) exchanges; /* borrowed */
     size_t n_exchanges;
     bool is_patient;
+    struct express_pool express;
 
     int64_t replied_ms; /* the server's last reply */
     int64_t probe_ms;   /* when to probe; INT64_MAX: no reply is expected */
@@ -92,8 +95,8 @@ void rpc_channel_close(struct rpc_channel *channel, const char *reason);
 grpc_connectivity_state rpc_channel_state(const struct rpc_channel *channel,
                                           bool connects);
 
-/* Add an exchange, and create its call unless it has to wait. Returns the time
- * by which rpc_channel_check() must run. */
+/* Add an exchange, and create its call unless it has a wire or has to wait.
+ * Returns the time by which rpc_channel_check() must run. */
 int64_t rpc_channel_add(struct rpc_channel *channel,
                         struct rpc_exchange *exchange,
                         int64_t now_ms);

@@ -239,6 +239,28 @@ int rpc_link_begin(struct rpc_link *link, struct rpc_exchange *exchange)
     return rc;
 }
 
+bool rpc_link_begin_express(struct rpc_link *link,
+                            struct rpc_exchange *exchange)
+{
+    int64_t now_ms = clock_mono_ms();
+    struct rpc_channel *channel;
+
+    LOCK_GUARD(&link->lock);
+    channel = link->current;
+    if (channel == NULL || channel->grpc == NULL || link->next != NULL ||
+        exchange->deadline_ms <= now_ms) {
+        return false;
+    }
+    exchange->wire = express_pool_take(&channel->express, now_ms);
+    if (exchange->wire == NULL) {
+        rpc_timer_advance(&link->timer, channel->express.due_ms);
+        return false;
+    }
+    link->used_ms = now_ms;
+    rpc_timer_advance(&link->timer, rpc_channel_add(channel, exchange, now_ms));
+    return true;
+}
+
 void rpc_link_prepare(struct rpc_link *link)
 {
     LOCK_GUARD(&link->lock);
@@ -271,17 +293,20 @@ grpc_status_code rpc_link_end(struct rpc_link *link,
                               struct rpc_exchange *exchange,
                               grpc_status_code status)
 {
+    const struct rpc_channel *channel;
+
     LOCK_GUARD(&link->lock);
+    channel = exchange->channel;
     if (rpc_status_is_reply(status)) {
         exchange->abort_reason = NULL; /* the reply was first */
     } else if (exchange->abort_reason != NULL) {
         status = exchange->abort_status;
     }
-    if (status == GRPC_STATUS_UNAVAILABLE ||
-        exchange->channel != link->current) {
+    if (status == GRPC_STATUS_UNAVAILABLE || channel != link->current) {
         rpc_timer_advance(&link->timer, next_check_ms(clock_mono_ms()));
     }
     rpc_channel_remove(exchange, status);
+    rpc_timer_advance(&link->timer, channel->express.due_ms);
     return status;
 }
 

@@ -63,6 +63,12 @@ grpc_channel *rpc_link_connect(struct rpc_link *link, const char *target);
 MUST_CHECK int rpc_link_begin(struct rpc_link *link,
                               struct rpc_exchange *exchange);
 
+/* Begin an exchange on an express connection, if one is idle, and return
+ * whether it has begun. The caller then uses `exchange->wire`, and breaks it
+ * unless it can take another call. */
+bool rpc_link_begin_express(struct rpc_link *link,
+                            struct rpc_exchange *exchange);
+
 /* Cancel an exchange that has begun. Does nothing if it has ended. */
 void rpc_link_cancel(struct rpc_link *link, struct rpc_exchange *exchange);
 

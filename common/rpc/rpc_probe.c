@@ -2,6 +2,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -70,7 +71,8 @@ static void start_batch(struct rpc_probe *probe)
 
 struct rpc_probe *rpc_probe_start(grpc_channel *channel,
                                   bool owns_channel,
-                                  grpc_completion_queue *cq)
+                                  grpc_completion_queue *cq,
+                                  const char *method)
 {
     struct rpc_probe *probe = calloc(1, sizeof *probe);
 
@@ -83,7 +85,7 @@ struct rpc_probe *rpc_probe_start(grpc_channel *channel,
     probe->event.run = on_finished;
     probe->n_refs = 2;
     probe->channel = owns_channel ? channel : NULL;
-    probe->call = rpc_grpc_call(channel, cq, RPC_PROBE_METHOD, INT64_MAX);
+    probe->call = rpc_grpc_call(channel, cq, method, INT64_MAX);
     probe->rc = -EINPROGRESS;
     grpc_metadata_array_init(&probe->initial_metadata);
     grpc_metadata_array_init(&probe->trailing_metadata);
@@ -95,6 +97,19 @@ struct rpc_probe *rpc_probe_start(grpc_channel *channel,
 int rpc_probe_result(const struct rpc_probe *probe)
 {
     return probe->rc;
+}
+
+void rpc_probe_get_reply(const struct rpc_probe *probe,
+                         struct rpc_probe_reply *ret_reply)
+{
+    assert(probe->rc != -EINPROGRESS);
+    ret_reply->status = probe->status;
+    if (probe->status == GRPC_STATUS_OK) {
+        (void)snprintf(ret_reply->details, sizeof ret_reply->details, "%.*s",
+                       (int)GRPC_SLICE_LENGTH(probe->details),
+                       (const char *)GRPC_SLICE_START_PTR(probe->details));
+        rpc_caller_peer(probe->call, ret_reply->peer, sizeof ret_reply->peer);
+    }
 }
 
 void rpc_probe_free(struct rpc_probe *probe)

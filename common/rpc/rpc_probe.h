@@ -1,5 +1,6 @@
-/* A call that only tests whether a server replies. Its method does not exist,
- * so servers of every release reject it at once, whatever the caller's role.
+/* A call without messages, which timers make. One of RPC_PROBE_METHOD tests
+ * whether a server replies. That method does not exist, so servers of every
+ * release reject it at once, whatever the caller's role.
  *
  * For the rpc_* modules only. */
 #pragma once
@@ -8,6 +9,8 @@
 
 #include <grpc/grpc.h>
 
+#include "common/rpc/rpc_caller.h"
+
 struct rpc_probe;
 
 /* Send a probe, which has no deadline. With `owns_channel` it destroys the
@@ -15,11 +18,23 @@ struct rpc_probe;
  * NULL when out of memory. */
 struct rpc_probe *rpc_probe_start(grpc_channel *channel,
                                   bool owns_channel,
-                                  grpc_completion_queue *cq);
+                                  grpc_completion_queue *cq,
+                                  const char *method);
 
 /* Call this on the thread that runs the events of `cq`. Returns 0 if the server
  * has replied. Errors: -EINPROGRESS; -EHOSTUNREACH there is no connection */
 int rpc_probe_result(const struct rpc_probe *probe);
+
+struct rpc_probe_reply {
+    grpc_status_code status;
+    /* These are set only if the status is OK. */
+    char details[256];
+    char peer[RPC_CALLER_ADDRESS_SIZE];
+};
+
+/* Call this once the probe has a result. */
+void rpc_probe_get_reply(const struct rpc_probe *probe,
+                         struct rpc_probe_reply *ret_reply);
 
 /* Cancel and release the probe, from any thread. NULL is allowed. */
 void rpc_probe_free(struct rpc_probe *probe);

@@ -8,7 +8,9 @@
  * Each poller keeps `armed_max` requests armed for each method, until
  * SERVING_MAX requests of the method are being served. Further calls then wait
  * inside gRPC, up to the stream limit of each connection. One more request is
- * armed for calls to unknown methods. */
+ * armed for calls to unknown methods.
+ *
+ * The request of an express connection exists only while it is SERVING. */
 #include "common/rpc/rpc_request.h"
 
 #include <assert.h>
@@ -23,8 +25,11 @@
 #include <grpc/support/time.h>
 
 #include "common/clock.h"
+#include "common/encoding.h"
 #include "common/log.h"
 #include "common/metrics.h"
+#include "common/rpc/express/express_connection.h"
+#include "common/rpc/express/express_server.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_caller.h"
 #include "common/rpc/rpc_event.h"
@@ -62,8 +67,9 @@ struct rpc_request {
     /* Borrowed: that of the lane, unless the call has been forwarded. */
     const struct rpc_binding *binding;
     enum request_state state;
-    grpc_call *call;            /* owned from arrival until the reply is sent */
-    bool is_probe;              /* not counted as a call */
+    grpc_call *call; /* owned from arrival until the reply is sent */
+    struct express_connection *express; /* borrowed; replaces `call` */
+    bool is_probe;              /* or for a ticket; not counted as a call */
     int64_t arrived_ns;         /* clock_mono_ns() */
     struct rpc_message message; /* decoded; empty after the reply */
 
@@ -194,6 +200,20 @@ static void count_call(const struct rpc_request *request, int error)
     }
 }
 
+static void reply_express(struct rpc_request *request,
+                          grpc_status_code status,
+                          const char *text)
+{
+    struct express_connection *connection = request->express;
+    const struct express_frame reply = { status, text, request->sent };
+
+    if (request->received != NULL) {
+        grpc_byte_buffer_destroy(request->received);
+    }
+    free(request);
+    express_connection_reply(connection, &reply);
+}
+
 /* The replying thread's last access to the request: the poller may recycle it
  * before this returns. */
 static void start_reply(struct rpc_request *request,
@@ -206,6 +226,10 @@ static void start_reply(struct rpc_request *request,
 
     assert(request->state == REQUEST_SERVING);
     rpc_message_close(&request->message);
+    if (request->express != NULL) {
+        reply_express(request, status, text);
+        return;
+    }
     request->state = REQUEST_REPLIED;
     request->text =
         text != NULL ? grpc_slice_from_copied_string(text) : grpc_empty_slice();
@@ -280,12 +304,16 @@ const ProtobufCMessage *rpc_request_message(const struct rpc_request *request)
 int rpc_request_caller(const struct rpc_request *request,
                        struct rpc_caller *ret_caller)
 {
-    if (request->binding == request->lane->binding) {
-        return rpc_caller_find(request->call, ret_caller);
+    if (request->express != NULL) {
+        return rpc_caller_find(NULL, &request->express->caller, ret_caller);
     }
-    ret_caller->call = request->call;
-    ret_caller->forwarded_from = request->envelope->address;
-    ret_caller->forwarded_serial = request->envelope->serial;
+    if (request->binding == request->lane->binding || request->is_probe) {
+        return rpc_caller_find(request->call, NULL, ret_caller);
+    }
+    *ret_caller =
+        (struct rpc_caller){ .call = request->call,
+                             .forwarded_from = request->envelope->address,
+                             .forwarded_serial = request->envelope->serial };
     return role_parse(request->envelope->role, &ret_caller->role) == 0
                ? 0
                : -EACCES;
@@ -377,6 +405,63 @@ static void serve(struct rpc_request *request)
     }
 }
 
+void rpc_request_serve_express(struct request_lane *lane,
+                               struct express_connection *connection,
+                               grpc_byte_buffer *message)
+{
+    struct rpc_request *request = malloc(sizeof *request);
+
+    assert(!is_raw(lane->binding));
+    if (request == NULL) {
+        grpc_byte_buffer_destroy(message);
+        express_connection_reply(
+            connection, &(struct express_frame){ refusal_status(-ENOMEM),
+                                                 "out of memory", NULL });
+        return;
+    }
+    *request = (struct rpc_request){ .lane = lane,
+                                     .binding = lane->binding,
+                                     .state = REQUEST_SERVING,
+                                     .express = connection,
+                                     .arrived_ns = clock_mono_ns(),
+                                     .received = message };
+    serve(request);
+}
+
+static void handle_ticket(struct rpc_request *request, void *context)
+{
+    struct rpc_caller_record caller;
+    struct express_ticket ticket;
+    char text[ENCODING_HEX_SIZE(sizeof ticket)];
+    int rc;
+
+    (void)context;
+    rpc_caller_record(request->call, &caller);
+    rc = express_server_issue(rpc_server_express(request->lane->server),
+                              &caller, &ticket);
+    if (rc != 0) {
+        rpc_reject(request, rc, "no express connection is available");
+        return;
+    }
+    encoding_to_hex(&ticket, sizeof ticket, text);
+    start_reply(request, GRPC_STATUS_OK, text);
+}
+
+/* Every server takes probes and issues tickets, without registering either. */
+static void bind_unknown(struct rpc_request *request)
+{
+    static const struct rpc_method method = { .path = EXPRESS_TICKET_METHOD,
+                                              .callers = RPC_FOR_MOUNTS };
+    static const struct rpc_binding tickets = { &method, handle_ticket, NULL };
+
+    if (grpc_slice_str_cmp(request->details.method, method.path) == 0) {
+        request->binding = &tickets;
+    }
+    request->is_probe =
+        request->binding != NULL ||
+        grpc_slice_str_cmp(request->details.method, RPC_PROBE_METHOD) == 0;
+}
+
 /* Release what gRPC wrote while the request was armed. */
 static void release_arrival(struct rpc_request *request)
 {
@@ -428,11 +513,10 @@ static void on_arrival(struct rpc_request *request, bool is_ok)
     }
     lane->n_serving++;
     (void)rpc_request_arm(lane);
-    request->is_probe =
-        lane->binding == NULL &&
-        grpc_slice_str_cmp(request->details.method, RPC_PROBE_METHOD) == 0;
     request->binding = lane->binding;
-    if (is_raw(lane->binding)) {
+    if (lane->binding == NULL) {
+        bind_unknown(request);
+    } else if (is_raw(lane->binding)) {
         copy_header(request);
     }
     release_arrival(request);

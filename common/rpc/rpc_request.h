@@ -7,6 +7,7 @@
 #include "common/log.h"
 #include "common/rpc/rpc_server.h"
 
+struct express_connection;
 struct metric_calls;
 
 /* The completions of one poller's replies. A completion only frees its request,
@@ -25,7 +26,7 @@ void reply_queue_collect(struct reply_queue *replies);
 /* After rpc_server_stop(). A zeroed queue is allowed. */
 void reply_queue_close(struct reply_queue *replies);
 
-/* The state of one method on one poller. Only that poller accesses it. */
+/* The state of one method on one poller. Only that poller changes it. */
 struct request_lane {
     struct rpc_server *server;         /* borrowed, like the pointers below */
     grpc_server *grpc;                 /* of the server */
@@ -46,6 +47,12 @@ struct request_lane {
 /* Start accepting calls. Errors: -ENOMEM fewer requests were armed than
  * wanted */
 int rpc_request_arm(struct request_lane *lane);
+
+/* Serve a request of an express connection on the calling thread, and take over
+ * `message`. The reply goes to express_connection_reply(). */
+void rpc_request_serve_express(struct request_lane *lane,
+                               struct express_connection *connection,
+                               grpc_byte_buffer *message);
 
 /* Free the lane's recycled requests, after its poller has stopped. */
 void rpc_request_free_recycled(struct request_lane *lane);

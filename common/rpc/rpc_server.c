@@ -14,6 +14,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/metrics.h"
+#include "common/rpc/express/express_server.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_caller.h"
 #include "common/rpc/rpc_credentials.h"
@@ -32,6 +33,9 @@
 #define COLLECT_MS      500
 #define COLLECT_SOON_MS 1
 
+/* How long the authorization of a stream lasts. */
+#define AUTHORIZED_MS 1000
+
 struct poller {
     struct rpc_server *server; /* borrowed */
     grpc_completion_queue *cq; /* owned */
@@ -47,6 +51,7 @@ struct rpc_server {
     struct rpc_event shut_down;         /* gRPC's tag; must be first */
     grpc_server *grpc;                  /* owned */
     struct rpc_server_streams *streams; /* owned */
+    struct express_server *express;     /* owned */
     struct rpc_binding *bindings;       /* owned */
     size_t n_bindings;
     struct rpc_guard guard; /* server_identity has the current identity */
@@ -112,18 +117,23 @@ static int admit(const struct rpc_server *server,
     return server->guard.admit(server->guard.context, caller, method, why);
 }
 
-int rpc_server_authorize(const struct rpc_server *server,
-                         grpc_call *call,
-                         const struct rpc_method *method,
-                         struct errmsg *why)
+int rpc_server_authorize_stream(const struct rpc_server *server,
+                                grpc_call *call,
+                                const struct rpc_caller_record *record,
+                                const struct rpc_method *method,
+                                int64_t *until_ms)
 {
+    int64_t now_ms = clock_mono_ms();
     struct rpc_caller caller;
+    struct errmsg why;
 
-    if (!is_guarded(server)) {
+    if (now_ms < *until_ms || !is_guarded(server)) {
         return 0;
     }
-    return admit(server, rpc_caller_find(call, &caller) == 0 ? &caller : NULL,
-                 method, why);
+    *until_ms = now_ms + AUTHORIZED_MS;
+    return admit(server,
+                 rpc_caller_find(call, record, &caller) == 0 ? &caller : NULL,
+                 method, &why);
 }
 
 int rpc_server_authorize_request(const struct rpc_server *server,
@@ -150,6 +160,29 @@ const struct rpc_binding *rpc_server_find_binding(
         }
     }
     return NULL;
+}
+
+const struct rpc_stream_binding *rpc_server_find_stream(
+    const struct rpc_server *server,
+    const char *path)
+{
+    return rpc_server_streams_find(server->streams, path);
+}
+
+struct request_lane *rpc_server_find_lane(const struct rpc_server *server,
+                                          const char *path)
+{
+    const struct rpc_binding *found = rpc_server_find_binding(server, path);
+    size_t i = found != NULL && found->method->request_type != NULL
+                   ? (size_t)(found - server->bindings)
+                   : server->n_bindings;
+
+    return &server->pollers[0].lanes[i];
+}
+
+struct express_server *rpc_server_express(const struct rpc_server *server)
+{
+    return server->express;
 }
 
 /* ----------------------------------------------------------------- pollers */
@@ -411,7 +444,10 @@ int rpc_server_add_stream(struct rpc_server *server,
 
 int rpc_server_start(struct rpc_server *server)
 {
-    int rc = 0;
+    int rc = express_server_new(
+        server, server->n_pollers,
+        rpc_server_identity_is_secure(server->server_identity),
+        &server->express);
 
     assert(!server->is_started);
     server->is_started = true;
@@ -511,6 +547,7 @@ static void end_pollers(struct rpc_server *server)
 void rpc_server_stop(struct rpc_server *server, int64_t grace_ms)
 {
     struct poller *first = &server->pollers[0];
+    int64_t deadline_ms = clock_mono_ms() + grace_ms;
 
     if (server->is_closed) {
         return;
@@ -519,14 +556,16 @@ void rpc_server_stop(struct rpc_server *server, int64_t grace_ms)
     grpc_server_shutdown_and_notify(server->grpc, first->cq,
                                     &server->shut_down);
     rpc_server_streams_end(server->streams);
+    express_server_drain(server->express);
     if (first->is_running) {
-        await_shut_down(server, clock_mono_ms() + grace_ms);
+        await_shut_down(server, deadline_ms);
     }
     grpc_server_cancel_all_calls(server->grpc);
     /* Without a poller, this thread must handle the shutdown event. */
     while (!first->is_running && !server->is_shut_down) {
         (void)poll_once(first);
     }
+    express_server_stop(server->express, deadline_ms);
     await_idle(server);
     end_pollers(server);
 }
@@ -552,6 +591,7 @@ void rpc_server_free(struct rpc_server *server)
     if (server->pollers[0].cq != NULL) {
         rpc_server_stop(server, 0);
     }
+    express_server_free(server->express);
     grpc_server_destroy(server->grpc);
     for (unsigned p = 0; p < server->n_pollers; p++) {
         free_poller(&server->pollers[p]);

@@ -21,7 +21,6 @@
 #include <grpc/byte_buffer_reader.h>
 #include <grpc/slice.h>
 
-#include "common/clock.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_event.h"
 #include "common/rpc/rpc_server_internal.h"
@@ -29,9 +28,6 @@
 
 #define ARMED_PER_LANE 4u
 #define OPEN_MAX       256u
-
-/* How long the authorization of a stream lasts. */
-#define AUTHORIZED_MS 1000
 
 struct server_stream;
 
@@ -209,19 +205,13 @@ static void end(struct server_stream *stream, int error)
 
 /* ------------------------------------------------------------------- events */
 
-/* A stream can outlast its caller's certificate and rights. */
 static int authorize(struct server_stream *stream)
 {
     const struct stream_lane *lane = stream->lane;
-    int64_t now_ms = clock_mono_ms();
-    struct errmsg why;
 
-    if (now_ms < stream->authorized_until_ms) {
-        return 0;
-    }
-    stream->authorized_until_ms = now_ms + AUTHORIZED_MS;
-    return rpc_server_authorize(lane->streams->server, stream->call,
-                                lane->binding.method, &why);
+    return rpc_server_authorize_stream(lane->streams->server, stream->call,
+                                       NULL, lane->binding.method,
+                                       &stream->authorized_until_ms);
 }
 
 static bool enlist(struct server_stream *stream)
@@ -297,10 +287,10 @@ static void finish_batch(struct server_stream *stream)
     rpc_server_leave(lane->streams->server);
 }
 
-/* Pass a frame to the method as contiguous bytes. */
-static int deliver(struct server_stream *stream, grpc_byte_buffer *frame)
+int rpc_server_stream_deliver(const struct rpc_stream_binding *binding,
+                              void *state,
+                              grpc_byte_buffer *frame)
 {
-    const struct rpc_stream_binding *binding = &stream->lane->binding;
     const grpc_slice_buffer *slices = &frame->data.raw.slice_buffer;
     grpc_byte_buffer_reader reader;
     grpc_slice whole;
@@ -311,8 +301,7 @@ static int deliver(struct server_stream *stream, grpc_byte_buffer *frame)
         return -EINVAL;
     }
     if (slices->count == 1) {
-        return binding->frame(stream->state,
-                              GRPC_SLICE_START_PTR(slices->slices[0]),
+        return binding->frame(state, GRPC_SLICE_START_PTR(slices->slices[0]),
                               GRPC_SLICE_LENGTH(slices->slices[0]));
     }
     if (grpc_byte_buffer_reader_init(&reader, frame) == 0) {
@@ -320,7 +309,7 @@ static int deliver(struct server_stream *stream, grpc_byte_buffer *frame)
     }
     whole = grpc_byte_buffer_reader_readall(&reader);
     grpc_byte_buffer_reader_destroy(&reader);
-    rc = binding->frame(stream->state, GRPC_SLICE_START_PTR(whole),
+    rc = binding->frame(state, GRPC_SLICE_START_PTR(whole),
                         GRPC_SLICE_LENGTH(whole));
     grpc_slice_unref(whole);
     return rc;
@@ -340,7 +329,8 @@ static void on_received(struct rpc_event *event, bool is_ok)
     } else {
         rc = authorize(stream);
         if (rc == 0) {
-            rc = deliver(stream, frame);
+            rc = rpc_server_stream_deliver(&stream->lane->binding,
+                                           stream->state, frame);
         }
         grpc_byte_buffer_destroy(frame);
         if (rc == 0) {
@@ -402,6 +392,18 @@ int rpc_server_streams_add(struct rpc_server_streams *streams,
     lane->next = streams->lanes;
     streams->lanes = lane;
     return 0;
+}
+
+const struct rpc_stream_binding *rpc_server_streams_find(
+    const struct rpc_server_streams *streams,
+    const char *path)
+{
+    const struct stream_lane *lane = streams->lanes;
+
+    while (lane != NULL && strcmp(lane->binding.method->path, path) != 0) {
+        lane = lane->next;
+    }
+    return lane != NULL ? &lane->binding : NULL;
 }
 
 int rpc_server_streams_arm(struct rpc_server_streams *streams)

@@ -1,4 +1,4 @@
-/* The streams of an rpc_server. For rpc_server.c only. */
+/* The streams of an rpc_server. For the rpc_* modules only. */
 #pragma once
 
 #include <grpc/grpc.h>
@@ -18,6 +18,17 @@ MUST_CHECK int rpc_server_streams_add(struct rpc_server_streams *streams,
                                       const struct rpc_stream_binding *binding,
                                       void *handle,
                                       grpc_completion_queue *cq);
+
+/* The binding with this path, borrowed, or NULL. */
+const struct rpc_stream_binding *rpc_server_streams_find(
+    const struct rpc_server_streams *streams,
+    const char *path);
+
+/* Pass a frame (borrowed) to the method as contiguous bytes, and return its
+ * result. */
+int rpc_server_stream_deliver(const struct rpc_stream_binding *binding,
+                              void *state,
+                              grpc_byte_buffer *frame);
 
 /* Start accepting streams. Errors: -ENOMEM */
 MUST_CHECK int rpc_server_streams_arm(struct rpc_server_streams *streams);

@@ -6,7 +6,11 @@
  *
  * gRPC performs I/O on any thread that polls (rpc_client.c). That is a server's
  * poller or, in a process without a server, the streams' thread while a stream
- * is down or a frame is waiting. */
+ * is down or a frame is waiting.
+ *
+ * A busy stream moves to an express connection. It first ends its gRPC call,
+ * and holds new frames until the server has confirmed that, so that none is
+ * lost or overtaken. */
 #include "common/rpc/rpc_stream.h"
 
 #include <assert.h>
@@ -36,6 +40,9 @@
 #define NAP_MS_DOWN 50
 #define POLL_MS     100
 
+/* How often a frame is continued that a wire has not taken at once. */
+#define FLUSH_MS 1
+
 /* Initial and maximum backoff before reconnecting. */
 #define PAUSE_MS_MIN 50
 #define PAUSE_MS_MAX 1000
@@ -45,7 +52,9 @@
 enum stream_state {
     STREAM_PAUSING,
     STREAM_CONNECTING,
-    STREAM_UP
+    STREAM_UP,
+    STREAM_MOVING, /* it has a wire, and its call is ending */
+    STREAM_EXPRESS
 };
 
 struct stream_event {
@@ -66,7 +75,8 @@ struct rpc_streams {
     pthread_mutex_t lock; /* guards all of the streams, too */
     pthread_cond_t wake;  /* n_waiting, n_streams or is_stopping changed */
     LIST_HEAD(, rpc_stream) list;
-    size_t n_waiting; /* streams that have frames waiting */
+    size_t n_waiting;  /* streams that have frames waiting */
+    size_t n_flushing; /* express streams with `is_write_due` */
     bool is_stopping;
 };
 
@@ -87,8 +97,10 @@ struct rpc_stream {
     struct waiting_frame **last;
 
     struct rpc_exchange exchange; /* its call is NULL in STREAM_PAUSING */
+    struct rpc_exchange express;  /* while it has a wire */
     struct stream_event begin;
     struct stream_event write;
+    struct stream_event close;
     struct stream_event end;
 
     /* gRPC writes or reads these until the batch has completed. */
@@ -268,6 +280,90 @@ static void connect_stream(struct rpc_stream *stream)
     send_opening(stream);
 }
 
+static void set_flushing(struct rpc_stream *stream, bool is_flushing)
+{
+    struct rpc_streams *streams = stream->streams;
+
+    streams->n_flushing -= stream->is_write_due;
+    stream->is_write_due = is_flushing;
+    if (is_flushing && streams->n_flushing++ == 0) {
+        (void)pthread_cond_broadcast(&streams->wake);
+    }
+}
+
+/* Give up the wire, which cannot take other calls. */
+static void end_express(struct rpc_stream *stream)
+{
+    set_flushing(stream, false);
+    drop_waiting(stream);
+    stream->status.queued_bytes = 0;
+    stream->status.is_up = false;
+    express_wire_break(stream->express.wire);
+    if (rpc_link_end(link_of(stream), &stream->express,
+                     GRPC_STATUS_UNAVAILABLE) == GRPC_STATUS_UNAVAILABLE) {
+        rpc_peer_suspect(stream->config.peer, RPC_SYMPTOM_FAILED);
+    }
+    start_pause(stream);
+}
+
+/* Consumes a reference. Errors: those of express_wire_send() */
+static int write_express(struct rpc_stream *stream, struct buf *frame)
+{
+    stream->sent_size = frame->size;
+    stream->status.n_sent++;
+    return express_wire_send(
+        stream->express.wire,
+        &(struct express_frame){ .message = to_bytes(frame) });
+}
+
+/* Go on after the wire has returned `rc` for the frame being sent. */
+static void continue_express(struct rpc_stream *stream, int rc)
+{
+    while (rc == 0) {
+        stream->status.queued_bytes -= stream->sent_size;
+        if (stream->first == NULL) {
+            break;
+        }
+        rc = write_express(stream, take_waiting(stream));
+    }
+    if (rc == 0 || rc == -EAGAIN) {
+        set_flushing(stream, rc != 0);
+    } else {
+        end_express(stream);
+    }
+}
+
+/* The call of a moving stream has ended. */
+static void open_express(struct rpc_stream *stream)
+{
+    struct buf *opening;
+
+    if (stream->state != STREAM_MOVING ||
+        stream->config.opening(stream->config.context, &opening) != 0) {
+        end_express(stream);
+        return;
+    }
+    stream->state = STREAM_EXPRESS;
+    stream->status.n_opened++;
+    stream->sent_size = 0;
+    continue_express(
+        stream, express_wire_send(
+                    stream->express.wire,
+                    &(struct express_frame){ .text = stream->config.method,
+                                             .message = to_bytes(opening) }));
+}
+
+static void try_to_move(struct rpc_stream *stream)
+{
+    const grpc_op op = { .op = GRPC_OP_SEND_CLOSE_FROM_CLIENT };
+
+    stream->express = (struct rpc_exchange){ .deadline_ms = INT64_MAX };
+    if (rpc_link_begin_express(link_of(stream), &stream->express)) {
+        stream->state = STREAM_MOVING;
+        start_batch(stream, &op, 1, &stream->close);
+    }
+}
+
 static void log_end(const struct rpc_stream *stream)
 {
     log_debug("stream ended method=%s peer=%s status=%d detail=\"%.*s\"",
@@ -279,7 +375,8 @@ static void log_end(const struct rpc_stream *stream)
 /* All batches of the connection have completed. */
 static void release_connection(struct rpc_stream *stream)
 {
-    assert(stream->is_ended && stream->first == NULL);
+    assert(stream->is_ended &&
+           (stream->first == NULL || stream->state == STREAM_MOVING));
     stream->code =
         rpc_link_end(link_of(stream), &stream->exchange, stream->code);
     if (stream->code == GRPC_STATUS_UNAVAILABLE) {
@@ -292,7 +389,11 @@ static void release_connection(struct rpc_stream *stream)
     grpc_byte_buffer_destroy(stream->opening);
     grpc_call_unref(stream->exchange.call);
     stream->exchange.call = NULL;
-    start_pause(stream);
+    if (stream->express.wire != NULL) {
+        open_express(stream);
+    } else {
+        start_pause(stream);
+    }
 }
 
 static void finish_batch(struct rpc_stream *stream)
@@ -347,13 +448,21 @@ static void on_written(struct rpc_stream *stream, bool is_ok)
     finish_batch(stream);
 }
 
+static void on_closed(struct rpc_stream *stream, bool is_ok)
+{
+    (void)is_ok;
+    finish_batch(stream);
+}
+
 static void on_ended(struct rpc_stream *stream, bool is_ok)
 {
     (void)is_ok;
     stream->is_ended = true;
-    stream->state = STREAM_CONNECTING;
-    stream->status.is_up = false;
-    drop_waiting(stream);
+    if (stream->state != STREAM_MOVING || stream->code != GRPC_STATUS_OK) {
+        stream->state = STREAM_CONNECTING;
+        stream->status.is_up = false;
+        drop_waiting(stream);
+    }
     finish_batch(stream);
 }
 
@@ -388,11 +497,24 @@ static bool is_connecting(const struct rpc_streams *streams)
     const struct rpc_stream *stream;
 
     LIST_FOREACH (stream, &streams->list, link) {
-        if (stream->state != STREAM_UP) {
+        if (!stream->status.is_up) {
             return true;
         }
     }
     return false;
+}
+
+static void check_express(struct rpc_stream *stream)
+{
+    if (stream->is_write_due) {
+        continue_express(stream, express_wire_flush(stream->express.wire));
+    } else if (express_wire_has_ended(stream->express.wire)) {
+        end_express(stream);
+    } else if (rpc_link_has_moved(link_of(stream), &stream->express)) {
+        rpc_link_cancel(link_of(stream), &stream->express);
+        end_express(stream);
+        connect_stream(stream);
+    }
 }
 
 /* Connect the streams whose pause is over. A stream also follows its link to a
@@ -406,6 +528,8 @@ static void reconnect(struct rpc_streams *streams)
         if (stream->state == STREAM_PAUSING && now_ms >= stream->pause_end_ms &&
             !stream->is_closing) {
             connect_stream(stream);
+        } else if (stream->state == STREAM_EXPRESS && !stream->is_closing) {
+            check_express(stream);
         } else if (stream->state == STREAM_UP && !stream->is_write_due &&
                    rpc_link_has_moved(link_of(stream), &stream->exchange)) {
             stream->pause_ms = 0;
@@ -421,7 +545,8 @@ static void nap_locked(struct rpc_streams *streams, bool connecting)
     const struct timespec deadline = clock_system_timespec(end_ms);
     int rc = 0;
 
-    while (rc == 0 && streams->n_waiting == 0 && !streams->is_stopping) {
+    while (rc == 0 && streams->n_waiting == 0 && streams->n_flushing == 0 &&
+           !streams->is_stopping) {
         rc = pthread_cond_clockwait(&streams->wake, &streams->lock,
                                     CLOCK_MONOTONIC, &deadline);
     }
@@ -435,13 +560,15 @@ static void *run_streams(void *context)
     (void)pthread_mutex_lock(&streams->lock);
     while (!streams->is_stopping) {
         bool connecting = is_connecting(streams);
-        bool is_busy = streams->n_waiting > 0 || (polls && connecting);
+        bool is_busy = streams->n_waiting > 0 || streams->n_flushing > 0 ||
+                       (polls && connecting);
+        int64_t poll_ms = streams->n_flushing > 0 ? FLUSH_MS : POLL_MS;
 
         if (!is_busy) {
             nap_locked(streams, connecting);
         }
         (void)pthread_mutex_unlock(&streams->lock);
-        collect(streams, is_busy ? clock_mono_ms() + POLL_MS : 0);
+        collect(streams, is_busy ? clock_mono_ms() + poll_ms : 0);
         (void)pthread_mutex_lock(&streams->lock);
         reconnect(streams);
     }
@@ -509,6 +636,7 @@ int rpc_stream_open(struct rpc_streams *streams,
     stream->last = &stream->first;
     stream->begin = (struct stream_event){ on_begun, stream };
     stream->write = (struct stream_event){ on_written, stream };
+    stream->close = (struct stream_event){ on_closed, stream };
     stream->end = (struct stream_event){ on_ended, stream };
     (void)pthread_mutex_lock(&streams->lock);
     LIST_INSERT_HEAD(&streams->list, stream, link);
@@ -530,20 +658,25 @@ void rpc_stream_close(struct rpc_stream *stream)
     stream->is_closing = true;
     drop_waiting(stream);
     rpc_link_cancel(link_of(stream), &stream->exchange);
+    rpc_link_cancel(link_of(stream), &stream->express);
     while (stream->n_batches > 0) {
         /* The thread may collect them, too: so wait in small steps. */
         (void)pthread_mutex_unlock(&streams->lock);
         collect(streams, clock_mono_ms() + 2);
         (void)pthread_mutex_lock(&streams->lock);
     }
+    if (stream->express.wire != NULL) {
+        end_express(stream);
+    }
     LIST_REMOVE(stream, link);
     (void)pthread_mutex_unlock(&streams->lock);
     free(stream);
 }
 
-static bool can_write(const struct rpc_stream *stream)
+static bool awaits_grpc(const struct rpc_stream *stream)
 {
-    return stream->state == STREAM_UP && !stream->is_write_due;
+    return stream->state != STREAM_EXPRESS &&
+           (stream->state != STREAM_UP || stream->is_write_due);
 }
 
 static int send_locked(struct rpc_stream *stream, struct buf *frame)
@@ -551,15 +684,25 @@ static int send_locked(struct rpc_stream *stream, struct buf *frame)
     struct rpc_stream_status *status = &stream->status;
     int rc = 0;
 
-    if (stream->state != STREAM_UP) {
+    if (stream->state == STREAM_UP && !stream->is_write_due) {
+        try_to_move(stream);
+    } else if (stream->state == STREAM_EXPRESS && stream->is_write_due) {
+        continue_express(stream, express_wire_flush(stream->express.wire));
+    }
+    if (!status->is_up) {
         return -EHOSTUNREACH;
     }
-    if (!stream->is_write_due) {
+    if (!stream->is_write_due && stream->state != STREAM_MOVING) {
         status->queued_bytes += frame->size;
-        write_frame(stream, buf_ref(frame));
+        if (stream->state == STREAM_EXPRESS) {
+            continue_express(stream, write_express(stream, buf_ref(frame)));
+        } else {
+            write_frame(stream, buf_ref(frame));
+        }
         return 0;
     }
-    if (status->queued_bytes + frame->size > stream->config.queue_max) {
+    if (status->queued_bytes > 0 &&
+        status->queued_bytes + frame->size > stream->config.queue_max) {
         return -EAGAIN;
     }
     rc = put_waiting(stream, frame);
@@ -576,7 +719,7 @@ int rpc_stream_send(struct rpc_stream *stream, struct buf *frame)
 
     (void)pthread_mutex_lock(&streams->lock);
     if (frame->size <= RPC_STREAM_FRAME_MAX) {
-        for (bool has_more = true; has_more && !can_write(stream);) {
+        for (bool has_more = true; has_more && awaits_grpc(stream);) {
             (void)pthread_mutex_unlock(&streams->lock);
             has_more = collect_one(streams, 0);
             (void)pthread_mutex_lock(&streams->lock);

@@ -131,10 +131,11 @@ int world_start(struct world *w, const char *listen, struct errmsg *msg)
         { &rpc_block_get_block, on_get, w },
         { &rpc_block_sync_blocks, on_sync, w },
     };
-    int rc = rpc_server_new(&(struct rpc_guard){ .listen = listen }, methods,
-                            N(methods), 2, &w->server, msg);
+    int rc;
 
-    if (rc == 0) {
+w->guard.listen = listen;
+rc = rpc_server_new(&w->guard, methods, N(methods), 2, &w->server, msg);
+if (rc == 0) {
         rc = rpc_server_start(w->server);
         (void)snprintf(w->address, sizeof w->address, "127.0.0.1:%d",
                        rpc_server_port(w->server));

@@ -33,6 +33,7 @@ enum order {
 /* A server and the requests that it holds. */
 struct world {
     struct rpc_server *server; /* owned; NULL once stopped */
+    struct rpc_guard guard;    /* for the next start, except for `listen` */
     char address[32];
     pthread_mutex_t lock; /* guards what follows */
     pthread_cond_t changed;

@@ -5,6 +5,7 @@
 #include <stdatomic.h>
 
 #include "common/log.h"
+#include "common/thread/spin.h"
 #include "common/thread/thread_pool.h"
 #include "storaged/block/service/block_service.h"
 
@@ -30,6 +31,7 @@ struct block_service {
     const _Atomic uint64_t *n_held_orphans; /* borrowed; may be NULL */
     void (*damaged)(void *context);         /* see block_service_on_damage() */
     void *damaged_context;                  /* borrowed */
+    struct spin disk_spin;                  /* for small gets */
     struct log_limit refused;               /* limits warnings about requests */
     struct pool_job sync_job;    /* in `syncs` while there are waiters */
     pthread_mutex_t lock;        /* guards what follows */

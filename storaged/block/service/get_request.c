@@ -11,6 +11,16 @@
 #include "storaged/block/service/read_ahead.h"
 #include "storaged/block/service/request_job.h"
 
+/* A fast disk delivers a small get in about the time that it takes to pass the
+ * request to another thread. */
+#define SPIN_LENGTH_MAX (16u << 10)
+#define SPIN_NS         200000
+
+struct attempt {
+    struct block_service *service; /* borrowed */
+    struct rpc_request *request;   /* owned until an attempt succeeds */
+};
+
 int get_request_verify(struct block_service *service,
                        const struct block_key *key)
 {
@@ -139,6 +149,25 @@ void get_request_finish(void *context, void *request, struct block_piece *piece)
     buf_unref(piece->buf);
 }
 
+static bool try_again(void *context)
+{
+    const struct attempt *attempt = context;
+
+    return try_get(attempt->service, attempt->request, true);
+}
+
+/* Reply without sleeping, or return false. The first attempt has the kernel
+ * read what the page cache lacks. */
+static bool try_quickly(struct block_service *service,
+                        struct rpc_request *request,
+                        uint32_t length)
+{
+    return try_get(service, request, true) ||
+           (length > 0 && length <= SPIN_LENGTH_MAX &&
+            spin_until(&service->disk_spin, SPIN_NS, try_again,
+                       &(struct attempt){ service, request }));
+}
+
 void get_request_start(struct block_service *service,
                        struct rpc_request *request)
 {
@@ -158,7 +187,7 @@ void get_request_start(struct block_service *service,
         get_request_finish(service, request, &piece);
     } else if (rc == -ENOENT &&
                (read_ahead_would_overtake(service->ahead, &get) ||
-                !try_get(service, request, true)) &&
+                !try_quickly(service, request, get.length)) &&
                !read_ahead_note_miss(service->ahead, &get)) {
         get_request_finish(service, request, NULL);
     }

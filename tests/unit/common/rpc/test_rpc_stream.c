@@ -17,6 +17,7 @@
 #include "proto/block.pb-c.h"
 #include "tests/lib/identity_files.h"
 #include "tests/run_suite.h"
+#include "tests/lib/express_hook.h"
 
 #define METHOD   "/gabion.Test/Frames"
 #define N(array) (sizeof(array) / sizeof *(array))
@@ -48,6 +49,7 @@ static struct {
     uint64_t last;       /* frame */
     bool is_disordered;  /* a number that is not higher than the last */
     bool is_corrupt;
+_Atomic bool was_express; /* the last frame */
 } hub;
 
 static struct rpc_client *client;
@@ -88,6 +90,7 @@ static void note_frame(const uint8_t *data, size_t size)
         hub.is_corrupt = true;
     }
     hub.bytes += size;
+hub.was_express = express_hook_is_serving();
     if (mark.connection != 0) {
         hub.is_disordered =
             hub.is_disordered || mark.connection <= hub.connection;
@@ -300,6 +303,7 @@ static void setup(void)
     buf_tune_malloc();
     memset(&hub, 0, sizeof hub);
     connections = 0;
+express_hook_is_on = false;
     (void)pthread_mutex_init(&hub.lock, NULL);
     (void)pthread_cond_init(&hub.changed, NULL);
     start_server("127.0.0.1:0");
@@ -615,14 +619,61 @@ static void open_secure_stream(const char *host)
     await_up(true);
 }
 
+/* Open a stream, and with `is_express` keep it busy until it has moved. Returns the number of the last frame. */
+static uint64_t open_busy_stream(bool is_express)
+{
+    int64_t end_ms = clock_mono_ms() + (int64_t)4 * SOON_MS;
+    uint64_t number = 0;
+
+    express_hook_is_on = is_express;
+    open_secure_stream("127.0.0.1");
+    while (is_express && !hub.was_express) {
+        for (int i = 0; i < 10; i++) {
+            send_surely(++number, 1000);
+        }
+        breathe(end_ms);
+    }
+    await(&hub.n_frames, number);
+    return number;
+}
+
+START_TEST(a_busy_stream_moves_and_loses_no_frame)
+{
+    uint64_t number = open_busy_stream(true);
+
+    hold(true);
+    send_surely(++number, RPC_STREAM_FRAME_MAX);
+    send_surely(++number, 100);
+    ck_assert_uint_gt(status().queued_bytes, 0);
+    hold(false);
+    await(&hub.n_frames, number);
+    ck_assert_uint_eq(status().queued_bytes, 0);
+    ck_assert_uint_eq(status().n_dropped, 0);
+    ck_assert(hub.was_express);
+}
+END_TEST
+
+START_TEST(a_stream_outlasts_its_express_connection)
+{
+    uint64_t number = open_busy_stream(true);
+    uint64_t connection = hub.connection;
+
+    ck_assert_int_eq(shutdown(express_hook_last_fd, SHUT_RDWR), 0);
+    await(&hub.connection, connection + 1);
+    await_up(true);
+    send_surely(++number, 100);
+    await(&hub.n_frames, number);
+}
+END_TEST
+
 START_TEST(a_stream_ends_with_the_rights_of_its_caller)
 {
-    int64_t end_ms;
+    uint64_t number = open_busy_stream(_i == 1);
+int64_t end_ms;
 
-    open_secure_stream("127.0.0.1");
-    refused_node = 2;
+refused_node = 2;
     end_ms = clock_mono_ms() + SOON_MS;
-    for (uint64_t i = 1; status().is_up; i++) {
+    for (uint64_t i = number + 1; status().is_up; i++) {
         (void)send_numbered(i, 100);
         breathe(end_ms);
     }
@@ -631,12 +682,9 @@ END_TEST
 
 START_TEST(a_stream_moves_to_a_new_certificate)
 {
-    open_secure_stream("127.0.0.1");
-    become("node/3");
-    await(&calling_node, 3);
-    await_up(true);
-    send_surely(1, 100);
-    await(&hub.n_frames, 1);
+    uint64_t number = open_busy_stream(_i == 1);
+
+become("node/3"); await(&calling_node, 3); await_up(true); send_surely(++number, 100); await(&hub.n_frames, number);
 }
 END_TEST
 
@@ -691,9 +739,11 @@ int main(void)
     tcase_add_checked_fixture(tc, setup, teardown);
     tcase_add_checked_fixture(tc, identity_files_make, identity_files_remove);
     tcase_set_timeout(tc, 100);
-    tcase_add_test(tc, a_stream_ends_with_the_rights_of_its_caller);
-    tcase_add_test(tc, a_stream_moves_to_a_new_certificate);
-    tcase_add_test(tc, addresses_are_not_percent_encoded);
+    tcase_add_loop_test(tc, a_stream_ends_with_the_rights_of_its_caller, 0, 2);
+    tcase_add_loop_test(tc, a_stream_moves_to_a_new_certificate, 0, 2);
+    tcase_add_test(tc, a_busy_stream_moves_and_loses_no_frame);
+tcase_add_test(tc, a_stream_outlasts_its_express_connection);
+tcase_add_test(tc, addresses_are_not_percent_encoded);
     suite_add_tcase(suite, tc);
     /* gRPC's backup poller would hide a client that does not poll. */
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread exists yet */

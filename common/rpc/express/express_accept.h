@@ -1,0 +1,10 @@
+/* Express connections arrive at the port of their rpc_server, on which gRPC
+ * listens. A program that wants them replaces accept4(2), and shows each new
+ * connection to this function. Without that, its servers offer none. */
+#pragma once
+
+#include <stdbool.h>
+
+/* Returns true if `fd`, which came from `listener`, is an express connection.
+ * It has then been taken over. Thread-safe, and does not block. */
+bool express_accept(int listener, int fd);

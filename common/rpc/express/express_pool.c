@@ -1,0 +1,151 @@
+#include "common/rpc/express/express_pool.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/log.h"
+#include "common/rpc/express/express_dial.h"
+
+/* A channel is busy from this many calls in a window. Opening a connection
+ * costs about as much as it would have saved them. */
+#define BUSY_CALLS      32u
+#define BUSY_BULK_CALLS 4u
+#define WINDOW_MS       500
+
+#define DIAL_POLL_MS 2
+#define UNUSED_MS    10000
+
+/* A wire that was idle for this long is checked before use, because a server
+ * may have restarted meanwhile. */
+#define TRUSTED_MS 2
+
+/* How long only gRPC is used after a failure, and after a refusal. */
+#define FAILED_PAUSE_MS  5000
+#define REFUSED_PAUSE_MS 60000
+
+/* The first dial goes alone, because the server may refuse them all. */
+static bool may_grow(const struct express_pool *pool, int64_t now_ms)
+{
+    unsigned n_coming = pool->n_dials + pool->n_wanted;
+
+    return pool->n_takes >= (pool->is_bulk ? BUSY_BULK_CALLS : BUSY_CALLS) &&
+           now_ms >= pool->pause_end_ms &&
+           n_coming < MIN(pool->n_lent + 1, EXPRESS_POOL_DIALS_MAX) &&
+           pool->n_lent + n_coming < EXPRESS_POOL_WIRES_MAX &&
+           express_wire_is_affordable();
+}
+
+struct express_wire *express_pool_take(struct express_pool *pool,
+                                       int64_t now_ms)
+{
+    if (now_ms >= pool->window_end_ms) {
+        pool->window_end_ms = now_ms + WINDOW_MS;
+        pool->n_takes = 0;
+    }
+    pool->n_takes++;
+    while (pool->n_idle > 0) {
+        const struct idle_wire *idle = &pool->idle[--pool->n_idle];
+
+        if (now_ms < idle->since_ms + TRUSTED_MS ||
+            !express_wire_has_ended(idle->wire)) {
+            pool->n_lent++;
+            return idle->wire;
+        }
+        express_wire_free(idle->wire);
+    }
+    if (may_grow(pool, now_ms)) {
+        pool->n_wanted++;
+        pool->due_ms = now_ms;
+    }
+    return NULL;
+}
+
+static void add_idle(struct express_pool *pool,
+                     struct express_wire *wire,
+                     int64_t now_ms)
+{
+    assert(pool->n_idle < EXPRESS_POOL_WIRES_MAX);
+    pool->idle[pool->n_idle++] = (struct idle_wire){ wire, now_ms };
+    pool->due_ms = MIN(pool->due_ms, now_ms + UNUSED_MS);
+}
+
+void express_pool_put(struct express_pool *pool,
+                      struct express_wire *wire,
+                      int64_t now_ms)
+{
+    assert(pool->n_lent > 0);
+    pool->n_lent--;
+    if (express_wire_is_broken(wire)) {
+        express_wire_free(wire);
+    } else {
+        add_idle(pool, wire, now_ms);
+    }
+}
+
+static void close_idle(struct express_pool *pool, int64_t since_ms_max)
+{
+    unsigned n = 0;
+
+    while (n < pool->n_idle && pool->idle[n].since_ms <= since_ms_max) {
+        express_wire_free(pool->idle[n++].wire);
+    }
+    pool->n_idle -= n;
+    memmove(pool->idle, pool->idle + n, pool->n_idle * sizeof *pool->idle);
+}
+
+void express_pool_pause(struct express_pool *pool, int64_t now_ms)
+{
+    close_idle(pool, INT64_MAX);
+    while (pool->n_dials > 0) {
+        express_dial_free(pool->dials[--pool->n_dials]);
+    }
+    pool->n_wanted = 0;
+    pool->due_ms = INT64_MAX;
+    pool->pause_end_ms = now_ms + FAILED_PAUSE_MS;
+}
+
+/* Returns whether the dial has ended. */
+static bool step_dial(struct express_pool *pool,
+                      struct express_dial *dial,
+                      int64_t now_ms)
+{
+    struct express_wire *wire;
+    int rc = express_dial_step(dial, &wire);
+
+    if (rc == 0) {
+        add_idle(pool, wire, now_ms);
+    } else if (rc != -EAGAIN) {
+        log_debug("no express connection error=%s", err_text(rc));
+        pool->pause_end_ms =
+            now_ms + (rc == -EOPNOTSUPP ? REFUSED_PAUSE_MS : FAILED_PAUSE_MS);
+    }
+    return rc != -EAGAIN;
+}
+
+int64_t express_pool_check(struct express_pool *pool,
+                           grpc_channel *channel,
+                           grpc_completion_queue *cq,
+                           int64_t now_ms)
+{
+    close_idle(pool, now_ms - UNUSED_MS);
+    for (unsigned i = pool->n_dials; i-- > 0;) {
+        if (step_dial(pool, pool->dials[i], now_ms)) {
+            express_dial_free(pool->dials[i]);
+            pool->dials[i] = pool->dials[--pool->n_dials];
+        }
+    }
+    for (; pool->n_wanted > 0; pool->n_wanted--) {
+        struct express_dial *dial = express_dial_start(channel, cq);
+
+        if (dial != NULL) {
+            assert(pool->n_dials < EXPRESS_POOL_DIALS_MAX);
+            pool->dials[pool->n_dials++] = dial;
+        }
+    }
+    pool->due_ms = pool->n_dials > 0  ? now_ms + DIAL_POLL_MS
+                   : pool->n_idle > 0 ? pool->idle[0].since_ms + UNUSED_MS
+                                      : INT64_MAX;
+    return pool->due_ms;
+}

@@ -1,0 +1,7 @@
+common_sources += files(
+  'express_connection.c',
+  'express_dial.c',
+  'express_pool.c',
+  'express_server.c',
+  'express_wire.c',
+)

@@ -1,0 +1,297 @@
+/* Unary calls on express connections, with TLS. test_rpc_stream.c has the
+ * streams. */
+#include <errno.h>
+#include <poll.h>
+#include <stdio.h>
+
+#include <check.h>
+
+#include "common/clock.h"
+#include "common/rpc/rpc_caller.h"
+#include "common/rpc/rpc_message.h"
+#include "tests/lib/cut_links.h"
+#include "tests/lib/express_hook.h"
+#include "tests/lib/identity_files.h"
+#include "tests/lib/loopback.h"
+#include "tests/lib/rpc_world.h"
+#include "tests/run_suite.h"
+
+/* Longer than any pause of a pool. */
+#define PATIENCE_MS 100000
+
+static char host[INET_ADDRSTRLEN];
+static char listen_address[32];
+
+/* Of the latest call. */
+static atomic_bool was_express;
+static _Atomic uint64_t calling_node;
+
+static _Atomic uint64_t refused_node;
+
+/* rpc_guard.admit */
+static int admit(void *context,
+                 const struct rpc_caller *caller,
+                 const struct rpc_method *method,
+                 struct errmsg *why)
+{
+    struct certificate certificate;
+
+    (void)context;
+    if (method->request_type != NULL) {
+        was_express = express_hook_is_serving();
+        calling_node = caller->role.id;
+    }
+    errmsg_set(why, "revoked");
+    return caller->role.id != refused_node &&
+                   rpc_caller_certificate(caller, &certificate) == 0 &&
+                   certificate_is_serial(certificate.serial)
+               ? 0
+               : -EACCES;
+}
+
+static void become(const char *role)
+{
+    struct identity *identity = identity_make("ours", role);
+
+    ck_assert_int_eq(rpc_client_set_identity(client, identity), 0);
+    identity_unref(identity);
+}
+
+static void choose_peer(int port)
+{
+    char address[32];
+
+    (void)snprintf(address, sizeof address, "%s:%d", host, port);
+    ck_assert_int_eq(rpc_client_node(client, 1, address, &peer), 0);
+    rpc_sync_until_served(PATIENCE_MS);
+}
+
+static void set_up(void)
+{
+    const struct in_addr own = loopback_address();
+
+    identity_files_make();
+    rpc_setup();
+    world_stop(&world);
+    express_hook_is_on = true;
+    express_hook_n_accepted = 0;
+    refused_node = 0;
+    world.guard =
+        (struct rpc_guard){ .identity = identity_make("ours", "node/1"),
+                            .admit = admit };
+    (void)inet_ntop(AF_INET, &own, host, sizeof host);
+    (void)snprintf(listen_address, sizeof listen_address, "%s:0", host);
+    ck_assert_int_eq(world_start(&world, listen_address, NULL), 0);
+    (void)snprintf(listen_address, sizeof listen_address, "%s:%d", host,
+                   rpc_server_port(world.server));
+    become("node/2");
+    choose_peer(rpc_server_port(world.server));
+}
+
+static void tear_down(void)
+{
+    rpc_teardown();
+    identity_unref(world.guard.identity);
+    identity_files_remove();
+}
+
+/* Make calls until one comes from `node` on an express connection. */
+static void warm_up_as(uint64_t node)
+{
+    int64_t end_ms = clock_mono_ms() + PATIENCE_MS;
+
+    do {
+        ck_assert_int_lt(clock_mono_ms(), end_ms);
+        ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), 0);
+    } while (!was_express || calling_node != node);
+}
+
+static void start_held(struct rpc_call *call)
+{
+    warm_up_as(2);
+    rpc_start_sync(queue, peer, call, ORDER_HOLD,
+                   clock_mono_ms() + PATIENCE_MS);
+    world_await_held(&world, 1);
+    ck_assert(was_express);
+}
+
+static int finish(struct rpc_call *call)
+{
+    int rc;
+
+    while (!call->is_finished) {
+        (void)rpc_queue_wait(queue, INT64_MAX);
+    }
+    rc = call->rc;
+    rpc_call_clear(call);
+    return rc;
+}
+
+START_TEST(only_a_busy_caller_gets_a_connection)
+{
+    struct buf *buf = buf_new(RPC_MESSAGE_SIZE_MAX - 4096);
+
+    for (int i = 0; i < 10; i++) {
+        ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), 0);
+    }
+    ck_assert_uint_eq(express_hook_n_accepted, 0);
+    warm_up_as(2);
+    rpc_fill(buf->data, buf->size);
+    ck_assert_int_eq(rpc_put(peer, RPC_CONTROL, buf, buf->size), 0);
+    ck_assert_int_eq(rpc_get(peer, RPC_CONTROL, buf->size), 0);
+    ck_assert_int_eq(rpc_get(peer, RPC_CONTROL, RPC_MESSAGE_SIZE_MAX),
+                     -EMSGSIZE);
+    ck_assert_int_eq(rpc_sync(ORDER_REFUSE + EAGAIN, SOON_MS), -EAGAIN);
+    ck_assert_int_eq(rpc_sync(ORDER_DEFER, SOON_MS), 0);
+    ck_assert(was_express);
+    rpc_unref_last(buf);
+}
+END_TEST
+
+START_TEST(many_threads_lose_no_call)
+{
+    struct loader loaders[8];
+
+    warm_up_as(2);
+    for (size_t i = 0; i < N(loaders); i++) {
+        loaders[i] = (struct loader){ .n_calls = 150 };
+        ck_assert_int_eq(
+            pthread_create(&loaders[i].thread, NULL, rpc_load, &loaders[i]), 0);
+    }
+    for (size_t i = 0; i < N(loaders); i++) {
+        (void)pthread_join(loaders[i].thread, NULL);
+        ck_assert_int_eq(loaders[i].bad_rc, 0);
+    }
+}
+END_TEST
+
+START_TEST(a_thread_waits_for_both_kinds_of_call)
+{
+    struct rpc_call held = { 0 };
+
+    start_held(&held);
+    ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), 0);
+    ck_assert(!was_express);
+    ck_assert_int_eq(rpc_queue_wait(queue, clock_mono_ms() + 5), -ETIMEDOUT);
+    world_release(&world);
+    ck_assert_int_eq(finish(&held), 0);
+}
+END_TEST
+
+START_TEST(a_late_reply_reaches_no_other_call)
+{
+    struct rpc_call held = { 0 };
+
+    if (_i == 0) {
+        start_held(&held);
+        rpc_call_cancel(&held);
+        ck_assert_int_eq(finish(&held), -ECANCELED);
+    } else {
+        warm_up_as(2);
+        ck_assert_int_eq(rpc_sync(ORDER_HOLD, 100), -ETIMEDOUT);
+    }
+    world_release(&world);
+    ck_assert(rpc_peer_is_up(peer));
+    ck_assert_int_eq(rpc_get(peer, RPC_CONTROL, 5000), 0);
+}
+END_TEST
+
+START_TEST(each_call_is_authorized)
+{
+    warm_up_as(2);
+    refused_node = 2;
+    ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), -EACCES);
+    ck_assert(was_express);
+}
+END_TEST
+
+START_TEST(a_new_certificate_replaces_the_connections)
+{
+    warm_up_as(2);
+    become("node/3");
+    warm_up_as(3);
+}
+END_TEST
+
+START_TEST(a_connection_that_ended_while_idle_fails_no_call)
+{
+    warm_up_as(2);
+    ck_assert_int_eq(shutdown(express_hook_last_fd, SHUT_RDWR), 0);
+    ck_assert_int_eq(rpc_queue_wait(queue, clock_mono_ms() + 100), -ETIMEDOUT);
+    warm_up_as(2);
+}
+END_TEST
+
+START_TEST(a_server_without_express_connections_is_served)
+{
+    warm_up_as(2);
+    world_stop(&world);
+    express_hook_is_on = false;
+    ck_assert_int_eq(world_start(&world, listen_address, NULL), 0);
+    rpc_sync_until_served(PATIENCE_MS);
+    for (int i = 0; i < 300; i++) {
+        ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), 0);
+        ck_assert(!was_express);
+    }
+}
+END_TEST
+
+static void *stop_server(void *context)
+{
+    rpc_server_stop(world.server, world.stop_grace_ms);
+    return context;
+}
+
+START_TEST(a_call_has_the_grace_of_a_stopping_server)
+{
+    struct rpc_call held = { 0 };
+    pthread_t thread;
+
+    start_held(&held);
+    world.stop_grace_ms = _i == 0 ? 0 : PATIENCE_MS;
+    ck_assert_int_eq(pthread_create(&thread, NULL, stop_server, NULL), 0);
+    while (rpc_sync(ORDER_ANSWER, SOON_MS) == 0) {
+    }
+    if (_i == 1) {
+        world_release(&world);
+    }
+    ck_assert_int_eq(finish(&held), _i == 0 ? -EHOSTUNREACH : 0);
+    world_release(&world);
+    (void)pthread_join(thread, NULL);
+}
+END_TEST
+
+START_TEST(a_server_that_hangs_is_detected)
+{
+    const int ports[3] = { 0, rpc_server_port(world.server) };
+    struct cut_links *proxy = cut_links_new(2, ports);
+    struct rpc_call held = { 0 };
+
+    choose_peer(cut_links_port(proxy, 2, 1));
+    start_held(&held);
+    cut_links_set(proxy, 1, true);
+    ck_assert_int_eq(finish(&held), -EHOSTUNREACH);
+    cut_links_free(proxy);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("express");
+    TCase *tc = tcase_create("calls");
+
+    tcase_add_checked_fixture(tc, set_up, tear_down);
+    tcase_set_timeout(tc, 200);
+    tcase_add_test(tc, only_a_busy_caller_gets_a_connection);
+    tcase_add_test(tc, many_threads_lose_no_call);
+    tcase_add_test(tc, a_thread_waits_for_both_kinds_of_call);
+    tcase_add_loop_test(tc, a_late_reply_reaches_no_other_call, 0, 2);
+    tcase_add_test(tc, each_call_is_authorized);
+    tcase_add_test(tc, a_new_certificate_replaces_the_connections);
+    tcase_add_test(tc, a_connection_that_ended_while_idle_fails_no_call);
+    tcase_add_test(tc, a_server_without_express_connections_is_served);
+    tcase_add_loop_test(tc, a_call_has_the_grace_of_a_stopping_server, 0, 2);
+    tcase_add_test(tc, a_server_that_hangs_is_detected);
+    suite_add_tcase(suite, tc);
+    return run_suite(suite);
+}

@@ -1,0 +1,171 @@
+/* The frames of express connections, over a pair of sockets. */
+#include <errno.h>
+#include <string.h>
+#include <sys/socket.h>
+
+#include <check.h>
+#include <grpc/byte_buffer.h>
+
+#include "common/rpc/express/express_wire.h"
+#include "common/rpc/rpc_args.h"
+#include "tests/run_suite.h"
+
+#define STEPS_MAX 100000
+
+static int fds[2];
+static struct express_wire *sender;
+static struct express_wire *receiver;
+static char bytes[300000];
+
+/* A key of 0 stands for plain text. */
+static void connect_wires(uint8_t sender_key, uint8_t receiver_key)
+{
+    ck_assert_int_eq(socketpair(AF_UNIX, SOCK_STREAM, 0, fds), 0);
+    ck_assert_int_eq(
+        setsockopt(fds[0], SOL_SOCKET, SO_SNDBUF, &(int){ 5000 }, sizeof(int)),
+        0);
+    sender =
+        express_wire_new(fds[0],
+                         &(struct express_ticket){ .has_keys = sender_key,
+                                                   .keys[1] = { sender_key } },
+                         true);
+    receiver = express_wire_new(
+        fds[1],
+        &(struct express_ticket){ .has_keys = receiver_key,
+                                  .keys[1] = { receiver_key } },
+        false);
+    for (size_t i = 0; i < sizeof bytes; i++) {
+        bytes[i] = (char)(i * 7 + i / 251);
+    }
+}
+
+static void tear_down(void)
+{
+    express_wire_free(sender);
+    express_wire_free(receiver);
+    rpc_grpc_unref();
+}
+
+static int start_frame(size_t size)
+{
+    grpc_slice slices[] = { grpc_slice_from_copied_buffer(bytes, size / 9),
+                            grpc_slice_from_copied_buffer(bytes + size / 9,
+                                                          size - size / 9) };
+    const struct express_frame frame = {
+        GRPC_STATUS_ABORTED, "a secret", grpc_raw_byte_buffer_create(slices, 2)
+    };
+
+    grpc_slice_unref(slices[0]);
+    grpc_slice_unref(slices[1]);
+    return express_wire_send(sender, &frame);
+}
+
+static int finish_frame(size_t size)
+{
+    struct express_frame frame;
+    int rc = -EAGAIN;
+
+    for (int i = 0; i < STEPS_MAX && rc == -EAGAIN; i++) {
+        (void)express_wire_flush(sender);
+        rc = express_wire_receive(receiver, &frame);
+    }
+    if (rc == 0) {
+        const grpc_slice *slice = frame.message->data.raw.slice_buffer.slices;
+
+        ck_assert_int_eq(frame.status, GRPC_STATUS_ABORTED);
+        ck_assert_str_eq(frame.text, "a secret");
+        ck_assert_uint_eq(GRPC_SLICE_LENGTH(*slice), size);
+        ck_assert_int_eq(memcmp(GRPC_SLICE_START_PTR(*slice), bytes, size), 0);
+        grpc_byte_buffer_destroy(frame.message);
+    }
+    return rc;
+}
+
+static int pass_frame(size_t size)
+{
+    (void)start_frame(size);
+    return finish_frame(size);
+}
+
+START_TEST(frames_of_any_size_pass_a_small_socket)
+{
+    static const size_t bases[] = { 0, 4570, (68 << 10) - 30,
+                                    sizeof bytes - 40 };
+
+    connect_wires((uint8_t)_i, (uint8_t)_i);
+    for (size_t i = 0; i < 160; i++) {
+        ck_assert_int_eq(pass_frame(bases[i % 4] + i / 4), 0);
+    }
+}
+END_TEST
+
+START_TEST(a_frame_that_was_read_ahead_is_reported)
+{
+    connect_wires((uint8_t)_i, (uint8_t)_i);
+    ck_assert_int_eq(pass_frame(0), 0);
+    ck_assert_int_eq(start_frame(30), 0);
+    ck_assert_int_eq(start_frame(40), 0);
+    ck_assert_int_eq(finish_frame(30), 0);
+    ck_assert(express_wire_has_input(receiver));
+    ck_assert_int_eq(finish_frame(40), 0);
+    ck_assert(!express_wire_has_input(receiver));
+}
+END_TEST
+
+START_TEST(another_key_is_refused)
+{
+    connect_wires(2, 1);
+    ck_assert_int_eq(pass_frame(100), -ECONNRESET);
+}
+END_TEST
+
+START_TEST(a_frame_is_encrypted_and_cannot_be_changed_or_repeated)
+{
+    char seen[200];
+    ssize_t n;
+
+    connect_wires(1, 1);
+    ck_assert_int_eq(pass_frame(0), 0);
+    ck_assert_int_eq(start_frame(50), 0);
+    n = recv(fds[1], seen, sizeof seen, _i == 0 ? 0 : MSG_PEEK);
+    ck_assert_int_gt(n, 50);
+    ck_assert_ptr_null(memmem(seen, (size_t)n, "secret", 6));
+    if (_i == 0) {
+        seen[40] ^= 1;
+    } else {
+        ck_assert_int_eq(finish_frame(50), 0);
+    }
+    ck_assert_int_eq(send(fds[0], seen, (size_t)n, 0), n);
+    ck_assert_int_eq(finish_frame(50), -ECONNRESET);
+}
+END_TEST
+
+START_TEST(a_size_past_its_limit_breaks_the_wire)
+{
+    uint8_t header[8] = { 4 };
+
+    connect_wires(0, 0);
+    header[_i == 0 ? 3 : 5] = 2;
+    ck_assert_int_eq(send(fds[0], header, sizeof header, 0), sizeof header);
+    ck_assert_int_eq(finish_frame(0), -ECONNRESET);
+    ck_assert(express_wire_has_ended(sender));
+    ck_assert_int_eq(start_frame(10), -ECONNRESET);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("express_wire");
+    TCase *tc = tcase_create("frames");
+
+    tcase_add_checked_fixture(tc, rpc_grpc_ref, tear_down);
+    tcase_set_timeout(tc, 60);
+    tcase_add_loop_test(tc, frames_of_any_size_pass_a_small_socket, 0, 2);
+    tcase_add_loop_test(tc, a_frame_that_was_read_ahead_is_reported, 0, 2);
+    tcase_add_test(tc, another_key_is_refused);
+    tcase_add_loop_test(
+        tc, a_frame_is_encrypted_and_cannot_be_changed_or_repeated, 0, 2);
+    tcase_add_loop_test(tc, a_size_past_its_limit_breaks_the_wire, 0, 2);
+    suite_add_tcase(suite, tc);
+    return run_suite(suite);
+}
