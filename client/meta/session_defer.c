@@ -518,7 +518,7 @@ int session_flush_inode(struct session *session,
                         bool with_data,
                         int64_t deadline_ms)
 {
-    uint32_t index = meta_client_shard(session->config.meta, ino);
+    uint32_t index = session_queue_of(session, ino);
     uint64_t last = session_last_deferred_on(session, ino, UINT64_MAX);
     int rc = 0;
 
@@ -531,6 +531,28 @@ int session_flush_inode(struct session *session,
     return rc != 0 ? rc : flush_shard(session, index, last, deadline_ms);
 }
 
+/* Send the ops that the commit needs, if a move has left them in the queue of
+ * another shard. */
+static int flush_left_behind(struct session *session,
+                             const struct session_commit *commit)
+{
+    const Gabion__CommitWrites *writes = commit->op->commit_writes;
+    int rc = 0;
+
+    assert(commit->op->body_case == GABION__OP__BODY_COMMIT_WRITES);
+    for (size_t i = 0; rc == 0 && i < writes->n_file; i++) {
+        uint64_t ino = writes->file[i]->ino;
+        uint32_t index = session_queue_of(session, ino);
+
+        if (index != commit->shard) {
+            rc = session_flush(
+                session, index,
+                session_last_deferred_on(session, ino, commit->last));
+        }
+    }
+    return rc;
+}
+
 int session_submit_writes(struct session *session,
                           const struct session_commit *commit,
                           struct session_result *ret_result)
@@ -541,9 +563,12 @@ int session_submit_writes(struct session *session,
                             .losses_max = commit->losses_max,
                             .result = ret_result };
     bool must_queue;
-    int rc;
+    int rc = flush_left_behind(session, commit);
 
     *ret_result = (struct session_result){ NULL, NULL };
+    if (rc != 0) {
+        return rc;
+    }
     (void)pthread_mutex_lock(&session->lock);
     must_queue = shard->n_deferred > 0 || shard->is_sending;
     (void)pthread_mutex_unlock(&session->lock);

@@ -313,6 +313,10 @@ MUST_CHECK int session_refill_locked(struct session *session,
 /* session_queue.c -----------------------------------------------------------
  */
 
+/* The inode's shard, unless its slot has moved away from deferred ops that
+ * affect it: then the shard whose queue has those. */
+uint32_t session_queue_of(struct session *session, uint64_t ino);
+
 /* An entry with a copy of the op. NULL when out of memory. */
 struct deferred *session_deferred_new(const Gabion__Op *op,
                                       const uint64_t *inos,

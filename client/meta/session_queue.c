@@ -333,19 +333,34 @@ uint64_t session_last_deferred_on(struct session *session,
                                   uint64_t ino,
                                   uint64_t last)
 {
-    uint32_t index = meta_client_shard(session->config.meta, ino);
+
     const struct deferred *next = NULL;
     uint64_t found = 0;
 
     LOCK_GUARD(&session->lock);
     if (may_have_deferred_locked(session, ino)) {
-        index = session_divert_queue_locked(session, index);
-        next = TAILQ_FIRST(&session->shards[index].queue);
+        next =
+            TAILQ_FIRST(&session->shards[session->turn.shard].queue); /* W5 */
     }
     for (; next != NULL && next->order <= last; next = TAILQ_NEXT(next, link)) {
         found = concerns(next, ino) ? next->order : found;
     }
     return found;
+}
+
+uint32_t session_queue_of(struct session *session, uint64_t ino)
+{
+    uint32_t index = meta_client_shard(session->config.meta, ino);
+    uint32_t open;
+    bool is_foreign;
+
+    (void)pthread_mutex_lock(&session->lock);
+    open = session->turn.shard;
+    is_foreign = session_divert_queue_locked(session, index) != open;
+    (void)pthread_mutex_unlock(&session->lock);
+    return is_foreign && session_last_deferred_on(session, ino, UINT64_MAX) != 0
+               ? open
+               : index;
 }
 
 size_t session_queue_put_locked(struct session *session,
@@ -386,7 +401,7 @@ uint64_t session_message_limit(struct session *session,
                                uint64_t first,
                                bool is_interleaved)
 {
-    uint32_t index = meta_client_shard(session->config.meta, ino);
+    uint32_t index = session_queue_of(session, ino);
     size_t n = 0;
     LOCK_GUARD(&session->lock);
     const struct deferred *next = TAILQ_FIRST(&session->shards[index].queue);

@@ -320,6 +320,25 @@ START_TEST(only_one_shard_has_deferred_ops)
 }
 END_TEST
 
+/* As when the mount was suspended, and so could not return its leases. */
+START_TEST(nothing_overtakes_the_ops_that_a_move_has_left_behind)
+{
+    struct cluster_map *moved;
+
+    connect_to(1, 2);
+    ck_assert_int_eq(defer(1), 0);
+    ck_assert_int_eq(defer(2), 0);
+    moved = meta_fake_map(&fake);
+    moved->slot_shard[ino_slot(1)] = 1;
+    moved->slots_version++;
+    ck_assert_int_eq(meta_client_set_map(meta, moved), 0);
+    cluster_map_unref(moved);
+    ck_assert_uint_eq(meta_client_shard(meta, 1), 1);
+    ck_assert_int_eq(_i == 0 ? submit_writes(1) : submit(1), 0);
+    check_applied((const uint64_t[]){ 1 }, 1);
+}
+END_TEST
+
 START_TEST(bytes_take_along_what_they_need_and_no_more)
 {
     connect_to_fake(1);
@@ -648,6 +667,7 @@ int main(void)
     tcase_add_test(tcase, a_lock_takes_no_names_along_without_their_bytes);
     tcase_add_test(tcase, a_limited_client_defers_what_takes_a_second);
     tcase_add_test(tcase, only_one_shard_has_deferred_ops);
+tcase_add_loop_test(tcase, nothing_overtakes_the_ops_that_a_move_has_left_behind, 0, 2);
     tcase_add_test(tcase, bytes_take_along_what_they_need_and_no_more);
     tcase_add_test(tcase, bytes_take_along_nothing_that_came_after_them);
     tcase_add_test(tcase, files_fit_into_a_message_with_their_names);
