@@ -15,6 +15,7 @@
 #include "storaged/block/block_index_internal.h"
 #include "storaged/block/index_stamp.h"
 #include "storaged/sql/free_pages.h"
+#include "storaged/sql/meta_create.h"
 #include "storaged/sql/meta_sql.h"
 #include "storaged/sql/page_seal.h"
 #include "storaged/sql/page_vfs.h"
@@ -367,6 +368,14 @@ static int open_writer(struct block_index *index)
     return rc < 0 ? rc : prepare_all(index);
 }
 
+/* A crash must not leave a file without a header, which looks damaged. */
+static int create_if_missing(const char *path)
+{
+    return access(path, F_OK) != 0 && errno == ENOENT
+               ? meta_create(path, "block index", "", NULL)
+               : 0;
+}
+
 int block_index_open(const char *path,
                      struct block_index **ret_index,
                      struct errmsg *msg)
@@ -378,7 +387,10 @@ int block_index_open(const char *path,
         (void)pthread_mutex_init(&index->lock, NULL);
         index->stamp_fd = -1;
         index->path = strdup(path);
-        rc = index->path != NULL ? open_writer(index) : -ENOMEM;
+        rc = index->path != NULL ? create_if_missing(path) : -ENOMEM;
+    }
+    if (rc == 0) {
+        rc = open_writer(index);
     }
     if (rc < 0) {
         errmsg_set(msg, "cannot open the block index %s: %s", path,

@@ -1,12 +1,15 @@
 /* A damaged Raft log: noticed while the node runs, handled when it starts. */
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include <check.h>
 
 #include "common/clock.h"
+#include "storaged/block/block_index.h"
 #include "storaged/block/index_place.h"
 #include "storaged/raft/log/raft_log.h"
 #include "storaged/scrub/db_files.h"
@@ -89,6 +92,23 @@ static void damage(int kind)
 {
     file_damage(path, kind, page_offset(4));
 }
+
+START_TEST(an_interrupted_creation_leaves_no_index_that_looks_damaged)
+{
+    struct block_index *index;
+    struct rlimit limit;
+    int rc;
+
+    (void)snprintf(path, sizeof path, "%s/index.db", data_dir(0));
+    (void)signal(SIGXFSZ, SIG_IGN);
+    ck_assert_int_eq(getrlimit(RLIMIT_FSIZE, &limit), 0);
+    (void)setrlimit(RLIMIT_FSIZE, &(struct rlimit){ 100, limit.rlim_max });
+    rc = block_index_open(path, &index, &msg);
+    (void)setrlimit(RLIMIT_FSIZE, &limit);
+    ck_assert_int_lt(rc, 0);
+    ck_assert_int_eq(access(path, F_OK), -1);
+}
+END_TEST
 
 START_TEST(an_intact_log_stays)
 {
@@ -324,6 +344,8 @@ int main(void)
     tcase_add_checked_fixture(tcase, setup, teardown);
     tcase_set_timeout(tcase, 300);
     tcase_add_test(tcase, an_intact_log_stays);
+    tcase_add_test(tcase,
+                   an_interrupted_creation_leaves_no_index_that_looks_damaged);
     tcase_add_test(tcase, an_only_replica_is_not_discarded);
     tcase_add_test(tcase, a_log_with_a_damaged_page_is_not_accepted);
     tcase_add_loop_test(tcase, a_damaged_log_moves_aside_with_the_shards, 0,
