@@ -19,6 +19,14 @@
 #define NEIGHBOURS_MIN 3u
 #define N_TOUCHED      64u
 
+/* An object of up to this size is cached at its first read, because a node
+ * sends whole blocks of it anyway. Small updates leave many in one page. */
+#define TINY_OBJECT_MAX 4096u
+
+/* An entry counts as at least this size, because its struct takes memory too.
+ */
+#define ENTRY_COST_MIN 1024u
+
 /* After this many small files of a cached chunk, the next one is read ahead. */
 #define NEIGHBOURS_AHEAD 8u
 
@@ -176,14 +184,19 @@ static struct read_chunk *find(struct read_cache *cache,
     return found;
 }
 
+static size_t cost_of(const struct read_chunk *entry)
+{
+    return MAX(entry->size, ENTRY_COST_MIN);
+}
+
 /* Remove the entry from the cache without freeing it. */
 static void unlink_entry(struct read_cache *cache, struct read_chunk *entry)
 {
     hash_table_remove(&cache->entries, &entry->link);
     TAILQ_REMOVE(&cache->lru, entry, lru_link);
-    cache->stats.used -= entry->size;
+    cache->stats.used -= cost_of(entry);
     if (!entry->is_used) {
-        cache->ahead -= entry->size;
+        cache->ahead -= cost_of(entry);
     }
 }
 
@@ -247,7 +260,7 @@ static struct read_chunk *add(struct read_cache *cache,
         return NULL;
     }
     entry->size = range.length;
-    evict(cache, entry->size);
+    evict(cache, cost_of(entry));
     entry->cache = cache;
     entry->object = *range.object;
     entry->start = range.offset;
@@ -257,8 +270,8 @@ static struct read_chunk *add(struct read_cache *cache,
     hash_table_insert(&cache->entries, &entry->link,
                       hash_of(range.object, range.offset));
     TAILQ_INSERT_TAIL(&cache->lru, entry, lru_link);
-    cache->stats.used += entry->size;
-    cache->ahead += entry->size;
+    cache->stats.used += cost_of(entry);
+    cache->ahead += cost_of(entry);
     return entry;
 }
 
@@ -478,9 +491,11 @@ bool read_cache_admit(struct read_cache *cache,
     (void)pthread_mutex_lock(&cache->lock);
     entry = find(cache, object, offset, length);
     is_scan = is_small && entry != NULL && ++entry->n_small == NEIGHBOURS_AHEAD;
-    if (entry == NULL &&
-        (is_small ? touch(cache, hash_of(object, offset), offset, length)
-                  : hint == READ_SEQUENTIAL)) {
+    if (entry == NULL && object->size <= TINY_OBJECT_MAX) {
+        entry = add(cache, chunk_at(object, offset), READ_WANTED);
+    } else if (entry == NULL &&
+               (is_small ? touch(cache, hash_of(object, offset), offset, length)
+                         : hint == READ_SEQUENTIAL)) {
         entry = add(cache, chunk_at(object, offset), READ_GUESS);
     }
     earn(cache, entry != NULL && is_guess(entry->need) ? HIT_GAIN * length
@@ -524,7 +539,7 @@ int read_cache_pin(struct read_cache *cache,
     TAILQ_INSERT_TAIL(&cache->lru, entry, lru_link);
     if (!entry->is_used) {
         entry->is_used = true;
-        cache->ahead -= entry->size;
+        cache->ahead -= cost_of(entry);
     }
     if (entry->state == ENTRY_QUEUED || entry->state == ENTRY_LOADING) {
         cache->stats.misses++;

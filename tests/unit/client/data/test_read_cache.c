@@ -85,6 +85,19 @@ START_TEST(chunk_is_not_worth_reading_for_the_same_files_again)
 }
 END_TEST
 
+START_TEST(a_bounded_number_of_tiny_objects_is_cached_at_once)
+{
+    struct object_info tiny = object;
+
+    tiny.size = 80;
+    for (; tiny.id.serial < 20000; tiny.id.serial++) {
+        ck_assert(read_cache_admit(cache, &tiny, 0, 80, READ_ISOLATED));
+    }
+    tiny.id = object.id;
+    ck_assert(read_cache_find(cache, &tiny, 0, 80) == READ_ABSENT);
+}
+END_TEST
+
 static void fill_cache(void)
 {
     struct object_info other = object;
@@ -116,6 +129,7 @@ int main(void)
     tcase_add_checked_fixture(tcase, set_up, tear_down);
     tcase_add_test(tcase, chunk_is_worth_reading_for_the_third_file_in_it);
     tcase_add_test(tcase, chunk_is_not_worth_reading_for_the_same_files_again);
+    tcase_add_test(tcase, a_bounded_number_of_tiny_objects_is_cached_at_once);
     tcase_add_test(tcase, other_readers_evict_only_abandoned_read_ahead);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
