@@ -32,6 +32,7 @@
 #include "storaged/access/identity_renewer.h"
 #include "storaged/access/throttle.h"
 #include "storaged/block/block_store.h"
+#include "storaged/block/deletion_window.h"
 #include "storaged/block/service/block_service.h"
 #include "storaged/block/service/restore_service.h"
 #include "storaged/cluster_metrics.h"
@@ -203,18 +204,20 @@ static int make_meta(struct node *node,
                      const struct node_config *config,
                      struct errmsg *msg)
 {
-    struct metadata_config metadata = { .node = config->id,
-                                        .incarnation = superblock_incarnation(
-                                            node->superblock),
-                                        .address = node_address(config),
-                                        .rpc = node->rpc,
-                                        .map = config->map,
-                                        .time = node->time,
-                                        .copier = node->copier,
-                                        .keys = node->keys,
-                                        .map_news = offer_map,
-                                        .displaced = forget_history,
-                                        .news_context = node };
+    struct metadata_config metadata = {
+        .node = config->id,
+        .incarnation = superblock_incarnation(node->superblock),
+        .address = node_address(config),
+        .rpc = node->rpc,
+        .map = config->map,
+        .time = node->time,
+        .copier = node->copier,
+        .deletions = deletion_window_of(node->store),
+        .keys = node->keys,
+        .map_news = offer_map,
+        .displaced = forget_history,
+        .news_context = node
+    };
     uint64_t reserve;
     char *dir = NULL;
     int rc = node_dirs_prepare(config, "meta", &dir, &reserve, msg);

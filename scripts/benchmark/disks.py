@@ -79,7 +79,7 @@ class HardDisks(Gabion):
 
     def clear(self) -> None:
         for path in self.mountpoint.iterdir():
-            path.unlink()
+            run("rm", "-r", path)
         wait_until(lambda: metric("blocks") == 0)
 
 
@@ -215,6 +215,7 @@ def delete(disks: HardDisks) -> Iterator[Row]:
 def deletion_ms(disks: HardDisks, paths: list[Path], size: int) -> int:
     """The disks' time for deleting the files, less what idle disks spend in as long a period."""
     with disks.cold(1):
+        time.sleep(IDLE_CYCLE_SECONDS)  # the nodes' probes notice the speed of the disks
         run("sync", "--file-system", *map(disks.disk, NODES))
         left = metric("blocks_bytes") - 1.49 * len(paths) * size
         before, start = disks.busy_ms(), time.monotonic()
@@ -228,10 +229,14 @@ def deletion_ms(disks: HardDisks, paths: list[Path], size: int) -> int:
 
 
 def delete_small(disks: HardDisks) -> Iterator[Row]:
-    for name, size, streams, step in (
-            ("deleting 300 files of 200 kB", 200_000, 1, 1),
-            ("deleting every second of 300 files of 500 kB", 500_000, 8, 2)):
-        paths = [disks.mountpoint / f"small{size}-{i}" for i in range(300)]
+    for name, size, streams, step, n_folders in (
+            ("deleting 300 files of 200 kB", 200_000, 1, 1, 1),
+            ("the same, in 20 directories of four shards", 200_000, 1, 1, 20),
+            ("deleting every second of 300 files of 500 kB", 500_000, 8, 2, 1)):
+        folders = [disks.mountpoint / f"small{size}-{n_folders}-{i}" for i in range(n_folders)]
+        paths = [folder / str(i) for folder in folders for i in range(300 // n_folders)]
+        for folder in folders:
+            folder.mkdir()
         transfer(write_file, paths, size, streams)
         deleted = paths[::step]
         busy_ms = deletion_ms(disks, deleted, size)

@@ -2,8 +2,10 @@
  * space (block_eraser.h). */
 #include <assert.h>
 #include <errno.h>
+#include <poll.h>
 #include <stdlib.h>
 
+#include "common/clock.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
@@ -179,9 +181,9 @@ static int delete_unsynced(struct block_store *store,
 static int end_turn(struct block_store *store,
                     const struct disk_turn *turn,
                     int rc,
-                    uint64_t n_blocks)
+                    bool needs_sync)
 {
-    if (rc == 0 && n_blocks > 0) {
+    if (rc == 0 && needs_sync) {
         rc = block_store_sync(store);
     }
     disk_scheduler_end(turn);
@@ -195,9 +197,21 @@ int block_store_delete_objects(struct block_store *store,
 {
     const struct deletion deletion = { .objects = objects, .n = n_objects };
     struct disk_turn turn = block_store_wait_to_free(store, DISK_DELETE);
-    int rc = delete_unsynced(store, &deletion, ret_n_blocks);
+    int64_t left_ms;
+    int rc;
 
-    return end_turn(store, &turn, rc, *ret_n_blocks);
+    deletion_window_enter(&store->deletions, clock_mono_ms());
+    rc = delete_unsynced(store, &deletion, ret_n_blocks);
+    left_ms = deletion_window_left_ms(&store->deletions, clock_mono_ms());
+    if (rc != 0 || left_ms == 0) {
+        return end_turn(store, &turn, rc, *ret_n_blocks > 0);
+    }
+    disk_scheduler_end(&turn);
+    (void)poll(NULL, 0, (int)left_ms);
+    turn = disk_scheduler_begin(&store->scheduler, DISK_DELETE);
+
+    /* A call that has found no blocks may repeat one that is still waiting. */
+    return end_turn(store, &turn, 0, true);
 }
 
 int block_store_delete_blocks(struct block_store *store,
@@ -209,7 +223,7 @@ int block_store_delete_blocks(struct block_store *store,
     struct disk_turn turn = block_store_wait_to_free(store, DISK_DELETE);
     int rc = delete_unsynced(store, &deletion, ret_n_blocks);
 
-    return end_turn(store, &turn, rc, *ret_n_blocks);
+    return end_turn(store, &turn, rc, *ret_n_blocks > 0);
 }
 
 int block_store_delete_surplus(struct block_store *store,
@@ -229,7 +243,7 @@ int block_store_delete_surplus(struct block_store *store,
         rc = delete_unsynced(store, &deletion, ret_n_blocks);
     }
     (void)pthread_rwlock_unlock(&store->placement_lock);
-    return end_turn(store, &turn, rc, *ret_n_blocks);
+    return end_turn(store, &turn, rc, *ret_n_blocks > 0);
 }
 
 void block_store_lock_placement(struct block_store *store)

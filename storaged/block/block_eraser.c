@@ -27,9 +27,6 @@
  * pages that they share with erased records, take this much space. */
 #define EMPTY_ACTIVE_MAX (1u << 20)
 
-/* With less space than this, writers wait for it, and freeing it is urgent. */
-#define URGENT_SIZE (256u << 20)
-
 struct batch {
     struct dead_range ranges[STEP_RANGES]; /* in the order of their places */
     size_t n_ranges;
@@ -320,16 +317,15 @@ int block_store_reclaim(struct block_store *store)
 struct disk_turn block_store_wait_to_free(struct block_store *store,
                                           enum disk_class kind)
 {
-    return space_available(&store->space) < URGENT_SIZE
+    return space_available(&store->space) < DELETION_URGENT_SIZE
                ? disk_scheduler_begin(&store->scheduler, kind)
                : disk_scheduler_wait(&store->scheduler, kind);
 }
 
-/* worker_step */
-static int64_t step(void *context)
+/* Returns the delay until the next turn, as a worker_step does. */
+static int64_t take_turn(struct block_store *store)
 {
     static struct log_limit limit;
-    struct block_store *store = context;
     struct disk_turn turn = block_store_wait_to_free(store, DISK_DELETE);
     uint64_t n_dropped;
     bool has_more;
@@ -344,6 +340,16 @@ static int64_t step(void *context)
                  err_text(rc));
     }
     return RETRY_MS;
+}
+
+/* worker_step */
+static int64_t step(void *context)
+{
+    struct block_store *store = context;
+    int64_t left_ms =
+        deletion_window_left_ms(&store->deletions, clock_mono_ms());
+
+    return left_ms > 0 ? left_ms : take_turn(store);
 }
 
 int block_eraser_start(struct block_store *store)

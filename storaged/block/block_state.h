@@ -24,6 +24,7 @@
 #include "storaged/block/block_flusher.h"
 #include "storaged/block/block_index.h"
 #include "storaged/block/block_store.h"
+#include "storaged/block/deletion_window.h"
 #include "storaged/block/direct_io.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/erase_tracker.h"
@@ -61,6 +62,7 @@ struct block_store {
     struct block_index *index;          /* owned */
     struct reclaim_queue reclaim;       /* guard: index_lock */
     struct block_eraser eraser;
+    struct deletion_window deletions;
     uint64_t compacting; /* number of a partly moved segment; 0: none */
     /* compaction has copies to index yet. Guard: index_lock */
     bool is_moving;

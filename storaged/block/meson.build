@@ -14,6 +14,7 @@ storaged_sources += files(
   'block_span.c',
   'block_store.c',
   'dead_range.c',
+  'deletion_window.c',
   'disk_scheduler.c',
   'erase_tracker.c',
   'direct_buf.c',

@@ -13,6 +13,7 @@
 
 #include "common/clock.h"
 #include "proto/cluster.pb-c.h"
+#include "storaged/block/deletion_window.h"
 #include "storaged/join/metadata_lost.h"
 #include "storaged/state/data_dir.h"
 #include "storaged/state/disk_probe.h"
@@ -262,16 +263,29 @@ static bool is_probe_due(struct data_watch *watch)
            watch->next_probe_ms + (may_wait ? PROBE_DELAY_MS_MAX : 0);
 }
 
+static int run_probes(struct data_watch *watch, struct errmsg *msg)
+{
+    int64_t begin_ms = clock_mono_ms();
+    int rc = probe_disks(watch->dir, watch->probes, watch->meters, msg);
+    int64_t took_ms = clock_mono_ms() - begin_ms;
+    struct block_store_stats stats;
+
+    watch->next_probe_ms = begin_ms + PROBE_PERIOD_MS;
+    if (rc == 0 && block_store_stats(watch->store, &stats) == 0) {
+        deletion_window_note_probe(deletion_window_of(watch->store), took_ms,
+                                   stats.available);
+    }
+    return rc;
+}
+
 /* A failed disk also fails the checks of files, so the probe decides. */
 enum data_fault data_watch_check(struct data_watch *watch, struct errmsg *msg)
 {
     enum data_fault fault = check_files(watch, msg);
 
-    if (fault != DATA_FAULT_NONE || is_probe_due(watch)) {
-        watch->next_probe_ms = clock_mono_ms() + PROBE_PERIOD_MS;
-        if (probe_disks(watch->dir, watch->probes, watch->meters, msg) != 0) {
-            fault = DATA_FAULT_DISK;
-        }
+    if ((fault != DATA_FAULT_NONE || is_probe_due(watch)) &&
+        run_probes(watch, msg) != 0) {
+        fault = DATA_FAULT_DISK;
     }
     /* Missing permissions also fail the checks above, so this one decides. */
     if (lacks_permission(watch, msg)) {

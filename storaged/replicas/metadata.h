@@ -23,6 +23,7 @@
 #include "storaged/state/data_keys.h"
 
 struct agreed_time;
+struct deletion_window;
 struct metadata;
 
 struct metadata_config {
@@ -40,6 +41,7 @@ struct metadata_config {
     struct object_copier *copier;
     struct data_keys *keys;   /* borrowed: to encrypt with; NULL: none */
     struct agreed_time *time; /* borrowed; NULL: the local clock */
+    const struct deletion_window *deletions; /* borrowed; may be NULL */
     /* bytes of the filesystem that operations which add data leave free */
     uint64_t reserve;
     uint64_t wal_pages_max; /* of one database, before it is checkpointed */

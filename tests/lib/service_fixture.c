@@ -176,6 +176,7 @@ void fixture_start(void)
         .rpc = fixture.client,
         .map = fixture.map,
         .copier = fixture.copier,
+        .deletions = &fixture.deletions,
         .wal_pages_max = 4096,
         .reserve = fixture.reserve,
         .expiry_ms = fixture.expiry_ms,

@@ -11,6 +11,7 @@
 #include "common/object_id.h"
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
+#include "storaged/block/deletion_window.h"
 #include "storaged/replicas/metadata.h"
 #include "tests/lib/meta_ops.h"
 
@@ -43,6 +44,7 @@ struct service_fixture {
     uint64_t reserve;             /* of the next fixture_start() */
     int64_t expiry_ms;            /* likewise */
     struct object_copier *copier; /* likewise; borrowed, may be NULL */
+    struct deletion_window deletions;
 };
 
 /* The one there is. */

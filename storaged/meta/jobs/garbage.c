@@ -6,8 +6,8 @@
  * garbage, the pass takes the object through these steps:
  *
  * 1. read_portion() reads it with the next GARBAGE_BATCH objects, by id. If
- *    the shard has little garbage, should_gather() may leave it to a later
- * pass.
+ *    the shard has little garbage, should_gather() may leave it to a
+ *    later pass.
  * 2. confirm_portion() has a majority of the shard's replicas confirm that it
  *    is garbage.
  * 3. list_objects() lists it for each node of its partition, including the
@@ -47,6 +47,7 @@
 #include "common/log.h"
 #include "common/thread/backoff.h"
 #include "proto/stubs.pb-c.h"
+#include "storaged/block/deletion_window.h"
 #include "storaged/membership/verdict_quorum.h"
 #include "storaged/meta/jobs/garbage_gather.h"
 #include "storaged/meta/jobs/hold_expiry.h"
@@ -58,10 +59,6 @@
 
 /* Most changes wake the collector. One pass serves all of this period. */
 #define WAKE_MS 250
-
-/* With less space than this on its own disk, the leader lets no garbage wait.
- */
-#define URGENT_SIZE (256u << 20)
 
 #define CALL_DEADLINE_MS 10000
 /* How often to check for a stop while calls are in flight. */
@@ -545,13 +542,16 @@ static void collect_loans_and_trash(struct garbage *garbage)
                          retention_expiry_now_ms(garbage->job.host->time));
 }
 
-/* Whether to wait for more garbage. The first portion of a pass is at hand. */
+/* Whether to wait for more garbage. The first portion of a pass is at hand.
+ * The leader takes its own disk as typical of the cluster. */
 static bool should_gather(struct garbage *garbage)
 {
-    const struct shard_jobs *host = garbage->job.host;
+    const struct deletion_window *window = garbage->job.host->deletions;
     uint64_t total = 0;
 
-    if (garbage->n_objects == GARBAGE_BATCH) {
+    if (garbage->n_objects == GARBAGE_BATCH || window == NULL ||
+        !deletion_window_is_useful(window)) {
+        garbage->gather = (struct garbage_gather){ 0 };
         return false;
     }
     for (size_t i = 0; i < garbage->n_objects; i++) {
@@ -566,8 +566,7 @@ static bool should_gather(struct garbage *garbage)
         total += size;
     }
     return garbage_gather_should_wait(&garbage->gather, total,
-                                      garbage->map->n_nodes) &&
-           host->has_room(host->context, URGENT_SIZE);
+                                      garbage->map->n_nodes);
 }
 
 static int delete_portion(struct garbage *garbage)

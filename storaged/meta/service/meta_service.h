@@ -40,8 +40,9 @@
 
 #define META_EXPIRY_MS 15000
 
-struct agreed_time;    /* cluster/time/agreed_time.h */
-struct meta_heartbeat; /* meta_heartbeat.h */
+struct agreed_time;     /* cluster/time/agreed_time.h */
+struct deletion_window; /* storaged/block/deletion_window.h */
+struct meta_heartbeat;  /* meta_heartbeat.h */
 struct meta_service;
 
 struct meta_service_config {
@@ -59,7 +60,8 @@ struct meta_service_config {
     struct data_keys *keys;       /* borrowed: encryption keys; may be NULL */
     struct agreed_time *time;     /* borrowed; NULL: the local clock */
     uint32_t node;                /* id of this node */
-    const struct cluster_view *view; /* borrowed */
+    const struct cluster_view *view;         /* borrowed */
+    const struct deletion_window *deletions; /* borrowed; may be NULL */
 
     /* Called with the map stored in shard 0, which may be new, after a map has
      * been set or this replica has become the leader. Runs on the apply thread

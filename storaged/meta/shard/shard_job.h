@@ -26,10 +26,11 @@ struct shard_jobs {
     struct rpc_client *rpc;
     const struct cluster_view *view;
     struct instance_poll *instances;
-    struct object_copier *copier; /* NULL disables rewriting */
-    struct data_keys *keys;       /* may be NULL */
-    struct agreed_time *time;     /* NULL: the local clock */
-    uint32_t node;                /* this one */
+    const struct deletion_window *deletions; /* may be NULL */
+    struct object_copier *copier;            /* NULL disables rewriting */
+    struct data_keys *keys;                  /* may be NULL */
+    struct agreed_time *time;                /* NULL: the local clock */
+    uint32_t node;                           /* this one */
     _Atomic uint64_t term; /* in which the replica serves as the leader, or 0 */
 
     /* Whether this node's disk has room for `size` more bytes. */

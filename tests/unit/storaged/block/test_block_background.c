@@ -5,6 +5,7 @@
 
 #include <check.h>
 
+#include "common/clock.h"
 #include "storaged/block/block_state.h"
 #include "storaged/block/index_tx.h"
 #include "tests/lib/block_fixture.h"
@@ -156,6 +157,56 @@ START_TEST(erasing_reads_nothing_and_leaves_clients_nothing_to_sync)
     ck_assert_uint_eq(fault.n_calls, 0);
     ck_assert_int_eq(segment_set_dirty_ms(&store->set), 0);
     ck_assert_uint_lt(fixture_disk_usage(), N_BLOCKS * LENGTH * 6 / 10);
+    block_store_close(store);
+}
+END_TEST
+
+static const struct {
+    int64_t probes_ms[2];
+    uint64_t available;
+    int64_t wait_ms;
+} disks[] = {
+    { { 20, 20 }, DELETION_URGENT_SIZE, DELETION_WINDOW_MS },
+    { { 20, 20 }, DELETION_URGENT_SIZE - 1, 0 },
+    { { 1, 500 }, UINT64_MAX, 0 },
+    { { 500, 1 }, UINT64_MAX, 0 },
+};
+
+START_TEST(only_the_first_deletions_on_a_hard_disk_with_room_wait)
+{
+    struct deletion_window window = { 0 };
+
+    for (size_t i = 0; i < 2; i++) {
+        deletion_window_note_probe(&window, disks[_i].probes_ms[i],
+                                   disks[_i].available);
+    }
+    for (int64_t i = 0; i < 10; i++) {
+        int64_t now_ms = i * (DELETION_WINDOW_MS + 500) + i / 5 * 60000;
+
+        deletion_window_enter(&window, now_ms);
+        ck_assert_int_eq(deletion_window_left_ms(&window, now_ms),
+                         i % 5 == 0 ? disks[_i].wait_ms : 0);
+    }
+}
+END_TEST
+
+static int sync_after_window(struct disk *disk, int fd)
+{
+    ck_assert_int_eq(
+        deletion_window_left_ms(&store->deletions, clock_mono_ms()), 0);
+    return disk_system()->sync(disk, fd);
+}
+
+START_TEST(a_deletion_is_synced_at_the_end_of_its_window)
+{
+    open_store();
+    fill();
+    fault.disk.sync = sync_after_window;
+    store->deletions.end_ms = clock_mono_ms() + 200;
+    store->eraser.worker = (struct worker){ 0 };
+    ck_assert_int_eq(block_eraser_start(store), 0);
+    delete_one(1);
+    ck_assert_int_eq(segment_set_dirty_ms(&store->set), 0);
     block_store_close(store);
 }
 END_TEST
@@ -334,6 +385,10 @@ int main(void)
     tcase_add_test(tcase, requests_need_no_lock_of_background_work);
     tcase_add_test(tcase,
                    erasing_reads_nothing_and_leaves_clients_nothing_to_sync);
+    tcase_add_loop_test(tcase,
+                        only_the_first_deletions_on_a_hard_disk_with_room_wait,
+                        0, sizeof disks / sizeof *disks);
+    tcase_add_test(tcase, a_deletion_is_synced_at_the_end_of_its_window);
     tcase_add_test(tcase, erasing_continues_after_a_kill);
     tcase_add_loop_test(tcase, a_rebuilt_index_has_exactly_the_live_blocks, 0,
                         8);

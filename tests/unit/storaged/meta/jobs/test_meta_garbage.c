@@ -187,11 +187,14 @@ START_TEST(what_is_deleted_is_refused_in_the_end)
 }
 END_TEST
 
-START_TEST(little_garbage_is_left_to_a_later_pass)
+START_TEST(little_garbage_waits_on_a_hard_disk)
 {
     struct mount mount = mount_open();
     const struct object_id id = { mount.session, 1 };
     int64_t start_ms;
+
+    deletion_window_note_probe(&fixture.deletions, 20, UINT64_MAX);
+    deletion_window_note_probe(&fixture.deletions, 20, UINT64_MAX);
 
     /* The pause after an earlier pass would delay the deletion too. */
     (void)usleep(1000 * GARBAGE_PERIOD_MS / 2);
@@ -237,7 +240,7 @@ int main(void)
     tcase_add_test(tcase, a_node_that_is_down_holds_up_only_its_own_garbage);
     tcase_add_test(tcase, what_is_deleted_is_refused_in_the_end);
     tcase_add_test(tcase, new_garbage_does_not_hold_up_lower_ids);
-    tcase_add_test(tcase, little_garbage_is_left_to_a_later_pass);
+    tcase_add_test(tcase, little_garbage_waits_on_a_hard_disk);
     suite_add_tcase(suite, tcase);
     tcase = tcase_create("gather");
     tcase_add_loop_test(tcase, garbage_waits_only_while_it_is_small_and_growing,
