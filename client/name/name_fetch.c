@@ -34,6 +34,10 @@
  */
 #define ENTRIES_PER_MISS 32u
 
+/* After this wait for another thread's page, a lookup sends its own request,
+ * which signals can end. */
+#define PAGE_PATIENCE_MS 250
+
 /* The length of a run at which its first page is fetched. */
 #define RUN_MIN 4u
 
@@ -192,6 +196,44 @@ int name_fetch_leased(struct name_cache *cache, uint64_t ino)
 
 /* ------------------------------------------------------------------- names */
 
+/* Concurrent lookups would each fetch the same page. They wait for the first
+ * one's, from begin_page_locked() to end_page(). */
+static void begin_page_locked(struct name_dir *dir, struct plan plan)
+{
+    if (plan.limit > 1) {
+        dir->usage.loading_until_ms = clock_mono_ms() + PAGE_PATIENCE_MS;
+    }
+}
+
+static void end_page(struct name_cache *cache, uint64_t ino, struct plan plan)
+{
+    if (plan.limit > 1) {
+        NAME_CACHE_GUARD(cache);
+        struct name_dir *dir = name_dir_find(cache, ino);
+
+        if (dir != NULL) {
+            dir->usage.loading_until_ms = 0;
+        }
+        (void)pthread_cond_broadcast(&cache->loaded);
+    }
+}
+
+/* Returns whether it has waited, which releases the lock. */
+static bool await_page_locked(struct name_cache *cache, uint64_t ino)
+{
+    const struct name_dir *dir = name_dir_find(cache, ino);
+    int64_t until_ms = dir != NULL ? dir->usage.loading_until_ms : 0;
+    bool has_waited = false;
+
+    while (dir != NULL && dir->usage.loading_until_ms == until_ms &&
+           clock_mono_ms() < until_ms) {
+        (void)clock_cond_wait(&cache->loaded, &cache->lock, until_ms);
+        dir = name_dir_find(cache, ino);
+        has_waited = true;
+    }
+    return has_waited;
+}
+
 static struct plan plan_first(struct name_cache *cache, struct name_dir *dir)
 {
     bool is_paid =
@@ -277,18 +319,18 @@ static struct plan plan_run(struct name_cache *cache,
     struct name_run *run = dir != NULL && dir->version != 0
                                ? name_walk_extend_run(cache, dir, cookie)
                                : NULL;
-    uint32_t limit;
+    struct plan plan = { .after = cookie, .plus = true };
 
     *ret_run = run;
     if (run == NULL || run->length < RUN_MIN || run->is_fetching) {
         return no_page;
     }
-    limit = (uint32_t)MIN(run->length * ENTRIES_PER_MISS, NAME_PAGE_MAX);
+    plan.limit = (uint32_t)MIN(run->length * ENTRIES_PER_MISS, NAME_PAGE_MAX);
     run->is_fetching = true;
     dir->usage.n_hits = 0;
-    return (struct plan){ cookie >= run->first ? cookie
-                                               : cookie - MIN(cookie, limit),
-                          limit, true };
+    plan.after -= cookie < run->first ? MIN(cookie, plan.limit) : 0;
+    begin_page_locked(dir, plan);
+    return plan;
 }
 
 /* Prefetch after a lookup that has found the cookie. An error only ends the
@@ -308,6 +350,7 @@ static void follow_run(struct name_cache *cache, uint64_t ino, uint64_t cookie)
         last = page->entry[plan.after < cookie ? 0 : page->n_entry - 1]->cookie;
     }
     gabion__read_dir_reply__free_unpacked(page, NULL);
+    end_page(cache, ino, plan);
     NAME_CACHE_GUARD(cache);
     if (run->ino == ino && run->is_fetching) { /* else it has been replaced */
         run->ino = last != 0 ? ino : 0;
@@ -425,6 +468,7 @@ int name_fetch(struct name_cache *cache, struct name_query *query)
 {
     struct plan plan = no_page;
     inode_stamp lease = 0;
+    bool has_waited;
     struct name_dir *dir;
     int rc = name_cache_find(cache, query);
 
@@ -432,14 +476,17 @@ int name_fetch(struct name_cache *cache, struct name_query *query)
         return rc;
     }
     (void)pthread_mutex_lock(&cache->lock);
+    has_waited = await_page_locked(cache, query->parent);
     dir = name_dir_use(cache, query->parent);
     if (dir != NULL && (dir->cover != NAME_LEASED ||
                         name_dir_is_current(cache, dir, UINT64_MAX))) {
-        plan = plan_lookup(cache, dir, query->name);
+        plan = has_waited ? no_page : plan_lookup(cache, dir, query->name);
+        begin_page_locked(dir, plan);
         lease = dir->cover == NAME_LEASED ? dir->synced : 0;
     }
     name_cache_unlock(cache);
     rc = load(cache, query->parent, plan, NULL);
+    end_page(cache, query->parent, plan);
     if (rc == 0) {
         rc = name_cache_find(cache, query);
     }

@@ -61,11 +61,12 @@ struct name_usage {
     uint64_t n_hits;     /* first uses of entries since the last prefetch */
     uint64_t last_stat;  /* the last inode whose attributes were missing */
     uint64_t last_child; /* the last subdirectory to want leases ahead */
-    int64_t child_until_ms;  /* for how long that counts */
-    uint64_t last_read;      /* the child in which a file was last read */
-    int64_t walked_until_ms; /* until then, all of it is likely to be read */
-    bool is_used;            /* since the last reply */
-    bool is_unpaid;          /* its next use earns credit */
+    int64_t child_until_ms;   /* for how long that counts */
+    uint64_t last_read;       /* the child in which a file was last read */
+    int64_t walked_until_ms;  /* until then, all of it is likely to be read */
+    int64_t loading_until_ms; /* lookups wait for a page until then */
+    bool is_used;             /* since the last reply */
+    bool is_unpaid;           /* its next use earns credit */
 };
 
 struct name_dir {
@@ -120,6 +121,7 @@ struct name_run {
 struct name_cache {
     struct name_cache_config config;
     pthread_mutex_t lock;   /* guards all below */
+    pthread_cond_t loaded;  /* see name_usage.loading_until_ms */
     struct hash_table dirs; /* owned */
     struct hash_table entries;
     TAILQ_HEAD(name_dirs, name_dir) by_use; /* evictable, oldest first */

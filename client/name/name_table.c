@@ -7,6 +7,7 @@
 
 #include "cluster/meta/name_filter.h"
 #include "common/array.h"
+#include "common/clock.h"
 
 #include "client/inode/inode_name.h"
 #include "client/name/name_impl.h"
@@ -583,6 +584,7 @@ int name_cache_new(const struct name_cache_config *config,
     cache->config.size_max = MAX(config->size_max, CACHE_SIZE_MIN);
     TAILQ_INIT(&cache->by_use);
     (void)pthread_mutex_init(&cache->lock, NULL);
+    clock_cond_init(&cache->loaded);
     *ret_cache = cache;
     return 0;
 }
@@ -604,6 +606,7 @@ void name_cache_free(struct name_cache *cache)
     assert(cache->size == 0 && cache->n_pinned == 0);
     hash_table_close(&cache->entries);
     hash_table_close(&cache->dirs);
+    (void)pthread_cond_destroy(&cache->loaded);
     (void)pthread_mutex_destroy(&cache->lock);
     free(cache);
 }

@@ -405,6 +405,9 @@ static bool is_init_reply(const struct channel *channel,
 static void add_capabilities(const struct channel *channel,
                              struct fuse_init_out *init)
 {
+    /* libfuse 3.14 accepts FUSE_CAP_PARALLEL_DIROPS, but does not pass it on.
+     */
+    init->flags |= FUSE_PARALLEL_DIROPS;
     if (channel->kills_priv) {
         init->flags |= FUSE_HANDLE_KILLPRIV_V2;
     }

@@ -273,7 +273,6 @@ static void ops_init(void *userdata, struct fuse_conn_info *conn)
     want(conn, FUSE_CAP_READDIRPLUS);
     conn->want &= ~(unsigned)FUSE_CAP_READDIRPLUS_AUTO; /* fs_dir.c decides */
     want(conn, FUSE_CAP_ASYNC_DIO);
-    want(conn, FUSE_CAP_PARALLEL_DIROPS);
     want(conn, FUSE_CAP_POSIX_ACL);
     want(conn, FUSE_CAP_CACHE_SYMLINKS);
     want(conn, FUSE_CAP_EXPORT_SUPPORT);

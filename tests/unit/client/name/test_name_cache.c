@@ -8,6 +8,7 @@
 #include <check.h>
 
 #include "cluster/meta/name_filter.h"
+#include "common/clock.h"
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/query/meta_read_names.h"
 #include "storaged/meta/query/meta_read_range.h"
@@ -640,6 +641,24 @@ START_TEST(concurrent_walkers_fetch_the_subtrees_once)
 }
 END_TEST
 
+static void look_up_another(void)
+{
+    int64_t until_ms = name_dir_find(cache, dir)->usage.loading_until_ms;
+
+    ck_assert_int_gt(until_ms, 0);
+    ck_assert_uint_ne(check_name(dir, "1"), 0);
+    ck_assert_int_ge(clock_mono_ms(), until_ms);
+}
+
+START_TEST(a_lookup_waits_a_while_for_the_page_of_another)
+{
+    fill(dir, 10);
+    before_reply = look_up_another;
+    ck_assert_uint_ne(check_name(dir, name_of(0)), 0);
+    ck_assert_int_eq(name_dir_find(cache, dir)->usage.loading_until_ms, 0);
+}
+END_TEST
+
 START_TEST(a_subtree_omits_a_leased_directory_without_a_recall)
 {
     Gabion__TakeLease take = GABION__TAKE_LEASE__INIT;
@@ -711,6 +730,7 @@ int main(void)
     tcase_add_test(tcase, a_directory_larger_than_the_cache_needs_few_rpcs);
     tcase_add_test(tcase, a_walk_fetches_many_directories_at_once);
     tcase_add_test(tcase, concurrent_walkers_fetch_the_subtrees_once);
+    tcase_add_test(tcase, a_lookup_waits_a_while_for_the_page_of_another);
     tcase_add_test(tcase, a_subtree_omits_a_leased_directory_without_a_recall);
     tcase_add_loop_test(tcase, random_steps_agree_with_the_shard, 0, 8);
     tcase_add_test(tcase, creating_in_turns_fetches_each_filter_once);

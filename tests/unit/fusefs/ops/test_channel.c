@@ -61,7 +61,8 @@ START_TEST(syncfs_is_accepted_if_offered_and_wanted)
     ck_assert_int_gt(channel_writev(&channel, device[1], reply, 2), 0);
     ck_assert_int_eq(readv(device[0], reply, 2), sizeof header + sizeof init);
     ck_assert_uint_eq(init.flags2, offers[_i].accepted);
-    ck_assert_uint_eq(init.flags, init.flags2 != 0 ? FUSE_INIT_EXT : 0);
+    ck_assert_uint_eq(init.flags, FUSE_PARALLEL_DIROPS |
+                                      (init.flags2 != 0 ? FUSE_INIT_EXT : 0));
 }
 END_TEST
 
