@@ -138,7 +138,7 @@ const struct pattern file_patterns[] = {
     { "overwrite", make_file, overwrite,
       { {   5,   5 }, {  20,  20 }, {  20,  20 } } },
     { "update", make_file, update,
-      { {  20,  15 }, { 305,  90 }, { 300, 100 } } },
+      { {  20,  15 }, {  60,  30 }, {  60,  30 } } },
     { "update-synced", make_file, update_synced,
       { {  55,  55 }, {  60,  60 }, {  60,  60 } } },
     { "replace", make_file, replace,
