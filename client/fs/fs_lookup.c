@@ -139,6 +139,19 @@ static int find_parent(struct client *client,
     return 0;
 }
 
+/* Another mount may own the file through the lease of its directory, and have
+ * writes and locks that the shard lacks. Recall that lease, as a lookup by name
+ * would, and get the attributes again (L8). */
+static int recall_directory(struct client *client,
+                            struct inode *inode,
+                            Gabion__Attr *ret_attr)
+{
+    int rc =
+        meta_client_lookup(client->meta, inode_number(inode), ".", ret_attr);
+
+    return rc == -ENOTDIR ? fs_attr_get(client, inode, ret_attr) : rc;
+}
+
 /* For open_by_handle_at(2) the kernel looks up "." in an inode that it has
  * forgotten, and climbs from a directory by ".." to one that it knows. Inode
  * numbers are never reused, so no generations are needed. But a file handle
@@ -157,6 +170,9 @@ static int look_up_dots(struct client *client,
     }
     if (rc == 0) {
         rc = fs_get_inode(client, ino, &inode, &attr);
+    }
+    if (rc == 0 && !S_ISDIR(attr.mode) && !inode_info(inode).is_owned) {
+        rc = recall_directory(client, inode, &attr);
     }
     if (rc == 0 && attr.nlink == 0 && inode_info(inode).n_open == 0) {
         rc = -ESTALE;

@@ -2,9 +2,11 @@
 
   handles.py of PATH                  tell its handle
   handles.py forge HANDLE NUMBER      the same handle with another inode number
-  handles.py open MOUNTPOINT HANDLE   tell a file's bytes, a directory's path, or the error"""
+  handles.py open MOUNTPOINT HANDLE   tell a file's bytes, a directory's path, or the error
+  handles.py lock MOUNTPOINT HANDLE   try flock(2), and print "locked" or the error"""
 import ctypes
 import errno
+import fcntl
 import os
 import struct
 import sys
@@ -26,11 +28,23 @@ def forge(text, number):
     return handle.hex()
 
 
+def open_by_handle(mountpoint, text):
+    root = os.open(mountpoint, os.O_RDONLY)
+    return libc.open_by_handle_at(root, bytes.fromhex(text), os.O_RDONLY)
+
+
+def lock(mountpoint, text):
+    if libc.flock(open_by_handle(mountpoint, text), fcntl.LOCK_EX | fcntl.LOCK_NB) != 0:
+        return errno.errorcode[ctypes.get_errno()]
+    return "locked"
+
+
 def open_handle(mountpoint, text):
-    fd = libc.open_by_handle_at(os.open(mountpoint, os.O_RDONLY), bytes.fromhex(text), os.O_RDONLY)
+    fd = open_by_handle(mountpoint, text)
     if fd < 0:
         return errno.errorcode[ctypes.get_errno()]
     return os.readlink(f"/proc/self/fd/{fd}") if os.path.isdir(fd) else os.read(fd, 100).decode()
 
 
-print({"of": handle_of, "forge": forge, "open": open_handle}[sys.argv[1]](*sys.argv[2:]))
+COMMANDS = {"of": handle_of, "forge": forge, "open": open_handle, "lock": lock}
+print(COMMANDS[sys.argv[1]](*sys.argv[2:]))

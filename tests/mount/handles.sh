@@ -43,6 +43,14 @@ opens "$sub" "${of[a/b/c]}" "$sub/moved/b/c" "a directory below the mounted one"
 opens "$sub" "${of[outside]}" ESTALE "a directory beside the mounted one"
 opens "$sub" "${of[top]}" ESTALE "another mount's handle of the mounted directory"
 opens "$sub" "$(handles of "$sub")" "$sub" "the mounted directory"
+
+# The first mount owns this file through the lease of its directory.
+mkdir "$mnt/top/leased"
+exec {fd}>"$mnt/top/leased/file"
+sync "$mnt/top/leased/file"
+flock "$fd"
+[ "$(handles lock "$sub" "$(handles of "$mnt/top/leased/file")")" = EAGAIN ] || fail "two mounts hold one lock"
+exec {fd}>&-
 fusermount3 -u "$sub"
 
 # snapshot_handles_work WHEN

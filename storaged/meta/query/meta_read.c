@@ -101,6 +101,23 @@ static int get_parent(struct meta_reader *reader, struct meta_inode *inode)
     return 0;
 }
 
+/* A mount that has only a file's number looks up "." in it. That fails, but
+ * first waits for the lease of the file's directory, through which another
+ * mount may own the file. A directory in another shard gives no ownership. */
+static int lookup_in_file(struct meta_reader *reader,
+                          const Gabion__LookupRequest *request,
+                          struct meta_inode *inode)
+{
+    int rc = wire_is_text(&request->name, ".") && inode->parent != 0
+                 ? get_parent(reader, inode)
+                 : -ENOENT;
+
+    if (rc == 0) {
+        rc = meta_reader_check_lease(reader, inode, request->session);
+    }
+    return rc == 0 || rc == -ENOENT ? -ENOTDIR : rc;
+}
+
 /* The slow path: missing names, "." and "..", remote inodes, leases and locks.
  */
 static int lookup_in_transaction(struct meta_reader *reader,
@@ -113,7 +130,7 @@ static int lookup_in_transaction(struct meta_reader *reader,
     int rc = meta_reader_inode(reader, request->parent, &inode);
 
     if (rc == 0 && !meta_inode_is_directory(&inode)) {
-        rc = -ENOTDIR;
+        return lookup_in_file(reader, request, &inode);
     }
     if (rc == 0) {
         rc = meta_reader_check_lease(reader, &inode, request->session);

@@ -116,6 +116,30 @@ START_TEST(a_covered_lock_holds_however_the_file_is_reached)
 }
 END_TEST
 
+/* In the second case the shard has the file in a directory that it has left. */
+START_TEST(a_handle_leads_to_the_owners_locks_and_writes)
+{
+    struct fs_file *theirs;
+    struct fs_file *ours = begin(false, &theirs);
+    uint64_t ino = inode_number(ours->inode);
+    struct fs_entry entry;
+
+    OK(mount_sim_mkdir(writer, "new"));
+    OK(pair_sync());
+    if (_i == 1) {
+        OK(mount_sim_rename(writer, "f", "new/f"));
+    }
+    OK(fs_write(CALLER(writer), ours, 0, "x", 1));
+    ck_assert(inode_info(ours->inode).is_owned);
+    OK(fs_lookup(pair_client(other), ino, ".", &entry));
+    OK(fs_open(CALLER(other), ino, O_RDWR, &theirs));
+    fs_forget(pair_client(other), ino, 1);
+    ck_assert_int_eq(set_lock(theirs, 1, F_RDLCK), -EBUSY);
+    ck_assert_int_eq(entry.attr.stat.st_size, 1);
+    end(ours, theirs);
+}
+END_TEST
+
 START_TEST(locks_stay_local_when_an_idle_lease_is_returned)
 {
     struct fs_file *theirs;
@@ -232,6 +256,8 @@ int main(void)
 
     tcase_add_loop_test(tcase, a_covered_lock_holds_however_the_file_is_reached,
                         0, 2 * sizeof ways / sizeof *ways);
+    tcase_add_loop_test(tcase, a_handle_leads_to_the_owners_locks_and_writes, 0,
+                        2);
     tcase_add_loop_test(tcase, locks_stay_local_when_an_idle_lease_is_returned,
                         0, 2);
     tcase_add_loop_test(tcase, an_expired_covered_lock_fences_its_holder, 0, 2);
