@@ -380,6 +380,7 @@ START_TEST(data_that_was_stuck_yields_to_a_later_write)
     if (_i / 2 == 0) {
         ck_assert_int_ne(fs_flush(file, 0), 0);
     }
+    pair_wait_s(7); /* so that the nodes time out before the other mount does */
     OK(pair_overwrite(other, "/d/new", 'x', SMALL));
     pair_set_nodes(2, FAKE_OK);
     ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
