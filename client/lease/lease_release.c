@@ -7,7 +7,7 @@
  * 3. stop_using() registers the file's locks at the shard, ends local changes,
  *    and waits for those in progress. lease_locks_secure() then takes care of
  *    the locks of the other files that were owned.
- * 4. release() flushes the shard (L3), and all shards if a lock passes on (W5).
+ * 4. flush_work() flushes the shard (L3), or all if a lock passes on (W5).
  * 5. give_part() sends GiveLeases, and lease_settle() removes the lease.
  *
  * Another worker, lease_trim_step(), calls release() for idle leases, and for
@@ -161,15 +161,24 @@ static bool passes_locks(const struct lease_batch *batch)
     return false;
 }
 
+/* Whether the batch has only idle directories that were leased ahead, and never
+ * used. A recall always needs a flush, because a snapshot may have sent it. */
+static bool is_untouched(const struct lease_batch *batch)
+{
+    for (size_t i = 0; i < batch->n; i++) {
+        if (batch->leases[i]->grant == NULL) {
+            return false;
+        }
+    }
+    return batch->n_recalled == 0;
+}
+
 /* The leased inodes reveal nothing about the promises for another shard, which
  * are younger than their changes (W5). A lock stands for everything. */
-static int release(struct leases *leases, const struct lease_batch *batch)
+static int flush_work(struct leases *leases, const struct lease_batch *batch)
 {
-    int rc = stop_using(leases, batch);
+    int rc = lease_locks_secure(leases, batch->shard, batch); /* L8 */
 
-    if (rc == 0) {
-        rc = lease_locks_secure(leases, batch->shard, batch); /* L8 */
-    }
     if (rc == 0 && passes_locks(batch)) {
         rc = file_store_hand_over(leases->config.files, 0);
     }
@@ -178,6 +187,16 @@ static int release(struct leases *leases, const struct lease_batch *batch)
     }
     if (rc == 0) {
         leases_cover_left_behind(leases, batch->shard);
+    }
+    return rc;
+}
+
+static int release(struct leases *leases, const struct lease_batch *batch)
+{
+    int rc = stop_using(leases, batch);
+
+    if (rc == 0 && !is_untouched(batch)) {
+        rc = flush_work(leases, batch);
     }
     for (size_t i = 0; i < batch->n; i++) {
         uint64_t ino = batch->leases[i]->ino;
