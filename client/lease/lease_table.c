@@ -22,6 +22,13 @@
 #define PAUSE_MS     10
 #define PAUSE_MAX_MS 30
 
+/* The first call under a lease of locks must fetch what the previous holder has
+ * written. If replies are slow, that would count as a pause or use up the turn.
+ * Both thus last a multiple of the time that it took to get such a lease. */
+#define LOCKS_PAUSE_FACTOR 2
+#define LOCKS_TURN_FACTOR  3
+#define TAKE_MAX_MS        100
+
 /* A lease is returned when it has not been used for this long, so that a mount
  * that dies blocks little. The leases of directories also keep the cache of
  * their files valid, so they stay longer while the mount uses any lease. */
@@ -71,7 +78,7 @@ struct entry {
     uint32_t turn_ms HINT;   /* 0: it has not been recalled */
     int64_t granted_ms HINT; /* 0: not yet */
     int64_t used_ms HINT;
-    int64_t pause_ms HINT;
+    int64_t take_ms HINT;           /* how long it took to get the lease */
     struct byte_set *ranges CACHED; /* owned */
     size_t n_ranges CACHED;
     uint64_t session CACHED;     /* that holds `ranges` */
@@ -184,13 +191,18 @@ static void touch_locked(struct lease_table *table, struct entry *entry)
 static int64_t turn_end_ms(const struct lease_table *table,
                            const struct entry *entry)
 {
+    int64_t turn_ms = entry->turn_ms;
+    int64_t pause_ms = MIN(entry->take_ms, PAUSE_MAX_MS);
+
     assert(entry->state == RECALLED);
-    if (entry->lease.is_brief && !entry->lease.has_locks &&
-        entry->lease.n_changes > 0) {
+    if (entry->lease.has_locks) {
+        turn_ms = MAX(turn_ms, LOCKS_TURN_FACTOR * entry->take_ms);
+        pause_ms = LOCKS_PAUSE_FACTOR * entry->take_ms;
+    } else if (entry->lease.is_brief && entry->lease.n_changes > 0) {
         return 0;
     }
-    return MIN(entry->granted_ms + entry->turn_ms,
-               table->used_ms + MAX(entry->pause_ms, PAUSE_MS));
+    return MIN(entry->granted_ms + turn_ms,
+               table->used_ms + MAX(pause_ms, PAUSE_MS));
 }
 
 /* -------------------------------------------------------------- transitions */
@@ -284,7 +296,7 @@ bool lease_table_settle(struct lease_table *table,
     table->n_entries[shard]++;
     if (lease->kind != LEASE_NOTHING || lease->has_locks) {
         state = entry->turn_ms != 0 ? RECALLED : HELD;
-        entry->pause_ms = MIN(clock_mono_ms() - entry->used_ms, PAUSE_MAX_MS);
+        entry->take_ms = MIN(clock_mono_ms() - entry->used_ms, TAKE_MAX_MS);
         touch_locked(table, entry);
     }
     move_locked(table, entry, state);

@@ -1,13 +1,15 @@
-/* Mounts that work in one directory take its lease in turns
+/* Mounts that work in one directory, or lock one file, take its lease in turns
  * (docs/design/leases.md). Each seed is one run. */
 #define FUSE_USE_VERSION 312 /* as fusefs/meson.build says */
 
+#include <fcntl.h>
 #include <pthread.h>
 #include <stdio.h>
 
 #include <check.h>
 
 #include "common/clock.h"
+#include "tests/lib/fs_calls.h"
 #include "tests/run_suite.h"
 #include "tests/sim/mount/pair_sim.h"
 #include "tests/sim/mount/shards_sim.h"
@@ -19,6 +21,8 @@
 
 /* They take 500 ms, and a simulated message can take 200. */
 #define N_FILES 1000u
+
+#define N_INCREMENTS UINT64_C(300)
 
 #define OK(call) ck_assert_int_eq((call), 0)
 
@@ -32,6 +36,9 @@ struct creator {
 static struct creator creators[MOUNTS_MAX];
 static unsigned n_creators;
 static unsigned n_messages;
+static pthread_t flusher;  /* has sent the latest SetAttr */
+static unsigned n_returns; /* of several leases, by another thread */
+static int64_t delay_ms;   /* added to each message */
 
 __typeof__(meta_client_submit) __real_meta_client_submit,
     __wrap_meta_client_submit;
@@ -40,7 +47,18 @@ int __wrap_meta_client_submit(struct meta_client *client,
                               struct meta_submission *submission,
                               Gabion__SubmitReply **ret_reply)
 {
+    const Gabion__Op *op = submission->ops[0];
+
     n_messages++;
+    if (op->body_case == GABION__OP__BODY_SET_ATTR) {
+        flusher = pthread_self();
+    } else if (op->body_case == GABION__OP__BODY_GIVE_LEASES &&
+               op->give_leases->n_ino > 1) {
+        n_returns += !pthread_equal(flusher, pthread_self());
+    }
+    if (delay_ms > 0) {
+        thread_sim_sleep_ms(delay_ms);
+    }
     return __real_meta_client_submit(client, submission, ret_reply);
 }
 
@@ -155,6 +173,106 @@ START_TEST(an_idle_mount_that_dies_blocks_nobody)
 }
 END_TEST
 
+/* A flush would hold up the walk for which they were taken. */
+START_TEST(directories_leased_ahead_are_returned_without_a_flush)
+{
+    char path[16];
+
+    pair_begin(4, 1);
+    mount_sim_forget_oldest(writer);
+    OK(mount_sim_mkdir(other, "/tree"));
+    for (unsigned i = 0; i < 8; i++) {
+        (void)snprintf(path, sizeof path, "/tree/%u", i);
+        OK(mount_sim_mkdir(other, path));
+    }
+    pair_wait_s(15);
+    OK(mount_sim_chdir(writer, "/tree"));
+    OK(pair_put(writer, "first", 'a', 0));
+    OK(pair_put(writer, "second", 'a', 0));
+    OK(pair_put(writer, "0/file", 'a', 0));
+    n_returns = 0;
+    for (unsigned i = 0; i < 250 && n_returns == 0; i++) {
+        OK(mount_sim_chmod(writer, "0/file", 0600));
+        thread_sim_sleep_ms(20);
+    }
+    ck_assert_uint_eq(n_returns, 1);
+    pair_end();
+}
+END_TEST
+
+static void store_result(void *context, int rc)
+{
+    *(int *)context = rc;
+}
+
+static void set_lock(struct fs_file *file, int type)
+{
+    int rc = 1;
+
+    fs_setlk(&(struct fs_caller){ .client = file->client, .context = &rc },
+             file, &(struct fs_lock){ .type = type, .owner = 1 }, true,
+             store_result);
+    while (rc == 1) {
+        thread_sim_sleep_ms(1);
+    }
+    OK(rc);
+}
+
+/* Reading another mount's value takes as long as a message. */
+static void *count_up(void *mount)
+{
+    const struct fs_caller caller = { .client = pair_client(mount) };
+    struct fs_file *file;
+    unsigned value = 0;
+    uint64_t ino;
+
+    OK(mount_sim_find(mount, "/d/counter", &ino));
+    OK(fs_open(&caller, ino, O_RDWR, &file));
+    for (unsigned i = 0; i < N_INCREMENTS; i++) {
+        unsigned written = value;
+        size_t size;
+
+        set_lock(file, F_WRLCK);
+        OK(fs_read(file, 0, &value, sizeof value, &size));
+        thread_sim_sleep_ms(value != written ? delay_ms : 1);
+        value++;
+        OK(fs_write(&caller, file, 0, &value, sizeof value));
+        set_lock(file, F_UNLCK);
+    }
+    OK(fs_close(file, NULL, NULL));
+    return NULL;
+}
+
+/* Through the shard, each increment takes at least three messages. */
+START_TEST(turns_at_a_lock_outlast_slow_replies)
+{
+    unsigned value;
+    size_t size = sizeof value;
+    struct stat stat;
+
+    pair_begin(1, 1);
+    OK(pair_put(other, "/d/counter", 'a', 0));
+    for (unsigned i = 0; i < 2; i++) {
+        creators[i].mount = mount_sim_new(true, 1);
+    }
+    n_messages = 0;
+    delay_ms = 60;
+    for (unsigned i = 0; i < 2; i++) {
+        OK(pthread_create(&creators[i].thread, NULL, count_up,
+                          creators[i].mount));
+    }
+    for (unsigned i = 0; i < 2; i++) {
+        OK(pthread_join(creators[i].thread, NULL));
+        OK(mount_sim_free(creators[i].mount));
+    }
+    delay_ms = 0;
+    ck_assert_uint_lt(n_messages, 2 * N_INCREMENTS);
+    OK(mount_sim_read(other, "/d/counter", (uint8_t *)&value, &size, &stat));
+    ck_assert_uint_eq(value, 2 * N_INCREMENTS);
+    pair_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("mount_turns");
@@ -165,6 +283,9 @@ int main(void)
         tcase, a_watcher_sees_each_file_and_the_writer_keeps_deferring, 0, 3);
     tcase_add_test(tcase, the_mounted_directory_is_leased_like_any_other);
     tcase_add_test(tcase, an_idle_mount_that_dies_blocks_nobody);
+    tcase_add_test(tcase,
+                   directories_leased_ahead_are_returned_without_a_flush);
+    tcase_add_test(tcase, turns_at_a_lock_outlast_slow_replies);
     tcase_set_timeout(tcase, 120);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
