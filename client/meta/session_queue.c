@@ -342,7 +342,6 @@ uint64_t session_last_deferred_on(struct session *session,
                                   uint64_t ino,
                                   uint64_t last)
 {
-
     const struct deferred *next = NULL;
     uint64_t found = 0;
 

@@ -130,9 +130,20 @@ static void return_wire(struct rpc_exchange *exchange, grpc_status_code status)
     }
 }
 
+/* A reply on a wire says nothing about the connection on which other exchanges
+ * wait. It must do for blocks, behind which a probe could wait for too long. */
+static bool replaces_probe(const struct rpc_exchange *exchange)
+{
+    const struct rpc_channel *channel = exchange->channel;
+
+    return exchange->wire == NULL || channel->express.is_bulk ||
+           channel->n_exchanges == channel->express.n_lent;
+}
+
 void rpc_channel_remove(struct rpc_exchange *exchange, grpc_status_code status)
 {
     struct rpc_channel *channel = exchange->channel;
+    bool is_alive = rpc_status_is_reply(status) && replaces_probe(exchange);
 
     if (exchange->wire != NULL) {
         return_wire(exchange, status);
@@ -140,7 +151,7 @@ void rpc_channel_remove(struct rpc_exchange *exchange, grpc_status_code status)
     TAILQ_REMOVE(&channel->exchanges, exchange, link);
     channel->n_exchanges--;
     exchange->channel = NULL;
-    if (rpc_status_is_reply(status)) {
+    if (is_alive) {
         note_reply(channel, clock_mono_ms());
     }
 }

@@ -133,9 +133,9 @@ int world_start(struct world *w, const char *listen, struct errmsg *msg)
     };
     int rc;
 
-w->guard.listen = listen;
-rc = rpc_server_new(&w->guard, methods, N(methods), 2, &w->server, msg);
-if (rc == 0) {
+    w->guard.listen = listen;
+    rc = rpc_server_new(&w->guard, methods, N(methods), 2, &w->server, msg);
+    if (rc == 0) {
         rc = rpc_server_start(w->server);
         (void)snprintf(w->address, sizeof w->address, "127.0.0.1:%d",
                        rpc_server_port(w->server));

@@ -25,13 +25,17 @@
 #define FAILED_PAUSE_MS  5000
 #define REFUSED_PAUSE_MS 60000
 
+static bool is_busy(const struct express_pool *pool)
+{
+    return pool->n_takes >= (pool->is_bulk ? BUSY_BULK_CALLS : BUSY_CALLS);
+}
+
 /* The first dial goes alone, because the server may refuse them all. */
 static bool may_grow(const struct express_pool *pool, int64_t now_ms)
 {
     unsigned n_coming = pool->n_dials + pool->n_wanted;
 
-    return pool->n_takes >= (pool->is_bulk ? BUSY_BULK_CALLS : BUSY_CALLS) &&
-           now_ms >= pool->pause_end_ms &&
+    return is_busy(pool) && now_ms >= pool->pause_end_ms &&
            n_coming < MIN(pool->n_lent + 1, EXPRESS_POOL_DIALS_MAX) &&
            pool->n_lent + n_coming < EXPRESS_POOL_WIRES_MAX &&
            express_wire_is_affordable();
@@ -45,6 +49,9 @@ struct express_wire *express_pool_take(struct express_pool *pool,
         pool->n_takes = 0;
     }
     pool->n_takes++;
+    if (is_busy(pool)) {
+        pool->busy_ms = now_ms;
+    }
     while (pool->n_idle > 0) {
         const struct idle_wire *idle = &pool->idle[--pool->n_idle];
 
@@ -77,7 +84,7 @@ void express_pool_put(struct express_pool *pool,
 {
     assert(pool->n_lent > 0);
     pool->n_lent--;
-    if (express_wire_is_broken(wire)) {
+    if (express_wire_is_broken(wire) || now_ms >= pool->busy_ms + UNUSED_MS) {
         express_wire_free(wire);
     } else {
         add_idle(pool, wire, now_ms);

@@ -25,6 +25,7 @@ struct express_pool {
     unsigned n_wanted;     /* dials to start */
     int64_t window_end_ms; /* until when `n_takes` counts */
     unsigned n_takes;
+    int64_t busy_ms;      /* when the channel was last busy */
     int64_t pause_end_ms; /* no dial starts before then */
 };
 
@@ -32,7 +33,8 @@ struct express_pool {
 struct express_wire *express_pool_take(struct express_pool *pool,
                                        int64_t now_ms);
 
-/* Return a wire. It is closed if it is broken. */
+/* Return a wire. It is closed if it is broken, or if the channel has long
+ * ceased to be busy: a server has few, which heartbeats must not occupy. */
 void express_pool_put(struct express_pool *pool,
                       struct express_wire *wire,
                       int64_t now_ms);

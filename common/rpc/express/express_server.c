@@ -223,7 +223,8 @@ int express_server_issue(struct express_server *server,
     unsigned i = 0;
 
     LOCK_GUARD(&lock);
-    if (!server->is_reachable) {
+    if (!server->is_reachable ||
+        (server->is_secure && !caller->is_authenticated)) {
         return -ENOSYS;
     }
     while (i < TICKETS_MAX && now_ms < server->issued[i].end_ms) {

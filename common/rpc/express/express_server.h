@@ -18,7 +18,8 @@ MUST_CHECK int express_server_new(struct rpc_server *rpc,
 
 /* Issue a ticket for a connection whose calls count as those of `caller`.
  *
- * Errors: -ENOSYS  The program does not call express_accept().
+ * Errors: -ENOSYS  The program does not call express_accept(), or the server
+ *                  uses TLS and the caller has no certificate.
  *         -EAGAIN  The server has enough connections, or is stopping. */
 MUST_CHECK int express_server_issue(struct express_server *server,
                                     const struct rpc_caller_record *caller,

@@ -3,12 +3,17 @@
 #include <errno.h>
 #include <poll.h>
 #include <stdio.h>
+#include <sys/eventfd.h>
 
 #include <check.h>
 
 #include "common/clock.h"
+#include "common/rpc/express/express_server.h"
+#include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_caller.h"
+#include "common/rpc/rpc_channel.h"
 #include "common/rpc/rpc_message.h"
+#include "common/rpc/rpc_server_internal.h"
 #include "tests/lib/cut_links.h"
 #include "tests/lib/express_hook.h"
 #include "tests/lib/identity_files.h"
@@ -236,6 +241,19 @@ START_TEST(a_server_without_express_connections_is_served)
 }
 END_TEST
 
+/* The join port has such callers. */
+START_TEST(a_caller_without_a_certificate_gets_no_ticket)
+{
+    struct express_ticket ticket;
+
+    warm_up_as(2);
+    ck_assert_int_eq(express_server_issue(rpc_server_express(world.server),
+                                          &(struct rpc_caller_record){ 0 },
+                                          &ticket),
+                     -ENOSYS);
+}
+END_TEST
+
 static void *stop_server(void *context)
 {
     rpc_server_stop(world.server, world.stop_grace_ms);
@@ -275,6 +293,58 @@ START_TEST(a_server_that_hangs_is_detected)
 }
 END_TEST
 
+/* Keep the pool busy at time 0, and lend a wire that never has input. */
+static struct express_wire *lend_wire(struct express_pool *pool)
+{
+    for (int i = 0; i < 100; i++) {
+        ck_assert_ptr_null(express_pool_take(pool, 0));
+    }
+    pool->n_lent++;
+    return express_wire_new(eventfd(0, EFD_CLOEXEC),
+                            &(struct express_ticket){ 0 }, false);
+}
+
+START_TEST(heartbeats_alone_keep_no_connection_open)
+{
+    const bool is_busy = _i == 1;
+    struct express_pool pool = { 0 };
+    struct express_wire *wire = lend_wire(&pool);
+    int64_t ms = 0;
+
+    while (wire != NULL && ms < 30000) {
+        express_pool_put(&pool, wire, ms);
+        ms += is_busy ? 10 : 1000;
+        wire = express_pool_take(&pool, ms);
+    }
+    ck_assert_int_ge(ms, 10000);
+    ck_assert((wire != NULL) == is_busy);
+    express_wire_free(wire);
+}
+END_TEST
+
+static void never_start(struct rpc_exchange *exchange)
+{
+    ck_assert_ptr_null(exchange);
+}
+
+START_TEST(an_express_reply_does_not_vouch_for_the_grpc_connection)
+{
+    const struct rpc_route route = { .args = &rpc_args_control };
+    struct rpc_channel *channel = rpc_channel_new(&route, false);
+    struct rpc_exchange waiting = { .deadline_ms = INT64_MAX,
+                                    .start = never_start };
+    struct rpc_exchange quick = { .deadline_ms = INT64_MAX,
+                                  .wire = lend_wire(&channel->express) };
+    int64_t probe_ms = rpc_channel_add(channel, &waiting, 0);
+
+    (void)rpc_channel_add(channel, &quick, 0);
+    rpc_channel_remove(&quick, GRPC_STATUS_OK);
+    ck_assert_int_eq(channel->probe_ms, probe_ms);
+    rpc_channel_remove(&waiting, GRPC_STATUS_OK);
+    rpc_channel_free(channel);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("express");
@@ -292,6 +362,12 @@ int main(void)
     tcase_add_test(tc, a_server_without_express_connections_is_served);
     tcase_add_loop_test(tc, a_call_has_the_grace_of_a_stopping_server, 0, 2);
     tcase_add_test(tc, a_server_that_hangs_is_detected);
+    tcase_add_test(tc, a_caller_without_a_certificate_gets_no_ticket);
+    suite_add_tcase(suite, tc);
+    tc = tcase_create("channel");
+    tcase_set_timeout(tc, 60);
+    tcase_add_loop_test(tc, heartbeats_alone_keep_no_connection_open, 0, 2);
+    tcase_add_test(tc, an_express_reply_does_not_vouch_for_the_grpc_connection);
     suite_add_tcase(suite, tc);
     return run_suite(suite);
 }

@@ -15,9 +15,9 @@
 #include "common/rpc/rpc_server.h"
 #include "common/rpc/rpc_stream.h"
 #include "proto/block.pb-c.h"
+#include "tests/lib/express_hook.h"
 #include "tests/lib/identity_files.h"
 #include "tests/run_suite.h"
-#include "tests/lib/express_hook.h"
 
 #define METHOD   "/gabion.Test/Frames"
 #define N(array) (sizeof(array) / sizeof *(array))
@@ -49,7 +49,7 @@ static struct {
     uint64_t last;       /* frame */
     bool is_disordered;  /* a number that is not higher than the last */
     bool is_corrupt;
-_Atomic bool was_express; /* the last frame */
+    _Atomic bool was_express; /* the last frame */
 } hub;
 
 static struct rpc_client *client;
@@ -90,7 +90,7 @@ static void note_frame(const uint8_t *data, size_t size)
         hub.is_corrupt = true;
     }
     hub.bytes += size;
-hub.was_express = express_hook_is_serving();
+    hub.was_express = express_hook_is_serving();
     if (mark.connection != 0) {
         hub.is_disordered =
             hub.is_disordered || mark.connection <= hub.connection;
@@ -303,7 +303,7 @@ static void setup(void)
     buf_tune_malloc();
     memset(&hub, 0, sizeof hub);
     connections = 0;
-express_hook_is_on = false;
+    express_hook_is_on = false;
     (void)pthread_mutex_init(&hub.lock, NULL);
     (void)pthread_cond_init(&hub.changed, NULL);
     start_server("127.0.0.1:0");
@@ -619,7 +619,8 @@ static void open_secure_stream(const char *host)
     await_up(true);
 }
 
-/* Open a stream, and with `is_express` keep it busy until it has moved. Returns the number of the last frame. */
+/* Open a stream, and with `is_express` keep it busy until it has moved. Returns
+ * the number of the last frame. */
 static uint64_t open_busy_stream(bool is_express)
 {
     int64_t end_ms = clock_mono_ms() + (int64_t)4 * SOON_MS;
@@ -669,9 +670,9 @@ END_TEST
 START_TEST(a_stream_ends_with_the_rights_of_its_caller)
 {
     uint64_t number = open_busy_stream(_i == 1);
-int64_t end_ms;
+    int64_t end_ms;
 
-refused_node = 2;
+    refused_node = 2;
     end_ms = clock_mono_ms() + SOON_MS;
     for (uint64_t i = number + 1; status().is_up; i++) {
         (void)send_numbered(i, 100);
@@ -684,7 +685,11 @@ START_TEST(a_stream_moves_to_a_new_certificate)
 {
     uint64_t number = open_busy_stream(_i == 1);
 
-become("node/3"); await(&calling_node, 3); await_up(true); send_surely(++number, 100); await(&hub.n_frames, number);
+    become("node/3");
+    await(&calling_node, 3);
+    await_up(true);
+    send_surely(++number, 100);
+    await(&hub.n_frames, number);
 }
 END_TEST
 
@@ -742,8 +747,8 @@ int main(void)
     tcase_add_loop_test(tc, a_stream_ends_with_the_rights_of_its_caller, 0, 2);
     tcase_add_loop_test(tc, a_stream_moves_to_a_new_certificate, 0, 2);
     tcase_add_test(tc, a_busy_stream_moves_and_loses_no_frame);
-tcase_add_test(tc, a_stream_outlasts_its_express_connection);
-tcase_add_test(tc, addresses_are_not_percent_encoded);
+    tcase_add_test(tc, a_stream_outlasts_its_express_connection);
+    tcase_add_test(tc, addresses_are_not_percent_encoded);
     suite_add_tcase(suite, tc);
     /* gRPC's backup poller would hide a client that does not poll. */
     /* NOLINTNEXTLINE(concurrency-mt-unsafe): no other thread exists yet */
