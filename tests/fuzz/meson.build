@@ -19,6 +19,7 @@ fuzz_targets = {
   'arguments': [],
   'compression': [],
   'config': [],
+  'express_wire': [],
   'join': [],
   'manifest': [],
   'mount': [],
