@@ -240,6 +240,8 @@ static int intrude(const struct process *process)
     address.sin_port = htons(port_of(process));
     ck_assert_int_eq(
         connect(fd.fd, (struct sockaddr *)&address, sizeof address), 0);
+    /* The kernel would hold a silent connection back for a second. */
+    ck_assert_int_eq(send(fd.fd, "PRI", 3, MSG_NOSIGNAL), 3);
     ck_assert_msg(poll(&fd, 1, WAIT_MS) == 1, "the node accepts no more");
     return fd.fd;
 }

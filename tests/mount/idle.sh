@@ -6,6 +6,8 @@
 
 # With the 9 that gRPC has on two cores, a node stays below 40. gRPC starts more on more cores.
 OWN_THREADS_MAX=28
+# From eight cores on, a node has further pollers, each with a thread for express connections.
+[ "$(getconf _NPROCESSORS_ONLN)" -lt 8 ] || OWN_THREADS_MAX=31
 
 own_threads() {
     cat /proc/"$1"/task/*/comm 2>/dev/null | grep -cvE '^(grpc_|timer_manager|event_engine|(default|resolver)-execut)'
