@@ -355,12 +355,12 @@ static void open_express(struct rpc_stream *stream)
 
 static void try_to_move(struct rpc_stream *stream)
 {
-    const grpc_op op = { .op = GRPC_OP_SEND_CLOSE_FROM_CLIENT };
+    const grpc_op closing = { .op = GRPC_OP_SEND_CLOSE_FROM_CLIENT };
 
     stream->express = (struct rpc_exchange){ .deadline_ms = INT64_MAX };
     if (rpc_link_begin_express(link_of(stream), &stream->express)) {
         stream->state = STREAM_MOVING;
-        start_batch(stream, &op, 1, &stream->close);
+        start_batch(stream, &closing, 1, &stream->close);
     }
 }
 

@@ -667,7 +667,8 @@ int main(void)
     tcase_add_test(tcase, a_lock_takes_no_names_along_without_their_bytes);
     tcase_add_test(tcase, a_limited_client_defers_what_takes_a_second);
     tcase_add_test(tcase, only_one_shard_has_deferred_ops);
-tcase_add_loop_test(tcase, nothing_overtakes_the_ops_that_a_move_has_left_behind, 0, 2);
+    tcase_add_loop_test(
+        tcase, nothing_overtakes_the_ops_that_a_move_has_left_behind, 0, 2);
     tcase_add_test(tcase, bytes_take_along_what_they_need_and_no_more);
     tcase_add_test(tcase, bytes_take_along_nothing_that_came_after_them);
     tcase_add_test(tcase, files_fit_into_a_message_with_their_names);

@@ -624,7 +624,7 @@ int main(void)
     tcase_add_test(tcase, what_cannot_be_read_holds_up_nothing_else);
     tcase_add_test(tcase, what_cannot_be_reached_holds_up_nothing_else);
     tcase_add_test(tcase, a_copy_lacks_no_block_because_of_slow_nodes);
-tcase_add_test(tcase, objects_are_emptied_when_nodes_are_full);
+    tcase_add_test(tcase, objects_are_emptied_when_nodes_are_full);
     tcase_add_test(tcase, full_nodes_take_no_copy_of_what_a_backup_holds);
     tcase_add_test(tcase,
                    what_cannot_be_read_takes_no_space_and_not_all_the_time);
