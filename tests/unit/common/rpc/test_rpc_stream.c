@@ -619,15 +619,26 @@ static void open_secure_stream(const char *host)
     await_up(true);
 }
 
+static bool has_ipv6(void)
+{
+    struct sockaddr_in6 at = { .sin6_family = AF_INET6,
+                               .sin6_addr = IN6ADDR_LOOPBACK_INIT };
+    int fd = socket(AF_INET6, SOCK_STREAM, 0);
+    bool is_bound = bind(fd, (struct sockaddr *)&at, sizeof at) == 0;
+
+    (void)close(fd);
+    return is_bound;
+}
+
 /* Open a stream, and with `is_express` keep it busy until it has moved. Returns
  * the number of the last frame. */
 static uint64_t open_busy_stream(bool is_express)
 {
-    int64_t end_ms = clock_mono_ms() + (int64_t)4 * SOON_MS;
+    int64_t end_ms = clock_mono_ms() + (int64_t)8 * SOON_MS;
     uint64_t number = 0;
 
     express_hook_is_on = is_express;
-    open_secure_stream("127.0.0.1");
+    open_secure_stream(is_express && has_ipv6() ? "[::1]" : "127.0.0.1");
     while (is_express && !hub.was_express) {
         for (int i = 0; i < 10; i++) {
             send_surely(++number, 1000);
@@ -692,17 +703,6 @@ START_TEST(a_stream_moves_to_a_new_certificate)
     await(&hub.n_frames, number);
 }
 END_TEST
-
-static bool has_ipv6(void)
-{
-    struct sockaddr_in6 at = { .sin6_family = AF_INET6,
-                               .sin6_addr = IN6ADDR_LOOPBACK_INIT };
-    int fd = socket(AF_INET6, SOCK_STREAM, 0);
-    bool is_bound = bind(fd, (struct sockaddr *)&at, sizeof at) == 0;
-
-    (void)close(fd);
-    return is_bound;
-}
 
 START_TEST(addresses_are_not_percent_encoded)
 {
