@@ -634,7 +634,7 @@ static bool has_ipv6(void)
  * the number of the last frame. */
 static uint64_t open_busy_stream(bool is_express)
 {
-    int64_t end_ms = clock_mono_ms() + (int64_t)8 * SOON_MS;
+    int64_t end_ms = clock_mono_ms() + (int64_t)4 * SOON_MS;
     uint64_t number = 0;
 
     express_hook_is_on = is_express;
