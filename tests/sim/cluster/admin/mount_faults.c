@@ -30,7 +30,12 @@ static struct mount *catch_mount(int64_t delay_ns, struct rng *rng)
                            : (enum change_kind)rng_below(rng, N_CHANGE_KINDS);
 
     if (rng_one_in(rng, 4)) {
-        return fault_catch(mount->process, rng) ? mount : NULL;
+        struct process *process = mount->process;
+
+        if (fault_catch(process, rng) && process != mount->process) {
+            process_resume(process); /* it has handed over meanwhile */
+        }
+        return process == mount->process && process->is_alive ? mount : NULL;
     }
     action_sleep(rng_scale(rng, 200 * MILLISECOND, SECOND));
     changer = calls_await_change(kind, until_ns);
