@@ -302,11 +302,12 @@ int leases_expose(struct leases *leases, uint64_t ino, uint64_t directory)
     if (leases == NULL || leases_has(leases, ino)) {
         return 0;
     }
-    /* An open file may be locked, and the directory's lease can end before the
-     * shard has made the change. */
+    /* The directory's lease can end before the shard has made the change. An
+     * open file may be locked, and an owned one can be locked or written
+     * locally until then. */
     info = inode_info_of(leases->config.inodes, ino);
     if (info.has_file_lease ||
-        (info.n_open == 0 && leases_has(leases, directory) &&
+        (!info.is_owned && info.n_open == 0 && leases_has(leases, directory) &&
          lease_is_same_shard(leases, directory, ino))) {
         return 0;
     }

@@ -7,6 +7,7 @@
 
 #include <check.h>
 
+#include "proto/wire.h"
 #include "tests/run_suite.h"
 #include "tests/sim/mount/pair_sim.h"
 
@@ -111,6 +112,42 @@ START_TEST(a_covered_lock_holds_however_the_file_is_reached)
     }
     theirs = theirs != NULL ? theirs : open_as(other, ways[_i / 2].path);
     ck_assert(is_locked(theirs));
+    ck_assert_int_eq(set_lock(theirs, 1, F_RDLCK), -EBUSY);
+    end(ours, theirs);
+}
+END_TEST
+
+/* These are the steps of a link that the shard makes. Between them, the lease
+ * of the new directory ends and the file is locked. */
+START_TEST(a_lock_holds_if_it_is_taken_while_the_file_gets_a_name)
+{
+    Gabion__Link body = GABION__LINK__INIT;
+    Gabion__Op op = session_op(&body.base);
+    struct session_result result;
+    struct client *client;
+    struct fs_file *theirs;
+    struct fs_file *ours;
+    uint64_t ino;
+
+    pair_begin(4, 1);
+    mount_sim_forget_oldest(writer);
+    client = pair_client(writer);
+    body.name = wire_text("f");
+    OK(mount_sim_mkdir(writer, "/to"));
+    OK(mount_sim_find(writer, "/to", &body.parent));
+    OK(pair_put(writer, "f", 'n', 0));
+    OK(mount_sim_find(writer, "f", &body.ino));
+    ck_assert(leases_has(client->leases, body.parent));
+    ck_assert(inode_info_of(client->inodes, body.ino).is_owned);
+
+    OK(leases_expose(client->leases, body.ino, body.parent));
+    ck_assert_int_eq(mount_sim_find(other, "/to/f", &ino), -ENOENT);
+    ours = open_as(writer, "f");
+    OK(set_lock(ours, 1, F_WRLCK));
+    OK(session_submit(client->session, body.parent, &op, &result));
+    session_result_clear(&result);
+
+    theirs = open_as(other, "/to/f");
     ck_assert_int_eq(set_lock(theirs, 1, F_RDLCK), -EBUSY);
     end(ours, theirs);
 }
@@ -256,6 +293,8 @@ int main(void)
 
     tcase_add_loop_test(tcase, a_covered_lock_holds_however_the_file_is_reached,
                         0, 2 * sizeof ways / sizeof *ways);
+    tcase_add_test(tcase,
+                   a_lock_holds_if_it_is_taken_while_the_file_gets_a_name);
     tcase_add_loop_test(tcase, a_handle_leads_to_the_owners_locks_and_writes, 0,
                         2);
     tcase_add_loop_test(tcase, locks_stay_local_when_an_idle_lease_is_returned,
