@@ -460,7 +460,7 @@ static void lose_locked(struct file_locks *locks, struct leased_file *file)
 }
 
 /* Covered locks can never be registered if the file's creation was lost, or if
- * a mount of 0.4.0 has opened the file by its handle, and locked it. They must
+ * the shard has a conflicting lock in spite of L8. They must
  * not keep the lease of a whole directory from being returned. */
 static bool is_hopeless(const struct leased_file *file, int rc)
 {

@@ -7,6 +7,7 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/byte_set.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/op_stamp.h"
 #include "common/clock.h"
@@ -551,8 +552,11 @@ int meta_client_get_attrs(struct meta_client *client,
                           size_t n,
                           Gabion__AttrReply **ret_reply)
 {
+    /* Without this, the shard would also recall the file's directory (L8). */
+    Gabion__ByteSet all = byte_set_encode(BYTE_SET_ALL);
+
     return CALL_GET_ATTR(meta_to_inode(client, ino), ret_reply, .ino = ino,
-                         .also = also, .n_also = n);
+                         .awaited = &all, .also = also, .n_also = n);
 }
 
 int meta_client_get_attr(struct meta_client *client,

@@ -199,9 +199,10 @@ static int fill_attr(struct meta_reader *reader,
 {
     const Gabion__GetAttrRequest *request = request_ptr;
     Gabion__AttrReply *reply = reply_ptr;
-    const struct byte_set bytes = request->awaited != NULL
-                                      ? byte_set_decode(request->awaited)
-                                      : BYTE_SET_ALL;
+    const struct byte_set bytes =
+        request->awaits_turn && request->awaited != NULL
+            ? byte_set_decode(request->awaited)
+            : BYTE_SET_ALL;
     struct meta_inode inode;
     int rc = byte_set_is_valid(bytes)
                  ? meta_reader_inode(reader, request->ino, &inode)

@@ -13,6 +13,7 @@
 #include "common/thread/backoff.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
+#include "proto/wire.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_census.h"
 #include "storaged/meta/query/meta_read_find.h"
@@ -281,10 +282,50 @@ struct pending {
     struct meta_reads *reads; /* borrowed */
     int64_t deadline_ms;      /* no retry after this time */
     int64_t pause_ms;         /* before the next try */
+    bool awaits_directory;    /* see look_up_dot() */
 };
 
+/* A mount of 0.4.0 or earlier opens a file handle with a plain GetAttr. Later
+ * ones always set `awaited` or `awaits_turn`. */
+static bool may_open_handle(const struct rpc_request *rpc)
+{
+    const Gabion__GetAttrRequest *request =
+        (const void *)rpc_request_message(rpc);
+
+    return rpc_request_method(rpc) == &rpc_meta_get_attr &&
+           request->session != 0 && request->awaited == NULL &&
+           !request->awaits_turn && !request->announces_writes &&
+           request->n_also == 0 && request->snapshot == 0;
+}
+
+/* Make the lookup that such a mount omits, which recalls the lease of the
+ * file's directory (L8). A later lease gives no ownership of the file, so one
+ * success is enough. Until then, `*ret_reply` has the error. */
+static int look_up_dot(struct meta_reader *reader,
+                       struct pending *pending,
+                       ProtobufCMessage **ret_reply)
+{
+    const Gabion__GetAttrRequest *request =
+        (const void *)rpc_request_message(pending->rpc);
+    Gabion__LookupRequest lookup = GABION__LOOKUP_REQUEST__INIT;
+    Gabion__AttrReply *reply;
+    int rc;
+
+    lookup.session = request->session;
+    lookup.parent = request->ino;
+    lookup.name = wire_text(".");
+    rc = read_lookup(reader, &lookup, &reply);
+    if (rc == 0 && (reply->error == 0 || reply->error == ENOTDIR)) {
+        pending->awaits_directory = false;
+        gabion__attr_reply__free_unpacked(reply, NULL);
+    } else if (rc == 0) {
+        *ret_reply = &reply->base;
+    }
+    return rc;
+}
+
 /* Run the call on the last commit. `*ret_reply` is to be freed after 0. */
-static int run(const struct pending *pending,
+static int run(struct pending *pending,
                ProtobufCMessage **ret_reply,
                struct meta_lease_conflict *ret_conflict)
 {
@@ -293,7 +334,12 @@ static int run(const struct pending *pending,
     int rc = shard_reader_take(shard, &reader);
 
     if (rc == 0) {
-        rc = call_handler(reader, pending->rpc, ret_reply);
+        if (pending->awaits_directory) {
+            rc = look_up_dot(reader, pending, ret_reply);
+        }
+        if (!pending->awaits_directory) {
+            rc = call_handler(reader, pending->rpc, ret_reply);
+        }
         *ret_conflict = meta_reader_take_conflict(reader);
         shard_reader_release(shard, reader);
     }
@@ -505,6 +551,7 @@ void meta_reads_serve(struct meta_reads *reads, struct rpc_request *rpc)
     }
     pending->rpc = rpc;
     pending->reads = reads;
+    pending->awaits_directory = may_open_handle(rpc);
     pending->deadline_ms = clock_mono_ms() + LOCK_WAIT_MS;
     pending->read.ready = read_ready;
     pending->pause_ms = PAUSE_MS_MIN;

@@ -175,12 +175,13 @@ static uint64_t after_get_attr(struct shared_leases *shared_leases,
                                const Gabion__GetAttrRequest *request,
                                Gabion__AttrReply *reply)
 {
+    bool awaits_range = request->awaits_turn && request->awaited != NULL;
+
     for (size_t i = 0; i < reply->n_also; i++) {
         grant_attr(shared_leases, request->session, commit_seq, reply->also[i]);
     }
     return after_inode(shared_leases, commit_seq, request->session,
-                       request->ino,
-                       request->awaited == NULL ? reply->attr : NULL);
+                       request->ino, awaits_range ? NULL : reply->attr);
 }
 
 static uint64_t after_get_xattr(struct shared_leases *shared_leases,

@@ -6,8 +6,10 @@
 
 #include <check.h>
 
+#include "cluster/meta/byte_set.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "proto/services.pb-c.h"
 #include "storaged/meta/session/lease_waits.h"
 #include "storaged/meta/session/session_limits.h"
@@ -246,14 +248,12 @@ static int (*const wants[])(void) = { create_file, rename_into, look_up_file };
 /* ------------------------------------------------------------------ fixtures
  */
 
-static void start(unsigned n_nodes, unsigned n_shards, int64_t expiry_ms)
+static void start_and_lease(void)
 {
     struct op_box box;
     int error;
 
-    metadata_world_init(&world, NULL, n_nodes, n_shards);
-    world.expiry_ms = expiry_ms;
-    for (uint32_t i = 1; i <= n_nodes; i++) {
+    for (uint32_t i = 1; i <= world.n_nodes; i++) {
         metadata_world_start(&world, i);
     }
     holder = mount_open(&world);
@@ -262,6 +262,13 @@ static void start(unsigned n_nodes, unsigned n_shards, int64_t expiry_ms)
     submit(0, &box.pointer, 1, &error);
     ck_assert_int_eq(error, 0);
     dir = box.body.create.ino;
+}
+
+static void start(unsigned n_nodes, unsigned n_shards, int64_t expiry_ms)
+{
+    metadata_world_init(&world, NULL, n_nodes, n_shards);
+    world.expiry_ms = expiry_ms;
+    start_and_lease();
 }
 
 static void teardown(void)
@@ -355,6 +362,45 @@ START_TEST(a_turn_comes_only_when_the_holder_releases_its_lease)
     ck_assert_int_eq(waiter_join(&waiter), 0);
     ck_assert_int_eq(take(&other, dir), 0);
     ck_assert_int_eq(take(&holder, dir), EBUSY);
+}
+END_TEST
+
+static int get_newest_file(Gabion__ByteSet *awaited)
+{
+    Gabion__GetAttrRequest request = GABION__GET_ATTR_REQUEST__INIT;
+    Gabion__AttrReply *reply;
+    int error;
+
+    request.cluster = WORLD_CLUSTER;
+    request.session = other.session;
+    request.ino = holder.next_ino - 1;
+    request.awaited = awaited;
+    reply = ask(&rpc_meta_get_attr, &request.base);
+    error = reply->error;
+    gabion__attr_reply__free_unpacked(reply, NULL);
+    return error;
+}
+
+static int open_handle_as_old_mount(void)
+{
+    return get_newest_file(NULL);
+}
+
+START_TEST(an_old_mount_recalls_the_directory_of_a_handle)
+{
+    Gabion__ByteSet all = byte_set_encode(BYTE_SET_ALL);
+    struct waiter waiter;
+
+    metadata_world_init(&world, NULL, 1, 1);
+    world.map->feature_level = FEATURE_LEVEL_COHERENCE;
+    start_and_lease();
+    ck_assert_int_eq(create(&holder, dir, "file"), 0);
+    ck_assert_int_eq(get_newest_file(&all), 0);
+    waiter_start(&waiter, open_handle_as_old_mount);
+    await_recall_of_dir();
+    ck_assert(!is_done(&waiter));
+    ck_assert_int_eq(give(&holder, &dir, 1), 0);
+    ck_assert_int_eq(waiter_join(&waiter), 0);
 }
 END_TEST
 
@@ -703,6 +749,7 @@ int main(void)
     tcase_add_loop_test(tcase, a_lease_is_recalled_by_the_next_leader, 0,
                         N_WANTS);
     tcase_add_test(tcase, a_turn_comes_only_when_the_holder_releases_its_lease);
+    tcase_add_test(tcase, an_old_mount_recalls_the_directory_of_a_handle);
     tcase_add_test(tcase, a_session_that_is_not_there_hears_nothing);
     tcase_add_test(tcase, those_who_wait_side_by_side_all_go_on);
     tcase_add_loop_test(
