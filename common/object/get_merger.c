@@ -14,7 +14,6 @@
 
 /* Lives on its leader's stack. */
 struct batch {
-    pthread_cond_t is_due; /* the lane is idle, or the batch is full */
     struct block_op *more[BLOCK_MORE_MAX]; /* borrowed: of the other threads */
     size_t n_more;
 };
@@ -22,6 +21,9 @@ struct batch {
 /* The gets for one node. */
 struct lane {
     struct hash_link link;
+    /* The lane is idle, or a batch is full. It is signalled without the lock,
+     * for which the leader would have to sleep again. */
+    pthread_cond_t changed;
     struct batch *open; /* borrowed: takes further gets; or NULL */
     unsigned n_running; /* RPCs */
     int64_t sent_ms;    /* when the latest began */
@@ -57,7 +59,10 @@ void get_merger_free(struct get_merger *merger)
         return;
     }
     HASH_TABLE_FOR_EACH (link, &merger->lanes) {
-        free(HASH_ENTRY(link, struct lane, link));
+        struct lane *lane = HASH_ENTRY(link, struct lane, link);
+
+        (void)pthread_cond_destroy(&lane->changed);
+        free(lane);
     }
     hash_table_close(&merger->lanes);
     (void)pthread_mutex_destroy(&merger->lock);
@@ -71,16 +76,18 @@ static struct lane *get_lane_locked(struct get_merger *merger, uint32_t node)
         hash_table_find(&merger->lanes, hash_u64(node)), struct lane, link);
 
     if (lane == NULL && (lane = calloc(1, sizeof *lane)) != NULL) {
+        clock_cond_init(&lane->changed);
         hash_table_insert(&merger->lanes, &lane->link, hash_u64(node));
     }
     return lane;
 }
 
-/* Wake the leader of the open batch, which takes no more gets. */
-static void close_batch_locked(struct lane *lane)
+static void unlock(struct get_merger *merger, struct lane *lane, bool is_due)
 {
-    (void)pthread_cond_signal(&lane->open->is_due);
-    lane->open = NULL;
+    (void)pthread_mutex_unlock(&merger->lock);
+    if (is_due) {
+        (void)pthread_cond_broadcast(&lane->changed);
+    }
 }
 
 /* Join the open batch, unlock, and wait until its leader has the reply. */
@@ -95,9 +102,9 @@ static void follow_and_unlock(struct get_merger *merger,
     op->context = &is_done;
     batch->more[batch->n_more++] = op;
     if (batch->n_more == BLOCK_MORE_MAX) {
-        close_batch_locked(lane);
+        lane->open = NULL;
     }
-    (void)pthread_mutex_unlock(&merger->lock);
+    unlock(merger, lane, lane->open == NULL);
     while (sem_wait(&is_done) != 0) {
     }
     (void)sem_destroy(&is_done);
@@ -115,15 +122,13 @@ static void gather_locked(struct get_merger *merger,
     if (lane->n_running == 0 || clock_mono_ms() >= until_ms) {
         return;
     }
-    clock_cond_init(&batch->is_due);
     lane->open = batch;
     while (lane->open == batch && lane->n_running > 0 &&
-           clock_cond_wait(&batch->is_due, &merger->lock, until_ms)) {
+           clock_cond_wait(&lane->changed, &merger->lock, until_ms)) {
     }
     if (lane->open == batch) {
         lane->open = NULL;
     }
-    (void)pthread_cond_destroy(&batch->is_due);
 }
 
 static void note_done(struct block_op *op)
@@ -151,9 +156,7 @@ static void end_rpc_locked(struct lane *lane, const struct batch *batch)
     if (batch->n_more > 0 && batch->more[0]->rc == -ENOSYS) {
         lane->unsupported_until_ms = clock_mono_ms() + UNSUPPORTED_MS;
     }
-    if (--lane->n_running == 0 && lane->open != NULL) {
-        (void)pthread_cond_signal(&lane->open->is_due);
-    }
+    lane->n_running--;
 }
 
 /* Send the op with those that join it, and unlock. */
@@ -175,7 +178,7 @@ static void lead_and_unlock(struct get_merger *merger,
     op->n_more = 0;
     (void)pthread_mutex_lock(&merger->lock);
     end_rpc_locked(lane, &batch);
-    (void)pthread_mutex_unlock(&merger->lock);
+    unlock(merger, lane, lane->n_running == 0);
     for (size_t i = 0; i < batch.n_more; i++) {
         (void)sem_post(batch.more[i]->context);
     }
