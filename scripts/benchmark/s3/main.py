@@ -55,12 +55,12 @@ def parse_arguments() -> argparse.Namespace:
 
 def run_workloads(bucket: Bucket, arguments: argparse.Namespace) -> Iterator[Row]:
     bucket.call("PUT")
-    if "large" in arguments.only:
-        yield from large_object(bucket, arguments.size)
     if "small" in arguments.only:
         small = partial(small_objects, bucket, arguments.keys, arguments.seconds)
         yield from small(n_connections=1, with_listing=False)
         yield from small(n_connections=16, with_listing=True)
+    if "large" in arguments.only:  # last, because freeing its space keeps the disk busy
+        yield from large_object(bucket, arguments.size)
 
 
 def main() -> None:
