@@ -35,12 +35,16 @@ static int fetch_attr(const struct fs_file *handle,
 }
 
 /* Get the current attributes. An inode without a name can be opened only while
- * this client holds it, because otherwise the shard may free it. */
+ * this client holds it, because otherwise the shard may free it. A heartbeat
+ * can release it before the recall of its cached name and attributes arrives.
+ */
 static int revalidate(const struct fs_file *handle, Gabion__Attr *ret_attr)
 {
     struct inode *inode = handle->inode;
-    bool will_read = !fs_is_writable(handle) && !inode_info(inode).was_opened;
-    int rc = fs_attr_cached(inode, ret_attr)
+    const struct inode_info info = inode_info(inode);
+    bool will_read =
+        !fs_is_writable(handle) && !info.was_opened && info.may_open_orphan;
+    int rc = info.may_open_orphan && fs_attr_cached(inode, ret_attr)
                  ? 0
                  : fetch_attr(handle, will_read, ret_attr);
 

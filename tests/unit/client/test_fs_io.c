@@ -10,10 +10,36 @@
 #include "tests/run_suite.h"
 
 #include "client/api/fs_cache.h"
+#include "client/fs/client.h"
 
 #define LARGE 100000u /* stored in an object, not inline */
 
 /* ------------------------------------------------------------------- files */
+
+/* A cached name can bring back the old attributes of a file that a heartbeat
+ * has released. */
+START_TEST(a_released_file_is_not_opened_with_cached_attributes)
+{
+    Gabion__Attr attr = GABION__ATTR__INIT;
+    struct inode_table *inodes;
+    struct fs_file *file;
+    struct inode *inode;
+
+    (void)begin(_i);
+    inodes = b.client->inodes;
+    attr.ino = make_file("gone", "text");
+    attr.mode = S_IFREG | 0644;
+    attr.nlink = 1;
+    attr.is_shared = true;
+    ck_assert_int_eq(fs_unlink(a.client, dir, "gone"), 0);
+    (void)stat_of(&b, dir);
+    ck_assert(!inode_orphaned(inodes, attr.ino));
+    ck_assert_int_eq(inode_get(inodes, attr.ino, &inode), 0);
+    (void)inode_cache_attr(inode, inode_table_now(inodes), &attr);
+    ck_assert_int_eq(fs_open(&b, attr.ino, O_RDWR, &file), -ESTALE);
+    inode_put(inode);
+}
+END_TEST
 
 START_TEST(flushed_data_is_seen_by_another_client)
 {
@@ -213,6 +239,7 @@ END_TEST
 int main(void)
 {
     const TTest *const tests[] = {
+        a_released_file_is_not_opened_with_cached_attributes,
         flushed_data_is_seen_by_another_client,
         appends_of_two_clients_do_not_overlap,
         a_copy_has_what_another_client_has_written,
