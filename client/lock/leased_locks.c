@@ -490,8 +490,8 @@ int file_locks_recalled(struct file_locks *locks, uint64_t ino)
                clock_cond_wait(&locks->changed, &locks->lock, until_ms)) {
         }
         state_move(&machine, &file->state, LOCKS_CHANGING);
-        bool has_places =
-            locks->n_abandoned > 0; /* they may block it for now */
+        /* An abandoned wait can block these locks until it is withdrawn. */
+        bool has_places = locks->n_abandoned > 0;
 
         rc = register_locked(locks, file);
         if (rc == 0) {
