@@ -1,5 +1,6 @@
 #include "tests/run_suite.h"
 
+#include <pthread.h>
 #include <stdlib.h>
 #include <unistd.h>
 
@@ -7,12 +8,21 @@
 void mark_in_check(const char *file, int line) __asm__("__real__mark_point");
 void mark_in_main(const char *file, int line) __asm__("__wrap__mark_point");
 
+/* The forks between this process and the one that runs the test. */
+static int n_forks;
+
+static void count_fork(void)
+{
+    n_forks++;
+}
+
 /* Each assertion that holds records its position in a file. With CK_FORK=no,
  * Check replaces that file after a fixture's set-up, without regard to threads
- * that the fixture has started. They must therefore not write to it. */
+ * that the fixture has started. They must therefore not write to it. Nor must
+ * a test's child: if it is killed, half a record may stay, and Check exits. */
 void mark_in_main(const char *file, int line)
 {
-    if (gettid() == getpid()) {
+    if (n_forks <= 0 && gettid() == getpid()) {
         mark_in_check(file, line);
     }
 }
@@ -22,6 +32,10 @@ int run_suite(Suite *suite)
     SRunner *runner = srunner_create(suite);
     int n_failed;
 
+    n_forks = srunner_fork_status(runner) == CK_FORK ? -1 : 0;
+    if (pthread_atfork(NULL, NULL, count_fork) != 0) {
+        abort();
+    }
     srunner_run_all(runner, CK_ENV);
     n_failed = srunner_ntests_failed(runner);
     srunner_free(runner);
