@@ -470,11 +470,15 @@ int fs_remove(struct client *client,
               bool is_directory)
 {
     uint64_t ino = name_cache_hint(client->names, parent, name);
-    int rc = call_step_begin(client->session, STEP_UNLINK);
+    struct quota_charge kept = { 0 };
+    int rc;
 
+    quotas_keep_if_open(client->quotas, ino, &kept);
+    rc = call_step_begin(client->session, STEP_UNLINK);
     rc = call_step_end(
         rc != 0 ? rc : remove_name(client, pid, parent, name, is_directory));
     quotas_note_nameless(client->quotas, ino);
+    quota_charge_end(&kept);
     return rc;
 }
 

@@ -319,12 +319,19 @@ static int rename_within_quotas(struct client *client,
 {
     struct quota_arrival there = { 0 };
     struct quota_arrival back = { 0 };
+    struct quota_charge kept = { 0 };
     int rc = fs_charge_rename(client, rename->parent, rename->name,
                               rename->new_parent, &there);
 
     if (rc == 0 && flags == RENAME_EXCHANGE) {
         rc = fs_charge_rename(client, rename->new_parent, rename->new_name,
                               rename->parent, &back);
+    }
+    if (rc == 0 && flags == 0) {
+        quotas_keep_if_open(client->quotas,
+                            name_cache_hint(client->names, rename->new_parent,
+                                            rename->new_name),
+                            &kept);
     }
     if (rc == 0) {
         rc = flags != RENAME_EXCHANGE ? rename_locally(client, rename, flags)
@@ -338,6 +345,7 @@ static int rename_within_quotas(struct client *client,
     fs_end_arrival(client, &there, rc);
     fs_end_arrival(client, &back, rc);
     quotas_note_nameless(client->quotas, rename->target);
+    quota_charge_end(&kept);
     return rc;
 }
 

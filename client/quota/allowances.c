@@ -16,7 +16,7 @@
 #define PERIOD_MS 1000
 #define POLL_MS   20
 
-/* Shard 0 must learn of a nameless file before its totals lose the file. */
+/* How soon shard 0 learns of a nameless file that is open. */
 #define SURVEY_MS 250
 
 /* See AllowanceClaim. */
@@ -516,6 +516,33 @@ int allowances_take(struct allowances *allowances,
     return is_taken ? 0
                     : run_wait(allowances,
                                &(struct wait){ .set = set, .amount = amount });
+}
+
+int allowances_keep(struct allowances *allowances,
+                    const struct quota_set *set,
+                    struct quota_amount amount)
+{
+    Gabion__AllowanceReply *reply = NULL;
+    int rc = enter(allowances);
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = open_locked(allowances, set);
+    if (rc == 0 && !take_locked(allowances, set, amount, clock_boot_ms())) {
+        for (size_t i = 0; i < set->n; i++) {
+            struct account *account = find_locked(allowances, set->keys[i]);
+
+            assert(account != NULL);
+            account->taken = quota_add(account->taken, amount);
+            account->is_used = true;
+        }
+        /* If this fails, the worker's next request has the amount. */
+        (void)request_locked(allowances, set, nothing, NULL, &reply);
+        gabion__allowance_reply__free_unpacked(reply, NULL);
+    }
+    leave(allowances);
+    return rc;
 }
 
 void allowances_spend(struct allowances *allowances,

@@ -74,7 +74,13 @@ MUST_CHECK int allowances_take(struct allowances *allowances,
                                const struct quota_set *set,
                                struct quota_amount amount);
 
-/* End that call. */
+/* Like allowances_take(), for an amount that is about to leave the totals but
+ * stays in use. It is taken even if the quota is full. */
+MUST_CHECK int allowances_keep(struct allowances *allowances,
+                               const struct quota_set *set,
+                               struct quota_amount amount);
+
+/* End a call for which one of these two has succeeded. */
 void allowances_spend(struct allowances *allowances,
                       const struct quota_set *set,
                       struct quota_amount amount);

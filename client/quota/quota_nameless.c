@@ -16,18 +16,54 @@ struct nameless_file {
     struct nameless_file *next; /* in that survey */
 } CACHED;
 
-/* A draft has never had a name, and its writer charges it. Without memory the
- * file is noted again at the next heartbeat. */
+/* Whether the file would count here without a name. A draft has never had a
+ * name, and its writer charges it. */
+static bool may_count(struct quotas *quotas,
+                      uint64_t ino,
+                      struct inode_info *ret_info)
+{
+    if (!session_knows_of_quotas(quotas->config.session) ||
+        quotas->config.is_read_only) {
+        return false;
+    }
+    *ret_info = inode_info_of(quotas->config.inodes, ino);
+    return ret_info->is_referenced && S_ISREG(ret_info->mode) &&
+           ret_info->found_in != 0;
+}
+
+static struct quota_target target_of(const struct inode_info *info,
+                                     const Gabion__Attr *attr)
+{
+    return (struct quota_target){ info->found_in, 0, attr->uid, attr->gid };
+}
+
+void quotas_keep_if_open(struct quotas *quotas,
+                         uint64_t ino,
+                         struct quota_charge *charge)
+{
+    struct inode_info info;
+    Gabion__Attr attr;
+
+    if (!may_count(quotas, ino, &info) || info.n_open == 0 ||
+        quotas->config.get_attr(quotas->config.client, ino, &attr) != 0 ||
+        attr.nlink != 1) {
+        return;
+    }
+    if (quotas_find(quotas, target_of(&info, &attr), charge) == 0 &&
+        charge->set.n > 0 &&
+        allowances_keep(&quotas->allowances, &charge->set,
+                        quota_amount_of(&attr)) == 0) {
+        charge->amount = quota_amount_of(&attr);
+    }
+}
+
+/* Without memory the file is noted again at the next heartbeat. */
 void quotas_note_nameless(struct quotas *quotas, uint64_t ino)
 {
-    struct inode_info info = { 0 };
+    struct inode_info info;
     struct nameless_file *file;
 
-    if (session_knows_of_quotas(quotas->config.session) &&
-        !quotas->config.is_read_only) {
-        info = inode_info_of(quotas->config.inodes, ino);
-    }
-    if (!info.is_referenced || !S_ISREG(info.mode) || info.found_in == 0) {
+    if (!may_count(quotas, ino, &info)) {
         return;
     }
     LOCK_GUARD(&quotas->lock);
@@ -59,9 +95,7 @@ static int count_file(struct quotas *quotas, uint64_t ino)
         (info.n_open == 0 && quota_amount_of(&attr).bytes <= FILE_INLINE_MAX)) {
         return -ENOENT;
     }
-    rc = quotas_find(
-        quotas, (struct quota_target){ info.found_in, 0, attr.uid, attr.gid },
-        &charge);
+    rc = quotas_find(quotas, target_of(&info, &attr), &charge);
     if (rc != 0 || charge.set.n == 0) {
         return rc != 0 ? rc : -ENOENT;
     }

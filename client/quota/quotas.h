@@ -87,6 +87,14 @@ void quota_charge_end(struct quota_charge *charge);
 /* This client has moved an inode to another directory. */
 void quotas_note_move(struct quotas *quotas, uint64_t ino);
 
+/* This client is about to remove a name of the file. If the file is open, keep
+ * its room from other calls until shard 0 knows that it is nameless. End the
+ * zeroed charge after quotas_note_nameless(). A removal needs no room, so it
+ * goes on even if this does not succeed. */
+void quotas_keep_if_open(struct quotas *quotas,
+                         uint64_t ino,
+                         struct quota_charge *charge);
+
 /* A file that this client uses may have lost its last name. If so, it counts
  * until that use ends. Does not block. */
 void quotas_note_nameless(struct quotas *quotas, uint64_t ino);

@@ -129,7 +129,8 @@ static void check_full(struct episode *episode)
         MUST(episode, sys_unlink(program, path));
     }
     if (!episode->is_abandoned) {
-        int rc = bring_in(episode, program, links);
+        unsigned user = (unsigned)rng_below(&episode->rng, EPISODE_USERS);
+        int rc = bring_in(episode, episode_writer(episode, user), links);
 
         episode->is_abandoned = rc == 0 && episode_has_faults(episode);
         (void)episode_check(episode, rc, -EDQUOT, "bring_in");
