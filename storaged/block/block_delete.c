@@ -200,6 +200,7 @@ int block_store_delete_objects(struct block_store *store,
     int64_t left_ms;
     int rc;
 
+    deleted_objects_note(store, objects, n_objects);
     deletion_window_enter(&store->deletions, clock_mono_ms());
     rc = delete_unsynced(store, &deletion, ret_n_blocks);
     left_ms = deletion_window_left_ms(&store->deletions, clock_mono_ms());

@@ -24,6 +24,7 @@
 #include "storaged/block/block_flusher.h"
 #include "storaged/block/block_index.h"
 #include "storaged/block/block_store.h"
+#include "storaged/block/deleted_objects.h"
 #include "storaged/block/deletion_window.h"
 #include "storaged/block/direct_io.h"
 #include "storaged/block/disk_scheduler.h"
@@ -63,6 +64,7 @@ struct block_store {
     struct reclaim_queue reclaim;       /* guard: index_lock */
     struct block_eraser eraser;
     struct deletion_window deletions;
+    struct deleted_objects deleted;
     uint64_t compacting; /* number of a partly moved segment; 0: none */
     /* compaction has copies to index yet. Guard: index_lock */
     bool is_moving;

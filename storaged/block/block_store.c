@@ -102,6 +102,7 @@ static void init_parts(struct block_store *store,
     reclaim_queue_init(&store->reclaim);
     pending_init(&store->pending);
     erase_tracker_init(&store->erase_tracker);
+    (void)pthread_mutex_init(&store->deleted.lock, NULL);
     disk_scheduler_init(&store->scheduler, clock_mono_ns);
     group_sync_init(&store->sync, sync_segments, store);
     (void)pthread_rwlock_init(&store->placement_lock, NULL);
@@ -115,6 +116,7 @@ static void close_parts(struct block_store *store)
     group_sync_close(&store->sync);
     disk_scheduler_close(&store->scheduler);
     erase_tracker_close(&store->erase_tracker);
+    (void)pthread_mutex_destroy(&store->deleted.lock);
     pending_close(&store->pending);
     segment_set_close(&store->set);
     row_cache_close(&store->rows);

@@ -19,6 +19,7 @@
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/block/block_presence.h"
+#include "storaged/block/deleted_objects.h"
 #include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/request_job.h"
 
@@ -183,6 +184,7 @@ static void run_check(struct rpc_request *request, void *context)
 struct restore {
     struct restore_service *service; /* borrowed */
     uint64_t layout;                 /* of the request */
+    uint64_t generation;             /* of deletions, when it began */
     struct restore_stream *stream;   /* owned; a context is an int32_t errno */
     uint64_t run_size;               /* bytes added to the stream in this run */
     int64_t resume_ms;               /* when the limit allows the next run */
@@ -245,7 +247,8 @@ static int store_block(struct restore *restore,
     int rc;
 
     checksum_compute(block->data, block->length, checksums);
-    rc = block_store_put(service->options.store, &block->key, &payload);
+    rc = block_store_put_unless_deleted(
+        service->options.store, restore->generation, &block->key, &payload);
     disk_scheduler_end(&turn);
     if (rc == 0) {
         restore->bytes += block->length;
@@ -444,7 +447,11 @@ static void run_restore(struct rpc_request *request, void *context)
     struct restore_service *service = context;
     const Gabion__RestoreBlocksRequest *message =
         (const void *)rpc_request_message(request);
-    struct restore restore = { .service = service, .layout = message->layout };
+    struct restore restore = {
+        .service = service,
+        .layout = message->layout,
+        .generation = deleted_objects_generation(service->options.store),
+    };
     int32_t results[OBJECTS_MAX];
     Gabion__RestoreBlocksReply reply;
 

@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include <check.h>
+#include <stdatomic.h>
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
@@ -79,8 +80,17 @@ static void load_map(void)
     (void)unlink(path);
 }
 
+/* The serial of an object that is deleted in the next request; or 0. */
+static _Atomic uint64_t doomed;
+
 static struct cluster_map *newest(void *context)
 {
+const struct object_id id = { 7, atomic_exchange(&doomed, 0) };
+uint64_t n;
+
+if (id.serial != 0) {
+ck_assert_int_eq(block_store_delete_objects(nodes[1].store, &id, 1, &n), 0);
+}
     return cluster_map_ref(*(struct cluster_map **)context);
 }
 
@@ -305,6 +315,26 @@ START_TEST(missing_blocks_are_made_again)
 }
 END_TEST
 
+START_TEST(a_deletion_during_the_repair_leaves_no_block)
+{
+    struct block_info block;
+    struct wire wire;
+    size_t n;
+
+    put_all(1);
+    wire_init(&wire, 1);
+    doomed = 1;
+    ck_assert_int_eq(restore(&wire, 1 - other_index(1), 0), EIO);
+    ck_assert_int_eq(block_store_list(nodes[1].store, NULL, 1, &block, &n), 0);
+    ck_assert_uint_eq(n, 0);
+
+    /* Neither an earlier deletion nor that of another object is in the way. */
+    doomed = 2;
+    ck_assert_int_eq(restore(&wire, 1 - other_index(1), 0), 0);
+    check_restored(1);
+}
+END_TEST
+
 START_TEST(the_source_reads_ahead)
 {
     struct block_info block;
@@ -433,7 +463,8 @@ int main(void)
     tcase_add_test(tcase, wrong_questions_are_refused);
     tcase_add_test(tcase, a_service_that_stops_restores_no_more);
     tcase_add_test(tcase, restoring_keeps_to_the_repair_limit);
-    tcase_add_test(tcase, the_source_reads_ahead);
+    tcase_add_test(tcase, a_deletion_during_the_repair_leaves_no_block);
+tcase_add_test(tcase, the_source_reads_ahead);
     tcase_add_test(tcase, a_failed_sync_fails_the_blocks);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
