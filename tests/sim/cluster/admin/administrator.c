@@ -82,6 +82,7 @@ void administrator_finish(void)
     setting_commands_finish();
     backups_release();
     node_commands_finish();
+    setting_commands_restore_default(); /* it needs the replaced nodes */
     shard_commands_finish();
     event_end(event);
 }

@@ -34,6 +34,7 @@ extern const struct action inspections[];
 
 void node_commands_finish(void);
 void setting_commands_finish(void);
+void setting_commands_restore_default(void);
 void shard_commands_finish(void);
 
 /* Set a policy of the programs' directory. */

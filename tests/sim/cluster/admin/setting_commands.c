@@ -109,6 +109,10 @@ void setting_commands_finish(void)
                                  *periods[i].first_ns / SECOND);
         }
     }
+}
+
+void setting_commands_restore_default(void)
+{
     if (may_default_differ) {
         (void)gabion_require(SETTLE_NS, "config set policy ec:%u+%u --yes",
                              sim_cluster.k, sim_cluster.m);
