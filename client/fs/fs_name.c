@@ -471,10 +471,11 @@ int fs_remove(struct client *client,
 {
     uint64_t ino = name_cache_hint(client->names, parent, name);
     struct quota_charge kept = { 0 };
-    int rc;
+    int rc = call_step_begin(client->session, STEP_UNLINK);
 
-    quotas_keep_if_open(client->quotas, ino, &kept);
-    rc = call_step_begin(client->session, STEP_UNLINK);
+    if (rc == 0) {
+        rc = quotas_keep_if_open(client->quotas, ino, &kept);
+    }
     rc = call_step_end(
         rc != 0 ? rc : remove_name(client, pid, parent, name, is_directory));
     quotas_note_nameless(client->quotas, ino);

@@ -328,10 +328,11 @@ static int rename_within_quotas(struct client *client,
                               rename->parent, &back);
     }
     if (rc == 0 && flags == 0) {
-        quotas_keep_if_open(client->quotas,
-                            name_cache_hint(client->names, rename->new_parent,
-                                            rename->new_name),
-                            &kept);
+        rc = quotas_keep_if_open(client->quotas,
+                                 name_cache_hint(client->names,
+                                                 rename->new_parent,
+                                                 rename->new_name),
+                                 &kept);
     }
     if (rc == 0) {
         rc = flags != RENAME_EXCHANGE ? rename_locally(client, rename, flags)

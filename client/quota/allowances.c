@@ -523,13 +523,16 @@ int allowances_keep(struct allowances *allowances,
                     struct quota_amount amount)
 {
     Gabion__AllowanceReply *reply = NULL;
+    bool is_claimed;
     int rc = enter(allowances);
 
     if (rc != 0) {
         return rc;
     }
     rc = open_locked(allowances, set);
-    if (rc == 0 && !take_locked(allowances, set, amount, clock_boot_ms())) {
+    is_claimed =
+        rc == 0 && !take_locked(allowances, set, amount, clock_boot_ms());
+    if (is_claimed) {
         for (size_t i = 0; i < set->n; i++) {
             struct account *account = find_locked(allowances, set->keys[i]);
 
@@ -537,11 +540,13 @@ int allowances_keep(struct allowances *allowances,
             account->taken = quota_add(account->taken, amount);
             account->is_used = true;
         }
-        /* If this fails, the worker's next request has the amount. */
-        (void)request_locked(allowances, set, nothing, NULL, &reply);
+        rc = request_locked(allowances, set, nothing, NULL, &reply);
         gabion__allowance_reply__free_unpacked(reply, NULL);
     }
     leave(allowances);
+    if (is_claimed && rc != 0) {
+        allowances_spend(allowances, set, amount);
+    }
     return rc;
 }
 

@@ -37,24 +37,29 @@ static struct quota_target target_of(const struct inode_info *info,
     return (struct quota_target){ info->found_in, 0, attr->uid, attr->gid };
 }
 
-void quotas_keep_if_open(struct quotas *quotas,
-                         uint64_t ino,
-                         struct quota_charge *charge)
+int quotas_keep_if_open(struct quotas *quotas,
+                        uint64_t ino,
+                        struct quota_charge *charge)
 {
     struct inode_info info;
     Gabion__Attr attr;
+    int rc;
 
-    if (!may_count(quotas, ino, &info) || info.n_open == 0 ||
-        quotas->config.get_attr(quotas->config.client, ino, &attr) != 0 ||
-        attr.nlink != 1) {
-        return;
+    if (!may_count(quotas, ino, &info) || info.n_open == 0) {
+        return 0;
     }
-    if (quotas_find(quotas, target_of(&info, &attr), charge) == 0 &&
-        charge->set.n > 0 &&
-        allowances_keep(&quotas->allowances, &charge->set,
-                        quota_amount_of(&attr)) == 0) {
-        charge->amount = quota_amount_of(&attr);
+    rc = quotas->config.get_attr(quotas->config.client, ino, &attr);
+    if (rc == 0 && attr.nlink == 1) {
+        rc = quotas_find(quotas, target_of(&info, &attr), charge);
     }
+    if (rc == 0 && charge->set.n > 0) {
+        rc = allowances_keep(&quotas->allowances, &charge->set,
+                             quota_amount_of(&attr));
+        if (rc == 0) {
+            charge->amount = quota_amount_of(&attr);
+        }
+    }
+    return rc == -ETIMEDOUT || rc == -EHOSTUNREACH || rc == -EINTR ? rc : 0;
 }
 
 /* Without memory the file is noted again at the next heartbeat. */

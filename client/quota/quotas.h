@@ -89,11 +89,12 @@ void quotas_note_move(struct quotas *quotas, uint64_t ino);
 
 /* This client is about to remove a name of the file. If the file is open, keep
  * its room from other calls until shard 0 knows that it is nameless. End the
- * zeroed charge after quotas_note_nameless(). A removal needs no room, so it
- * goes on even if this does not succeed. */
-void quotas_keep_if_open(struct quotas *quotas,
-                         uint64_t ino,
-                         struct quota_charge *charge);
+ * zeroed charge after quotas_note_nameless(). A removal needs no room, so this
+ * fails only if the call has waited in vain.
+ * Errors: -ETIMEDOUT, -EHOSTUNREACH, -EINTR */
+MUST_CHECK int quotas_keep_if_open(struct quotas *quotas,
+                                   uint64_t ino,
+                                   struct quota_charge *charge);
 
 /* A file that this client uses may have lost its last name. If so, it counts
  * until that use ends. Does not block. */
