@@ -184,7 +184,7 @@ static void run_check(struct rpc_request *request, void *context)
 struct restore {
     struct restore_service *service; /* borrowed */
     uint64_t layout;                 /* of the request */
-    uint64_t generation;             /* of deletions, when it began */
+    uint64_t generation;             /* of deletions, when it arrived */
     struct restore_stream *stream;   /* owned; a context is an int32_t errno */
     uint64_t run_size;               /* bytes added to the stream in this run */
     int64_t resume_ms;               /* when the limit allows the next run */
@@ -442,33 +442,32 @@ static void restore_all(struct restore *restore,
     }
 }
 
+/* Frees the context, which is a `struct restore`. */
 static void run_restore(struct rpc_request *request, void *context)
 {
-    struct restore_service *service = context;
+    struct restore *restore = context;
+    struct restore_service *service = restore->service;
     const Gabion__RestoreBlocksRequest *message =
         (const void *)rpc_request_message(request);
-    struct restore restore = {
-        .service = service,
-        .layout = message->layout,
-        .generation = deleted_objects_generation(service->options.store),
-    };
     int32_t results[OBJECTS_MAX];
     Gabion__RestoreBlocksReply reply;
 
+    restore->layout = message->layout;
     gabion__restore_blocks_reply__init(&reply);
     if (message->cluster != service->options.map->id) {
         reply.error = ESTALE;
     } else if (message->n_block > OBJECTS_MAX) {
         reply.error = EINVAL;
-    } else if (restore_stream_new(service->objio, &restore.stream) != 0) {
+    } else if (restore_stream_new(service->objio, &restore->stream) != 0) {
         reply.error = ENOMEM;
     } else {
-        restore_all(&restore, message, results);
-        restore_stream_free(restore.stream);
+        restore_all(restore, message, results);
+        restore_stream_free(restore->stream);
         reply.n_result = message->n_block;
         reply.result = results;
-        reply.bytes = restore.bytes;
+        reply.bytes = restore->bytes;
     }
+    free(restore);
     (void)__atomic_fetch_sub(&service->n_restores, 1, __ATOMIC_RELAXED);
     rpc_reply(request, &reply.base, NULL, 0, 0);
 }
@@ -486,18 +485,26 @@ static void on_restore(struct rpc_request *request, void *context)
 {
     struct restore_service *service = context;
     unsigned n = __atomic_fetch_add(&service->n_restores, 1, __ATOMIC_RELAXED);
+    struct restore *restore =
+        n < RESTORE_REQUESTS_MAX ? calloc(1, sizeof *restore) : NULL;
     Gabion__RestoreBlocksReply reply;
 
-    if (n < RESTORE_REQUESTS_MAX &&
-        request_job_submit(service->restores, request, run_restore, service)) {
-        return;
+    if (restore != NULL) {
+        restore->service = service;
+        restore->generation =
+            deleted_objects_generation(service->options.store);
+        if (request_job_submit(service->restores, request, run_restore,
+                               restore)) {
+            return;
+        }
     }
     (void)__atomic_fetch_sub(&service->n_restores, 1, __ATOMIC_RELAXED);
-    if (n >= RESTORE_REQUESTS_MAX) {
+    if (restore == NULL) {
         gabion__restore_blocks_reply__init(&reply);
         reply.error = EBUSY;
         rpc_reply(request, &reply.base, NULL, 0, 0);
     }
+    free(restore);
 }
 
 /* ---------------------------------------------------------------- lifecycle */
