@@ -91,6 +91,10 @@ bool lane_next(struct lane *lane, struct rng *ret_rng)
 void lanes_print(FILE *file)
 {
     for (const struct lane *lane = lanes; lane != NULL; lane = lane->next) {
-        (void)fprintf(file, "= lane %lu %s\n", lane->n_begun, lane->name);
+        if (lane->end_ns == 0) { /* only lane_keep() has named it */
+            (void)fprintf(file, "= unused %s\n", lane->name);
+        } else {
+            (void)fprintf(file, "= lane %lu %s\n", lane->n_begun, lane->name);
+        }
     }
 }
