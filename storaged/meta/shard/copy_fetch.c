@@ -398,9 +398,10 @@ static int check(struct take *take)
 
 /* ------------------------------------------------------------------- all */
 
+/* No other node can help if the file could not be opened again. */
 static bool is_final(const struct take *take, int rc)
 {
-    return rc == 0 || is_cancelled(take);
+    return rc == 0 || take->fd < 0 || is_cancelled(take);
 }
 
 static int try_peers(struct take *take)
