@@ -12,6 +12,10 @@
 /* When the loss of each node's files was last permitted, or 0. */
 static int64_t permitted_ns[NODES_MAX];
 
+/* Likewise for any of its blocks. The census does not see a block whose header
+ * is destroyed before the index has it. */
+static int64_t block_loss_ns[NODES_MAX];
+
 /* When a replica on each node was last removed from its group, or 0. */
 static int64_t removed_ns[NODES_MAX];
 
@@ -105,7 +109,8 @@ static bool does_stripe_survive(const struct counted *object,
         return object->state == COUNTED_GARBAGE || n_safe >= object->k;
     }
     for (unsigned i = 0; i < NODES_MAX; i++) {
-        has_lost |= i != node->id - 1 && permitted_ns[i] > object->unwritten_ns;
+        has_lost |=
+            i != node->id - 1 && block_loss_ns[i] > object->unwritten_ns;
     }
     return !has_lost &&
            (sim_cluster.min_write > sim_cluster.k || n_safe >= sim_cluster.k);
@@ -125,6 +130,9 @@ bool audit_permits_block_loss(const struct sim_node *node)
                                 copy->stripe, node);
     }
     sim_census_free(census);
+    if (is_permitted) {
+        block_loss_ns[node->id - 1] = now_ns();
+    }
     return is_permitted;
 }
 
