@@ -1,10 +1,15 @@
 #include "tests/sim/cluster/audit/census.h"
 
+#include <assert.h>
 #include <inttypes.h>
+#include <search.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "tests/sim/cluster/audit/bytes.h"
 #include "tests/sim/cluster/audit/database.h"
+#include "tests/sim/cluster/net/network.h"
 #include "tests/sim/cluster/run/report.h"
 
 /* The other bits of `unit` are flags: see common/object/objio.h. */
@@ -16,7 +21,19 @@ static const char objects_query[] =
 static struct sim_census previous;
 static int64_t previous_ns;
 
-/* Both a copy and an object begin with a name. */
+/* Where a PutBlockRequest has its object: after the cluster's id, and the tags
+ * and lengths of the key and of its first field. */
+#define PUT_OBJECT_OFFSET 13u
+
+/* A power cut may take all blocks of an object before a census has seen one. */
+struct first_put {
+    struct object_name name;
+    int64_t ns;
+};
+
+static void *first_puts; /* a tree of tsearch(3) */
+
+/* Copies, objects and puts all begin with a name. */
 static int compare_names(const void *a, const void *b)
 {
     const struct object_name *first = a;
@@ -56,6 +73,41 @@ static void sort_objects(struct sim_census *census)
     }
 }
 
+static void note_request(const struct machine *from,
+                         const char *method,
+                         const uint8_t *message,
+                         size_t size)
+{
+    const uint8_t *id;
+    struct first_put *put;
+
+    (void)from;
+    if (strcmp(method, "/gabion.Block/PutBlock") != 0) {
+        return;
+    }
+    id = message + PUT_OBJECT_OFFSET;
+    assert(size >= PUT_OBJECT_OFFSET + sizeof put->name &&
+           id[-1] == sizeof put->name);
+    put = sim_alloc(sizeof *put);
+    *put = (struct first_put){ { big64(id), big64(id + 8) }, now_ns() };
+    if (*(void **)tsearch(put, &first_puts, compare_names) != put) {
+        free(put);
+    }
+}
+
+void sim_census_watch_puts(void)
+{
+    network_observe(note_request);
+}
+
+/* For an object that the last census did not have. */
+static int64_t find_unwritten_ns(struct object_name name)
+{
+    struct first_put **put = tfind(&name, &first_puts, compare_names);
+
+    return put != NULL ? MIN((*put)->ns, previous_ns) : previous_ns;
+}
+
 static struct counted *add_object(struct sim_census *census,
                                   struct object_name name)
 {
@@ -65,7 +117,8 @@ static struct counted *add_object(struct sim_census *census,
         grown(census->objects, census->n_objects, sizeof *census->objects);
     census->objects[census->n_objects] = (struct counted){
         .name = name,
-        .unwritten_ns = known != NULL ? known->unwritten_ns : previous_ns,
+        .unwritten_ns =
+            known != NULL ? known->unwritten_ns : find_unwritten_ns(name),
         .committed_ns = known != NULL ? known->committed_ns : NEVER,
     };
     return &census->objects[census->n_objects++];

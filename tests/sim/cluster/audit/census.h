@@ -15,7 +15,7 @@ struct counted {
     unsigned k; /* these three are 0 without a row */
     unsigned m;
     unsigned n_stripes;
-    int64_t unwritten_ns;      /* of the last census that did not have it */
+    int64_t unwritten_ns;      /* when no node had a block of it yet */
     int64_t committed_ns;      /* of the first one that had its row, or NEVER */
     const struct copy *copies; /* borrowed */
     size_t n_copies;
@@ -61,3 +61,6 @@ bool spread_survives(const struct spread *spread,
                      unsigned nodes,
                      const unsigned domains[NODES_MAX],
                      unsigned n);
+
+/* Call before the first fault. */
+void sim_census_watch_puts(void);

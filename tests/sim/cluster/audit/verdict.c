@@ -283,4 +283,5 @@ void audit_start(int64_t end_ns)
 
     sim_census_free(verdict_check(&claim));
     (void)thread_start(NULL, "audit", watch, lane_new("audit", gap_ns, end_ns));
+    sim_census_watch_puts();
 }

@@ -253,7 +253,9 @@ static void send_packet(grpc_call *call, struct packet *packet)
         trace_packet(call, packet);
     }
     if (observer != NULL && call->side == CLIENT && packet->has_message) {
-        observer(call->process->machine, exchange->method);
+        observer(call->process->machine, exchange->method,
+                 GRPC_SLICE_START_PTR(packet->message),
+                 GRPC_SLICE_LENGTH(packet->message));
     }
     report_hash_bytes(GRPC_SLICE_START_PTR(packet->message),
                       GRPC_SLICE_LENGTH(packet->message));

@@ -29,7 +29,10 @@ unsigned network_reset(const struct process *process,
                        const struct machine *other);
 
 /* Call `observe` for each request from now on, also for those in streams. */
-typedef void request_observer(const struct machine *from, const char *method);
+typedef void request_observer(const struct machine *from,
+                              const char *method,
+                              const uint8_t *message,
+                              size_t size);
 void network_observe(request_observer *observe);
 
 /* For process.c: close its connections and ports. */

@@ -64,8 +64,13 @@ void patterns_fix_choices(void)
     }
 }
 
-static void count_request(const struct machine *from, const char *method)
+static void count_request(const struct machine *from,
+                          const char *method,
+                          const uint8_t *message,
+                          size_t size)
 {
+    (void)message;
+    (void)size;
     n_rpcs +=
         from == measured->machine &&
         fnmatch("*/@(Heartbeat|RenewShares|AwaitRecall|GetMap|Hello|Pace)",
