@@ -184,10 +184,11 @@ static bool is_elsewhere_locked(struct file_locks *locks,
 
 void held_release_closed_locked(struct file_locks *locks, struct held *held)
 {
-    if (is_elsewhere_locked(locks, held)) {
+    /* The session may have ended since file_locks_begin_close(). */
+    if (!held->is_held || is_elsewhere_locked(locks, held)) {
         held->is_held = false;
         held->is_releasing = false;
-    } else if (held->is_held) {
+    } else {
         (void)held_release_locked(locks, held->ino, held->owner, held->whole);
     }
 }

@@ -539,6 +539,21 @@ START_TEST(who_has_lost_a_lock_is_told)
 }
 END_TEST
 
+START_TEST(a_lock_that_is_lost_during_its_close_blocks_nobody)
+{
+    struct file_lock_holder first = { 0 };
+    struct file_lock_holder second = { 0 };
+
+    ck_assert_int_eq(set(1, FILE_LOCK_EXCLUSIVE, &first), 0);
+    ck_assert(file_locks_begin_close(locks, INO, &first));
+    file_locks_session_lost(locks);
+    owner = 0;
+    file_locks_close(locks, INO, &first, false);
+    ck_assert(!file_locks_any_held(locks));
+    ck_assert_int_eq(set(2, FILE_LOCK_EXCLUSIVE, &second), 0);
+}
+END_TEST
+
 START_TEST(a_mount_that_may_be_thought_dead_asks)
 {
     struct file_lock_holder holder = { 0 };
@@ -690,6 +705,7 @@ int main(void)
     tcase_add_test(tcase, processes_of_other_mounts_have_no_number);
     tcase_add_test(tcase, a_queued_request_queries_once_per_recall);
     tcase_add_test(tcase, leased_locks_are_granted_in_order);
+tcase_add_test(tcase, a_lock_that_is_lost_during_its_close_blocks_nobody);
     tcase_add_test(tcase,
                    a_lease_ends_with_a_session_that_is_lost_during_its_recall);
     tcase_add_test(tcase,
