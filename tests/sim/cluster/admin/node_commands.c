@@ -149,6 +149,21 @@ const struct action node_commands[] = {
     { 0 },
 };
 
+/* A stronger policy may have given the metadata a replica on each node. */
+static void add_if_advised(const struct process *refusal,
+                           const struct sim_node *node)
+{
+    static const char words[] = "the metadata has ";
+    const char *text = strstr(refusal->last_error, words);
+    struct rng rng = rng_named("advised addition", sim_cluster.n_nodes);
+
+    if (text != NULL && strtoul(text + strlen(words), NULL, 10) >
+                            cluster_size() - cluster_has(node)) {
+        add_on(cluster_add_host(), &rng);
+        services_await();
+    }
+}
+
 /* A drain is refused while too many other nodes count as dead, and once the
  * node is removed. */
 static void complete_removal(struct sim_node *node, bool has_files)
@@ -168,8 +183,9 @@ static void complete_removal(struct sim_node *node, bool has_files)
         if (now_ns() > until_ns) {
             sim_fail("node is not removed", "%s", removal->last_error);
         }
-        (void)gabion_run(SETTLE_NS, "node %s %u",
-                         node->is_lost ? "dead" : "drain", node->id);
+        add_if_advised(gabion_run(SETTLE_NS, "node %s %u",
+                                  node->is_lost ? "dead" : "drain", node->id),
+                       node);
         thread_sleep(RETRY_NS);
     }
     discard(node);
