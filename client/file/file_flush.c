@@ -67,7 +67,6 @@ struct flush_load file_add_load(struct file *file, struct flush_load sum)
         MAX(file->syncs_until_ms, file->urgent_until_ms) > clock_mono_ms()) {
         sum.inline_size += MIN(file->active.map.bytes, FILE_INLINE_WRITE_MAX);
     }
-    sum.policy = file->log_policy;
     return sum;
 }
 

@@ -93,7 +93,6 @@ MUST_CHECK bool file_lock_unless_stalled(struct file *file);
 
 /* What files add to a commit. */
 struct flush_load {
-    uint32_t policy; /* of their bytes: what is short shares an object */
     size_t n_extents;
     size_t inline_size;
 };

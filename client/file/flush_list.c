@@ -71,8 +71,11 @@ static enum fit lock_next(const struct choice *choice, struct file *file)
         since > MIN(choice->limit, choice->skipped)) {
         return FIT_END;
     }
+    /* A policy may have changed since the files were interleaved. They need one
+     * commit all the same, and only share no pack then. */
     if (file_pool(file) != file_pool(choice->items[0].file) ||
-        sum.policy != choice->load.policy) {
+        (file_policy(file) != file_policy(choice->items[0].file) &&
+         !choice->is_interleaved)) {
         return FIT_OTHER;
     }
     if (sum.n_extents > BATCH_EXTENTS_MAX ||

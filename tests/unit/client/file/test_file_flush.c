@@ -156,6 +156,23 @@ START_TEST(files_of_different_policies_do_not_share_objects)
 }
 END_TEST
 
+/* file_order.c relies on that. */
+START_TEST(inline_and_stored_files_of_a_policy_share_a_commit)
+{
+    uint64_t lost;
+
+    for (uint64_t i = 0; i < 4; i++) {
+        struct file *file = create_file(INO + i);
+
+        file_set_policy(file, policy_pack(1, 2));
+        ck_assert_int_eq(write_at(file, 0, i % 2 == 0 ? 100 : 20000), 0);
+        file_put(file);
+    }
+    ck_assert_int_eq(file_store_sync(file_fake_store(fake), &lost), 0);
+    ck_assert_uint_eq(counts_now().n_commits, 1);
+}
+END_TEST
+
 /* Whole stripes, of which each policy has its own size, and a rest. */
 START_TEST(a_long_file_is_stored_by_its_policy)
 {
@@ -736,6 +753,7 @@ static void add_slow(Suite *suite)
 {
     TCase *tcase = new_case(suite, "slow", setup_without_writeback);
 
+tcase_add_test(tcase, inline_and_stored_files_of_a_policy_share_a_commit);
     tcase_add_loop_test(tcase, a_flush_of_many_stripes_ends_with_the_timeout, 0,
                         2);
 }
