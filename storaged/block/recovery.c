@@ -298,6 +298,46 @@ static int replay_record(struct scan *scan,
     return rc;
 }
 
+/* Mark a block as damaged unless its segment has it, so that it counts as
+ * missing. */
+static int verify_row(struct recovery *recovery, const struct index_row *row)
+{
+    struct block_store *store = recovery->store;
+    struct record record;
+    int rc = row->damage == DAMAGE_NONE
+                 ? block_get_verify_row(store, row, &record)
+                 : 0;
+
+    if (rc != -EBADMSG && rc != -EIO) {
+        return rc;
+    }
+    note_lost_synced(recovery);
+    return block_store_index_result(
+        store,
+        block_index_mark_damaged(store->index, row->place, DAMAGE_FOUND));
+}
+
+/* A record that cannot be used may have replaced another one, which was then
+ * erased. After a power failure the index can list that one again. */
+static int verify_replaced(struct scan *scan,
+                           uint32_t offset,
+                           const struct record *record)
+{
+    struct block_store *store = scan->recovery->store;
+    struct index_row old;
+    int rc;
+
+    if (record->type != RECORD_BLOCK || scan->recovery->is_new) {
+        return 0;
+    }
+    rc = block_store_index_result(
+        store, block_index_lookup(store->index, &record->key, &old));
+    if (rc == 0 && old.place < place_make(scan->segment, offset)) {
+        rc = verify_row(scan->recovery, &old);
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
 /* Erase an incomplete record, so that a later scan that verifies only headers
  * cannot accept it. */
 static int drop_record(struct scan *scan, uint32_t offset, uint32_t end)
@@ -348,7 +388,8 @@ static int scan_records(struct scan *scan, uint32_t from)
         if (rc == 0) {
             scan->end = end;
         } else if (rc == -EBADMSG) {
-            rc = drop_record(scan, offset, end);
+            rc = verify_replaced(scan, offset, &record);
+            rc = rc != 0 ? rc : drop_record(scan, offset, end);
         }
         from = end;
     }
@@ -488,25 +529,6 @@ static int previous_row(struct block_store *store,
         return -ENOENT;
     }
     return rc;
-}
-
-/* Mark a block as damaged unless its segment has it, so that it counts as
- * missing. */
-static int verify_row(struct recovery *recovery, const struct index_row *row)
-{
-    struct block_store *store = recovery->store;
-    struct record record;
-    int rc = row->damage == DAMAGE_NONE
-                 ? block_get_verify_row(store, row, &record)
-                 : 0;
-
-    if (rc != -EBADMSG && rc != -EIO) {
-        return rc;
-    }
-    note_lost_synced(recovery);
-    return block_store_index_result(
-        store,
-        block_index_mark_damaged(store->index, row->place, DAMAGE_FOUND));
 }
 
 /* Verify the blocks that begin in the page before from..end-1, or reach into

@@ -169,6 +169,7 @@ unit_tests = {
   'storaged/block/test_block_faults.c': ['lib/block_fixture.c'],
   'storaged/block/test_block_files.c': ['lib/block_fixture.c'],
   'storaged/block/test_block_recovery.c': ['lib/block_fixture.c'],
+  'storaged/block/test_block_replaced.c': ['lib/block_fixture.c'],
   'storaged/block/test_block_runs.c': ['lib/block_fixture.c'],
   'storaged/block/test_block_scale.c': ['lib/block_fixture.c', 'lib/synthetic_store.c'],
   'storaged/block/test_block_sectors.c': ['lib/block_fixture.c', 'lib/file_damage.c'],
