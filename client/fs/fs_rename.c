@@ -359,13 +359,20 @@ static void move_entries(struct client *client,
         rename_guard_find_moved(client->renames, rename->thread, rename->parent,
                                 rename->name, rename->source);
 
-    inode_name_move(client->inodes, ino, rename->new_parent, rename->new_name);
     if (flags == RENAME_EXCHANGE) {
-        ino = rename_guard_find_moved(client->renames, rename->thread,
-                                      rename->new_parent, rename->new_name,
-                                      rename->target);
-        inode_name_move(client->inodes, ino, rename->parent, rename->name);
+        uint64_t other = rename_guard_find_moved(
+            client->renames, rename->thread, rename->new_parent,
+            rename->new_name, rename->target);
+
+        /* After an exchange by another mount, the kernel may have had either
+         * inode under either name. */
+        if (ino != rename->source || other != rename->target) {
+            inode_name_set_moving(client->inodes, rename->source, true);
+            inode_name_set_moving(client->inodes, rename->target, true);
+        }
+        inode_name_move(client->inodes, other, rename->parent, rename->name);
     }
+    inode_name_move(client->inodes, ino, rename->new_parent, rename->new_name);
 }
 
 static int move_name(struct client *client,
