@@ -71,8 +71,8 @@ static enum fit lock_next(const struct choice *choice, struct file *file)
         since > MIN(choice->limit, choice->skipped)) {
         return FIT_END;
     }
-    /* A policy may have changed since the files were interleaved. They need one
-     * commit all the same, and only share no pack then. */
+    /* Interleaved files need one commit even if a policy has changed since.
+     * Their objects are then stored separately. */
     if (file_pool(file) != file_pool(choice->items[0].file) ||
         (file_policy(file) != file_policy(choice->items[0].file) &&
          !choice->is_interleaved)) {
