@@ -1,5 +1,6 @@
 /* A node that restores its blocks from the one other node, which has a copy. */
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,7 +8,6 @@
 #include <unistd.h>
 
 #include <check.h>
-#include <stdatomic.h>
 
 #include "common/clock.h"
 #include "proto/block.pb-c.h"
@@ -85,12 +85,13 @@ static _Atomic uint64_t doomed;
 
 static struct cluster_map *newest(void *context)
 {
-const struct object_id id = { 7, atomic_exchange(&doomed, 0) };
-uint64_t n;
+    const struct object_id id = { 7, atomic_exchange(&doomed, 0) };
+    uint64_t n;
 
-if (id.serial != 0) {
-ck_assert_int_eq(block_store_delete_objects(nodes[1].store, &id, 1, &n), 0);
-}
+    if (id.serial != 0) {
+        ck_assert_int_eq(block_store_delete_objects(nodes[1].store, &id, 1, &n),
+                         0);
+    }
     return cluster_map_ref(*(struct cluster_map **)context);
 }
 
@@ -464,7 +465,7 @@ int main(void)
     tcase_add_test(tcase, a_service_that_stops_restores_no_more);
     tcase_add_test(tcase, restoring_keeps_to_the_repair_limit);
     tcase_add_test(tcase, a_deletion_during_the_repair_leaves_no_block);
-tcase_add_test(tcase, the_source_reads_ahead);
+    tcase_add_test(tcase, the_source_reads_ahead);
     tcase_add_test(tcase, a_failed_sync_fails_the_blocks);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
