@@ -2,6 +2,7 @@
 
 The systems take turns in each round, each time with a new, empty filesystem.
 'scripts/bench disks' measures Gabion alone on emulated hard disks, with workloads of its own.
+'scripts/bench wide' compares 8+4 with 4+2, on twelve nodes.
 'scripts/bench latency' compares small operations with the least that FUSE and TLS cost.
 'scripts/bench links' measures faulty networks instead: see tests/bench/links.sh.
 """
@@ -20,6 +21,7 @@ from benchmark.disks import DISK_WORKLOADS, HardDisks
 from benchmark.options import add_common_options, positive
 from benchmark.report import Results, rounded
 from benchmark.systems import TOP, Gabion, GabionTls, Gluster, Passthrough, System, run
+from benchmark.wide import WIDE_LAYOUTS, TwelveNodes
 from benchmark.workloads import WORKLOADS, Job
 
 PEERS: dict[str, Callable[[str, Path], System]] = {
@@ -31,15 +33,20 @@ def parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="scripts/bench", description=__doc__)
     add = parser.add_argument
     on_disks = "disks" in sys.argv[1:2]
+    is_wide = "wide" in sys.argv[1:2]
     workloads = list(DISK_WORKLOADS) if on_disks else list(PEER_WORKLOADS)
-    peers = [] if on_disks else list(PEERS)
-    parser.set_defaults(on_disks=on_disks)
+    peers = [] if on_disks or is_wide else list(PEERS)
+    parser.set_defaults(on_disks=on_disks, is_wide=is_wide)
     add_common_options(parser, workloads, size_mib=512, seconds=10)
     add("--peers", nargs="*", choices=peers, default=peers, help="systems to compare with")
     add("--files", type=positive, default=1000,
         help="files or operations in a row; default: %(default)s")
     add("--chart", type=Path, metavar="FILE.svg", help="also draw a chart")
-    arguments = parser.parse_args(sys.argv[2 if on_disks else 1:])
+    if is_wide:
+        parser.set_defaults(only=["large"])
+    arguments = parser.parse_args(sys.argv[2 if on_disks or is_wide else 1:])
+    if is_wide and arguments.baseline:
+        parser.error("wide takes no --baseline: its baseline is 4+2")
     if "large" in arguments.only and arguments.files > arguments.size * 256:
         parser.error("the large file has fewer 4 KiB pages than --files; raise --size")
     return arguments
@@ -47,6 +54,8 @@ def parse_arguments() -> argparse.Namespace:
 
 def system_names(arguments: argparse.Namespace) -> list[str]:
     """The baseline follows Gabion, and also Gabion-TLS."""
+    if arguments.is_wide:
+        return list(WIDE_LAYOUTS)
     names = []
     for name in "Gabion", *arguments.peers:
         names.append(name)
@@ -56,6 +65,8 @@ def system_names(arguments: argparse.Namespace) -> list[str]:
 
 
 def make_system(name: str, directory: Path, arguments: argparse.Namespace) -> System:
+    if name in WIDE_LAYOUTS:
+        return TwelveNodes(name, directory)
     if name in PEERS:
         return PEERS[name](name, directory)
     if name == "baseline-TLS":
