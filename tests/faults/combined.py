@@ -17,16 +17,16 @@ from .admin import Admin
 from .disk import MKFS_OPTIONS
 from .history import MOUNTS
 from .host import Host
+from .layout import Layout
 from .machines import Client, Server
 from .mount import Mount
-from .nemesis import CRASHES, M, N_SHARDS, REFUSALS, ROUND, Nemesis, plan_lasting, plan_round
+from .nemesis import CRASHES, N_SHARDS, REFUSALS, ROUND, Nemesis, plan_lasting, plan_round
 from .process import Failure, run_main, wait_clear
 from .redundancy import Auditor
 from .snapshots import Snapshots
 from .tools import TOOLS
 from .workload import AREAS, HANDOVER_WORKLOADS, LOCAL_DIRECTORY
 
-N_SERVERS = 7
 # attr_timeout=0 excludes the documented exception for a machine that stalls during a lookup.
 # The first mount creates the directories. The second has the default options.
 MOUNT_OPTIONS = (["attr_timeout=0", "timeout=4s", "dir_placement=spread"], [],
@@ -58,13 +58,14 @@ class CombinedTest:
         self._n_violations = 0
         self._n_failed_checks = 0
         self._options = options
+        self._layout = Layout(*options.layout)
         self._is_short = options.faults < sum(ROUND.values())
         self._histories = options.work / "histories"
         self._archive: dict[str, audit.Snapshot] = {}
         self._servers = [Server(self._host(n), options.work / f"cluster/node{n}", options.build,
-                                options.filesystem) for n in range(1, N_SERVERS + 1)]
+                                options.filesystem) for n in range(1, self._layout.n_servers + 1)]
         self._admin = Admin(options.build, ",".join(s.host.address for s in self._servers))
-        self.auditor = Auditor(self._servers, self._admin, self._report)
+        self.auditor = Auditor(self._servers, self._layout, self._admin, self._report)
         self._clients = [self._client(index) for index in range(len(MOUNTS))]
         self._root = self._clients[0].mount.path
         self._snapshots = Snapshots(self._admin, self._root, self._on_mount, Random(options.seed))
@@ -116,7 +117,8 @@ class CombinedTest:
     async def _reshape(self, round_number: int) -> None:
         """Begin work on the snapshots' rows and data that continues during the round."""
         await self._snapshots.change()
-        await self._snapshots.set_policy("ec:3+2,zstd" if round_number % 2 == 1 else "default")
+        narrower = f"ec:{self._layout.k - 1}+{self._layout.m},zstd"
+        await self._snapshots.set_policy(narrower if round_number % 2 == 1 else "default")
         if round_number == 2 and "move_slots" not in self._options.without:
             await self._admin.insist("shards", "grow", str(N_SHARDS + 2), "--no-wait")
 
@@ -127,7 +129,8 @@ class CombinedTest:
         # failed after their writes.
         is_mixed = _has_early_mount(self._options)
         lasting = plan_lasting([kind for kind in kinds if kind != "partition" or not is_mixed],
-                               n_faults - min(n_faults, len(kinds)), 1 if is_mixed else M, random)
+                               n_faults - min(n_faults, len(kinds)),
+                               1 if is_mixed else self._layout.n_losable, random)
         lasting = [] if self._options.dense else lasting
         plan = plan_round(kinds, n_faults - sum(map(len, lasting)), crashes_first, random)
         later_kinds = [kind for kind in kinds if not (crashes_first and kind in CRASHES)]
@@ -291,6 +294,8 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--logs", type=Path, required=True, help="for the logs of a failure")
     parser.add_argument("--namespaces", required=True, help="their path without the host number")
     parser.add_argument("--seed", type=int, required=True)
+    parser.add_argument("--layout", type=int, nargs=3, required=True,
+                        metavar=("K", "M", "REPLICAS"), help="as in cluster.conf")
     parser.add_argument("--without", action="append", default=[], choices=ROUND,
                         help="leave out this kind of fault")
     parser.add_argument("--only", action="append", choices=ROUND, help="leave out the other kinds")

@@ -2,8 +2,8 @@
 
 Limits that keep the documented guarantees in force:
 
-- At most M servers have a fault at any time, except in a power cut, an outage or a shortage of
-  space.
+- At most Layout.n_losable servers have a fault at any time, except in a power cut, an outage or a
+  shortage of space.
 - Only one server per round loses synced data, since fsync promises k+1 blocks and not k+m. It
   counts as faulty until the round ends, when the test waits for the repair.
 - Bit rot and bad sectors spare the last intact file that identifies a data directory.
@@ -30,7 +30,6 @@ from .redundancy import Auditor
 from .workload import FLUSHING_WORKLOADS, SYNCING_WORKLOADS, WORKLOADS
 
 # As combined_faults.sh configures the cluster.
-M = 2
 N_SHARDS = 4
 RESERVE = 16 << 20
 ORPHAN_SECONDS = 5
@@ -56,7 +55,7 @@ ROUND = {**SERVER_FAULTS, **CLIENT_FAULTS, **REFUSALS, "power_cut": 2, "signal_p
          "move_slots": 1, "packing": 1}
 CRASHES = ("power_cut", "dead_disk", "kill_mount")
 LONG_FAULTS = ("expire_session", "pause_write_back")
-# Any M of these are within the redundancy.
+# Any Layout.n_losable of these are within the redundancy.
 TOLERATED = ("kill", "pause", "partition", "packet_loss", "large_packets_lost", "clock_jump",
              "partition_mount", "slow_disk", "hung_disk")
 
@@ -98,6 +97,7 @@ class Nemesis:
         self.damaged: Server | None = None  # the server that has lost synced data
         self._auditor = auditor
         self._servers = list(auditor.disks)
+        self._layout = auditor.layout
         self._clients = clients
         self._admin = admin
         self._random = random
@@ -174,7 +174,7 @@ class Nemesis:
         faulty = [s for s in self._servers if s in self._faulty or s is self.damaged]
         if kind in ("bit_rot", "bad_sectors") and self.damaged:
             return [] if self.damaged in self._faulty else [self.damaged]
-        if len(faulty) >= M:
+        if len(faulty) >= self._layout.n_losable:
             return [server for server in faulty if server not in self._faulty]
         return [server for server in self._servers if server not in self._faulty]
 
@@ -295,7 +295,7 @@ class Nemesis:
         await self._keep_full(self._servers, leave)
 
     async def some_disks_full(self) -> None:
-        servers = self._random.sample(self._servers, self._random.randint(M, M + 2))
+        servers = self._random.sample(self._servers, self._layout.m + self._random.randint(0, 2))
         await self._keep_full(servers, self._random.choice((RESERVE * 7 // 8, RESERVE * 3 // 8)))
 
     async def metadata_full(self) -> None:
@@ -303,13 +303,14 @@ class Nemesis:
         await self._keep_full(self._servers, RESERVE * 3 // 8)
 
     async def outage(self) -> None:
-        """M nodes, or also the spare one, are down until uncommitted blocks count as orphans."""
+        """As many nodes as may fail, or more, are down until uncommitted blocks are orphans."""
         while self._faulty.intersection(self._servers):
             await asyncio.sleep(0.1)
         await self._wait_for_tools()
         servers = self._random.sample(self._servers, len(self._servers))
         servers.sort(key=lambda server: server is not self.damaged)
-        down = servers[:self._random.choice((M, M + 1, M + 1))]
+        n_losable = self._layout.n_losable
+        down = servers[:self._random.choice((n_losable, n_losable + 1, self._layout.m + 1))]
         self._log("down: " + " ".join(server.name for server in down))
         async with self._hardware:
             await asyncio.gather(*(server.node.stop() for server in down))
@@ -349,7 +350,7 @@ class Nemesis:
 
     async def partition_mount(self, client: Client, seconds: float = 0) -> None:
         servers = [server.host for server in self._servers]
-        sizes = (1,) if self._lasting else (1, M, len(servers))
+        sizes = (1,) if self._lasting else (1, self._layout.m, len(servers))
         n_peers = len(servers) if seconds else self._random.choice(sizes)
         async with self._partitioned(client.host, self._random.sample(servers, n_peers)):
             await self._last(seconds + 0.5, seconds + 5)

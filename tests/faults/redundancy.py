@@ -16,10 +16,10 @@ from pathlib import Path
 
 from .admin import Admin
 from .inspect_disk import Block, Replica, Stripe, intact_blocks, read_replica
+from .layout import Layout
 from .machines import Server
 from .process import Failure
 
-REPLICAS = 5  # of a shard, with m = 2
 # Damage that a node has logged may take this long to show in the status.
 REPORT_SECONDS = 10
 # The pause between two audits is this many times the processor time of one, and at least 1 s.
@@ -48,7 +48,8 @@ def _live_stripes(reading: Reading) -> dict[Stripe, int]:
     return {stripe: k for replica in newest.values() for stripe, k in replica.stripes.items()}
 
 
-def refute(n_losable: int, running: set[str], before: Reading, after: Reading) -> str | None:
+def refute(n_losable: int, running: set[str], before: Reading, after: Reading,
+           n_replicas: int = 5) -> str | None:
     """Describe something that is lost if `n_losable` of the `running` nodes fail.
 
     A running node whose disk could not be read is assumed to have one part of everything.
@@ -60,7 +61,7 @@ def refute(n_losable: int, running: set[str], before: Reading, after: Reading) -
     for shard in sorted(shards[0] & shards[1]):
         members = {node for node, holdings in (*before.items(), *after.items())
                    if shard in holdings.replicas}
-        if len(members & read) + n_assumed - n_losable <= min(len(members), REPLICAS) // 2:
+        if len(members & read) + n_assumed - n_losable <= min(len(members), n_replicas) // 2:
             return f"{shard} is on {sorted(members)}, of which {sorted(members & running)} run"
     places: dict[Stripe, set[tuple[str, int]]] = defaultdict(set)
     for node in read:
@@ -69,6 +70,8 @@ def refute(n_losable: int, running: set[str], before: Reading, after: Reading) -
     assumed = {(node, -number) for number, node in enumerate(running - read, 1)}
     for stripe, k in _live_stripes(before).items() & _live_stripes(after).items():
         blocks = places[stripe] | assumed
+        if len(set(dict(blocks).values())) - n_losable >= k:
+            continue  # enough distinct blocks are on distinct nodes
         for failed in itertools.combinations(sorted(running), min(n_losable, len(running))):
             if len({index for node, index in blocks if node not in failed}) < k:
                 return (f"stripe {stripe.number} of object {stripe.session:016x}-{stripe.serial:x} "
@@ -128,7 +131,9 @@ class DiskReader:
 class Auditor:
     """Calls `report` for a false claim."""
 
-    def __init__(self, servers: list[Server], admin: Admin, report: Callable[[str], None]) -> None:
+    def __init__(self, servers: list[Server], layout: Layout, admin: Admin,
+                 report: Callable[[str], None]) -> None:
+        self.layout = layout
         self.confirmed: Counter[str] = Counter()  # claims, by their N
         self.n_stripes_max = 0  # in one audit
         self.disks = {server: DiskReader(server) for server in servers}
@@ -172,7 +177,8 @@ class Auditor:
         moment = time.strftime("%T", time.gmtime())
         if n_losable <= 0:
             return True
-        if problem := refute(n_losable, running, before, await self._read()):
+        after = await self._read()
+        if problem := refute(n_losable, running, before, after, self.layout.n_replicas):
             self._report(f"at {moment} status claims that {n_losable} more may fail, but {problem}")
             return False
         self.confirmed[f"N={n_losable}"] += 1
