@@ -20,6 +20,7 @@ cluster_sources = files(
   'identity/renewal.c',
   'map/cluster_admins.c',
   'map/cluster_aliases.c',
+  'map/cluster_classes.c',
   'map/cluster_keys.c',
   'map/cluster_map.c',
   'map/cluster_map_load.c',

@@ -69,5 +69,8 @@
 /* Data may have an extended key version. */
 #define FEATURE_LEVEL_KEY_VERSIONS FEATURE_LEVEL_REVOCATION
 
+/* Classes of disks, tiers, and more than 1,024 nodes. */
+#define FEATURE_LEVEL_CLASSES FEATURE_LEVEL_COHERENCE
+
 /* The highest level that this program supports. */
 #define FEATURE_LEVEL_MAX FEATURE_LEVEL_COHERENCE

@@ -42,6 +42,51 @@ struct object_id {
 #define OBJECT_KEY_SHIFT 60u
 #define OBJECT_KEYS_MAX  6u
 
+/* The id of an object that belongs on one class of disks is *marked*, and has
+ * the class in the lowest bits of its serial. A node can thus place a block
+ * without knowing its file.
+ *
+ * Ids have no spare bit, but no realm is above OBJECT_REALM_LAST. So the mark
+ * adds OBJECT_REALM_LAST + 1 to the realm. The two realms for which that
+ * overflows have all bits of the key field set, and their key in the realm
+ * field. */
+#define OBJECT_CLASSES    4u
+#define OBJECT_REALM_LAST 2048u
+#define OBJECT_KEY_NONE   (OBJECT_KEYS_MAX + 1)
+
+/* object_id_is_marked() in SQL. The index object_class has this condition. */
+#define OBJECT_IS_MARKED_SQL \
+    "((session >> 48 & 4095) > 2048) <> (session >> 60 = 7)"
+
+static inline bool object_id_is_marked(const struct object_id *id)
+{
+    uint64_t field = (id->session >> OBJECT_REALM_SHIFT) % OBJECT_REALMS_MAX;
+
+    return (field > OBJECT_REALM_LAST) !=
+           (id->session >> OBJECT_KEY_SHIFT == OBJECT_KEY_NONE);
+}
+
+/* The class of disks (common/object/disk_class.h); 0: any. */
+static inline uint32_t object_id_class(const struct object_id *id)
+{
+    return object_id_is_marked(id) ? (uint32_t)(id->serial % OBJECT_CLASSES)
+                                   : 0;
+}
+
+/* The key times OBJECT_REALMS_MAX, plus the realm. */
+static inline uint32_t object_id_prefix(const struct object_id *id)
+{
+    uint32_t prefix = (uint32_t)(id->session >> OBJECT_REALM_SHIFT);
+    uint32_t field = prefix % OBJECT_REALMS_MAX;
+
+    if (object_id_is_marked(id)) {
+        prefix = field > OBJECT_REALM_LAST ? prefix - (OBJECT_REALM_LAST + 1)
+                                           : field / 2 * OBJECT_REALMS_MAX +
+                                                 OBJECT_REALM_LAST - field % 2;
+    }
+    return prefix / OBJECT_REALMS_MAX <= OBJECT_KEYS_MAX ? prefix : 0;
+}
+
 static inline uint64_t object_serial(uint32_t shard, uint64_t count)
 {
     return (uint64_t)shard << OBJECT_SHARD_SHIFT | count;
@@ -55,18 +100,12 @@ static inline uint32_t object_id_shard(const struct object_id *id)
 /* 0 if the object is not encrypted. For its key, see object_key_version(). */
 static inline uint32_t object_id_key(const struct object_id *id)
 {
-    uint64_t key = id->session >> OBJECT_KEY_SHIFT;
-
-    return key <= OBJECT_KEYS_MAX ? (uint32_t)key : 0;
+    return object_id_prefix(id) / OBJECT_REALMS_MAX;
 }
 
 static inline uint32_t object_id_realm(const struct object_id *id)
 {
-    uint64_t realm = id->session >> OBJECT_REALM_SHIFT;
-
-    return realm >> (OBJECT_KEY_SHIFT - OBJECT_REALM_SHIFT) <= OBJECT_KEYS_MAX
-               ? (uint32_t)realm % OBJECT_REALMS_MAX
-               : 0;
+    return object_id_prefix(id) % OBJECT_REALMS_MAX;
 }
 
 /* The number of the session that created the object, without realm and key. */
@@ -77,7 +116,7 @@ static inline uint64_t object_id_session(const struct object_id *id)
     return session == OBJECT_SESSION_MAX ? OBJECT_SESSION_SHARD : session;
 }
 
-/* Set the realm. The id must not have a key number yet. */
+/* Set the realm. The id must have neither a key number nor a mark yet. */
 static inline void object_id_set_realm(struct object_id *id, uint32_t realm)
 {
     if (realm != 0) {
@@ -86,11 +125,38 @@ static inline void object_id_set_realm(struct object_id *id, uint32_t realm)
     }
 }
 
+/* Make the lowest bits of the serial count as the class. */
+static inline void object_id_mark(struct object_id *id)
+{
+    uint32_t realm = object_id_realm(id);
+    uint32_t prefix = realm < OBJECT_REALM_LAST - 1
+                          ? object_id_prefix(id) + OBJECT_REALM_LAST + 1
+                          : OBJECT_KEY_NONE * OBJECT_REALMS_MAX +
+                                2 * object_id_key(id) + OBJECT_REALM_LAST -
+                                realm;
+
+    id->session = (uint64_t)prefix << OBJECT_REALM_SHIFT |
+                  (id->session & OBJECT_SESSION_MAX);
+}
+
 static inline void object_id_set_key(struct object_id *id, uint32_t key)
 {
+    bool is_marked = object_id_is_marked(id);
+
     id->session = (uint64_t)key << OBJECT_KEY_SHIFT |
                   (uint64_t)object_id_realm(id) << OBJECT_REALM_SHIFT |
                   (id->session & OBJECT_SESSION_MAX);
+    if (is_marked) {
+        object_id_mark(id);
+    }
+}
+
+/* The realm of the objects whose ids have these bits from OBJECT_REALM_SHIFT
+ * on. */
+static inline uint32_t object_realm_at(uint64_t bits)
+{
+    return object_id_realm(
+        &(struct object_id){ bits << OBJECT_REALM_SHIFT, 0 });
 }
 
 /* A *pool* is a combination of shard and realm. Only files of the same pool may

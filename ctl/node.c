@@ -269,6 +269,24 @@ int node_dead(const struct tree_call *call, struct errmsg *msg)
 
 /* ------------------------------------------------------------------ change */
 
+/* Whether the rest of the node's class has the space, if a policy names it. */
+static bool fits_in_class(struct cluster_space *space,
+                          const struct cluster_map *map,
+                          uint32_t id)
+{
+    const struct cluster_node *node = cluster_map_node(map, id);
+    const struct objio_policy widest = {
+        .k = node != NULL ? map->classes[node->disk_class].n_assigned : 0
+    };
+
+    if (widest.k == 0) {
+        return true;
+    }
+    cluster_space_keep_class(space, map, node->disk_class);
+    return space->n <= widest.k ||
+           cluster_space_fits_without(space, &widest, id);
+}
+
 /* Check that the other nodes have space for this node's data. The cluster
  * itself refuses the drain if they are too few. */
 static int check_room(struct rpc_client *rpc,
@@ -280,7 +298,8 @@ static int check_room(struct rpc_client *rpc,
     int rc = query_space(rpc, map, &space, msg);
 
     if (rc == 0 && space.n > map->policy.k + map->policy.m &&
-        !cluster_space_fits_without(&space, &map->policy, node)) {
+        (!cluster_space_fits_without(&space, &map->policy, node) ||
+         !fits_in_class(&space, map, node))) {
         errmsg_set(msg,
                    "the other nodes have too little space for the data of node "
                    "%" PRIu32 ": add a node or delete files first",
@@ -388,32 +407,66 @@ static void print_zone(const struct tree_call *call, const struct zone *zone)
                   zone->number != 0 ? "zone " : "no zone", text);
 }
 
-int node_zone(const struct tree_call *call, struct errmsg *msg)
+/* Send the request for the nodes that all operands but the last one name. */
+static int change_named(const struct tree_call *call,
+                        Gabion__ChangeNodeRequest request,
+                        struct errmsg *msg)
 {
     const struct cluster_map *map = call->map;
     bool is_chosen[PLACEMENT_NODES_MAX] = { false };
     uint32_t nodes[PLACEMENT_NODES_MAX];
-    struct zone zone;
-    size_t n = 0;
-    int rc = zone_parse(call->operands[call->n_operands - 1], &zone, msg);
+    int rc = 0;
 
     for (size_t i = 0; i + 1 < call->n_operands && rc == 0; i++) {
         rc = node_name_mark(map, call->operands[i], is_chosen, msg);
     }
-    if (rc != 0) {
-        return rc;
-    }
+    request.zoned = nodes;
     for (size_t i = 0; i < map->n_nodes; i++) {
         if (is_chosen[i]) {
-            nodes[n++] = map->nodes[i].id;
+            nodes[request.n_zoned++] = map->nodes[i].id;
         }
     }
-    rc = CALL_CHANGE_NODE(TO_PLANNER(call->rpc, map, msg), NULL,
-                          .change = GABION__NODE_CHANGE__NODE_ZONE,
-                          .zoned = nodes, .n_zoned = n, .zone = zone.number,
-                          .zone_name = zone.name);
+    return rc != 0 ? rc
+                   : call_change_node(TO_PLANNER(call->rpc, map, msg), &request,
+                                      NULL);
+}
+
+int node_zone(const struct tree_call *call, struct errmsg *msg)
+{
+    struct zone zone;
+    int rc = zone_parse(call->operands[call->n_operands - 1], &zone, msg);
+
+    if (rc == 0) {
+        rc = change_named(
+            call,
+            CHANGE_NODE_REQUEST(.change = GABION__NODE_CHANGE__NODE_ZONE,
+                                .zone = zone.number, .zone_name = zone.name),
+            msg);
+    }
     if (rc == 0) {
         print_zone(call, &zone);
+    }
+    return rc;
+}
+
+int node_class(const struct tree_call *call, struct errmsg *msg)
+{
+    uint32_t disk_class = disk_class_find(call->operands[call->n_operands - 1]);
+    const char *name =
+        disk_class != DISK_CLASS_ANY ? disk_class_name(disk_class) : "auto";
+    int rc = change_named(
+        call,
+        CHANGE_NODE_REQUEST(.change = GABION__NODE_CHANGE__NODE_CLASS,
+                            .disk_class = disk_class),
+        msg);
+
+    if (rc == 0 && call->json) {
+        json_print(json_pack("{s:s}", "class", name), call->file);
+    } else if (rc == 0) {
+        (void)fprintf(call->file,
+                      "The class is now %s. Data moves only if its policy "
+                      "names a class.\n",
+                      name);
     }
     return rc;
 }

@@ -68,6 +68,10 @@ MUST_CHECK int node_add(const struct tree_call *call, struct errmsg *msg);
  * are wrong */
 MUST_CHECK int node_zone(const struct tree_call *call, struct errmsg *msg);
 
+/* Set the class of nodes. Errors: those of node_zone(); -ENOSPC a policy needs
+ * them in their present class */
+MUST_CHECK int node_class(const struct tree_call *call, struct errmsg *msg);
+
 /* Declare a node dead. Errors: those of node_add() */
 MUST_CHECK int node_dead(const struct tree_call *call, struct errmsg *msg);
 

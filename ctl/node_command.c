@@ -1,4 +1,5 @@
 /* The command line of `gabion node`. */
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -28,6 +29,7 @@ static const char help[] =
     "gabion node token ID[-LAST] [--valid TIME]\n"
     "gabion node join TOKEN HOST... [--data DIR,...] [--metadata DIR] [--dir DIR]\n"
     "gabion node zone ID|HOST... ZONE [--json]\n"
+    "gabion node class ID|HOST... CLASS [--json]\n"
     "gabion node weight ID W [--json]\n"
     "gabion node drain ID [--cancel] [--json]\n"
     "gabion node remove ID [--json]\n"
@@ -50,6 +52,8 @@ static const char help[] =
     "  zone    put whole hosts into a zone, such as a rack: a name, a number, or none.\n"
     "          Blocks and replicas are spread over the zones, then over their hosts.\n"
     "          In a cluster on one host, it applies to single nodes\n"
+    "  class   set the class of disks, which policies can name: hdd, ssd, nvme, or auto\n"
+    "          to detect hdd or ssd again. Only the data of such policies moves\n"
     "  weight  set a node's proportion of the data: auto, which follows the size of\n"
     "          its disk; a size such as 4T; or a number, 100 for a typical disk\n"
     "  drain   move all data and metadata off a node, which keeps serving meanwhile.\n"
@@ -237,6 +241,19 @@ static int check_maintenance(struct tree_call *call, struct errmsg *msg)
     return 0;
 }
 
+static int check_class(struct tree_call *call, struct errmsg *msg)
+{
+    const char *name = call->operands[call->n_operands - 1];
+
+    if (disk_class_find(name) == DISK_CLASS_ANY &&
+        !config_is_word(name, "auto")) {
+        errmsg_set(msg, "unknown class '%s': expected hdd, ssd, nvme or auto",
+                   name);
+        return -EINVAL;
+    }
+    return 0;
+}
+
 static int run_list(const struct tree_call *call, struct errmsg *msg)
 {
     struct cluster_status status;
@@ -301,6 +318,10 @@ static const struct tree_command subcommands[] = {
     { "add", .required = { "the address of the new node" },
       .options = { "authority=", "zone=", "disks=", "weight=" },
       .parse_operand = parse_address, .check = check_add, .run = node_add },
+    { "class",
+      .required = { "a node id or a host",
+                    "the class: hdd, ssd, nvme or auto" },
+      .n_optional = TREE_ANY_NUMBER, .check = check_class, .run = node_class },
     { "dead", .required = { "the node id" }, .flags = TREE_PRECHECKED,
       .parse_operand = parse_id, .run = node_dead },
     { "drain", .required = { "the node id" }, .options = { "cancel" },

@@ -114,7 +114,8 @@ static void reply_with_map(struct rpc_request *rpc,
     Gabion__GetMapReply reply;
 
     gabion__get_map_reply__init(&reply);
-    if (request->known < map->version) {
+    reply.error = -legacy_map_check_level(map, request->feature_level, &msg);
+    if (reply.error == 0 && request->known < map->version) {
         message = cluster_map_encode(map);
         if (message == NULL) {
             rpc_reject(rpc, -ENOMEM, "out of memory");

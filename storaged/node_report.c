@@ -12,6 +12,7 @@
 #include "common/rpc/rpc_caller.h"
 #include "common/rpc/rpc_metrics.h"
 #include "proto/services.pb-c.h"
+#include "storaged/health/disk_meter.h"
 
 #define CALLER_EXPIRY "gabion_caller_certificate_expiry_timestamp_seconds"
 
@@ -93,6 +94,16 @@ static void set_damage(const struct node_report *report,
     reply->n_unreported_damage = inventory.n_unreported;
 }
 
+void node_report_set_disks(struct node_report *report,
+                           const char *data,
+                           const char *metadata)
+{
+    (void)snprintf(report->data_path, sizeof report->data_path, "%s", data);
+    report->disk_class = disk_meter_class(data);
+    report->has_fast_metadata =
+        metadata != NULL && disk_meter_class(metadata) == DISK_CLASS_SSD;
+}
+
 void node_report_send(void *context,
                       struct rpc_request *request,
                       Gabion__NodeStatsReply *reply)
@@ -116,6 +127,8 @@ void node_report_send(void *context,
         return;
     }
     set_damage(report, reply);
+    reply->disk_class = report->disk_class;
+    reply->fast_metadata = report->has_fast_metadata;
     reply->puts = get_served(request, &rpc_block_put_block, &served[0]);
     reply->gets = get_served(request, &rpc_block_get_block, &served[1]);
     reply->syncs = get_served(request, &rpc_block_sync_blocks, &served[2]);

@@ -30,7 +30,14 @@ struct node_report {
     uint64_t machine; /* see machine_id() */
     struct scrub_service *scrub;
     char data_path[PATH_MAX];
+    uint32_t disk_class;
+    bool has_fast_metadata;
 };
+
+/* Set the last three members. `metadata` is NULL if it is in `data`. */
+void node_report_set_disks(struct node_report *report,
+                           const char *data,
+                           const char *metadata);
 
 /* A block_service_stats_cb; the context is a struct node_report. */
 void node_report_send(void *context,

@@ -28,7 +28,8 @@ static uint64_t query_version(struct rpc_client *rpc,
 
     if (CALL_GET_MAP(TO_NODE(rpc, 0, node, wait_ms + REPLY_MS), &reply,
                      .protocol = CLUSTER_PROTOCOL, .follows_slots = true,
-                     .known = known, .wait_ms = wait_ms) == 0) {
+                     .feature_level = FEATURE_LEVEL_MAX, .known = known,
+                     .wait_ms = wait_ms) == 0) {
         version = reply->map != NULL ? reply->map->version : known;
     }
     gabion__get_map_reply__free_unpacked(reply, NULL);

@@ -478,6 +478,13 @@ MUST_CHECK int fs_whole_set_policy(struct client *client,
                                    uint64_t ino,
                                    uint32_t policy);
 
+/* Have the data of a file moved to its cold tier, if it has one, and then
+ * replace its annotation. No time of the file changes. `info` has the present
+ * annotation. Errors: those of fs_whole_annotate() */
+MUST_CHECK int fs_whole_make_cold(struct client *client,
+                                  const struct fs_info *info,
+                                  struct fs_annotation annotation);
+
 uint32_t fs_draft_policy(const struct fs_draft *draft);
 
 /* Give an unpublished draft a policy, not 0, that it keeps in any directory.

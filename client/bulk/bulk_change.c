@@ -47,6 +47,21 @@ int bulk_set_attr(struct op_queue *queue, uint64_t ino, struct bulk_attr attr)
     return add(queue, ino, &body.base, 0);
 }
 
+int bulk_move_to_tier(struct op_queue *queue,
+                      uint64_t file,
+                      Gabion__Tier tier,
+                      int64_t now_ns)
+{
+    Gabion__NoteReads body = GABION__NOTE_READS__INIT;
+    int64_t atime_ns = tier == GABION__TIER__TIER_HOT ? now_ns : INT64_MIN;
+
+    body.n_ino = body.n_atime_ns = 1;
+    body.ino = &file;
+    body.atime_ns = &atime_ns;
+    body.tier = tier;
+    return add(queue, file, &body.base, 0);
+}
+
 int bulk_set_xattr(struct op_queue *queue,
                    uint64_t ino,
                    ProtobufCBinaryData name,

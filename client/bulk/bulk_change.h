@@ -46,6 +46,13 @@ MUST_CHECK int bulk_annotate(struct op_queue *queue,
                              const struct bulk_attr *attr,
                              unsigned flags);
 
+/* Have the data of a file moved to one of its tiers. The hot one also makes
+ * `now_ns` its atime. */
+MUST_CHECK int bulk_move_to_tier(struct op_queue *queue,
+                                 uint64_t file,
+                                 Gabion__Tier tier,
+                                 int64_t now_ns);
+
 /* Change a file's object lock. Flags: BULK_SETS_PERIOD,
  * BULK_BYPASSES_GOVERNANCE */
 MUST_CHECK int bulk_set_retention(struct op_queue *queue,

@@ -3,6 +3,8 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "common/feature.h"
+
 #include "client/api/client_load.h"
 
 void mount_report_init(struct mount_report *report,
@@ -14,6 +16,7 @@ void mount_report_init(struct mount_report *report,
     *report = (struct mount_report){ .load = description->load,
                                      .measured_ms = now_ms };
     gabion__mount_report__init(message);
+    message->feature_level = FEATURE_LEVEL_MAX;
     message->pid = (uint32_t)getpid();
     if (description->load == NULL) {
         return;

@@ -3,8 +3,15 @@
 #include <errno.h>
 
 #include "cluster/calls/routes.h"
+#include "cluster/map/cluster_classes.h"
+#include "common/clock.h"
 #include "common/feature.h"
+#include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
+
+/* How long the cluster may take to learn the releases of all mounts. */
+#define ADMISSION_MS       15000
+#define ADMISSION_PAUSE_MS 200
 
 void policies_init(struct policies *policies,
                    const struct policies_config *config)
@@ -100,14 +107,20 @@ int policies_admit(struct policies *policies,
                    uint32_t policy,
                    struct errmsg *msg)
 {
-    uint32_t n_blocks = policy_k(policy) + policy_m(policy);
+    struct backoff backoff =
+        backoff_until(clock_mono_ms() + ADMISSION_MS, ADMISSION_PAUSE_MS);
     struct cluster_map *map = map_watch_newest(policies->config.watch);
     int rc = 0;
 
-    if (n_blocks > map->n_assigned || policy_is_encrypted(policy) ||
+    if (!cluster_classes_cover(map, policy) ||
+        (policy_needs_classes(policy) && policy != policies->admitted) ||
+        policy_is_encrypted(policy) ||
         (policy_is_compressed(policy) &&
          map->feature_level < FEATURE_LEVEL_WHOLE_FILES)) {
-        rc = request_admission(policies, map, policy, msg);
+        do {
+            rc = request_admission(policies, map, policy, msg);
+        } while (rc == -EAGAIN && backoff_wait(&backoff) == 0);
+        policies->admitted = rc == 0 ? policy : 0;
     }
     cluster_map_unref(map);
     return rc;

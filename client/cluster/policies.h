@@ -30,8 +30,9 @@ struct policies_config {
 struct policies {
     struct policies_config config;
 
-    pthread_mutex_t lock; /* guards all below */
-    pid_t refused;        /* whose policy was refused last; 0: none */
+    _Atomic uint32_t admitted; /* the last one, which a whole tree may get */
+    pthread_mutex_t lock;      /* guards all below */
+    pid_t refused;             /* whose policy was refused last; 0: none */
     struct errmsg reason;
 } CACHED;
 

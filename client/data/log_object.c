@@ -69,6 +69,19 @@ struct log_object *log_object_wrap(const struct log_env *env,
     return object;
 }
 
+struct object_id log_object_new_id(const struct log_env *env, uint32_t pool)
+{
+    struct object_id id;
+
+    do {
+        env->meta->new_object_id(env->meta, pool, &id);
+        if (env->policy.disk_class != DISK_CLASS_ANY) {
+            object_id_mark(&id);
+        }
+    } while (object_id_class(&id) != env->policy.disk_class);
+    return id;
+}
+
 int log_object_new(const struct log_env *env,
                    uint32_t pool,
                    _Atomic int *put_error,
@@ -79,7 +92,7 @@ int log_object_new(const struct log_env *env,
     struct log_object *object;
     int rc;
 
-    env->meta->new_object_id(env->meta, pool, &info.id);
+    info.id = log_object_new_id(env, pool);
     rc = object_writer_new(env->objio, &env->policy, &info.id, &writer);
     if (rc != 0) {
         return rc;

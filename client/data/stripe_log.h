@@ -85,6 +85,9 @@ struct log_object {
 
 /* ---------------------------------------------------------------- objects */
 
+/* A new id for files of `pool`, with the class of the policy. */
+struct object_id log_object_new_id(const struct log_env *env, uint32_t pool);
+
 /* Create an object with a new id for files of `pool`. `*put_error`, unless
  * NULL, receives the error when a stripe could not be stored. It must stay
  * valid while stripes are in flight, or until log_object_retire(). The caller

@@ -36,6 +36,8 @@ struct file_store_config {
     /* Borrowed, atomic; may be NULL. Unless it is 0, this packed policy
      * (common/object/policy.h) has replaced `policy` as the default. */
     const uint32_t *newest_policy;
+    /* Borrowed, atomic; may be NULL. See policy_for_writes(). */
+    const uint32_t *spilling;
     uint64_t cache_size;  /* bytes of memory for data, at least 32 MiB */
     int64_t writeback_ms; /* dirty data older than this is committed; 0: 1 s */
     /* Whether the calling thread should fail a read with -EINTR although

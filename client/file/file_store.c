@@ -216,6 +216,21 @@ static struct policy_env *add_policy(struct file_store *store, uint32_t policy)
     return added;
 }
 
+uint32_t file_store_resolve(const struct file_store *store, uint32_t policy)
+{
+    const struct file_store_config *config = &store->config;
+
+    if (policy == 0 && config->newest_policy != NULL) {
+        policy = __atomic_load_n(config->newest_policy, __ATOMIC_RELAXED);
+    }
+    policy = policy_for_writes(
+        policy, config->spilling != NULL
+                    ? __atomic_load_n(config->spilling, __ATOMIC_RELAXED)
+                    : 0);
+    return policy != policy_pack(config->policy.k, config->policy.m) ? policy
+                                                                     : 0;
+}
+
 const struct log_env *file_store_env(struct file_store *store, uint32_t policy)
 {
     struct policy_env *found;

@@ -71,3 +71,7 @@ MUST_CHECK int file_store_wait_memory(struct file_store *store,
 /* The parameters for creating objects of the policy. Borrowed; valid as long as
  * the store. Returns NULL when out of memory. */
 const struct log_env *file_store_env(struct file_store *store, uint32_t policy);
+
+/* The policy for a new object of a file that has `policy`, as file_store_env()
+ * takes it. It has one tier, and 0 stands for the store's configured policy. */
+uint32_t file_store_resolve(const struct file_store *store, uint32_t policy);

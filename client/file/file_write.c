@@ -179,17 +179,6 @@ static int move_small(struct file *file)
     return 0;
 }
 
-/* The policy for a new object. 0 stands for the store's configured policy. */
-static uint32_t resolve_policy(const struct file_store_config *config,
-                               uint32_t policy)
-{
-    if (policy == 0 && config->newest_policy != NULL) {
-        policy = __atomic_load_n(config->newest_policy, __ATOMIC_RELAXED);
-    }
-    return policy != policy_pack(config->policy.k, config->policy.m) ? policy
-                                                                     : 0;
-}
-
 static bool is_stream(const struct file *file)
 {
     return file->is_stream ||
@@ -200,7 +189,7 @@ static bool is_stream(const struct file *file)
  * a write of `length` bytes begins an object. */
 static int follow_policy(struct file *file, size_t length)
 {
-    uint32_t policy = resolve_policy(&file->store->config, file->policy);
+    uint32_t policy = file_store_resolve(file->store, file->policy);
     const struct log_env *env = NULL;
 
     if (file->log_policy == policy &&

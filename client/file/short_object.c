@@ -42,7 +42,10 @@ static int reserve(struct short_object *object, size_t size)
             object->buf != NULL ? object->buf : buf_new(FILE_INLINE_MAX);
         return object->buf != NULL ? 0 : -ENOMEM;
     }
-    env = file_store_env(object->store, object->policy);
+    if (!has_stripe_buffer(object)) {
+        object->resolved = file_store_resolve(object->store, object->policy);
+    }
+    env = file_store_env(object->store, object->resolved);
     if (env == NULL || size > env->stripe_length) {
         return env == NULL ? -ENOMEM : -ENOBUFS;
     }
@@ -79,7 +82,7 @@ int short_object_store(const struct short_object *object,
                        struct object_info *ret_info)
 {
     struct file_meta *meta = object->store->config.meta;
-    const struct log_env *env = file_store_env(object->store, object->policy);
+    const struct log_env *env = file_store_env(object->store, object->resolved);
     struct object_writer *writer;
     int rc;
 
@@ -87,7 +90,7 @@ int short_object_store(const struct short_object *object,
     *ret_info = (struct object_info){ .size = object->size,
                                       .k = env->policy.k,
                                       .m = env->policy.m };
-    meta->new_object_id(meta, meta->pool(meta, ino), &ret_info->id);
+    ret_info->id = log_object_new_id(env, meta->pool(meta, ino));
     rc = object_writer_new(env->objio, &env->policy, &ret_info->id, &writer);
     if (rc != 0) {
         return rc;

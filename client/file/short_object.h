@@ -20,6 +20,7 @@ struct short_object {
     uint32_t policy;          /* see common/object/policy.h */
     struct buf *buf;          /* counted; NULL while there is no data */
     size_t size;              /* bytes of data in `buf` */
+    uint32_t resolved;        /* the policy that the stripe buffer is for */
 };
 
 /* Append all of the data or none.

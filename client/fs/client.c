@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "cluster/calls/cluster_client.h"
+#include "cluster/map/cluster_classes.h"
 #include "cluster/map/pair.h"
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
@@ -257,6 +258,8 @@ static int follow_map(void *context, struct cluster_map *newer)
         __atomic_store_n(&client->default_policy,
                          policy_pack(newer->policy.k, newer->policy.m),
                          __ATOMIC_RELAXED);
+        __atomic_store_n(&client->spilling, cluster_classes_spilling(newer),
+                         __ATOMIC_RELAXED);
         mount_keys_set_map(client->keys, newer);
         objio_set_placement(client->objio, newer->placement,
                             cluster_map_layout(newer));
@@ -278,6 +281,7 @@ static int watch_map(struct client *client)
     write_quorum_waive(client->objio, pair_is_detached(client->map));
     record_nodes(client, client->map);
     note_draining(client, client->map);
+    client->spilling = cluster_classes_spilling(client->map);
     rc = map_watch_new(client->rpc, client->map, client->config.identity,
                        follow_map, client, &client->watch);
     if (rc == 0) {
@@ -328,6 +332,7 @@ static int open_files(struct client *client)
         .meta = &client->file_meta.base,
         .session = client->session,
         .newest_policy = &client->default_policy,
+        .spilling = &client->spilling,
         .policy = client->map->policy,
         .cache_size = client->config.cache_size,
         .writeback_ms = client->config.writeback_ms,
@@ -468,12 +473,11 @@ static int open_read_times(struct client *client)
         .inodes = client->inodes,
         .is_strict = settings->atime == ATIME_STRICT,
         .no_directories = settings->nodiratime,
+        .tiers_only = settings->read_only || settings->atime == ATIME_NONE,
     };
 
-    return !settings->read_only && !client->is_read_only &&
-                   settings->atime != ATIME_NONE
-               ? atime_writer_new(&config, &client->atimes)
-               : 0;
+    return !client->is_read_only ? atime_writer_new(&config, &client->atimes)
+                                 : 0;
 }
 
 static int connect_all(struct client *client, struct errmsg *msg)

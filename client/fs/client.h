@@ -93,7 +93,8 @@ struct client {
     uint32_t ops_max CACHED;
     /* Atomic: file_store_config.newest_policy. */
     uint32_t default_policy CACHED;
-    uint64_t n_lost HINT; /* atomic: number of sessions that have expired */
+    uint32_t spilling CACHED; /* atomic: file_store_config.spilling */
+    uint64_t n_lost HINT;     /* atomic: number of sessions that have expired */
     bool has_lost_slots CACHED; /* atomic: a restore has undone slot moves */
     /* Sends all cached changes when a map has draining realms. */
     struct worker drainer;

@@ -3,16 +3,21 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/object/policy.h"
 #include "common/thread/worker.h"
 
 #include "client/inode/inode_impl.h"
 
 /* Interval at which access times are sent to the shards. */
 #define SAVE_MS 60000
+
+/* The least time between two batches. */
+#define PAUSE_MS 20
 
 /* Maximum number of inodes with an unsaved access time. At half of this they
  * are sent immediately; above it, reads are not recorded. */
@@ -24,7 +29,8 @@
 struct atime_writer {
     struct atime_writer_config config REBUILT;
     struct worker worker;
-    pthread_mutex_t lock; /* guards `n` and `read` */
+    pthread_mutex_t lock;    /* guards what follows, except `taken` */
+    bool is_started REBUILT; /* with `tiers_only`, at the first read */
     size_t n TRANSIENT;
     struct inode *read[READS_MAX] TRANSIENT;  /* counted */
     struct inode *taken[READS_MAX] TRANSIENT; /* counted: being saved */
@@ -41,27 +47,29 @@ static int64_t atime_locked(const struct inode *inode)
     return is_newer ? inode->read_ns : inode->attr.atime_ns;
 }
 
-static bool is_due_locked(const struct inode *inode, int64_t now_ns)
+static bool is_due_locked(const struct inode *inode,
+                          int64_t now_ns,
+                          int64_t interval_ns)
 {
     int64_t atime_ns = atime_locked(inode);
 
     return inode->attr_state == ATTR_UNKNOWN ||
            atime_ns <= inode->attr.mtime_ns ||
-           atime_ns <= inode->attr.ctime_ns || now_ns - atime_ns >= DAY_NS;
+           atime_ns <= inode->attr.ctime_ns || now_ns - atime_ns >= interval_ns;
 }
 
 /* Record a read of the inode at `now_ns` (clock_real_ns()). Returns whether it
- * updates the access time: if `always` is set, or if the inode has not been
- * read since its last change or for a day. `*ret_unsaved`: an earlier update is
- * still waiting for take_atime(), which returns the time of the latest
- * update. */
+ * updates the access time: if `interval_ns` is 0, or if the inode has not been
+ * read since its last change or for that long. `*ret_unsaved`: an earlier
+ * update is still waiting for take_atime(), which returns the time of the
+ * latest update. */
 static bool touch_atime(struct inode *inode,
                         int64_t now_ns,
-                        bool always,
+                        int64_t interval_ns,
                         bool *ret_unsaved)
 {
     LOCK_GUARD(&inode->table->lock);
-    bool counts = always || is_due_locked(inode, now_ns);
+    bool counts = interval_ns == 0 || is_due_locked(inode, now_ns, interval_ns);
 
     *ret_unsaved = inode->is_read_unsaved;
     if (counts) {
@@ -157,17 +165,29 @@ static int64_t save_all(void *context)
 
 /* ------------------------------------------------------------------ reading */
 
+static int start_locked(struct atime_writer *times)
+{
+    int rc = times->is_started ? 0
+                               : worker_start(&times->worker, "atime", save_all,
+                                              times, PAUSE_MS);
+
+    times->is_started = rc == 0;
+    return rc;
+}
+
 /* Queue the inode for the worker. */
-static void keep(struct atime_writer *times, struct inode *inode)
+static void keep(struct atime_writer *times,
+                 struct inode *inode,
+                 bool is_urgent)
 {
     bool is_kept;
 
     (void)pthread_mutex_lock(&times->lock);
-    is_kept = times->n < READS_MAX &&
+    is_kept = start_locked(times) == 0 && times->n < READS_MAX &&
               inode_get(times->config.inodes, inode_number(inode),
                         &times->read[times->n]) == 0;
     times->n += is_kept ? 1 : 0;
-    if (times->n == READS_MAX / 2) {
+    if (is_kept && (is_urgent || times->n == READS_MAX / 2)) {
         worker_wake(&times->worker);
     }
     (void)pthread_mutex_unlock(&times->lock);
@@ -176,20 +196,46 @@ static void keep(struct atime_writer *times, struct inode *inode)
     }
 }
 
-bool atime_writer_record(struct atime_writer *times, struct inode *inode)
+static bool record(struct atime_writer *times,
+                   struct inode *inode,
+                   uint32_t policy)
 {
+    int64_t quarter_ms = (int64_t)policy_cold_after_s(policy) * 1000 / 4;
+    int64_t interval_ns =
+        quarter_ms > 0 ? MIN(quarter_ms * 1000000, DAY_NS) : DAY_NS;
     bool is_kept;
 
-    if (times == NULL ||
-        (times->config.no_directories && S_ISDIR(inode_info(inode).mode)) ||
-        !touch_atime(inode, clock_real_ns(), times->config.is_strict,
-                     &is_kept)) {
+    if ((times->config.tiers_only && quarter_ms == 0) ||
+        !touch_atime(inode, clock_real_ns(),
+                     times->config.is_strict ? 0 : interval_ns, &is_kept)) {
         return false;
     }
     if (!is_kept) {
-        keep(times, inode);
+        keep(times, inode, quarter_ms > 0 && quarter_ms < SAVE_MS);
     }
     return true;
+}
+
+static uint32_t policy_of_file(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    return S_ISREG(inode->attr.mode) ? inode->attr.policy : 0;
+}
+
+bool atime_writer_record(struct atime_writer *times, struct inode *inode)
+{
+    return times != NULL &&
+           !(times->config.no_directories && S_ISDIR(inode_info(inode).mode)) &&
+           record(times, inode, policy_of_file(inode));
+}
+
+void atime_writer_record_use(struct atime_writer *times,
+                             struct inode *inode,
+                             uint32_t policy)
+{
+    if (times != NULL && policy_has_tiers(policy)) {
+        (void)record(times, inode, policy);
+    }
 }
 
 /* --------------------------------------------------------------------- life */
@@ -205,7 +251,7 @@ int atime_writer_new(const struct atime_writer_config *config,
     }
     times->config = *config;
     (void)pthread_mutex_init(&times->lock, NULL);
-    rc = worker_start(&times->worker, "atime", save_all, times, 0);
+    rc = config->tiers_only ? 0 : start_locked(times);
     if (rc != 0) {
         atime_writer_free(times);
         return rc;
@@ -217,7 +263,10 @@ int atime_writer_new(const struct atime_writer_config *config,
 void atime_writer_wake(struct atime_writer *times)
 {
     if (times != NULL) {
-        worker_wake(&times->worker);
+        LOCK_GUARD(&times->lock);
+        if (times->is_started) {
+            worker_wake(&times->worker);
+        }
     }
 }
 

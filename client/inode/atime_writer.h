@@ -6,6 +6,9 @@
  * The new time is visible on this mount immediately, and is sent to the shards
  * in a batch a minute later. The mount does not see reads served from the page
  * cache, so opening a file that has cached pages counts as a read.
+ *
+ * The access time keeps a file with tiers hot. Reads of such a file therefore
+ * count at least four times in its period, and even with `tiers_only`.
  * Thread-safe. */
 #pragma once
 
@@ -24,6 +27,7 @@ struct atime_writer_config {
     struct session *session;
     struct inode_table *inodes;
     bool is_strict;      /* every read updates the access time */
+    bool tiers_only;     /* noatime */
     bool no_directories; /* do not update directories */
 } REBUILT;
 
@@ -38,6 +42,12 @@ void atime_writer_free(struct atime_writer *times);
 /* Record a read of the inode. Returns whether its access time changed. If
  * `times` is NULL, access times are not updated. */
 bool atime_writer_record(struct atime_writer *times, struct inode *inode);
+
+/* As atime_writer_record(), for a file whose attributes the inode may not have.
+ */
+void atime_writer_record_use(struct atime_writer *times,
+                             struct inode *inode,
+                             uint32_t policy);
 
 /* Start to send the unsaved access times. NULL is allowed. */
 void atime_writer_wake(struct atime_writer *times);

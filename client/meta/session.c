@@ -9,6 +9,7 @@
 #include "cluster/meta/op.h"
 #include "cluster/meta/session_number.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/log.h"
 
 #include "client/api/call_step.h"
@@ -297,6 +298,7 @@ static int submit_open(struct session *session,
     gabion__open_session__init(&body);
     op = session_op(&body.base);
     body.host = session->host;
+    body.feature_level = FEATURE_LEVEL_MAX;
     body.takes_shares = session->config.attached != NULL;
     if (number == 0 &&
         getrandom(&body.nonce, sizeof body.nonce, 0) != sizeof body.nonce) {

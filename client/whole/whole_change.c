@@ -291,6 +291,37 @@ int fs_whole_annotate(struct client *client,
     return whole_submit(client, on_inode(ino), &op, NULL);
 }
 
+/* The move comes first: a caller repeats both until the annotation has changed.
+ */
+int fs_whole_make_cold(struct client *client,
+                       const struct fs_info *info,
+                       struct fs_annotation annotation)
+{
+    Gabion__NoteReads move = GABION__NOTE_READS__INIT;
+    Gabion__Annotate label = GABION__ANNOTATE__INIT;
+    Gabion__Op op = session_op(&move.base);
+    struct session_result result;
+    uint64_t ino = info->ino;
+    int64_t no_time_ns = INT64_MIN;
+    int rc;
+
+    if (annotation.size > FS_ANNOTATION_MAX) {
+        return -E2BIG;
+    }
+    move.n_ino = move.n_atime_ns = 1;
+    move.ino = &ino;
+    move.atime_ns = &no_time_ns;
+    move.tier = GABION__TIER__TIER_COLD;
+    rc = session_submit(client->session, ino, &op, &result);
+    session_result_clear(&result);
+    label.ino = ino;
+    label.expected = wire_bytes(info->annotation.data, info->annotation.size);
+    label.annotation = wire_bytes(annotation.data, annotation.size);
+    label.keeps_ctime = true;
+    op = session_op(&label.base);
+    return rc != 0 ? rc : whole_submit(client, on_inode(ino), &op, NULL);
+}
+
 /* --------------------------------------------------------------- retention */
 
 Gabion__Retention whole_encode_retention(const struct fs_retention *retention)

@@ -10,6 +10,7 @@
 #include "proto/wire.h"
 
 #include "client/file/layout_read.h"
+#include "client/inode/atime_writer.h"
 #include "client/whole/whole_impl.h"
 
 /* Data may be moved repeatedly while it is being read. */
@@ -243,6 +244,10 @@ int fs_reader_read(struct fs_reader *reader,
     if (!S_ISREG(reader->info.mode) || offset > reader->info.size ||
         size > reader->info.size - offset) {
         return -EINVAL;
+    }
+    if (reader->inode != NULL) {
+        atime_writer_record_use(reader->client->atimes, reader->inode,
+                                reader->info.policy);
     }
     for (size_t done = 0; rc == 0 && done < size;) {
         size_t n = size - done;

@@ -7,6 +7,7 @@
 
 #include "cluster/map/link_faults.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
 #include "common/tls/identity.h"
@@ -161,6 +162,7 @@ static int run_batch(struct rpc_client *rpc,
 {
     Gabion__GetMapRequest request =
         GET_MAP_REQUEST(.protocol = CLUSTER_PROTOCOL, .follows_slots = true,
+                        .feature_level = FEATURE_LEVEL_MAX,
                         .cluster = query->cluster);
     struct rpc_queue *queue = rpc_client_thread_queue(rpc);
     const struct rpc_call call = {

@@ -4,6 +4,7 @@
 
 #include "cluster/calls/cluster_client.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
 #include "proto/stubs.pb-c.h"
@@ -90,6 +91,7 @@ static int ask(struct map_follow *follow,
         follow->waits_long ? MAP_FOLLOW_LONG_WAIT_MS : MAP_FOLLOW_WAIT_MS;
     Gabion__GetMapRequest request =
         GET_MAP_REQUEST(.protocol = CLUSTER_PROTOCOL, .follows_slots = true,
+                        .feature_level = FEATURE_LEVEL_MAX,
                         .cluster = known->id, .known = known->version,
                         .wait_ms = wait_ms);
     struct rpc_call call = {

@@ -98,7 +98,8 @@ static int losable_by_policy(struct hosts *hosts,
     uint32_t width = placement_width(map->placement);
     int n = INT_MAX;
 
-    for (uint32_t row = 0; row < PLACEMENT_PARTITIONS; row++, list += width) {
+    for (uint32_t row = 0; row < placement_n_partitions(map->placement);
+         row++, list += width) {
         int n_redundant;
 
         for (uint32_t i = 0; i < k + m && i < width; i++) {

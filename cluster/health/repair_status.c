@@ -20,7 +20,7 @@ static int count_down(const struct cluster_status *status, uint32_t n_assigned)
     uint32_t width = placement_width(map->placement);
     int most = 0;
 
-    for (uint32_t i = 0; i < PLACEMENT_PARTITIONS; i++) {
+    for (uint32_t i = 0; i < placement_n_partitions(map->placement); i++) {
         int n = 0;
 
         for (uint32_t j = 0; j < width && j < n_assigned; j++) {

@@ -115,7 +115,8 @@ static void assess_data(const struct cluster_status *status,
     uint32_t min_write = pair_min_write(status->map);
     size_t n_failing = 0;
 
-    for (uint32_t row = 0; row < PLACEMENT_PARTITIONS; row++, list += width) {
+    for (uint32_t row = 0; row < placement_n_partitions(status->map->placement);
+         row++, list += width) {
         uint32_t n_up = 0;
         uint32_t n_full = 0;
 
@@ -130,7 +131,8 @@ static void assess_data(const struct cluster_status *status,
             disks->lacks_space |= n_full > 0;
         }
     }
-    disks->writes = to_state(n_failing, PLACEMENT_PARTITIONS);
+    disks->writes =
+        to_state(n_failing, placement_n_partitions(status->map->placement));
 }
 
 /* A full leader hands over to another replica if a majority has space. */

@@ -7,6 +7,7 @@
 
 #include "cluster/map/cluster_admins.h"
 #include "cluster/map/cluster_aliases.h"
+#include "cluster/map/cluster_classes.h"
 #include "cluster/map/cluster_keys.h"
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/map/cluster_settings.h"
@@ -42,6 +43,9 @@ static int decode_nodes(const Gabion__ClusterMap *message,
         node->is_draining = from->draining;
         node->joined_ms = from->joined_ms;
         node->join = from->join;
+        node->disk_class = from->disk_class;
+        node->class_source = from->class_source;
+        node->has_fast_metadata = from->fast_metadata;
         node->maintenance_until_ms = from->maintenance_until_ms;
         node->address = strdup(from->address);
         if (node->address == NULL) {
@@ -176,9 +180,13 @@ static int decode_placement(const Gabion__ClusterMap *message,
                             struct cluster_map *map)
 {
     struct placement_node nodes[PLACEMENT_NODES_MAX];
-    int rc = placement_decode(message->placement, message->placement_width,
-                              &map->placement);
+    int rc =
+        placement_decode_sized(message->placement, message->n_placement,
+                               message->placement_width, 0, &map->placement);
 
+    if (rc == 0) {
+        rc = cluster_classes_decode(message, map);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -186,19 +194,35 @@ static int decode_placement(const Gabion__ClusterMap *message,
     return placement_set_zones(map->placement, nodes, message->n_node);
 }
 
-static uint64_t compute_layout(const struct cluster_map *map)
+static uint64_t hash_homes(const struct cluster_map *map,
+                           uint32_t disk_class,
+                           uint64_t hash)
 {
-    const uint32_t *list = placement_table(map->placement);
-    uint32_t width = placement_width(map->placement);
-    uint64_t hash = map->n_assigned;
+    const struct placement *placement =
+        placement_of_class(map->placement, disk_class);
+    const uint32_t *list = placement_table(placement);
+    uint32_t n_assigned = cluster_classes_n_assigned(map, disk_class);
+    uint32_t n_rows = n_assigned > 0 ? placement_n_partitions(placement) : 0;
+    uint32_t width = placement_width(placement);
 
-    for (size_t row = 0; row < PLACEMENT_PARTITIONS; row++, list += width) {
-        for (uint32_t i = 0; i < map->n_assigned && i < width; i++) {
+    hash += (uint64_t)n_assigned << 8 * disk_class;
+    for (size_t row = 0; row < n_rows; row++, list += width) {
+        for (uint32_t i = 0; i < n_assigned && i < width; i++) {
             const struct cluster_node *node = cluster_map_node(map, list[i]);
 
             hash = mix64(hash + node->id);
             hash = mix64(hash + node->incarnation);
         }
+    }
+    return hash;
+}
+
+static uint64_t compute_layout(const struct cluster_map *map)
+{
+    uint64_t hash = 0;
+
+    for (uint32_t i = 0; i < DISK_CLASSES; i++) {
+        hash = hash_homes(map, i, hash);
     }
     return hash != 0 ? hash : 1;
 }
@@ -316,6 +340,9 @@ static int encode_nodes(const struct cluster_map *map,
         node->draining = map->nodes[i].is_draining;
         node->joined_ms = map->nodes[i].joined_ms;
         node->join = map->nodes[i].join;
+        node->disk_class = map->nodes[i].disk_class;
+        node->class_source = map->nodes[i].class_source;
+        node->fast_metadata = map->nodes[i].has_fast_metadata;
         node->maintenance_until_ms = map->nodes[i].maintenance_until_ms;
         node->address = address;
         message->node[message->n_node++] = node;
@@ -516,13 +543,11 @@ static int encode_mirrored(const struct cluster_map *map,
 static int encode_placement(const struct cluster_map *map,
                             Gabion__ClusterMap *message)
 {
-    size_t n = (size_t)PLACEMENT_PARTITIONS * placement_width(map->placement);
-
     message->placement_width = placement_width(map->placement);
-    message->n_placement = n;
-    message->placement = duplicate(placement_table(map->placement),
-                                   n * sizeof *message->placement);
-    return message->placement != NULL ? 0 : -ENOMEM;
+    message->placement =
+        cluster_classes_copy_table(map->placement, &message->n_placement);
+    return message->placement != NULL ? cluster_classes_encode(map, message)
+                                      : -ENOMEM;
 }
 
 Gabion__ClusterMap *cluster_map_encode(const struct cluster_map *map)

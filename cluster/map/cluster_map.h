@@ -37,8 +37,19 @@ struct cluster_node {
     uint64_t join;
     /* since the epoch: it is not declared dead before; 0: not in maintenance */
     uint64_t maintenance_until_ms;
-    char *address; /* owned, "host:port" */
+    char *address;       /* owned, "host:port" */
+    uint32_t disk_class; /* common/object/disk_class.h */
+    Gabion__ClassSource class_source;
+    bool has_fast_metadata; /* on a separate SSD */
 };
+
+/* See ClassTable in cluster.proto, and placement_of_class() for the table. */
+struct cluster_class {
+    uint32_t n_assigned; /* 0: no policy names the class */
+    Gabion__Spill spill;
+};
+
+#define CLUSTER_HOT_TIERS_MAX ((size_t)DISK_CLASSES * EC_K_MAX * (EC_M_MAX + 1))
 
 struct cluster_shard {
     uint32_t id;
@@ -120,7 +131,11 @@ struct cluster_map {
     /* The first n_assigned nodes of a partition's list are its assigned nodes.
      * This is the block count of the widest policy in use. */
     uint32_t n_assigned;
-    uint32_t n_assigned_before; /* ClusterMap.former_homes */
+    uint32_t n_assigned_before;                 /* ClusterMap.former_homes */
+    struct cluster_class classes[DISK_CLASSES]; /* the first is unused */
+    uint32_t hot_tiers[CLUSTER_HOT_TIERS_MAX];  /* ClusterMap.hot_tier */
+    size_t n_hot_tiers;
+    uint32_t client_level;      /* the lowest that a program must support */
     struct cluster_node *nodes; /* owned, ascending ids */
     size_t n_nodes;
     struct cluster_client_entry *clients; /* owned, ascending ids */
@@ -154,7 +169,9 @@ struct cluster_map {
     uint32_t scrub_period_s;
     uint32_t orphan_after_s;
     uint32_t rewrite_after_s;
+    uint32_t min_nines;
     uint64_t repair_bytes_per_s;
+    bool manual_shards;
 
     uint64_t evicted[CLUSTER_EVICTED_MAX]; /* sessions, oldest first */
     size_t n_evicted;
@@ -164,6 +181,7 @@ struct cluster_map {
     uint16_t slot_shard[METADATA_SLOTS];  /* the shard that serves each slot */
     uint16_t slot_target[METADATA_SLOTS]; /* the shard that is to serve it */
     bool has_slot_table;          /* they may differ from the initial slots */
+    bool has_manual_slots;        /* that table is not `automatic` */
     uint64_t slots_version;       /* number of the last finished move */
     struct cluster_move moves[1]; /* in progress */
     size_t n_moves;

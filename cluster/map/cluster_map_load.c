@@ -17,6 +17,7 @@
 #include "cluster/map/weight.h"
 #include "cluster/validate/validate.h"
 #include "common/config/setting.h"
+#include "common/feature.h"
 #include "common/object/ec.h"
 
 #define ID_DIGITS 16u
@@ -323,6 +324,8 @@ static int complete(struct cluster_conf *conf,
 static int place(const struct cluster_conf *conf, struct cluster_map *draft)
 {
     struct placement_node nodes[PLACEMENT_NODES_MAX];
+    struct placement_shape shape = { PLACEMENT_PARTITIONS,
+                                     PLACEMENT_WIDTH_MAX };
     int rc;
 
     for (size_t i = 0; i < conf->n_nodes; i++) {
@@ -330,8 +333,12 @@ static int place(const struct cluster_conf *conf, struct cluster_map *draft)
                                             .zone = conf->nodes[i].zone,
                                             .weight = conf->nodes[i].weight };
     }
-    rc = placement_new(nodes, conf->n_nodes, PLACEMENT_WIDTH_MAX,
-                       &draft->placement);
+    if (conf->n_nodes > PLACEMENT_LEGACY_NODES_MAX) {
+        shape = placement_shape_for(conf->n_nodes,
+                                    draft->policy.k + draft->policy.m);
+        draft->client_level = FEATURE_LEVEL_CLASSES;
+    }
+    rc = placement_new_shaped(nodes, conf->n_nodes, shape, &draft->placement);
     if (rc == 0) {
         rc = shard_plan(nodes, conf->n_nodes, conf->n_shards, conf->n_replicas,
                         &draft->shards);

@@ -62,6 +62,14 @@ static const struct row rows[] = {
         "is rewritten. A busy file is defragmented this often. 'never' also "
         "stops the compaction of mostly overwritten objects, but not the "
         "conversion to a new policy"),
+    ROW(SETTING_MANUAL_SHARDS, FEATURE_LEVEL_COHERENCE, "manual_shards",
+        manual_shards, setting_bool, 0, 1, "no",
+        "whether only gabion shards moves metadata slots. Otherwise the "
+        "cluster also moves those of an overloaded shard"),
+    ROW(SETTING_MIN_NINES, FEATURE_LEVEL_COHERENCE, "min_nines",
+        min_nines, setting_count, 0, 30, "0",
+        "gabion status warns if the estimated durability has fewer nines. "
+        "gabion durability --nines sets this, and chooses the policy"),
 };
 /* clang-format on */
 
@@ -131,7 +139,12 @@ struct config_text cluster_setting_print(Gabion__Setting setting,
     struct config_text printed;
 
     if (setting == POLICY) {
-        policy_print_full((uint32_t)value, printed.text);
+        char text[POLICY_TEXT_SIZE];
+
+        policy_print(policy_k((uint32_t)value), policy_m((uint32_t)value),
+                     text);
+        (void)snprintf(printed.text, sizeof printed.text, "%.*s",
+                       (int)sizeof printed.text - 1, text);
     } else if (value == 0 && type->off != NULL) {
         (void)snprintf(printed.text, sizeof printed.text, "%s", type->off);
     } else {
@@ -150,7 +163,8 @@ bool cluster_setting_is_valid(Gabion__Setting setting,
     if (setting == POLICY) {
         return value != 0 && value <= UINT32_MAX &&
                policy_is_valid((uint32_t)value) &&
-               (value & (POLICY_ENCRYPTED | POLICY_COMPRESSED)) == 0;
+               value == policy_pack(policy_k((uint32_t)value),
+                                    policy_m((uint32_t)value));
     }
     return setting_is_in_range(&row_of(setting)->setting, value);
 }

@@ -37,6 +37,7 @@ void cluster_slots_decode(const Gabion__ClusterMap *message,
         return;
     }
     map->has_slot_table = true;
+    map->has_manual_slots = !table->automatic;
     map->slots_version = table->version;
     for (size_t slot = 0; slot < METADATA_SLOTS; slot++) {
         map->slot_shard[slot] = table->shard.data[slot];
@@ -98,6 +99,7 @@ int cluster_slots_encode(const struct cluster_map *map,
     gabion__slot_table__init(table);
     message->slots = table;
     table->version = map->slots_version;
+    table->automatic = !map->has_manual_slots;
     rc = encode_column(map->slot_shard, &table->shard);
     if (rc == 0) {
         rc = encode_column(map->slot_target, &table->target);

@@ -209,7 +209,8 @@ static size_t count_blocks(const struct cluster_space *space,
     uint16_t counts[UINT16_MAX + 1] = { 0 };
     size_t n = 0;
 
-    for (size_t i = 0; i < (size_t)PLACEMENT_PARTITIONS * width; i++) {
+    for (size_t i = 0;
+         i < (size_t)placement_n_partitions(map->placement) * width; i++) {
         if (i % width < map->policy.k + map->policy.m) {
             counts[table[i]]++;
         }
@@ -231,7 +232,8 @@ struct cluster_bottleneck cluster_space_find_bottleneck(
     const struct cluster_space *space,
     const struct cluster_map *map)
 {
-    const double n_data_blocks = (double)PLACEMENT_PARTITIONS * map->policy.k;
+    const double n_data_blocks =
+        (double)placement_n_partitions(map->placement) * map->policy.k;
     struct part parts[PLACEMENT_NODES_MAX];
     size_t n = count_blocks(space, map, parts);
     struct cluster_bottleneck found = { .usable = UINT64_MAX };
@@ -289,6 +291,8 @@ static void take_reply(struct rpc_call *call)
     space->total = reply->total;
     space->available = reply->available;
     space->stored = reply->block_bytes;
+    space->detected_class = reply->disk_class % DISK_CLASSES;
+    space->has_fast_metadata = reply->fast_metadata;
 }
 
 static void start_query(struct rpc_client *rpc,
@@ -329,7 +333,8 @@ static int list_assigned(const struct cluster_map *map,
     if (nodes == NULL) {
         return -ENOMEM;
     }
-    for (size_t i = 0; i < (size_t)PLACEMENT_PARTITIONS * width; i++) {
+    for (size_t i = 0;
+         i < (size_t)placement_n_partitions(map->placement) * width; i++) {
         if (i % width < map->n_assigned) {
             is_assigned[placement_table(map->placement)[i]] = true;
         }
@@ -355,9 +360,33 @@ int cluster_space_query(struct rpc_client *rpc,
                         const struct cluster_map *map,
                         struct cluster_space *space)
 {
+    int rc = list_assigned(map, space);
+
+    return rc != 0 ? rc : cluster_space_refresh(rpc, map, space);
+}
+
+void cluster_space_keep_class(struct cluster_space *space,
+                              const struct cluster_map *map,
+                              uint32_t disk_class)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < space->n; i++) {
+        if (cluster_map_node(map, space->nodes[i].node)->disk_class ==
+            disk_class) {
+            space->nodes[n++] = space->nodes[i];
+        }
+    }
+    space->n = n;
+}
+
+int cluster_space_refresh(struct rpc_client *rpc,
+                          const struct cluster_map *map,
+                          struct cluster_space *space)
+{
     struct rpc_queue *queue = rpc_client_thread_queue(rpc);
-    int rc = queue != NULL ? list_assigned(map, space) : -ENOMEM;
-    struct query *queries = rc == 0 ? calloc(space->n, sizeof *queries) : NULL;
+    struct query *queries =
+        queue != NULL ? calloc(space->n + 1, sizeof *queries) : NULL;
     size_t n_open = 0;
     int trouble = -EHOSTUNREACH;
 

@@ -21,11 +21,13 @@
 /* The space of a node that receives new blocks. */
 struct node_space {
     uint32_t node;
-    bool is_known;       /* the node has replied at least once */
-    uint64_t filesystem; /* equal for nodes that share one */
-    uint64_t total;      /* size of the filesystem, in bytes */
-    uint64_t available;  /* bytes still usable on the filesystem */
-    uint64_t stored;     /* bytes of the node's blocks */
+    bool is_known;           /* the node has replied at least once */
+    uint64_t filesystem;     /* equal for nodes that share one */
+    uint64_t total;          /* size of the filesystem, in bytes */
+    uint64_t available;      /* bytes still usable on the filesystem */
+    uint64_t stored;         /* bytes of the node's blocks */
+    uint32_t detected_class; /* the map has the class that counts */
+    bool has_fast_metadata;
 };
 
 /* Zero it; release with cluster_space_clear(). */
@@ -44,6 +46,16 @@ void cluster_space_clear(struct cluster_space *space);
 MUST_CHECK int cluster_space_query(struct rpc_client *rpc,
                                    const struct cluster_map *map,
                                    struct cluster_space *space);
+
+/* As cluster_space_query(), for those nodes of the map that `space` lists. */
+MUST_CHECK int cluster_space_refresh(struct rpc_client *rpc,
+                                     const struct cluster_map *map,
+                                     struct cluster_space *space);
+
+/* Remove the nodes of other classes. */
+void cluster_space_keep_class(struct cluster_space *space,
+                              const struct cluster_map *map,
+                              uint32_t disk_class);
 
 /* Compute the total and the available bytes for file data under `policy`. Pure
  * function. */

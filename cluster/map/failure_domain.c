@@ -6,47 +6,37 @@
 
 #include "cluster/map/shard_plan.h"
 #include "common/rpc_address.h"
+#include "common/sorted.h"
 
 /* ----------------------------------------------------------------- domains */
 
-/* The highest number up to `zone` that no node has as its zone. */
-static uint32_t unused_zone(const Gabion__ClusterMap *map, uint32_t zone)
-{
-    bool is_used = true;
+/* A node, by its index in the map. */
+struct member {
+    uint64_t host; /* rpc_address_host_key() */
+    uint32_t index;
+};
 
-    while (is_used) {
-        is_used = false;
-        for (size_t i = 0; i < map->n_node && !is_used; i++) {
-            is_used = map->node[i]->zone == zone;
-        }
-        zone -= is_used;
-    }
-    return zone;
-}
+DEFINE_ORDER(by_host, struct member, member, member->host, member->index);
+DEFINE_ORDER(by_zone, uint32_t, zone, *zone);
 
 /* What the nodes of one host have in common. */
 struct host {
-    size_t first;   /* index of its first node */
-    size_t n_nodes; /* on the host */
-    uint32_t zone;  /* of all its nodes that have one; 0: none, or several */
+    uint16_t first;   /* index of its first node */
+    uint16_t n_nodes; /* on the host */
+    uint32_t zone;    /* of all its nodes that have one; 0: none, or several */
 };
 
-static struct host find_host(const Gabion__ClusterMap *map,
-                             const uint64_t *keys,
-                             uint64_t key)
+/* Describe the host of the first of `n` sorted members. */
+static struct host describe_host(const Gabion__ClusterMap *map,
+                                 const struct member *members,
+                                 size_t n)
 {
-    struct host host = { 0 };
+    struct host host = { .first = (uint16_t)members[0].index };
     bool has_several_zones = false;
 
-    for (size_t i = 0; i < map->n_node; i++) {
-        uint32_t zone = map->node[i]->zone;
+    while (host.n_nodes < n && members[host.n_nodes].host == members[0].host) {
+        uint32_t zone = map->node[members[host.n_nodes++].index]->zone;
 
-        if (keys[i] != key) {
-            continue;
-        }
-        if (host.n_nodes++ == 0) {
-            host.first = i;
-        }
         if (zone != 0) {
             has_several_zones |= host.zone != 0 && host.zone != zone;
             host.zone = zone;
@@ -56,30 +46,55 @@ static struct host find_host(const Gabion__ClusterMap *map,
     return host;
 }
 
+/* Find the host of each node. */
+static void find_hosts(const Gabion__ClusterMap *map, struct host *ret_hosts)
+{
+    struct member members[PLACEMENT_NODES_MAX];
+    struct host host = { 0 };
+
+    for (uint32_t i = 0; i < map->n_node; i++) {
+        members[i] =
+            (struct member){ rpc_address_host_key(map->node[i]->address), i };
+    }
+    SORT(members, map->n_node, by_host);
+    for (size_t i = 0; i < map->n_node; i++) {
+        if (i == 0 || members[i].host != members[i - 1].host) {
+            host = describe_host(map, &members[i], map->n_node - i);
+        }
+        ret_hosts[members[i].index] = host;
+    }
+}
+
 void failure_domain_list(const Gabion__ClusterMap *map,
                          struct placement_node *ret_nodes)
 {
-    uint64_t keys[PLACEMENT_NODES_MAX];
-    uint32_t host_zones[PLACEMENT_NODES_MAX] = { 0 }; /* by host.first */
+    struct host hosts[PLACEMENT_NODES_MAX];
+    uint32_t zones[PLACEMENT_NODES_MAX];
     uint32_t last_zone = 0; /* numbers are taken downwards from UINT32_MAX */
 
     assert(map->n_node <= PLACEMENT_NODES_MAX);
     for (size_t i = 0; i < map->n_node; i++) {
-        keys[i] = rpc_address_host_key(map->node[i]->address);
+        zones[i] = map->node[i]->zone;
+        hosts[i] = (struct host){ 0 };
     }
+    SORT(zones, map->n_node, by_zone);
+    find_hosts(map, hosts);
     for (size_t i = 0; i < map->n_node; i++) {
         const Gabion__Node *node = map->node[i];
-        struct host host = find_host(map, keys, keys[i]);
+        struct host *host = &hosts[hosts[i].first];
+        bool is_domain = host->n_nodes > 1 && host->n_nodes < map->n_node;
 
-        if (host.first == i && host.n_nodes > 1 && host.n_nodes < map->n_node) {
-            last_zone = unused_zone(map, last_zone - 1);
-            host_zones[i] = host.zone != 0 ? host.zone : last_zone;
+        if (host->first == i && is_domain) {
+            do {
+                last_zone--;
+            } while (SEARCH(zones, map->n_node, by_zone, last_zone) != NULL);
+            host->zone = host->zone != 0 ? host->zone : last_zone;
         }
         ret_nodes[i] = (struct placement_node){
             .id = node->id,
-            .zone = node->zone != 0 ? node->zone : host_zones[host.first],
+            .zone = node->zone != 0 || !is_domain ? node->zone : host->zone,
             .weight = node->weight,
-            .host = host.n_nodes < map->n_node ? (uint32_t)host.first + 1 : 0,
+            .host = host->n_nodes < map->n_node ? host->first + 1u : 0,
         };
     }
 }
@@ -196,7 +211,7 @@ bool failure_domain_is_spread(const Gabion__ClusterMap *map)
         index_of[nodes[i].id] = (uint16_t)i;
         n_of_host[i] = count_on_host(nodes, n_nodes, &nodes[i]);
     }
-    for (size_t row = 0; row < PLACEMENT_PARTITIONS; row++) {
+    for (size_t row = 0; row < map->n_placement / width; row++) {
         for (uint32_t i = 0; i < n_blocks; i++) {
             list[i] = nodes[index_of[map->placement[row * width + i]]];
             if (count_in_zone(list, i, list[i].zone) != rounds[i] ||
@@ -215,11 +230,14 @@ int failure_domain_place_new(Gabion__ClusterMap *map)
     struct placement_node nodes[PLACEMENT_NODES_MAX];
     struct placement *placement = NULL;
     struct cluster_shard *shards = NULL;
+    const struct placement_shape shape = { (uint32_t)(map->n_placement /
+                                                      map->placement_width),
+                                           map->placement_width };
     size_t n_replicas = map->shard[0]->n_replica;
     int rc;
 
     failure_domain_list(map, nodes);
-    rc = placement_new(nodes, map->n_node, map->placement_width, &placement);
+    rc = placement_new_shaped(nodes, map->n_node, shape, &placement);
     if (rc == 0) {
         rc = shard_plan(nodes, map->n_node, (uint32_t)map->n_shard,
                         (uint32_t)n_replicas, &shards);

@@ -93,3 +93,18 @@ int legacy_map_convert(Gabion__ClusterMap *map, struct errmsg *msg)
     map->slots = NULL;
     return 0;
 }
+
+int legacy_map_check_level(const struct cluster_map *map,
+                           uint32_t feature_level,
+                           struct errmsg *msg)
+{
+    if (feature_level >= map->client_level) {
+        return 0;
+    }
+    errmsg_set(
+        msg,
+        "this cluster uses classes of disks, tiers or more than %u nodes, "
+        "which releases up to 0.4 do not support; upgrade the client",
+        PLACEMENT_LEGACY_NODES_MAX);
+    return -EPROTONOSUPPORT;
+}

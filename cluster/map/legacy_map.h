@@ -10,6 +10,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "cluster/map/cluster_map.h"
 #include "cluster/validate/validate.h"
 #include "common/err.h"
 #include "proto/cluster.pb-c.h"
@@ -36,3 +37,9 @@ MUST_CHECK int legacy_map_check(const Gabion__ClusterMap *map,
 /* Replace the slot table of a validated map, if it has one, by ranges.
  * Errors: those of legacy_map_check(); the map is then unchanged */
 MUST_CHECK int legacy_map_convert(Gabion__ClusterMap *map, struct errmsg *msg);
+
+/* Check that a program that supports `feature_level` may use the cluster.
+ * Errors: -EPROTONOSUPPORT, described in `msg` */
+MUST_CHECK int legacy_map_check_level(const struct cluster_map *map,
+                                      uint32_t feature_level,
+                                      struct errmsg *msg);

@@ -129,7 +129,8 @@ ROW(LEND_OBJECTS, lend_objects, apply_lend_objects, TRAITS(OP_BY_LEADER | OP_BY_
     CONFINE(confine_lend(authorizer, body, why)), REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, 0)) \
 /* It overwrites only access times, which snapshots and mirrors ignore. It does not \
  * wait for frozen slots, so a move may lose the last of them. */ \
-ROW(NOTE_READS, note_reads, apply_note_reads, TRAITS(0), LEVEL(0), \
+ROW(NOTE_READS, note_reads, apply_note_reads, TRAITS(0), \
+    LEVEL(body->tier != 0 ? FEATURE_LEVEL_CLASSES : 0), \
     VALIDATE(validate_reads(body, msg)), SPACE(0), AFTER(NULL), HISTORY(0), LOCKS(0), \
     INODES(body->n_ino, body->ino[i]), REALM(true), HOME(0), SLOTS(0), PERMISSION(OP_FOR_WRITERS), \
     CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, EREMOTEIO)) \
@@ -139,7 +140,8 @@ ROW(CREATE_DRAFT, create_draft, apply_create_draft, TRAITS(OP_UNCACHED), \
     LEVEL(FEATURE_LEVEL_WHOLE_FILES), VALIDATE(validate_create_draft(body, msg)), SPACE(OP_BYTES), \
     AFTER(NULL), HISTORY(0), LOCKS(0), INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(0), REPLAY(REPEAT_RECOGNIZED, EXCUSE_NONE, true, 0)) \
-ROW(ANNOTATE, annotate, apply_annotate, TRAITS(OP_UNCACHED), LEVEL(FEATURE_LEVEL_WHOLE_FILES), \
+ROW(ANNOTATE, annotate, apply_annotate, TRAITS(OP_UNCACHED), \
+    LEVEL(body->keeps_ctime ? FEATURE_LEVEL_CLASSES : FEATURE_LEVEL_WHOLE_FILES), \
     VALIDATE(validate_annotate(body, msg)), SPACE(room_for_annotate(body)), AFTER(NULL), \
     HISTORY(KEEPS_CHANGED), LOCKS(0), INODES(1, body->ino), REALM(true), HOME(body->ino), SLOTS(0), \
     PERMISSION(OP_FOR_WRITERS), CONFINE(confine_annotate(authorizer, body, why)), \
@@ -218,10 +220,12 @@ ROW(SETTLE_OBJECTS, settle_objects, apply_settle_objects, TRAITS(OP_BY_LEADER), 
     VALIDATE(validate_settle(body, msg)), SPACE(0), AFTER(NULL)) \
 ROW(SET_LAYOUT, set_layout, apply_set_layout, TRAITS(OP_BY_LEADER), LEVEL(0), \
     VALIDATE(validate_set_layout(body, msg)), SPACE(0), AFTER(NULL)) \
-ROW(CLAIM_OBJECT, claim_object, apply_claim_object, TRAITS(OP_BY_LEADER), LEVEL(0), \
-    VALIDATE(validate_claim(body->number, msg)), SPACE(0), AFTER(NULL)) \
+ROW(CLAIM_OBJECT, claim_object, apply_claim_object, TRAITS(OP_BY_LEADER), \
+    LEVEL(body->skipped != 0 ? FEATURE_LEVEL_CLASSES : 0), \
+    VALIDATE(validate_claim(body, msg)), SPACE(0), AFTER(NULL)) \
 ROW(MOVE_EXTENTS, move_extents, apply_move_extents, TRAITS(OP_BY_LEADER | OP_FREES), \
-    LEVEL(whole_files_if(body->n_packed > 0)), VALIDATE(validate_move(body, msg)), SPACE(0), \
+    LEVEL(body->has_offsets ? FEATURE_LEVEL_CLASSES : \
+          whole_files_if(body->n_packed > 0)), VALIDATE(validate_move(body, msg)), SPACE(0), \
     AFTER(NULL)) \
 ROW(SETTLE_FILES, settle_files, apply_settle_files, TRAITS(OP_BY_LEADER), LEVEL(0), \
     VALIDATE(validate_settle_files(body, msg)), SPACE(0), AFTER(NULL)) \

@@ -44,6 +44,7 @@ enum property_rule {
 /*                                           prune   rename   link     trash    restore   rollback  send      promote */ \
 ROW(PERMISSIONS,   "owner, mode and xattrs", REFUSE, KEEP,    KEEP,    KEEP,    COPY,     COPY,     COPY,     KEEP) \
 ROW(POLICY,        "storage policy",         REFUSE, KEEP,    KEEP,    KEEP,    COPY,     STRONGER, DROP,     KEEP) \
+ROW(TIERS,         "cold policy",            REFUSE, KEEP,    KEEP,    KEEP,    COPY,     STRONGER, DROP,     KEEP) \
 ROW(ENCRYPTION,    "encryption",             REFUSE, KEEP,    KEEP,    KEEP,    STRONGER, STRONGER, STRONGER, KEEP) \
 ROW(QUOTA,         "quota",                  REFUSE, KEEP,    NONE,    KEEP,    DROP,     KEEP,     COPY,     KEEP) \
 ROW(TRASH_RULE,    "trash rule",             REFUSE, KEEP,    NONE,    KEEP,    DROP,     KEEP,     COPY,     KEEP) \

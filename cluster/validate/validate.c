@@ -558,10 +558,12 @@ int validate_lock(const Gabion__LockFile *lock, struct errmsg *msg)
     return rc;
 }
 
-static int validate_claim(uint64_t number, struct errmsg *msg)
+static int validate_claim(const Gabion__ClaimObject *op, struct errmsg *msg)
 {
-    return REQUIRE(number > 0 && number >> OBJECT_SHARD_SHIFT == 0, msg,
-                   "object number %" PRIu64 " is out of range", number);
+    return REQUIRE(op->number > 0 && op->number >> OBJECT_SHARD_SHIFT == 0 &&
+                       op->skipped < OBJECT_CLASSES,
+                   msg, "object number %" PRIu64 " is out of range",
+                   op->number);
 }
 
 static int validate_refuse(const Gabion__RefuseObjects *op, struct errmsg *msg)

@@ -2,6 +2,7 @@
 #include <string.h>
 
 #include "cluster/map/cluster_admins.h"
+#include "cluster/map/cluster_classes.h"
 #include "cluster/map/cluster_keys.h"
 #include "cluster/map/cluster_map.h"
 #include "cluster/map/cluster_reuse.h"
@@ -9,7 +10,9 @@
 #include "cluster/meta/ino.h"
 #include "cluster/validate/validate_internal.h"
 #include "common/object/placement.h"
+#include "common/object/policy.h"
 #include "common/rpc_address.h"
+#include "common/sorted.h"
 #include "common/tls/role.h"
 
 #define NODE_ID_MAX UINT16_MAX
@@ -43,6 +46,10 @@ static int validate_node(const Gabion__Node *node,
         return INVALID(msg, "the weight of node %" PRIu32 " is not in 1..%u",
                        node->id, CLUSTER_WEIGHT_MAX);
     }
+    if (node->disk_class >= DISK_CLASSES) {
+        return INVALID(msg, "the class of node %" PRIu32 " is unknown",
+                       node->id);
+    }
     if (!zone_is_valid(node->zone, node->zone_name)) {
         return INVALID(msg, "the zone name of node %" PRIu32 " is invalid",
                        node->id);
@@ -55,40 +62,42 @@ static int validate_node(const Gabion__Node *node,
     return 0;
 }
 
-/* No two nodes may share a data directory. */
-static int validate_incarnation(const Gabion__ClusterMap *map,
-                                size_t node_index,
-                                struct errmsg *msg)
-{
-    const Gabion__Node *node = map->node[node_index];
+typedef const Gabion__Node *node_pointer;
 
-    for (size_t i = 0; i < node_index && node->incarnation != 0; i++) {
-        if (map->node[i]->incarnation == node->incarnation) {
+DEFINE_ORDER(by_incarnation, node_pointer, n, (*n)->incarnation, (*n)->id);
+DEFINE_ORDER(by_zone,
+             node_pointer,
+             n,
+             (*n)->zone_name[0] != '\0',
+             (*n)->zone,
+             (*n)->id);
+
+/* No two nodes may share a data directory, and no two names of zones a hash. */
+static int validate_pairs(const Gabion__ClusterMap *map, struct errmsg *msg)
+{
+    node_pointer nodes[PLACEMENT_NODES_MAX];
+
+    memcpy(nodes, map->node, map->n_node * sizeof(void *));
+    SORT(nodes, map->n_node, by_incarnation);
+    for (size_t i = 1; i < map->n_node; i++) {
+        if (nodes[i]->incarnation != 0 &&
+            nodes[i]->incarnation == nodes[i - 1]->incarnation) {
             return INVALID(msg,
                            "nodes %" PRIu32 " and %" PRIu32
                            " have the same incarnation",
-                           map->node[i]->id, node->id);
+                           nodes[i - 1]->id, nodes[i]->id);
         }
     }
-    return 0;
-}
+    SORT(nodes, map->n_node, by_zone);
+    for (size_t i = 1; i < map->n_node; i++) {
+        const char *name = nodes[i - 1]->zone_name;
 
-/* Two names may have the same hash. */
-static int validate_zone(const Gabion__ClusterMap *map,
-                         size_t node_index,
-                         struct errmsg *msg)
-{
-    const Gabion__Node *node = map->node[node_index];
-
-    for (size_t i = 0; i < node_index && node->zone_name[0] != '\0'; i++) {
-        const Gabion__Node *other = map->node[i];
-
-        if (other->zone == node->zone && other->zone_name[0] != '\0' &&
-            strcmp(other->zone_name, node->zone_name) != 0) {
-            return INVALID(msg,
-                           "the zones %s and %s have the same number: rename "
-                           "one of them",
-                           other->zone_name, node->zone_name);
+        if (nodes[i]->zone == nodes[i - 1]->zone && name[0] != '\0' &&
+            strcmp(name, nodes[i]->zone_name) != 0) {
+            return INVALID(
+                msg,
+                "the zones %s and %s have the same number: rename one of them",
+                name, nodes[i]->zone_name);
         }
     }
     return 0;
@@ -106,11 +115,7 @@ static int validate_nodes(const Gabion__ClusterMap *map,
     for (size_t i = 0; i < map->n_node && rc == 0; i++) {
         rc = validate_node(map->node[i], ret_ids, msg);
     }
-    for (size_t i = 0; i < map->n_node && rc == 0; i++) {
-        rc = validate_incarnation(map, i, msg);
-        rc = rc == 0 ? validate_zone(map, i, msg) : rc;
-    }
-    return rc;
+    return rc != 0 ? rc : validate_pairs(map, msg);
 }
 
 static int validate_policy(const Gabion__ClusterMap *map, struct errmsg *msg)
@@ -304,6 +309,66 @@ static int validate_shards(const Gabion__ClusterMap *map,
     return rc;
 }
 
+static int validate_table(const uint32_t *table,
+                          size_t n,
+                          uint32_t width,
+                          const struct id_set *ids,
+                          struct errmsg *msg)
+{
+    uint16_t last_row[NODE_ID_MAX + 1] = { 0 }; /* counted from 1 */
+
+    if (!placement_is_size_valid(n, width)) {
+        return INVALID(msg, "the placement table is incomplete");
+    }
+    for (size_t row = 1; row <= n / width; row++) {
+        for (uint32_t i = 0; i < width; i++) {
+            uint32_t id = *table++;
+
+            if (!has_id(ids, id)) {
+                return INVALID(
+                    msg, "the placement table lists unknown node %" PRIu32, id);
+            }
+            if (last_row[id] == row) {
+                return INVALID(msg,
+                               "the placement table lists node %" PRIu32
+                               " twice in a partition",
+                               id);
+            }
+            last_row[id] = (uint16_t)row;
+        }
+    }
+    return 0;
+}
+
+static int validate_classes(const Gabion__ClusterMap *map,
+                            const struct id_set *ids,
+                            struct errmsg *msg)
+{
+    int rc = REQUIRE(map->n_hot_tier <= CLUSTER_HOT_TIERS_MAX, msg,
+                     "too many hot tiers");
+
+    for (size_t i = 0; i < map->n_hot_tier && rc == 0; i++) {
+        rc = REQUIRE(map->hot_tier[i] != 0 && policy_is_valid(map->hot_tier[i]),
+                     msg, "a hot tier is invalid");
+    }
+    for (size_t i = 0; i < map->n_class_table && rc == 0; i++) {
+        const Gabion__ClassTable *table = map->class_table[i];
+
+        rc = REQUIRE(
+            table->disk_class != DISK_CLASS_ANY &&
+                table->disk_class < DISK_CLASSES &&
+                cluster_classes_find(map, table->disk_class) == table &&
+                table->homes > 0 && table->homes <= table->placement_width,
+            msg, "the table of class %" PRIu32 " is invalid",
+            table->disk_class);
+        if (rc == 0) {
+            rc = validate_table(table->placement, table->n_placement,
+                                table->placement_width, ids, msg);
+        }
+    }
+    return rc;
+}
+
 static int validate_placement(const Gabion__ClusterMap *map,
                               const struct id_set *ids,
                               struct errmsg *msg)
@@ -320,26 +385,7 @@ static int validate_placement(const Gabion__ClusterMap *map,
             msg, "invalid number of assigned nodes per partition: %" PRIu32,
             map->homes);
     }
-    if (map->n_placement != (size_t)PLACEMENT_PARTITIONS * width) {
-        return INVALID(msg, "the placement table is incomplete");
-    }
-    for (size_t i = 0, first = 0; i < map->n_placement; i++) {
-        first = i - first < width ? first : i;
-
-        if (!has_id(ids, map->placement[i])) {
-            return INVALID(msg,
-                           "the placement table lists unknown node %" PRIu32,
-                           map->placement[i]);
-        }
-        if (id_list_has32(map->placement + first, i - first,
-                          map->placement[i])) {
-            return INVALID(msg,
-                           "the placement table lists node %" PRIu32
-                           " twice in a partition",
-                           map->placement[i]);
-        }
-    }
-    return 0;
+    return validate_table(map->placement, map->n_placement, width, ids, msg);
 }
 
 static int validate_confines(const Gabion__Client *client, struct errmsg *msg)
@@ -461,7 +507,7 @@ int validate_cluster_map(const Gabion__ClusterMap *map, struct errmsg *msg)
     if (rc == 0) {
         rc = validate_placement(map, &ids, msg);
     }
-    return rc;
+    return rc != 0 ? rc : validate_classes(map, &ids, msg);
 }
 
 int validate_set_map(const Gabion__SetMap *op, struct errmsg *msg)

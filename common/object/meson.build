@@ -2,6 +2,7 @@ common_sources += files(
   'block_restore.c',
   'compressed_read.c',
   'compression.c',
+  'disk_class.c',
   'ec.c',
   'frame_cache.c',
   'get_merger.c',

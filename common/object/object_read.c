@@ -1,6 +1,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stddef.h>
+#include <string.h>
 
 #include "common/clock.h"
 #include "common/memory/slices.h"
@@ -126,11 +127,14 @@ static int read_by(struct object_read *read,
                    size_t length,
                    uint8_t *target)
 {
+    const struct object_id *id = &read->context.object->id;
     int64_t now_ms = clock_mono_ms();
 
-    read->context.n_nodes = placement_search_order(
-        placement, &read->context.object->id, read->context.nodes);
-    read->context.n_listed = placement_width(placement);
+    read->context.placement = placement;
+    read->context.n_nodes = 0;
+    read->context.n_listed = placement_n_listed(placement, id);
+    memcpy(read->context.nodes, placement_nodes(placement, id),
+           read->context.n_listed * sizeof *read->context.nodes);
     read->context.n_running = 0;
     read->next = offset;
     read->end = offset + length;

@@ -347,7 +347,8 @@ static bool is_in_service(const struct placement *placement,
     const uint32_t *table = placement_table(placement);
     uint32_t width = placement_width(placement);
 
-    for (size_t i = 0; i < (size_t)PLACEMENT_PARTITIONS * width; i++) {
+    for (size_t i = 0; i < (size_t)placement_n_partitions(placement) * width;
+         i++) {
         if (table[i] == node && i % width < n_blocks) {
             return true;
         }
@@ -360,11 +361,14 @@ static bool is_in_service(const struct placement *placement,
 static void give_up_retired_nodes(struct object_writer *writer)
 {
     struct objio_place place = objio_take_place(writer->objio);
+    const struct placement *own =
+        placement_of_class(place.placement, object_id_class(&writer->id));
     uint32_t retired = 0;
 
     for (uint32_t node = 0; node < writer->n_nodes; node++) {
-        if (!is_in_service(place.placement, writer->n_blocks,
-                           writer->nodes[node])) {
+        /* A spare may be of another class. */
+        if (!is_in_service(own, writer->n_blocks, writer->nodes[node]) &&
+            !is_in_service(place.placement, 1, writer->nodes[node])) {
             retired |= 1u << node;
         }
     }

@@ -118,7 +118,7 @@ int object_writer_new(struct objio *objio,
     writer->id = *id;
     writer->codec = codec;
     writer->place = objio_take_place(objio);
-    writer->n_nodes = placement_width(writer->place.placement);
+    writer->n_nodes = placement_n_listed(writer->place.placement, id);
     memcpy(writer->nodes, placement_nodes(writer->place.placement, id),
            writer->n_nodes * sizeof *writer->nodes);
     writer->n_blocks = policy->k + policy->m;
@@ -647,7 +647,7 @@ static void add_new_spares(struct object_writer *writer)
     const uint32_t *list = placement_nodes(newest, &writer->id);
 
     (void)pthread_mutex_lock(&writer->lock);
-    for (uint32_t i = 0; i < placement_width(newest); i++) {
+    for (uint32_t i = 0; i < placement_n_listed(newest, &writer->id); i++) {
         add_spare_locked(writer, list[i]);
     }
     (void)pthread_mutex_unlock(&writer->lock);

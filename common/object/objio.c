@@ -177,7 +177,8 @@ bool objio_assign_node(struct objio *objio, struct block_op *op)
 {
     struct block_io *io = objio->config.io;
     struct placement *placement = objio_take_place(objio).placement;
-    bool is_assigned = op->key.index < placement_width(placement);
+    bool is_assigned =
+        op->key.index < placement_n_listed(placement, &op->key.object);
 
     if (is_assigned) {
         op->node = placement_nodes(placement, &op->key.object)[op->key.index];

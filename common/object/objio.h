@@ -31,6 +31,7 @@ struct objio_policy {
     uint32_t min_write; /* blocks that must be stored, k..k+m */
     bool is_encrypted;  /* encrypt new objects before sending them */
     bool is_compressed; /* compress new objects before that */
+    uint8_t disk_class; /* which the caller puts into the ids of new objects */
 };
 
 /* Set in the `unit` of a compressed object, in memory, in messages and in the

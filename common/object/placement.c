@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/mix64.h"
 #include "common/object/placement_plan.h"
@@ -13,6 +14,13 @@
 #define NODE_ID_MAX UINT16_MAX
 #define WEIGHT_MAX  1000000u
 
+/* With so many blocks for each node, two more or less are within 6 %. */
+#define BLOCKS_PER_NODE_MIN 36u
+
+/* A table with many partitions has fewer spares, which keeps the map small. */
+#define SHORT_WIDTH_MIN  16u
+#define SHORT_SPARES_MIN 8u
+
 struct placement {
     int refs;                     /* atomic */
     uint32_t width;               /* nodes listed per partition */
@@ -20,19 +28,24 @@ struct placement {
     uint32_t n_nodes;             /* elements of `nodes` */
     uint32_t *ids;                /* owned: the recorded nodes, or NULL */
     uint32_t n_ids;
+    uint32_t n_partitions;
+    struct placement *classes[DISK_CLASSES]; /* owned, or NULL */
     uint32_t table[]; /* node ids: [partition][position] */
 };
 
-static int placement_alloc(uint32_t width, struct placement **ret_placement)
+static int placement_alloc(uint32_t n_partitions,
+                           uint32_t width,
+                           struct placement **ret_placement)
 {
     struct placement *placement;
-    size_t n = (size_t)PLACEMENT_PARTITIONS * width;
+    size_t n = (size_t)n_partitions * width;
 
     placement = calloc(1, sizeof *placement + n * sizeof *placement->table);
     if (placement == NULL) {
         return -ENOMEM;
     }
     placement->refs = 1;
+    placement->n_partitions = n_partitions;
     placement->width = width;
     *ret_placement = placement;
     return 0;
@@ -75,10 +88,46 @@ static uint32_t min_width(uint32_t wanted, size_t n_nodes)
     return wanted < n_nodes ? wanted : (uint32_t)n_nodes;
 }
 
+static uint32_t width_for(uint32_t n_partitions, uint32_t n_assigned)
+{
+    uint32_t width = MAX(SHORT_WIDTH_MIN, n_assigned + SHORT_SPARES_MIN);
+
+    return n_partitions > PLACEMENT_PARTITIONS ? MIN(width, PLACEMENT_WIDTH_MAX)
+                                               : PLACEMENT_WIDTH_MAX;
+}
+
+struct placement_shape placement_shape_for(size_t n_nodes, uint32_t n_blocks)
+{
+    uint32_t n = PLACEMENT_PARTITIONS;
+
+    while (n < PLACEMENT_PARTITIONS_MAX &&
+           (size_t)n * n_blocks < n_nodes * BLOCKS_PER_NODE_MIN) {
+        n *= 2;
+    }
+    return (struct placement_shape){ n, width_for(n, n_blocks) };
+}
+
+bool placement_is_size_valid(size_t n_ids, uint32_t width)
+{
+    return width > 0 && width <= PLACEMENT_WIDTH_MAX && n_ids % width == 0 &&
+           n_ids / width >= PLACEMENT_PARTITIONS &&
+           n_ids / width <= PLACEMENT_PARTITIONS_MAX && powerof2(n_ids / width);
+}
+
 int placement_new(const struct placement_node *nodes,
                   size_t n_nodes,
                   uint32_t width,
                   struct placement **ret_placement)
+{
+    const struct placement_shape shape = { PLACEMENT_PARTITIONS, width };
+
+    return placement_new_shaped(nodes, n_nodes, shape, ret_placement);
+}
+
+int placement_new_shaped(const struct placement_node *nodes,
+                         size_t n_nodes,
+                         struct placement_shape shape,
+                         struct placement **ret_placement)
 {
     struct placement *placement = NULL;
     int rc = check_nodes(nodes, n_nodes, 1);
@@ -86,14 +135,16 @@ int placement_new(const struct placement_node *nodes,
     if (rc != 0) {
         return rc;
     }
-    if (width == 0 || width > PLACEMENT_WIDTH_MAX) {
+    if (!placement_is_size_valid((size_t)shape.n_partitions * shape.width,
+                                 shape.width)) {
         return -EINVAL;
     }
-    rc = placement_alloc(min_width(width, n_nodes), &placement);
+    shape.width = min_width(shape.width, n_nodes);
+    rc = placement_alloc(shape.n_partitions, shape.width, &placement);
     if (rc != 0) {
         return rc;
     }
-    rc = placement_plan(nodes, n_nodes, placement->width, placement->table);
+    rc = placement_plan(nodes, n_nodes, shape, placement->table);
     if (rc != 0) {
         placement_unref(placement);
         return rc;
@@ -102,16 +153,16 @@ int placement_new(const struct placement_node *nodes,
     return 0;
 }
 
-/* Copy the first `n` columns of a table, padding with 0 if `from` is
+/* Copy the first columns of a table, padding with 0 if `from` is
  * narrower. */
 static void copy_columns(const uint32_t *from,
                          uint32_t from_width,
-                         uint32_t n,
+                         struct placement_shape part,
                          uint32_t *to,
                          uint32_t to_width)
 {
-    for (size_t row = 0; row < PLACEMENT_PARTITIONS; row++) {
-        for (uint32_t i = 0; i < n; i++) {
+    for (size_t row = 0; row < part.n_partitions; row++) {
+        for (uint32_t i = 0; i < part.width; i++) {
             to[row * to_width + i] =
                 i < from_width ? from[row * from_width + i] : 0;
         }
@@ -126,6 +177,7 @@ static int plan_assigned(const struct placement *old,
                          struct placement *placement)
 {
     struct placement_node usable[PLACEMENT_NODES_MAX];
+    const struct placement_shape part = { old->n_partitions, n_assigned };
     size_t n_usable = 0;
     uint32_t *assigned;
     int rc;
@@ -138,14 +190,14 @@ static int plan_assigned(const struct placement *old,
     if (n_usable < n_assigned) {
         return -ENOSPC;
     }
-    assigned = calloc(PLACEMENT_PARTITIONS, n_assigned * sizeof *assigned);
+    assigned = calloc(old->n_partitions, n_assigned * sizeof *assigned);
     if (assigned == NULL) {
         return -ENOMEM;
     }
-    copy_columns(old->table, old->width, n_assigned, assigned, n_assigned);
-    rc = placement_plan(usable, n_usable, n_assigned, assigned);
+    copy_columns(old->table, old->width, part, assigned, n_assigned);
+    rc = placement_plan(usable, n_usable, part, assigned);
     if (rc == 0) {
-        copy_columns(assigned, n_assigned, n_assigned, placement->table,
+        copy_columns(assigned, n_assigned, part, placement->table,
                      placement->width);
     }
     free(assigned);
@@ -158,7 +210,8 @@ int placement_edit(const struct placement *old,
                    size_t n_nodes,
                    struct placement **ret_placement)
 {
-    struct placement_lists lists = { old->table, old->width };
+    struct placement_lists lists = { old->table, old->width,
+                                     old->n_partitions };
     struct placement *placement = NULL;
     int rc = check_nodes(nodes, n_nodes, 0);
 
@@ -168,7 +221,10 @@ int placement_edit(const struct placement *old,
     if (n_assigned > n_nodes) {
         return -ENOSPC;
     }
-    rc = placement_alloc(min_width(PLACEMENT_WIDTH_MAX, n_nodes), &placement);
+    rc = placement_alloc(
+        old->n_partitions,
+        min_width(width_for(old->n_partitions, n_assigned), n_nodes),
+        &placement);
     if (rc == 0) {
         rc = plan_assigned(old, n_assigned, nodes, n_nodes, placement);
     }
@@ -182,17 +238,20 @@ int placement_edit(const struct placement *old,
     return 0;
 }
 
-/* Whether the ids of a list are in range and distinct. */
-static bool is_list(const uint32_t *list, uint32_t width)
+/* Whether the ids of each list are in range and distinct. */
+static bool are_lists(const uint32_t *table, size_t n_ids, uint32_t width)
 {
-    for (uint32_t i = 0; i < width; i++) {
-        if (list[i] == 0 || list[i] > NODE_ID_MAX) {
-            return false;
-        }
-        for (uint32_t j = 0; j < i; j++) {
-            if (list[i] == list[j]) {
+    bool is_listed[NODE_ID_MAX + 1] = { true };
+
+    for (const uint32_t *list = table; list < table + n_ids; list += width) {
+        for (uint32_t i = 0; i < width; i++) {
+            if (list[i] > NODE_ID_MAX || is_listed[list[i]]) {
                 return false;
             }
+            is_listed[list[i]] = true;
+        }
+        for (uint32_t i = 0; i < width; i++) {
+            is_listed[list[i]] = false;
         }
     }
     return true;
@@ -202,25 +261,49 @@ int placement_decode(const uint32_t *table,
                      uint32_t width,
                      struct placement **ret_placement)
 {
-    struct placement *placement = NULL;
+    return placement_decode_sized(table, (size_t)PLACEMENT_PARTITIONS * width,
+                                  width, 0, ret_placement);
+}
+
+/* A partition is the low bits of a hash, so repeating the table splits each. */
+int placement_decode_sized(const uint32_t *table,
+                           size_t n_ids,
+                           uint32_t width,
+                           uint32_t n_partitions_min,
+                           struct placement **ret_placement)
+{
+    size_t n_wanted = MAX(n_ids, (size_t)n_partitions_min * width);
     int rc;
 
-    if (width == 0 || width > PLACEMENT_WIDTH_MAX) {
+    if (!placement_is_size_valid(n_ids, width) ||
+        !are_lists(table, n_ids, width)) {
         return -EINVAL;
     }
-    for (size_t row = 0; row < PLACEMENT_PARTITIONS; row++) {
-        if (!is_list(table + row * width, width)) {
-            return -EINVAL;
-        }
+    assert(placement_is_size_valid(n_wanted, width));
+    rc = placement_alloc((uint32_t)(n_wanted / width), width, ret_placement);
+    for (size_t at = 0; rc == 0 && at < n_wanted; at += n_ids) {
+        memcpy((*ret_placement)->table + at, table, n_ids * sizeof *table);
     }
-    rc = placement_alloc(width, &placement);
-    if (rc != 0) {
-        return rc;
-    }
-    memcpy(placement->table, table,
-           (size_t)PLACEMENT_PARTITIONS * width * sizeof *table);
-    *ret_placement = placement;
-    return 0;
+    return rc;
+}
+
+void placement_set_class(struct placement *placement,
+                         uint32_t disk_class,
+                         struct placement *of_class)
+{
+    assert(disk_class != DISK_CLASS_ANY && disk_class < DISK_CLASSES);
+    assert(placement->classes[disk_class] == NULL);
+    assert(of_class->refs == 1 && of_class->nodes == NULL);
+    placement->classes[disk_class] = of_class;
+}
+
+const struct placement *placement_of_class(const struct placement *placement,
+                                           uint32_t disk_class)
+{
+    assert(disk_class < DISK_CLASSES);
+    return placement->classes[disk_class] != NULL
+               ? placement->classes[disk_class]
+               : placement;
 }
 
 int placement_set_zones(struct placement *placement,
@@ -271,6 +354,9 @@ void placement_unref(struct placement *placement)
 {
     if (placement != NULL &&
         __atomic_sub_fetch(&placement->refs, 1, __ATOMIC_ACQ_REL) == 0) {
+        for (size_t i = 0; i < DISK_CLASSES; i++) {
+            free(placement->classes[i]);
+        }
         free(placement->nodes);
         free(placement->ids);
         free(placement);
@@ -287,18 +373,33 @@ const uint32_t *placement_table(const struct placement *placement)
     return placement->table;
 }
 
-uint32_t placement_partition(const struct object_id *object)
+uint32_t placement_n_partitions(const struct placement *placement)
+{
+    return placement->n_partitions;
+}
+
+uint32_t placement_n_listed(const struct placement *placement,
+                            const struct object_id *object)
+{
+    return placement_of_class(placement, object_id_class(object))->width;
+}
+
+uint32_t placement_partition(const struct object_id *object,
+                             uint32_t n_partitions)
 {
     uint64_t hash = mix64(mix64(object->session) + object->serial);
 
-    return (uint32_t)(hash % PLACEMENT_PARTITIONS);
+    return (uint32_t)hash & (n_partitions - 1);
 }
 
 const uint32_t *placement_nodes(const struct placement *placement,
                                 const struct object_id *object)
 {
-    return placement->table +
-           (size_t)placement_partition(object) * placement->width;
+    const struct placement *own =
+        placement_of_class(placement, object_id_class(object));
+
+    return own->table +
+           (size_t)placement_partition(object, own->n_partitions) * own->width;
 }
 
 uint32_t placement_search_order(const struct placement *placement,
@@ -306,7 +407,7 @@ uint32_t placement_search_order(const struct placement *placement,
                                 uint32_t ret_nodes[PLACEMENT_NODES_MAX])
 {
     const uint32_t *list = placement_nodes(placement, object);
-    uint32_t n = placement->width;
+    uint32_t n = placement_n_listed(placement, object);
     uint8_t listed[(NODE_ID_MAX + 1) / 8];
 
     memcpy(ret_nodes, list, n * sizeof *list);
@@ -314,7 +415,7 @@ uint32_t placement_search_order(const struct placement *placement,
         return n;
     }
     memset(listed, 0, sizeof listed);
-    for (uint32_t i = 0; i < placement->width; i++) {
+    for (uint32_t i = 0; i < n; i++) {
         add_id(listed, list[i]);
     }
     for (uint32_t i = 0; i < placement->n_ids && n < PLACEMENT_NODES_MAX; i++) {

@@ -9,7 +9,7 @@
 #include "common/object/placement_share.h"
 #include "common/sorted.h"
 
-#define ROW_UNIT ((uint64_t)1 << 16) /* one row, as a fixed-point number */
+#define ROW_UNIT PLACEMENT_ROW_UNIT
 #define NODES    PLACEMENT_NODES_MAX
 
 /* The domains `first` to `end` - 1 of a level, which take turns. */
@@ -75,8 +75,11 @@ static struct placement_turn find_turn(struct rivals rivals, uint32_t pick)
 void placement_domains_init(struct placement_domains *domains,
                             const struct placement_node *nodes,
                             size_t n_nodes,
-                            uint32_t width)
+                            struct placement_shape shape)
 {
+    uint32_t width = shape.width;
+
+    domains->n_rows = shape.n_partitions;
     domains->n_nodes = (uint32_t)n_nodes;
     domains->width = width;
     memcpy(domains->nodes, nodes, n_nodes * sizeof *nodes);
@@ -218,7 +221,7 @@ static void round_targets(struct shares *shares, int32_t *ret_targets)
         int32_t upto;
 
         sum += shares->nodes[i];
-        shares->rows[i] += sum * PLACEMENT_PARTITIONS * ROW_UNIT / total;
+        shares->rows[i] += sum * shares->domains->n_rows * ROW_UNIT / total;
         upto = round_rows(shares->rows[i]) - before;
         ret_targets[i] = upto - rows;
         rows = upto;
@@ -226,7 +229,8 @@ static void round_targets(struct shares *shares, int32_t *ret_targets)
 }
 
 int placement_domains_share(const struct placement_domains *domains,
-                            int32_t *ret_targets)
+                            int32_t *ret_targets,
+                            int64_t *ret_totals)
 {
     struct shares *shares = calloc(1, sizeof *shares);
 
@@ -238,6 +242,10 @@ int placement_domains_share(const struct placement_domains *domains,
         share_position(shares, position);
         round_targets(shares,
                       ret_targets + (size_t)position * domains->n_nodes);
+    }
+    for (uint32_t i = 0; i < domains->n_nodes; i++) {
+        ret_totals[i] =
+            (int64_t)(shares->rows[i] - (i > 0 ? shares->rows[i - 1] : 0));
     }
     free(shares);
     return 0;

@@ -25,6 +25,9 @@
 #include "common/err.h"
 #include "common/object/placement.h"
 
+/* One row, as a fixed-point number. */
+#define PLACEMENT_ROW_UNIT 65536
+
 /* One level of domains. Nodes are given by their index. */
 struct placement_level {
     uint32_t n;                       /* domains */
@@ -42,6 +45,7 @@ struct placement_turn {
 struct placement_domains {
     struct placement_node nodes[PLACEMENT_NODES_MAX]; /* by zone, host and id */
     uint32_t n_nodes;
+    uint32_t n_rows;
     uint32_t width;
     struct placement_level zones, hosts;
     struct placement_turn turns[PLACEMENT_WIDTH_MAX]; /* of each position */
@@ -49,14 +53,16 @@ struct placement_domains {
     uint8_t host_round[PLACEMENT_NODES_MAX][PLACEMENT_WIDTH_MAX];
 };
 
-/* Fill in `domains`, which is zeroed, for lists of `width` of the `nodes`.
- * These are valid and number at least `width`. */
+/* Fill in `domains`, which is zeroed, for a table of the `nodes`.
+ * These are valid and number at least its width. */
 void placement_domains_init(struct placement_domains *domains,
                             const struct placement_node *nodes,
                             size_t n_nodes,
-                            uint32_t width);
+                            struct placement_shape shape);
 
 /* Compute in how many lists each node should hold each position, as
- * `ret_targets[position * n_nodes + node]`. Errors: -ENOMEM */
+ * `ret_targets[position * n_nodes + node]`. `ret_totals[node]` is the sum over
+ * all positions before rounding, in PLACEMENT_ROW_UNITs. Errors: -ENOMEM */
 MUST_CHECK int placement_domains_share(const struct placement_domains *domains,
-                                       int32_t *ret_targets);
+                                       int32_t *ret_targets,
+                                       int64_t *ret_totals);

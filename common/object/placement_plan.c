@@ -18,14 +18,21 @@
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/mix64.h"
 #include "common/object/placement_domains.h"
 
-#define ROWS  PLACEMENT_PARTITIONS
 #define NONE  UINT16_MAX
 #define NODES PLACEMENT_NODES_MAX
 #define WIDTH PLACEMENT_WIDTH_MAX
+
+/* A table is *coarse* if it has fewer entries than this for each node. The
+ * rounding of the targets then matters, so changes follow the exact shares. */
+#define COARSE_BELOW 96u
+
+/* How many nodes deal() tries for an entry. */
+#define DEAL_TRIES 64u
 
 /* Sized for the largest cluster. Two-dimensional arrays are packed by the
  * actual `n_nodes` and `width`. */
@@ -33,19 +40,23 @@ struct plan {
     struct placement_domains domains;
     const struct placement_node *nodes; /* borrowed: those of `domains` */
     uint32_t n_nodes;
+    uint32_t n_rows;
     uint32_t width;
     int32_t target[WIDTH * NODES]; /* [position][node] rows it should hold */
     int32_t count[WIDTH * NODES];  /* [position][node] rows it holds */
     int32_t total_lack[NODES];     /* target less count, of all positions */
-    uint16_t cells[ROWS * WIDTH];  /* [row][position] node index, or NONE */
-    const uint32_t *old;           /* borrowed: the table before the change */
-    bool is_new;                   /* the old table has none of the nodes */
-    bool is_joining[NODES];        /* the node is not in the old table */
-    bool is_off[NODES];            /* far from its total share, or joining */
-    bool node_mark[NODES];         /* scratch of draw(), false between calls */
-    bool zone_mark[NODES];         /* scratch of draw(), false between calls */
-    bool host_mark[NODES];         /* scratch of draw(), false between calls */
-    uint32_t receivers[NODES];     /* scratch: nodes below their share */
+    int64_t share[NODES]; /* of all positions, in PLACEMENT_ROW_UNITs */
+    int32_t total[NODES]; /* rows it holds, at all positions */
+    const uint32_t *old;  /* borrowed: the table before the change */
+    bool is_new;          /* the old table has none of the nodes */
+    bool is_coarse;
+    bool is_joining[NODES];    /* the node is not in the old table */
+    bool is_off[NODES];        /* far from its total share, or joining */
+    bool node_mark[NODES];     /* scratch of draw(), false between calls */
+    bool zone_mark[NODES];     /* scratch of draw(), false between calls */
+    bool host_mark[NODES];     /* scratch of draw(), false between calls */
+    uint32_t receivers[NODES]; /* scratch: nodes below their share */
+    uint16_t cells[];          /* [row][position] node index, or NONE */
 };
 
 static uint16_t *row_cells(struct plan *plan, uint32_t row)
@@ -65,6 +76,12 @@ static int32_t lack(struct plan *plan, uint32_t position, uint32_t node)
            *count_of(plan, position, node);
 }
 
+/* How far the node is above its exact share, in PLACEMENT_ROW_UNITs. */
+static int64_t excess(const struct plan *plan, uint32_t node)
+{
+    return (int64_t)plan->total[node] * PLACEMENT_ROW_UNIT - plan->share[node];
+}
+
 static void put_cell(struct plan *plan,
                      uint32_t row,
                      uint32_t position,
@@ -75,11 +92,13 @@ static void put_cell(struct plan *plan,
     if (*cell != NONE) {
         --*count_of(plan, position, *cell);
         ++plan->total_lack[*cell];
+        --plan->total[*cell];
     }
     *cell = node;
     if (node != NONE) {
         ++*count_of(plan, position, node);
         --plan->total_lack[node];
+        ++plan->total[node];
     }
 }
 
@@ -171,9 +190,10 @@ static void keep(struct plan *plan, const uint32_t *table)
     for (uint32_t i = 0; i < plan->n_nodes; i++) {
         index_of[plan->nodes[i].id] = (uint16_t)i;
     }
-    memset(plan->cells, 0xff, (size_t)ROWS * plan->width * sizeof *plan->cells);
+    memset(plan->cells, 0xff,
+           (size_t)plan->n_rows * plan->width * sizeof *plan->cells);
     memset(plan->is_joining, true, plan->n_nodes * sizeof *plan->is_joining);
-    for (uint32_t row = 0; row < ROWS; row++) {
+    for (uint32_t row = 0; row < plan->n_rows; row++) {
         for (uint32_t p = 0; p < plan->width; p++) {
             uint32_t id = table[(size_t)row * plan->width + p];
             uint16_t node = id > UINT16_MAX ? NONE : index_of[id];
@@ -189,6 +209,8 @@ static void keep(struct plan *plan, const uint32_t *table)
         n_joining += plan->is_joining[i];
     }
     plan->is_new = n_joining == plan->n_nodes;
+    plan->is_coarse = !plan->is_new &&
+                      plan->n_rows * plan->width < COARSE_BELOW * plan->n_nodes;
 }
 
 /* ------------------------------------------------------------------ fill */
@@ -266,6 +288,16 @@ static uint16_t draw_ball(struct plan *plan,
     }
 }
 
+static bool is_needier(struct plan *plan,
+                       uint32_t position,
+                       uint32_t a,
+                       uint32_t b)
+{
+    int64_t lead = lack(plan, position, a) - lack(plan, position, b);
+
+    return excess(plan, a) - lead * (PLACEMENT_ROW_UNIT / 16) < excess(plan, b);
+}
+
 /* Which nodes may take a position; each includes those before it. */
 enum reach {
     REACH_OUTSIDE, /* those that are in neither the old nor the new list */
@@ -294,7 +326,11 @@ static uint16_t draw(struct plan *plan,
             (reach == REACH_OUTSIDE && was_elsewhere(plan, row, position, i))) {
             continue;
         }
-        if (rows > 0) {
+        if (plan->is_coarse) {
+            best = best == NONE || is_needier(plan, position, i, best)
+                       ? (uint16_t)i
+                       : best;
+        } else if (rows > 0) {
             urn += chance(rows);
             candidates[n++] = (uint16_t)i;
         } else if (best == NONE || rows > demand(plan, position, best)) {
@@ -319,13 +355,45 @@ static void make_way(struct plan *plan,
     }
 }
 
+/* Fill an empty column from a deck that has each node as often as its target.
+ * Unlike draw(), this does not examine every node for every entry, which would
+ * take minutes in a large cluster. It leaves a few gaps. */
+static void deal(struct plan *plan, uint32_t position)
+{
+    uint16_t deck[PLACEMENT_PARTITIONS_MAX];
+    uint64_t random = (uint64_t)(position + 1) << 32;
+    uint32_t n = 0;
+
+    for (uint32_t node = 0; node < plan->n_nodes; node++) {
+        for (int32_t i = lack(plan, position, node); i > 0 && n < plan->n_rows;
+             i--) {
+            deck[n++] = (uint16_t)node;
+        }
+    }
+    for (uint32_t row = 0; row < plan->n_rows && n > 0; row++) {
+        uint16_t node = NONE;
+
+        mark_barred(plan, row, position, false, true);
+        for (uint32_t i = 0; i < DEAL_TRIES && node == NONE; i++) {
+            uint16_t *card = &deck[mix64(random++) % n];
+
+            if (!is_barred(plan, *card)) {
+                node = *card;
+                *card = deck[--n];
+            }
+        }
+        mark_barred(plan, row, position, false, false);
+        put_cell(plan, row, position, node);
+    }
+}
+
 /* Fill gaps from left to right, so that a gap opened by taking a node from a
  * later round is filled too. A node always exists: a round with a gap omits a
  * zone that has more nodes than there are earlier rounds, and likewise one of
  * the zone's hosts. */
 static void fill(struct plan *plan)
 {
-    for (uint32_t row = 0; row < ROWS; row++) {
+    for (uint32_t row = 0; row < plan->n_rows; row++) {
         for (uint32_t p = 0; p < plan->width; p++) {
             uint16_t node;
 
@@ -450,11 +518,11 @@ static void balance_cell(struct plan *plan,
 }
 
 /* Visit the rows in a scattered order. An odd stride reaches each row once. */
-static uint32_t scatter(uint32_t i, uint32_t salt)
+static uint32_t scatter(const struct plan *plan, uint32_t i, uint32_t salt)
 {
     uint64_t hash = mix64(salt + 1);
 
-    return ((uint32_t)(hash >> 32) + i * ((uint32_t)hash | 1)) % ROWS;
+    return ((uint32_t)(hash >> 32) + i * ((uint32_t)hash | 1)) % plan->n_rows;
 }
 
 /* Whether entries of a position should move to the node. A joining node needs
@@ -487,20 +555,15 @@ static void balance_position(struct plan *plan, uint32_t position)
             plan->receivers[n++] = i;
         }
     }
-    for (uint32_t i = 0; i < ROWS && n > 0; i++) {
-        balance_cell(plan, scatter(i, position), position, position, n);
+    for (uint32_t i = 0; i < plan->n_rows && n > 0; i++) {
+        balance_cell(plan, scatter(plan, i, position), position, position, n);
     }
 }
 
 /* How far from its share of all positions a node may be. */
 static int32_t tolerance_of(struct plan *plan, uint32_t node)
 {
-    int32_t target = plan->total_lack[node];
-
-    for (uint32_t p = 0; p < plan->width; p++) {
-        target += *count_of(plan, p, node);
-    }
-    return target / 32 + 2;
+    return (plan->total_lack[node] + plan->total[node]) / 32 + 2;
 }
 
 /* Balance the total shares. Per-position balancing falls short in two cases:
@@ -519,9 +582,9 @@ static void balance_totals(struct plan *plan)
             plan->receivers[n++] = i;
         }
     }
-    for (uint32_t i = 0; i < ROWS && any_off && n > 0; i++) {
+    for (uint32_t i = 0; i < plan->n_rows && any_off && n > 0; i++) {
         for (uint32_t p = 0; p < plan->width; p++) {
-            balance_cell(plan, scatter(i, p), p, plan->width, n);
+            balance_cell(plan, scatter(plan, i, p), p, plan->width, n);
         }
     }
 }
@@ -551,9 +614,9 @@ static void relieve(struct plan *plan, uint32_t row, uint32_t position)
  * deficit. It then gives entries to other nodes. */
 static void relieve_all(struct plan *plan)
 {
-    for (uint32_t i = 0; i < ROWS; i++) {
+    for (uint32_t i = 0; i < plan->n_rows; i++) {
         for (uint32_t p = 0; p < plan->width; p++) {
-            uint32_t row = scatter(i, p);
+            uint32_t row = scatter(plan, i, p);
             uint16_t holder = row_cells(plan, row)[p];
 
             if (plan->is_off[holder] &&
@@ -564,8 +627,105 @@ static void relieve_all(struct plan *plan)
     }
 }
 
+/* ---------------------------------------------------------- coarse tables */
+
+/* Whether the node is further from its share than rounding explains, and more
+ * than a twelfth. A split doubles the errors, but not this ratio. */
+static bool is_far_off(const struct plan *plan, uint32_t node)
+{
+    int64_t distance = llabs(excess(plan, node));
+
+    return distance >= PLACEMENT_ROW_UNIT && distance > plan->share[node] / 12;
+}
+
+static int64_t find_most_excess(const struct plan *plan)
+{
+    int64_t most = INT64_MIN;
+
+    for (uint32_t i = 0; i < plan->n_nodes; i++) {
+        most = MAX(most, excess(plan, i));
+    }
+    return most;
+}
+
+/* Bring a node up to its share, from the holders that exceed theirs by at
+ * least `least`. With `keeps_columns`, the positions stay balanced too. */
+static void collect(struct plan *plan,
+                    uint32_t node,
+                    int64_t least,
+                    bool keeps_columns)
+{
+    for (uint32_t i = 0;
+         i < plan->n_rows && excess(plan, node) < -PLACEMENT_ROW_UNIT / 2;
+         i++) {
+        uint32_t row = scatter(plan, i, plan->nodes[node].id);
+
+        for (uint32_t p = 0; p < plan->width; p++) {
+            uint16_t holder = row_cells(plan, row)[p];
+
+            if (excess(plan, holder) >= least &&
+                excess(plan, holder) >
+                    excess(plan, node) + PLACEMENT_ROW_UNIT / 2 &&
+                (!keeps_columns ||
+                 (lack(plan, p, node) > 0 && lack(plan, p, holder) < 0)) &&
+                find_in_row(plan, row, node) == plan->width &&
+                can_receive(plan, row, p, node)) {
+                put_cell(plan, row, p, (uint16_t)node);
+            }
+        }
+    }
+}
+
+/* Give an entry to the neediest node that may have it. */
+static void shed(struct plan *plan, uint32_t row, uint32_t position)
+{
+    uint16_t holder = row_cells(plan, row)[position];
+    uint16_t node;
+
+    put_cell(plan, row, position, NONE);
+    node = draw(plan, row, position, REACH_OUTSIDE);
+    put_cell(plan, row, position,
+             node != NONE && excess(plan, node) < MIN(excess(plan, holder), 0)
+                 ? node
+                 : holder);
+}
+
+/* Only nodes that join or are far from their shares cause moves. They deal with
+ * the nodes that are furthest off in the other direction. */
+static void balance_coarse(struct plan *plan)
+{
+    for (uint32_t i = 0; i < plan->n_nodes; i++) {
+        plan->is_off[i] = plan->is_joining[i] || is_far_off(plan, i);
+    }
+    for (int64_t least = find_most_excess(plan);
+         least > -PLACEMENT_ROW_UNIT / 2;
+         least -= MAX(least / 4, PLACEMENT_ROW_UNIT / 4)) {
+        for (uint32_t i = 0; i < plan->n_nodes; i++) {
+            if (plan->is_off[i] && find_most_excess(plan) >= least) {
+                collect(plan, i, least, true);
+                collect(plan, i, least + PLACEMENT_ROW_UNIT / 4, false);
+            }
+        }
+    }
+    for (uint32_t i = 0; i < plan->n_rows; i++) {
+        for (uint32_t p = 0; p < plan->width; p++) {
+            uint32_t row = scatter(plan, i, p);
+            uint16_t holder = row_cells(plan, row)[p];
+
+            if (plan->is_off[holder] &&
+                excess(plan, holder) >= PLACEMENT_ROW_UNIT) {
+                shed(plan, row, p);
+            }
+        }
+    }
+}
+
 static void balance(struct plan *plan)
 {
+    if (plan->is_coarse) {
+        balance_coarse(plan);
+        return;
+    }
     for (uint32_t p = 0; p < plan->width; p++) {
         balance_position(plan, p);
     }
@@ -579,10 +739,13 @@ static void balance(struct plan *plan)
 
 int placement_plan(const struct placement_node *nodes,
                    size_t n_nodes,
-                   uint32_t width,
+                   struct placement_shape shape,
                    uint32_t *table)
 {
-    struct plan *plan = calloc(1, sizeof *plan);
+    uint32_t width = shape.width;
+    struct plan *plan =
+        calloc(1, sizeof *plan +
+                      (size_t)shape.n_partitions * width * sizeof *plan->cells);
     int rc;
 
     assert(n_nodes <= NODES && width > 0 && width <= WIDTH && width <= n_nodes);
@@ -591,17 +754,25 @@ int placement_plan(const struct placement_node *nodes,
     }
     plan->n_nodes = (uint32_t)n_nodes;
     plan->width = width;
+    plan->n_rows = shape.n_partitions;
     plan->nodes = plan->domains.nodes;
-    placement_domains_init(&plan->domains, nodes, n_nodes, width);
-    rc = placement_domains_share(&plan->domains, plan->target);
+    placement_domains_init(&plan->domains, nodes, n_nodes, shape);
+    rc = placement_domains_share(&plan->domains, plan->target, plan->share);
     if (rc == 0) {
         for (size_t i = 0; i < width * n_nodes; i++) {
             plan->total_lack[i % n_nodes] += plan->target[i];
         }
         keep(plan, table);
+        /* Older releases compute the smaller tables too, and must agree. */
+        if (plan->is_new && (n_nodes > PLACEMENT_LEGACY_NODES_MAX ||
+                             plan->n_rows > PLACEMENT_PARTITIONS)) {
+            for (uint32_t p = 0; p < width; p++) {
+                deal(plan, p);
+            }
+        }
         fill(plan);
         balance(plan);
-        for (size_t i = 0; i < (size_t)ROWS * width; i++) {
+        for (size_t i = 0; i < (size_t)plan->n_rows * width; i++) {
             table[i] = plan->nodes[plan->cells[i]].id;
         }
     }

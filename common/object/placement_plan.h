@@ -9,8 +9,8 @@
 #include "common/err.h"
 #include "common/object/placement.h"
 
-/* Complete `table`, PLACEMENT_PARTITIONS lists of `width` node ids, for
- * `nodes`, which must be valid and number at least `width`.
+/* Complete `table`, which has this shape, for
+ * `nodes`, which must be valid and number at least its width.
  *
  * Ids that are 0, are not in `nodes`, or violate the zone rule are replaced.
  * Then entries move from nodes above their weighted share to nodes that are new
@@ -20,5 +20,5 @@
  * Errors: -ENOMEM  The table is unchanged. */
 MUST_CHECK int placement_plan(const struct placement_node *nodes,
                               size_t n_nodes,
-                              uint32_t width,
+                              struct placement_shape shape,
                               uint32_t *table);

@@ -17,7 +17,9 @@ enum standing {
 
 /* The spares of the list being built, with room for the nodes of two lists. */
 struct spares {
-    const uint8_t *standing;  /* borrowed: by id, enum standing */
+    const uint8_t *standing; /* borrowed: by id, enum standing */
+    const uint16_t *joining; /* borrowed: their ids */
+    size_t n_joining;
     const uint32_t *assigned; /* borrowed */
     uint32_t n_assigned;
     uint32_t n;
@@ -81,21 +83,18 @@ static uint32_t lot(uint32_t row, uint32_t id, uint32_t n)
 /* Insert joining nodes at random among the first `n_plain` spares, so that each
  * is in as many lists as the other nodes. */
 static void admit(struct spares *spares,
-                  const struct placement_node *nodes,
                   size_t n_nodes,
                   uint32_t row,
                   uint32_t n_plain)
 {
-    for (size_t i = 0; i < n_nodes; i++) {
-        uint32_t place;
+    for (size_t i = 0; i < spares->n_joining && n_nodes > spares->n_assigned;
+         i++) {
+        uint32_t id = spares->joining[i];
+        uint32_t place = lot(row, id, (uint32_t)n_nodes - spares->n_assigned);
 
-        if (spares->standing[nodes[i].id] != JOINING ||
-            is_listed(spares, nodes[i].id)) {
-            continue;
-        }
-        place = lot(row, nodes[i].id, (uint32_t)n_nodes - spares->n_assigned);
-        if (place <= n_plain && spares->n < 2 * PLACEMENT_WIDTH_MAX) {
-            insert(spares, place, nodes[i].id);
+        if (place <= n_plain && spares->n < 2 * PLACEMENT_WIDTH_MAX &&
+            !is_listed(spares, id)) {
+            insert(spares, place, id);
             n_plain++;
         }
     }
@@ -114,7 +113,11 @@ static void complete(struct spares *spares,
         uint32_t id = nodes[(first + i) % n_nodes].id;
 
         if (!is_listed(spares, id)) {
-            insert(spares, lot(row, id, spares->n + 1), id);
+            insert(spares,
+                   spares->standing[id] == LEAVING
+                       ? spares->n
+                       : lot(row, id, spares->n + 1),
+                   id);
         }
     }
 }
@@ -127,7 +130,7 @@ static void classify_nodes(const struct placement_lists *old,
     for (size_t i = 0; i < n_nodes; i++) {
         standing[nodes[i].id] = nodes[i].weight == 0 ? LEAVING : JOINING;
     }
-    for (size_t i = 0; i < (size_t)PLACEMENT_PARTITIONS * old->width; i++) {
+    for (size_t i = 0; i < (size_t)old->n_lists * old->width; i++) {
         uint8_t *of = &standing[old->table[i]];
 
         *of = *of == JOINING ? STAYING : *of;
@@ -144,12 +147,21 @@ void placement_add_spares(const struct placement_lists *old,
     uint8_t standing[UINT16_MAX + 1] = { UNKNOWN };
     uint32_t n_old = n_assigned < old->width ? n_assigned : old->width;
     uint32_t n_wanted = width - n_assigned;
+    uint16_t joining[PLACEMENT_NODES_MAX];
+    size_t n_joining = 0;
 
     classify_nodes(old, nodes, n_nodes, standing);
-    for (uint32_t row = 0; row < PLACEMENT_PARTITIONS; row++) {
+    for (size_t i = 0; i < n_nodes; i++) {
+        if (standing[nodes[i].id] == JOINING) {
+            joining[n_joining++] = (uint16_t)nodes[i].id;
+        }
+    }
+    for (uint32_t row = 0; row < old->n_lists; row++) {
         const uint32_t *list = old->table + (size_t)row * old->width;
         uint32_t *assigned = table + (size_t)row * width;
         struct spares spares = { .standing = standing,
+                                 .joining = joining,
+                                 .n_joining = n_joining,
                                  .assigned = assigned,
                                  .n_assigned = n_assigned };
         uint32_t n_plain;
@@ -164,7 +176,7 @@ void placement_add_spares(const struct placement_lists *old,
         take_over(&spares, list, n_old, true);
         /* The nodes that were just displaced still have their blocks. */
         n_last = MIN(spares.n - n_earlier, n_wanted);
-        admit(&spares, nodes, n_nodes, row, n_plain);
+        admit(&spares, n_nodes, row, n_plain);
         complete(&spares, nodes, n_nodes, row, n_wanted);
         while (spares.n > n_wanted) {
             drop(&spares, MIN(n_wanted / 2, n_wanted - n_last));

@@ -10,8 +10,9 @@
 
 /* The lists before a change. */
 struct placement_lists {
-    const uint32_t *table; /* borrowed: PLACEMENT_PARTITIONS lists */
+    const uint32_t *table; /* borrowed */
     uint32_t width;        /* ids per list */
+    uint32_t n_lists;
 };
 
 /* Complete `table`, whose lists of `width` ids begin with `n_assigned` assigned

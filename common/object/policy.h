@@ -2,8 +2,18 @@
  *
  * `ec:K+M` is K data and M parity blocks, and `copies:N` is N identical copies.
  * With the suffix `,zstd`, data is compressed. With `,encrypted`, nodes receive
- * only ciphertext. The packed number holds all of this; 0 stands for the
- * cluster's default policy. */
+ * only ciphertext. A suffix such as `,ssd` names a class of disks.
+ *
+ * `HOT then COLD after TIME` is a policy with two *tiers*: data is written as
+ * HOT, and becomes COLD when it has been unused for TIME. Encryption applies to
+ * both. Unless their names say otherwise, the functions describe the hot tier.
+ *
+ * The packed number holds all of this; 0 stands for the cluster's default
+ * policy. Its bits are:
+ *
+ *    0..3  m          13..14  cold class    18..19  class
+ *    4..7  cold m     15      cold zstd     20..23  cold k - 1
+ *   8..12  k          16, 17  see below     24..31  the period's number */
 #pragma once
 
 #include <stdbool.h>
@@ -13,7 +23,7 @@
 #include "common/object/objio.h"
 
 /* Buffer size for any policy text, including the NUL. */
-#define POLICY_TEXT_SIZE 32u
+#define POLICY_TEXT_SIZE 80u
 
 /* The bits of a packed policy that stand for its suffixes. */
 #define POLICY_ENCRYPTED  (1u << 16)
@@ -29,8 +39,9 @@ MUST_CHECK int policy_parse(const char *text,
                             struct errmsg *msg);
 
 /* Parse the policy requested for a file: a coding or "default", optionally
- * followed by ",zstd" and ",encrypted" in any order. For "default", `*ret_k` is
- * 0. `*ret_suffixes` has their bits. Errors: those of policy_parse() */
+ * followed by suffixes in any order, and by a cold tier. For "default",
+ * `*ret_k` is 0. `*ret_suffixes` has the bits of all that follows the coding.
+ * Errors: those of policy_parse() */
 MUST_CHECK int policy_parse_full(const char *text,
                                  uint32_t *ret_k,
                                  uint32_t *ret_m,
@@ -56,6 +67,33 @@ uint32_t policy_encrypt(uint32_t policy);
 bool policy_is_encrypted(uint32_t policy);
 
 bool policy_is_compressed(uint32_t policy);
+
+/* Get the class of disks; add one to a nonzero policy that has none. */
+uint32_t policy_class(uint32_t policy);
+uint32_t policy_with_class(uint32_t policy, uint32_t disk_class);
+
+bool policy_has_tiers(uint32_t policy);
+
+/* One tier, as a policy. Both return `policy` if it has no tiers. */
+uint32_t policy_hot(uint32_t policy);
+uint32_t policy_cold(uint32_t policy);
+
+/* The tier for new data. Bit c of `spilling` is set if class c is full or has
+ * failed. */
+uint32_t policy_for_writes(uint32_t policy, uint32_t spilling);
+
+/* Only the coding and the class. */
+uint32_t policy_shape(uint32_t policy);
+
+/* The lower m of both tiers. */
+uint32_t policy_least_m(uint32_t policy);
+
+/* The time without use after which data becomes cold; 0: never. */
+uint32_t policy_cold_after_s(uint32_t policy);
+
+/* Whether the policy names a class or has tiers. Programs below
+ * FEATURE_LEVEL_CLASSES reject such a policy. */
+bool policy_needs_classes(uint32_t policy);
 
 /* Return the policy of an object with this id and coding. `unit` is as in
  * struct object_info. */

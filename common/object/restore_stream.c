@@ -171,7 +171,7 @@ static void find_nodes(struct objio *objio, struct slot *slot)
     for (uint32_t i = 0; i < slot->object.k + slot->object.m; i++) {
         if (i == slot->block.index) {
             slot->ops[i].node = slot->block.source;
-        } else if (i < placement_width(placement)) {
+        } else if (i < placement_n_listed(placement, &slot->object.id)) {
             slot->ops[i].node = nodes[i];
         }
         slot->untried |= slot->ops[i].node != 0 ? 1u << i : 0;

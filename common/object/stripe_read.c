@@ -76,11 +76,19 @@ static uint32_t n_usual_places(const struct stripe_read *read)
  * once the assigned node has replied that it does not have the block. */
 static uint32_t n_places(const struct stripe_read *read, uint32_t index)
 {
-    if (index >= read->context->n_listed) {
+    struct read_context *context = read->context;
+
+    if (index >= context->n_listed) {
         return 0;
     }
-    return read->absent & 1u << index ? read->context->n_nodes
-                                      : n_usual_places(read);
+    if ((read->absent & 1u << index) == 0) {
+        return n_usual_places(read);
+    }
+    if (context->n_nodes == 0) {
+        context->n_nodes = placement_search_order(
+            context->placement, &context->object->id, context->nodes);
+    }
+    return context->n_nodes;
 }
 
 /* The node at the block's next place. */

@@ -20,11 +20,13 @@
 
 /* What the stripes of one objio_read() share. */
 struct read_context {
-    struct objio *objio;                 /* borrowed */
-    const struct object_info *object;    /* borrowed */
-    const struct ec *codec;              /* borrowed */
-    uint32_t nodes[PLACEMENT_NODES_MAX]; /* see placement_search_order() */
-    uint32_t n_nodes;
+    struct objio *objio;               /* borrowed */
+    const struct object_info *object;  /* borrowed */
+    const struct ec *codec;            /* borrowed */
+    const struct placement *placement; /* borrowed */
+    /* See placement_search_order(). Until a block is absent, only the list. */
+    uint32_t nodes[PLACEMENT_NODES_MAX];
+    uint32_t n_nodes;          /* 0: there is only the list so far */
     uint32_t n_listed;         /* of these, in the partition's list */
     uint32_t n_running;        /* transfers in flight, of all stripes */
     struct block_queue *queue; /* borrowed: the calling thread's */

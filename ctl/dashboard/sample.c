@@ -10,6 +10,7 @@
 #include "cluster/calls/routes.h"
 #include "cluster/map/link_faults.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "ctl/dashboard/s3_view.h"
 #include "ctl/status/node_list.h"
@@ -69,7 +70,8 @@ static struct cluster_map *query_newer_map(const struct sampler *sampler,
     Gabion__GetMapReply *reply;
     int rc =
         CALL_GET_MAP(to_node(&call), &reply, .protocol = CLUSTER_PROTOCOL,
-                     .follows_slots = true, .known = sampler->map->version);
+                     .follows_slots = true, .feature_level = FEATURE_LEVEL_MAX,
+                     .known = sampler->map->version);
 
     if (rc != 0 || reply->map == NULL ||
         cluster_map_decode(reply->map, &map, NULL) != 0) {

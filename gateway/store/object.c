@@ -169,6 +169,7 @@ void object_describe_record(const struct fs_info *info,
                        : info->ino,
         .claim = claim,
         .owner = record->acl->owner,
+        .storage_class = record->storage_class,
         .checksum = content_checksum(content),
         .info = *info,
     };
@@ -506,4 +507,29 @@ enum s3_error object_update(struct s3_request *request,
         }
     }
     return S3_OPERATION_ABORTED;
+}
+
+enum s3_error object_make_cold(struct s3_request *request,
+                               struct object_name name,
+                               const struct object *object,
+                               uint32_t storage_class)
+{
+    struct object now;
+    struct lookup lookup = { .request = request, .name = name, .object = &now };
+    enum s3_error error = look_up(&lookup);
+    int rc;
+
+    if (error != S3_OK) {
+        return error;
+    }
+    if (now.info.ino != object->info.ino ||
+        now.info.content_version != object->info.content_version) {
+        return S3_PRECONDITION_FAILED;
+    }
+    now.record->storage_class = storage_class;
+    rc = fs_whole_make_cold(
+        request->store->client, &now.info,
+        annotation_encode(request->arena, lookup.annotation));
+    return store_is_conflict(rc) ? S3_PRECONDITION_FAILED
+                                 : s3_fail_errno(request, rc);
 }

@@ -44,6 +44,7 @@ struct object {
     uint64_t file_id; /* tells null versions apart: normally the inode */
     struct object_claim claim;
     bool is_delete_marker;
+    uint32_t storage_class;      /* gateway/object/storage_class.h */
     uint64_t owner;              /* as in its Acl */
     struct s3_checksum checksum; /* of the present bytes, if known */
     struct fs_info info;         /* the annotation is valid with `record` */
@@ -155,3 +156,11 @@ MUST_CHECK enum s3_error object_update(struct s3_request *request,
                                        object_edit_cb *edit,
                                        void *context,
                                        struct object *ret_object);
+
+/* Give a file of object_stat() a storage class, and have it moved to its cold
+ * tier. Errors: S3_PRECONDITION_FAILED it has changed; those of object_stat()
+ */
+MUST_CHECK enum s3_error object_make_cold(struct s3_request *request,
+                                          struct object_name name,
+                                          const struct object *object,
+                                          uint32_t storage_class);

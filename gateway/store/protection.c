@@ -231,6 +231,7 @@ static int check_property(struct client *client,
         return check_permissions(client, parent, directory,
                                  annotation->creator);
     case PROPERTY_POLICY:
+    case PROPERTY_TIERS:
     case PROPERTY_ENCRYPTION:
         has_own = has_own_policy(directory, parent);
         break;

@@ -315,7 +315,7 @@ int block_store_reclaim(struct block_store *store)
 }
 
 struct disk_turn block_store_wait_to_free(struct block_store *store,
-                                          enum disk_class kind)
+                                          enum disk_work kind)
 {
     return space_available(&store->space) < DELETION_URGENT_SIZE
                ? disk_scheduler_begin(&store->scheduler, kind)

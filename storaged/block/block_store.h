@@ -186,7 +186,7 @@ struct disk_scheduler *block_store_scheduler(struct block_store *store);
 /* Like disk_scheduler_wait(), for work that frees space. That does not wait on
  * a nearly full disk. */
 struct disk_turn block_store_wait_to_free(struct block_store *store,
-                                          enum disk_class kind);
+                                          enum disk_work kind);
 
 /* Delete these blocks, at most BLOCK_STORE_DELETE_MAX, at their listed places.
  * A block that has been put again since it was listed remains. `*ret_n_blocks`

@@ -15,7 +15,7 @@
 /* For this long after that, further requests are to be expected. */
 #define RECENT_NS (2000 * MS)
 
-static const int64_t share_percent[DISK_CLASSES] = {
+static const int64_t share_percent[DISK_WORK_KINDS] = {
     [DISK_REPAIR] = 80,
     [DISK_DELETE] = 20,
     [DISK_COMPACT] = 25,
@@ -36,7 +36,7 @@ void disk_scheduler_close(struct disk_scheduler *scheduler)
 
 /* Returns the current time. */
 static int64_t note_active(struct disk_scheduler *scheduler,
-                           enum disk_class kind)
+                           enum disk_work kind)
 {
     int64_t now_ns = scheduler->clock_ns();
 
@@ -56,7 +56,7 @@ bool disk_scheduler_has_requests(struct disk_scheduler *scheduler)
 }
 
 int64_t disk_scheduler_delay_ms(struct disk_scheduler *scheduler,
-                                enum disk_class kind)
+                                enum disk_work kind)
 {
     int64_t now_ns = scheduler->clock_ns();
 
@@ -65,14 +65,14 @@ int64_t disk_scheduler_delay_ms(struct disk_scheduler *scheduler,
 }
 
 struct disk_turn disk_scheduler_begin(struct disk_scheduler *scheduler,
-                                      enum disk_class kind)
+                                      enum disk_work kind)
 {
-    assert(kind > DISK_REQUEST && kind < DISK_CLASSES);
+    assert(kind > DISK_REQUEST && kind < DISK_WORK_KINDS);
     return (struct disk_turn){ scheduler, kind, note_active(scheduler, kind) };
 }
 
 struct disk_turn disk_scheduler_wait(struct disk_scheduler *scheduler,
-                                     enum disk_class kind)
+                                     enum disk_work kind)
 {
     int64_t delay_ms = disk_scheduler_delay_ms(scheduler, kind);
 

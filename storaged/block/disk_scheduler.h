@@ -15,13 +15,13 @@
 #include <stdint.h>
 
 /* The most urgent first. */
-enum disk_class {
+enum disk_work {
     DISK_REQUEST, /* an application waits for it */
     DISK_REPAIR,
     DISK_DELETE,
     DISK_COMPACT,
     DISK_SCRUB,
-    DISK_CLASSES
+    DISK_WORK_KINDS
 };
 
 /* The longest pause, so that a stalled turn does not stop its class. */
@@ -30,15 +30,15 @@ enum disk_class {
 /* All fields are private. Times are those of `clock_ns`. */
 struct disk_scheduler {
     int64_t (*clock_ns)(void);
-    _Atomic int64_t active_until_ns[DISK_CLASSES];
-    pthread_mutex_t lock;             /* guards what follows */
-    int64_t charged_ns[DISK_CLASSES]; /* the end of the last turn */
-    int64_t ready_ns[DISK_CLASSES];   /* the end of the pause */
+    _Atomic int64_t active_until_ns[DISK_WORK_KINDS];
+    pthread_mutex_t lock;                /* guards what follows */
+    int64_t charged_ns[DISK_WORK_KINDS]; /* the end of the last turn */
+    int64_t ready_ns[DISK_WORK_KINDS];   /* the end of the pause */
 };
 
 struct disk_turn {
     struct disk_scheduler *scheduler; /* borrowed */
-    enum disk_class kind;
+    enum disk_work kind;
     int64_t begin_ns;
 };
 
@@ -56,16 +56,16 @@ bool disk_scheduler_has_requests(struct disk_scheduler *scheduler);
 /* Milliseconds until the next turn of `kind` is due; 0: now. The step of a
  * worker returns this. */
 int64_t disk_scheduler_delay_ms(struct disk_scheduler *scheduler,
-                                enum disk_class kind);
+                                enum disk_work kind);
 
 /* Begin a turn now, even if it is not due. */
 struct disk_turn disk_scheduler_begin(struct disk_scheduler *scheduler,
-                                      enum disk_class kind);
+                                      enum disk_work kind);
 
 /* Sleep until a turn is due, at most DISK_PAUSE_MS_MAX, and begin it. No
  * request may need the calling thread, or a lock that it holds. */
 struct disk_turn disk_scheduler_wait(struct disk_scheduler *scheduler,
-                                     enum disk_class kind);
+                                     enum disk_work kind);
 
 /* Charge the time of a turn to its class. A turn holds no resources. */
 void disk_scheduler_end(const struct disk_turn *turn);

@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/object/disk_class.h"
 
 #define SECTOR_SIZE    512
 #define PROBE_REQUESTS 3 /* a write, a flush and a read */
@@ -98,6 +99,59 @@ void disk_meter_init(struct disk_meter *meter, const char *dir)
     for (size_t i = 0; i < STACK_MAX && descend(meter->devices[1]); i++) {
     }
     (void)disk_meter_sample(meter, 0);
+}
+
+/* Btrfs gives its files device numbers of its own, so the device is the source
+ * of the directory's mount. Returns 0 if that is no device, as for ZFS. */
+static dev_t find_source(const char *dir)
+{
+    char path[PATH_MAX];
+    char line[2 * PATH_MAX];
+    FILE *mounts =
+        realpath(dir, path) != NULL ? fopen("/proc/self/mounts", "re") : NULL;
+    size_t longest = 0;
+    dev_t device = 0;
+
+    if (mounts == NULL) {
+        return 0;
+    }
+    while (fgets(line, sizeof line, mounts) != NULL) {
+        char *rest = line;
+        const char *source = strsep(&rest, " ");
+        size_t length = rest != NULL ? strcspn(rest, " ") : 0;
+        struct stat status;
+
+        if (length > 0 && length >= longest &&
+            strncmp(rest, path, length) == 0 &&
+            (length == 1 || path[length] == '/' || path[length] == '\0')) {
+            longest = length;
+            device = source[0] == '/' && stat(source, &status) == 0 &&
+                             S_ISBLK(status.st_mode)
+                         ? status.st_rdev
+                         : 0;
+        }
+    }
+    (void)fclose(mounts);
+    return device;
+}
+
+/* A volume rotates if any of its disks does. A partition has no queue. */
+uint32_t disk_meter_class(const char *dir)
+{
+    struct stat status;
+    dev_t device = stat(dir, &status) == 0 && major(status.st_dev) != 0
+                       ? status.st_dev
+                       : find_source(dir);
+    char path[PATH_MAX];
+    double n[N_FIELDS];
+
+    (void)snprintf(path, sizeof path, "/sys/dev/block/%u:%u", major(device),
+                   minor(device));
+    return (read_numbers(path, "queue/rotational", n) ||
+            read_numbers(path, "../queue/rotational", n)) &&
+                   n[0] < 1
+               ? DISK_CLASS_SSD
+               : DISK_CLASS_HDD;
 }
 
 /* Update the totals of the devices. Returns false if there are no counters. */

@@ -33,6 +33,11 @@ struct disk_meter {
 
 void disk_meter_init(struct disk_meter *meter, const char *dir);
 
+/* The class of the directory's disk (common/object/disk_class.h). It is
+ * DISK_CLASS_HDD unless the kernel reports that the disk does not rotate. May
+ * block on the disk. */
+uint32_t disk_meter_class(const char *dir);
+
 /* One thread calls these around each disk_probe_run(). */
 void disk_meter_begin_probe(struct disk_meter *meter, bool is_large);
 void disk_meter_end_probe(struct disk_meter *meter, bool is_large);

@@ -91,7 +91,9 @@ void pace_peers_choose(struct pace_peers *peers,
             const struct cluster_node *node =
                 &map->nodes[((size_t)(own - map->nodes) + distance) % n];
 
-            if (locate(node, own) == pass) {
+            /* A hard disk is not slow just because SSDs are faster. */
+            if (locate(node, own) == pass &&
+                (peers->is_for_link || node->disk_class == own->disk_class)) {
                 consider(peers, node);
             }
         }

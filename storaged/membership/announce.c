@@ -60,6 +60,7 @@ static struct cluster_map *get_newer_map(struct rpc_client *rpc,
     Gabion__GetMapReply *reply;
     int rc = CALL_GET_MAP(TO_NODE(rpc, known->id, node, GET_MAP_MS), &reply,
                           .protocol = CLUSTER_PROTOCOL, .follows_slots = true,
+                          .feature_level = FEATURE_LEVEL_MAX,
                           .known = known->version);
 
     if (rc != 0 || reply->map == NULL || reply->map->id != known->id ||

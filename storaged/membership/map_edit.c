@@ -79,6 +79,9 @@ int map_edit_announce(Gabion__ClusterMap *map,
         found->weight_source == GABION__WEIGHT_SOURCE__WEIGHT_MEASURED) {
         found->weight_source = GABION__WEIGHT_SOURCE__WEIGHT_PENDING;
     }
+    if (is_new && found->class_source == GABION__CLASS_SOURCE__CLASS_DETECTED) {
+        found->class_source = GABION__CLASS_SOURCE__CLASS_PENDING;
+    }
     if (is_new) {
         rc = renumber(map, node);
     }

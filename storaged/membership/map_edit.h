@@ -13,10 +13,10 @@ Gabion__Node *map_edit_find_node(const Gabion__ClusterMap *map, uint32_t id);
 
 /* Record that the node is up at `address` with this data directory, and no
  * longer dead. If the directory differs from the previous one, its old content
- * is lost, and the node's replicas get new ids. A weight that was measured is
- * measured again.
- * Errors: -ENOENT no such node; -EALREADY nothing would change; -ENOMEM, -EIO
- *         (no random numbers): the caller must discard the map */
+ * is lost, and the node's replicas get new ids. Its weight and class follow the
+ * new disk, unless an administrator has set them. Errors: -ENOENT no such node;
+ * -EALREADY nothing would change; -ENOMEM, -EIO (no random numbers): the caller
+ * must discard the map */
 MUST_CHECK int map_edit_announce(Gabion__ClusterMap *map,
                                  uint32_t node,
                                  uint64_t incarnation,

@@ -6,12 +6,14 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/map/cluster_classes.h"
 #include "cluster/map/failure_domain.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
+#include "storaged/membership/map_classes.h"
 #include "storaged/membership/map_spread.h"
 
-static bool is_usable(const Gabion__Node *node)
+bool map_place_is_usable(const Gabion__Node *node)
 {
     return node->incarnation != 0 && !node->dead && !node->draining;
 }
@@ -21,7 +23,7 @@ size_t map_place_count_usable(const Gabion__ClusterMap *map)
     size_t n = 0;
 
     for (size_t i = 0; i < map->n_node; i++) {
-        n += is_usable(map->node[i]);
+        n += map_place_is_usable(map->node[i]);
     }
     return n;
 }
@@ -52,7 +54,8 @@ bool map_place_is_stale(const Gabion__ClusterMap *map)
         }
     }
     for (size_t i = 0; i < map->n_node; i++) {
-        is_due = is_due || is_usable(map->node[i]) != is_home[map->node[i]->id];
+        is_due = is_due ||
+                 map_place_is_usable(map->node[i]) != is_home[map->node[i]->id];
     }
     return is_due && map_place_count_usable(map) >= n_assigned;
 }
@@ -75,36 +78,49 @@ static size_t list_nodes(const Gabion__ClusterMap *map,
                 .id = node->id,
                 .zone = zone,
                 .host = host,
-                .weight = is_usable(node) ? node->weight : 0,
+                .weight = map_place_is_usable(node) ? node->weight : 0,
             };
         }
     }
     return n;
 }
 
-/* Store the placement in the map. Errors: -EALREADY it is unchanged; -ENOMEM */
-static int take_over(Gabion__ClusterMap *map, const struct placement *placement)
+int map_place_combine(int first_rc, int second_rc)
 {
-    uint32_t width = placement_width(placement);
-    size_t n = (size_t)PLACEMENT_PARTITIONS * width;
-    uint32_t *table;
+    return first_rc == -EALREADY || (first_rc == 0 && second_rc != -EALREADY)
+               ? second_rc
+               : first_rc;
+}
 
-    if (width == map->placement_width &&
-        memcmp(placement_table(placement), map->placement, n * sizeof *table) ==
-            0) {
-        return -EALREADY;
-    }
-    table = malloc(n * sizeof *table);
-    if (table == NULL) {
+int map_place_store(const struct placement *placement,
+                    uint32_t **table,
+                    size_t *n_ids,
+                    uint32_t *width)
+{
+    size_t n;
+    uint32_t *copy = cluster_classes_copy_table(placement, &n);
+    bool is_equal;
+
+    if (copy == NULL) {
         return -ENOMEM;
     }
-    memcpy(table, placement_table(placement), n * sizeof *table);
-    free(map->placement);
-    map->placement = table;
-    map->n_placement = n;
-    map->placement_width = width;
-    map->version++;
-    return 0;
+    is_equal = n == *n_ids && placement_width(placement) == *width &&
+               memcmp(copy, *table, n * sizeof *copy) == 0;
+    free(*table);
+    *table = copy;
+    *n_ids = n;
+    *width = placement_width(placement);
+    return is_equal ? -EALREADY : 0;
+}
+
+/* The table grows with the cluster, once no older program can have the map. */
+static uint32_t count_partitions(const Gabion__ClusterMap *map)
+{
+    return map->client_level >= FEATURE_LEVEL_CLASSES
+               ? placement_shape_for(map_place_count_usable(map),
+                                     map->policy->k + map->policy->m)
+                     .n_partitions
+               : PLACEMENT_PARTITIONS;
 }
 
 static int place(Gabion__ClusterMap *map, bool by_host)
@@ -115,14 +131,19 @@ static int place(Gabion__ClusterMap *map, bool by_host)
     struct placement *new = NULL;
     int rc = n_nodes < count_homes(map)
                  ? -ENOSPC
-                 : placement_decode(map->placement, map->placement_width, &old);
+                 : placement_decode_sized(map->placement, map->n_placement,
+                                          map->placement_width,
+                                          count_partitions(map), &old);
 
     if (rc == 0) {
         rc = placement_edit(old, count_homes(map), nodes, n_nodes, &new);
     }
     if (rc == 0) {
-        rc = take_over(map, new);
+        rc = map_place_store(new, &map->placement, &map->n_placement,
+                             &map->placement_width);
+        rc = map_place_combine(rc, map_classes_place(map));
     }
+    map->version += rc == 0;
     placement_unref(old);
     placement_unref(new);
     return rc;
@@ -138,14 +159,34 @@ int map_place_by_host(Gabion__ClusterMap *map)
     return failure_domain_is_spread(map) ? -EALREADY : place(map, true);
 }
 
+static int add_tier(Gabion__ClusterMap *map, uint32_t tier, struct errmsg *msg)
+{
+    uint32_t n_blocks = policy_k(tier) + policy_m(tier);
+    size_t n_usable = map_place_count_usable(map);
+    char text[POLICY_TEXT_SIZE];
+
+    if (policy_class(tier) != DISK_CLASS_ANY) {
+        return map_classes_admit(map, tier, msg);
+    }
+    if (n_blocks <= cluster_map_count_assigned(map)) {
+        return -EALREADY;
+    }
+    if (n_blocks > n_usable) {
+        policy_print(policy_k(tier), policy_m(tier), text);
+        errmsg_set(msg, "%s needs %" PRIu32 " nodes, but only %zu are usable",
+                   text, n_blocks, n_usable);
+        return -ENOSPC;
+    }
+    map->homes = n_blocks;
+    /* The table stays as it is if spares have become homes where they were. */
+    return map_place_combine(0, map_place(map));
+}
+
 int map_place_add_policy(Gabion__ClusterMap *map,
                          uint32_t policy,
                          struct errmsg *msg)
 {
-    uint32_t n_blocks = policy_k(policy) + policy_m(policy);
-    size_t n_usable = map_place_count_usable(map);
-    uint64_t version = map->version + 1;
-    char text[POLICY_TEXT_SIZE];
+    uint64_t version = map->version;
     int rc;
 
     if (policy == 0 || !policy_is_valid(policy)) {
@@ -160,21 +201,27 @@ int map_place_add_policy(Gabion__ClusterMap *map,
                    FEATURE_LEVEL_WHOLE_FILES, map->feature_level);
         return -EOPNOTSUPP;
     }
-    if (n_blocks <= cluster_map_count_assigned(map)) {
-        return -EALREADY;
+    if (policy_needs_classes(policy) &&
+        map->feature_level < FEATURE_LEVEL_CLASSES) {
+        errmsg_set(msg,
+                   "classes and tiers need feature level %u: upgrade and start "
+                   "all nodes",
+                   FEATURE_LEVEL_CLASSES);
+        return -EOPNOTSUPP;
     }
-    if (n_blocks > n_usable) {
-        policy_print(policy_k(policy), policy_m(policy), text);
-        errmsg_set(msg, "%s needs %" PRIu32 " nodes, but only %zu are usable",
-                   text, n_blocks, n_usable);
-        return -ENOSPC;
+    if (policy_has_tiers(policy) &&
+        policy_shape(policy) == policy_shape(policy_cold(policy))) {
+        errmsg_set(
+            msg,
+            "the cold policy needs another coding or class than the hot one");
+        return -EINVAL;
     }
-    map->homes = n_blocks;
-    rc = map_place(map);
-    if (rc == -EALREADY) { /* spares have become homes where they were */
-        rc = 0;
+    rc = add_tier(map, policy_hot(policy), msg);
+    if (policy_has_tiers(policy) && (rc == 0 || rc == -EALREADY)) {
+        rc = map_place_combine(rc, add_tier(map, policy_cold(policy), msg));
+        rc = map_place_combine(rc, map_classes_add_hot(map, policy));
     }
-    map->version = version;
+    map->version = version + (rc == 0);
     return rc;
 }
 
@@ -196,8 +243,9 @@ int map_rearrange(Gabion__ClusterMap *map)
 {
     uint64_t version = map->version + 1;
     bool is_wider = widen(map);
-    int placed =
-        is_wider || map_place_is_stale(map) ? map_place(map) : -EALREADY;
+    int placed = is_wider || map_place_is_stale(map) ? map_place(map)
+                 : map_classes_are_stale(map)        ? map_classes_place(map)
+                                                     : -EALREADY;
     int spread;
 
     if (placed != 0 && placed != -EALREADY) {

@@ -10,6 +10,19 @@
  * block, or an ineligible node is a home. */
 bool map_place_is_stale(const Gabion__ClusterMap *map);
 
+/* Whether the node is eligible for blocks. */
+bool map_place_is_usable(const Gabion__Node *node);
+
+/* The result of two edits, each of which returns -EALREADY if it changes
+ * nothing. */
+int map_place_combine(int first_rc, int second_rc);
+
+/* Replace a table of an encoded map. Errors: -EALREADY it is equal; -ENOMEM */
+MUST_CHECK int map_place_store(const struct placement *placement,
+                               uint32_t **table,
+                               size_t *n_ids,
+                               uint32_t *width);
+
 /* Return the number of nodes that are eligible for blocks. */
 size_t map_place_count_usable(const Gabion__ClusterMap *map);
 

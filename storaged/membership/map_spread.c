@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/map/cluster_classes.h"
 #include "cluster/map/failure_domain.h"
 #include "common/feature.h"
 #include "storaged/membership/map_edit.h"
@@ -16,7 +17,8 @@ struct holder {
     uint32_t zone;            /* its failure domain; 0: it is its own */
     uint32_t host;            /* within the zone; 0: it is its own */
     bool is_usable;
-    uint32_t n_led;      /* shards that prefer it as their leader */
+    bool is_fast;   /* it has metadata on an SSD, and some policy names SSDs */
+    uint32_t n_led; /* shards that prefer it as their leader */
     uint32_t n_replicas; /* shards that it replicates */
     bool is_member;      /* of the shard at hand */
     uint32_t n_in_zone;  /* usable members in its zone */
@@ -27,6 +29,7 @@ struct spread {
     Gabion__ClusterMap *map; /* borrowed */
     struct holder *holders;  /* owned: one for each node */
     size_t n_usable;
+    bool has_fast;
     bool has_changed;
 };
 
@@ -45,6 +48,8 @@ static struct holder *find(const struct spread *spread, uint32_t node)
 static int begin(struct spread *spread, Gabion__ClusterMap *map)
 {
     struct placement_node domains[PLACEMENT_NODES_MAX];
+    bool wants_fast = cluster_classes_find(map, DISK_CLASS_SSD) != NULL ||
+                      cluster_classes_find(map, DISK_CLASS_NVME) != NULL;
 
     failure_domain_list(map, domains);
     spread->map = map;
@@ -60,6 +65,10 @@ static int begin(struct spread *spread, Gabion__ClusterMap *map)
         spread->holders[i].host = domains[i].host;
         spread->holders[i].is_usable =
             !node->dead && !node->draining && node->incarnation != 0;
+        spread->holders[i].is_fast =
+            wants_fast && spread->holders[i].is_usable &&
+            (node->disk_class >= DISK_CLASS_SSD || node->fast_metadata);
+        spread->has_fast |= spread->holders[i].is_fast;
         spread->n_usable += spread->holders[i].is_usable;
     }
     for (size_t i = 0; i < map->n_shard; i++) {
@@ -119,6 +128,9 @@ static bool is_better(const struct holder *a,
     }
     if (a->n_on_host != b->n_on_host) {
         return a->n_on_host < b->n_on_host;
+    }
+    if (a->is_fast != b->is_fast) {
+        return a->is_fast;
     }
     if (leads && has_less(a->n_led, a, b->n_led, b)) {
         return true;
@@ -314,6 +326,83 @@ static int even_out_hosts(struct spread *spread, Gabion__Shard *shard)
     return rc;
 }
 
+/* Whether a move of the replica from `old` to `new` crowds no failure domain.
+ */
+static bool keeps_spread(const struct holder *old, const struct holder *new)
+{
+    bool is_same_zone = old->zone == new->zone && old->zone != 0;
+
+    return is_same_zone
+               ? old->host == new->host || new->n_on_host < old->n_on_host
+               : new->n_in_zone < MAX(old->n_in_zone, 1);
+}
+
+/* Move the replica at `place` to a fast node, if there is a suitable one. */
+static int move_to_fast(struct spread *spread,
+                        Gabion__Shard *shard,
+                        size_t place)
+{
+    struct holder *old = find(spread, shard->replica[place]);
+    struct holder *best = NULL;
+
+    if (old->is_fast || !old->is_usable) {
+        return 0;
+    }
+    select_shard(spread, shard);
+    for (size_t i = 0; i < spread->map->n_node; i++) {
+        struct holder *new = &spread->holders[i];
+
+        if (new->is_fast && !new->is_member && keeps_spread(old, new) &&
+            (best == NULL || is_better(new, best, place == 0))) {
+            best = new;
+        }
+    }
+    if (best == NULL) {
+        return 0;
+    }
+    old->n_led -= place == 0;
+    old->n_replicas--;
+    return put(spread, shard, place, best);
+}
+
+/* Prefer the fast member that leads the fewest shards to a slow leader. */
+static void lead_from_fast(struct spread *spread, Gabion__Shard *shard)
+{
+    struct holder *old = find(spread, shard->replica[0]);
+    struct holder *best = old;
+    uint64_t old_id = shard->replica_id[0];
+    size_t place = 0;
+
+    for (size_t i = 1; i < shard->n_replica && !old->is_fast; i++) {
+        struct holder *member = find(spread, shard->replica[i]);
+
+        if (member->is_fast && (place == 0 || member->n_led < best->n_led)) {
+            best = member;
+            place = i;
+        }
+    }
+    old->n_led--;
+    best->n_led++;
+    shard->replica[0] = best->node->id;
+    shard->replica_id[0] = shard->replica_id[place];
+    shard->replica[place] = old->node->id;
+    shard->replica_id[place] = old_id;
+    spread->has_changed |= place != 0;
+}
+
+/* Every synced write waits for a majority of the replicas, so a hot tier is
+ * only as fast as their disks. */
+static int speed_up(struct spread *spread, Gabion__Shard *shard)
+{
+    int rc = 0;
+
+    for (size_t place = shard->n_replica; place > 0 && rc == 0; place--) {
+        rc = move_to_fast(spread, shard, place - 1);
+    }
+    lead_from_fast(spread, shard);
+    return rc;
+}
+
 int map_spread(Gabion__ClusterMap *map)
 {
     struct spread spread = { 0 };
@@ -335,6 +424,9 @@ int map_spread(Gabion__ClusterMap *map)
         }
         if (rc == 0 && by_host) {
             rc = even_out_hosts(&spread, shard);
+        }
+        if (rc == 0 && spread.has_fast) {
+            rc = speed_up(&spread, shard);
         }
     }
     free(spread.holders);
@@ -473,7 +565,7 @@ static int relieve_host(struct spread *spread,
         struct holder *member = find(spread, shard->replica[i]);
 
         if (member->host == new->host && member->zone == new->zone &&
-            member->n_replicas > part &&
+            member->n_replicas > part && (new->is_fast || !member->is_fast) &&
             (old == NULL || member->n_replicas > old->n_replicas)) {
             old = member;
             place = i;

@@ -6,6 +6,7 @@ storaged_sources += files(
   'group_step.c',
   'identity_change.c',
   'link_view.c',
+  'map_classes.c',
   'map_edit.c',
   'map_place.c',
   'map_spread.c',

@@ -4,7 +4,10 @@
 #include <inttypes.h>
 #include <sys/param.h>
 
+#include "cluster/map/cluster_classes.h"
+#include "cluster/map/id_list.h"
 #include "common/feature.h"
+#include "storaged/membership/map_classes.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/membership/map_spread.h"
@@ -88,7 +91,7 @@ static bool is_home(const Gabion__ClusterMap *map, uint32_t node)
             return true;
         }
     }
-    return false;
+    return map_classes_is_home(map, node);
 }
 
 static int remove_node(Gabion__ClusterMap *map,
@@ -154,8 +157,79 @@ static int rezone(Gabion__ClusterMap *map,
     if (map->version == version) {
         return -EALREADY;
     }
-    rc = spread(map, msg);
+    rc = map_classes_place(map) == -ENOMEM ? -ENOMEM : spread(map, msg);
     return rc == -EALREADY ? map_rearrange(map) : rc;
+}
+
+/* `*ret_node` is the node that is missing after -ENOENT. */
+static int reclassify(Gabion__ClusterMap *map,
+                      const Gabion__ChangeNodeRequest *request,
+                      uint32_t *ret_node,
+                      struct errmsg *msg)
+{
+    if (map->feature_level < FEATURE_LEVEL_CLASSES) {
+        errmsg_set(msg,
+                   "classes need feature level %u: upgrade and start all nodes",
+                   FEATURE_LEVEL_CLASSES);
+        return -EOPNOTSUPP;
+    }
+    if (request->disk_class >= DISK_CLASSES) {
+        errmsg_set(msg, "this node does not know the class: upgrade it");
+        return -EINVAL;
+    }
+    for (size_t i = 0; i < request->n_zoned; i++) {
+        Gabion__Node *node = map_edit_find_node(map, request->zoned[i]);
+
+        *ret_node = request->zoned[i];
+        if (node == NULL) {
+            return -ENOENT;
+        }
+        node->class_source = GABION__CLASS_SOURCE__CLASS_PENDING;
+        if (request->disk_class != DISK_CLASS_ANY) {
+            node->class_source = GABION__CLASS_SOURCE__CLASS_FIXED;
+            node->disk_class = request->disk_class;
+        }
+    }
+    map->version++;
+    return map_classes_place(map) == -ENOMEM ? -ENOMEM : map_rearrange(map);
+}
+
+static bool is_leaving(const Gabion__Node *node,
+                       const Gabion__ChangeNodeRequest *request)
+{
+    if (request->change == GABION__NODE_CHANGE__NODE_CLASS) {
+        return request->disk_class != DISK_CLASS_ANY &&
+               request->disk_class != node->disk_class &&
+               id_list_has32(request->zoned, request->n_zoned, node->id);
+    }
+    return request->change == GABION__NODE_CHANGE__NODE_DRAIN &&
+           request->node == node->id;
+}
+
+bool node_change_narrow_class(Gabion__ClusterMap *map,
+                              const Gabion__ChangeNodeRequest *request,
+                              uint32_t disk_class,
+                              uint32_t *ret_n_left)
+{
+    const Gabion__ClassTable *table = cluster_classes_find(map, disk_class);
+    bool loses_node = false;
+
+    *ret_n_left = 0;
+    for (size_t i = 0; table != NULL && i < map->n_node; i++) {
+        const Gabion__Node *node = map->node[i];
+
+        if (node->disk_class == disk_class) {
+            bool leaves = is_leaving(node, request);
+
+            loses_node |= leaves && node->incarnation != 0;
+            *ret_n_left += !leaves && map_place_is_usable(node);
+        }
+    }
+    if (!loses_node || *ret_n_left >= table->homes) {
+        return false;
+    }
+    map_classes_narrow(map, disk_class, *ret_n_left);
+    return true;
 }
 
 uint32_t node_change_narrow(Gabion__ClusterMap *map,
@@ -219,6 +293,9 @@ int node_change_apply(Gabion__ClusterMap *map,
         break;
     case GABION__NODE_CHANGE__NODE_ZONE:
         rc = rezone(map, request, &node, msg);
+        break;
+    case GABION__NODE_CHANGE__NODE_CLASS:
+        rc = reclassify(map, request, &node, msg);
         break;
     default:
         errmsg_set(

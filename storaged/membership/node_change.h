@@ -23,3 +23,10 @@ MUST_CHECK int node_change_apply(Gabion__ClusterMap *map,
  * policy is in use. Otherwise return 0. */
 uint32_t node_change_narrow(Gabion__ClusterMap *map,
                             const Gabion__ChangeNodeRequest *request);
+
+/* As node_change_narrow(), for the table of a class. Returns whether it has
+ * been narrowed, to `*ret_n_left` homes, which may be 0. */
+bool node_change_narrow_class(Gabion__ClusterMap *map,
+                              const Gabion__ChangeNodeRequest *request,
+                              uint32_t disk_class,
+                              uint32_t *ret_n_left);

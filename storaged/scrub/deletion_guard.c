@@ -35,7 +35,7 @@ bool deletion_guard_is_misplaced(const struct deletion_guard *guard,
                                  const struct cluster_map *map,
                                  const struct block_key *key)
 {
-    return key->index >= placement_width(map->placement) ||
+    return key->index >= placement_n_listed(map->placement, &key->object) ||
            placement_nodes(map->placement, &key->object)[key->index] !=
                guard->node;
 }

@@ -140,8 +140,9 @@ static bool are_extents(Gabion__Extent *const *extents,
 /* See common/object/policy.h. */
 static bool is_policy(uint32_t policy)
 {
-    return policy == 0 || (in(policy >> 8 & 255, 1, 16) &&
-                           (policy & 255) <= 8 && policy >> 18 == 0);
+    return policy == 0 || (in(policy >> 8 & 31, 1, 16) && (policy & 15) <= 8 &&
+                           (policy >> 4 & 15) <= 8 &&
+                           (policy >> 24 != 0 || (policy & 0xf0e0f0) == 0));
 }
 
 bool wire_is_layout(const Gabion__GetLayoutReply *reply)
@@ -612,7 +613,8 @@ static bool is_placement(const Gabion__ClusterMap *map)
     size_t width = map->placement_width;
 
     if (!in(width, map->policy->k + map->policy->m, map->n_node) ||
-        map->n_placement != 4096 * width) {
+        !in(map->n_placement, 4096 * width, 32768 * width) ||
+        map->n_placement % (4096 * width) != 0) {
         return false;
     }
     for (size_t i = 0; i < map->n_placement; i++) {

@@ -4,7 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const struct objio_policy ec42 = { 4, 2, 256u * KIB, 5, false, false };
+static const struct objio_policy ec42 = {
+    4, 2, 256u * KIB, 5, false, false, 0
+};
 
 struct file_fake *fake;
 uint8_t *bytes;

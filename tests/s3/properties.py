@@ -22,7 +22,7 @@ TABLE = {row: dict(zip(OPERATIONS, re.findall(r"\w+", cells))) for row, _, cells
 SECOND = os.environ["GABION_SECOND_CLUSTER"]
 
 # Each of these is on the directory or key of its name. The others are on the bucket.
-INHERITED = ["PERMISSIONS", "POLICY", "ENCRYPTION"]
+INHERITED = ["PERMISSIONS", "POLICY", "TIERS", "ENCRYPTION"]
 PREFIXES = INHERITED + ["QUOTA", "TRASH_RULE", "SCHEDULE", "VOLUME"]
 LOCKS = ["RETENTION", "LEGAL_HOLD"]
 UNLOCKED = [row for row in TABLE if row not in LOCKS + ["MIRROR"]]
@@ -55,6 +55,7 @@ class Properties(s3test.TestCase):
         return {
             "PERMISSIONS": lambda: self.path(name).stat().st_mode & 0o777 == 0o750,
             "POLICY": lambda: b"copies:3" in os.getxattr(self.path(name), "gabion.policy"),
+            "TIERS": lambda: b" then " in os.getxattr(self.path(name), "gabion.policy"),
             "ENCRYPTION": lambda: b"encrypted" in os.getxattr(self.path(name), "gabion.policy"),
             "QUOTA": lambda: lists("/QUOTA", "quota", "list"),
             "TRASH_RULE": lambda: lists("/TRASH_RULE", "trash", "list", "--rules"),
@@ -102,6 +103,8 @@ class Properties(s3test.TestCase):
         for name in "PERMISSIONS", "PERMISSIONS/key":
             self.path(name).chmod(0o750)
         gabion("policy", self.path("POLICY"), "copies:3", "-R")
+        gabion("node", "class", "127.0.0.1", "hdd")
+        gabion("policy", self.path("TIERS"), "copies:3 then copies:3,hdd after 9d", "-R")
         gabion("policy", self.path("ENCRYPTION"), "default,encrypted", "-R")
         self.set_rules()
         s3.put_bucket_acl(**bucket, ACL="authenticated-read")
@@ -178,10 +181,10 @@ class Properties(s3test.TestCase):
         self.path("ENCRYPTION/key").unlink()
         self.path("POLICY/key").write_bytes(b"other")
         kept = json.loads(gabion("snapshot", "rollback", f"{self.path()}@bare", "--json"))["kept"]
-        self.assertLessEqual({"encryption", "bucket policy"}, set(kept))
+        self.assertLessEqual({"encryption", "cold policy", "bucket policy"}, set(kept))
         self.check_rows(set(UNLOCKED) - {"LIFECYCLE"}, "rollback", "KEEP", "STRONGER")
         self.check_rows(["LIFECYCLE"], "rollback", "KEEP")  # fewer rules are stronger
-        for row in "POLICY", "ENCRYPTION":
+        for row in "POLICY", "TIERS", "ENCRYPTION":
             self.assertTrue(self.has(row, f"{row}/key"))
             self.assertEqual(self.get(f"{row}/key"), b"1")
             gabion("policy", self.path(row), "default", "-R")

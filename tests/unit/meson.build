@@ -86,6 +86,7 @@ unit_tests = {
   'common/object/test_objio_write.c': ['lib/block_fake.c', 'lib/objio_world.c'],
   'common/object/test_placement.c': [],
   'common/object/test_placement_change.c': [],
+  'common/object/test_placement_large.c': [],
   'common/object/test_policy.c': [],
   'common/rpc/test_express.c': ['lib/cut_links.c', 'lib/express_hook.c', 'lib/identity_files.c', 'lib/rpc_world.c'],
   'common/rpc/test_express_wire.c': [],
@@ -447,7 +448,7 @@ slow = ['apply_slots', 'block_scale', 'data_repair', 'failure_domain', 'fs_idle'
 
 # Optimizing a test takes longer than it saves, except for these.
 optimized = ['block_recovery', 'ec', 'extent_map', 'file_flush', 'file_model', 'objio', 'objio_write',
-             'placement', 'placement_change']
+             'placement', 'placement_change', 'placement_large']
 
 # The suite `sqlite` repeats these with a newer SQLite, except those that use none or take long.
 database_folders = ['storaged/backup', 'storaged/meta/apply', 'storaged/meta/changes', 'storaged/meta/db',

@@ -32,6 +32,10 @@ static bool stays(const struct protections *merge,
 
 /* ---------------------------------------------------------------- policies */
 
+/* A cold policy goes wherever its hot policy goes. */
+PROPERTY_ASSERT(TIERS, RESTORE, COPY);
+PROPERTY_ASSERT(TIERS, ROLLBACK, STRONGER);
+
 static uint32_t coding_of(const struct protections *merge, uint32_t policy)
 {
     return policy != 0 ? policy & ~POLICY_ENCRYPTED : merge->default_policy;
@@ -41,8 +45,8 @@ uint32_t protections_merge_policy(struct protections *merge, uint32_t wanted)
 {
     uint32_t present =
         merge->present != NULL ? merge->present->attr->policy : wanted;
-    bool is_weaker = policy_m(coding_of(merge, present)) <
-                     policy_m(coding_of(merge, wanted));
+    bool is_weaker = policy_least_m(coding_of(merge, present)) <
+                     policy_least_m(coding_of(merge, wanted));
     uint32_t result =
         stays(merge, PROPERTY_POLICY, is_weaker) ? present : wanted;
     bool encrypts =
@@ -52,8 +56,10 @@ uint32_t protections_merge_policy(struct protections *merge, uint32_t wanted)
     if (!stays(merge, PROPERTY_ENCRYPTION, !encrypts)) {
         encrypts = was_encrypted;
     }
-    merge->is_kept[PROPERTY_POLICY] =
-        coding_of(merge, result) != coding_of(merge, wanted);
+    merge->is_kept[PROPERTY_POLICY] = policy_hot(coding_of(merge, result)) !=
+                                      policy_hot(coding_of(merge, wanted));
+    merge->is_kept[PROPERTY_TIERS] =
+        (result ^ policy_hot(result)) != (wanted ^ policy_hot(wanted));
     merge->is_kept[PROPERTY_ENCRYPTION] = encrypts != was_encrypted;
     return encrypts ? policy_encrypt(coding_of(merge, result))
                     : result & ~POLICY_ENCRYPTED;

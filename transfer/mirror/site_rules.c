@@ -24,8 +24,9 @@
     _Static_assert((int)PROPERTY_##id##_AT_SEND != PROPERTY_RULE_DROP || \
                        (1u << PROPERTY_##id & DROPPED) != 0,             \
                    "site_rules_read() must read what a stream drops");
-#define DROPPED \
-    (1u << PROPERTY_POLICY | 1u << PROPERTY_SCHEDULE | 1u << PROPERTY_MIRROR)
+#define DROPPED                                                               \
+    (1u << PROPERTY_POLICY | 1u << PROPERTY_TIERS | 1u << PROPERTY_SCHEDULE | \
+     1u << PROPERTY_MIRROR)
 PROPERTY_TABLE(CHECK_READ)
 
 static int add(struct site_rules *rules, struct site_rule rule)

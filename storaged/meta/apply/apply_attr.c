@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include "common/feature.h"
+#include "common/object/policy.h"
 #include "common/op_flags.h"
 #include "storaged/meta/apply/apply_file.h"
 #include "storaged/meta/db/meta_extra.h"
@@ -161,6 +162,13 @@ int apply_note_reads(struct apply *apply, const Gabion__NoteReads *op)
             inode.ctime_ns < op->atime_ns[i]) {
             inode.atime_ns = op->atime_ns[i];
             rc = meta_inode_put_atime(apply->db, &inode);
+        }
+        if (rc == 0 && op->tier != GABION__TIER__TIER_NONE &&
+            policy_has_tiers(inode.policy) && inode.allocated > 0) {
+            rc = meta_rewrite_enqueue_tier(apply->db, inode.ino,
+                                           op->tier == GABION__TIER__TIER_HOT
+                                               ? META_REWRITE_HOT
+                                               : META_REWRITE_COLD);
         }
         rc = rc == -ENOENT ? 0 : rc;
     }

@@ -40,10 +40,10 @@ int apply_claim_object(struct apply *apply, const Gabion__ClaimObject *op)
 {
     struct meta_counters *counters = &apply->db->counters;
 
-    if (op->number != counters->next_object) {
+    if (op->number != counters->next_object + op->skipped) {
         return -ESTALE;
     }
-    counters->next_object++;
+    counters->next_object = op->number + 1;
     return 0;
 }
 

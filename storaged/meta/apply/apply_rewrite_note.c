@@ -56,8 +56,9 @@ static bool is_of_policy(const Gabion__CommitWrites *op,
     object = op->object[extent->object - 1];
     object_id_decode(object->id.data, &id);
     written = policy_of_object(&id, object->k, object->m, object->unit);
-    return written ==
-           (policy != 0 ? policy : policy_pack(object->k, object->m));
+    return policy != 0
+               ? written == policy_hot(policy) || written == policy_cold(policy)
+               : written == policy_pack(object->k, object->m);
 }
 
 /* Whether the written data does not match the file's policy, because the mount

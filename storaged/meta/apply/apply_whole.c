@@ -108,7 +108,9 @@ int apply_annotate(struct apply *apply, const Gabion__Annotate *op)
     if (rc != 0) {
         return rc;
     }
-    inode.ctime_ns = apply->op->now_ns;
+    if (!op->keeps_ctime || op->set != NULL) {
+        inode.ctime_ns = apply->op->now_ns;
+    }
     rc = meta_inode_put(apply->db, &inode);
     return rc != 0 ? rc : apply_add_attr(apply, &inode);
 }

@@ -110,6 +110,10 @@ static uint32_t level_of_clone(const Gabion__Clone *op)
 
 static uint32_t level_of_set_attr(const Gabion__SetAttr *op)
 {
+    if ((op->valid & SET_ATTR_POLICY) != 0 &&
+        policy_needs_classes(op->policy)) {
+        return FEATURE_LEVEL_CLASSES;
+    }
     return op->counts_in != 0
                ? FEATURE_LEVEL_FULL_USAGE
                : whole_files_if((op->valid & SET_ATTR_POLICY) != 0 &&

@@ -156,8 +156,9 @@ static const char *const rules[] = {
     " NULL)",
     "SELECT printf('inode %d: policy %x is invalid', ino, policy)"
     " FROM inode"
-    " WHERE policy <> 0 AND ((policy >> 8 & 255) NOT BETWEEN 1 AND 16 OR policy"
-    " & 255 > 8 OR policy >> 18 <> 0)",
+    " WHERE policy <> 0 AND ((policy >> 8 & 31) NOT BETWEEN 1 AND 16 OR policy"
+    " & 15 > 8 OR policy >> 4 & 15 > 8 OR policy >> 32 <> 0"
+    " OR (policy >> 24 = 0 AND policy & 0xf0e0f0 <> 0))",
     "SELECT printf('inode %d: mode %o nlink %d, leased to session %x', ino,"
     " mode, nlink, lease)"
     " FROM inode"

@@ -96,7 +96,10 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         " command INTEGER UNIQUE, first_ns, last_ns, beside);"
         "UPDATE meta SET value = 13 WHERE key = 'format';",
     [FEATURE_LEVEL_COHERENCE] =
-        "UPDATE meta SET value = 14 WHERE key = 'format';",
+        /* No existing object has a class, so this needs no space now. */
+    "CREATE INDEX object_class ON object(k, m, serial & 3)"
+    " WHERE " OBJECT_IS_MARKED_SQL ";"
+    "UPDATE meta SET value = 14 WHERE key = 'format';",
 };
 
 /* A migration must succeed on a full disk, so it indexes little more than 1 MB.

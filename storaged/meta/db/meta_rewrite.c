@@ -13,6 +13,18 @@ int meta_rewrite_enqueue(struct meta_db *db,
     return meta_db_run(db, META_REWRITE_ENQUEUE, SQL_VALUES(ino, why, mark));
 }
 
+int meta_rewrite_enqueue_tier(struct meta_db *db,
+                              uint64_t ino,
+                              enum meta_rewrite_reason tier)
+{
+    int rc = meta_sql_change(
+        &db->writer, "UPDATE rewrite SET why = why & ~?2 WHERE ino = ?1",
+        SQL_VALUES(ino, META_REWRITE_HOT | META_REWRITE_COLD));
+
+    return rc != 0 ? rc
+                   : meta_rewrite_enqueue(db, ino, META_REWRITE_CODING | tier);
+}
+
 int meta_rewrite_enqueue_copy(struct meta_db *db, uint64_t source, uint64_t ino)
 {
     uint64_t why;

@@ -14,6 +14,9 @@ enum meta_rewrite_reason {
     META_REWRITE_CODING = 2,
     /* as META_REWRITE_FRAGMENTS, but only in the noted regions */
     META_REWRITE_REGIONS = 4,
+    /* with META_REWRITE_CODING: all its data is to be in this tier */
+    META_REWRITE_HOT = 8,
+    META_REWRITE_COLD = 16,
     /* never stored: the file is in use, so only its worst parts are merged */
     META_REWRITE_SWEEP = 256,
 };
@@ -36,6 +39,12 @@ MUST_CHECK int meta_rewrite_note_region(struct meta_db *db,
 MUST_CHECK int meta_rewrite_enqueue(struct meta_db *db,
                                     uint64_t ino,
                                     enum meta_rewrite_reason why);
+
+/* Queue the file for META_REWRITE_HOT or META_REWRITE_COLD, instead of the
+ * other. */
+MUST_CHECK int meta_rewrite_enqueue_tier(struct meta_db *db,
+                                         uint64_t ino,
+                                         enum meta_rewrite_reason tier);
 
 /* The file `ino` has received data from `source`. If `source` is noted for
  * META_REWRITE_CODING, note `ino` for the same reason. */

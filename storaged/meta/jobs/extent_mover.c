@@ -11,23 +11,31 @@
 /* Two threads of a leader claim objects, and may choose the same number. */
 #define CLAIMS_MAX 4u
 
-/* Allocate an object id for files of the realm. Errors: -ESTALE another leader
+/* Allocate an object id for the plan. Errors: -ESTALE another leader
  * was faster */
 static int claim_object(const struct extent_mover *mover,
-                        uint32_t realm,
+                        const struct rewrite_plan *plan,
                         struct object_id *ret_id)
 {
+    uint32_t disk_class = plan->policy.disk_class;
     struct shard *shard = mover->shard;
     Gabion__ClaimObject body = GABION__CLAIM_OBJECT__INIT;
     int rc = SHARD_QUERY(shard, meta_read_next_object, &body.number);
 
+    if (disk_class != DISK_CLASS_ANY) {
+        body.skipped = (uint32_t)((disk_class - body.number) % OBJECT_CLASSES);
+        body.number += body.skipped;
+    }
     if (rc == 0) {
         rc = shard_run_op(mover->shard, GABION__OP__BODY_CLAIM_OBJECT, &body);
     }
     *ret_id =
         (struct object_id){ OBJECT_SESSION_SHARD,
                             object_serial(shard_number(shard), body.number) };
-    object_id_set_realm(ret_id, realm);
+    object_id_set_realm(ret_id, ino_realm(plan->pieces[0].ino));
+    if (disk_class != DISK_CLASS_ANY) {
+        object_id_mark(ret_id);
+    }
     return rc;
 }
 
@@ -166,7 +174,7 @@ int extent_mover_run(const struct extent_mover *mover,
     int rc = -ESTALE;
 
     for (unsigned i = 0; i < CLAIMS_MAX && rc == -ESTALE; i++) {
-        rc = claim_object(mover, ino_realm(plan->pieces[0].ino), &copy.id);
+        rc = claim_object(mover, plan, &copy.id);
     }
     if (rc != 0) {
         return rc;

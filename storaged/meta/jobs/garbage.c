@@ -130,6 +130,15 @@ struct garbage {
     atomic_int_least64_t held_until_ms; /* see garbage_hold_packs() */
 };
 
+static uint32_t count_places(const struct garbage *garbage,
+                             const struct meta_garbage *object)
+{
+    struct object_id id;
+
+    object_id_decode(object->object, &id);
+    return placement_n_listed(garbage->map->placement, &id);
+}
+
 /* The target at a place of the object's list, or NULL if the node is removed or
  * dead. If it returns, it finds its unreferenced blocks itself. */
 static struct target *target_at(struct garbage *garbage,
@@ -140,8 +149,8 @@ static struct target *target_at(struct garbage *garbage,
     const struct cluster_node *node;
     struct object_id id;
 
-    assert(place < placement_width(map->placement));
     object_id_decode(object->object, &id);
+    assert(place < placement_n_listed(map->placement, &id));
     node = cluster_map_node(map, placement_nodes(map->placement, &id)[place]);
     return node == NULL || node->is_dead ? NULL
                                          : &garbage->targets[node - map->nodes];
@@ -251,7 +260,6 @@ static void call_start(struct garbage *garbage, struct target *target)
  * confirmed. Returns false if there are none. */
 static bool list_objects(struct garbage *garbage)
 {
-    uint32_t width = placement_width(garbage->map->placement);
     bool any = false;
 
     assert(garbage->n_calls == 0);
@@ -259,6 +267,8 @@ static bool list_objects(struct garbage *garbage)
         garbage->targets[i].n_objects = 0;
     }
     for (size_t i = 0; i < garbage->n_objects; i++) {
+        uint32_t width = count_places(garbage, &garbage->objects[i]);
+
         for (unsigned place = 0; place < width; place++) {
             struct target *target =
                 target_at(garbage, &garbage->objects[i], place);
@@ -340,7 +350,7 @@ static int confirm_portion(struct garbage *garbage)
 /* Record the nodes that have replied for object `i`. True when all have. */
 static bool note_answers(struct garbage *garbage, size_t i)
 {
-    uint32_t width = placement_width(garbage->map->placement);
+    uint32_t width = count_places(garbage, &garbage->objects[i]);
     bool all = true;
 
     for (unsigned place = 0; place < width; place++) {

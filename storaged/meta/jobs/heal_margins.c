@@ -161,7 +161,8 @@ static size_t list_skipped(const struct placement *placement,
     const uint32_t *list = placement_nodes(placement, &object->id);
     size_t n = 0;
 
-    for (uint32_t i = 0; i < EC_BLOCKS_MAX && i < placement_width(placement);
+    for (uint32_t i = 0;
+         i < EC_BLOCKS_MAX && i < placement_n_listed(placement, &object->id);
          i++) {
         if ((object->missing & 1u << i) != 0) {
             ret_nodes[n++] = list[i];

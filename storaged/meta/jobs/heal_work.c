@@ -183,7 +183,7 @@ static int place_of(const struct heal_work *work,
                     const struct heal_object *object,
                     uint32_t node)
 {
-    uint32_t width = placement_width(work->placement);
+    uint32_t width = placement_n_listed(work->placement, &object->stored.id);
 
     for (uint32_t i = 0; i < width; i++) {
         if (object->list[i] == node) {
@@ -418,12 +418,14 @@ int heal_work_locate(struct heal_work *work, bool sync)
     heal_work_clear(work);
     for (size_t i = 0; i < work->n; i++) {
         struct heal_object *object = &work->objects[i];
+        uint32_t width =
+            placement_n_listed(work->placement, &object->stored.id);
 
         *object = (struct heal_object){ .stored = object->stored };
         object->list = placement_nodes(work->placement, &object->stored.id);
         object->no_reply = heal_object_all(object);
-        if (placement_width(work->placement) < EC_BLOCKS_MAX) {
-            object->no_reply &= (1u << placement_width(work->placement)) - 1;
+        if (width < EC_BLOCKS_MAX) {
+            object->no_reply &= (1u << width) - 1;
         }
     }
     work->scope = HEAL_HOMES;
@@ -611,7 +613,7 @@ static uint32_t find_wanted(const struct heal_work *work,
                             const struct heal_object *object,
                             uint32_t restorable)
 {
-    uint32_t width = placement_width(work->placement);
+    uint32_t width = placement_n_listed(work->placement, &object->stored.id);
     uint32_t wanted = 0;
 
     assert((restorable & object->home) == 0);

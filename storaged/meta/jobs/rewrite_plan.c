@@ -25,7 +25,8 @@ static bool is_encrypted(const struct object_info *object)
 static bool has_code(const struct object_info *object,
                      const struct objio_policy *policy)
 {
-    return object->k == policy->k && object->m == policy->m &&
+    return object_id_class(&object->id) == policy->disk_class &&
+           object->k == policy->k && object->m == policy->m &&
            (object->unit & ~OBJECT_KEY_BITS) ==
                objio_policy_object_unit(policy) &&
            is_encrypted(object) == policy->is_encrypted;
@@ -47,6 +48,7 @@ static struct objio_policy policy_of(const struct object_info *object,
                                      : n,
         .is_encrypted = is_encrypted(object),
         .is_compressed = object_is_compressed(object),
+        .disk_class = (uint8_t)object_id_class(&object->id),
     };
 }
 
@@ -145,6 +147,7 @@ static bool has_other_code(const struct meta_rewrite_item *note,
 {
     return (note->why & META_REWRITE_CODING) != 0 &&
            (piece->object.k != policy->k || piece->object.m != policy->m ||
+            object_id_class(&piece->object.id) != policy->disk_class ||
             is_encrypted(&piece->object) != policy->is_encrypted ||
             object_is_compressed(&piece->object) != policy->is_compressed);
 }

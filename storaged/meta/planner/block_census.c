@@ -10,7 +10,7 @@
 #include "cluster/validate/validate.h"
 
 #define CALL_MS      2000
-#define POSITION_END ((uint64_t)(OBJECT_KEYS_MAX + 1) * OBJECT_REALMS_MAX)
+#define POSITION_END ((uint64_t)(OBJECT_KEY_NONE + 1) * OBJECT_REALMS_MAX)
 
 static int take_reply(const Gabion__ListBlocksReply *reply,
                       struct realm_set *unused,
@@ -45,7 +45,7 @@ int block_census_step(struct rpc_client *rpc,
 
     assert(!realm_set_has(unused, 0));
     while (*position < POSITION_END &&
-           !realm_set_has(unused, (uint32_t)(*position % OBJECT_REALMS_MAX))) {
+           !realm_set_has(unused, object_realm_at(*position))) {
         ++*position;
     }
     if (*position >= POSITION_END) {

@@ -28,7 +28,8 @@ static ProtobufCMessage *prepare(void *context, uint32_t shard)
 
     *request = CENSUS_REQUEST(.cluster = portion->calls.map->id, .shard = shard,
                               .table = cursor->table, .from = cursor->from,
-                              .width_max = census->width_max);
+                              .width_max = census->width_max,
+                              .disk_class = census->disk_class);
     if (census->width_max == 0) {
         request->realms = (ProtobufCBinaryData){ sizeof census->unused.bits,
                                                  census->unused.bits };

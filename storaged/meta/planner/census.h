@@ -17,6 +17,7 @@ struct census_cursor {
 struct census {
     uint32_t width_max;      /* search for a policy with more blocks */
     struct realm_set unused; /* the search removes the realms that it finds */
+    uint32_t disk_class;     /* as in CensusRequest */
     uint32_t policy;         /* a wider one that it has found, or 0 */
     uint64_t ino;            /* as in CensusReply */
 

@@ -1,47 +1,126 @@
-/* Finds mounts of release 0.1, which keep slots from moving. */
+/* Finds the mounts and gateways that are too old for a change of the map. */
 #include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
 
 #include "cluster/calls/routes.h"
+#include "common/feature.h"
 #include "storaged/meta/planner/planner_internal.h"
 
 #define CALL_MS 1000
 
-static int check_mount(const Gabion__MountInfo *mount, struct errmsg *msg)
+/* The room in a message for the names of mounts. */
+#define NAMES_SIZE (sizeof(struct errmsg) - 150)
+
+struct old_mounts {
+    size_t n;
+    char names[NAMES_SIZE]; /* as many as fit */
+};
+
+/* Mounts of release 0.1 send no report, and those up to 0.4.0 no level. */
+static bool is_older(const Gabion__MountInfo *mount, uint32_t level)
 {
-    if (mount->report != NULL || mount->evicted) {
-        return 0;
-    }
-    if (mount->address[0] == '\0') {
-        errmsg_set(msg, "the release of the mount on %s is not known yet",
-                   mount->host);
-        return -EAGAIN;
-    }
-    errmsg_set(msg,
-               "the mount on %s runs release 0.1, which cannot follow "
-               "slots to other shards: unmount it until they have moved, or "
-               "upgrade it ('gabion mounts' lists all mounts)",
-               mount->host);
-    return -EBUSY;
+    return mount->report == NULL || (level > FEATURE_LEVEL_WHOLE_FILES &&
+                                     mount->report->feature_level < level);
 }
 
-int legacy_mounts_check(struct planner *planner,
-                        const struct cluster_map *map,
-                        struct errmsg *msg)
+static void add_name(struct old_mounts *old, const Gabion__MountInfo *mount)
+{
+    size_t length = strlen(old->names);
+    size_t room = sizeof old->names - length;
+    const char *location = mount->report != NULL ? mount->report->location : "";
+
+    if (snprintf(old->names + length, room, "%s%s%s%s", length > 0 ? ", " : "",
+                 mount->host, location[0] != '\0' ? ":" : "",
+                 location) >= (int)room &&
+        length > 0) {
+        old->names[length] = '\0';
+    }
+    old->n++;
+}
+
+/* Errors: -EBUSY some mounts do not support `level`; -EAGAIN that is not known
+ * yet, described in `msg` */
+static int find_older(struct planner *planner,
+                      const struct cluster_map *map,
+                      uint32_t level,
+                      struct old_mounts *ret_old,
+                      struct errmsg *msg)
 {
     Gabion__ListMountsReply *list;
     int rc = call_list_mounts(
         TO_LEADER(planner->job.host->rpc, map, .timeout_ms = CALL_MS),
         &LIST_MOUNTS_REQUEST(), &list);
 
+    *ret_old = (struct old_mounts){ 0 };
     if (rc != 0) {
         errmsg_set(msg, "cannot list the mounts");
         return -EAGAIN;
     }
-    for (size_t i = 0; i < list->n_mount && rc != -EBUSY; i++) {
-        int mount_rc = check_mount(list->mount[i], msg);
+    for (size_t i = 0; i < list->n_mount; i++) {
+        const Gabion__MountInfo *mount = list->mount[i];
 
-        rc = mount_rc != 0 ? mount_rc : rc;
+        if (mount->evicted || !is_older(mount, level)) {
+            continue;
+        }
+        if (mount->address[0] == '\0') {
+            errmsg_set(msg, "the release of the mount on %s is not known yet",
+                       mount->host);
+            rc = -EAGAIN;
+        } else {
+            add_name(ret_old, mount);
+        }
     }
     gabion__list_mounts_reply__free_unpacked(list, NULL);
+    return ret_old->n > 0 ? -EBUSY : rc;
+}
+
+int legacy_mounts_check(struct planner *planner,
+                        const struct cluster_map *map,
+                        struct errmsg *msg)
+{
+    struct old_mounts old;
+    int rc = find_older(planner, map, FEATURE_LEVEL_WHOLE_FILES, &old, msg);
+
+    if (rc == -EBUSY) {
+        errmsg_set(
+            msg,
+            "the mount on %s runs release 0.1, which cannot follow "
+            "slots to other shards: unmount it until they have moved, or "
+            "upgrade it ('gabion mounts' lists all mounts)",
+            old.names);
+    }
+    return rc;
+}
+
+int legacy_mounts_exclude(struct planner *planner,
+                          const struct cluster_map *map,
+                          Gabion__ClusterMap *next,
+                          struct errmsg *msg)
+{
+    bool is_large = next->n_node > PLACEMENT_LEGACY_NODES_MAX;
+    const char *feature =
+        is_large ? "more than 1024 nodes" : "classes and tiers";
+    struct old_mounts old;
+    int rc;
+
+    if (next->client_level >= FEATURE_LEVEL_CLASSES ||
+        (!is_large && next->n_class_table == 0 && next->n_hot_tier == 0)) {
+        return 0;
+    }
+    if (next->feature_level < FEATURE_LEVEL_CLASSES) {
+        errmsg_set(msg, "%s need feature level %u: upgrade and start all nodes",
+                   feature, FEATURE_LEVEL_CLASSES);
+        return -EOPNOTSUPP;
+    }
+    rc = find_older(planner, map, FEATURE_LEVEL_CLASSES, &old, msg);
+    if (rc == -EBUSY) {
+        errmsg_set(msg,
+                   "%s need a release after 0.4: first upgrade %zu of the "
+                   "mounts and gateways ('gabion mounts' lists all): %s",
+                   feature, old.n, old.names);
+    }
+    next->client_level = FEATURE_LEVEL_CLASSES;
     return rc;
 }

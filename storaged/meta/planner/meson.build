@@ -10,5 +10,6 @@ storaged_sources += files(
   'planner_nodes.c',
   'planner_recovery.c',
   'planner_slots.c',
+  'planner_spill.c',
   'planner_weights.c',
 )

@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
+#include "common/rpc/rpc_message.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/access/access.h"
@@ -21,6 +22,9 @@
 
 #define TRIES   4u   /* on concurrent map changes */
 #define POLL_MS 1000 /* between checks for unresponsive nodes */
+
+/* A map must fit into a reply. */
+#define MAP_SIZE_MAX (RPC_MESSAGE_SIZE_MAX - (256u << 10))
 
 /* When a node was last seen. */
 struct seen {
@@ -51,6 +55,13 @@ static int set_map(struct planner *planner,
     cluster_map_unref(checked);
     body.version = map->version - 1;
     body.map.len = gabion__cluster_map__get_packed_size(map);
+    if (body.map.len > MAP_SIZE_MAX) {
+        errmsg_set(msg,
+                   "the cluster map would exceed %u bytes: use fewer classes "
+                   "or narrower policies",
+                   MAP_SIZE_MAX);
+        return -E2BIG;
+    }
     body.map.data = malloc(body.map.len);
     if (body.map.data == NULL) {
         return -ENOMEM;
@@ -74,11 +85,11 @@ static int change_once(struct planner *planner,
         return rc;
     }
     message = cluster_map_encode(map);
-    cluster_map_unref(map);
-    if (message == NULL) {
-        return -ENOMEM;
+    rc = message != NULL ? edit(planner, message, context, msg) : -ENOMEM;
+    if (rc == 0) {
+        rc = legacy_mounts_exclude(planner, map, message, msg);
     }
-    rc = edit(planner, message, context, msg);
+    cluster_map_unref(map);
     if (rc == 0) {
         rc = set_map(planner, message, msg);
     }
@@ -326,6 +337,7 @@ static int64_t maintain(struct planner *planner)
     planner_admin_end_maintenance(planner, map);
     update_placement(planner, map);
     run_step(planner, planner_weights_measure);
+    run_step(planner, planner_spill_watch);
     run_step(planner, planner_feature_raise);
     run_step(planner, planner_clients_maintain);
     delay_ms = planner_slots_advance(planner, map);

@@ -54,7 +54,8 @@ struct planner {
     struct log_limit slot_warnings;
     struct planner_recovery recovery;
     struct planner_clients clients;
-    struct census policies; /* for the latest drain or removal of a node */
+    /* By class: for the latest drain, removal or change of class of a node. */
+    struct census policies[DISK_CLASSES];
 };
 
 /* When the node was last seen, which for a new node or leader is `now_ms`. */
@@ -135,6 +136,18 @@ int64_t planner_slots_advance(struct planner *planner,
 int legacy_mounts_check(struct planner *planner,
                         const struct cluster_map *map,
                         struct errmsg *msg);
+
+/* Raise the client_level of `next`, which is to follow `map`, if older programs
+ * cannot work with it. Errors, described in `msg`: those of
+ * legacy_mounts_check(); -EOPNOTSUPP the nodes are too old */
+int legacy_mounts_exclude(struct planner *planner,
+                          const struct cluster_map *map,
+                          Gabion__ClusterMap *next,
+                          struct errmsg *msg);
+
+/* Record in the map which hot tiers are full or have failed. */
+void planner_spill_watch(struct planner *planner,
+                         const struct cluster_map *map);
 
 /* Request handlers. Each one serves and consumes its request. */
 void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc);

@@ -374,7 +374,7 @@ static void describe_wider(const struct census *census, struct errmsg *msg)
     if (census->ino != 0) {
         errmsg_set(&user, "inode %" PRIu64, ino_to_st_ino(census->ino));
     }
-    policy_print(k, m, text);
+    policy_print_full(policy_shape(census->policy), text);
     errmsg_set(msg,
                "%s has the policy %s, which needs %" PRIu32
                " nodes, and %" PRIu32 " would be left: add a node, or convert "
@@ -385,18 +385,20 @@ static void describe_wider(const struct census *census, struct errmsg *msg)
 /* Errors: -ENOSPC a policy in use needs more nodes; -EAGAIN that is not known
  * yet */
 static int check_policies(struct planner *planner,
+                          uint32_t disk_class,
                           uint32_t n_nodes,
                           struct errmsg *msg)
 {
-    struct census *census = &planner->policies;
+    struct census *census = &planner->policies[disk_class];
     struct cluster_map *map;
     int rc = planner_read_map(planner, &map);
 
     if (rc != 0) {
         return rc;
     }
-    if (census->width_max != n_nodes) {
-        *census = (struct census){ .width_max = n_nodes };
+    if (census->width_max != n_nodes || census->disk_class != disk_class) {
+        *census =
+            (struct census){ .width_max = n_nodes, .disk_class = disk_class };
     }
     rc = census_continue(census, planner->job.host->rpc, map, msg);
     cluster_map_unref(map);
@@ -413,10 +415,18 @@ static int edit_change_node(struct planner *planner,
                             const void *context,
                             struct errmsg *msg)
 {
-    uint32_t n_left = node_change_narrow(map, context);
-    int rc = node_change_apply(map, context, msg);
+    uint32_t n_left[DISK_CLASSES] = { node_change_narrow(map, context) };
+    bool is_narrowed[DISK_CLASSES] = { n_left[DISK_CLASS_ANY] != 0 };
+    int rc;
 
-    return rc == 0 && n_left != 0 ? check_policies(planner, n_left, msg) : rc;
+    for (uint32_t i = DISK_CLASS_HDD; i < DISK_CLASSES; i++) {
+        is_narrowed[i] = node_change_narrow_class(map, context, i, &n_left[i]);
+    }
+    rc = node_change_apply(map, context, msg);
+    for (uint32_t i = 0; i < DISK_CLASSES && rc == 0; i++) {
+        rc = is_narrowed[i] ? check_policies(planner, i, n_left[i], msg) : 0;
+    }
+    return rc;
 }
 
 static int change_node(struct planner *planner,
@@ -456,6 +466,9 @@ void planner_nodes_change(struct planner *planner, struct rpc_request *rpc)
     } else if (rc == 0 && request->change == GABION__NODE_CHANGE__NODE_ZONE) {
         log_info("zone changed zone=%" PRIu32 " name=%s", request->zone,
                  request->zone_name);
+    } else if (rc == 0 && request->change == GABION__NODE_CHANGE__NODE_CLASS) {
+        log_info("class changed class=%s nodes=%zu",
+                 disk_class_name(request->disk_class), request->n_zoned);
     } else if (rc == 0) {
         log_info("node %s node=%" PRIu32, words[request->change],
                  request->node);

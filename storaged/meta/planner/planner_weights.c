@@ -1,4 +1,4 @@
-/* Derives the weights of nodes from the sizes of their disks.
+/* Derives the weights and the classes of nodes from their disks.
  *
  * A node without a weight of its own starts with the default, and is weighed
  * once for each data directory that it gets. The size of a filesystem that
@@ -6,7 +6,9 @@
 #include <errno.h>
 
 #include "cluster/map/cluster_space.h"
+#include "common/feature.h"
 #include "common/log.h"
+#include "storaged/membership/map_classes.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/meta/planner/planner_internal.h"
@@ -20,6 +22,37 @@ static bool is_pending(const struct cluster_node *node)
 {
     return node->weight_source == GABION__WEIGHT_SOURCE__WEIGHT_PENDING &&
            node->incarnation != 0 && !node->is_dead && !node->is_draining;
+}
+
+static bool lacks_class(const struct cluster_map *map,
+                        const struct cluster_node *node)
+{
+    return map->feature_level >= FEATURE_LEVEL_CLASSES &&
+           node->class_source == GABION__CLASS_SOURCE__CLASS_PENDING &&
+           node->incarnation != 0 && !node->is_dead && !node->is_draining;
+}
+
+/* Returns whether a node has got its class. */
+static bool take_classes(const struct weighing *weighing,
+                         Gabion__ClusterMap *map)
+{
+    bool has_taken = false;
+
+    for (size_t i = 0; i < weighing->space.n; i++) {
+        const struct node_space *disk = &weighing->space.nodes[i];
+
+        if (disk->detected_class != DISK_CLASS_ANY &&
+            lacks_class(weighing->map,
+                        cluster_map_node(weighing->map, disk->node))) {
+            Gabion__Node *node = map_edit_find_node(map, disk->node);
+
+            node->disk_class = disk->detected_class;
+            node->fast_metadata = disk->has_fast_metadata;
+            node->class_source = GABION__CLASS_SOURCE__CLASS_DETECTED;
+            has_taken = true;
+        }
+    }
+    return has_taken;
 }
 
 /* planner_edit; the context is a struct weighing. */
@@ -52,7 +85,9 @@ static int edit_weights(struct planner *planner,
                                      GABION__WEIGHT_SOURCE__WEIGHT_MEASURED);
         }
     }
-    if (moves_data && map_place(map) == -ENOMEM) {
+    rc = take_classes(weighing, map) ? 0 : rc;
+    if (rc == 0 &&
+        (moves_data ? map_place(map) : map_classes_place(map)) == -ENOMEM) {
         return -ENOMEM;
     }
     map->version = weighing->map->version + 1;
@@ -67,8 +102,9 @@ void planner_weights_measure(struct planner *planner,
     bool is_due = false;
 
     for (size_t i = 0; i < map->n_nodes && !is_due; i++) {
-        is_due = is_pending(&map->nodes[i]) &&
-                 planner_nodes_is_up(planner, map->nodes[i].id);
+        is_due =
+            (is_pending(&map->nodes[i]) || lacks_class(map, &map->nodes[i])) &&
+            planner_nodes_is_up(planner, map->nodes[i].id);
     }
     if (is_due &&
         cluster_space_query(planner->job.host->rpc, map, &weighing.space) ==

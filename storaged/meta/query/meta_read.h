@@ -8,6 +8,8 @@
 #pragma once
 
 #include "common/err.h"
+#include "common/object/disk_class.h"
+#include "common/object/ec.h"
 #include "proto/metadata.pb-c.h"
 #include "storaged/meta/db/meta_db.h"
 
@@ -111,3 +113,10 @@ MUST_CHECK int meta_read_history(struct meta_reader *reader,
 /* The summary (history_report.h) is all 0 below FEATURE_LEVEL_HISTORY. */
 MUST_CHECK int meta_read_history_summary(struct meta_reader *reader,
                                          struct history_summary *ret_summary);
+
+#define META_POLICIES_MAX ((size_t)DISK_CLASSES * EC_K_MAX * (EC_M_MAX + 1))
+
+/* List the distinct codings of the objects, with their classes. */
+MUST_CHECK int meta_read_policies(struct meta_reader *reader,
+                                  uint32_t ret_policies[META_POLICIES_MAX],
+                                  size_t *ret_n);

@@ -11,6 +11,7 @@
 #include "common/object/ec.h"
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_inode.h"
+#include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
 struct search {
@@ -18,6 +19,7 @@ struct search {
     uint32_t width_max;
     struct realm_set *realms;   /* borrowed from the reply */
     Gabion__CensusReply *reply; /* borrowed; `from` is the position */
+    uint32_t disk_class;
 };
 
 struct table {
@@ -31,9 +33,15 @@ static void note_policy(const struct search *search,
                         uint32_t policy,
                         uint64_t ino)
 {
-    if (policy_k(policy) + policy_m(policy) > search->width_max) {
-        search->reply->policy = policy;
-        search->reply->ino = ino;
+    const uint32_t tiers[] = { policy_hot(policy), policy_cold(policy) };
+
+    for (size_t i = 0; i < 2; i++) {
+        if (policy_k(tiers[i]) + policy_m(tiers[i]) > search->width_max &&
+            (search->disk_class == DISK_CLASS_ANY ||
+             search->disk_class == policy_class(tiers[i]))) {
+            search->reply->policy = tiers[i];
+            search->reply->ino = ino;
+        }
     }
 }
 
@@ -43,41 +51,32 @@ static uint64_t visit_policy(const struct search *search, sqlite3_stmt *row)
     return meta_sql_u64(row, 0) + 1;
 }
 
-static uint64_t visit_coding(const struct search *search, sqlite3_stmt *row)
+/* Note the realm, and skip to the next wanted one. The cost therefore does not
+ * depend on the number of files. */
+static uint64_t visit_inode(const struct search *search, sqlite3_stmt *row)
 {
-    note_policy(search,
-                policy_pack((uint32_t)meta_sql_u64(row, 0),
-                            (uint32_t)meta_sql_u64(row, 1)),
-                0);
-    return meta_sql_u64(row, 0) + 1;
-}
+    uint64_t prefix = meta_sql_u64(row, 0) >> INO_REALM_SHIFT;
 
-/* Note the realm at bit `shift` of the key, and skip to the next wanted one.
- * The cost therefore does not depend on the number of files. */
-static uint64_t pass_realm(struct realm_set *realms,
-                           uint64_t key,
-                           unsigned shift)
-{
-    uint64_t prefix = key >> shift;
-
-    realm_set_remove(realms, (uint32_t)(prefix % OBJECT_REALMS_MAX));
+    realm_set_remove(search->realms, (uint32_t)(prefix % OBJECT_REALMS_MAX));
     for (unsigned i = 1; i < OBJECT_REALMS_MAX; i++) {
-        if (realm_set_has(realms,
+        if (realm_set_has(search->realms,
                           (uint32_t)((prefix + i) % OBJECT_REALMS_MAX))) {
-            return (prefix + i) << shift;
+            return (prefix + i) << INO_REALM_SHIFT;
         }
     }
     return UINT64_MAX;
 }
 
-static uint64_t visit_inode(const struct search *search, sqlite3_stmt *row)
-{
-    return pass_realm(search->realms, meta_sql_u64(row, 0), INO_REALM_SHIFT);
-}
-
 static uint64_t visit_object(const struct search *search, sqlite3_stmt *row)
 {
-    return pass_realm(search->realms, meta_sql_u64(row, 0), OBJECT_REALM_SHIFT);
+    uint64_t bits = meta_sql_u64(row, 0) >> OBJECT_REALM_SHIFT;
+
+    realm_set_remove(search->realms, object_realm_at(bits));
+    while (bits <= INT64_MAX >> OBJECT_REALM_SHIFT &&
+           !realm_set_has(search->realms, object_realm_at(bits))) {
+        bits++;
+    }
+    return bits << OBJECT_REALM_SHIFT;
 }
 
 static uint64_t visit_session(const struct search *search, sqlite3_stmt *row)
@@ -94,9 +93,6 @@ static const struct table policy_tables[] = {
       visit_policy, false },
     { "SELECT id, policy, 0 FROM old_inode WHERE id >= ?1 ORDER BY id",
       visit_policy, false },
-    { "SELECT k, m FROM object WHERE k = (SELECT min(k) FROM object"
-      " WHERE k >= ?1) ORDER BY m DESC",
-      visit_coding, true },
 };
 
 static const struct table realm_tables[] = {
@@ -134,16 +130,29 @@ static int read_rows(const struct search *search, const struct table *table)
     return rc;
 }
 
+static int note_stored(struct meta_reader *reader, const struct search *search)
+{
+    uint32_t stored[META_POLICIES_MAX];
+    size_t n = 0;
+    int rc = meta_read_policies(reader, stored, &n);
+
+    for (size_t i = 0; i < n; i++) {
+        note_policy(search, stored[i], 0);
+    }
+    return rc;
+}
+
 static int step(struct meta_reader *reader,
                 const Gabion__CensusRequest *request,
                 Gabion__CensusReply *reply)
 {
-    struct search search = { &reader->sql, request->width_max, NULL, reply };
+    struct search search = { &reader->sql, request->width_max, NULL, reply,
+                             request->disk_class };
     const struct table *tables = policy_tables;
     size_t n_tables = sizeof policy_tables / sizeof *tables;
     int rc;
 
-    if (request->width_max == 0) {
+    if (request->width_max == 0 && request->disk_class == DISK_CLASS_ANY) {
         if (request->realms.len != sizeof *search.realms) {
             return -EINVAL;
         }
@@ -166,7 +175,9 @@ static int step(struct meta_reader *reader,
     if (rc == -ENOENT) {
         reply->from = 0;
         reply->end = ++reply->table == n_tables;
-        return 0;
+        return reply->end && tables == policy_tables
+                   ? note_stored(reader, &search)
+                   : 0;
     }
     return rc;
 }
@@ -215,7 +226,7 @@ static int find_outdated(struct meta_sql *sql,
         uint32_t policy = (uint32_t)meta_sql_u64(rows, 2);
 
         if (meta_sql_u64(rows, 3) != 0 &&
-            (policy == 0 || policy_m(policy) > m)) {
+            (policy == 0 || policy_least_m(policy) > m)) {
             search->found = policy_pack(k, m);
         } else if (++*n_rows > META_OUTDATED_ROWS &&
                    object_id_compare(&id, &search->from) != 0) {

@@ -1,6 +1,7 @@
 #include "storaged/meta/query/meta_read_rewrite.h"
 
 #include <errno.h>
+#include <sys/param.h>
 
 #include "storaged/meta/db/meta_extent.h"
 #include "storaged/meta/query/meta_read_internal.h"
@@ -175,6 +176,7 @@ int meta_read_rewrite_item(struct meta_reader *reader,
     rc = meta_reader_inode(reader, ret_note->ino, &inode);
     if (rc == 0) {
         ret_note->changed_ns = inode.ctime_ns;
+        ret_note->used_ns = MAX(inode.atime_ns, inode.mtime_ns);
         ret_note->size = inode.size;
         ret_note->policy = inode.policy;
     }

@@ -73,6 +73,7 @@ MUST_CHECK int meta_read_small_pieces(struct meta_reader *reader,
 struct meta_rewrite_item {
     uint64_t ino;
     uint32_t why;       /* bitwise OR of enum meta_rewrite_reason */
+    int64_t used_ns;    /* the later of its atime and mtime */
     uint64_t mark;      /* see meta_rewrite_dequeue() */
     int64_t changed_ns; /* its ctime; INT64_MIN: the file is deleted */
     uint64_t size;      /* of the file */

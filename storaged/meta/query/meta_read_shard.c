@@ -3,6 +3,7 @@
 #include <stdlib.h>
 
 #include "common/array.h"
+#include "common/feature.h"
 #include "common/object/ec.h"
 #include "common/object/policy.h"
 #include "storaged/meta/db/meta_db_internal.h"
@@ -11,28 +12,75 @@
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/snapshot/rows/history_report.h"
 
-/* The policies of the objects, each found by one look at an index. */
-static int read_policies(struct meta_reader *reader,
-                         Gabion__ShardStatsReply *reply)
+/* Search for an object of the coding that has no class. Marked ids end the
+ * range of each key, so this takes at most one step for each. Errors: -ENOENT
+ */
+static int find_unmarked(struct meta_sql *sql, const int64_t coding[2])
 {
-    const size_t n_max = (size_t)EC_K_MAX * (EC_M_MAX + 1);
+    struct object_id id = { 0 };
+
+    for (;;) {
+        int64_t found = 0;
+        int rc = meta_sql_fetch(
+            sql,
+            "SELECT session FROM object INDEXED BY object_policy"
+            " WHERE k = ?1 AND m = ?2 AND session >= ?3 ORDER BY session",
+            SQL_VALUES(coding[0], coding[1], id.session), &found);
+        uint64_t key = (uint64_t)found >> OBJECT_KEY_SHIFT;
+
+        id.session = (uint64_t)found;
+        if (rc != 0 || !object_id_is_marked(&id)) {
+            return rc;
+        }
+        id.session = key < OBJECT_KEY_NONE ? (key + 1) << OBJECT_KEY_SHIFT
+                                           : OBJECT_SESSION_SHARD;
+    }
+}
+
+/* Search for an object of the coding and class. Errors: -ENOENT */
+static int find_of_class(struct meta_reader *reader,
+                         const int64_t coding[2],
+                         uint32_t disk_class)
+{
+    int64_t found;
+
+    if (meta_db_feature_level(reader->db) < FEATURE_LEVEL_CLASSES) {
+        return disk_class == DISK_CLASS_ANY ? 0 : -ENOENT;
+    }
+    return disk_class == DISK_CLASS_ANY
+               ? find_unmarked(&reader->sql, coding)
+               : meta_sql_fetch(
+                     &reader->sql,
+                     "SELECT 1 FROM object WHERE k = ?1 AND m = ?2"
+                     " AND serial & 3 = ?3 AND " OBJECT_IS_MARKED_SQL,
+                     SQL_VALUES(coding[0], coding[1], disk_class), &found);
+}
+
+/* Each policy is found by a few searches of an index. */
+int meta_read_policies(struct meta_reader *reader,
+                       uint32_t ret_policies[META_POLICIES_MAX],
+                       size_t *ret_n)
+{
     int64_t last[2] = { 0, 0 };
     int rc = 0;
 
-    reply->policy = calloc(n_max, sizeof *reply->policy);
-    if (reply->policy == NULL) {
-        return -ENOMEM;
-    }
-    while (rc == 0 && reply->n_policy < n_max) {
+    *ret_n = 0;
+    while (rc == 0 && *ret_n + DISK_CLASSES <= META_POLICIES_MAX) {
         sqlite3_stmt *row = meta_reader_statement(reader, READ_POLICY, last, 2);
 
         rc = meta_sql_row(row);
         if (rc == 0) {
             last[0] = sqlite3_column_int64(row, 0);
             last[1] = sqlite3_column_int64(row, 1);
-            reply->policy[reply->n_policy++] =
-                policy_pack((uint32_t)last[0], (uint32_t)last[1]);
             (void)sqlite3_reset(row);
+        }
+        for (uint32_t i = 0; rc == 0 && i < DISK_CLASSES; i++) {
+            rc = find_of_class(reader, last, i);
+            if (rc == 0) {
+                ret_policies[(*ret_n)++] = policy_with_class(
+                    policy_pack((uint32_t)last[0], (uint32_t)last[1]), i);
+            }
+            rc = rc == -ENOENT ? 0 : rc;
         }
     }
     return rc == -ENOENT ? 0 : rc;
@@ -64,7 +112,10 @@ int meta_read_stats(struct meta_reader *reader,
         reply->n_leases = meta_sql_u64(row, 10);
         reply->n_rewrite = meta_sql_u64(row, 11) + meta_sql_u64(row, 12);
         (void)sqlite3_reset(row);
-        rc = read_policies(reader, reply);
+        reply->policy = calloc(META_POLICIES_MAX, sizeof *reply->policy);
+        rc = reply->policy != NULL
+                 ? meta_read_policies(reader, reply->policy, &reply->n_policy)
+                 : -ENOMEM;
     }
     if (rc == 0) {
         rc = meta_read_hold_stats(reader, reply);

@@ -505,7 +505,7 @@ START_TEST(objects_of_few_sessions_spread_over_all_partitions)
         for (uint64_t serial = 1; serial <= 64 * ROWS / 4; serial++) {
             struct object_id id = { session, serial };
 
-            hits[placement_partition(&id)]++;
+            hits[placement_partition(&id, PLACEMENT_PARTITIONS)]++;
         }
     }
     for (uint32_t i = 0; i < ROWS; i++) {
@@ -526,9 +526,10 @@ START_TEST(an_object_is_where_its_partition_says)
     plain_nodes(nodes, 6);
     p = new_placement(nodes, 6, 6);
     ck_assert_ptr_eq(placement_nodes(p, &id),
-                     placement_table(p) + placement_partition(&id) * 6);
+                     placement_table(p) +
+                         placement_partition(&id, PLACEMENT_PARTITIONS) * 6);
     /* written objects must be found by later releases */
-    ck_assert_uint_eq(placement_partition(&id), 1806);
+    ck_assert_uint_eq(placement_partition(&id, PLACEMENT_PARTITIONS), 1806);
     placement_unref(p);
 }
 END_TEST

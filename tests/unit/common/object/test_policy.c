@@ -136,7 +136,7 @@ START_TEST(other_numbers_are_no_policy)
     ck_assert(!policy_is_valid(UINT32_MAX));
     ck_assert(!policy_is_valid(policy_encrypt(0)));
     ck_assert(!policy_is_valid(POLICY_COMPRESSED));
-    ck_assert(!policy_is_valid(policy_pack(4, 2) | 2 * POLICY_COMPRESSED));
+    ck_assert(!policy_is_valid(policy_pack(4, 2) | 1u << 20));
 }
 END_TEST
 

@@ -25,8 +25,8 @@ static int64_t fake_clock_ns(void)
 }
 
 static const struct {
-    enum disk_class kind;
-    enum disk_class other; /* is active too */
+    enum disk_work kind;
+    enum disk_work other; /* is active too */
     int64_t took_ms;
     int64_t pause_ms;
 } turns[] = {
@@ -39,7 +39,7 @@ static const struct {
 
 START_TEST(work_keeps_to_its_share_only_beside_more_urgent_work)
 {
-    enum disk_class kind = turns[_i].kind;
+    enum disk_work kind = turns[_i].kind;
     struct disk_scheduler scheduler;
 
     disk_scheduler_init(&scheduler, fake_clock_ns);

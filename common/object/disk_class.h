@@ -1,0 +1,19 @@
+/* Classes of disks. Maps, policies and object ids store these numbers. A higher
+ * number is a faster class. */
+#pragma once
+
+#include <stdint.h>
+
+#include "common/object_id.h"
+
+#define DISK_CLASS_ANY  0u /* of a node: not known yet */
+#define DISK_CLASS_HDD  1u
+#define DISK_CLASS_SSD  2u
+#define DISK_CLASS_NVME 3u /* never detected: an administrator assigns it */
+#define DISK_CLASSES    OBJECT_CLASSES
+
+/* "any", "hdd", "ssd" or "nvme". */
+const char *disk_class_name(uint32_t disk_class);
+
+/* The class with this name in any case, or else DISK_CLASS_ANY. */
+uint32_t disk_class_find(const char *name);

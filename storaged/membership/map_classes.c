@@ -1,0 +1,351 @@
+#include "storaged/membership/map_classes.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/map/cluster_classes.h"
+#include "cluster/map/failure_domain.h"
+#include "cluster/map/id_list.h"
+#include "common/object/policy.h"
+#include "common/sorted.h"
+#include "proto/wire.h"
+#include "storaged/membership/map_place.h"
+
+/* Every node is a member of DISK_CLASS_ANY. */
+static bool is_member(const Gabion__Node *node, uint32_t disk_class)
+{
+    return map_place_is_usable(node) &&
+           (disk_class == DISK_CLASS_ANY || node->disk_class == disk_class);
+}
+
+uint32_t map_classes_count(const Gabion__ClusterMap *map, uint32_t disk_class)
+{
+    uint32_t n = 0;
+
+    for (size_t i = 0; i < map->n_node; i++) {
+        n += is_member(map->node[i], disk_class);
+    }
+    return n;
+}
+
+/* ---------------------------------------------------------------- placement */
+
+static void mark_homes(const Gabion__ClassTable *table, bool *is_home)
+{
+    for (size_t i = 0; i < table->n_placement; i++) {
+        is_home[table->placement[i]] |=
+            i % table->placement_width < table->homes;
+    }
+}
+
+/* List the nodes of a table, and return their number. Slower nodes are its
+ * spares. If the class has too few members, slower nodes also get the blocks
+ * that are left over. If that is not enough either, former members keep theirs.
+ */
+static size_t list_nodes(const Gabion__ClusterMap *map,
+                         const Gabion__ClassTable *table,
+                         const bool *is_home,
+                         struct placement_node *nodes)
+{
+    uint32_t n_usable = map_classes_count(map, table->disk_class);
+    bool borrows = n_usable < table->homes;
+    size_t n = 0;
+
+    for (uint32_t i = DISK_CLASS_HDD; borrows && i < table->disk_class; i++) {
+        n_usable += map_classes_count(map, i);
+    }
+    failure_domain_list(map, nodes);
+    for (size_t i = 0; i < map->n_node; i++) {
+        const Gabion__Node *node = map->node[i];
+        bool may_hold = node->incarnation != 0 &&
+                        node->disk_class != DISK_CLASS_ANY &&
+                        node->disk_class <= table->disk_class;
+
+        if (is_member(node, table->disk_class)) {
+            nodes[i].weight = borrows ? CLUSTER_WEIGHT_MAX : node->weight;
+        } else if (borrows && may_hold && map_place_is_usable(node)) {
+            nodes[i].weight = 1;
+        } else if (n_usable < table->homes && is_home[node->id]) {
+            nodes[i].weight = CLUSTER_WEIGHT_MAX;
+            n_usable++;
+        } else {
+            nodes[i].weight = 0;
+        }
+        if (may_hold || is_home[node->id]) {
+            nodes[n++] = nodes[i];
+        }
+    }
+    return n;
+}
+
+/* The first placement of a class, without the nodes of other classes. */
+static int place_members(const struct placement_node *nodes,
+                         size_t n_nodes,
+                         struct placement_shape shape,
+                         struct placement **ret_placement)
+{
+    struct placement_node members[PLACEMENT_NODES_MAX];
+    size_t n = 0;
+
+    for (size_t i = 0; i < n_nodes; i++) {
+        if (nodes[i].weight > 0) {
+            members[n++] = nodes[i];
+        }
+    }
+    return n > 0 ? placement_new_shaped(members, n, shape, ret_placement)
+                 : -ENOSPC;
+}
+
+/* Errors: -EALREADY, -ENOMEM */
+static int place(const Gabion__ClusterMap *map, Gabion__ClassTable *table)
+{
+    const struct placement_shape shape = placement_shape_for(
+        map_classes_count(map, table->disk_class), table->homes);
+    struct placement_node nodes[PLACEMENT_NODES_MAX];
+    bool is_home[UINT16_MAX + 1] = { false };
+    struct placement *old = NULL;
+    struct placement *new = NULL;
+    size_t n;
+    int rc;
+
+    mark_homes(table, is_home);
+    n = list_nodes(map, table, is_home, nodes);
+    rc = table->n_placement == 0
+             ? place_members(nodes, n, shape, &old)
+             : placement_decode_sized(table->placement, table->n_placement,
+                                      table->placement_width,
+                                      shape.n_partitions, &old);
+    if (rc == 0) {
+        rc = placement_edit(old, table->homes, nodes, n, &new);
+    }
+    if (rc == 0) {
+        rc = map_place_store(new, &table->placement, &table->n_placement,
+                             &table->placement_width);
+    }
+    placement_unref(old);
+    placement_unref(new);
+    return rc;
+}
+
+int map_classes_place(Gabion__ClusterMap *map)
+{
+    int rc = -EALREADY;
+
+    for (size_t i = 0; i < map->n_class_table; i++) {
+        rc = map_place_combine(rc, place(map, map->class_table[i]));
+    }
+    return rc;
+}
+
+static bool is_stale(const Gabion__ClusterMap *map,
+                     const Gabion__ClassTable *table)
+{
+    struct placement_node nodes[PLACEMENT_NODES_MAX];
+    bool is_home[UINT16_MAX + 1] = { false };
+    size_t n;
+
+    mark_homes(table, is_home);
+    n = list_nodes(map, table, is_home, nodes);
+    for (size_t i = 0; i < n; i++) {
+        /* A borrowed node need not get a block. */
+        if (is_home[nodes[i].id] ? nodes[i].weight == 0 : nodes[i].weight > 1) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool map_classes_are_stale(const Gabion__ClusterMap *map)
+{
+    for (size_t i = 0; i < map->n_class_table; i++) {
+        if (is_stale(map, map->class_table[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool map_classes_is_home(const Gabion__ClusterMap *map, uint32_t node)
+{
+    bool is_home[UINT16_MAX + 1] = { false };
+
+    for (size_t i = 0; i < map->n_class_table; i++) {
+        mark_homes(map->class_table[i], is_home);
+    }
+    return node <= UINT16_MAX && is_home[node];
+}
+
+/* ---------------------------------------------------------------- admission */
+
+DEFINE_ORDER(by_domain, uint32_t, domain, *domain);
+
+/* How many blocks of a stripe the class can hold, with at most `n_each` on a
+ * host or in a zone. */
+static uint32_t count_room(const Gabion__ClusterMap *map,
+                           uint32_t disk_class,
+                           bool by_host,
+                           uint32_t n_each)
+{
+    struct placement_node nodes[PLACEMENT_NODES_MAX];
+    uint32_t domains[PLACEMENT_NODES_MAX];
+    uint32_t room = 0;
+    size_t n = 0;
+
+    failure_domain_list(map, nodes);
+    for (size_t i = 0; i < map->n_node; i++) {
+        if (is_member(map->node[i], disk_class)) {
+            domains[n++] = by_host ? nodes[i].host : nodes[i].zone;
+        }
+    }
+    SORT(domains, n, by_domain);
+    for (size_t i = 0; i < n && n_each > 0; i++) {
+        room +=
+            domains[i] == 0 || i < n_each || domains[i - n_each] != domains[i];
+    }
+    return room;
+}
+
+/* Naming a class must not cost a tolerance that the coding has on all nodes. */
+static int check_domains(const Gabion__ClusterMap *map,
+                         uint32_t tier,
+                         bool by_host,
+                         struct errmsg *msg)
+{
+    const char *kind = by_host ? "host" : "zone";
+    uint32_t m = policy_m(tier);
+    uint32_t n_blocks = policy_k(tier) + m;
+    char text[POLICY_TEXT_SIZE];
+
+    if (count_room(map, policy_class(tier), by_host, m) >= n_blocks ||
+        count_room(map, DISK_CLASS_ANY, by_host, m) < n_blocks) {
+        return 0;
+    }
+    policy_print_full(policy_shape(tier), text);
+    errmsg_set(
+        msg,
+        "class %s has too few failure domains for %s: one %s would have more "
+        "than %" PRIu32 " of the %" PRIu32
+        " blocks, so its loss would destroy data; add such disks to another %s",
+        disk_class_name(policy_class(tier)), text, kind, m, n_blocks, kind);
+    return -ENOSPC;
+}
+
+int map_classes_check(const Gabion__ClusterMap *map,
+                      uint32_t tier,
+                      struct errmsg *msg)
+{
+    uint32_t n_blocks = policy_k(tier) + policy_m(tier);
+    uint32_t n_usable = map_classes_count(map, policy_class(tier));
+    char text[POLICY_TEXT_SIZE];
+    int rc;
+
+    if (n_usable < n_blocks) {
+        policy_print_full(policy_shape(tier), text);
+        errmsg_set(
+            msg,
+            "%s needs %" PRIu32 " nodes of class %s, but only %" PRIu32
+            " are usable: see 'gabion node list' and 'gabion node class'",
+            text, n_blocks, disk_class_name(policy_class(tier)), n_usable);
+        return -ENOSPC;
+    }
+    rc = check_domains(map, tier, true, msg);
+    return rc != 0 ? rc : check_domains(map, tier, false, msg);
+}
+
+/* NULL when out of memory. */
+static Gabion__ClassTable *add_table(Gabion__ClusterMap *map,
+                                     uint32_t disk_class)
+{
+    Gabion__ClassTable **tables =
+        reallocarray(map->class_table, DISK_CLASSES, sizeof(void *));
+    Gabion__ClassTable *table;
+
+    if (tables == NULL) {
+        return NULL;
+    }
+    map->class_table = tables;
+    table = wire_new(&gabion__class_table__descriptor);
+    if (table != NULL) {
+        table->disk_class = disk_class;
+        tables[map->n_class_table++] = table;
+    }
+    return table;
+}
+
+int map_classes_admit(Gabion__ClusterMap *map,
+                      uint32_t tier,
+                      struct errmsg *msg)
+{
+    uint32_t n_blocks = policy_k(tier) + policy_m(tier);
+    Gabion__ClassTable *table = cluster_classes_find(map, policy_class(tier));
+    bool has_homes = table != NULL && table->homes >= n_blocks;
+    int rc;
+
+    /* A dead node must not keep files from getting a policy that is in use. */
+    if (has_homes && map_classes_count(map, table->disk_class) < n_blocks) {
+        return -EALREADY;
+    }
+    rc = map_classes_check(map, tier, msg);
+    if (rc != 0 || has_homes) {
+        return rc != 0 ? rc : -EALREADY;
+    }
+    table = table != NULL ? table : add_table(map, policy_class(tier));
+    if (table == NULL) {
+        return -ENOMEM;
+    }
+    table->homes = n_blocks;
+    return map_place_combine(0, place(map, table));
+}
+
+int map_classes_add_hot(Gabion__ClusterMap *map, uint32_t policy)
+{
+    uint32_t *tiers;
+
+    if (!policy_has_tiers(policy) ||
+        id_list_has32(map->hot_tier, map->n_hot_tier, policy_shape(policy))) {
+        return -EALREADY;
+    }
+    tiers = reallocarray(map->hot_tier, map->n_hot_tier + 1, sizeof *tiers);
+    if (tiers == NULL) {
+        return -ENOMEM;
+    }
+    tiers[map->n_hot_tier++] = policy_shape(policy);
+    map->hot_tier = tiers;
+    return 0;
+}
+
+void map_classes_narrow(Gabion__ClusterMap *map,
+                        uint32_t disk_class,
+                        uint32_t n_homes)
+{
+    size_t n = 0;
+
+    for (size_t i = 0; i < map->n_hot_tier; i++) {
+        uint32_t tier = map->hot_tier[i];
+
+        if (policy_class(tier) != disk_class ||
+            policy_k(tier) + policy_m(tier) <= n_homes) {
+            map->hot_tier[n++] = tier;
+        }
+    }
+    map->n_hot_tier = n;
+    n = 0;
+    for (size_t i = 0; i < map->n_class_table; i++) {
+        Gabion__ClassTable *table = map->class_table[i];
+
+        if (table->disk_class == disk_class) {
+            assert(n_homes < table->homes);
+            table->homes = n_homes;
+        }
+        if (table->homes > 0) {
+            map->class_table[n++] = table;
+        } else {
+            gabion__class_table__free_unpacked(table, NULL);
+        }
+    }
+    map->n_class_table = n;
+}

@@ -1,0 +1,144 @@
+/* Decides when the hot tiers of a class spill. The map has the result, so
+ * mounts, rewriters and status all agree on it. */
+#include <errno.h>
+#include <sys/param.h>
+
+#include "cluster/map/cluster_classes.h"
+#include "cluster/map/cluster_space.h"
+#include "common/clock.h"
+#include "common/log.h"
+#include "common/object/policy.h"
+#include "storaged/meta/planner/planner_internal.h"
+
+/* The nodes of a class fill evenly, so only a few are queried. */
+#define SAMPLE_MAX 12u
+
+/* A node that merely restarts does not count as failed. */
+#define FAILED_AFTER_MS 5000
+
+/* The free space that a hot tier leaves for metadata, repair and the writes in
+ * flight: a tenth, within these limits. Spilling ends at one and a half times
+ * as much. */
+#define HEADROOM_MIN (UINT64_C(16) << 20)
+#define HEADROOM_MAX (UINT64_C(256) << 30)
+
+struct verdict {
+    uint32_t disk_class;
+    Gabion__Spill spill;
+};
+
+/* The nodes that a write to a hot tier of the class needs; 0: it has none. */
+static uint32_t count_needed(const struct cluster_map *map, uint32_t disk_class)
+{
+    uint32_t n = 0;
+
+    for (size_t i = 0; i < map->n_hot_tiers; i++) {
+        if (policy_class(map->hot_tiers[i]) == disk_class) {
+            n = MAX(n,
+                    policy_to_objio(map->hot_tiers[i], &map->policy).min_write);
+        }
+    }
+    return n;
+}
+
+static bool is_full(const struct cluster_space *sample,
+                    const struct cluster_class *state,
+                    size_t n_up)
+{
+    size_t n_low = 0;
+
+    for (size_t i = 0; i < sample->n; i++) {
+        const struct node_space *node = &sample->nodes[i];
+        uint64_t wanted =
+            MIN(MAX((node->available + node->stored) / 10, HEADROOM_MIN),
+                HEADROOM_MAX);
+
+        wanted += state->spill == GABION__SPILL__SPILL_FULL ? wanted / 2 : 0;
+        n_low += node->is_known && node->available < wanted;
+    }
+    return n_low > 0 &&
+           (3 * n_low >= sample->n || n_up - n_low < state->n_assigned);
+}
+
+static Gabion__Spill examine(struct planner *planner,
+                             const struct cluster_map *map,
+                             uint32_t disk_class)
+{
+    const struct cluster_class *state = &map->classes[disk_class];
+    uint32_t n_needed = count_needed(map, disk_class);
+    struct node_space nodes[SAMPLE_MAX];
+    struct cluster_space sample = { nodes, 0 };
+    int64_t now_ms = clock_mono_ms();
+    size_t n_up = 0;
+
+    if (n_needed == 0) {
+        return GABION__SPILL__SPILL_NONE;
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        const struct cluster_node *node = &map->nodes[i];
+
+        if (node->disk_class != disk_class || node->is_dead ||
+            node->is_draining) {
+            continue;
+        }
+        if (planner_nodes_is_up(planner, node->id)) {
+            n_up++;
+            if (sample.n < SAMPLE_MAX) {
+                nodes[sample.n++] = (struct node_space){ .node = node->id };
+            }
+        } else if (state->spill != GABION__SPILL__SPILL_FAILED) {
+            n_up += now_ms - planner_last_seen(planner, node->id, now_ms) <
+                    FAILED_AFTER_MS;
+        }
+    }
+    if (n_up < n_needed) {
+        return GABION__SPILL__SPILL_FAILED;
+    }
+    if (cluster_space_refresh(planner->job.host->rpc, map, &sample) != 0) {
+        return state->spill;
+    }
+    return is_full(&sample, state, n_up) ? GABION__SPILL__SPILL_FULL
+                                         : GABION__SPILL__SPILL_NONE;
+}
+
+/* planner_edit; the context is a struct verdict. */
+static int edit_spill(struct planner *planner,
+                      Gabion__ClusterMap *map,
+                      const void *context,
+                      struct errmsg *msg)
+{
+    const struct verdict *verdict = context;
+    Gabion__ClassTable *table = cluster_classes_find(map, verdict->disk_class);
+
+    (void)planner;
+    (void)msg;
+    if (table == NULL || table->spill == verdict->spill) {
+        return -EALREADY;
+    }
+    table->spill = verdict->spill;
+    map->version++;
+    return 0;
+}
+
+void planner_spill_watch(struct planner *planner, const struct cluster_map *map)
+{
+    for (uint32_t i = DISK_CLASS_HDD; i < DISK_CLASSES; i++) {
+        const struct verdict verdict = { i, examine(planner, map, i) };
+        struct errmsg msg = { "" };
+
+        if (verdict.spill == map->classes[i].spill ||
+            planner_change(planner, edit_spill, &verdict, &msg) != 0) {
+            continue;
+        }
+        if (verdict.spill == GABION__SPILL__SPILL_NONE) {
+            log_info("the hot tier takes new data again class=%s",
+                     disk_class_name(i));
+        } else {
+            log_warn(
+                "the hot tier %s, new data spills to the cold tier class=%s",
+                verdict.spill == GABION__SPILL__SPILL_FULL ? "is full"
+                                                           : "has failed",
+                disk_class_name(i));
+        }
+    }
+}
