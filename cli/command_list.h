@@ -14,7 +14,7 @@
     GROUP(mounts) \
     HEADING("Configuration") \
     GROUP(config) GROUP(quota) GROUP(cluster) GROUP(node) GROUP(shards) \
-    GROUP(disk) GROUP(client) GROUP(s3) GROUP(identity) GROUP(policy) \
+    GROUP(disk) GROUP(client) GROUP(s3) GROUP(identity) GROUP(policy) GROUP(tier) \
     HEADING("Directory trees") \
     GROUP(snapshot) GROUP(volume) GROUP(send) GROUP(receive) GROUP(verify) \
     GROUP(mirror) \

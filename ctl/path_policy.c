@@ -331,7 +331,7 @@ static bool is_in_cluster(const char *path)
 }
 
 /* On a mount only -R needs an identity, for the trash. */
-static int check(struct tree_call *call, struct errmsg *msg)
+static int check_policy(struct tree_call *call, struct errmsg *msg)
 {
     const char *policy = call->operands[1];
     bool is_recursive = tree_call_has(call, "R");
@@ -348,6 +348,30 @@ static int check(struct tree_call *call, struct errmsg *msg)
         return argument_check_policy(call, policy, msg);
     }
     return is_recursive ? argument_refuse("-R needs a policy to set", msg) : 0;
+}
+
+/* --cold and --after become part of the operand. */
+static int check(struct tree_call *call, struct errmsg *msg)
+{
+    const char *cold = tree_call_option(call, "cold");
+    const char *after = tree_call_option(call, "after");
+
+    if (cold == NULL && after != NULL) {
+        return argument_refuse("--after needs --cold", msg);
+    }
+    if (cold != NULL && call->operands[1] == NULL) {
+        return argument_refuse("--cold needs a hot policy to set", msg);
+    }
+    if (cold != NULL) {
+        const char **operands = ARENA_NEW(&call->arena, const char *, 3);
+
+        operands[0] = call->operands[0];
+        operands[1] =
+            arena_printf(&call->arena, "%s then %s after %s", call->operands[1],
+                         cold, after != NULL ? after : "30d");
+        call->operands = operands;
+    }
+    return check_policy(call, msg);
 }
 
 static bool wants_output(const struct tree_call *call)
@@ -430,7 +454,7 @@ static int run(const struct tree_call *call, struct errmsg *msg)
 /* clang-format off */
 static const char help[] =
     "gabion policy PATH [--json]\n"
-    "gabion policy PATH POLICY [-R] [--decrypt]\n"
+    "gabion policy PATH POLICY [--cold POLICY [--after TIME]] [-R] [--decrypt]\n"
     "\n"
     "Show or set the storage policy of a file or directory. New files inherit the\n"
     "policy of their directory. When a file's policy changes, its data is\n"
@@ -452,8 +476,11 @@ static const char help[] =
     "stored as it is. Mounts of release 0.1 cannot read compressed files.\n"
     "Append \",encrypted\" to encrypt file contents at rest. File names are not\n"
     "encrypted. Each node needs the key file, which is `keys` in storaged.conf.\n"
+    "Append \",hdd\", \",ssd\" or \",nvme\" to use only that class of disks.\n"
     "\n"
     "Options:\n" CLUSTER_OPTIONS
+    "  --cold POLICY    move data to this policy once it is unused; see gabion tier\n"
+    "  --after TIME     the time without use for that, or never (default: 30d)\n"
     "  -R               also set the policy of everything below the directory; with\n"
     "                   an administrator's identity, also in its trash\n"
     "  --decrypt        let -R remove encryption. Otherwise it keeps that for a path\n"
@@ -463,6 +490,7 @@ static const char help[] =
     "\n"
     "Examples:\n"
     "  gabion policy /mnt/gabion/db copies:3\n"
+    "  gabion policy /mnt/gabion/home copies:3,ssd --cold ec:4+2,hdd --after 30d\n"
     "  gabion policy /mnt/gabion/src default,zstd\n"
     "  gabion policy /mnt/gabion/letters default,encrypted -R\n";
 /* clang-format on */
@@ -475,7 +503,7 @@ const struct tree_group policy_group = {
     .flags = TREE_PRECHECKED,
     .command = { .required = { "a path on a Gabion mount or in the cluster" },
                  .n_optional = 1,
-                 .options = { "R", "decrypt" },
+                 .options = { "R", "decrypt", "cold=", "after=" },
                  .check = check,
                  .run = run },
 };

@@ -1,5 +1,6 @@
 /* Validation of the messages for repairing, scrubbing and rewriting objects. */
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "cluster/validate/validate_internal.h"
 #include "common/object/ec.h"
@@ -120,7 +121,11 @@ int validate_move(const Gabion__MoveExtents *op, struct errmsg *msg)
         const Gabion__MovedPiece *piece = op->piece[i];
 
         rc = validate_piece(piece, op->n_old, msg);
-        size += piece->length;
+        if (rc == 0 && piece->new_offset > OBJECT_SIZE_MAX) {
+            rc = INVALID(msg, "moved range exceeds its target object");
+        }
+        size = op->has_offsets ? MAX(size, piece->new_offset + piece->length)
+                               : size + piece->length;
         if (piece->died != 0) {
             continue; /* old extents may come in any order */
         }

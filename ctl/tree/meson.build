@@ -8,6 +8,7 @@ ctl_sources += files(
   'snapshot_edit.c',
   'snapshot_schedule.c',
   'snapshot_show.c',
+  'tier.c',
   'verify.c',
   'volume.c',
 )

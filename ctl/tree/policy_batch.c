@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "cluster/meta/ino.h"
+#include "common/clock.h"
 #include "common/sorted.h"
 
 /* op_queue.failed */
@@ -33,12 +34,19 @@ int policy_batch_flush(struct policy_batch *batch)
         const struct policy_change *change = &batch->changes[i];
 
         queue.subject = change;
-        rc = bulk_set_attr(
-            &queue, change->ino,
-            (struct bulk_attr){ BULK_SET_POLICY, .policy = change->policy });
+        rc =
+            batch->tier != GABION__TIER__TIER_NONE
+                ? bulk_move_to_tier(&queue, change->ino, batch->tier,
+                                    clock_real_ns())
+                : bulk_set_attr(&queue, change->ino,
+                                (struct bulk_attr){ BULK_SET_POLICY,
+                                                    .policy = change->policy });
     }
     batch->n = 0;
-    return light_client_end(batch->client, &queue, rc, "set the policy");
+    return light_client_end(batch->client, &queue, rc,
+                            batch->tier != GABION__TIER__TIER_NONE
+                                ? "request the move"
+                                : "set the policy");
 }
 
 int policy_batch_add(struct policy_batch *batch, uint64_t ino, uint32_t policy)

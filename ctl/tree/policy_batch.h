@@ -1,4 +1,4 @@
-/* Sets the policies of many inodes in few messages.
+/* Sets the policies of many inodes, or moves them to a tier, in few messages.
  * Errors: those of light_client.h */
 #pragma once
 
@@ -12,6 +12,7 @@ struct policy_batch {
     /* Called for an inode that still exists, but keeps its policy. */
     void (*refused)(void *context, uint64_t ino, int rc);
     void *context;
+    Gabion__Tier tier; /* optional: move the files there, and ignore `policy` */
     size_t n;
     struct policy_change {
         uint64_t ino;

@@ -301,7 +301,11 @@ static bool is_move(const Gabion__MoveExtents *op)
               piece->offset < before->offset + before->length))) {
             return false;
         }
-        size += piece->length;
+        if (!op->has_offsets) {
+            size += piece->length;
+        } else if (size < piece->new_offset + piece->length) {
+            size = piece->new_offset + piece->length;
+        }
     }
     return op->object != NULL && is_object(op->object) &&
            op->object->size == size && are_ids(op->old, op->n_old);

@@ -199,7 +199,9 @@ static int move_pieces(struct move *move, const Gabion__MoveExtents *op)
         /* The outcome of a transaction has been worked out already. */
         if (rc == 0 && !meta_lock_on_inode(move->db, piece->ino, NULL)) {
             object_id_decode(op->old[piece->old].data, &old);
-            rc = move_piece(move, piece, &old, object_offset);
+            rc =
+                move_piece(move, piece, &old,
+                           op->has_offsets ? piece->new_offset : object_offset);
         }
         object_offset += piece->length;
     }

@@ -4,9 +4,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "cluster/meta/ino.h"
 #include "common/log.h"
+#include "common/sorted.h"
 
 /* Two threads of a leader claim objects, and may choose the same number. */
 #define CLAIMS_MAX 4u
@@ -81,6 +83,23 @@ static void add_pieces(struct moves *moves, const struct rewrite_plan *plan)
     }
 }
 
+/* Find the pieces in the copy of `ranges`, which are sorted and cover them. */
+static void add_offsets(struct moves *moves,
+                        size_t n,
+                        const struct rewrite_plan *ranges)
+{
+    for (size_t i = 0; i < n; i++) {
+        Gabion__MovedPiece *moved = &moves->pieces[i];
+        const struct meta_piece *range = ranges->pieces;
+
+        for (; range->object_offset + range->length <= moved->old_offset;
+             range++) {
+            moved->new_offset += range->length;
+        }
+        moved->new_offset += moved->old_offset - range->object_offset;
+    }
+}
+
 static bool is_pack(const struct rewrite_plan *plan)
 {
     return plan->pieces[0].data != NULL;
@@ -102,11 +121,12 @@ static void add_packed(struct moves *moves, const struct rewrite_plan *plan)
     }
 }
 
-/* Point the plan's extents to the copy. With a NULL plan the object becomes
- * garbage. */
+/* Point the plan's extents to the copy of `ranges`. With a NULL plan the object
+ * becomes garbage. */
 static int commit(const struct extent_mover *mover,
                   const struct object_info *info,
-                  const struct rewrite_plan *plan)
+                  const struct rewrite_plan *plan,
+                  const struct rewrite_plan *ranges)
 {
     Gabion__MoveExtents body = GABION__MOVE_EXTENTS__INIT;
     Gabion__ObjectInfo object = GABION__OBJECT_INFO__INIT;
@@ -125,6 +145,8 @@ static int commit(const struct extent_mover *mover,
     } else if (plan != NULL) {
         add_pieces(moves, plan);
         body.n_piece = plan->n;
+        body.has_offsets = ranges != plan;
+        add_offsets(moves, body.has_offsets ? plan->n : 0, ranges);
     }
     object_id_encode(&info->id, id);
     object.id = (ProtobufCBinaryData){ sizeof id, id };
@@ -155,17 +177,20 @@ static void discard(const struct extent_mover *mover,
                                 .m = plan->policy.m,
                                 .unit =
                                     objio_policy_object_unit(&plan->policy) };
-    int rc =
-        mover->is_stopping(mover->context) ? 0 : commit(mover, &info, NULL);
+    int rc = mover->is_stopping(mover->context)
+                 ? 0
+                 : commit(mover, &info, NULL, NULL);
 
     (void)rc;
 }
 
-int extent_mover_run(const struct extent_mover *mover,
-                     const struct rewrite_plan *plan,
-                     bool makes_room)
+/* `ranges` is what is copied, usually `plan` itself. */
+static int move(const struct extent_mover *mover,
+                const struct rewrite_plan *plan,
+                const struct rewrite_plan *ranges,
+                bool makes_room)
 {
-    struct object_copy copy = { .plan = plan,
+    struct object_copy copy = { .plan = ranges,
                                 .makes_room = makes_room,
                                 .is_awaited = mover->is_awaited,
                                 .is_stopping = mover->is_stopping,
@@ -184,15 +209,55 @@ int extent_mover_run(const struct extent_mover *mover,
         rc = -EHOSTUNREACH;
     }
     if (rc != 0) {
-        discard(mover, plan, &copy.id);
+        discard(mover, ranges, &copy.id);
         return rc;
     }
-    rc = commit(mover, &info, plan);
+    rc = commit(mover, &info, plan, ranges);
     if (rc == 0) {
         rate_meter_count(mover->rate_meter, info.size, 1);
         log_debug("file data rewritten shard=%" PRIu32 " pieces=%zu"
                   " bytes=%" PRIu64,
                   shard_number(mover->shard), plan->n, info.size);
     }
+    return rc;
+}
+
+int extent_mover_run(const struct extent_mover *mover,
+                     const struct rewrite_plan *plan,
+                     bool makes_room)
+{
+    return move(mover, plan, plan, makes_room);
+}
+
+DEFINE_ORDER(by_source, struct meta_piece, piece, piece->object_offset);
+
+int extent_mover_run_shared(const struct extent_mover *mover,
+                            const struct rewrite_plan *plan)
+{
+    struct rewrite_plan *ranges = malloc(sizeof *ranges);
+    uint64_t end = 0;
+    int rc;
+
+    if (ranges == NULL) {
+        return -ENOMEM;
+    }
+    *ranges = *plan;
+    ranges->n = 0;
+    ranges->bytes = 0;
+    SORT(ranges->pieces, plan->n, by_source);
+    for (size_t i = 0; i < plan->n; i++) {
+        struct meta_piece rest = ranges->pieces[i];
+        uint64_t start = MAX(rest.object_offset, end);
+
+        end = MAX(end, rest.object_offset + rest.length);
+        if (start < end) {
+            rest.object_offset = start;
+            rest.length = end - start;
+            ranges->pieces[ranges->n++] = rest;
+            ranges->bytes += rest.length;
+        }
+    }
+    rc = move(mover, plan, ranges, false);
+    free(ranges);
     return rc;
 }

@@ -34,3 +34,9 @@ struct extent_mover {
 MUST_CHECK int extent_mover_run(const struct extent_mover *mover,
                                 const struct rewrite_plan *plan,
                                 bool makes_room);
+
+/* As extent_mover_run(), for pieces of one object that may overlap in it, as
+ * those of clones do. They share their copy. `plan->bytes` is ignored. Needs
+ * FEATURE_LEVEL_CLASSES. */
+MUST_CHECK int extent_mover_run_shared(const struct extent_mover *mover,
+                                       const struct rewrite_plan *plan);

@@ -26,4 +26,5 @@ storaged_sources += files(
   'rewrite_plan.c',
   'rewriter.c',
   'sparse_objects.c',
+  'tier_scan.c',
 )

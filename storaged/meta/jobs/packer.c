@@ -199,7 +199,8 @@ static int store_pack(const struct packer_scan *scan,
     uint8_t *pack = malloc(PACK_SIZE_MAX);
     int rc = pack != NULL ? 0 : -ENOMEM;
 
-    plan->policy = policy_to_objio(items[0].policy, scan->defaults);
+    plan->policy = policy_to_objio(
+        policy_for_writes(items[0].policy, scan->spilling), scan->defaults);
     plan->file_policy = items[0].policy;
     plan->n = 0;
     plan->bytes = 0;

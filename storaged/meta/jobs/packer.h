@@ -28,6 +28,7 @@ struct packer_scan {
     struct rewrite_plan *plan;           /* overwritten */
     struct key_ring *keys;               /* may be NULL */
     const struct objio_policy *defaults; /* as in policy_to_objio() */
+    uint32_t spilling;                   /* as in policy_for_writes() */
     /* Files with a ctime in this range are in use. */
     int64_t busy_from_ns;
     int64_t busy_to_ns;

@@ -4,11 +4,14 @@
 #include <stdbool.h>
 
 #include "cluster/meta/ino.h"
+#include "common/object/policy.h"
 #include "common/sorted.h"
 #include "storaged/meta/db/meta_extent.h"
 
 /* Pieces of a file that are read at a time. */
 #define PORTION 128u
+
+#define REWRITE_TIERS (META_REWRITE_HOT | META_REWRITE_COLD)
 
 /* The mean length below which a sweep merges fragments. A write adds two, so a
  * sweep copies at most twice this much for each. */
@@ -141,11 +144,24 @@ static void end_run(struct rewrite_plan *plan, struct run *run)
     *run = (struct run){ .begin = plan->n, .mean_max = run->mean_max };
 }
 
+/* Either tier suits a file, unless its note names one. */
+static bool is_in_a_tier(const struct meta_rewrite_item *note,
+                         const struct object_info *object)
+{
+    uint32_t stored =
+        policy_of_object(&object->id, object->k, object->m, object->unit);
+
+    return (note->why & REWRITE_TIERS) == 0 &&
+           (stored == policy_hot(note->policy) ||
+            stored == policy_cold(note->policy));
+}
+
 static bool has_other_code(const struct meta_rewrite_item *note,
                            const struct objio_policy *policy,
                            const struct meta_piece *piece)
 {
     return (note->why & META_REWRITE_CODING) != 0 &&
+           !is_in_a_tier(note, &piece->object) &&
            (piece->object.k != policy->k || piece->object.m != policy->m ||
             object_id_class(&piece->object.id) != policy->disk_class ||
             is_encrypted(&piece->object) != policy->is_encrypted ||
@@ -291,6 +307,7 @@ int rewrite_plan_small_files(struct meta_reader *reader,
     for (unsigned i = 0; i < REWRITE_PIECES_MAX && rc == 0; i++) {
         if (rewrite_plan_is_small(&next) && next.size > 0) {
             if (next.policy != note->policy ||
+                ((next.why ^ note->why) & REWRITE_TIERS) != 0 ||
                 ino_realm(next.ino) != ino_realm(note->ino)) {
                 break;
             }

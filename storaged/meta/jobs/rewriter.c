@@ -4,7 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/map/cluster_classes.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "common/thread/backoff.h"
@@ -16,6 +18,7 @@
 #include "storaged/meta/jobs/packer.h"
 #include "storaged/meta/jobs/rate_meter.h"
 #include "storaged/meta/jobs/sparse_objects.h"
+#include "storaged/meta/jobs/tier_scan.h"
 #include "storaged/meta/query/meta_read_hold.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/state/data_keys.h"
@@ -54,12 +57,15 @@
 
 struct rewriter {
     struct shard_job job;
-    struct cluster_map *map;   /* counted: of the current step */
+    struct cluster_map *map;   /* counted: see refresh_map() */
     struct rewrite_plan *plan; /* owned: while a step runs */
     int64_t scanned_ms;        /* end of the last scan for files */
     uint64_t last_small;       /* of this scan: rewrite_plan_small_files() */
     struct sparse_objects sparse;
     struct busy_files busy;
+    struct tier_scan tiers;
+    int64_t
+        resume_ms; /* of the other work, while the tiers cause earlier steps */
     int64_t refused_ms; /* the last pause for a refused copy; 0: none */
     struct backoff_set unreadable; /* notes, by ino and mark */
     struct backoff_set unpackable; /* packer_scan.failed */
@@ -85,6 +91,13 @@ static bool is_moving_slots(const struct rewriter *rewriter)
 static bool is_stopping(void *rewriter)
 {
     return shard_job_should_abort(rewriter) || is_moving_slots(rewriter);
+}
+
+/* A step can take hours, during which a hot tier may fill up. */
+static void refresh_map(struct rewriter *rewriter)
+{
+    cluster_map_unref(rewriter->map);
+    rewriter->map = shard_job_map(&rewriter->job);
 }
 
 /* ---------------------------------------------------------------------- ops */
@@ -238,14 +251,39 @@ static bool is_quiet(const struct rewriter *rewriter,
                             note->changed_ns > now_ns + after_ns);
 }
 
+/* Choose how to store the file's data. Old data that gets a policy with tiers
+ * goes directly to the cold one. A request for a hot tier that spills is taken
+ * out of the note. */
+static struct objio_policy choose_tier(struct rewriter *rewriter,
+                                       struct meta_rewrite_item *note)
+{
+    int64_t period_ns = (int64_t)policy_cold_after_s(note->policy) * 1000000000;
+    bool is_unused =
+        period_ns > 0 &&
+        tier_scan_age_ns(note->used_ns, clock_real_ns()) >= period_ns;
+    uint32_t tier;
+
+    refresh_map(rewriter);
+    tier = policy_for_writes(note->policy,
+                             cluster_classes_spilling(rewriter->map));
+    if (tier != policy_hot(note->policy)) {
+        note->why &= ~(uint32_t)META_REWRITE_HOT;
+    }
+    if ((note->why & META_REWRITE_COLD) != 0 ||
+        (is_unused && (note->why & META_REWRITE_HOT) == 0)) {
+        tier = policy_cold(note->policy);
+    }
+    return policy_to_objio(tier, &rewriter->map->policy);
+}
+
 static int plan_file(struct rewriter *rewriter,
                      const struct meta_rewrite_item *note,
                      uint64_t *offset)
 {
-    struct objio_policy policy =
-        policy_to_objio(note->policy, &rewriter->map->policy);
+    struct meta_rewrite_item wanted = *note;
+    struct objio_policy policy = choose_tier(rewriter, &wanted);
 
-    return SHARD_QUERY(rewriter->job.shard, rewrite_plan_file, &policy, note,
+    return SHARD_QUERY(rewriter->job.shard, rewrite_plan_file, &policy, &wanted,
                        offset, rewriter->plan);
 }
 
@@ -306,10 +344,10 @@ static int rewrite_range(struct rewriter *rewriter,
 static int rewrite_small_files(struct rewriter *rewriter,
                                const struct meta_rewrite_item *note)
 {
-    struct objio_policy policy =
-        policy_to_objio(note->policy, &rewriter->map->policy);
+    struct meta_rewrite_item wanted = *note;
+    struct objio_policy policy = choose_tier(rewriter, &wanted);
     int rc = SHARD_QUERY(rewriter->job.shard, rewrite_plan_small_files, &policy,
-                         note, rewriter->plan, &rewriter->last_small);
+                         &wanted, rewriter->plan, &rewriter->last_small);
 
     if (rc == 0 && rewriter->plan->n > 0) {
         rc = extent_mover_run(&rewriter->mover, rewriter->plan, false);
@@ -435,6 +473,7 @@ static int pack_files(struct rewriter *rewriter, int64_t scan_period_ms)
         .plan = rewriter->plan,
         .keys = keys != NULL ? data_keys_ring(keys) : NULL,
         .defaults = &rewriter->map->policy,
+        .spilling = cluster_classes_spilling(rewriter->map),
         .busy_from_ns = now_ns - after_ns,
         .busy_to_ns = now_ns + after_ns, /* as in is_quiet() */
         .failed = &rewriter->unpackable,
@@ -462,24 +501,12 @@ static int work(struct rewriter *rewriter)
     return rc != 0 ? rc : pack_rc;
 }
 
-static int64_t rewriter_step(void *context)
+/* Returns the delay until more of that work is due. */
+static int64_t work_and_report(struct rewriter *rewriter)
 {
     static struct log_limit limit;
-    struct rewriter *rewriter = context;
-    int rc = 0;
+    int rc = rewriter->plan != NULL ? work(rewriter) : -ENOMEM;
 
-    if (rewriter->job.host->copier == NULL) {
-        return -1;
-    }
-    if (is_moving_slots(rewriter)) {
-        return LOOK_MS;
-    }
-    cluster_map_unref(rewriter->map);
-    rewriter->map = shard_job_map(&rewriter->job);
-    rewriter->plan = malloc(sizeof *rewriter->plan);
-    rc = rewriter->plan != NULL ? work(rewriter) : -ENOMEM;
-    free(rewriter->plan);
-    rewriter->plan = NULL;
     shard_job_report(rewriter->job.shard, &limit, "cannot rewrite objects",
                      rc != -ESTALE ? rc : 0);
     if (rc == -ENOSPC || rc == -ETIMEDOUT || rc == -EHOSTUNREACH) {
@@ -489,6 +516,52 @@ static int64_t rewriter_step(void *context)
     }
     rewriter->refused_ms = 0;
     return rc != 0 ? BACK_OFF_MS : LOOK_MS;
+}
+
+static void move_unused(struct rewriter *rewriter)
+{
+    static struct log_limit limit;
+    int64_t end_ms = clock_mono_ms() + EMPTYING_MS;
+    int rc = rewriter->plan != NULL ? 0 : -ENOMEM;
+
+    while (rc == 0 && clock_mono_ms() < end_ms && !is_stopping(rewriter)) {
+        rc = tier_scan_step(&rewriter->tiers, rewriter->map, &rewriter->mover,
+                            rewriter->plan, clock_real_ns());
+        refresh_map(rewriter);
+    }
+    shard_job_report(rewriter->job.shard, &limit,
+                     "cannot move data to its cold tier",
+                     rc != -ESTALE && rc != -EALREADY ? rc : 0);
+}
+
+/* A full hot tier makes the other work back off, but must still be emptied. */
+static int64_t rewriter_step(void *context)
+{
+    struct rewriter *rewriter = context;
+    int64_t delay_ms = LOOK_MS;
+    bool has_tiers;
+
+    if (rewriter->job.host->copier == NULL) {
+        return -1;
+    }
+    if (is_moving_slots(rewriter)) {
+        return LOOK_MS;
+    }
+    refresh_map(rewriter);
+    has_tiers =
+        rewriter->map->n_hot_tiers > 0 &&
+        shard_feature_level(rewriter->job.shard) >= FEATURE_LEVEL_CLASSES;
+    rewriter->plan = malloc(sizeof *rewriter->plan);
+    if (has_tiers) {
+        move_unused(rewriter);
+    }
+    if (!has_tiers || clock_mono_ms() >= rewriter->resume_ms) {
+        delay_ms = work_and_report(rewriter);
+        rewriter->resume_ms = clock_mono_ms() + delay_ms - LOOK_MS;
+    }
+    free(rewriter->plan);
+    rewriter->plan = NULL;
+    return has_tiers ? LOOK_MS : delay_ms;
 }
 
 /* ----------------------------------------------------------------- requests */
@@ -505,6 +578,7 @@ static void pack_requested(struct rewriter *rewriter,
         .plan = malloc(sizeof *scan.plan),
         .keys = keys != NULL ? data_keys_ring(keys) : NULL,
         .defaults = &map->policy,
+        .spilling = cluster_classes_spilling(map),
         .failed = &rewriter->refused,
         .retry_ms = REFUSAL_MS,
     };

@@ -14,8 +14,9 @@
  *   inline data      Small files that have been unmodified for a while are
  *                    packed into shared objects (packer.h), and so are small
  *                    synced writes when their mount requests it.
+ *   hot tiers        Unused data moves to its cold tier (tier_scan.h).
  *
- * With rewrite_after = 0, only requests and changed policies cause work.
+ * With rewrite_after = 0, only requests, tiers and changed policies cause work.
  *
  * It works only while this replica is the leader. Requests have a thread of
  * their own. After a crash, the next leader finds the same work

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <sys/param.h>
 
+#include "common/object/policy.h"
 #include "storaged/meta/db/meta_extent.h"
 #include "storaged/meta/query/meta_read_internal.h"
 
@@ -209,4 +210,70 @@ int meta_read_next_object(struct meta_reader *reader, uint64_t *ret_number)
     int rc = meta_reader_integer(reader, READ_NEXT_OBJECT, NULL, 0, ret_number);
 
     return rc == -ENOENT ? -EBADMSG : rc;
+}
+
+/* clang-format off */
+#define OF_TIER(index, condition) \
+    "SELECT session, serial FROM object " index " WHERE k = ?1 AND m = ?2" \
+    " AND (session, serial) > (?4, ?5) AND " condition " AND live > 0" \
+    " ORDER BY session, serial"
+#define USES(table, columns, join) \
+    "SELECT e.ino, e.offset, e.length, e.object_offset, o.session, o.serial," \
+    " o.size, o.k, o.m, o.unit, o.missing, o.live, " columns \
+    " FROM object o CROSS JOIN " table " e INDEXED BY " table "_object" \
+    " ON e.session = o.session AND e.serial = o.serial AND e.session <> 0 " \
+    join " JOIN inode i ON i.ino = e.ino WHERE o.session = ?1 AND o.serial = ?2"
+
+static const char of_class[] =
+    OF_TIER("", "serial & 3 = ?3 AND " OBJECT_IS_MARKED_SQL);
+static const char of_no_class[] =
+    OF_TIER("INDEXED BY object_policy", "NOT (" OBJECT_IS_MARKED_SQL ")");
+
+/* An old extent follows the last policy that its file has had. */
+static const char uses[] =
+    USES("extent", "0, i.policy, i.atime, i.ctime", "CROSS") " UNION ALL "
+    USES("old_extent", "e.died, coalesce(i.policy, (SELECT policy FROM old_inode"
+         " WHERE ino = e.ino ORDER BY died DESC)), 0, 0", "LEFT");
+/* clang-format on */
+
+int meta_read_of_tier(struct meta_reader *reader,
+                      uint32_t tier,
+                      const struct object_id *after,
+                      size_t limit,
+                      struct object_id *ret_ids,
+                      size_t *ret_n)
+{
+    sqlite3_stmt *rows = NULL;
+    int rc = meta_sql_query(
+        &reader->sql,
+        policy_class(tier) != DISK_CLASS_ANY ? of_class : of_no_class,
+        SQL_VALUES(policy_k(tier), policy_m(tier), policy_class(tier),
+                   after->session, after->serial),
+        &rows);
+
+    *ret_n = 0;
+    SQL_FOR_ROWS_WHILE (rows, &rc, *ret_n < limit) {
+        ret_ids[(*ret_n)++] = meta_sql_object(rows, 0);
+    }
+    return rc;
+}
+
+int meta_read_uses(struct meta_reader *reader,
+                   const struct object_id *id,
+                   void (*visit)(void *context, const struct meta_use *use),
+                   void *context)
+{
+    sqlite3_stmt *rows = NULL;
+    int rc = meta_sql_query(&reader->sql, uses,
+                            SQL_VALUES(id->session, id->serial), &rows);
+
+    SQL_FOR_ROWS (rows, &rc) {
+        const struct meta_use use = { to_piece(rows),
+                                      (uint32_t)meta_sql_u64(rows, 13),
+                                      sqlite3_column_int64(rows, 14),
+                                      sqlite3_column_int64(rows, 15) };
+
+        visit(context, &use);
+    }
+    return rc;
 }

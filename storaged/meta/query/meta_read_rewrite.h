@@ -95,3 +95,28 @@ MUST_CHECK int meta_read_next_object(struct meta_reader *reader,
 MUST_CHECK int meta_read_skip_unnoted(struct meta_reader *reader,
                                       const struct meta_rewrite_item *note,
                                       uint64_t *offset);
+
+/* List the live objects after `after` that have the coding and class of `tier`.
+ * This and the next function need FEATURE_LEVEL_CLASSES. */
+MUST_CHECK int meta_read_of_tier(struct meta_reader *reader,
+                                 uint32_t tier,
+                                 const struct object_id *after,
+                                 size_t limit,
+                                 struct object_id *ret_ids,
+                                 size_t *ret_n);
+
+/* A piece, with the policy and the times of its file. The times are 0 for an
+ * old extent. */
+struct meta_use {
+    struct meta_piece piece;
+    uint32_t policy;
+    int64_t atime_ns;
+    int64_t ctime_ns;
+};
+
+/* Pass each piece of the object to `visit`. */
+MUST_CHECK int meta_read_uses(struct meta_reader *reader,
+                              const struct object_id *id,
+                              void (*visit)(void *context,
+                                            const struct meta_use *use),
+                              void *context);

@@ -1,0 +1,256 @@
+#include "storaged/meta/jobs/tier_scan.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/map/cluster_classes.h"
+#include "cluster/meta/ino.h"
+#include "common/clock.h"
+#include "common/object/policy.h"
+#include "common/sorted.h"
+#include "common/thread/backoff.h"
+
+#define PORTION   256u /* objects */
+#define SECOND_NS INT64_C(1000000000)
+#define FUTURE_NS (60 * SECOND_NS)
+
+/* The pause between passes: this time, plus this multiple of the time
+ * that the pass has searched. It is shorter while a class spills. */
+#define PAUSE_MS           5000
+#define PAUSE_FACTOR       100
+#define PAUSE_MS_PER_PIECE 5
+#define SPILLING_DIVISOR   10
+
+#define BACK_OFF_MS_MAX 120000
+
+/* Even a full class keeps data that was used more recently. */
+#define EVICTION_NS_MIN (10 * SECOND_NS)
+
+/* The search for one plan. */
+struct search {
+    struct tier_scan *scan;    /* borrowed */
+    struct rewrite_plan *plan; /* borrowed */
+    uint32_t tier;
+    int64_t now_ns;
+    int64_t age_max_ns; /* of any hot data */
+    uint32_t cold;      /* the plan's policy */
+    bool is_shared;     /* the plan is of one object, which clones share */
+
+    /* Of the current object. */
+    size_t n_before; /* pieces of earlier objects in the plan */
+    bool is_in_use;
+    bool has_more; /* for another plan */
+};
+
+int64_t tier_scan_age_ns(int64_t time_ns, int64_t now_ns)
+{
+    return time_ns < 0 || time_ns > now_ns + FUTURE_NS ? INT64_MAX
+                                                       : now_ns - time_ns;
+}
+
+static bool is_due(struct search *search, const struct meta_use *use)
+{
+    int64_t *longest_ns = &search->scan->longest_ns[policy_class(search->tier)];
+    int64_t period_ns = policy_cold_after_s(use->policy) * SECOND_NS;
+    int64_t age_ns = MIN(tier_scan_age_ns(use->atime_ns, search->now_ns),
+                         tier_scan_age_ns(use->ctime_ns, search->now_ns));
+
+    if (period_ns == 0) {
+        return false;
+    }
+    if (age_ns >= MIN(period_ns, search->age_max_ns)) {
+        return true;
+    }
+    *longest_ns = MAX(*longest_ns, age_ns);
+    return false;
+}
+
+/* Old extents get objects of their own, so deleting their snapshots leaves no
+ * dead bytes among live ones. */
+static bool fits(const struct search *search,
+                 const struct meta_piece *piece,
+                 uint32_t cold)
+{
+    const struct rewrite_plan *plan = search->plan;
+
+    if (cold != search->cold || plan->n == REWRITE_PIECES_MAX ||
+        ino_realm(piece->ino) != ino_realm(plan->pieces[0].ino)) {
+        return false;
+    }
+    if (piece->live > piece->object.size) {
+        return search->n_before == 0;
+    }
+    return (piece->died != 0) == (plan->pieces[0].died != 0) &&
+           piece->length <= OBJECT_SIZE_MAX - plan->bytes;
+}
+
+static void visit(void *context, const struct meta_use *use)
+{
+    struct search *search = context;
+    struct rewrite_plan *plan = search->plan;
+    const struct meta_piece *piece = &use->piece;
+    uint32_t cold = policy_cold(use->policy);
+
+    search->scan->n_pieces++;
+    if (!policy_has_tiers(use->policy) || policy_shape(cold) == search->tier) {
+        return;
+    }
+    /* A snapshot stays encrypted if its file no longer is. */
+    cold |= object_id_key(&piece->object.id) != 0 ? POLICY_ENCRYPTED : 0;
+    if (!is_due(search, use)) {
+        search->is_in_use = true;
+    } else if (plan->n > 0 && !fits(search, piece, cold)) {
+        search->has_more = true;
+    } else {
+        search->cold = cold;
+        search->is_shared = piece->live > piece->object.size;
+        plan->pieces[plan->n++] = *piece;
+        plan->bytes += piece->length;
+    }
+}
+
+/* Whether the last plan has left its first piece where it was, as it does while
+ * a transaction locks the file. The next pass tries again. */
+static bool is_repeated(const struct search *search)
+{
+    const struct meta_piece *now = &search->plan->pieces[0];
+    const struct meta_piece *last = &search->scan->first;
+
+    return search->plan->n > 0 && now->ino == last->ino &&
+           now->offset == last->offset && now->died == last->died &&
+           object_id_compare(&now->object.id, &last->object.id) == 0;
+}
+
+/* Add the due pieces of an object. Clones stay together, and thus hot while one
+ * of them is in use. */
+static int add_object(struct meta_reader *reader,
+                      struct search *search,
+                      const struct object_id *id)
+{
+    int rc;
+
+    search->n_before = search->plan->n;
+    search->is_in_use = false;
+    rc = meta_read_uses(reader, id, visit, search);
+    if ((search->is_shared && search->is_in_use) || is_repeated(search)) {
+        search->plan->n = 0;
+        search->plan->bytes = 0;
+        search->is_shared = search->has_more = false;
+    }
+    if (rc == 0 && !search->has_more) {
+        search->scan->after = *id;
+    }
+    return rc;
+}
+
+/* Errors: -ENOENT the tier has no more objects */
+static int fill_plan(struct meta_reader *reader, struct search *search)
+{
+    const struct tier_scan *scan = search->scan;
+    bool is_single = object_id_compare(&scan->after, &scan->singly_until) < 0;
+    struct object_id ids[PORTION];
+    size_t n = 0;
+    int rc = meta_read_of_tier(reader, search->tier, &scan->after,
+                               is_single ? 1 : PORTION, ids, &n);
+
+    search->plan->n = 0;
+    search->plan->bytes = 0;
+    for (size_t i = 0;
+         i < n && rc == 0 && !search->has_more && !search->is_shared; i++) {
+        rc = add_object(reader, search, &ids[i]);
+    }
+    return rc == 0 && n == 0 ? -ENOENT : rc;
+}
+
+DEFINE_ORDER(by_position, struct meta_piece, p, p->died, p->ino, p->offset);
+
+/* An unreadable object must not keep the others of its plan hot. `from` is
+ * where the search for the plan began. */
+static int carry_out(const struct search *search,
+                     const struct extent_mover *mover,
+                     struct object_id from)
+{
+    struct tier_scan *scan = search->scan;
+    struct rewrite_plan *plan = search->plan;
+    const struct object_id last = plan->pieces[plan->n - 1].object.id;
+    int rc;
+
+    scan->first = plan->pieces[0];
+    SORT(plan->pieces, plan->n, by_position);
+    rc = search->is_shared ? extent_mover_run_shared(mover, plan)
+                           : extent_mover_run(mover, plan, false);
+    if (rc == -EIO && object_id_compare(&scan->first.object.id, &last) != 0) {
+        scan->after = from;
+        scan->singly_until = last;
+        scan->first.ino = 0;
+    }
+    scan->refused_ms = rc == 0 ? 0 : scan->refused_ms;
+    return rc == -EIO ? 0 : rc;
+}
+
+static void end_pass(struct tier_scan *scan, const struct cluster_map *map)
+{
+    /* A disk that has stalled once must not postpone a small pass for long. */
+    int64_t pause_ms = PAUSE_MS + MIN(scan->queries_ns / 1000000 * PAUSE_FACTOR,
+                                      scan->n_pieces * PAUSE_MS_PER_PIECE);
+    struct tier_scan next = { .refused_ms = scan->refused_ms };
+
+    next.due_ms =
+        clock_mono_ms() +
+        pause_ms / (cluster_classes_spilling(map) != 0 ? SPILLING_DIVISOR : 1);
+    memcpy(next.longest_before_ns, scan->longest_ns, sizeof scan->longest_ns);
+    *scan = next;
+}
+
+/* While a class is full, each pass evicts the oldest quarter of the ages. */
+static int64_t find_age_max(const struct tier_scan *scan,
+                            const struct cluster_map *map,
+                            uint32_t disk_class)
+{
+    int64_t longest_ns = scan->longest_before_ns[disk_class];
+
+    return map->classes[disk_class].spill == GABION__SPILL__SPILL_FULL &&
+                   longest_ns > 0
+               ? MAX(longest_ns / 4 * 3, EVICTION_NS_MIN)
+               : INT64_MAX;
+}
+
+int tier_scan_step(struct tier_scan *scan,
+                   const struct cluster_map *map,
+                   const struct extent_mover *mover,
+                   struct rewrite_plan *plan,
+                   int64_t now_ns)
+{
+    struct search search = { .scan = scan, .plan = plan, .now_ns = now_ns };
+    const struct object_id from = scan->after;
+    int64_t begin_ns = clock_mono_ns();
+    int rc;
+
+    if (clock_mono_ms() < scan->due_ms) {
+        return -EALREADY;
+    }
+    if (scan->tier_index >= map->n_hot_tiers) {
+        end_pass(scan, map);
+        return -EALREADY;
+    }
+    search.tier = map->hot_tiers[scan->tier_index];
+    search.age_max_ns = find_age_max(scan, map, policy_class(search.tier));
+    rc = SHARD_QUERY(mover->shard, fill_plan, &search);
+    scan->queries_ns += clock_mono_ns() - begin_ns;
+    if (rc == -ENOENT) {
+        scan->tier_index++;
+        scan->after = scan->singly_until = (struct object_id){ 0 };
+        return 0;
+    }
+    if (rc == 0 && plan->n > 0) {
+        plan->policy = policy_to_objio(search.cold, &map->policy);
+        rc = carry_out(&search, mover, from);
+    }
+    if (rc != 0) {
+        scan->refused_ms =
+            backoff_next(scan->refused_ms, PAUSE_MS, BACK_OFF_MS_MAX);
+        scan->due_ms = clock_mono_ms() + scan->refused_ms;
+    }
+    return rc;
+}

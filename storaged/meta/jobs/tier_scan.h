@@ -1,0 +1,38 @@
+/* Finds the data in hot tiers that is due for its cold tier, and has the
+ * rewriter's mover move it (docs/design/tiers.md).
+ *
+ * A *pass* visits the objects of all hot tiers, so its cost does not grow with
+ * the cold data. It keeps no state on disk: a new leader begins a new pass. */
+#pragma once
+
+#include "cluster/map/cluster_map.h"
+#include "storaged/meta/jobs/extent_mover.h"
+
+/* Zero it. All members are private. */
+struct tier_scan {
+    size_t tier_index;             /* in the map's hot_tiers */
+    struct object_id after;        /* the objects up to this one are done */
+    struct object_id singly_until; /* after a failure, each has its own plan */
+    struct meta_piece first;       /* of the last plan */
+    int64_t due_ms;                /* of the next step */
+    int64_t queries_ns; /* the time that the pass has spent searching */
+    int64_t n_pieces;   /* that it has examined */
+    int64_t refused_ms; /* the last pause for a refused copy; 0: none */
+
+    /* By class: the longest time without use of the data that has stayed hot,
+     * in this pass and in the previous one. */
+    int64_t longest_ns[DISK_CLASSES];
+    int64_t longest_before_ns[DISK_CLASSES];
+};
+
+/* How long ago `time_ns` was. A time far in the future comes from a wrong
+ * clock, and gives INT64_MAX. */
+int64_t tier_scan_age_ns(int64_t time_ns, int64_t now_ns);
+
+/* Search a portion, and move at most one plan. `plan` is scratch space.
+ * Errors: -EALREADY no step is due; those of extent_mover_run(), except -EIO */
+MUST_CHECK int tier_scan_step(struct tier_scan *scan,
+                              const struct cluster_map *map,
+                              const struct extent_mover *mover,
+                              struct rewrite_plan *plan,
+                              int64_t now_ns);

@@ -1,0 +1,134 @@
+#!/bin/bash
+# Three small SSDs beside three hard disks: classes, tiers, snapshots, the trash and spilling.
+# shellcheck source=tests/mount/lib.sh
+. "$(dirname "$0")/lib.sh" "$@"
+N_SHARDS=2
+MIB=$((1 << 20))
+
+# shows PATH CONDITION: in Python, of the JSON `t` of gabion tier
+shows() {
+    gabion tier "$1" --json | python3 -c 'import json, sys
+t = json.load(sys.stdin)
+sys.exit(not eval(sys.argv[1]))' "$2"
+}
+
+is_hot() {
+    shows "$1" 't["hot_bytes"] > 0 == t["cold_bytes"] and t["places"][0]["nodes"] == [1, 2, 3]'
+}
+
+is_cold() {
+    shows "$1" 't["cold_bytes"] > 0 == t["hot_bytes"] and t["places"][0]["nodes"] == [4, 5, 6]'
+}
+
+# has_stored SSD HDD: the MiB of blocks that the nodes of each class report
+has_stored() {
+    { gabion status --json || true; } | python3 -c 'import json, sys
+sizes = [node["block_bytes"] for node in json.load(sys.stdin)["nodes"]]
+sys.exit([str(round(sum(part) / 2**20)) for part in (sizes[:3], sizes[3:])] != sys.argv[1:])' "$@"
+}
+
+await_stored() {
+    wait_until 120 has_stored "$1" "$2" || fail "$3: the classes do not have $1 and $2 MiB: $(gabion node list)"
+}
+
+write() {
+    dd if="$work/data" of="$mnt/$1" bs=1M conv=fsync status=none
+}
+
+set_tiers() {
+    gabion policy "$mnt/$1" copies:3,ssd --cold ec:2+1,hdd --after "${@:2}"
+}
+
+read_forever() {
+    exec python3 -c 'import pathlib, sys, time
+while pathlib.Path(sys.argv[1]).read_bytes():
+    time.sleep(0.2)' "$1"
+}
+
+head -c $((2 * MIB)) /dev/urandom >"$work/data"
+cluster init --set rewrite_after=1s --set-node reserve=4M >/dev/null
+for node in $(node_ids); do
+    mkdir -p "$work/cluster/node$node/data"
+    mount -t tmpfs -o size=256m tmpfs "$work/cluster/node$node/data"
+done
+MOUNT_OPTIONS=noatime,dir_placement=auto up_and_mount
+mkdir "$mnt"/{t,slow,old}
+
+echo "classes are checked, and changing them moves nothing"
+expect_error "needs 3 nodes of class ssd" set_tiers t 1d
+expect_error "unknown class 'tape'" gabion node class 1 tape
+expect_error "invalid time 'soon'" set_tiers t soon
+gabion node class 1 2 3 ssd >/dev/null
+write old/file
+touch -d 2020-01-01 "$mnt/old/file"
+shows /old 't["places"][0]["nodes"] == [1, 2, 3, 4, 5, 6]' || fail "the default policy has a class"
+expect_error "has a cold policy" gabion tier /old --hot
+
+echo "old data goes directly to the cold tier, and new data to the hot one"
+set_tiers old 30d -R
+set_tiers slow 30d
+[ "$(gabion policy "$mnt/slow")" = "copies:3,ssd then ec:2+1,hdd after 30d" ] || fail "the policy is $(gabion policy "$mnt/slow")"
+write slow/file
+await_stored 6 3 "after the conversion"
+is_cold /old && is_hot /slow || fail "wrong tiers: $(gabion tier /)"
+expect_error "copies:3,ssd, which needs 3 nodes" gabion node class 1 hdd
+await_status 'all(shard["leader"] <= 3 for shard in s["shards"])'
+
+echo "a move changes no time, and adds nothing to an increment"
+gabion snapshot create / before >/dev/null
+times=$(stat -c '%y %z' "$mnt"/{old,slow}/file)
+gabion tier "$mnt/old" --hot --wait >/dev/null
+gabion tier "$mnt/slow" --cold --wait >/dev/null
+is_hot /old && is_cold /slow || fail "the data has not moved: $(gabion tier /)"
+gabion snapshot create / after >/dev/null
+gabion snapshot create / again >/dev/null
+[ "$(stat -c '%y %z' "$mnt"/{old,slow}/file)" = "$times" ] || fail "times have changed"
+moved=$(gabion send /@after --since before 2>/dev/null | wc -c)
+empty=$(gabion send /@again --since after 2>/dev/null | wc -c)
+[ "$moved" -le $((empty + 8)) ] || fail "the increment has $moved bytes, and an empty one $empty"
+
+echo "unused data goes cold, also in snapshots and the trash, and clones stay shared"
+set_tiers t 8s
+gabion trash set "$mnt/t" --keep 1d >/dev/null
+for name in read unused trashed; do
+    write t/$name
+done
+read_forever "$mnt/t/read" &
+loads+=($!)
+cp "$mnt/t/unused" "$mnt/t/clone"
+rm "$mnt/t/trashed" "$mnt/old/file"
+await_stored 6 12 "after the period"
+is_hot /t/read || fail "a file that is being read is cold"
+kill "${loads[@]}"
+wait "${loads[@]}" || true
+loads=()
+gabion trash restore "$mnt/t/trashed" >/dev/null
+
+echo "a full hot tier spills, and evicts"
+write slow/evicted
+fallocate -l $(($(df -B1 --output=avail "$work/cluster/node3/data" | tail -1) - 12 * MIB)) "$work/cluster/node3/data/ballast"
+must_log "the hot tier is full"
+await_map
+expect_error "class ssd is full" gabion tier /slow --hot
+write slow/spilled
+is_cold /slow/spilled || fail "new data is not cold"
+await_stored 0 21 "while the tier is full"
+rm "$work/cluster/node3/data/ballast"
+must_log "the hot tier takes new data again"
+
+echo "a failed hot tier spills"
+await_map
+cluster kill 1
+cluster kill 2
+write slow/early
+must_log "the hot tier has failed"
+gabion node dead 1 >/dev/null
+write slow/late
+is_cold /slow/late || fail "new data is not cold"
+start_nodes 1 2
+wait_healthy "after the failure"
+remount
+for file in "$mnt"/{t,slow}/* "$mnt"/.snapshots/before/{old,slow}/file; do
+    cmp "$work/data" "$file"
+done
+gabion fsck >"$work/fsck" || fail "fsck: $(cat "$work/fsck")"
