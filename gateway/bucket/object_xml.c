@@ -2,6 +2,7 @@
 
 #include "gateway/access/access.h"
 #include "gateway/object/metadata.h"
+#include "gateway/object/storage_class.h"
 
 static void add_checksum(struct xml_writer *xml,
                          const struct s3_checksum *checksum)
@@ -34,7 +35,7 @@ void object_xml_add(struct object_xml *out,
         xml_add(xml, "ETag", object->etag);
         add_checksum(xml, &object->checksum);
         xml_add_number(xml, "Size", object->size);
-        xml_add(xml, "StorageClass", "STANDARD");
+        xml_add(xml, "StorageClass", storage_class_name(object->storage_class));
     }
     if (out->has_owners) {
         add_owner(out, object->owner);

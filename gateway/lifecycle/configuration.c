@@ -11,8 +11,6 @@
 #include "gateway/lifecycle/rules.h"
 #include "gateway/protocol/reply.h"
 
-/* This setting has no effect without transitions, but is part of the
- * configuration that clients read back. */
 #define MINIMUM_HEADER   "x-amz-transition-default-minimum-object-size"
 #define MINIMUM_DEFAULT  "all_storage_classes_128K"
 #define MINIMUM_BY_CLASS "varies_by_storage_class"

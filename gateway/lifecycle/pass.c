@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/object/policy.h"
 
 #include "gateway/bucket/dir_scan.h"
 #include "gateway/bucket/page.h"
@@ -81,10 +82,13 @@ static bool covers_phase(const Gabion__S3__LifecycleRule *rule,
 {
     if (phase == PASS_HISTORY) {
         return expiration_rule_covers(rule, EXPIRATION_NONCURRENT) ||
+               expiration_rule_moves(rule, EXPIRATION_NONCURRENT) ||
                expiration_rule_covers(rule, EXPIRATION_MARKER);
     }
-    return expiration_rule_covers(
-        rule, phase == PASS_CURRENT ? EXPIRATION_CURRENT : EXPIRATION_UPLOAD);
+    return phase == PASS_CURRENT
+               ? expiration_rule_covers(rule, EXPIRATION_CURRENT) ||
+                     expiration_rule_moves(rule, EXPIRATION_CURRENT)
+               : expiration_rule_covers(rule, EXPIRATION_UPLOAD);
 }
 
 /* Return `key` itself if a rule of the phase covers it. Otherwise return the
@@ -208,6 +212,71 @@ static enum s3_error expire(struct pass *pass,
     return error;
 }
 
+/* The storage class that the version is to get; 0: it keeps its own. */
+static uint32_t next_class(const struct pass *pass,
+                           const struct expiration_subject *subject,
+                           const struct object *object)
+{
+    uint32_t due = expiration_find_class(rules_of(pass), pass->day_s,
+                                         pass->now_s, subject);
+    bool has_cold =
+        policy_has_tiers(object->info.policy) || object->storage_class != 0;
+
+    return S_ISREG(object->info.mode) && !object->is_delete_marker &&
+                   has_cold && due > object->storage_class
+               ? due
+               : 0;
+}
+
+/* Errors: S3_PRECONDITION_FAILED it is not due */
+static enum s3_error move_if_due(const struct pass *pass,
+                                 struct s3_request *request,
+                                 struct expiration_subject subject,
+                                 const char *version_id)
+{
+    const struct object_name name = { pass->bucket, subject.key,
+                                      .version_id = version_id };
+    struct object object;
+    enum s3_error error = object_stat(request, name, &object);
+    uint32_t storage_class;
+
+    if (error == S3_OK && subject.kind == EXPIRATION_CURRENT) {
+        error =
+            expiration_since(request, subject.key, &object, &subject.since_ns);
+    }
+    if (error != S3_OK) {
+        return error;
+    }
+    subject.size = object.size;
+    subject.record = object.record;
+    storage_class = next_class(pass, &subject, &object);
+    error = storage_class != 0 ? check_rules(pass, request)
+                               : S3_PRECONDITION_FAILED;
+    return error != S3_OK
+               ? error
+               : object_make_cold(request, name, &object, storage_class);
+}
+
+/* As expire(), for the transitions of a listed version. */
+static enum s3_error move(struct pass *pass,
+                          const struct expiration_subject *subject,
+                          const struct object *listed)
+{
+    struct arena arena = { 0 };
+    struct s3_request request = pass_request(pass, &arena);
+    enum s3_error error = S3_OK;
+
+    if (next_class(pass, subject, listed) != 0 &&
+        key_defect(subject->key) == NULL) {
+        error = move_if_due(
+            pass, &request, *subject,
+            subject->kind == EXPIRATION_CURRENT ? NULL : listed->version_id);
+    }
+    error = error != S3_OK ? count(pass, &arena, subject->key, error) : S3_OK;
+    arena_close(&arena);
+    return error;
+}
+
 static enum s3_error walk_current(struct pass *pass, struct key_walk *walk)
 {
     enum s3_error error = S3_OK;
@@ -216,6 +285,7 @@ static enum s3_error walk_current(struct pass *pass, struct key_walk *walk)
     while (error == S3_OK) {
         struct expiration_subject subject = { .kind = EXPIRATION_CURRENT };
         struct key_entry entry;
+        struct object object;
         int rc = key_walk_next(walk, &entry);
 
         if (rc != 0) {
@@ -233,6 +303,12 @@ static enum s3_error walk_current(struct pass *pass, struct key_walk *walk)
         subject.size = entry.info->size;
         pass->n_examined++;
         error = expire(pass, &subject, NULL);
+        if (error == S3_OK &&
+            expiration_find_class(rules_of(pass), pass->day_s, pass->now_s,
+                                  &subject) != 0 &&
+            object_describe(entry.info, &object) == OBJECT_FILE) {
+            error = move(pass, &subject, &object);
+        }
     }
     return error;
 }
@@ -291,6 +367,7 @@ static enum s3_error visit_entry(struct pass *pass,
         .size = object->size,
         .n_newer = versions->n_newer,
     };
+    enum s3_error error;
 
     versions->n_read++;
     if (history_is_hidden(entry,
@@ -305,9 +382,10 @@ static enum s3_error visit_entry(struct pass *pass,
         return S3_OK;
     }
     versions->n_newer += !object->is_delete_marker;
-    return is_locked(pass, &object->info.retention)
-               ? S3_OK
-               : expire(pass, &subject, object->version_id);
+    error = is_locked(pass, &object->info.retention)
+                ? S3_OK
+                : expire(pass, &subject, object->version_id);
+    return error != S3_OK ? error : move(pass, &subject, object);
 }
 
 /* Visit the entries of the key of `*entry`, which advances to the next key. */

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "gateway/object/expiration.h"
+#include "gateway/object/storage_class.h"
 #include "gateway/object/tags.h"
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
@@ -21,6 +22,11 @@
 #define NONCURRENT "NoncurrentVersionExpiration"
 #define NEWER      "NewerNoncurrentVersions"
 #define ABORT      "AbortIncompleteMultipartUpload"
+
+/* By Transition.is_noncurrent. */
+static const char *const transition_names[] = { "Transition",
+                                                "NoncurrentVersionTransition" };
+static const char *const days_names[] = { "Days", "NoncurrentDays" };
 
 /* ----------------------------------------------------------------- parsing */
 
@@ -150,7 +156,7 @@ static void parse_filter(struct parser *parser, const struct xml_node *filter)
     parse_conditions(parser, all != NULL ? all : filter);
 }
 
-static void parse_date(struct parser *parser, const char *text)
+static int64_t parse_date(struct parser *parser, const char *text)
 {
     int64_t time_ms = 0;
 
@@ -159,7 +165,7 @@ static void parse_date(struct parser *parser, const char *text)
         refuse(parser, S3_INVALID_ARGUMENT, "Date",
                "must be a midnight UTC in ISO 8601 format");
     }
-    parser->rule->date_s = time_ms / MS_PER_S;
+    return time_ms / MS_PER_S;
 }
 
 static void parse_expiration(struct parser *parser, const struct xml_node *node)
@@ -172,7 +178,7 @@ static void parse_expiration(struct parser *parser, const struct xml_node *node)
         rule->days = get_days(parser, node, "Days");
     }
     if (date != NULL) {
-        parse_date(parser, date);
+        rule->date_s = parse_date(parser, date);
     }
     if (marker != NULL) {
         rule->has_marker_setting = true;
@@ -208,6 +214,68 @@ static void parse_abort(struct parser *parser, const struct xml_node *node)
     }
 }
 
+static void parse_transition(struct parser *parser,
+                             const struct xml_node *node,
+                             Gabion__S3__Transition *transition)
+{
+    const char *name = xml_child_text(node, "StorageClass");
+    const char *date = xml_child_text(node, "Date");
+    const Gabion__S3__LifecycleRule *rule = parser->rule;
+
+    if (name != NULL && parser->error == S3_OK) {
+        parser->error = storage_class_parse(parser->request, name, NULL,
+                                            &transition->storage_class);
+    }
+    if (transition->storage_class == STORAGE_CLASS_STANDARD) {
+        refuse(parser, S3_INVALID_STORAGE_CLASS, node->name,
+               "needs a StorageClass other than STANDARD");
+    }
+    if (date == NULL) {
+        transition->days = (uint32_t)get_number(
+            parser, node, days_names[transition->is_noncurrent], 0, INT32_MAX);
+    } else if (xml_child(node, "Days") == NULL) {
+        transition->date_s = parse_date(parser, date);
+    } else {
+        refuse(parser, S3_MALFORMED_XML, node->name,
+               "needs either Days or Date");
+    }
+    if (xml_child(node, NEWER) != NULL) {
+        transition->n_newer_versions =
+            (uint32_t)get_number(parser, node, NEWER, 0, NEWER_VERSIONS_MAX);
+    }
+    for (size_t i = 0; i < rule->n_transitions; i++) {
+        if (rule->transitions[i]->storage_class == transition->storage_class &&
+            rule->transitions[i]->is_noncurrent == transition->is_noncurrent) {
+            refuse(parser, S3_INVALID_REQUEST, node->name,
+                   "names a storage class twice");
+        }
+    }
+}
+
+static void parse_transitions(struct parser *parser,
+                              const struct xml_node *parent)
+{
+    Gabion__S3__LifecycleRule *rule = parser->rule;
+    struct arena *arena = parser->request->arena;
+
+    rule->transitions = ARENA_NEW(arena, Gabion__S3__Transition *,
+                                  xml_count(parent, transition_names[0]) +
+                                      xml_count(parent, transition_names[1]));
+    for (int i = 0; i < 2; i++) {
+        for (const struct xml_node *node =
+                 xml_child(parent, transition_names[i]);
+             node != NULL && parser->error == S3_OK; node = xml_next(node)) {
+            Gabion__S3__Transition *added =
+                ARENA_NEW(arena, Gabion__S3__Transition, 1);
+
+            gabion__s3__transition__init(added);
+            added->is_noncurrent = i;
+            parse_transition(parser, node, added);
+            rule->transitions[rule->n_transitions++] = added;
+        }
+    }
+}
+
 /* The filter has been parsed. */
 static void parse_actions(struct parser *parser, const struct xml_node *node)
 {
@@ -215,7 +283,9 @@ static void parse_actions(struct parser *parser, const struct xml_node *node)
     const struct xml_node *noncurrent = xml_child(node, NONCURRENT);
     const struct xml_node *uploads = xml_child(node, ABORT);
 
-    if (expiration == NULL && noncurrent == NULL && uploads == NULL) {
+    parse_transitions(parser, node);
+    if (expiration == NULL && noncurrent == NULL && uploads == NULL &&
+        parser->rule->n_transitions == 0) {
         refuse(parser, S3_INVALID_REQUEST, "Rule", "needs at least one action");
     }
     if (expiration != NULL) {
@@ -238,11 +308,6 @@ static void parse_rule(struct parser *parser, const struct xml_node *node)
     const struct xml_node *filter = xml_child(node, "Filter");
     const char *status = xml_child_text(node, "Status");
 
-    if (xml_child(node, "Transition") != NULL ||
-        xml_child(node, "NoncurrentVersionTransition") != NULL) {
-        refuse(parser, S3_INVALID_STORAGE_CLASS, "Transition",
-               "is not possible: the only storage class is STANDARD");
-    }
     if (status != NULL && strcmp(status, "Enabled") == 0) {
         parser->rule->is_enabled = true;
     } else if (status == NULL || strcmp(status, "Disabled") != 0) {
@@ -349,9 +414,29 @@ static void write_filter(struct xml_writer *xml,
     }
 }
 
+static void write_transition(struct xml_writer *xml,
+                             const Gabion__S3__Transition *transition)
+{
+    xml_open(xml, transition_names[transition->is_noncurrent]);
+    if (transition->date_s != 0) {
+        xml_add(
+            xml, "Date",
+            date_format_iso_ms(xml->text.arena, transition->date_s * MS_PER_S));
+    } else {
+        xml_add_number(xml, days_names[transition->is_noncurrent],
+                       transition->days);
+    }
+    add_unless_zero(xml, NEWER, transition->n_newer_versions);
+    xml_add(xml, "StorageClass", storage_class_name(transition->storage_class));
+    xml_close(xml);
+}
+
 static void write_actions(struct xml_writer *xml,
                           const Gabion__S3__LifecycleRule *rule)
 {
+    for (size_t i = 0; i < rule->n_transitions; i++) {
+        write_transition(xml, rule->transitions[i]);
+    }
     if (rule->days != 0 || rule->date_s != 0 || rule->has_marker_setting) {
         xml_open(xml, "Expiration");
         add_unless_zero(xml, "Days", rule->days);

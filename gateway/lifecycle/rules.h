@@ -11,7 +11,7 @@
  * from `lifecycle->generation`.
  *
  * Errors: S3_MALFORMED_XML, S3_INVALID_ARGUMENT, S3_INVALID_REQUEST;
- *         S3_INVALID_STORAGE_CLASS a rule has a transition */
+ *         those of storage_class_parse() */
 MUST_CHECK enum s3_error rules_parse(struct s3_request *request,
                                      const struct xml_node *root,
                                      Gabion__S3__Lifecycle *lifecycle);

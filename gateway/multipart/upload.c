@@ -6,12 +6,14 @@
 
 #include "cluster/meta/ino.h"
 #include "common/log.h"
+#include "common/object/policy.h"
 
 #include "gateway/access/access.h"
 #include "gateway/auth/users.h"
 #include "gateway/bucket/page.h"
 #include "gateway/bucket/upload_dirs.h"
 #include "gateway/object/metadata.h"
+#include "gateway/object/storage_class.h"
 #include "gateway/store/protection.h"
 #include "gateway/store/tree.h"
 
@@ -91,12 +93,16 @@ void upload_prune(const struct s3_request *request)
  * which `encrypts` or the bucket may demand to be encrypted.
  * Errors: -ENOENT the bucket is gone */
 static int stat_key_directory(const struct s3_request *request,
+                              const Gabion__S3__Object *record,
                               bool encrypts,
                               struct fs_info *ret_info)
 {
     struct tree tree = { request->store->client, request->bucket->info.ino };
     int rc = tree_stat_nearest(tree, request->key, ret_info);
 
+    if (rc == 0 && record->storage_class != STORAGE_CLASS_STANDARD) {
+        ret_info->policy = policy_cold(ret_info->policy);
+    }
     if (encrypts || request->bucket->settings->encrypts) {
         ret_info->policy =
             fs_whole_encrypted_policy(tree.client, ret_info->policy);
@@ -137,7 +143,8 @@ static int make_directory(struct s3_request *request,
     };
     struct fs_placement placement;
     struct fs_info directory;
-    int rc = stat_key_directory(request, put->encrypts, &directory);
+    int rc =
+        stat_key_directory(request, put->record, put->encrypts, &directory);
 
     if (rc == 0) {
         rc = bucket_make_reserved(request->store, request->bucket,
@@ -235,8 +242,9 @@ enum s3_error upload_begin_part(struct s3_request *request,
 {
     struct client *client = request->store->client;
     struct fs_info directory;
-    int rc = stat_key_directory(request, protection_is_encrypted(&upload->info),
-                                &directory);
+    int rc =
+        stat_key_directory(request, upload->record->object,
+                           protection_is_encrypted(&upload->info), &directory);
 
     put->upload = upload->info.ino;
     put->uid = upload->info.uid;
@@ -259,17 +267,22 @@ enum s3_error upload_begin_object(struct s3_request *request,
                                   struct put *put)
 {
     struct fs_info directory;
-    int rc = stat_key_directory(request, protection_is_encrypted(&upload->info),
-                                &directory);
+    enum s3_error error;
+    int rc =
+        stat_key_directory(request, upload->record->object,
+                           protection_is_encrypted(&upload->info), &directory);
 
     if (rc != 0) {
         return upload_error(request, rc);
     }
     put->encrypts = protection_is_encrypted(&directory);
-    return ino_realm(directory.ino) == ino_realm(upload->info.ino) &&
-                   directory.policy == upload->info.policy
-               ? upload_begin_part(request, upload, put)
-               : put_begin(request, put);
+    if (ino_realm(directory.ino) != ino_realm(upload->info.ino) ||
+        directory.policy != upload->info.policy) {
+        return put_begin(request, put);
+    }
+    error = upload_begin_part(request, upload, put);
+    return error != S3_OK ? error
+                          : s3_fail_errno(request, put_follow_class(put));
 }
 
 enum s3_checksum_algorithm upload_checksum_algorithm(
@@ -294,7 +307,8 @@ void upload_add_xml(struct xml_writer *xml,
                        access_owner_name(request, record->initiator));
     access_write_owner(xml, "Owner",
                        access_owner_name(request, record->object->acl->owner));
-    xml_add(xml, "StorageClass", "STANDARD");
+    xml_add(xml, "StorageClass",
+            storage_class_name(record->object->storage_class));
     if (algorithm != S3_CHECKSUM_NONE) {
         xml_add(xml, "ChecksumAlgorithm", s3_checksum_name(algorithm));
         xml_add(xml, "ChecksumType",

@@ -6,6 +6,7 @@
 #include "gateway/object/handlers.h"
 #include "gateway/object/metadata.h"
 #include "gateway/object/precondition.h"
+#include "gateway/object/storage_class.h"
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
 #include "gateway/protocol/reply.h"
@@ -146,7 +147,7 @@ static void write_attributes(struct xml_writer *xml,
         write_parts(xml, object->content, query);
     }
     if (query->wants[STORAGE_CLASS]) {
-        xml_add(xml, "StorageClass", METADATA_STORAGE_CLASS);
+        xml_add(xml, "StorageClass", storage_class_name(object->storage_class));
     }
     if (query->wants[SIZE]) {
         xml_add_number(xml, "ObjectSize", object->size);

@@ -4,10 +4,14 @@
 #include <sys/param.h>
 
 #include "gateway/http/text.h"
+#include "gateway/object/storage_class.h"
 #include "gateway/protocol/date.h"
 #include "gateway/protocol/encoding.h"
 #include "gateway/store/key.h"
 #include "gateway/store/tree.h"
+
+/* Smaller objects keep their class, unless a rule filters by size. */
+#define TRANSITION_SIZE_MIN (128u << 10)
 
 bool expiration_rule_is_suspended(const Gabion__S3__LifecycleRule *rule)
 {
@@ -98,6 +102,53 @@ struct expiration expiration_find(const Gabion__S3__Lifecycle *lifecycle,
         }
     }
     return first;
+}
+
+static enum expiration_kind kind_of(const Gabion__S3__Transition *transition)
+{
+    return transition->is_noncurrent ? EXPIRATION_NONCURRENT
+                                     : EXPIRATION_CURRENT;
+}
+
+bool expiration_rule_moves(const Gabion__S3__LifecycleRule *rule,
+                           enum expiration_kind kind)
+{
+    for (size_t i = 0; rule->is_enabled && i < rule->n_transitions; i++) {
+        if (kind_of(rule->transitions[i]) == kind) {
+            return true;
+        }
+    }
+    return false;
+}
+
+uint32_t expiration_find_class(const Gabion__S3__Lifecycle *lifecycle,
+                               int64_t day_s,
+                               int64_t now_s,
+                               const struct expiration_subject *subject)
+{
+    int64_t midnight_s = (subject->since_ns / NS_PER_S / day_s + 1) * day_s;
+    uint32_t highest = STORAGE_CLASS_STANDARD;
+
+    for (size_t i = 0; i < lifecycle->n_rules; i++) {
+        const Gabion__S3__LifecycleRule *rule = lifecycle->rules[i];
+        bool is_large = subject->size >= TRANSITION_SIZE_MIN ||
+                        rule->size_min > 0 || rule->size_below > 0;
+
+        for (size_t j = 0; rule->is_enabled && j < rule->n_transitions; j++) {
+            const Gabion__S3__Transition *move = rule->transitions[j];
+            int64_t due_s = move->date_s != 0 ? move->date_s
+                                              : midnight_s + move->days * day_s;
+
+            if (kind_of(move) == subject->kind && due_s <= now_s &&
+                subject->n_newer >= move->n_newer_versions &&
+                passes_filter(rule, subject) &&
+                (is_large || (lifecycle->is_minimum_by_class &&
+                              storage_class_is_archive(move->storage_class)))) {
+                highest = MAX(highest, move->storage_class);
+            }
+        }
+    }
+    return highest;
 }
 
 /* That is the ctime if a mount may have set the mtime, as `rsync -t` does. */

@@ -1,5 +1,5 @@
-/* When the lifecycle rules of a bucket expire a version or an upload.
- * gateway/lifecycle/ carries that out. */
+/* When the lifecycle rules of a bucket expire a version or an upload, or change
+ * its storage class. gateway/lifecycle/ carries that out. */
 #pragma once
 
 #include <stdbool.h>
@@ -45,6 +45,16 @@ bool expiration_rule_covers(const Gabion__S3__LifecycleRule *rule,
 struct expiration expiration_find(const Gabion__S3__Lifecycle *lifecycle,
                                   int64_t day_s,
                                   const struct expiration_subject *subject);
+
+/* Whether the rule is enabled and has a transition for this kind. */
+bool expiration_rule_moves(const Gabion__S3__LifecycleRule *rule,
+                           enum expiration_kind kind);
+
+/* The highest storage class that is due for a version at `now_s`; 0: none. */
+uint32_t expiration_find_class(const Gabion__S3__Lifecycle *lifecycle,
+                               int64_t day_s,
+                               int64_t now_s,
+                               const struct expiration_subject *subject);
 
 /* Get the time from which the current object of a key ages: when it was written
  * or, if that is later, when it or one of its directories was moved there.

@@ -12,6 +12,7 @@
 #include "gateway/object/metadata.h"
 #include "gateway/object/precondition.h"
 #include "gateway/object/range.h"
+#include "gateway/object/storage_class.h"
 #include "gateway/protocol/date.h"
 #include "gateway/store/content.h"
 
@@ -149,6 +150,7 @@ static void set_headers(const struct download *download)
     set_validators(request, object);
     metadata_reply_headers(request, object);
     lock_fields_reply(request, object);
+    storage_class_reply(request, object);
     expiration_reply(request, object, object->record);
     metadata_reply_encryption(request, object->info.policy);
     apply_overrides(request);

@@ -12,5 +12,6 @@ gateway_sources += files(
   'precondition.c',
   'put_object.c',
   'range.c',
+  'storage_class.c',
   'tags.c',
 )

@@ -9,6 +9,7 @@
 #include "gateway/http/text.h"
 #include "gateway/lock/lock_fields.h"
 #include "gateway/object/content_type.h"
+#include "gateway/object/storage_class.h"
 #include "gateway/object/tags.h"
 #include "gateway/protocol/date.h"
 #include "gateway/store/key.h"
@@ -185,12 +186,11 @@ enum s3_error metadata_new_put(struct s3_request *request, struct put *ret_put)
         .condition = metadata_parse_condition(request),
         .record = annotation_new_object(request->arena),
     };
-    if (storage_class != NULL &&
-        strcmp(storage_class, METADATA_STORAGE_CLASS) != 0) {
-        return s3_fail(request, S3_INVALID_STORAGE_CLASS,
-                       "The only storage class is " METADATA_STORAGE_CLASS ".");
-    }
     error = put_check_key(request, request->key);
+    if (error == S3_OK && storage_class != NULL) {
+        error = storage_class_parse(request, storage_class, request->key,
+                                    &ret_put->record->storage_class);
+    }
     if (error == S3_OK) {
         error = lock_fields_parse_put(request, ret_put);
     }

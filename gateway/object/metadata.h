@@ -13,9 +13,6 @@
 /* The limit for all stored headers. */
 #define METADATA_SIZE_MAX 8192u
 
-/* The only storage class. A directory's policy determines the redundancy. */
-#define METADATA_STORAGE_CLASS "STANDARD"
-
 /* The only algorithm of server-side encryption, and its header. */
 #define METADATA_CIPHER        "AES256"
 #define METADATA_CIPHER_HEADER "x-amz-server-side-encryption"

@@ -204,6 +204,20 @@ static const struct element noncurrent[] = {
     { 0 },
 };
 
+static const struct element transition[] = {
+    { "Days", ONCE, NULL },
+    { "Date", ONCE, NULL },
+    { "StorageClass", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element noncurrent_transition[] = {
+    { "NoncurrentDays", ONCE, NULL },
+    { "NewerNoncurrentVersions", ONCE, NULL },
+    { "StorageClass", ONCE, NULL },
+    { 0 },
+};
+
 static const struct element uploads[] = {
     { "DaysAfterInitiation", ONCE, NULL },
     { 0 },
@@ -217,8 +231,8 @@ static const struct element lifecycle_rule[] = {
     { "Expiration", ONCE, expiration },
     { "NoncurrentVersionExpiration", ONCE, noncurrent },
     { "AbortIncompleteMultipartUpload", ONCE, uploads },
-    { "Transition", MANY, unchecked },
-    { "NoncurrentVersionTransition", MANY, unchecked },
+    { "Transition", MANY, transition },
+    { "NoncurrentVersionTransition", MANY, noncurrent_transition },
     { 0 },
 };
 

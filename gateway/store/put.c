@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/object/policy.h"
 
 #include "gateway/store/change.h"
 #include "gateway/store/key.h"
@@ -90,6 +91,15 @@ enum s3_error put_check_key(struct s3_request *request, const char *key)
     return rc == 0 ? S3_OK : change_fail(request, key, rc);
 }
 
+int put_follow_class(const struct put *put)
+{
+    uint32_t cold = policy_cold(fs_draft_policy(put->draft));
+
+    return put->record != NULL && put->record->storage_class != 0 && cold != 0
+               ? fs_draft_set_policy(put->draft, cold)
+               : 0;
+}
+
 enum s3_error put_begin(struct s3_request *request, struct put *put)
 {
     enum s3_error error = key_check(request, put->key);
@@ -107,7 +117,8 @@ enum s3_error put_begin(struct s3_request *request, struct put *put)
                              : change_fail(request, put->key, rc);
     }
     arena_defer(request->arena, free_draft, put->draft);
-    if (put->encrypts) {
+    rc = put_follow_class(put);
+    if (rc == 0 && put->encrypts) {
         rc = protection_encrypt_draft(request->store->client, put->draft);
     }
     return s3_fail_errno(request, rc);

@@ -70,3 +70,7 @@ MUST_CHECK enum s3_error put_write(struct s3_request *request,
 MUST_CHECK enum s3_error put_commit(struct s3_request *request,
                                     struct put *put,
                                     struct object *ret_object);
+
+/* If the record has a storage class, give the empty draft the cold tier of its
+ * policy. put_begin() does this. Errors: those of fs_draft_set_policy() */
+MUST_CHECK int put_follow_class(const struct put *put);

@@ -2,6 +2,7 @@
 
 import datetime
 import email.utils
+import json
 import os
 import pathlib
 import re
@@ -122,6 +123,67 @@ class ShortDays(LifecycleTestCase):
     def uploads(self):
         page = self.s3.list_multipart_uploads(Bucket=self.bucket)
         return [upload["Key"] for upload in page["Uploads"]]
+
+    def new_tiered_bucket(self, **options):
+        self.bucket = self.new_bucket(**options)
+        with self.assertFails(400, "InvalidStorageClass"):
+            self.set_rules(rule(Transitions=[{"Days": 1, "StorageClass": "GLACIER"}]))
+        s3test.gabion("policy", f"{self.root}/{self.bucket}", "copies:3",
+                      "--cold", "ec:2+1", "--after", "never")
+
+    def stored(self, key):
+        report = s3test.gabion("tier", f"{self.root}/{self.bucket}/{key}", "--json")
+        return [place["stored"] for place in json.loads(report)["places"]]
+
+    def classes(self):
+        page = self.s3.list_object_versions(Bucket=self.bucket)
+        return [entry["StorageClass"] for entry in page["Versions"]]
+
+    def test_uploads_go_to_the_tier_of_their_class(self):
+        self.new_tiered_bucket()
+        body, at = os.urandom(300000), {"Bucket": self.bucket}
+        self.put("a", body)
+        self.put("b", body, StorageClass="STANDARD_IA")
+        self.s3.copy_object(**at, Key="c", CopySource=f"{self.bucket}/a", StorageClass="GLACIER")
+        self.s3.copy_object(**at, Key="d", CopySource=f"{self.bucket}/b")
+        upload = self.s3.create_multipart_upload(**at, Key="e", StorageClass="ONEZONE_IA")
+        part = {"Key": "e", "UploadId": upload["UploadId"], **at}
+        etag = self.s3.upload_part(**part, PartNumber=1, Body=body)["ETag"]
+        self.s3.complete_multipart_upload(
+            **part, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
+        classes = ["STANDARD", "STANDARD_IA", "GLACIER", "STANDARD", "ONEZONE_IA"]
+        self.assertEqual(self.classes(), classes)
+        for key, name in zip("abcde", classes):
+            head = self.s3.head_object(**at, Key=key)
+            self.assertEqual(head.get("StorageClass", "STANDARD"), name)
+            self.assertEqual(self.stored(key), ["copies:3" if name == "STANDARD" else "ec:2+1"])
+            self.assertEqual(self.get(key), body)
+        with self.assertFails(400, "InvalidStorageClass"):
+            self.put("f", StorageClass="<tape>")
+
+    def test_transitions_move_locked_versions_and_change_no_time(self):
+        self.new_tiered_bucket(ObjectLockEnabledForBucket=True)
+        s3test.gabion("config", "set", "rewrite_after", "2s", "--yes")
+        self.addCleanup(s3test.gabion, "config", "set", "rewrite_after", "10min", "--yes")
+        body = os.urandom(200000)
+        self.put("a-small", body[:50000])
+        for _ in range(2):
+            self.put("large", body, ObjectLockLegalHoldStatus="ON")
+        path = pathlib.Path(f"{os.environ['GABION_S3_MOUNT']}{self.root}/{self.bucket}/large")
+        before = path.stat()
+        rules = [rule(Transitions=[{"Days": 0, "StorageClass": "STANDARD_IA"},
+                                   {"Days": 99999, "StorageClass": "GLACIER"}],
+                      NoncurrentVersionTransitions=[
+                          {"NoncurrentDays": 1, "StorageClass": "GLACIER_IR"}])]
+        self.set_rules(*rules)
+        self.assertEqual(self.get_rules(), rules)
+        wait_until(lambda: self.classes() == ["STANDARD", "STANDARD_IA", "GLACIER_IR"],
+                   "the large versions have their classes")
+        wait_until(lambda: self.stored("large") == ["ec:2+1"], "the data is cold")
+        self.assertEqual(self.stored("a-small"), ["copies:3"])
+        self.assertEqual(self.get("large"), body)
+        self.assertEqual((path.stat().st_mtime_ns, path.stat().st_ctime_ns),
+                         (before.st_mtime_ns, before.st_ctime_ns))
 
     def test_versions_markers_and_uploads_expire(self):
         self.bucket = self.new_bucket(ObjectLockEnabledForBucket=True)
