@@ -14,6 +14,7 @@ cluster_sources = files(
   'health/host_tolerance.c',
   'health/key_status.c',
   'health/link_status.c',
+  'health/node_groups.c',
   'health/node_set.c',
   'health/repair_status.c',
   'health/space_status.c',

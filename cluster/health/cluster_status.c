@@ -15,6 +15,12 @@
 
 #define MEMBERS_MAX 15u /* of a group */
 
+/* Thousands of simultaneous handshakes would outlast the timeout. Queries
+ * therefore start in batches, once the previous batch has mostly ended or no
+ * reply has arrived for STALL_MS. */
+#define BATCH_QUERIES 256u
+#define STALL_MS      250
+
 /* One RPC and the place for its result. */
 struct query {
     struct rpc_call call;
@@ -248,18 +254,37 @@ static struct query *list_queries(const struct cluster_status *status,
     return queries;
 }
 
-/* Run all queries and wait for them. Each ends by the deadline. */
+static void await_batch(struct rpc_queue *queue, const size_t *n_open)
+{
+    int64_t stalled_ms = clock_mono_ms() + STALL_MS;
+
+    while (*n_open > BATCH_QUERIES / 2 && clock_mono_ms() < stalled_ms) {
+        size_t n_before = *n_open;
+
+        (void)rpc_queue_wait(queue, stalled_ms);
+        if (*n_open < n_before) {
+            stalled_ms = clock_mono_ms() + STALL_MS;
+        }
+    }
+}
+
+/* Run all queries and wait for them. */
 static int query_all(struct rpc_client *rpc,
                      const struct cluster_status *status,
                      int64_t deadline_ms)
 {
     struct rpc_queue *queue = NULL;
+    int64_t timeout_ms = deadline_ms - clock_mono_ms();
     size_t n_open = 0;
     size_t n = 0;
     struct query *queries = list_queries(status, &n);
     int rc = queries != NULL ? rpc_queue_new(rpc, &queue) : -ENOMEM;
 
     for (size_t i = 0; i < n && rc == 0; i++) {
+        if (i > 0 && i % BATCH_QUERIES == 0) {
+            await_batch(queue, &n_open);
+            deadline_ms = clock_mono_ms() + timeout_ms;
+        }
         queries[i].n_open = &n_open;
         rc = start_query(&queries[i], rpc, queue, status->map, deadline_ms);
     }
@@ -277,6 +302,15 @@ static int query_all(struct rpc_client *rpc,
 }
 
 /* ---------------------------------------------------------------- interface */
+
+const struct node_status *status_node(const struct cluster_status *status,
+                                      uint32_t id)
+{
+    static const struct node_status unknown = { .up = false };
+    const struct cluster_node *node = cluster_map_node(status->map, id);
+
+    return node != NULL ? &status->nodes[node - status->map->nodes] : &unknown;
+}
 
 bool status_is_node_down(const struct cluster_status *status, size_t i)
 {

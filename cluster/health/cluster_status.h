@@ -182,8 +182,9 @@ struct cluster_status {
 };
 
 /* Query all nodes of the map in parallel, until `deadline_ms`
- * (clock_mono_ms()). Nodes that do not reply are not an error. The caller
- * releases the result with status_clear().
+ * (clock_mono_ms()). In a large cluster the later queries wait for their turn,
+ * and get that much more time. Nodes that do not reply are not an error. The
+ * caller releases the result with status_clear().
  *
  * Errors: -ENOMEM; -EINVAL an address is invalid */
 MUST_CHECK int status_query(struct rpc_client *rpc,
@@ -192,6 +193,10 @@ MUST_CHECK int status_query(struct rpc_client *rpc,
                             struct cluster_status *ret_status);
 
 void status_clear(struct cluster_status *status);
+
+/* The node with this id. One that the map lacks appears as down. */
+const struct node_status *status_node(const struct cluster_status *status,
+                                      uint32_t id);
 
 /* Whether the node at index `i` of the map should be up, but is not. Nodes that
  * are dead or have never started do not count. */

@@ -7,6 +7,7 @@
 #include "cluster/health/repair_status.h"
 #include "cluster/health/space_status.h"
 #include "cluster/map/id_list.h"
+#include "common/sorted.h"
 
 /* The result for one of the things that files need. */
 struct assessment {
@@ -40,16 +41,13 @@ static void exclude_non_members(struct shard_status *shard,
 static void exclude_failed_nodes(const struct cluster_status *status,
                                  struct shard_status *shard)
 {
-    for (size_t i = 0; i < status->map->n_nodes; i++) {
-        const struct node_status *node = &status->nodes[i];
+    for (size_t i = 0; i < shard->n_replicas; i++) {
+        struct replica_status *replica = &shard->replicas[i];
+        const struct node_status *node = status_node(status, replica->node);
 
-        for (size_t j = 0; !node->up && j < shard->n_replicas; j++) {
-            struct replica_status *replica = &shard->replicas[j];
-
-            if (replica->up && replica->node == node->id) {
-                replica->up = false;
-                replica->failure = node->failure;
-            }
+        if (replica->up && !node->up) {
+            replica->up = false;
+            replica->failure = node->failure;
         }
     }
 }
@@ -116,23 +114,21 @@ static void assess_shard(const struct cluster_status *status,
 /* ------------------------------------------------------------------- blocks */
 
 /* A leader of an older version cannot report this, and is trusted. */
-static bool has_verified(const struct replica_status *leader,
-                         const struct node_status *node)
+static void find_unverified(struct cluster_status *status,
+                            const struct replica_status *leader)
 {
-    return leader == NULL || !leader->reply->verifies ||
-           id_list_has64(leader->reply->verified, leader->reply->n_verified,
-                         node->instance);
-}
+    Gabion__ShardStatsReply *reply = leader != NULL ? leader->reply : NULL;
 
-static void find_unverified(struct cluster_status *status)
-{
+    if (reply == NULL || !reply->verifies) {
+        return;
+    }
+    SORT(reply->verified, reply->n_verified, by_u64);
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         struct node_status *node = &status->nodes[i];
 
-        for (size_t j = 0; node->up && j < status->n_shards; j++) {
-            node->is_unverified |=
-                !has_verified(status->shards[j].leader, node);
-        }
+        node->is_unverified |=
+            node->up && SEARCH(reply->verified, reply->n_verified, by_u64,
+                               node->instance) == NULL;
     }
 }
 
@@ -231,8 +227,8 @@ void health_assess(struct cluster_status *status)
         include(status,
                 (struct assessment){ shard->health,
                                      health_count_losable_replicas(shard) });
+        find_unverified(status, shard->leader);
     }
-    find_unverified(status);
     status->repair = status_repair(status);
     include(status, assess_blocks(status));
     status->keys = key_status_sum(status);

@@ -4,15 +4,16 @@
 
 #include "cluster/health/health.h"
 #include "cluster/health/key_status.h"
+#include "cluster/health/node_groups.h"
 #include "cluster/map/failure_domain.h"
 #include "cluster/map/pair.h"
-#include "common/rpc_address.h"
+#include "common/sorted.h"
 
 /* The hosts of the nodes, and scratch space for counting by host. */
 struct hosts {
-    const struct cluster_status *status;   /* borrowed */
-    uint64_t keys[PLACEMENT_NODES_MAX];    /* by index of the node in the map */
-    uint64_t holders[PLACEMENT_NODES_MAX]; /* the host of each piece at hand */
+    const struct cluster_status *status; /* borrowed */
+    const uint64_t *keys; /* borrowed: by index of the node in the map */
+    uint64_t *holders;    /* borrowed: the host of each piece at hand */
     size_t n_holders;
 };
 
@@ -31,44 +32,24 @@ static void add_holder(struct hosts *hosts, size_t index)
     hosts->holders[hosts->n_holders++] = hosts->keys[index];
 }
 
-/* Remove the pieces of the host that has the most; return how many they are. */
-static int remove_largest(struct hosts *hosts)
-{
-    uint64_t largest = 0;
-    int most = 0;
-    size_t n = 0;
-
-    for (size_t i = 0; i < hosts->n_holders; i++) {
-        int count = 0;
-
-        for (size_t j = i; j < hosts->n_holders; j++) {
-            count += hosts->holders[j] == hosts->holders[i];
-        }
-        if (count > most) {
-            most = count;
-            largest = hosts->holders[i];
-        }
-    }
-    for (size_t i = 0; i < hosts->n_holders; i++) {
-        if (hosts->holders[i] != largest) {
-            hosts->holders[n++] = hosts->holders[i];
-        }
-    }
-    hosts->n_holders = n;
-    return most;
-}
-
 /* How many hosts may fail in the worst order if at most `n_redundant` of the
  * pieces at hand may be lost. Empties the list of pieces. */
 static int count_losable(struct hosts *hosts, int n_redundant)
 {
+    uint64_t *counts = hosts->holders; /* of each host's pieces */
+    size_t n_hosts = 0;
     int n = 0;
 
-    while (hosts->n_holders > 0) {
-        n_redundant -= remove_largest(hosts);
-        if (n_redundant < 0) {
-            break;
+    SORT(hosts->holders, hosts->n_holders, by_u64);
+    for (size_t i = 1, first = 0; i <= hosts->n_holders; i++) {
+        if (i == hosts->n_holders ||
+            hosts->holders[i] != hosts->holders[first]) {
+            counts[n_hosts++] = i - first;
+            first = i;
         }
+    }
+    SORT(counts, n_hosts, by_u64);
+    while (n_hosts > 0 && (n_redundant -= (int)counts[--n_hosts]) >= 0) {
         n++;
     }
     hosts->n_holders = 0;
@@ -215,73 +196,25 @@ static int losable(struct hosts *hosts, int n_nodes)
     return n > 0 ? n : 0;
 }
 
-size_t host_tolerance_first_on_machine(const struct cluster_status *status,
-                                       size_t index)
-{
-    uint64_t machine = status->nodes[index].machine;
-
-    for (size_t i = 0; machine != 0 && i < index; i++) {
-        if (status->nodes[i].machine == machine) {
-            return i;
-        }
-    }
-    return index;
-}
-
-/* Give all spellings of a host one key, also on the nodes that are down. */
-static void group_by_host(struct hosts *hosts)
-{
-    const struct cluster_map *map = hosts->status->map;
-
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        hosts->keys[i] = rpc_address_host_key(map->nodes[i].address);
-    }
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        uint64_t alias = hosts->keys[i];
-        uint64_t key =
-            hosts->keys[host_tolerance_first_on_machine(hosts->status, i)];
-
-        for (size_t j = 0; alias != key && j < map->n_nodes; j++) {
-            hosts->keys[j] = hosts->keys[j] == alias ? key : hosts->keys[j];
-        }
-    }
-}
-
-/* Replace the key of each host by that of its zone, if it has one. A node
- * without a zone is in that of its host. Returns whether there are zones. */
-static bool group_by_zone(struct hosts *hosts)
-{
-    const struct cluster_map *map = hosts->status->map;
-    uint32_t zones[PLACEMENT_NODES_MAX];
-    bool has_zones = false;
-
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        zones[i] = map->nodes[i].zone;
-        for (size_t j = 0; j < map->n_nodes && zones[i] == 0; j++) {
-            zones[i] =
-                hosts->keys[j] == hosts->keys[i] ? map->nodes[j].zone : 0;
-        }
-    }
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        hosts->keys[i] = zones[i] != 0 ? zones[i] : hosts->keys[i];
-        has_zones = has_zones || zones[i] != 0;
-    }
-    return has_zones;
-}
-
 static struct host_tolerance assess(const struct cluster_status *status,
                                     int n_nodes)
 {
-    struct hosts hosts = { .status = status };
+    struct arena arena = { 0 };
+    struct hosts hosts = {
+        .status = status,
+        .keys = node_groups_find(status, GROUP_BY_HOST, &arena),
+        .holders = ARENA_NEW(&arena, uint64_t, status->map->n_nodes),
+    };
     struct host_tolerance tolerance = { 0 };
 
-    group_by_host(&hosts);
     tolerance.n_hosts = count_hosts(&hosts);
     tolerance.n_losable = losable(&hosts, n_nodes);
-    if (group_by_zone(&hosts)) {
+    if (node_groups_has_zones(status->map)) {
+        hosts.keys = node_groups_find(status, GROUP_BY_ZONE, &arena);
         tolerance.n_zones = count_hosts(&hosts);
         tolerance.n_losable_zones = losable(&hosts, n_nodes);
     }
+    arena_close(&arena);
     return tolerance;
 }
 

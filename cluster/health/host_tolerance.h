@@ -36,8 +36,3 @@ struct host_tolerance host_tolerance_get_writable(
 
 /* Whether HOST_TOLERANCE_WARNING applies to the cluster. */
 bool host_tolerance_needs_spread(const struct cluster_map *map);
-
-/* The index of the first node that reports the same machine as the node at
- * `index`, which may be that node itself. */
-size_t host_tolerance_first_on_machine(const struct cluster_status *status,
-                                       size_t index);

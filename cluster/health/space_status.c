@@ -1,7 +1,9 @@
 #include "cluster/health/space_status.h"
 
+#include "cluster/health/node_groups.h"
 #include "cluster/map/cluster_space.h"
 #include "cluster/map/pair.h"
+#include "common/sorted.h"
 
 /* With this much available, other programs' files cause no warning. */
 #define AMPLE_BYTES (UINT64_C(4) << 30)
@@ -19,30 +21,50 @@ static bool is_metadata_full(const struct node_status *node)
            node->metadata_available < CLUSTER_SPACE_FULL_BYTES;
 }
 
-/* The bytes of blocks on a filesystem, or -1 if it is no node's data disk. */
-static int64_t count_used(const struct cluster_status *status,
-                          uint64_t filesystem)
-{
-    uint64_t used = 0;
-    bool is_found = false;
+/* The bytes of blocks on a filesystem. */
+struct disk_use {
+    uint64_t filesystem;
+    uint64_t used;
+};
 
-    for (size_t i = 0; i < status->map->n_nodes; i++) {
-        if (status->nodes[i].up && status->nodes[i].filesystem == filesystem) {
-            used += status->nodes[i].used;
-            is_found = true;
+DEFINE_ORDER(by_filesystem, struct disk_use, use, use->filesystem);
+
+/* The data disks of the nodes that are up. */
+struct disk_uses {
+    struct disk_use *list; /* sorted; in an arena */
+    size_t n;
+};
+
+static struct disk_uses list_uses(const struct cluster_status *status,
+                                  struct arena *arena)
+{
+    size_t n_nodes = status->map->n_nodes;
+    const uint64_t *first =
+        node_groups_find(status, GROUP_BY_FILESYSTEM, arena);
+    struct disk_uses uses = { ARENA_NEW(arena, struct disk_use, n_nodes), 0 };
+
+    for (size_t i = 0; i < n_nodes; i++) {
+        uses.list[i].filesystem = status->nodes[i].filesystem;
+        uses.list[first[i]].used += status->nodes[i].used;
+    }
+    for (size_t i = 0; i < n_nodes; i++) {
+        if (first[i] == i && status->nodes[i].up) {
+            uses.list[uses.n++] = uses.list[i];
         }
     }
-    return is_found ? (int64_t)used : -1;
+    SORT(uses.list, uses.n, by_filesystem);
+    return uses;
 }
 
 /* Add the node to the set for its share of free space, if that is low. */
-static void add_if_low(const struct cluster_status *status,
+static void add_if_low(const struct disk_uses *uses,
                        const struct node_space *disk,
                        struct disks_status *disks)
 {
-    int64_t used = count_used(status, disk->filesystem);
-    uint64_t size = used >= 0 && disk->available >= AMPLE_BYTES
-                        ? (uint64_t)used + disk->available
+    const struct disk_use *use = SEARCH(uses->list, uses->n, by_filesystem,
+                                        .filesystem = disk->filesystem);
+    uint64_t size = use != NULL && disk->available >= AMPLE_BYTES
+                        ? use->used + disk->available
                         : disk->total;
 
     if (disk->available < size / 100 * SPACE_VERY_LOW_PERCENT) {
@@ -53,6 +75,7 @@ static void add_if_low(const struct cluster_status *status,
 }
 
 static void add_node(const struct cluster_status *status,
+                     const struct disk_uses *uses,
                      size_t i,
                      struct space_status *space)
 {
@@ -76,27 +99,18 @@ static void add_node(const struct cluster_status *status,
         node_set_add(&space->data.full, node->id);
         is_full = true;
     } else if (takes_blocks) {
-        add_if_low(status, &data, &space->data);
+        add_if_low(uses, &data, &space->data);
     }
     if (has_replicas && is_metadata_full(node)) {
         node_set_add(&space->metadata.full, node->id);
         is_full = true;
     } else if (has_replicas && metadata.filesystem != data.filesystem) {
-        add_if_low(status, &metadata, &space->metadata);
+        add_if_low(uses, &metadata, &space->metadata);
     }
     space->n_full += is_full;
 }
 
 /* ------------------------------------------------------------------- writes */
-
-static const struct node_status *find_node(const struct cluster_status *status,
-                                           uint32_t id)
-{
-    static const struct node_status unknown = { .up = false };
-    const struct cluster_node *node = cluster_map_node(status->map, id);
-
-    return node != NULL ? &status->nodes[node - status->map->nodes] : &unknown;
-}
 
 static enum writes_state to_state(size_t n_failing, size_t n)
 {
@@ -121,7 +135,7 @@ static void assess_data(const struct cluster_status *status,
         uint32_t n_full = 0;
 
         for (uint32_t i = 0; i < width; i++) {
-            const struct node_status *node = find_node(status, list[i]);
+            const struct node_status *node = status_node(status, list[i]);
 
             n_up += node->up;
             n_full += is_data_full(node);
@@ -149,7 +163,7 @@ static void assess_metadata(const struct cluster_status *status,
 
         for (size_t j = 0; j < shard->n_replicas; j++) {
             bool is_full =
-                is_metadata_full(find_node(status, shard->replicas[j].node));
+                is_metadata_full(status_node(status, shard->replicas[j].node));
 
             n_usable += shard->replicas[j].up && !is_full;
             has_full |= is_full;
@@ -157,7 +171,7 @@ static void assess_metadata(const struct cluster_status *status,
         lacks_space =
             has_full && n_usable <= shard->n_replicas / 2 &&
             (shard->leader == NULL ||
-             is_metadata_full(find_node(status, shard->leader->node)));
+             is_metadata_full(status_node(status, shard->leader->node)));
         n_failing += lacks_space || shard->leader == NULL;
         disks->lacks_space |= lacks_space;
     }
@@ -167,12 +181,15 @@ static void assess_metadata(const struct cluster_status *status,
 struct space_status status_space_get(const struct cluster_status *status)
 {
     struct space_status space = { .health = HEALTH_GOOD };
+    struct arena arena = { 0 };
+    const struct disk_uses uses = list_uses(status, &arena);
 
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         if (status->nodes[i].up) {
-            add_node(status, i, &space);
+            add_node(status, &uses, i, &space);
         }
     }
+    arena_close(&arena);
     for (size_t i = 0; i < status->n_shards; i++) {
         const struct replica_status *leader = status->shards[i].leader;
 

@@ -11,10 +11,14 @@
 #include "cluster/health/node_set.h"
 #include "cluster/map/pair.h"
 #include "ctl/status/status_disks.h"
+#include "ctl/status/status_nodes.h"
 #include "ctl/status/status_space.h"
 
 /* Warn if the cluster will be full within this time. */
 #define FULL_DAYS_MIN 14
+
+/* In a large cluster, so many hosts with nodes down get an item each. */
+#define DOWN_ITEMS_MAX 5u
 
 #define UNIT "gabion-storaged@"
 
@@ -265,21 +269,32 @@ static void advise_disk(struct advice *advice,
 static void advise_down(struct advice *advice)
 {
     const struct sample *sample = advice->sample;
+    const struct cluster_map *map = sample->status.map;
+    size_t n_left = status_nodes_are_many(map) ? DOWN_ITEMS_MAX : SIZE_MAX;
+    size_t n_others = find_nodes(sample, "down", NULL).n;
 
-    for (size_t i = 0; i < sample->status.map->n_nodes; i++) {
+    for (size_t i = 0; i < map->n_nodes && n_left > 0; i++) {
         const struct node_sample *node = &sample->nodes[i];
 
         if (strcmp(node->state, "down") == 0) {
             struct node_set down = find_nodes(sample, "down", node->host);
-            struct served_disk disk = status_disks_find(
-                sample->status.map, sample->status.nodes[i].id);
+            struct served_disk disk = status_disks_find(map, map->nodes[i].id);
 
             if (disk.is_served) {
                 advise_disk(advice, i, &disk);
-            } else if (down.ids[0] == sample->status.nodes[i].id) {
+                n_others -= MIN(n_others, 1);
+                n_left--;
+            } else if (down.ids[0] == map->nodes[i].id) {
                 advise_host(advice, node, &down);
+                n_others -= MIN(n_others, down.n);
+                n_left--;
             }
         }
+    }
+    if (n_others > 0) {
+        add_problem(advice, SEVERITY_WARNING, "%zu more node%s down", n_others,
+                    n_others == 1 ? " is" : "s are");
+        add_command(advice, "list them", "gabion status --verbose");
     }
 }
 
@@ -631,7 +646,9 @@ json_t *advice_list(const struct sample *sample, const struct history *history)
     advise_space(&advice, history);
     advise_damage(&advice);
     advise_redundancy(&advice);
-    status_find_warnings(&sample->status, add_warning, &advice);
+    status_find_warnings(&sample->status,
+                         status_nodes_are_many(sample->status.map), add_warning,
+                         &advice);
     advise_maintenance(&advice);
     advise_unfinished(&advice);
     advise_replicas(&advice);

@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "common/config.h"
@@ -20,6 +21,9 @@
 /* The pause between samples while a browser reads them, and otherwise. */
 #define WATCHED_PAUSE_MS 1900
 #define IDLE_PAUSE_MS    10000
+
+/* The least pause for each node, which matters from a thousand on. */
+#define NODE_PAUSE_MS 2
 
 #define SAVE_PERIOD_MS 60000
 
@@ -97,15 +101,22 @@ static int refresh(struct dashboard *dashboard, struct errmsg *msg)
     return 0;
 }
 
+/* The first step follows the first sample too closely to measure rates. */
+static int64_t least_pause_ms(const struct sample *last)
+{
+    return MAX(WATCHED_PAUSE_MS / 2,
+               (int64_t)last->status.map->n_nodes * NODE_PAUSE_MS);
+}
+
 /* A worker_step. Each request of a browser wakes the worker. */
 static int64_t step(void *context)
 {
     struct dashboard *dashboard = context;
     struct errmsg msg = { "" };
 
-    /* The first step follows the first sample too closely to measure rates. */
     if (dashboard->last != NULL &&
-        clock_mono_ms() < dashboard->last->mono_ms + WATCHED_PAUSE_MS / 2) {
+        clock_mono_ms() <
+            dashboard->last->mono_ms + least_pause_ms(dashboard->last)) {
         return 0;
     }
     if (refresh(dashboard, &msg) == 0 &&

@@ -10,6 +10,7 @@
 #include "ctl/dashboard/s3_view.h"
 #include "ctl/status/activity.h"
 #include "ctl/status/node_list.h"
+#include "ctl/status/status_nodes.h"
 #include "ctl/util/backup_figures.h"
 
 #define UNREACHABLE "unreachable"
@@ -45,6 +46,8 @@ static json_t *node_json(const struct sample *before,
     json_put(&object, "state", json_text(node->state));
     json_put(&object, "since", json_integer(node->since_s));
     json_put(&object, "up", json_boolean(status->up));
+    json_put(&object, "problem",
+             json_boolean(status_nodes_has_problem(&now->status, i)));
     json_put(&object, "scrubbed", json_uint(node->scrubbed_s));
     if (!status->up) {
         json_put(&object, "error", json_text(status->failure.text));
@@ -177,6 +180,8 @@ json_t *view_cluster(const struct sample *before,
     json_put(&view, "losable_hosts", json_integer(tolerance.n_losable));
     json_put(&view, "losable_zones", json_integer(tolerance.n_losable_zones));
     json_put(&view, "nodes", nodes_json(before, now));
+    json_put(&view, "many_nodes",
+             json_boolean(status_nodes_are_many(status->map)));
     json_put(&view, "shards", shards_json(status));
     json_put(&view, "space", space_json(now, history));
     json_put(&view, "repair", repair_json(now));

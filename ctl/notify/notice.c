@@ -122,7 +122,7 @@ static struct notice summarize(const struct cluster_status *status)
 
     backup_figures_warn(status->schedules, add_warning, &backups);
     status_space_warn(&space, add_warning, &all);
-    status_find_warnings(status, add_warning, &all);
+    status_find_warnings(status, false, add_warning, &all);
     notice.condition = compute_condition(status, &all);
     notice.is_provisional = status->health == HEALTH_UNKNOWN && backups.n == 0;
     notice.needs_reminder = has_fault || backups.n > 0;

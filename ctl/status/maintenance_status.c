@@ -4,6 +4,7 @@
 
 #include "common/clock.h"
 #include "common/config.h"
+#include "ctl/status/status_nodes.h"
 
 /* Count the nodes before index `end` whose maintenance ends at this time. */
 static size_t count_until(const struct cluster_map *map,
@@ -31,15 +32,20 @@ static void print_group(const struct cluster_map *map,
                         uint64_t until_ms,
                         FILE *file)
 {
-    bool is_one = count_until(map, map->n_nodes, until_ms) == 1;
+    size_t n = count_until(map, map->n_nodes, until_ms);
+    size_t n_listed = 0;
     const char *separator =
-        is_one ? "maintenance: node " : "maintenance: nodes ";
+        n == 1 ? "maintenance: node " : "maintenance: nodes ";
 
     for (size_t i = 0; i < map->n_nodes; i++) {
-        if (map->nodes[i].maintenance_until_ms == until_ms) {
+        if (map->nodes[i].maintenance_until_ms == until_ms &&
+            n_listed++ < STATUS_PROBLEMS_MAX) {
             (void)fprintf(file, "%s%" PRIu32, separator, map->nodes[i].id);
             separator = ", ";
         }
+    }
+    if (n > STATUS_PROBLEMS_MAX) {
+        (void)fprintf(file, " and %zu more", n - STATUS_PROBLEMS_MAX);
     }
     (void)fprintf(file, " for another %s, not rebuilt while down\n",
                   config_print_seconds(seconds_left(until_ms)).text);

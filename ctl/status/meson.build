@@ -14,6 +14,7 @@ ctl_sources += files(
   'status_command.c',
   'status_disks.c',
   'status_links.c',
+  'status_nodes.c',
   'status_print.c',
   'status_repair.c',
   'status_slow.c',

@@ -35,14 +35,17 @@ MUST_CHECK int status_collect_stable(struct rpc_client *rpc,
  * alarms, certificates that expire soon or are not renewed, edits of
  * cluster.conf that have no effect, clock skew, blocks that are not spread over
  * the hosts, and a disk that limits the capacity. For the warnings about space,
- * see status_space.h. */
+ * see status_space.h. With `is_brief`, only the first few of each kind are
+ * reported, and then the number of the others. */
 typedef void status_warning_cb(const char *warning, void *context);
 void status_find_warnings(const struct cluster_status *status,
+                          bool is_brief,
                           status_warning_cb *report,
                           void *context);
 
 /* Print the status as text, starting with the health and its reasons. Shards
- * are listed only if they have a problem, or with `verbose`. */
+ * are listed only if they have a problem, or with `verbose`. So are the nodes
+ * of a large cluster. */
 void status_print(const struct cluster_status *status,
                   bool verbose,
                   FILE *file);

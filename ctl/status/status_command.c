@@ -43,7 +43,8 @@ static const char status_help[] =
     "  new       added, but not started yet\n"
     "\n"
     "Options:\n" CLUSTER_OPTIONS
-    "  --verbose        list all metadata shards, not only those with a problem\n" JSON_OPTION
+    "  --verbose        list all metadata shards, not only those with a problem. With\n"
+    "                   over 48 nodes, also list all nodes and warnings\n" JSON_OPTION
     "\n"
     "Exit status: 0 healthy; 1 degraded or unknown; 2 at risk or cluster unreachable;\n"
     "3 usage error.\n"

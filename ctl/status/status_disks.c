@@ -66,9 +66,13 @@ void status_disks_warn_down(const struct cluster_status *status,
 {
     for (size_t i = 0; i < status->map->n_nodes; i++) {
         const struct node_status *node = &status->nodes[i];
-        struct served_disk disk = status_disks_find(status->map, node->id);
+        struct served_disk disk;
         struct errmsg warning;
 
+        if (node->up && !node->is_new) {
+            continue;
+        }
+        disk = status_disks_find(status->map, node->id);
         if (disk.is_served && status_disks_blocks_pair(status, node)) {
             errmsg_set(&warning,
                        "node %" PRIu32

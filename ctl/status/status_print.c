@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "cli/output/json.h"
-#include "cli/output/size_text.h"
 #include "cluster/health/host_tolerance.h"
 #include "cluster/map/cluster_slots.h"
 #include "common/object/policy.h"
@@ -13,6 +12,7 @@
 #include "ctl/status/status.h"
 #include "ctl/status/status_disks.h"
 #include "ctl/status/status_links.h"
+#include "ctl/status/status_nodes.h"
 #include "ctl/status/status_slow.h"
 #include "ctl/status/status_space.h"
 #include "ctl/util/backup_figures.h"
@@ -50,7 +50,7 @@ static size_t host_length(const char *address)
     return colon != NULL ? (size_t)(colon - address) : strlen(address);
 }
 
-/* Whether the node at `index` is the first of its host that does not reply. */
+/* Whether all earlier nodes on the host of the node at `index` reply. */
 static bool is_first_absent(const struct cluster_status *status, size_t index)
 {
     const char *address = status->nodes[index].address;
@@ -61,19 +61,26 @@ static bool is_first_absent(const struct cluster_status *status, size_t index)
             return false;
         }
     }
-    return !status->nodes[index].up;
+    return true;
 }
 
 static void describe_forming(const struct cluster_status *status,
                              struct errmsg *ret_text)
 {
     struct errmsg hosts = { "" };
+    size_t n_hosts = 0;
 
-    for (size_t i = 0; i < status->map->n_nodes; i++) {
+    for (size_t i = 0;
+         i < status->map->n_nodes && n_hosts <= STATUS_PROBLEMS_MAX; i++) {
         const char *address = status->nodes[i].address;
         const struct errmsg before = hosts;
 
-        if (is_first_absent(status, i)) {
+        if (status->nodes[i].up || !is_first_absent(status, i)) {
+            continue;
+        }
+        if (n_hosts++ == STATUS_PROBLEMS_MAX) {
+            errmsg_set(&hosts, "%s and others", before.text);
+        } else {
             errmsg_set(&hosts, "%s%s%.*s", before.text,
                        before.text[0] != '\0' ? ", " : "",
                        (int)host_length(address), address);
@@ -333,63 +340,6 @@ static void print_summary(const struct cluster_status *status, FILE *file)
 
 /* ------------------------------------------------------------------- tables */
 
-static int state_width(const struct cluster_status *status)
-{
-    size_t width = strlen("draining");
-
-    for (size_t i = 0; i < status->map->n_nodes; i++) {
-        size_t length = strlen(node_state(status, i));
-
-        width = length > width ? length : width;
-    }
-    return (int)width;
-}
-
-static void print_node(const struct cluster_status *status,
-                       size_t i,
-                       int address_width,
-                       FILE *file)
-{
-    const struct node_status *node = &status->nodes[i];
-    const struct errmsg path = status_disks_find(status->map, node->id).path;
-    bool has_path = path.text[0] != '\0';
-
-    (void)fprintf(file, "%-5" PRIu32 " %-*s %-*s ", node->id, address_width,
-                  node->address, state_width(status), node_state(status, i));
-    if (!node->up) {
-        (void)fprintf(file, "%s%s%s\n", path.text, has_path ? ": " : "",
-                      node->failure.text);
-        return;
-    }
-    (void)fprintf(file, "%10s %10s %9" PRIu64 "%s%s\n",
-                  size_text(node->used).text, size_text(node->available).text,
-                  node->n_blocks, has_path ? "  " : "", path.text);
-}
-
-static void print_nodes(const struct cluster_status *status, FILE *file)
-{
-    int address_width = (int)strlen("address");
-
-    for (size_t i = 0; i < status->map->n_nodes; i++) {
-        int width = (int)strlen(status->nodes[i].address);
-
-        address_width = width > address_width ? width : address_width;
-    }
-    (void)fprintf(file, "\n%-5s %-*s %-*s %10s %10s %9s\n", "node",
-                  address_width, "address", state_width(status), "state",
-                  "used", "available", "blocks");
-    for (size_t i = 0; i < status->map->n_nodes; i++) {
-        print_node(status, i, address_width, file);
-    }
-}
-
-static bool is_node_up(const struct cluster_status *status, uint32_t node)
-{
-    const struct cluster_node *found = cluster_map_node(status->map, node);
-
-    return found != NULL && status->nodes[found - status->map->nodes].up;
-}
-
 /* Print the replicas that are down or lagging although their node is up. */
 static void print_replicas(const struct cluster_status *status,
                            const struct shard_status *shard,
@@ -399,7 +349,7 @@ static void print_replicas(const struct cluster_status *status,
         const struct replica_status *replica = &shard->replicas[i];
         uint64_t lag = status_lag(shard, replica);
 
-        if (!replica->up && !is_node_up(status, replica->node)) {
+        if (!replica->up && !status_node(status, replica->node)->up) {
             continue;
         }
         if (!replica->up) {
@@ -448,14 +398,43 @@ static bool has_problem(const struct shard_status *shard)
     return shard->health != HEALTH_GOOD;
 }
 
+/* Shards without a leader come first if not all are printed. */
+static void print_shards(const struct cluster_status *status,
+                         bool verbose,
+                         FILE *file)
+{
+    bool is_brief = !verbose && status_nodes_are_many(status->map);
+    size_t n = 0;
+
+    for (size_t i = 0; i < 2 * status->n_shards; i++) {
+        const struct shard_status *shard =
+            &status->shards[i % status->n_shards];
+        bool is_urgent = is_brief && shard->leader == NULL;
+
+        if (is_urgent != (i < status->n_shards) ||
+            (!verbose && !has_problem(shard))) {
+            continue;
+        }
+        if (n++ == 0) {
+            (void)fprintf(file, "\n%-5s %-6s %10s %10s %10s %10s %10s\n",
+                          "shard", "leader", "replicas", "inodes", "objects",
+                          "to delete", "sessions");
+        }
+        if (!is_brief || n <= STATUS_PROBLEMS_MAX) {
+            print_shard(status, shard, file);
+        }
+    }
+    status_nodes_print_rest(is_brief ? n : 0, file);
+}
+
 void status_print(const struct cluster_status *status, bool verbose, FILE *file)
 {
     const struct space_status space = status_space_get(status);
-    size_t n_listed = 0;
+    bool is_brief = !verbose && status_nodes_are_many(status->map);
 
     if (is_forming(status)) {
         print_forming(status, file);
-        print_nodes(status, file);
+        status_nodes_print(status, is_brief, file);
         return;
     }
     print_health(status, file);
@@ -464,20 +443,10 @@ void status_print(const struct cluster_status *status, bool verbose, FILE *file)
     mirror_figures_print(status_mirrors(status), file);
     backup_figures_print(status->schedules, file);
     status_disks_warn_down(status, print_warning, file);
-    status_find_warnings(status, print_warning, file);
+    status_find_warnings(status, is_brief, print_warning, file);
     print_summary(status, file);
-    print_nodes(status, file);
-    for (size_t i = 0; i < status->n_shards; i++) {
-        if (!verbose && !has_problem(&status->shards[i])) {
-            continue;
-        }
-        if (n_listed++ == 0) {
-            (void)fprintf(file, "\n%-5s %-6s %10s %10s %10s %10s %10s\n",
-                          "shard", "leader", "replicas", "inodes", "objects",
-                          "to delete", "sessions");
-        }
-        print_shard(status, &status->shards[i], file);
-    }
+    status_nodes_print(status, is_brief, file);
+    print_shards(status, verbose, file);
 }
 
 /* --------------------------------------------------------------------- JSON */
@@ -580,7 +549,7 @@ void status_print_json(const struct cluster_status *status, FILE *file)
         json_append(&nodes, node_json(status, i));
     }
     status_space_warn(&space, append_warning, &warnings);
-    status_find_warnings(status, append_warning, &warnings);
+    status_find_warnings(status, false, append_warning, &warnings);
     for (size_t i = 0; i < status->n_shards; i++) {
         json_append(&shards, shard_json(&status->shards[i]));
     }

@@ -5,6 +5,7 @@
 #include "cli/output/size_text.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_disks.h"
+#include "ctl/status/status_nodes.h"
 
 /* Subtract the lost objects. The counts come from peers and may disagree. */
 static uint64_t without(uint64_t n, uint64_t n_lost)
@@ -93,15 +94,18 @@ static void print_redundancy(const struct cluster_status *status, FILE *file)
 
 static void print_unverified(const struct cluster_status *status, FILE *file)
 {
-    const char *separator = " ";
+    size_t n = 0;
 
     (void)fprintf(file, "blocks: unverified since the start of node%s",
                   status->repair.n_unverified > 1 ? "s" : "");
     for (size_t i = 0; i < status->map->n_nodes; i++) {
-        if (status->nodes[i].is_unverified) {
-            (void)fprintf(file, "%s%" PRIu32, separator, status->nodes[i].id);
-            separator = ", ";
+        if (status->nodes[i].is_unverified && n++ < STATUS_PROBLEMS_MAX) {
+            (void)fprintf(file, "%s%" PRIu32, n > 1 ? ", " : " ",
+                          status->nodes[i].id);
         }
+    }
+    if (n > STATUS_PROBLEMS_MAX) {
+        (void)fprintf(file, " and %zu more", n - STATUS_PROBLEMS_MAX);
     }
     (void)fputc('\n', file);
 }

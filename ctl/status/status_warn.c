@@ -5,6 +5,7 @@
 #include "cli/output/mirror_hold.h"
 #include "cluster/health/host_tolerance.h"
 #include "cluster/health/key_status.h"
+#include "cluster/health/node_groups.h"
 #include "cluster/health/node_set.h"
 #include "cluster/snapshot/snapshot_client.h"
 #include "cluster/snapshot/snapshot_rules.h"
@@ -20,19 +21,26 @@
 #include "ctl/status/status_slow.h"
 #include "ctl/util/backup_figures.h"
 
-static void check_alarm(const struct node_status *node,
-                        status_warning_cb *report,
-                        void *context)
-{
-    struct errmsg warning;
+/* How many warnings of one kind a brief list has. */
+#define BRIEF_WARNINGS 5u
 
-    if (node->n_held_orphans > 0) {
-        errmsg_set(&warning,
-                   "node %" PRIu32 ": mass-deletion alarm: the metadata has no "
-                   "record of %" PRIu64 " of its blocks, and they are kept: "
-                   "see gabion scrub --help",
-                   node->id, node->n_held_orphans);
-        report(warning.text, context);
+static void check_alarms(const struct cluster_status *status,
+                         status_warning_cb *report,
+                         void *context)
+{
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const struct node_status *node = &status->nodes[i];
+        struct errmsg warning;
+
+        if (node->n_held_orphans > 0) {
+            errmsg_set(
+                &warning,
+                "node %" PRIu32 ": mass-deletion alarm: the metadata has no "
+                "record of %" PRIu64 " of its blocks, and they are kept: "
+                "see gabion scrub --help",
+                node->id, node->n_held_orphans);
+            report(warning.text, context);
+        }
     }
 }
 
@@ -82,14 +90,11 @@ static void check_coding(const struct cluster_status *status,
 }
 
 /* The placement knows hosts only by their spelling and their zone. */
-static void check_spelling(const struct cluster_status *status,
-                           size_t index,
+static void check_spelling(const struct cluster_node *node,
+                           const struct cluster_node *first,
                            status_warning_cb *report,
                            void *context)
 {
-    const struct cluster_node *node = &status->map->nodes[index];
-    const struct cluster_node *first =
-        &status->map->nodes[host_tolerance_first_on_machine(status, index)];
     struct errmsg warning;
 
     if (rpc_address_host_key(node->address) !=
@@ -102,6 +107,23 @@ static void check_spelling(const struct cluster_status *status,
                    first->address, node->address, first->id, node->id);
         report(warning.text, context);
     }
+}
+
+static void check_hosts(const struct cluster_status *status,
+                        status_warning_cb *report,
+                        void *context)
+{
+    const struct cluster_map *map = status->map;
+    struct arena arena = { 0 };
+    const uint64_t *first = node_groups_find(status, GROUP_BY_MACHINE, &arena);
+
+    if (host_tolerance_needs_spread(map)) {
+        report(HOST_TOLERANCE_WARNING, context);
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        check_spelling(&map->nodes[i], &map->nodes[first[i]], report, context);
+    }
+    arena_close(&arena);
 }
 
 static void check_capacity(const struct cluster_status *status,
@@ -148,6 +170,15 @@ static void check_conf(const struct cluster_status *status,
         errmsg_set(&warning, "node %" PRIu32 ": %s", node->id,
                    node->conf_warning.text);
         report(warning.text, context);
+    }
+}
+
+static void check_confs(const struct cluster_status *status,
+                        status_warning_cb *report,
+                        void *context)
+{
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        check_conf(status, i, report, context);
     }
 }
 
@@ -241,11 +272,12 @@ static void check_mirrors(const struct cluster_status *status,
     }
 }
 
-/* `list` may be NULL. */
-static void check_holds(const Gabion__ListSnapshotsReply *list,
+static void check_holds(const struct cluster_status *status,
                         status_warning_cb *report,
                         void *context)
 {
+    const Gabion__ListSnapshotsReply *list = status->snapshots;
+
     for (size_t i = 0; list != NULL && i < list->n_snapshot; i++) {
         const Gabion__Snapshot *snapshot = list->snapshot[i];
 
@@ -261,29 +293,61 @@ static void check_holds(const Gabion__ListSnapshotsReply *list,
     }
 }
 
-void status_find_warnings(const struct cluster_status *status,
+static void check_backups(const struct cluster_status *status,
                           status_warning_cb *report,
                           void *context)
 {
-    check_keys(status, report, context);
-    check_coding(status, report, context);
-    status_disks_warn(status, report, context);
-    status_slow_warn(status, report, context);
-    status_links_warn(status, report, context);
-    if (host_tolerance_needs_spread(status->map)) {
-        report(HOST_TOLERANCE_WARNING, context);
-    }
-    check_capacity(status, report, context);
-    check_schedules(status, report, context);
-    check_mirrors(status, report, context);
-    check_holds(status->snapshots, report, context);
     backup_figures_warn(status->schedules, report, context);
-    slot_balance_warn(status, report, context);
-    for (size_t i = 0; i < status->map->n_nodes; i++) {
-        check_alarm(&status->nodes[i], report, context);
-        check_spelling(status, i, report, context);
-        check_conf(status, i, report, context);
+}
+
+/* Passes on the first `n_max` warnings. */
+struct limiter {
+    status_warning_cb *report;
+    void *context; /* borrowed */
+    size_t n_max, n;
+};
+
+/* A status_warning_cb. */
+static void report_limited(const char *warning, void *context)
+{
+    struct limiter *limiter = context;
+
+    if (limiter->n++ < limiter->n_max) {
+        limiter->report(warning, limiter->context);
     }
-    status_clocks_warn(status, report, context);
-    status_certificates_warn(status, report, context);
+}
+
+typedef void check_fn(const struct cluster_status *status,
+                      status_warning_cb *report,
+                      void *context);
+
+void status_find_warnings(const struct cluster_status *status,
+                          bool is_brief,
+                          status_warning_cb *report,
+                          void *context)
+{
+    static check_fn *const checks[] = {
+        check_keys,         check_coding,
+        status_disks_warn,  status_slow_warn,
+        status_links_warn,  check_hosts,
+        check_capacity,     check_schedules,
+        check_mirrors,      check_holds,
+        check_backups,      slot_balance_warn,
+        check_alarms,       check_confs,
+        status_clocks_warn, status_certificates_warn,
+    };
+
+    for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {
+        struct limiter limiter = { report, context,
+                                   is_brief ? BRIEF_WARNINGS : SIZE_MAX, 0 };
+        struct errmsg rest;
+
+        checks[i](status, report_limited, &limiter);
+        if (limiter.n > limiter.n_max) {
+            errmsg_set(&rest,
+                       "%zu more of this kind: see gabion status --verbose",
+                       limiter.n - limiter.n_max);
+            report(rest.text, context);
+        }
+    }
 }

@@ -8,6 +8,9 @@ const POLL_MS = 2000;
 const TIMEOUT_MS = 10000;
 const STALE_S = 45; // the server samples every 10 s at least, and waits for hung nodes
 const NEARLY_FULL = 0.9;
+// Limits for a cluster with many nodes.
+const GROUPS_MAX = 48;
+const PROBLEMS_MAX = 8;
 
 const HEALTH_SEVERITIES = {
   healthy: "good", unknown: "warning", degraded: "warning",
@@ -34,7 +37,10 @@ function show(id, ...children) {
 
 function groupBy(items, key) {
   const groups = new Map();
-  for (const item of items) groups.set(item[key], [...(groups.get(item[key]) ?? []), item]);
+  for (const item of items) {
+    if (!groups.has(item[key])) groups.set(item[key], []);
+    groups.get(item[key]).push(item);
+  }
   return [...groups];
 }
 
@@ -134,7 +140,7 @@ function showFigures(state) {
 function disk(node) {
   const used = node.up && node.total > 0 ? 1 - node.available / node.total : 0;
   const isFull = used >= NEARLY_FULL;
-  const severity = node.state === "up" && isFull ? "warning" : NODE_SEVERITIES[node.state];
+  const severity = node.state === "up" && (isFull || node.problem) ? "warning" : NODE_SEVERITIES[node.state];
   const tile = element("div", `disk ${severity}`,
     element("div", "title", element("b", "", `Node ${node.id}`), element("span", "", node.state)),
     node.up
@@ -152,7 +158,7 @@ function disk(node) {
   return tile;
 }
 
-function host([name, nodes]) {
+function host([name, nodes], shown = nodes) {
   const nUp = nodes.filter((node) => node.up).length;
   const isDown = nUp === 0 && nodes.some((node) => NODE_SEVERITIES[node.state] === "critical");
   const traffic = sum(nodes, "written_per_s") + sum(nodes, "read_per_s");
@@ -161,15 +167,50 @@ function host([name, nodes]) {
       element("h3", "", name),
       element("div", "muted", `${nUp} of ${count(nodes.length, "disk")} up`),
       nUp > 0 && element("div", "muted", rate(traffic))),
-    element("div", "disks", nodes.map(disk)));
+    element("div", "disks", shown.map(disk)));
+}
+
+// The groups that have problems, those with the most nodes down first.
+function worst(groups) {
+  const nDown = (nodes) => nodes.length - sum(nodes, "up");
+  return groups.filter(([, nodes]) => sum(nodes, "problem") > 0)
+    .sort(([, a], [, b]) => nDown(b) - nDown(a)).slice(0, PROBLEMS_MAX);
+}
+
+function totalsTable(title, groups) {
+  const kept = groups.length > GROUPS_MAX ? worst(groups) : groups;
+  const rest = groups.filter((group) => !kept.includes(group));
+  const restName = kept.length > 0 ? count(rest.length, "other") : `All ${rest.length}`;
+  const rows = rest.length > 0 ? [...kept, [restName, rest.flatMap(([, nodes]) => nodes)]] : kept;
+  return element("table", "totals",
+    element("tr", "", element("th", "", title),
+      ["Disks up", "Stored", "Traffic", "Problems"].map((name) => element("th", "number", name))),
+    rows.map(([name, nodes]) => element("tr", "", element("td", "", name || "None"),
+      [`${sum(nodes, "up")} of ${nodes.length}`, size(sum(nodes, "used")),
+        rate(sum(nodes, "written_per_s") + sum(nodes, "read_per_s"))].map((text) => element("td", "number", text)),
+      element("td", `number state ${sum(nodes, "problem") > 0 ? "warning" : "good"}`, `${sum(nodes, "problem")}`))));
+}
+
+// Totals by zone and host, and then only the disks with a problem.
+function showManyHosts({ nodes }) {
+  const hosts = groupBy(nodes, "host");
+  const shown = worst(hosts).map((group) => [group, group[1].filter((node) => node.problem).slice(0, PROBLEMS_MAX)]);
+  const nHidden = sum(nodes, "problem") - shown.flatMap(([, disks]) => disks).length;
+  show("hosts", nodes.some((node) => node.zone !== "") && totalsTable("Zone", groupBy(nodes, "zone")),
+    totalsTable("Host", hosts), shown.map(([group, disks]) => host(group, disks)),
+    nHidden > 0 && empty(`gabion status --verbose lists ${count(nHidden, "more disk")} with a problem.`));
 }
 
 function showHosts(state) {
+  if (state.many_nodes) {
+    showManyHosts(state);
+    return;
+  }
   const zones = groupBy(state.nodes ?? [], "zone");
   show("hosts", zones.length === 0 ? empty("The cluster map is not known yet.")
     : zones.map(([zone, nodes]) => element("div", "zone",
       (zone !== "" || zones.length > 1) && element("h4", "", zone !== "" ? `Zone ${zone}` : "No zone"),
-      groupBy(nodes, "host").map(host))));
+      groupBy(nodes, "host").map((group) => host(group)))));
 }
 
 // --------------------------------------------------------- background work
