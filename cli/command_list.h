@@ -11,7 +11,7 @@
     GROUP(server) \
     HEADING("Monitoring") \
     GROUP(status) GROUP(df) GROUP(du) GROUP(top) GROUP(dashboard) GROUP(notify) \
-    GROUP(mounts) \
+    GROUP(mounts) GROUP(durability) \
     HEADING("Configuration") \
     GROUP(config) GROUP(quota) GROUP(cluster) GROUP(node) GROUP(shards) \
     GROUP(disk) GROUP(client) GROUP(s3) GROUP(identity) GROUP(policy) GROUP(tier) \

@@ -9,11 +9,15 @@ cluster_sources = files(
   'calls/leader_search.c',
   'calls/map_follow.c',
   'calls/routes.c',
+  'health/class_status.c',
   'health/cluster_status.c',
+  'health/disk_pool.c',
+  'health/durability.c',
   'health/health.c',
   'health/host_tolerance.c',
   'health/key_status.c',
   'health/link_status.c',
+  'health/loss_model.c',
   'health/node_groups.c',
   'health/node_set.c',
   'health/repair_status.c',
@@ -64,4 +68,4 @@ cluster_sources = files(
   'validate/validate_whole.c',
 )
 cluster_lib = static_library('cluster', cluster_sources, dependencies: proto)
-cluster = declare_dependency(link_with: cluster_lib, dependencies: proto)
+cluster = declare_dependency(link_with: cluster_lib, dependencies: [proto, cc.find_library('m')])

@@ -7,12 +7,13 @@
 #include "cli/help_options.h"
 #include "common/config.h"
 #include "ctl/create.h"
+#include "ctl/nines.h"
 #include "ctl/node.h"
 
 /* clang-format off */
 static const char help[] =
     "gabion cluster create DIR HOST... [--data DIR,...] [--metadata DIR]\n"
-    "                      [--policy POLICY] [--disks N] [--zone ZONE]\n"
+    "                      [--policy POLICY | --nines N] [--disks N] [--zone ZONE]\n"
     "gabion cluster spread [--json]\n"
     "\n"
     "Nodes, clients and administrators authenticate with TLS 1.3. Each needs an\n"
@@ -34,6 +35,8 @@ static const char help[] =
     DATA_OPTIONS
     "  --policy POLICY  ec:K+M or copies:N: see gabion policy (default: ec:4+2 with\n"
     "                   six disks or more, otherwise up to three copies)\n"
+    "  --nines N        choose the cheapest policy with this durability, such as 11,\n"
+    "                   that accepts writes with a host down: see gabion durability\n"
     "  --disks N        the disks of each other host (default: as many as --data has)\n"
     "  --zone ZONE      the zone of hosts that name none: see gabion node\n"
     "\n"
@@ -188,10 +191,12 @@ static int check_create(struct tree_call *call, struct errmsg *msg)
         hosts[i] = describe_host(request, i);
         hosts[i].address = call->seeds[i];
     }
-    request->plan = (struct create_plan){ hosts, call->n_seeds,
-                                          tree_call_option(call, "policy") };
+    request->plan =
+        (struct create_plan){ .hosts = hosts,
+                              .n_hosts = call->n_seeds,
+                              .policy = tree_call_option(call, "policy") };
     request->setup.dir = call->operands[0];
-    return rc;
+    return rc == 0 ? nines_parse(call, &request->plan.nines, msg) : rc;
 }
 
 static int run_create(const struct tree_call *call, struct errmsg *msg)
@@ -212,7 +217,7 @@ static const struct tree_parser parsers[] = {
 static const struct tree_command subcommands[] = {
     { "create", .required = { "the name of the directory to create" },
       .n_optional = TREE_ANY_NUMBER,
-      .options = { "zone=", "disks=", "policy=", "data=", "metadata=",
+      .options = { "zone=", "disks=", "policy=", "nines=", "data=", "metadata=",
                    "no-start" },
       .flags = TREE_LOCAL, .parse_operand = parse_hosts, .check = check_create,
       .run = run_create },

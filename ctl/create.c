@@ -18,43 +18,79 @@
 #include "ctl/join.h"
 #include "ctl/node.h"
 #include "ctl/status/forecast.h"
+#include "ctl/status/policy_choice.h"
 #include "ctl/util/host_alias.h"
-
-/* The default policy, ec:4+2, needs this many nodes. */
-#define CODED_NODES_MIN 6u
-#define COPIES_MAX      3u
 
 /* ------------------------------------------------------------ cluster.conf */
 
+static int choose_by_nines(const struct create_plan *plan,
+                           uint32_t n_nodes,
+                           struct policy_choice *ret_choice,
+                           struct errmsg *msg)
+{
+    struct arena arena = { 0 };
+    struct pool_disk *disks = ARENA_NEW(&arena, struct pool_disk, n_nodes);
+    struct durability_basis basis;
+    uint32_t n = 0;
+    int rc;
+
+    for (const struct create_host *host = plan->hosts;
+         host < plan->hosts + plan->n_hosts; host++) {
+        uint64_t key = rpc_address_host_key(host->address);
+
+        for (uint32_t i = 0; i < host->n_disks; i++, n++) {
+            const struct node_space *like =
+                &plan->disks[n % plan->hosts[0].n_disks];
+
+            disks[n] = (struct pool_disk){
+                .domain = host->zone.number != 0 ? host->zone.number : key,
+                .host = key,
+                .bytes = like->total + like->stored,
+            };
+        }
+    }
+    basis = durability_plan(disks, n);
+    if (basis.pool.largest_bytes > 0) {
+        rc = policy_choice_find(&basis, policy_choice_default(n), plan->nines,
+                                ret_choice, msg);
+    } else {
+        errmsg_set(msg, "--nines needs the size of the disks, which their "
+                        "filesystems do not report");
+        rc = -EINVAL;
+    }
+    arena_close(&arena);
+    return rc;
+}
+
 static int choose_policy(const struct create_plan *plan,
-                         char ret_text[POLICY_TEXT_SIZE],
+                         struct policy_choice *ret_choice,
                          struct errmsg *msg)
 {
+    char text[POLICY_TEXT_SIZE];
     uint32_t n = 0;
-    uint32_t k = 4;
-    uint32_t m = 2;
-    int rc = 0;
+    uint32_t k, m;
+    int rc;
 
     for (size_t i = 0; i < plan->n_hosts; i++) {
         n += plan->hosts[i].n_disks;
     }
-    if (plan->policy != NULL) {
-        rc = policy_parse(plan->policy, &k, &m, msg);
-    } else if (n < CODED_NODES_MIN) {
-        k = 1;
-        m = (n < COPIES_MAX ? n : COPIES_MAX) - 1;
+    *ret_choice = (struct policy_choice){ .policy = policy_choice_default(n) };
+    if (plan->policy == NULL) {
+        return plan->nines > 0 ? choose_by_nines(plan, n, ret_choice, msg) : 0;
     }
+    rc = policy_parse(plan->policy, &k, &m, msg);
     if (rc != 0) {
         return rc;
     }
-    policy_print(k, m, ret_text);
     if (k + m > n) {
+        policy_print(k, m, text);
         errmsg_set(msg,
                    "%s needs %" PRIu32 " disks, and the cluster has %" PRIu32
                    ": add hosts or disks, or choose another --policy",
-                   ret_text, k + m, n);
+                   text, k + m, n);
         return -EINVAL;
     }
+    ret_choice->policy = policy_pack(k, m);
     return 0;
 }
 
@@ -91,13 +127,15 @@ int create_conf(const char *path,
                 struct errmsg *msg)
 {
     char policy[POLICY_TEXT_SIZE];
+    struct policy_choice choice;
     uint64_t id = 0;
     FILE *file;
-    int rc = choose_policy(plan, policy, msg);
+    int rc = choose_policy(plan, &choice, msg);
 
     if (rc != 0) {
         return rc;
     }
+    policy_print_full(choice.policy, policy);
     while (id == 0) {
         (void)TEMP_FAILURE_RETRY(getrandom(&id, sizeof id, 0));
     }
@@ -105,6 +143,13 @@ int create_conf(const char *path,
     if (file != NULL) {
         (void)fprintf(file, "[cluster]\nid = %016" PRIx64 "\npolicy = %s\n", id,
                       policy);
+        if (plan->nines > 0) {
+            (void)fprintf(file, "min_nines = %" PRIu32 "\n", plan->nines);
+        }
+        /* A cluster that is too small for five gets more as it grows. */
+        if (choice.n_replicas > 3) {
+            (void)fprintf(file, "replicas = %" PRIu32 "\n", choice.n_replicas);
+        }
         rc = print_nodes(file, plan, msg);
         if (rc == 0 && (fflush(file) != 0 || fsync(fileno(file)) != 0)) {
             rc = -errno;
@@ -260,25 +305,22 @@ struct node_space create_measure(const char *path)
         .is_known = true,
         .filesystem = status.st_dev,
         .total = (uint64_t)space.f_bavail * space.f_frsize,
+        .stored = (uint64_t)(space.f_blocks - space.f_bavail) * space.f_frsize,
     };
 }
 
 /* The first `n_local` nodes are on the disks of `setup`. */
-static int print_forecast(const struct host_setup *setup,
-                          const struct cluster_map *map,
-                          uint32_t n_local)
+static void measure_disks(const struct host_setup *setup,
+                          uint32_t n_local,
+                          struct node_space *ret_disks)
 {
-    struct node_space disks[HOST_DISKS_MAX] = { 0 };
-
     for (uint32_t i = 0; i < n_local; i++) {
         char path[64];
 
         (void)snprintf(path, sizeof path, NODE_FILES_DATA "/%" PRIu32, i + 1);
-        disks[i] =
+        ret_disks[i] =
             create_measure(setup->disks->n > 0 ? setup->disks->data[i] : path);
     }
-    return forecast_print(map, disks, n_local, setup->disks->metadata,
-                          setup->file);
 }
 
 /* Print a join command for each other host. */
@@ -322,7 +364,8 @@ static int report_and_start(const char *authority,
     int rc;
 
     (void)fprintf(setup->file, "Created a cluster in %s.\n\n", setup->dir);
-    rc = print_forecast(setup, map, plan->hosts[0].n_disks);
+    rc = forecast_print(map, plan->disks, plan->hosts[0].n_disks,
+                        setup->disks->metadata, setup->file);
     if (rc == 0) {
         rc = print_joins(authority, plan, setup, msg);
     }
@@ -347,6 +390,8 @@ int create_cluster(const struct create_plan *plan,
     const char *dir = setup->dir;
     char authority[NODE_FILES_PATH_SIZE];
     char conf[NODE_FILES_PATH_SIZE];
+    struct node_space disks[HOST_DISKS_MAX] = { 0 };
+    struct create_plan measured = *plan;
     struct cluster_map *map = NULL;
     int rc = host_setup_check(setup, 1, plan->hosts[0].n_disks, msg);
 
@@ -361,7 +406,9 @@ int create_cluster(const struct create_plan *plan,
         rc = node_files_path(dir, "cluster.conf", conf, msg);
     }
     if (rc == 0) {
-        rc = create_conf(conf, plan, &map, msg);
+        measure_disks(setup, plan->hosts[0].n_disks, disks);
+        measured.disks = disks;
+        rc = create_conf(conf, &measured, &map, msg);
     }
     if (rc == 0) {
         rc = host_alias_check(map->nodes, 1, map->n_nodes, msg);
@@ -373,7 +420,7 @@ int create_cluster(const struct create_plan *plan,
         }
     }
     if (rc == 0) {
-        rc = report_and_start(authority, plan, setup, map, msg);
+        rc = report_and_start(authority, &measured, setup, map, msg);
     }
     cluster_map_unref(map);
     return rc;

@@ -23,6 +23,10 @@ struct create_plan {
     const struct create_host *hosts; /* borrowed: the first is this machine */
     size_t n_hosts;
     const char *policy; /* borrowed; NULL: chosen by the number of nodes */
+    uint32_t nines;     /* not 0: the policy is chosen for this durability */
+    /* Borrowed, for `nines`: create_measure() of each disk of the first host.
+     * The other hosts are taken to have the same. create_cluster() sets it. */
+    const struct node_space *disks;
 };
 
 /* Create a cluster with a node for each disk. Writes to the directory of
@@ -32,8 +36,8 @@ struct create_plan {
  * survives, and a join token for each other host.
  *
  * Errors, described in `msg`: -EEXIST a cluster.conf or an identity already
- * exists; -EINVAL the plan is not a valid cluster; those of host_setup.h; write
- * errors */
+ * exists; -EINVAL the plan is not a valid cluster; -ERANGE it lacks the
+ * hardware for its nines; those of host_setup.h; write errors */
 MUST_CHECK int create_cluster(const struct create_plan *plan,
                               const struct host_setup *setup,
                               struct errmsg *msg);
@@ -45,7 +49,8 @@ MUST_CHECK int create_conf(const char *path,
                            struct cluster_map **ret_map,
                            struct errmsg *msg);
 
-/* Measure the filesystem of `path`, or that of its nearest existing parent. */
+/* Measure the filesystem of `path`, or that of its nearest existing parent.
+ * `total` is its free space, and `stored` the rest of its size. */
 struct node_space create_measure(const char *path);
 
 /* Issue an identity for `role` to the new file `path`, signed by the authority

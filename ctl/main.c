@@ -24,8 +24,8 @@ static const char overview_start[] =
 static const char overview_end[] =
     "\n"
     "Other commands:\n"
-    "  help       show this text, or the help of a command\n"
-    "  version    show the version\n"
+    "  help        show this text, or the help of a command\n"
+    "  version     show the version\n"
     "\n"
     "Common options:\n" CLUSTER_OPTIONS JSON_OPTION
     "\n"
@@ -39,7 +39,7 @@ static const char overview_end[] =
 
 #define PRINT_HEADING(text) (void)printf("\n%s:\n", text);
 #define PRINT_GROUP(id) \
-    (void)printf("  %-9s  %s\n", id##_group.name, id##_group.summary);
+    (void)printf("  %-10s  %s\n", id##_group.name, id##_group.summary);
 
 static int show_help(struct tree_call *call, struct errmsg *msg)
 {

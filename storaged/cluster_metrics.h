@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "cluster/health/host_tolerance.h"
+#include "cluster/health/class_status.h"
 #include "storaged/node_report.h"
 
 /* The last result. Zero it at first. Not thread-safe. */
@@ -13,6 +13,9 @@ struct cluster_metrics {
     enum status_health health;
     int n_losable;
     struct host_tolerance hosts;
+    struct class_list classes;
+    double nines; /* of the weakest policy; NAN: not known */
+    uint32_t min_nines;
 };
 
 /* Write the metrics of `node` to `page` (common/metrics.h). Queries all nodes

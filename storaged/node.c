@@ -412,7 +412,8 @@ static int make_report(struct node *node, const struct node_config *config)
                                          node->pace,
                                          node->keys,
                                          machine_id(node_listen(config)),
-                                         .scrub = node->scrub_service };
+                                         .scrub = node->scrub_service,
+                                         .restores = node->restores };
     node_report_set_disks(&node->report, config->data, config->metadata);
     block_service_on_stats(node->blocks, node_report_send, &node->report);
     return rc;

@@ -116,6 +116,7 @@ void node_report_send(void *context,
     Gabion__ServedCalls served[4];
     struct link_faults faults;
     struct slow_parts slow;
+    struct rebuild_work rebuilt;
     protobuf_c_boolean has_key[KEY_NUMBER_MAX];
     bool has_role;
 
@@ -129,6 +130,9 @@ void node_report_send(void *context,
     set_damage(report, reply);
     reply->disk_class = report->disk_class;
     reply->fast_metadata = report->has_fast_metadata;
+    rebuilt = restore_service_rebuilt(report->restores);
+    reply->rebuild_bytes = rebuilt.bytes;
+    reply->rebuild_ms = rebuilt.ms;
     reply->puts = get_served(request, &rpc_block_put_block, &served[0]);
     reply->gets = get_served(request, &rpc_block_get_block, &served[1]);
     reply->syncs = get_served(request, &rpc_block_sync_blocks, &served[2]);

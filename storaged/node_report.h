@@ -11,6 +11,7 @@
 #include "common/tls/expiry.h"
 #include "proto/block.pb-c.h"
 #include "storaged/access/callers.h"
+#include "storaged/block/service/restore_service.h"
 #include "storaged/health/pace_watch.h"
 #include "storaged/meta/service/meta_space.h"
 #include "storaged/scrub/scrub_service.h"
@@ -29,6 +30,7 @@ struct node_report {
     const struct data_keys *keys;
     uint64_t machine; /* see machine_id() */
     struct scrub_service *scrub;
+    struct restore_service *restores;
     char data_path[PATH_MAX];
     uint32_t disk_class;
     bool has_fast_metadata;

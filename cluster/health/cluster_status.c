@@ -149,7 +149,8 @@ static void take_replica(struct replica_status *replica,
     replica->repair_objects_per_hour = reply->repair_objects_per_hour;
     for (size_t i = 0; i < reply->n_policy; i++) {
         if (reply->policy[i] != 0 && policy_is_valid(reply->policy[i])) {
-            replica->policies[policy_k(reply->policy[i])] |=
+            replica->policies[policy_class(reply->policy[i])]
+                             [policy_k(reply->policy[i])] |=
                 (uint16_t)(1u << policy_m(reply->policy[i]));
         }
     }
@@ -302,6 +303,33 @@ static int query_all(struct rpc_client *rpc,
 }
 
 /* ---------------------------------------------------------------- interface */
+
+struct policy_list status_list_policies(const struct cluster_status *status)
+{
+    struct policy_list list = {
+        { policy_pack(status->map->policy.k, status->map->policy.m) }, 1
+    };
+
+    for (uint32_t i = 0; i < DISK_CLASSES * EC_K_MAX; i++) {
+        uint32_t disk_class = i / EC_K_MAX;
+        uint32_t k = i % EC_K_MAX + 1;
+        unsigned used = 0;
+
+        for (size_t j = 0; j < status->n_shards; j++) {
+            const struct replica_status *leader = status->shards[j].leader;
+
+            used |= leader != NULL ? leader->policies[disk_class][k] : 0;
+        }
+        for (uint32_t m = 0; m <= EC_M_MAX; m++) {
+            uint32_t policy = policy_with_class(policy_pack(k, m), disk_class);
+
+            if ((used & 1u << m) != 0 && policy != list.policies[0]) {
+                list.policies[list.n++] = policy;
+            }
+        }
+    }
+    return list;
+}
 
 const struct node_status *status_node(const struct cluster_status *status,
                                       uint32_t id)

@@ -93,8 +93,8 @@ struct replica_status {
     uint64_t kept_size, kept_ms;
     uint64_t snapshot_size, trash_size;
     uint64_t n_rewrite, rewrite_bytes_per_s;
-    /* Policies of its objects: bit m of element k is set for k+m. */
-    uint16_t policies[EC_K_MAX + 1];
+    /* Policies of its objects, by class: bit m of element k is set for k+m. */
+    uint16_t policies[DISK_CLASSES][EC_K_MAX + 1];
     uint64_t members[15]; /* leaders: ids of the group's members */
     size_t n_members;
     size_t n_voters;                /* among the members */
@@ -193,6 +193,15 @@ MUST_CHECK int status_query(struct rpc_client *rpc,
                             struct cluster_status *ret_status);
 
 void status_clear(struct cluster_status *status);
+
+/* Packed policies, each with only a coding and a class. */
+struct policy_list {
+    uint32_t policies[DISK_CLASSES * EC_K_MAX * (EC_M_MAX + 1)];
+    size_t n;
+};
+
+/* The default policy, and then those of stored objects, by class. */
+struct policy_list status_list_policies(const struct cluster_status *status);
 
 /* The node with this id. One that the map lacks appears as down. */
 const struct node_status *status_node(const struct cluster_status *status,

@@ -150,16 +150,19 @@ static bool may_lack_parity(const struct cluster_status *status)
 {
     for (size_t i = 0; i < status->n_shards; i++) {
         const struct replica_status *leader = status->shards[i].leader;
+        unsigned parities = 0;
 
         if (leader == NULL || leader->n_repair == 0) {
             continue;
         }
-        for (uint32_t k = 1; k <= EC_K_MAX; k++) {
-            for (int m = 0; m <= (int)EC_M_MAX; m++) {
-                if (m > leader->margin &&
-                    (leader->policies[k] & 1u << m) != 0) {
-                    return true;
-                }
+        for (uint32_t j = 0; j < DISK_CLASSES; j++) {
+            for (uint32_t k = 1; k <= EC_K_MAX; k++) {
+                parities |= leader->policies[j][k];
+            }
+        }
+        for (int m = 0; m <= (int)EC_M_MAX; m++) {
+            if (m > leader->margin && (parities & 1u << m) != 0) {
+                return true;
             }
         }
     }

@@ -34,5 +34,15 @@ struct host_tolerance host_tolerance_get(const struct cluster_status *status);
 struct host_tolerance host_tolerance_get_writable(
     const struct cluster_status *status);
 
+/* What may fail of one class of disks, while all other nodes stay up. */
+struct class_tolerance {
+    int n_nodes;
+    int n_hosts; /* with all their disks of the class */
+};
+
+struct class_tolerance host_tolerance_of_class(
+    const struct cluster_status *status,
+    uint32_t disk_class);
+
 /* Whether HOST_TOLERANCE_WARNING applies to the cluster. */
 bool host_tolerance_needs_spread(const struct cluster_map *map);

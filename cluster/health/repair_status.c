@@ -11,32 +11,60 @@ static bool has_blocks(const struct node_status *node)
     return node->up && !node->is_new;
 }
 
-/* The largest number of nodes, among the first `n_assigned` of any partition,
- * that are unreachable or have lost all their blocks. */
-static int count_down(const struct cluster_status *status, uint32_t n_assigned)
+/* How many of the `n` nodes are unreachable or have lost all their blocks. */
+static int count_absent(const struct cluster_status *status,
+                        const uint32_t *ids,
+                        size_t n)
 {
-    const struct cluster_map *map = status->map;
-    const uint32_t *table = placement_table(map->placement);
-    uint32_t width = placement_width(map->placement);
+    int n_absent = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        n_absent += !has_blocks(status_node(status, ids[i]));
+    }
+    return n_absent;
+}
+
+/* The most absent nodes among the first `n_assigned` of any partition. */
+static int count_down(const struct cluster_status *status,
+                      uint32_t disk_class,
+                      uint32_t n_assigned)
+{
+    const struct placement *placement =
+        placement_of_class(status->map->placement, disk_class);
+    const uint32_t *list = placement_table(placement);
+    uint32_t width = placement_width(placement);
+    int n_all = 0;
     int most = 0;
 
-    for (uint32_t i = 0; i < placement_n_partitions(map->placement); i++) {
-        int n = 0;
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        n_all += !has_blocks(&status->nodes[i]);
+    }
+    for (uint32_t i = 0; i < placement_n_partitions(placement) && most < n_all;
+         i++, list += width) {
+        int n = count_absent(status, list, MIN(width, n_assigned));
 
-        for (uint32_t j = 0; j < width && j < n_assigned; j++) {
-            const struct cluster_node *node =
-                cluster_map_node(map, table[i * width + j]);
-
-            n += node == NULL || !has_blocks(&status->nodes[node - map->nodes]);
-        }
         most = MAX(n, most);
     }
     return most;
 }
 
-/* Count the nodes that can hold blocks. That includes those that are down, but
- * not those that have never started. */
-static int count_usable(const struct cluster_status *status)
+/* The same for the assigned nodes of all classes. */
+static int count_down_assigned(const struct cluster_status *status)
+{
+    int most = count_down(status, DISK_CLASS_ANY, status->map->n_assigned);
+
+    for (uint32_t i = DISK_CLASS_ANY + 1; i < DISK_CLASSES; i++) {
+        int n = count_down(status, i, status->map->classes[i].n_assigned);
+
+        most = MAX(n, most);
+    }
+    return most;
+}
+
+/* Count the nodes that can hold blocks of a class, as slower ones can. That
+ * includes those that are down, but not those that have never started. */
+static int count_usable(const struct cluster_status *status,
+                        uint32_t disk_class)
 {
     const struct cluster_map *map = status->map;
     int n = 0;
@@ -45,6 +73,7 @@ static int count_usable(const struct cluster_status *status)
         const struct cluster_node *node = &map->nodes[i];
 
         n += !node->is_dead && !node->is_draining &&
+             (disk_class == DISK_CLASS_ANY || node->disk_class <= disk_class) &&
              (node->incarnation != 0 || status->nodes[i].up);
     }
     return n;
@@ -52,43 +81,22 @@ static int count_usable(const struct cluster_status *status)
 
 /* Account for the failures that objects with one policy tolerate. */
 static void add_policy(const struct cluster_status *status,
-                       uint32_t k,
-                       uint32_t m,
+                       uint32_t policy,
                        struct repair_status *repair)
 {
-    int n_absent = count_down(status, k + m);
+    uint32_t k = policy_k(policy);
+    uint32_t m = policy_m(policy);
+    int n_absent = count_down(status, policy_class(policy), k + m);
 
     repair->n_absent = MAX(repair->n_absent, n_absent);
     repair->n_nodes_needed =
-        MAX(repair->n_nodes_needed, (int)(k + m) - count_usable(status));
+        MAX(repair->n_nodes_needed,
+            (int)(k + m) - count_usable(status, policy_class(policy)));
     if ((int)m < repair->margin_max) {
         repair->margin_max = (int)m;
-        repair->weakest_policy = policy_pack(k, m);
+        repair->weakest_policy = policy;
     }
     repair->margin = MIN(repair->margin, (int)m - n_absent);
-}
-
-/* Account for all policies in use, and for the default policy. */
-static void add_policies(const struct cluster_status *status,
-                         struct repair_status *repair)
-{
-    uint16_t used[EC_K_MAX + 1] = { 0 };
-
-    used[status->map->policy.k] |= (uint16_t)(1u << status->map->policy.m);
-    for (size_t i = 0; i < status->n_shards; i++) {
-        const struct replica_status *leader = status->shards[i].leader;
-
-        for (uint32_t k = 1; leader != NULL && k <= EC_K_MAX; k++) {
-            used[k] |= leader->policies[k];
-        }
-    }
-    for (uint32_t k = 1; k <= EC_K_MAX; k++) {
-        for (uint32_t m = 0; m <= EC_M_MAX; m++) {
-            if ((used[k] & 1u << m) != 0) {
-                add_policy(status, k, m, repair);
-            }
-        }
-    }
 }
 
 /* Count the draining nodes that are down. They are in no partition, but queued
@@ -102,22 +110,6 @@ static int count_down_draining(const struct cluster_status *status)
             status->map->nodes[i].is_draining && status_is_node_down(status, i);
     }
     return n;
-}
-
-/* How many of the `n` nodes are unreachable or have lost all their blocks. */
-static int count_absent(const struct cluster_status *status,
-                        const uint32_t *ids,
-                        size_t n)
-{
-    int n_absent = 0;
-
-    for (size_t i = 0; i < n; i++) {
-        const struct cluster_node *node = cluster_map_node(status->map, ids[i]);
-
-        n_absent += node == NULL ||
-                    !has_blocks(&status->nodes[node - status->map->nodes]);
-    }
-    return n_absent;
 }
 
 /* The margin of a shard's queued objects while up to `n_down` nodes of a stripe
@@ -178,15 +170,17 @@ enum repair_obstacle status_find_obstacle(const struct repair_status *repair)
 struct repair_status status_repair(const struct cluster_status *status)
 {
     uint64_t layout = cluster_map_layout(status->map);
-    int n_down = count_down(status, status->map->n_assigned) +
-                 count_down_draining(status);
+    const struct policy_list used = status_list_policies(status);
+    int n_down = count_down_assigned(status) + count_down_draining(status);
     struct repair_status repair = {
         .margin = INT_MAX,
         .margin_max = INT_MAX,
         .has_full_nodes = status_space_get(status).data.full.n > 0,
     };
 
-    add_policies(status, &repair);
+    for (size_t i = 0; i < used.n; i++) {
+        add_policy(status, used.policies[i], &repair);
+    }
     for (size_t i = 0; i < status->n_shards; i++) {
         const struct shard_status *shard = &status->shards[i];
         const struct replica_status *leader = shard->leader;

@@ -3,6 +3,7 @@
 #include "cluster/health/node_groups.h"
 #include "cluster/map/cluster_space.h"
 #include "cluster/map/pair.h"
+#include "common/object/policy.h"
 #include "common/sorted.h"
 
 /* With this much available, other programs' files cause no warning. */
@@ -121,20 +122,28 @@ static enum writes_state to_state(size_t n_failing, size_t n)
 }
 
 /* A stripe needs min_write nodes of its partition, including the spares. */
-static void assess_data(const struct cluster_status *status,
-                        struct disks_status *disks)
+static enum writes_state assess_table(const struct cluster_status *status,
+                                      const struct placement *placement,
+                                      uint32_t min_write,
+                                      struct disks_status *disks)
 {
-    const uint32_t *list = placement_table(status->map->placement);
-    uint32_t width = placement_width(status->map->placement);
-    uint32_t min_write = pair_min_write(status->map);
+    const uint32_t *list = placement_table(placement);
+    uint32_t n_lists = placement_n_partitions(placement);
+    uint32_t width = placement_width(placement);
+    size_t n_unusable = 0;
     size_t n_failing = 0;
 
-    for (uint32_t row = 0; row < placement_n_partitions(status->map->placement);
-         row++, list += width) {
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        n_unusable += !status->nodes[i].up || is_data_full(&status->nodes[i]);
+    }
+    if (n_unusable + min_write <= width) {
+        return WRITES_OK;
+    }
+    for (uint32_t row = 0; row < n_lists; row++, list += width) {
         uint32_t n_up = 0;
         uint32_t n_full = 0;
 
-        for (uint32_t i = 0; i < width; i++) {
+        for (uint32_t i = 0; i < width && n_up - n_full < min_write; i++) {
             const struct node_status *node = status_node(status, list[i]);
 
             n_up += node->up;
@@ -145,8 +154,30 @@ static void assess_data(const struct cluster_status *status,
             disks->lacks_space |= n_full > 0;
         }
     }
+    return to_state(n_failing, n_lists);
+}
+
+/* One class can be full or down while the cluster as a whole has room. */
+static void assess_data(const struct cluster_status *status,
+                        struct disks_status *disks)
+{
+    const struct cluster_map *map = status->map;
+    const struct policy_list used = status_list_policies(status);
+
     disks->writes =
-        to_state(n_failing, placement_n_partitions(status->map->placement));
+        assess_table(status, map->placement, pair_min_write(map), disks);
+    for (size_t i = 0; i < used.n && disks->writes == WRITES_OK; i++) {
+        const struct objio_policy how =
+            policy_to_objio(used.policies[i], &map->policy);
+
+        if (how.disk_class != DISK_CLASS_ANY &&
+            assess_table(status,
+                         placement_of_class(map->placement, how.disk_class),
+                         pair_is_detached(map) ? how.k : how.min_write,
+                         disks) != WRITES_OK) {
+            disks->writes = WRITES_SOME_FAIL;
+        }
+    }
 }
 
 /* A full leader hands over to another replica if a majority has space. */

@@ -19,8 +19,9 @@ struct disks_status {
     struct node_set full;
     struct node_set very_low; /* less than 10 % free */
     struct node_set low;      /* less than 20 % free */
-    enum writes_state writes; /* of file data: under the default policy */
-    bool lacks_space;         /* full disks are a cause of failing writes */
+    /* of file data: under the default policy, and those that name a class */
+    enum writes_state writes;
+    bool lacks_space; /* full disks are a cause of failing writes */
 };
 
 struct space_status {

@@ -10,6 +10,8 @@
 #include "ctl/dashboard/s3_view.h"
 #include "ctl/status/activity.h"
 #include "ctl/status/node_list.h"
+#include "ctl/status/status_classes.h"
+#include "ctl/status/status_durability.h"
 #include "ctl/status/status_nodes.h"
 #include "ctl/util/backup_figures.h"
 
@@ -184,6 +186,8 @@ json_t *view_cluster(const struct sample *before,
              json_boolean(status_nodes_are_many(status->map)));
     json_put(&view, "shards", shards_json(status));
     json_put(&view, "space", space_json(now, history));
+    status_classes_put(status, &view);
+    json_put(&view, "durability", status_durability_json(status, NULL));
     json_put(&view, "repair", repair_json(now));
     json_put(&view, "scrub", scrub_json(now));
     json_put(&view, "s3_users", s3_view_users(status->map));

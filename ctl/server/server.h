@@ -31,6 +31,7 @@ struct server_options {
     const char *config; /* --dir */
     const char *metadata;
     const char *policy;
+    uint32_t nines;      /* 0: not given */
     const char *address; /* "host:port" of node 1 */
     const char *s3;      /* "host:port" */
     const char *s3_config;

@@ -9,6 +9,7 @@
 #include "cli/command_list.h"
 #include "common/config.h"
 #include "common/rpc_address.h"
+#include "ctl/nines.h"
 #include "ctl/notify/notify.h"
 #include "ctl/s3_user.h"
 #include "ctl/server/server.h"
@@ -48,6 +49,9 @@ static const char help[] =
     "  --login FILE     the dashboard's users, one USER:PASSWORD per line\n"
     "  --policy POLICY  of a new cluster: ec:K+M or copies:N (default: ec:4+2 with\n"
     "                   six disks or more, otherwise up to three copies)\n"
+    "  --nines N        choose the cheapest policy with this durability, such as 11:\n"
+    "                   see gabion durability. A later start chooses again only if N\n"
+    "                   is higher than the setting min_nines\n"
     "  --metadata DIR   keep the metadata of new nodes there, on a mirrored SSD\n"
     "  --dir DIR        keep the keys and settings there, instead of on each disk\n"
     "  --replace [ID=]DIR\n"
@@ -204,6 +208,9 @@ static int check(struct tree_call *call, struct errmsg *msg)
         rc = argument_refuse(
             "missing a directory for the data: see gabion server --help", msg);
     }
+    if (rc == 0) {
+        rc = nines_parse(call, &options->nines, msg);
+    }
     if (rc == 0 && options->notify != NULL) {
         rc = notify_check_shell(msg);
     }
@@ -245,8 +252,8 @@ const struct tree_group server_group = {
                  .n_optional = TREE_ANY_NUMBER,
                  .options = { "address=", "s3=", "s3-config=", "dashboard=",
                               "tls-certificate=", "tls-key=", "login=",
-                              "policy=", "metadata=", "dir=", "replace=",
-                              "add=", "notify=", "verbose" },
+                              "policy=", "nines=", "metadata=", "dir=",
+                              "replace=", "add=", "notify=", "verbose" },
                  .parse_operand = parse_dir,
                  .check = check,
                  .run = run },

@@ -83,7 +83,9 @@ static int begin_cluster(struct server_disks *disks,
             options->address != NULL ? options->address : DEFAULT_ADDRESS,
         .n_disks = (uint32_t)disks->n,
     };
-    const struct create_plan plan = { &host, 1, options->policy };
+    struct node_space spaces[HOST_DISKS_MAX];
+    const struct create_plan plan = { &host, 1, options->policy, options->nines,
+                                      spaces };
     const char *config = disks->list[0].config;
     const char *marker = server_files_path(disks, config, SERVER_CREATING);
     const char *path = server_files_path(disks, config, SERVER_CONF);
@@ -94,6 +96,7 @@ static int begin_cluster(struct server_disks *disks,
     }
     rc = server_address_use(disks, host.address, msg);
     for (uint32_t i = 0; i < host.n_disks && rc == 0; i++) {
+        spaces[i] = create_measure(disks->list[i].path);
         rc = server_address_check_port(
             disks,
             arena_printf(&disks->arena, "%s:%u", disks->host,

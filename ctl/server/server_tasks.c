@@ -13,12 +13,14 @@
 #include "common/feature.h"
 #include "common/log.h"
 #include "common/thread/backoff.h"
+#include "ctl/nines.h"
 #include "ctl/node.h"
 #include "ctl/s3_user.h"
 #include "ctl/server/server_address.h"
 #include "ctl/server/server_copies.h"
 #include "ctl/server/server_files.h"
 #include "ctl/status/status_disks.h"
+#include "ctl/status/status_durability.h"
 
 #include "client/bulk/light_client.h"
 
@@ -480,6 +482,30 @@ static void report_disks(struct task *task)
     }
 }
 
+/* A goal that the disks cannot meet must not keep existing data offline. */
+static void report_durability(struct task *task)
+{
+    uint32_t nines = task->disks->options->nines;
+    struct policy_choice choice;
+    struct errmsg why = { "" };
+
+    if (nines > task->call.map->min_nines) {
+        if (nines_choose(&task->status, NULL, nines, &choice, &why) == 0 &&
+            nines_apply(&task->call, &choice, nines, &why) == 0) {
+            nines_print_applied(task->call.map, &choice, stdout);
+            (void)refresh(task, &why);
+        } else {
+            (void)fprintf(stderr, "warning: --nines is ignored: %s\n",
+                          why.text);
+        }
+    }
+    if (task->status.map != NULL) {
+        (void)putchar('\n');
+        status_durability_print(&task->status, NULL, stdout);
+    }
+    (void)fflush(stdout);
+}
+
 /* On a busy machine, a new cluster can lose its first leaders. Its shards also
  * reach the feature level later than its map. */
 static int finish(struct task *task, struct errmsg *msg)
@@ -499,6 +525,9 @@ static int finish(struct task *task, struct errmsg *msg)
         if (rc != 0) {
             break;
         }
+    }
+    if (rc == 0) {
+        report_durability(task);
     }
     return rc;
 }

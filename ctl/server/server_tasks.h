@@ -11,7 +11,8 @@ enum server_task_kind {
     TASK_AWAIT,
     /* Wait likewise, report the nodes that lack their disks, give a new
      * filesystem to the user who runs the server, and add SERVER_S3_USER if the
-     * cluster has never had an S3 user. */
+     * cluster has never had an S3 user. Then apply --nines, and print the
+     * durability. */
     TASK_FINISH,
     /* Find or add a node for a new disk. */
     TASK_ADD,

@@ -78,9 +78,9 @@ static void suggest_policy(const struct cluster_map *conf)
     policy_print(k, m, text);
     (void)printf(
         "hint:     'gabion config set policy %s' gives %" PRIu32
-        " %% more space with the same tolerance%s\n",
+        " %% more space with the same tolerance, but fewer nines%s\n",
         text, 100 * k * (policy->k + policy->m) / ((k + m) * policy->k) - 100,
-        k + 1 == n ? ",\n          but writes then stop while a disk is down"
+        k + 1 == n ? ",\n          and writes then stop while a disk is down"
                    : "");
 }
 
@@ -112,7 +112,7 @@ void server_welcome_print_created(struct server_disks *disks,
                      "on mirrored disks\n",
                      disks->metadata);
     }
-    if (disks->options->policy == NULL) {
+    if (disks->options->policy == NULL && disks->options->nines == 0) {
         suggest_policy(conf);
     }
 }

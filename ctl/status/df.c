@@ -10,6 +10,7 @@
 #include "ctl/status/bottleneck.h"
 #include "ctl/status/space_use.h"
 #include "ctl/status/status.h"
+#include "ctl/status/status_classes.h"
 
 #define STATS_TIMEOUT_MS 2000
 
@@ -63,14 +64,14 @@ static void print(uint64_t total, uint64_t available, FILE *file)
                   total > 0 ? 100.0 * (double)used / (double)total : 0.0);
 }
 
-int df_show(struct rpc_client *rpc,
-            struct cluster_map *map,
-            bool json,
-            FILE *file,
-            struct errmsg *msg)
+static int show(struct rpc_client *rpc,
+                const struct cluster_status *status,
+                bool json,
+                FILE *file,
+                struct errmsg *msg)
 {
     struct cluster_space space = { 0 };
-    struct cluster_status status;
+    const struct cluster_map *map = status->map;
     struct errmsg warning;
     struct space_use use;
     struct kept kept;
@@ -90,14 +91,8 @@ int df_show(struct rpc_client *rpc,
     }
     cluster_space_clear(&space);
     available = available < total ? available : total;
-    rc = status_collect(rpc, map, clock_mono_ms() + STATS_TIMEOUT_MS, &status);
-    if (rc != 0) {
-        errmsg_set(msg, "cannot query the shards: %s", err_text(rc));
-        return rc;
-    }
-    kept = sum_kept(&status, total - available);
-    use = space_use_query(rpc, &status);
-    status_clear(&status);
+    kept = sum_kept(status, total - available);
+    use = space_use_query(rpc, status);
     if (json) {
         json_t *object = json_pack(
             "{s:o, s:o, s:o, s:o, s:o}", "total", json_uint(total), "used",
@@ -106,12 +101,34 @@ int df_show(struct rpc_client *rpc,
             json_uint(kept.left_s));
 
         space_use_put(&use, &object);
+        status_classes_put(status, &object);
         json_print(object, file);
     } else {
         print(total, available, file);
         print_kept(&kept, file);
+        status_classes_print(status, file);
         space_use_print(&use, file);
     }
     space_use_close(&use);
     return 0;
+}
+
+/* The status comes first, because it paces the connections to many nodes. */
+int df_show(struct rpc_client *rpc,
+            struct cluster_map *map,
+            bool json,
+            FILE *file,
+            struct errmsg *msg)
+{
+    struct cluster_status status;
+    int rc =
+        status_collect(rpc, map, clock_mono_ms() + STATS_TIMEOUT_MS, &status);
+
+    if (rc != 0) {
+        errmsg_set(msg, "cannot query the shards: %s", err_text(rc));
+        return rc;
+    }
+    rc = show(rpc, &status, json, file, msg);
+    status_clear(&status);
+    return rc;
 }

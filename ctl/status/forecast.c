@@ -11,6 +11,7 @@
 #include "common/mix64.h"
 #include "common/object/policy.h"
 #include "common/rpc_address.h"
+#include "ctl/status/status_durability.h"
 
 /* The map that the nodes will agree on. */
 static int place(const struct cluster_map *conf, struct cluster_map **ret_map)
@@ -146,6 +147,33 @@ static void print_tolerance(const struct cluster_status *status, FILE *file)
     (void)fputc('\n', file);
 }
 
+/* This changes `status`, which is of no further use. */
+static void print_durability(struct cluster_status *status,
+                             const struct node_space *disks,
+                             size_t n_disks,
+                             bool shares_metadata,
+                             FILE *file)
+{
+    const struct cluster_map *map = status->map;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        const struct node_space *like = &disks[i % n_disks];
+        struct node_status *node = &status->nodes[i];
+        uint64_t host = rpc_address_host_key(map->nodes[i].address);
+
+        node->total = like->total + like->stored;
+        node->filesystem = i < n_disks ? mix64(like->filesystem + host) : 0;
+        node->metadata_filesystem = shares_metadata ? host : node->filesystem;
+    }
+    for (size_t i = 0; i < map->n_shards && is_pair(map); i++) {
+        status->shards[i].n_replicas = 2;
+        status->shards[i].replicas[0].node = map->nodes[0].id;
+        status->shards[i].replicas[1].node = map->nodes[1].id;
+    }
+    (void)fputc('\n', file);
+    status_durability_print(status, NULL, file);
+}
+
 /* Whether the nodes 1 to `n` have the majority of the replicas of some shard.
  */
 static bool have_majority(const struct cluster_map *map, size_t n)
@@ -202,6 +230,9 @@ int forecast_print(const struct cluster_map *conf,
             "warning:  the loss of %s alone stops the cluster and can "
             "lose all files:\n          put it on mirrored disks\n",
             metadata);
+    }
+    if (rc == 0) {
+        print_durability(&status, disks, n_disks, metadata != NULL, file);
     }
     status_clear(&status);
     return rc;

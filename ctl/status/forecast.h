@@ -8,10 +8,11 @@
 #include "cluster/map/cluster_space.h"
 #include "common/err.h"
 
-/* Print the policy, the capacity and the failures that are survived. `conf` is
- * from cluster_map_load(). `disks` has the filesystem and the `total` of its
- * first `n_disks` nodes, and the other nodes are assumed to be like these.
- * `metadata` is the directory that those nodes share for metadata, or NULL.
+/* Print the policy, the capacity, the failures that are survived, and the
+ * durability. `conf` is from cluster_map_load(). `disks` has create_measure()
+ * of its first `n_disks` nodes, and the other nodes are assumed to be like
+ * these. `metadata` is the directory that those nodes share for metadata, or
+ * NULL.
  *
  * Errors: -ENOMEM */
 MUST_CHECK int forecast_print(const struct cluster_map *conf,

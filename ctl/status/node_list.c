@@ -4,8 +4,10 @@
 
 #include "cli/output/json.h"
 #include "cli/output/size_text.h"
+#include "cluster/health/class_status.h"
 #include "common/rpc_address.h"
 #include "ctl/status/maintenance_status.h"
+#include "ctl/status/status_classes.h"
 
 /* Whether every block is on its assigned node. */
 static bool is_all_in_place(const struct cluster_status *status)
@@ -69,6 +71,7 @@ static json_t *node_json(const struct cluster_status *cluster, size_t i)
     json_put(&object, "address", json_text(node->address));
     json_put(&object, "zone", json_uint(node->zone));
     node_list_put_place(node, "zone_name", &object);
+    json_put(&object, "class", json_text(class_status_name(node->disk_class)));
     json_put(&object, "weight", json_uint(node->weight));
     json_put(&object, "state", json_text(node_state(cluster, i)));
     maintenance_status_put(node, &object);
@@ -97,6 +100,7 @@ static void list_json(const struct cluster_status *status, FILE *file)
 void node_list(const struct cluster_status *status, bool json, FILE *file)
 {
     const struct cluster_map *map = status->map;
+    bool has_classes = status_classes_are_several(map);
 
     if (json) {
         list_json(status, file);
@@ -104,7 +108,7 @@ void node_list(const struct cluster_status *status, bool json, FILE *file)
     }
     (void)fprintf(file, "%-5s %-24s %-8s %7s %-11s %10s %10s %9s %s\n", "node",
                   "address", "zone", "weight", "state", "used", "available",
-                  "blocks", "replicas");
+                  "blocks", has_classes ? "replicas class" : "replicas");
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
         const struct node_status *has = &status->nodes[i];
@@ -123,7 +127,9 @@ void node_list(const struct cluster_status *status, bool json, FILE *file)
         } else {
             (void)fprintf(file, "%10s %10s %9s ", "-", "-", "-");
         }
-        (void)fprintf(file, "%zu\n", cluster_map_count_replicas(map, node->id));
+        (void)fprintf(file, "%-*zu%s\n", has_classes ? 9 : 0,
+                      cluster_map_count_replicas(map, node->id),
+                      has_classes ? class_status_name(node->disk_class) : "");
     }
     maintenance_status_print(map, file);
 }

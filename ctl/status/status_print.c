@@ -10,7 +10,9 @@
 #include "ctl/status/node_list.h"
 #include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
+#include "ctl/status/status_classes.h"
 #include "ctl/status/status_disks.h"
+#include "ctl/status/status_durability.h"
 #include "ctl/status/status_links.h"
 #include "ctl/status/status_nodes.h"
 #include "ctl/status/status_slow.h"
@@ -336,6 +338,8 @@ static void print_summary(const struct cluster_status *status, FILE *file)
     status_print_repair(status, file);
     print_hosts(status, file);
     maintenance_status_print(map, file);
+    status_durability_print(status, NULL, file);
+    status_classes_print(status, file);
 }
 
 /* ------------------------------------------------------------------- tables */
@@ -574,5 +578,7 @@ void status_print_json(const struct cluster_status *status, FILE *file)
     json_put(&object, "shards", shards);
     json_put(&object, "slots_to_move",
              json_uint(cluster_slots_count_pending(map)));
+    status_classes_put(status, &object);
+    json_put(&object, "durability", status_durability_json(status, NULL));
     json_print(object, file);
 }

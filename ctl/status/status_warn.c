@@ -15,8 +15,10 @@
 #include "ctl/status/slot_balance.h"
 #include "ctl/status/status.h"
 #include "ctl/status/status_certificates.h"
+#include "ctl/status/status_classes.h"
 #include "ctl/status/status_clocks.h"
 #include "ctl/status/status_disks.h"
+#include "ctl/status/status_durability.h"
 #include "ctl/status/status_links.h"
 #include "ctl/status/status_slow.h"
 #include "ctl/util/backup_figures.h"
@@ -327,14 +329,12 @@ void status_find_warnings(const struct cluster_status *status,
                           void *context)
 {
     static check_fn *const checks[] = {
-        check_keys,         check_coding,
-        status_disks_warn,  status_slow_warn,
-        status_links_warn,  check_hosts,
-        check_capacity,     check_schedules,
-        check_mirrors,      check_holds,
-        check_backups,      slot_balance_warn,
-        check_alarms,       check_confs,
-        status_clocks_warn, status_certificates_warn,
+        check_keys,          check_coding,       status_durability_warn,
+        status_classes_warn, status_disks_warn,  status_slow_warn,
+        status_links_warn,   check_hosts,        check_capacity,
+        check_schedules,     check_mirrors,      check_holds,
+        check_backups,       slot_balance_warn,  check_alarms,
+        check_confs,         status_clocks_warn, status_certificates_warn,
     };
 
     for (size_t i = 0; i < sizeof checks / sizeof *checks; i++) {

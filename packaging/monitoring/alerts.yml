@@ -29,6 +29,39 @@ groups:
         annotations:
           summary: It is not known which failures the cluster survives
           description: See "gabion status", and check that Prometheus scrapes all nodes.
+      - alert: GabionDurabilityLow
+        expr: max by (cluster) (gabion_cluster_durability_nines) < max by (cluster) (gabion_cluster_min_nines)
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "Some data has only {{ $value | humanize }} nines, fewer than min_nines"
+          description: See "gabion durability".
+
+  - name: gabion-classes
+    rules:
+      - alert: GabionClassSpilling
+        expr: max by (cluster, class) (gabion_class_spilling) == 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "New data for the class {{ $labels.class }} goes to the cold tier"
+          description: Its disks are full or down. See "gabion status".
+      - alert: GabionClassNearlyFull
+        expr: max by (cluster, class) (gabion_class_available_bytes / gabion_class_total_bytes) < 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The class {{ $labels.class }} has {{ $value | humanizePercentage }} of its space free"
+          description: Delete files, or add disks of this class. See "gabion df".
+      - alert: GabionClassAtRisk
+        expr: >-
+          max by (cluster, class) (gabion_class_losable_nodes{class!="unknown"}) == 0
+          and min by (cluster, class) (gabion_class_nodes_down) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "No further node of the class {{ $labels.class }} may fail"
+          description: Bring its nodes back, or replace their disks. See "gabion status".
 
   - name: gabion-data
     rules:

@@ -265,6 +265,7 @@ enum block_variable {
     BLOCK_VAR_DB_SCRUBBER = 200,
     BLOCK_VAR_DISK_ERRORS = 300,
     BLOCK_VAR_ALARM = 400,
+    BLOCK_VAR_REBUILD = 500,
     BLOCK_VAR_STAMP = 900,
 };
 

@@ -34,6 +34,17 @@ void disk_scheduler_close(struct disk_scheduler *scheduler)
     (void)pthread_mutex_destroy(&scheduler->lock);
 }
 
+void disk_scheduler_note_repair_read(struct disk_scheduler *scheduler,
+                                     uint64_t bytes)
+{
+    scheduler->repair_read_bytes += bytes;
+}
+
+uint64_t disk_scheduler_repair_reads(const struct disk_scheduler *scheduler)
+{
+    return scheduler->repair_read_bytes;
+}
+
 /* Returns the current time. */
 static int64_t note_active(struct disk_scheduler *scheduler,
                            enum disk_work kind)

@@ -31,6 +31,7 @@ enum disk_work {
 struct disk_scheduler {
     int64_t (*clock_ns)(void);
     _Atomic int64_t active_until_ns[DISK_WORK_KINDS];
+    _Atomic uint64_t repair_read_bytes;
     pthread_mutex_t lock;                /* guards what follows */
     int64_t charged_ns[DISK_WORK_KINDS]; /* the end of the last turn */
     int64_t ready_ns[DISK_WORK_KINDS];   /* the end of the pause */
@@ -49,6 +50,12 @@ void disk_scheduler_close(struct disk_scheduler *scheduler);
 
 /* Record that an application uses the disk. Takes no lock. */
 void disk_scheduler_note_request(struct disk_scheduler *scheduler);
+
+/* Add to the bytes that were read for other nodes' background work; get their
+ * sum. These take no lock. */
+void disk_scheduler_note_repair_read(struct disk_scheduler *scheduler,
+                                     uint64_t bytes);
+uint64_t disk_scheduler_repair_reads(const struct disk_scheduler *scheduler);
 
 /* Whether applications have used the disk in the last seconds. */
 bool disk_scheduler_has_requests(struct disk_scheduler *scheduler);

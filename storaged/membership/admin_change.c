@@ -38,16 +38,32 @@ static void adjust_replicas(Gabion__ClusterMap *map, uint32_t m)
     }
 }
 
+/* The administrator has asked for `n` replicas instead. None is removed. */
+static void choose_replicas(Gabion__ClusterMap *map, uint32_t n)
+{
+    if (map->min_replicas != 0 || n > map->replicas) {
+        map->min_replicas = n;
+    }
+    map->replicas = MAX(map->replicas, n);
+}
+
 /* Data of the old policy stays, so the number of assigned nodes does too. */
 static int set_policy(Gabion__ClusterMap *map,
                       uint32_t policy,
+                      uint32_t n_replicas,
                       struct errmsg *msg)
 {
     Gabion__Policy *current = map->policy;
     struct objio_policy wanted = { .unit = current->unit };
+    bool is_same = policy == policy_pack(current->k, current->m);
     int rc;
 
-    if (policy == policy_pack(current->k, current->m)) {
+    if (n_replicas > REPLICAS_MAX || (n_replicas > 0 && n_replicas % 2 == 0)) {
+        errmsg_set(msg, "the number of replicas must be odd, and at most %u",
+                   REPLICAS_MAX);
+        return -EINVAL;
+    }
+    if (is_same && n_replicas <= map->replicas) {
         return -EALREADY;
     }
     map->homes = cluster_map_count_assigned(map);
@@ -62,10 +78,14 @@ static int set_policy(Gabion__ClusterMap *map,
             wanted.k + wanted.m, map_place_count_usable(map));
         return -ENOSPC;
     }
-    adjust_replicas(map, wanted.m);
+    if (n_replicas > 0) {
+        choose_replicas(map, n_replicas);
+    } else {
+        adjust_replicas(map, wanted.m);
+    }
     current->k = wanted.k;
     current->m = wanted.m;
-    current->min_write = wanted.min_write;
+    current->min_write = is_same ? current->min_write : wanted.min_write;
     rc = map_rearrange(map);
     return rc == -EALREADY ? 0 : rc;
 }
@@ -80,7 +100,7 @@ static int set_setting(Gabion__ClusterMap *map,
         return -EINVAL;
     }
     if (change->setting == GABION__SETTING__SETTING_POLICY) {
-        return set_policy(map, (uint32_t)change->value, msg);
+        return set_policy(map, (uint32_t)change->value, change->replicas, msg);
     }
     return cluster_setting_change(map, change->setting, change->value)
                ? 0

@@ -74,6 +74,32 @@ tests:
           - {labels: '{alertname="GabionClusterDegraded", cluster="bare"}', value: 1}
           - {labels: '{alertname="GabionClusterAtRisk", cluster="bare"}', value: 1}
 
+  - name: classes and durability
+    interval: 1m
+    input_series:
+      - {series: 'gabion_class_spilling{class="ssd"}', values: 1x70}
+      - {series: 'gabion_class_available_bytes{class="ssd"}', values: 50x70}
+      - {series: 'gabion_class_total_bytes{class="ssd"}', values: 1000x70}
+      - {series: 'gabion_class_losable_nodes{class="ssd"}', values: 0x70}
+      - {series: 'gabion_class_nodes_down{class="ssd"}', values: 2x70}
+      - {series: 'gabion_class_spilling{class="hdd"}', values: 0x70}
+      - {series: 'gabion_class_available_bytes{class="hdd"}', values: 500x70}
+      - {series: 'gabion_class_total_bytes{class="hdd"}', values: 1000x70}
+      - {series: 'gabion_class_losable_nodes{class="hdd"}', values: 1x70}
+      - {series: 'gabion_class_nodes_down{class="hdd"}', values: 1x70}
+      - {series: 'gabion_cluster_durability_nines{cluster="low"}', values: 8.4x70}
+      - {series: 'gabion_cluster_min_nines{cluster="low"}', values: 11x70}
+      - {series: 'gabion_cluster_durability_nines{cluster="content"}', values: 8.4x70}
+      - {series: 'gabion_cluster_min_nines{cluster="content"}', values: 0x70}
+    promql_expr_test:
+      - expr: count by (alertname, cluster, class) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="GabionDurabilityLow", cluster="low"}', value: 1}
+          - {labels: '{alertname="GabionClassSpilling", class="ssd"}', value: 1}
+          - {labels: '{alertname="GabionClassNearlyFull", class="ssd"}', value: 1}
+          - {labels: '{alertname="GabionClassAtRisk", class="ssd"}', value: 1}
+
   - name: every fault
     interval: 1m
     input_series:

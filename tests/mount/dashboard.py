@@ -80,6 +80,28 @@ def check_usage(page):
     page.wait_for("#users", r"Access \S+ / read and write")
 
 
+def check_durability(page):
+    page.wait_for("#durability", r"ec:4\+2 1\.\d \([\d.]+ if no nodes shared a filesystem\) .* 2% fail")
+    page.wait_for("#classes", r"free 6 of 6 up; can still lose 2 nodes or 0 hosts")
+
+
+def check_many_nodes(page):
+    """The page gets 4,000 copies of a node, of which those of one host and one more are down."""
+    page.evaluate("""void (window.realJson = Response.prototype.json,
+        Response.prototype.json = async function () {
+            const state = await realJson.call(this);
+            const nodes = Array.from({ length: 4000 }, (_, i) => ({
+                ...state.nodes[0], id: i + 1, host: `host${i % 200}`, zone: `rack${i % 4}`,
+                problem: false,
+                ...(i % 200 === 7 || i === 3000) && { up: false, state: "down", problem: true } }));
+            return { ...state, nodes, many_nodes: true };
+        })""")
+    page.wait_for("#hosts", "rack3 980 of 1000 .* host7 0 of 20 .* 198 others 3960 of 3960 "
+                            ".* Node 3001 down .* 12 more disks")
+    assert page.evaluate("document.querySelectorAll('.disk').length") == 9
+    page.evaluate("void (Response.prototype.json = realJson)")
+
+
 def check_user_text(page):
     """The name of the mount point is markup."""
     assert MOUNT_POINT in page.text("#mounts"), page.text("#mounts")
@@ -157,7 +179,8 @@ def main():
         write_file(f"file{i}", 1 << 20)
     with browser.start() as page:
         page.open(url)
-        for check in (check_healthy, check_user_text, check_usage, check_degraded, check_rebuilding,
+        for check in (check_healthy, check_user_text, check_usage, check_durability,
+                      check_many_nodes, check_degraded, check_rebuilding,
                       check_rebuilt, check_no_quorum, check_unreachable, check_own_resources,
                       check_server_gone):
             print(check.__name__, flush=True)

@@ -117,9 +117,11 @@ unit_tests = {
   'ctl/fsck/test_find_files.c': [],
   'ctl/fsck/test_fsck.c': [],
   'ctl/fsck/test_object_check.c': ['lib/block_fake.c', 'lib/stored_object.c'],
+  'ctl/status/test_durability.c': ['lib/status_scene.c'],
   'ctl/status/test_health.c': ['lib/status_fixture.c'],
   'ctl/status/test_slot_balance.c': [],
   'ctl/status/test_status.c': ['lib/status_fixture.c'],
+  'ctl/status/test_status_groups.c': ['lib/status_scene.c'],
   'ctl/status/test_status_links.c': [],
   'ctl/status/test_top.c': ['lib/status_fixture.c'],
   'transfer/test_archive.c': ['lib/archive_fixture.c'],
@@ -144,6 +146,7 @@ unit_tests = {
   'cluster/test_failure_domain.c': [],
   'cluster/test_ino.c': [],
   'cluster/test_key_client.c': ['lib/host_dirs.c'],
+  'cluster/test_loss_model.c': [],
   'cluster/test_shard_plan.c': [],
   'cluster/test_snapshot_rules.c': [],
   'cluster/test_validate.c': ['lib/valid_op.c'],
@@ -178,6 +181,7 @@ unit_tests = {
   'storaged/block/test_block_store.c': ['lib/block_fixture.c'],
   'storaged/block/service/test_block_service.c': ['lib/block_fixture.c'],
   'storaged/block/service/test_read_ahead.c': ['lib/block_fixture.c'],
+  'storaged/block/service/test_rebuild_meter.c': [],
   'storaged/block/service/test_restore_service.c': ['lib/block_fixture.c'],
   'storaged/extract/test_extract.c': ['lib/block_fixture.c'],
   'storaged/extract/test_shard_copies.c': ['lib/meta_fixture.c'],
@@ -491,8 +495,6 @@ foreach source, shared : unit_tests
       env: env, suite: 'sqlite', priority: durations.get(t, 0), timeout: 300)
   endif
 endforeach
-
-test('durability', files('test_durability.py'), suite: 'extended', priority: 20, timeout: 300)
 
 test('call_order', find_program('call_order.sh'), suite: 'unit',
   args: [client_lib, meson.project_source_root() / 'client/fs'])

@@ -274,6 +274,48 @@ function showWork(state) {
     : empty("Not known."));
 }
 
+// -------------------------------------------------- durability and classes
+
+const sharesDisks = (coding) => coding.nines_on_separate_disks > coding.nines + 0.1;
+
+function codingRow(coding, goal) {
+  return element("tr", "", element("td", "", coding.coding),
+    element("td", coding.nines < goal ? "state warning" : "", coding.nines.toFixed(1),
+      sharesDisks(coding) && ` (${coding.nines_on_separate_disks.toFixed(1)} if no nodes shared a filesystem)`),
+    [coding.all_data_nines.toFixed(1), `${coding.disks} of up to ${size(coding.disk_bytes)}`,
+      `${rate(coding.rebuild_bytes_per_s)}, ${coding.rebuild_measured ? "measured" : "assumed"}`]
+      .map((text) => element("td", "", text)));
+}
+
+function showDurability({ durability }) {
+  if (!durability) {
+    show("durability", empty("Not known."));
+    return;
+  }
+  const { codings, suggestion } = durability;
+  show("durability",
+    element("table", "",
+      element("tr", "", ["Policy", "An object", "All data", "Disks", "Rebuild rate"].map((name) => element("th", "", name))),
+      codings.map((coding) => codingRow(coding, durability.min_nines))),
+    element("p", "muted", `This assumes full disks, of which ${durability.loss_percent}% fail each year, ` +
+      `independently, and are replaced within ${duration(durability.replace_s)}.`),
+    suggestion && element("p", "", `${suggestion.coding} has ${suggestion.nines.toFixed(1)} nines`,
+      sharesDisks(codings[0]) && " on separate disks,", " in no more space: ", element("code", "", suggestion.command)));
+}
+
+function classItem(sums) {
+  const room = sums.coding ? `; room for ${size(sums.room_for_files)} of files as ${sums.coding}` : "";
+  return task(sums.class,
+    sums.spilling ? "spilling to the cold tier" : `${size(sums.raw_available)} of ${size(sums.raw_total)} free`,
+    sums.raw_total > 0 ? 1 - sums.raw_available / sums.raw_total : undefined,
+    `${sums.nodes_up} of ${sums.nodes} up; can still lose ${count(sums.nodes_may_fail, "node")} ` +
+      `or ${count(sums.hosts_may_fail, "host")}${room}`);
+}
+
+function showClasses({ classes }) {
+  show("classes", classes ? classes.map(classItem) : empty("Not known."));
+}
+
 // ------------------------------------------------------------------ charts
 
 const charts = {
@@ -395,8 +437,8 @@ function showEvents({ events }) {
 function showState(state) {
   show("cluster", state.cluster && `cluster ${state.cluster} · policy ${state.policy}`);
   show("updated", `updated ${time(state.time)}`);
-  for (const part of [showHealth, showFigures, showHosts, showWork, showCharts, showUsage, showMounts,
-    showMirrors, showBackups, showBuckets, showUsers, showEvents]) {
+  for (const part of [showHealth, showFigures, showHosts, showWork, showDurability, showClasses, showCharts,
+    showUsage, showMounts, showMirrors, showBackups, showBuckets, showUsers, showEvents]) {
     part(state);
   }
 }

@@ -6,6 +6,7 @@
 #include "proto/block.pb-c.h"
 #include "storaged/block/block_span.h"
 #include "storaged/block/direct_io.h"
+#include "storaged/block/disk_scheduler.h"
 #include "storaged/block/service/block_service_state.h"
 #include "storaged/block/service/more_ranges.h"
 #include "storaged/block/service/read_ahead.h"
@@ -71,6 +72,9 @@ static int get_piece(struct block_service *service,
                    message->offset, message->length);
     } else if (rc == -EBADMSG || rc == -EIO) {
         (void)get_request_verify(service, key);
+    } else if (rc == 0 && message->keeper) {
+        disk_scheduler_note_repair_read(block_store_scheduler(service->store),
+                                        ret_piece->length);
     }
     return rc;
 }

@@ -5,6 +5,7 @@ storaged_sources += files(
   'get_request.c',
   'more_ranges.c',
   'read_ahead.c',
+  'rebuild_meter.c',
   'request_job.c',
   'restore_service.c',
 )

@@ -54,6 +54,7 @@ struct restore_service {
     bool stopping;
     struct token_count limit; /* the map's repair_limit */
     struct token_bucket bucket;
+    struct rebuild_meter meter;
 };
 
 /* Whether `layout` is that of the node's newest map. */
@@ -422,11 +423,42 @@ static void add_block(struct restore *restore,
     }
 }
 
+static struct rebuild_work read_meter(const struct restore *restore)
+{
+    return (struct rebuild_work){ disk_scheduler_repair_reads(
+                                      scheduler_of(restore)),
+                                  (uint64_t)clock_mono_ms() };
+}
+
+/* A rebalance only copies blocks, which is faster than rebuilding them. */
+static void measure(struct restore *restore,
+                    const Gabion__RestoreBlocksRequest *message,
+                    struct rebuild_work begin)
+{
+    struct restore_service *service = restore->service;
+    bool has_rebuilt = false;
+    bool has_changed;
+
+    for (size_t i = 0; i < message->n_block && restore->bytes > 0; i++) {
+        has_rebuilt |= message->block[i]->source == 0;
+    }
+    (void)pthread_mutex_lock(&service->lock);
+    has_changed =
+        has_rebuilt && rebuild_meter_add(&service->meter, begin,
+                                         read_meter(restore), restore->bytes);
+    (void)pthread_mutex_unlock(&service->lock);
+    if (has_changed) {
+        rebuild_meter_save(service->options.store,
+                           restore_service_rebuilt(service));
+    }
+}
+
 /* The next request transfers its blocks while this one syncs. */
 static void restore_all(struct restore *restore,
                         const Gabion__RestoreBlocksRequest *message,
                         int32_t *results)
 {
+    const struct rebuild_work begin = read_meter(restore);
     int rc;
 
     (void)pthread_mutex_lock(&restore->service->stream_lock);
@@ -439,6 +471,9 @@ static void restore_all(struct restore *restore,
     rc = sync_blocks(restore);
     for (size_t i = 0; i < message->n_block && rc != 0; i++) {
         results[i] = results[i] == 0 ? -rc : results[i];
+    }
+    if (rc == 0) {
+        measure(restore, message, begin);
     }
 }
 
@@ -553,6 +588,7 @@ int restore_service_new(const struct restore_options *options,
     service->options = *options;
     service->options.map = cluster_map_ref(options->map);
     service->limit.bytes = options->map->repair_bytes_per_s;
+    service->meter.total = rebuild_meter_load(options->store);
     (void)pthread_mutex_init(&service->stream_lock, NULL);
     (void)pthread_mutex_init(&service->lock, NULL);
     clock_cond_init(&service->stopped);
@@ -586,6 +622,12 @@ void restore_service_bind(struct restore_service *service,
 uint64_t restore_service_bytes(const struct restore_service *service)
 {
     return __atomic_load_n(&service->bytes, __ATOMIC_RELAXED);
+}
+
+struct rebuild_work restore_service_rebuilt(struct restore_service *service)
+{
+    LOCK_GUARD(&service->lock);
+    return service->meter.total;
 }
 
 void restore_service_stop(struct restore_service *service)

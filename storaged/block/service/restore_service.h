@@ -21,6 +21,7 @@
 #include "common/rpc/rpc_client.h"
 #include "common/rpc/rpc_server.h"
 #include "storaged/block/block_store.h"
+#include "storaged/block/service/rebuild_meter.h"
 
 #define RESTORE_THREADS      2u /* each serves one request at a time */
 #define RESTORE_REQUESTS_MAX 4u /* being served or waiting */
@@ -61,6 +62,9 @@ void restore_service_bind(struct restore_service *service,
 
 /* Bytes of blocks that have been restored here since the start. */
 uint64_t restore_service_bytes(const struct restore_service *service);
+
+/* The work of this disk in its recent rebuilds, also before the start. */
+struct rebuild_work restore_service_rebuilt(struct restore_service *service);
 
 /* Stop restoring. Pending requests complete soon, with ECANCELED for the blocks
  * not yet restored. */

@@ -171,6 +171,32 @@ START_TEST(data_of_an_earlier_policy_keeps_its_nodes_and_replicas)
 }
 END_TEST
 
+static int set_with_replicas(uint32_t policy, uint32_t n_replicas)
+{
+    Gabion__AdministerRequest request = GABION__ADMINISTER_REQUEST__INIT;
+    Gabion__SetSetting change = GABION__SET_SETTING__INIT;
+
+    change.setting = GABION__SETTING__SETTING_POLICY;
+    change.value = policy;
+    change.replicas = n_replicas;
+    request.body_case = GABION__ADMINISTER_REQUEST__BODY_SETTING;
+    request.setting = &change;
+    return apply(&request);
+}
+
+START_TEST(a_policy_can_come_with_its_replicas)
+{
+    ck_assert_int_eq(set_with_replicas(policy_pack(2, 3), 4), -EINVAL);
+    ck_assert_int_eq(set_with_replicas(policy_pack(2, 3), 17), -EINVAL);
+    ck_assert_int_eq(set_with_replicas(policy_pack(2, 3), 3), 0);
+    ck_assert_uint_eq(map->shard[0]->n_replica, 3);
+    ck_assert_int_eq(set_with_replicas(policy_pack(2, 3), 5), 0);
+    ck_assert_uint_eq(map->shard[0]->n_replica, 5);
+    ck_assert_int_eq(set_with_replicas(policy_pack(2, 3), 3), -EALREADY);
+    cluster_map_unref(decode());
+}
+END_TEST
+
 START_TEST(invalid_changes_are_refused)
 {
     ck_assert_int_eq(set_value(GABION__SETTING__SETTING_NONE, 1), -EINVAL);
@@ -445,6 +471,7 @@ int main(void)
                         N(settings));
     tcase_add_test(tcase,
                    data_of_an_earlier_policy_keeps_its_nodes_and_replicas);
+    tcase_add_test(tcase, a_policy_can_come_with_its_replicas);
     tcase_add_test(tcase, invalid_changes_are_refused);
     tcase_add_test(tcase, maintenance_ends_at_its_limit_or_with_the_node);
     tcase_add_test(tcase, the_latest_evictions_are_kept);

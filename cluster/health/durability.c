@@ -1,0 +1,297 @@
+#include "cluster/health/durability.h"
+
+#include <assert.h>
+#include <math.h>
+#include <sys/param.h>
+
+#include "cluster/health/node_groups.h"
+#include "cluster/map/id_list.h"
+#include "common/object/policy.h"
+
+/* Smaller rebuilds show no rate. */
+#define MEASURED_BYTES_MIN (UINT64_C(64) << 20)
+
+/* A shard is taken to have this much for each inode and object, and room to
+ * grow to SHARD_BYTES_MIN. */
+#define ROW_BYTES       1024.0
+#define SHARD_BYTES_MIN 10e9
+
+/* ---------------------------------------------------------------- the basis */
+
+struct durability_basis durability_plan(struct pool_disk *disks, size_t n)
+{
+    return (struct durability_basis){
+        .disks = disks,
+        .pool = disk_pool_describe(disks, n),
+        .assumed = loss_model_assume(NULL),
+        .n_shards = 1,
+        .shard_bytes = SHARD_BYTES_MIN,
+    };
+}
+
+static bool is_usable(const struct cluster_status *status, size_t i)
+{
+    const struct cluster_node *node = &status->map->nodes[i];
+
+    return !node->is_dead && !node->is_draining &&
+           (node->incarnation != 0 || status->nodes[i].up);
+}
+
+static size_t list_disks(const struct cluster_status *status,
+                         const bool *is_member,
+                         struct arena *arena,
+                         struct pool_disk *ret_disks)
+{
+    size_t n_nodes = status->map->n_nodes;
+    const uint64_t *zones = node_groups_find(status, GROUP_BY_ZONE, arena);
+    const uint64_t *hosts = node_groups_find(status, GROUP_BY_HOST, arena);
+    double known_bytes = 0;
+    size_t n_known = 0;
+    size_t n = 0;
+
+    for (size_t i = 0; i < n_nodes; i++) {
+        const struct node_status *node = &status->nodes[i];
+
+        if (is_member[i]) {
+            ret_disks[n++] =
+                (struct pool_disk){ zones[i], hosts[i], node->filesystem,
+                                    MIN(node->total, INT64_MAX) };
+            known_bytes += (double)ret_disks[n - 1].bytes;
+            n_known += node->total > 0;
+        }
+    }
+    for (size_t i = 0; i < n && n_known > 0; i++) {
+        if (ret_disks[i].bytes == 0) {
+            ret_disks[i].bytes = (uint64_t)(known_bytes / (double)n_known);
+        }
+    }
+    return n;
+}
+
+/* The slowest class of the members decides, even if it is not measured. */
+static void measure_rate(const struct cluster_status *status,
+                         const bool *is_member,
+                         struct durability_basis *basis)
+{
+    struct {
+        bool has_members;
+        uint64_t bytes, ms;
+    } sums[DISK_CLASSES] = { 0 };
+    double guess = basis->assumed.bytes_per_s;
+    double slowest = INFINITY;
+
+    for (size_t i = 0; i < status->map->n_nodes; i++) {
+        const Gabion__NodeStatsReply *reply = status->nodes[i].reply;
+        uint32_t disk_class = status->map->nodes[i].disk_class;
+
+        if (is_member[i] && reply != NULL) {
+            sums[disk_class].has_members = true;
+            sums[disk_class].bytes += reply->rebuild_bytes;
+            sums[disk_class].ms += reply->rebuild_ms;
+        }
+    }
+    for (size_t i = 0; i < DISK_CLASSES; i++) {
+        bool is_measured =
+            sums[i].bytes >= MEASURED_BYTES_MIN && sums[i].ms > 0;
+        double rate = is_measured
+                          ? (double)sums[i].bytes * 1000 / (double)sums[i].ms
+                          : guess;
+
+        if (sums[i].has_members && rate < slowest) {
+            basis->assumed.bytes_per_s = slowest = rate;
+            basis->measured_bytes = is_measured ? sums[i].bytes : 0;
+        }
+    }
+}
+
+static void add_shard(const struct cluster_status *status,
+                      const struct shard_status *shard,
+                      struct durability_basis *basis)
+{
+    const struct replica_status *newest = status_newest_replica(shard);
+    uint64_t disks[REPLICAS_MAX];
+    uint32_t n_shared = 0;
+
+    for (size_t i = 0; i < shard->n_replicas; i++) {
+        disks[i] =
+            status_node(status, shard->replicas[i].node)->metadata_filesystem;
+        n_shared += disks[i] != 0 && id_list_has64(disks, i, disks[i]);
+    }
+    basis->n_replicas = MIN(basis->n_replicas, (uint32_t)shard->n_replicas);
+    basis->n_shared_replicas = MAX(basis->n_shared_replicas, n_shared);
+    basis->shard_bytes =
+        fmax(basis->shard_bytes,
+             (double)(newest->n_inodes + newest->n_objects) * ROW_BYTES);
+}
+
+struct durability_basis durability_survey(const struct cluster_status *status,
+                                          uint32_t disk_class,
+                                          struct arena *arena)
+{
+    const struct cluster_map *map = status->map;
+    struct pool_disk *disks = ARENA_NEW(arena, struct pool_disk, map->n_nodes);
+    bool *is_member = ARENA_NEW(arena, bool, map->n_nodes);
+    struct durability_basis basis;
+    uint32_t n_usable = 0;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        n_usable += is_usable(status, i);
+        is_member[i] =
+            is_usable(status, i) && (disk_class == DISK_CLASS_ANY ||
+                                     map->nodes[i].disk_class == disk_class);
+    }
+    basis = durability_plan(disks, list_disks(status, is_member, arena, disks));
+    basis.assumed = loss_model_assume(map);
+    measure_rate(status, is_member, &basis);
+    basis.n_lists =
+        placement_n_partitions(placement_of_class(map->placement, disk_class));
+    basis.n_other_nodes = n_usable - basis.pool.n_disks;
+    basis.n_shards = (uint32_t)status->n_shards;
+    basis.n_replicas = MAX(n_usable, 1);
+    for (size_t i = 0; i < status->n_shards; i++) {
+        add_shard(status, &status->shards[i], &basis);
+    }
+    return basis;
+}
+
+void durability_override(struct durability_basis *basis,
+                         const struct loss_assumptions *given)
+{
+    struct loss_assumptions *assumed = &basis->assumed;
+
+    if (given->bytes_per_s >= 0) {
+        basis->measured_bytes = 0;
+    }
+#define OVERRIDE(member) \
+    (assumed->member = given->member >= 0 ? given->member : assumed->member)
+    OVERRIDE(loss_percent);
+    OVERRIDE(rot);
+    OVERRIDE(bytes_per_s);
+    OVERRIDE(repair_limit);
+    OVERRIDE(replace_s);
+    OVERRIDE(dead_after_s);
+    OVERRIDE(scrub_s);
+#undef OVERRIDE
+}
+
+/* ------------------------------------------------------------- one estimate */
+
+/* A domain that has a block of every stripe also gets the rebuilt ones. */
+static struct loss_model model_nodes(const struct durability_basis *basis,
+                                     uint32_t k,
+                                     uint32_t m)
+{
+    const struct disk_pool *pool = &basis->pool;
+    bool stays = pool->n_domains <= k + m && pool->in_domain_min > 0;
+
+    return (struct loss_model){
+        .assumed = basis->assumed,
+        .n_nodes = pool->n_disks,
+        .k = k,
+        .m = m,
+        .n_lists = basis->n_lists > 0
+                       ? basis->n_lists
+                       : placement_shape_for(pool->n_disks, k + m).n_partitions,
+        .n_receivers = stays ? pool->in_domain_min - 1 : 0,
+        .node_bytes = (double)pool->largest_bytes,
+    };
+}
+
+/* Take each filesystem for a node, which has as many blocks of a stripe as the
+ * worst one can have. */
+static struct loss_model model_filesystems(const struct disk_pool *pool,
+                                           struct loss_model model)
+{
+    uint32_t n = model.k + model.m;
+    uint32_t n_together = MAX(MIN(pool->on_filesystem, pool->spread[n].on_host),
+                              howmany(n, pool->n_filesystems));
+
+    assert(n_together > 0);
+    model.n_nodes = pool->n_filesystems;
+    model.m /= n_together;
+    model.k = MIN(n, model.n_nodes) - model.m;
+    return model;
+}
+
+static double shard_rate(const struct durability_basis *basis,
+                         uint32_t n_disks,
+                         uint32_t n_replicas,
+                         uint32_t n_lost)
+{
+    return loss_model_shard_rate(&basis->assumed, n_disks, n_replicas, n_lost,
+                                 basis->shard_bytes);
+}
+
+struct durability durability_estimate(const struct durability_basis *basis,
+                                      uint32_t policy)
+{
+    const struct disk_pool *pool = &basis->pool;
+    uint32_t k = policy_k(policy);
+    uint32_t n_nodes = pool->n_disks + basis->n_other_nodes;
+    uint32_t n = basis->n_replicas;
+    uint32_t n_apart = n - MIN(basis->n_shared_replicas, n - 1);
+    struct durability result = { .policy = policy };
+    struct loss_model model;
+    double metadata;
+
+    assert(k > 0 && n > 0);
+    if (pool->n_disks < k) {
+        return result;
+    }
+    model = model_nodes(basis, k, MIN(policy_m(policy), pool->n_disks - k));
+    result.separate_nines = loss_model_nines(loss_model_object_rate(&model) +
+                                             shard_rate(basis, n_nodes, n, n));
+    model = model_filesystems(pool, model);
+    /* Replicas that share filesystems have no spare one. */
+    metadata =
+        shard_rate(basis, n_apart < n ? n_apart : n_nodes, n_apart, n_apart);
+    result.nines = loss_model_nines(loss_model_object_rate(&model) + metadata);
+    result.any_nines = loss_model_nines(
+        loss_model_any_rate(&model) +
+        metadata * (n_apart == n && n < n_nodes ? basis->n_shards : 1));
+    return result;
+}
+
+double durability_of_quorum(const struct durability_basis *basis)
+{
+    return loss_model_nines(
+        shard_rate(basis, basis->pool.n_disks + basis->n_other_nodes,
+                   basis->n_replicas, (basis->n_replicas + 1) / 2));
+}
+
+/* ------------------------------------------------------------- all policies */
+
+struct durability_list durability_list(const struct cluster_status *status,
+                                       const struct loss_assumptions *given,
+                                       struct arena *arena)
+{
+    const struct policy_list used = status_list_policies(status);
+    struct durability_basis *bases =
+        ARENA_NEW(arena, struct durability_basis, DISK_CLASSES);
+    struct durability_list list = { .rows = ARENA_NEW(
+                                        arena, struct durability_row, used.n) };
+
+    for (; list.n < used.n; list.n++) {
+        uint32_t policy = used.policies[list.n];
+        struct durability_basis *basis = &bases[policy_class(policy)];
+        struct durability_row *row = &list.rows[list.n];
+
+        if (basis->disks == NULL) {
+            *basis = durability_survey(status, policy_class(policy), arena);
+            if (given != NULL) {
+                durability_override(basis, given);
+            }
+        }
+        /* A class that has no node up has its blocks rebuilt on the others. */
+        basis = basis->pool.largest_bytes > 0 ? basis : &bases[DISK_CLASS_ANY];
+        if (basis->pool.largest_bytes == 0) {
+            return (struct durability_list){ 0 };
+        }
+        *row = (struct durability_row){ durability_estimate(basis, policy),
+                                        basis };
+        if (list.n == 0 || row->estimate.nines < list.weakest->estimate.nines) {
+            list.weakest = row;
+        }
+    }
+    return list;
+}

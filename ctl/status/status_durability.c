@@ -1,0 +1,212 @@
+#include "ctl/status/status_durability.h"
+
+#include <inttypes.h>
+#include <math.h>
+
+#include "cli/output/size_text.h"
+#include "common/object/policy.h"
+#include "ctl/status/policy_choice.h"
+
+#define INDENT "  "
+
+/* With this many nines, only the policy of a new cluster gets a suggestion. */
+#define AMPLE_NINES 11
+
+static const char *name_of(uint32_t policy, struct arena *arena)
+{
+    char *text = arena_alloc(arena, POLICY_TEXT_SIZE);
+
+    policy_print_full(policy, text);
+    return text;
+}
+
+static bool suffers_from_sharing(const struct durability *estimate)
+{
+    return estimate->separate_nines > estimate->nines + 0.1;
+}
+
+static struct policy_suggestion suggest(const struct cluster_map *map,
+                                        const struct durability_list *list)
+{
+    const struct durability *usual = &list->rows[0].estimate;
+    bool is_content =
+        map->min_nines != 0
+            ? usual->separate_nines >= map->min_nines
+            : usual->separate_nines >= AMPLE_NINES && map->policy.m > 2;
+
+    return is_content
+               ? (struct policy_suggestion){ .command = "" }
+               : policy_choice_suggest(list->rows[0].basis, usual->policy);
+}
+
+static const char *describe_disks(const struct durability_basis *basis,
+                                  struct arena *arena)
+{
+    return arena_printf(
+        arena, "%" PRIu32 " full disk%s of up to %s, rebuilt at %.0f MB/s (%s)",
+        basis->pool.n_disks, basis->pool.n_disks == 1 ? "" : "s",
+        size_text(basis->pool.largest_bytes).text,
+        basis->assumed.bytes_per_s / 1e6,
+        basis->measured_bytes > 0
+            ? arena_printf(arena, "measured over %s",
+                           size_text(basis->measured_bytes).text)
+            : "not measured");
+}
+
+static const char *describe_failures(const struct loss_assumptions *assumed,
+                                     struct arena *arena)
+{
+    return arena_printf(arena,
+                        "%g %% of the disks fail each year, independently, and "
+                        "are replaced within %g h",
+                        assumed->loss_percent, assumed->replace_s / 3600);
+}
+
+/* --------------------------------------------------------------------- text */
+
+void status_durability_print_sharing(const struct durability *estimate,
+                                     FILE *file)
+{
+    if (suffers_from_sharing(estimate)) {
+        (void)fprintf(file,
+                      INDENT "nodes share a filesystem, which counts as one "
+                             "disk; otherwise %.1f nines\n",
+                      estimate->separate_nines);
+    }
+}
+
+void status_durability_print(const struct cluster_status *status,
+                             const struct loss_assumptions *given,
+                             FILE *file)
+{
+    struct arena arena = { 0 };
+    const struct durability_list list = durability_list(status, given, &arena);
+
+    for (size_t i = 0; i < list.n; i++) {
+        const struct durability_basis *basis = list.rows[i].basis;
+        const struct durability *estimate = &list.rows[i].estimate;
+
+        (void)fprintf(file,
+                      "durability: %s has about %.1f nines a year for an "
+                      "object, %.1f for all data\n",
+                      name_of(estimate->policy, &arena), estimate->nines,
+                      estimate->any_nines);
+        status_durability_print_sharing(estimate, file);
+        if (i + 1 == list.n || list.rows[i + 1].basis != basis) {
+            (void)fprintf(file, INDENT "with %s\n",
+                          describe_disks(basis, &arena));
+        }
+    }
+    if (list.n > 0) {
+        const struct policy_suggestion better = suggest(status->map, &list);
+
+        (void)fprintf(file, INDENT "if %s\n",
+                      describe_failures(&list.rows[0].basis->assumed, &arena));
+        if (better.choice.policy != 0) {
+            (void)fprintf(
+                file, "hint: %s has %.1f nines%s in no more space: %s\n",
+                name_of(better.choice.policy, &arena), better.choice.nines,
+                suffers_from_sharing(&list.rows[0].estimate)
+                    ? " on separate disks,"
+                    : "",
+                better.command);
+        }
+    }
+    arena_close(&arena);
+}
+
+/* The text has no estimate, which varies and would repeat notifications. */
+void status_durability_warn(const struct cluster_status *status,
+                            status_warning_cb *report,
+                            void *context)
+{
+    uint32_t goal = status->map->min_nines;
+    struct arena arena = { 0 };
+    const struct durability_list list =
+        goal > 0 ? durability_list(status, NULL, &arena)
+                 : (struct durability_list){ 0 };
+
+    for (size_t i = 0; i < list.n; i++) {
+        const struct durability *estimate = &list.rows[i].estimate;
+        const char *remedy =
+            estimate->separate_nines >= goal
+                ? "give each node a disk of its own"
+            : i > 0 ? "'gabion policy DIR POLICY -R' converts it"
+                    : arena_printf(&arena,
+                                   "replace any dead disks, or run 'gabion "
+                                   "durability --nines %" PRIu32 "'",
+                                   goal);
+
+        if (estimate->nines < goal) {
+            report(arena_printf(&arena,
+                                "data in %s has fewer than the %" PRIu32
+                                " nines of min_nines: %s",
+                                name_of(estimate->policy, &arena), goal,
+                                remedy),
+                   context);
+        }
+    }
+    arena_close(&arena);
+}
+
+/* --------------------------------------------------------------------- JSON */
+
+static json_t *row_json(const struct durability_row *row, struct arena *arena)
+{
+    const struct durability_basis *basis = row->basis;
+    json_t *object = json_object();
+
+    json_put(&object, "coding",
+             json_text(name_of(row->estimate.policy, arena)));
+    json_put(&object, "nines", json_real(row->estimate.nines));
+    json_put(&object, "all_data_nines", json_real(row->estimate.any_nines));
+    json_put(&object, "nines_on_separate_disks",
+             json_real(row->estimate.separate_nines));
+    json_put(&object, "disks", json_uint(basis->pool.n_disks));
+    json_put(&object, "disk_bytes", json_uint(basis->pool.largest_bytes));
+    json_put(&object, "rebuild_bytes_per_s",
+             json_real(round(basis->assumed.bytes_per_s)));
+    json_put(&object, "rebuild_measured",
+             json_boolean(basis->measured_bytes > 0));
+    return object;
+}
+
+static json_t *list_json(const struct cluster_map *map,
+                         const struct durability_list *list,
+                         struct arena *arena)
+{
+    const struct durability_basis *basis = list->rows[0].basis;
+    const struct policy_suggestion better = suggest(map, list);
+    json_t *object = json_object();
+    json_t *rows = json_array();
+
+    for (size_t i = 0; i < list->n; i++) {
+        json_append(&rows, row_json(&list->rows[i], arena));
+    }
+    json_put(&object, "nines", json_real(list->weakest->estimate.nines));
+    json_put(&object, "min_nines", json_uint(map->min_nines));
+    json_put(&object, "codings", rows);
+    json_put(&object, "metadata_replicas", json_uint(basis->n_replicas));
+    json_put(&object, "loss_percent", json_real(basis->assumed.loss_percent));
+    json_put(&object, "replace_s", json_real(basis->assumed.replace_s));
+    json_put(&object, "rot_per_tb_year", json_real(basis->assumed.rot));
+    if (better.choice.policy != 0) {
+        json_put(&object, "suggestion",
+                 json_pack("{s:s, s:f, s:s}", "coding",
+                           name_of(better.choice.policy, arena), "nines",
+                           better.choice.nines, "command", better.command));
+    }
+    return object;
+}
+
+json_t *status_durability_json(const struct cluster_status *status,
+                               const struct loss_assumptions *given)
+{
+    struct arena arena = { 0 };
+    const struct durability_list list = durability_list(status, given, &arena);
+    json_t *value =
+        list.n > 0 ? list_json(status->map, &list, &arena) : json_null();
+
+    arena_close(&arena);
+    return value;
+}

@@ -1,0 +1,25 @@
+/* The estimated durability, as text and as JSON. `given` is as for
+ * durability_list(). */
+#pragma once
+
+#include "cluster/health/durability.h"
+#include "ctl/status/status.h"
+
+/* Print the estimate for each policy, its assumptions, and any better policy.
+ */
+void status_durability_print(const struct cluster_status *status,
+                             const struct loss_assumptions *given,
+                             FILE *file);
+
+/* Return that as an object, or as JSON's null if there is no estimate. */
+json_t *status_durability_json(const struct cluster_status *status,
+                               const struct loss_assumptions *given);
+
+/* Print a line if shared filesystems lower the estimate. */
+void status_durability_print_sharing(const struct durability *estimate,
+                                     FILE *file);
+
+/* Report an estimate below the setting min_nines. */
+void status_durability_warn(const struct cluster_status *status,
+                            status_warning_cb *report,
+                            void *context);

@@ -1,0 +1,131 @@
+/* `gabion status` by zone, host and class of disks. */
+#include <string.h>
+
+#include <check.h>
+
+#include "cluster/health/class_status.h"
+#include "common/object/policy.h"
+#include "tests/lib/status_scene.h"
+#include "tests/run_suite.h"
+
+static size_t count(const char *text, const char *part)
+{
+    size_t length = strlen(part);
+    size_t n = 0;
+
+    for (; *text != '\0'; text++) {
+        n += strncmp(text, part, length) == 0;
+    }
+    return n;
+}
+
+START_TEST(thousands_of_healthy_nodes_fit_a_screen)
+{
+    const char *text;
+
+    scene_open(4096, 256, 8);
+    text = scene_print(SCENE_TEXT);
+    CHECK_HAS(
+        text,
+        "hosts: 256; 2 hosts may fail without data loss\nzones: 8; 2 zones");
+    CHECK_HAS(text, "\n8       512    512         0   2.27 PiB   6.82 PiB\n");
+    CHECK_HAS(text, "\nall 256   4096   4096         0 ");
+    CHECK_LACKS(text, "address");
+    ck_assert_uint_le(count(text, "\n"), 30);
+    ck_assert_uint_eq(count(scene_print(SCENE_JSON), "\"address\":"), 4096);
+}
+END_TEST
+
+START_TEST(a_failed_host_hides_no_other_problem)
+{
+    const char *text;
+
+    scene_open(2000, 50, 0);
+    for (uint32_t i = 0; i < 2000; i += 50) {
+        scene_take_down(i + 7);
+        scene.nodes[i + 9].n_held_orphans = 1;
+    }
+    scene_take_down(1970);
+    scene.nodes[30].reply->disk_is_failing = true;
+    text = scene_print(SCENE_TEXT);
+    CHECK_HAS(text, "\nhost7         40      0        40 ");
+    CHECK_HAS(text, "\nhost30        40     40         1 ");
+    CHECK_HAS(text, "\n47 others   1880   1880         0 ");
+    CHECK_HAS(text, "\n1971  host20:7739 down     no reply\nand 26 more");
+    CHECK_HAS(text, "node 31 on host30 has a failing disk");
+    CHECK_HAS(text, "warning: 35 more of this kind");
+    ck_assert_uint_le(count(text, "\n"), 50);
+    text = scene_print(SCENE_VERBOSE);
+    ck_assert_uint_eq(count(text, ":77"), 2000);
+    ck_assert_uint_eq(count(text, "mass-deletion alarm:"), 40);
+}
+END_TEST
+
+/* Each of three hosts has an SSD and two hard disks. */
+static void open_mixed(uint32_t n_copies)
+{
+    scene_open(9, 3, 0);
+    scene_add_class(
+        policy_with_class(policy_pack(1, n_copies - 1), DISK_CLASS_SSD), 0, 3);
+    scene_add_class(policy_with_class(policy_pack(4, 2), DISK_CLASS_HDD), 3, 6);
+}
+
+START_TEST(each_class_has_its_space_and_tolerance)
+{
+    const char *text;
+
+    open_mixed(2);
+    text = scene_print(SCENE_TEXT);
+    CHECK_HAS(text, "\nssd         3     3   54.6 TiB   13.6 TiB   40.9 TiB  1 "
+                    "node, 1 host    20.5 TiB as copies:2\n");
+    CHECK_HAS(text, "81.9 TiB  2 nodes, 1 host   54.6 TiB as ec:4+2\n");
+    ck_assert_int_eq(scene.n_losable, 1);
+
+    /* No copy is on a hard disk, although the main table would have some. */
+    scene_take_down(3);
+    scene_assess();
+    ck_assert_int_eq(scene.n_losable, 1);
+    ck_assert_int_eq(class_status_list(&scene).classes[0].losable.n_nodes, 1);
+    ck_assert_int_eq(class_status_list(&scene).classes[1].losable.n_hosts, 0);
+}
+END_TEST
+
+/* In the main table, no list begins with both of these nodes. */
+START_TEST(losses_count_by_the_table_of_the_class)
+{
+    open_mixed(2);
+    scene_take_down(0);
+    scene_take_down(2);
+    CHECK_HAS(scene_print(SCENE_TEXT), "at risk: some data may be unavailable");
+}
+END_TEST
+
+START_TEST(spilling_and_a_full_class_are_reported)
+{
+    open_mixed(3);
+    CHECK_LACKS(scene_print(SCENE_TEXT), "spill");
+    scene.map->classes[DISK_CLASS_SSD].spill = GABION__SPILL__SPILL_FULL;
+    CHECK_HAS(scene_print(SCENE_TEXT),
+              "warning: the class ssd is full, so new data");
+    ck_assert_uint_eq(count(scene_print(SCENE_JSON), "\"spilling\":true"), 1);
+    scene.nodes[3].available = scene.nodes[4].available = 0;
+    CHECK_HAS(scene_print(SCENE_TEXT),
+              "at risk: some writes fail for lack of space");
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("status_groups");
+    TCase *tcase = tcase_create("status_groups");
+
+    tcase_add_checked_fixture(tcase, NULL, scene_close);
+    tcase_set_timeout(tcase, 240);
+    tcase_add_test(tcase, thousands_of_healthy_nodes_fit_a_screen);
+    tcase_add_test(tcase, a_failed_host_hides_no_other_problem);
+    tcase_add_test(tcase, each_class_has_its_space_and_tolerance);
+    tcase_add_test(tcase, losses_count_by_the_table_of_the_class);
+    tcase_add_test(tcase, spilling_and_a_full_class_are_reported);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
