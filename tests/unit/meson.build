@@ -452,7 +452,7 @@ slow = ['apply_slots', 'block_scale', 'data_repair', 'failure_domain', 'fs_idle'
 
 # Optimizing a test takes longer than it saves, except for these.
 optimized = ['block_recovery', 'ec', 'extent_map', 'file_flush', 'file_model', 'objio', 'objio_write',
-             'placement', 'placement_change', 'placement_large']
+             'loss_model', 'placement', 'placement_change', 'placement_large']
 
 # The suite `sqlite` repeats these with a newer SQLite, except those that use none or take long.
 database_folders = ['storaged/backup', 'storaged/meta/apply', 'storaged/meta/changes', 'storaged/meta/db',

@@ -56,12 +56,12 @@ static const struct {
     { 12, 4, 0, 11, "ec:8+4/5" },
     { 12, 1, 0, 11, "ec:8+4/5" },
     { 12, 3, 0, 11, "ec:7+4/5" }, /* eight disks are too few to write 8+4 */
-    { 12, 12, 0, 9, "ec:9+3/5" },
+    { 12, 12, 0, 9, "ec:8+3/5" },
     { 12, 12, 3, 9, "ec:6+3/5" }, /* 4+2 survives a zone */
     { 12, 12, 0, 14, "ec:7+5/7" },
     { 12, 2, 0, 11, "while a host is down: add 1 host with 6 disks" },
-    { 6, 1, 0, 17, "): add 1 disk" },
-    { 6, 3, 0, 17, "add 1 host with 2 disks, or 1 disk to each host" },
+    { 6, 1, 0, 20, "): add 1 disk" },
+    { 6, 3, 0, 20, "add 1 host with 2 disks, or 1 disk to each host" },
 };
 
 START_TEST(the_cheapest_available_policy_is_chosen)
