@@ -12,14 +12,16 @@
 
 /* Yields one query for each table, and one for each index. The latter selects
  * only the columns of the index and repeats its condition, so SQLite reads it
- * without the table. */
+ * without the table. A column with the cid -2 is an expression, and is left
+ * out. */
 static const char list_queries[] =
     "SELECT printf('SELECT * FROM \"%w\" NOT INDEXED', name)"
     " FROM sqlite_schema WHERE type = 'table' AND name NOT LIKE 'sqlite%'"
     " UNION ALL"
     " SELECT printf('SELECT %s FROM \"%w\" INDEXED BY \"%w\"%s',"
     "  (SELECT group_concat(coalesce(c.name, 'rowid'))"
-    "   FROM pragma_index_xinfo(s.name) AS c), tbl_name, name,"
+    "   FROM pragma_index_xinfo(s.name) AS c WHERE cid <> -2),"
+    "  tbl_name, name,"
     "  iif(instr(sql, ' WHERE '), substr(sql, instr(sql, ' WHERE ')), ''))"
     " FROM sqlite_schema AS s WHERE type = 'index' AND sql IS NOT NULL";
 
