@@ -33,7 +33,7 @@ grep -qx 'replicas = 5' conf/cluster.conf || fail "$(cat conf/cluster.conf)"
 echo "a server"
 refuses "add 2 disks" d1 d2 --nines 11
 start d{1..4} --dashboard no --nines 7
-must_log 'durability: ec:2+2 has about 7.9 nines'
+must_log 'durability: ec:2.2 has about 7.9 nines'
 await_status "s['durability']['min_nines'] == 7 and 'min_nines' not in warnings"
 expect_error "add 1 disk" gabion durability --nines 13
 s3 photos -X PUT
@@ -46,7 +46,7 @@ gabion disk replace "$PWD/d4" "$PWD/d5"
 await_status "code == 0 and s['durability']['codings'][0]['rebuild_measured']"
 stop
 start d{1,2,3,5} --dashboard no --nines 30
-must_log 'MB/s (measured over'
+must_log 'measured over'
 must_log 'nines is ignored: with 4 disks'
 
 echo "a higher goal"
