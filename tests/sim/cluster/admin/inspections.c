@@ -14,6 +14,7 @@ static bool query(struct rng *rng)
         "top --once",
         "mounts",
         "node list",
+        "durability",
         "shards",
         "config get",
         "scrub",
