@@ -202,3 +202,12 @@ if old_is_92a8e1c; then
     { cat "$work/text" && echo more; } | cmp - "$mnt/zstd/appended" || fail "the append has damaged the file"
 fi
 check_old_segments
+
+if [ "$(old_level)" -lt $newest_level ]; then
+    echo "tiers wait for the old mounts, and then exclude them"
+    with "$old" mount "$work/new"
+    expect_error "first upgrade 1 of the mounts" gabion policy /kept copies:3 --cold ec:2+2
+    with "$old" umount "$work/new"
+    wait_until 60 gabion policy /kept copies:3 --cold ec:2+2 || fail "tiers are still refused"
+    expect_error "upgrade" "$old/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$work/new"
+fi

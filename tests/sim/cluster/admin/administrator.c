@@ -46,6 +46,7 @@ void administrator_prepare(void)
     if (choose_flag("admin.first_policy", 35)) {
         (void)setting_commands_set_policy(&rng);
     }
+    tier_commands_prepare();
     if (has_trash()) {
         (void)gabion_require(SETTLE_NS,
                              "trash set " WORK_DIRECTORY " --keep %ds",
@@ -73,6 +74,7 @@ void administrator_start(void)
             actions_start(&lanes[i]);
         }
     }
+    tier_commands_start(gap_ns);
 }
 
 void administrator_finish(void)

@@ -24,6 +24,9 @@ void administrator_end_trash(void);
  * that. */
 void node_commands_remove(bool has_files);
 
+/* Check that all data with two tiers becomes cold while no program runs. */
+void tier_commands_await_cold(void);
+
 /* ------------------------------------------------ for the tables of commands
  */
 
@@ -36,6 +39,11 @@ void node_commands_finish(void);
 void setting_commands_finish(void);
 void setting_commands_restore_default(void);
 void shard_commands_finish(void);
+void tier_commands_prepare(void);
+void tier_commands_start(int64_t gap_ns);
+
+/* Give the class that a tier names all nodes, so that any may leave. */
+void tier_commands_finish(void);
 
 /* Set a policy of the programs' directory. */
 bool setting_commands_set_policy(struct rng *rng);

@@ -16,4 +16,5 @@ sim_sources += files(
   'service.c',
   'setting_commands.c',
   'shard_commands.c',
+  'tier_commands.c',
 )

@@ -238,6 +238,7 @@ void node_commands_finish(void)
         add_on(cluster_add_host(), &rng);
     }
     services_await();
+    tier_commands_finish();
     node_commands_remove(true);
     for (unsigned i = 0; i < sim_cluster.n_nodes; i++) {
         replace_for_hard_mounts(&sim_cluster.nodes[i]);

@@ -96,6 +96,7 @@ static void verify_and_remove(void)
     for (unsigned i = 0; i < mounts_count(); i++) {
         unmount(mounts_get(i));
     }
+    tier_commands_await_cold();
     if (choose_flag("admin.restore", 6)) {
         backups_restore();
     }

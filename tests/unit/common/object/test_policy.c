@@ -140,6 +140,68 @@ START_TEST(other_numbers_are_no_policy)
 }
 END_TEST
 
+static const struct {
+    const char *text;
+    const char *printed; /* NULL: it is invalid */
+} tiered[] = {
+    { "copies:3,SSD", "copies:3,ssd" },
+    { "copies:3,ssd then 4+2,hdd after 30d",
+      "copies:3,ssd then ec:4+2,hdd after 30d" },
+    { "16+8,zstd,nvme then 16+8,encrypted,zstd,nvme after 3650d",
+      "ec:16+8,nvme,zstd,encrypted then ec:16+8,nvme,zstd after 3650d" },
+    { "copies:2 then copies:1 after never",
+      "copies:2 then copies:1 after never" },
+    { "copies:2 then 2+1 after 101d", "copies:2 then ec:2+1 after 105d" },
+    { "copies:2,ssd,hdd", NULL },
+    { "copies:2,any", NULL },
+    { "copies:2 then 2+1", NULL },
+    { "copies:2 then default after 1d", NULL },
+    { "copies:2 then 2+1 after 0", NULL },
+    { "copies:2 then 2+1 after 3651d", NULL },
+    { "copies:2 then 2+1 after 1d then 4+2 after 2d", NULL },
+};
+
+START_TEST(classes_and_tiers_fit_into_the_number)
+{
+    char text[POLICY_TEXT_SIZE];
+    uint32_t k, m, rest;
+    int rc = policy_parse_full(tiered[_i].text, &k, &m, &rest, NULL);
+
+    ck_assert_int_eq(rc, tiered[_i].printed != NULL ? 0 : -EINVAL);
+    if (rc == 0) {
+        ck_assert(policy_is_valid(policy_pack(k, m) | rest));
+        policy_print_full(policy_pack(k, m) | rest, text);
+        ck_assert_str_eq(text, tiered[_i].printed);
+    }
+}
+END_TEST
+
+START_TEST(an_id_has_room_for_its_class_in_every_realm)
+{
+    for (uint32_t realm = 0; realm <= OBJECT_REALM_LAST; realm++) {
+        for (uint32_t key = 0; key <= OBJECT_KEYS_MAX; key++) {
+            const uint64_t session = _i == 0 ? 5 : OBJECT_SESSION_SHARD;
+            struct object_id plain = { session, 4 + DISK_CLASS_SSD };
+            struct object_id marked;
+
+            object_id_set_realm(&plain, realm);
+            marked = plain;
+            object_id_mark(&marked);
+            if (key != 0) {
+                object_id_set_key(&plain, key);
+                object_id_set_key(&marked, key);
+            }
+            ck_assert(object_id_class(&plain) == DISK_CLASS_ANY &&
+                      object_id_class(&marked) == DISK_CLASS_SSD &&
+                      object_id_realm(&marked) == realm &&
+                      object_id_key(&marked) == key &&
+                      object_id_session(&marked) == session &&
+                      marked.session <= INT64_MAX);
+        }
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("policy");
@@ -154,6 +216,10 @@ int main(void)
         tcase, compression_combines_with_encryption_in_any_order, 0, 2);
     tcase_add_test(tcase, other_numbers_are_no_policy);
     tcase_add_test(tcase, case_blanks_and_the_prefix_do_not_matter);
+    tcase_add_loop_test(tcase, classes_and_tiers_fit_into_the_number, 0,
+                        sizeof tiered / sizeof *tiered);
+    tcase_add_loop_test(tcase, an_id_has_room_for_its_class_in_every_realm, 0,
+                        2);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -1,0 +1,107 @@
+#!/bin/bash
+# A hot tier of three SSDs beside six emulated hard disks, against three SSDs alone: random reads
+# and synced writes of 4 KiB a second, also while other data goes cold, and the space of that data.
+#
+#   tiers.sh BUILD-FOLDER [ROUNDS [SECONDS [MIB]]]
+#
+# Each load runs for SECONDS, and MIB go cold in each round. The SSDs are directories of /var/tmp.
+on_disk=1
+# shellcheck source=tests/bench/lib.sh
+. "$(dirname "$0")/lib.sh" "$1"
+# shellcheck source=tests/mount/second_cluster.sh
+. "$here/second_cluster.sh"
+rounds=${2:-3} seconds=${3:-2} mib=${4:-768}
+N_NODES=9
+export HDD_PROGRAM=$work/hdd
+
+stop_disks() {
+    local rc=$? state
+    set +e
+    cluster down >/dev/null 2>&1
+    for state in "$work"/cluster/node*/data.hdd; do
+        "$top/tests/bench/hdd.sh" down "${state%.hdd}"
+    done
+    (exit $rc)
+    end_clusters
+}
+trap stop_disks EXIT
+
+# measure DIR: print the reads and the writes a second
+measure() {
+    python3 - "$1" "$seconds" <<'END'
+import mmap
+import os
+import random
+import sys
+import time
+
+page = mmap.mmap(-1, 4096)
+for name, flags, call in ("read", os.O_DIRECT, os.preadv), ("written", os.O_DSYNC, os.pwritev):
+    fd = os.open(f"{sys.argv[1]}/{name}", os.O_RDWR | flags)
+    size, n, begin = os.fstat(fd).st_size, 0, time.monotonic()
+    while time.monotonic() < begin + float(sys.argv[2]):
+        call(fd, [page], random.randrange(0, size, 4096))
+        n += 1
+    print(round(n / (time.monotonic() - begin)), end=" ")
+    os.close(fd)
+END
+}
+
+fill() {
+    dd if=/dev/zero of="$1" bs=1M count="$2" conv=fsync status=none
+}
+
+set_tiers() {
+    gabion policy "$mnt/$1" copies:3,ssd --cold ec:4+2,hdd --after "$2" -R
+}
+
+cold_mib() {
+    du -cm "$work"/cluster/node[4-9]/data/blocks | awk 'END {print $1}'
+}
+
+exceeds() {
+    [ "$(cold_mib)" -gt "$1" ]
+}
+
+is_cold() {
+    ! gabion tier "$mnt/$1" | contains '^hot'
+}
+
+cluster init >/dev/null
+for node in 4 5 6 7 8 9; do
+    "$top/tests/bench/hdd.sh" up "$work/cluster/node$node/data"
+    rmdir "$work/cluster/node$node/data/lost+found"
+done
+up_and_mount
+up_and_mount2 --nodes 3 --shards "$N_SHARDS"
+gabion node class 1 2 3 ssd >/dev/null
+gabion node class 4 5 6 7 8 9 hdd >/dev/null
+mkdir "$mnt/hot" "$mnt2/hot"
+set_tiers hot 30d
+await_status 'code == 0 and all(shard["leader"] <= 3 for shard in s["shards"])'
+for dir in "$mnt/hot" "$mnt2/hot"; do
+    fill "$dir/read" "$mib"
+    fill "$dir/written" 32
+done
+
+empty=$(cold_mib)
+for round in $(seq "$rounds"); do
+    mkdir -p "$mnt/$round"/{a,b,c,d}
+    set_tiers "$round" never
+    for dir in "$mnt/$round"/*; do
+        fill "$dir/file" $((mib / 4))
+    done
+    alone=$(measure "$mnt2/hot")
+    idle=$(measure "$mnt/hot")
+    before=$(cold_mib)
+    set_tiers "$round" 1s
+    wait_until 120 exceeds $((before + 8)) || fail "no data goes cold"
+    before=$(cold_mib)
+    note alone "$alone" "$alone"
+    note tiered "$idle" "$(measure "$mnt/hot")"
+    echo "the hard disks took $(($(cold_mib) - before)) MiB meanwhile"
+    ! is_cold "$round" || echo "the move ended too early: give more MIB"
+    wait_until 600 is_cold "$round" || fail "the data stays hot"
+done
+compare reads writes "reads while data moves" "writes while data moves"
+awk -v used=$(($(cold_mib) - empty)) -v size=$((rounds * mib)) 'BEGIN {printf "cold data takes %.2f times its size\n", used / size}'
