@@ -193,6 +193,7 @@ static int move(const struct extent_mover *mover,
     struct object_copy copy = { .plan = ranges,
                                 .makes_room = makes_room,
                                 .is_awaited = mover->is_awaited,
+                                .can_wait = mover->can_wait,
                                 .is_stopping = mover->is_stopping,
                                 .context = mover->context };
     struct object_info info;

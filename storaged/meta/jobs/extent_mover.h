@@ -19,6 +19,7 @@ struct extent_mover {
     struct object_copier *copier;  /* borrowed */
     struct rate_meter *rate_meter; /* borrowed: counts the bytes moved */
     bool is_awaited;               /* a client waits for each move */
+    bool can_wait;                 /* see struct object_copy */
     bool (*is_stopping)(void *context);
     void *context; /* borrowed, for is_stopping */
 };

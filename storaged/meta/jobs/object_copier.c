@@ -1,17 +1,29 @@
 #include "storaged/meta/jobs/object_copier.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
+#include "common/clock.h"
 #include "common/object/patient_writer.h"
 #include "common/thread/ticket_lock.h"
+
+/* After a stripe of a copy that can wait, such copies pause for this multiple
+ * of its time, unless no client has been active for CLIENT_MS. */
+#define PAUSE_FACTOR 40
+#define PAUSE_MS_MAX 3000
+#define CLIENT_MS    2000
+#define POLL_MS      100
 
 struct object_copier {
     struct object_copier_config config;
     struct ticket_lock ticket_lock; /* held to copy a stripe */
     _Atomic bool is_stopping;
+    _Atomic int64_t client_until_ms;
+    struct ticket_lock pause_lock; /* taken before ticket_lock; guards: */
+    int64_t pause_until_ms;
 };
 
 /* How far a copy has come. */
@@ -128,6 +140,51 @@ static int copy_stripe(struct object_copier *copier,
     return rc;
 }
 
+void object_copier_note_client(struct object_copier *copier)
+{
+    copier->client_until_ms = clock_mono_ms() + CLIENT_MS;
+}
+
+static bool is_pausing(struct object_copier *copier)
+{
+    int64_t now_ms = clock_mono_ms();
+
+    return now_ms < copier->pause_until_ms &&
+           (now_ms < copier->client_until_ms ||
+            disk_scheduler_has_requests(copier->config.scheduler));
+}
+
+static struct disk_turn begin_turn(struct object_copier *copier,
+                                   const struct object_copy *copy)
+{
+    if (copy->can_wait) {
+        ticket_lock_acquire(&copier->pause_lock);
+        while (is_pausing(copier) && !is_stopping(copier, copy)) {
+            (void)poll(NULL, 0, POLL_MS);
+        }
+    }
+    ticket_lock_acquire(&copier->ticket_lock);
+    return disk_scheduler_wait(copier->config.scheduler, DISK_COMPACT);
+}
+
+static void end_turn(struct object_copier *copier,
+                     const struct object_copy *copy,
+                     const struct disk_turn *turn)
+{
+    /* The copier's own reads count as repair, so it yields only to requests. */
+    if (disk_scheduler_has_requests(copier->config.scheduler)) {
+        disk_scheduler_end(turn);
+    }
+    ticket_lock_release(&copier->ticket_lock);
+    if (copy->can_wait) {
+        int64_t pause_ms =
+            (clock_mono_ns() - turn->begin_ns) * PAUSE_FACTOR / 1000000;
+
+        copier->pause_until_ms = clock_mono_ms() + MIN(pause_ms, PAUSE_MS_MAX);
+        ticket_lock_release(&copier->pause_lock);
+    }
+}
+
 static int copy_stripes(struct object_copier *copier,
                         const struct object_copy *copy,
                         struct object_writer *writer)
@@ -147,15 +204,9 @@ static int copy_stripes(struct object_copier *copier,
             rc = copy_stripe(copier, copy, &source, writer, stripe, length);
             continue;
         }
-        ticket_lock_acquire(&copier->ticket_lock);
-        turn = disk_scheduler_wait(copier->config.scheduler, DISK_COMPACT);
+        turn = begin_turn(copier, copy);
         rc = copy_stripe(copier, copy, &source, writer, stripe, length);
-        /* The copier's own reads count as repair, so it yields only to
-         * requests. */
-        if (disk_scheduler_has_requests(copier->config.scheduler)) {
-            disk_scheduler_end(&turn);
-        }
-        ticket_lock_release(&copier->ticket_lock);
+        end_turn(copier, copy, &turn);
     }
     return rc;
 }
@@ -207,6 +258,7 @@ int object_copier_new(const struct object_copier_config *config,
     }
     copier->config = *config;
     ticket_lock_init(&copier->ticket_lock);
+    ticket_lock_init(&copier->pause_lock);
     *ret_copier = copier;
     return 0;
 }
@@ -222,5 +274,6 @@ void object_copier_free(struct object_copier *copier)
         return;
     }
     ticket_lock_close(&copier->ticket_lock);
+    ticket_lock_close(&copier->pause_lock);
     free(copier);
 }

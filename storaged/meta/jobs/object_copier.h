@@ -27,12 +27,17 @@ MUST_CHECK int object_copier_new(const struct object_copier_config *config,
 void object_copier_stop(struct object_copier *copier);
 void object_copier_free(struct object_copier *copier); /* NULL is allowed */
 
+/* Record that a client has changed metadata on this node, which the disk
+ * scheduler does not see. Takes no lock. */
+void object_copier_note_client(struct object_copier *copier);
+
 /* A copy request. */
 struct object_copy {
     const struct rewrite_plan *plan; /* borrowed: not empty */
     struct object_id id; /* of the new object; its key number is filled in */
     bool makes_room;     /* see object_writer_use_reserve() */
     bool is_awaited;     /* by a client, so it neither queues nor sleeps */
+    bool can_wait;       /* so it takes a much smaller share from clients */
     bool (*is_stopping)(void *context);
     void *context; /* borrowed, for is_stopping */
 };

@@ -244,8 +244,11 @@ int tier_scan_step(struct tier_scan *scan,
         return 0;
     }
     if (rc == 0 && plan->n > 0) {
+        struct extent_mover paced = *mover;
+
+        paced.can_wait = cluster_classes_spilling(map) == 0;
         plan->policy = policy_to_objio(search.cold, &map->policy);
-        rc = carry_out(&search, mover, from);
+        rc = carry_out(&search, &paced, from);
     }
     if (rc != 0) {
         scan->refused_ms =

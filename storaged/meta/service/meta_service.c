@@ -10,6 +10,7 @@
 #include "common/feature.h"
 #include "common/log.h"
 #include "common/op_flags.h"
+#include "storaged/meta/jobs/object_copier.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/service/meta_moves.h"
 #include "storaged/meta/service/meta_service_impl.h"
@@ -114,6 +115,9 @@ static void applied(void *context, const Gabion__Batch *batch)
 
         if (after != NULL) {
             after(service, batch->op[i]);
+        }
+        if (batch->op[i]->session != 0 && service->jobs.copier != NULL) {
+            object_copier_note_client(service->jobs.copier);
         }
         if (op_has(batch->op[i], OP_ORPHANS)) {
             worker_wake(&service->reaper->worker);
