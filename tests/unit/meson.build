@@ -188,6 +188,7 @@ unit_tests = {
   'storaged/extract/test_tree_copy.c': ['lib/meta_fixture.c'],
   'storaged/health/test_data_repair.c': ['lib/node_world.c'],
   'storaged/health/test_disk_monitor.c': [],
+  'storaged/health/test_pace_peers.c': [],
   'storaged/health/test_pace_rules.c': [],
   'storaged/join/test_formation.c': ['lib/host_dirs.c'],
   'storaged/membership/test_client_numbers.c': ['lib/host_dirs.c'],
@@ -354,6 +355,7 @@ fake_session = ['session_alive_until', 'session_flush_all', 'session_last_deferr
 wrapped = {
   'archive': ['fd_read_all', 'fsync', 'renameat', 'unlinkat'],
   'local_target': ['syncfs'],
+  'pace_peers': ['path_watch_distance_us', 'path_watch_find', 'rpc_client_node'],
   'auth': ['http_read', 'http_set_header', 'users_find_key', 'users_pace'],
   'disk_monitor': ['fdatasync'],
   'meta_admission': ['fstatvfs64'],
