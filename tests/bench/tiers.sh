@@ -2,15 +2,16 @@
 # A hot tier of three SSDs beside six emulated hard disks, against three SSDs alone: random reads
 # and synced writes of 4 KiB a second, also while other data goes cold, and the space of that data.
 #
-#   tiers.sh BUILD-FOLDER [ROUNDS [SECONDS [MIB]]]
+#   tiers.sh BUILD-FOLDER [ROUNDS [SECONDS [MIB [REPLICAS]]]]
 #
 # Each load runs for SECONDS, and MIB go cold in each round. The SSDs are directories of /var/tmp.
+# The three SSDs alone have three metadata replicas, and the nine nodes have REPLICAS, by default five.
 on_disk=1
 # shellcheck source=tests/bench/lib.sh
 . "$(dirname "$0")/lib.sh" "$1"
 # shellcheck source=tests/mount/second_cluster.sh
 . "$here/second_cluster.sh"
-rounds=${2:-3} seconds=${3:-2} mib=${4:-768}
+rounds=${2:-3} seconds=${3:-2} mib=${4:-256} replicas=${5:-5}
 N_NODES=9
 export HDD_PROGRAM=$work/hdd
 
@@ -67,7 +68,7 @@ is_cold() {
     ! gabion tier "$mnt/$1" | contains '^hot'
 }
 
-cluster init >/dev/null
+cluster init --set "replicas=$replicas" >/dev/null
 for node in 4 5 6 7 8 9; do
     "$top/tests/bench/hdd.sh" up "$work/cluster/node$node/data"
     rmdir "$work/cluster/node$node/data/lost+found"

@@ -110,6 +110,7 @@ fallocate -l $(($(df -B1 --output=avail "$work/cluster/node3/data" | tail -1) - 
 must_log "the hot tier is full"
 await_map
 expect_error "class ssd is full" gabion tier /slow --hot
+[[ $(gabion status) == *"class ssd"*"hot tier spills"* ]] || fail "status is silent: $(gabion status)"
 write slow/spilled
 is_cold /slow/spilled || fail "new data is not cold"
 await_stored 0 21 "while the tier is full"
