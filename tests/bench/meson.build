@@ -9,6 +9,7 @@ foreach b : ['bench_apply', 'bench_history']
 endforeach
 executable('make_store', 'make_store.c', '../lib/synthetic_store.c',
   dependencies: everything, build_by_default: false)
+executable('run_sql', 'run_sql.c', dependencies: everything, build_by_default: false)
 executable('limit', 'limit.c', dependencies: [fuse3, openssl, dependency('threads')],
   build_by_default: false)
 # The fault tests need this one.
