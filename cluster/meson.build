@@ -56,6 +56,7 @@ cluster_sources = files(
   'time/clock_vote.c',
   'trash/trash_rules.c',
   'usage/quota.c',
+  'usage/slot_count.c',
   'usage/usage_client.c',
   'validate/validate.c',
   'validate/validate_find.c',

@@ -16,8 +16,10 @@
 #include "cluster/calls/routes.h"
 #include "cluster/map/cluster_slots.h"
 #include "cluster/map/legacy_map.h"
+#include "cluster/usage/slot_count.h"
 #include "common/clock.h"
 #include "common/config.h"
+#include "common/feature.h"
 #include "ctl/status/slot_balance.h"
 
 #define POLL_NS 200000000
@@ -28,30 +30,10 @@
 /* What the administrator wants. */
 struct target {
     size_t n_shards;
+    bool is_automatic;               /* the cluster may change it later */
     uint8_t shards[METADATA_SLOTS];  /* by slot */
     uint64_t inodes[METADATA_SLOTS]; /* by slot */
 };
-
-static int count_shard(const struct tree_call *call,
-                       uint32_t shard,
-                       uint64_t inodes[METADATA_SLOTS],
-                       struct errmsg *msg)
-{
-    Gabion__ShardStatsReply *stats;
-    int rc = CALL_SHARD_STATS(TO_SHARD(call->rpc, call->map, shard, msg),
-                              &stats, .by_slot = true);
-
-    if (rc != 0) {
-        return rc;
-    }
-    for (size_t i = 0; i < stats->n_slot_inodes && i < METADATA_SLOTS; i++) {
-        if (call->map->slot_shard[i] == shard) {
-            inodes[i] = stats->slot_inodes[i];
-        }
-    }
-    gabion__shard_stats_reply__free_unpacked(stats, NULL);
-    return 0;
-}
 
 static size_t count_slots(const struct cluster_map *map, size_t shard)
 {
@@ -72,7 +54,8 @@ static int count_inodes(const struct tree_call *call,
 
     for (uint32_t i = 0; i < call->map->n_shards && rc == 0; i++) {
         if (count_slots(call->map, i) > 0) {
-            rc = count_shard(call, i, inodes, msg);
+            rc = slot_count_add(TO_SHARD(call->rpc, call->map, i, msg),
+                                call->map, i, inodes);
         }
     }
     return rc;
@@ -104,6 +87,18 @@ static void print_ranges(const struct cluster_map *map,
     (void)fputs(*separator != '\0' ? "\n" : "none\n", file);
 }
 
+/* Why the cluster moves no slots on its own, or NULL. */
+static const char *why_manual(const struct cluster_map *map)
+{
+    if (map->feature_level < FEATURE_LEVEL_COHERENCE) {
+        return "until all nodes are upgraded";
+    }
+    if (map->manual_shards) {
+        return "because of the setting manual_shards";
+    }
+    return map->has_manual_slots ? "until gabion shards rebalance" : NULL;
+}
+
 static void print_list(const struct cluster_map *map,
                        const uint64_t *inodes,
                        FILE *file)
@@ -125,6 +120,9 @@ static void print_list(const struct cluster_map *map,
         print_ranges(map, shard, file);
     }
     slot_balance_print_moves(map, file);
+    if (why_manual(map) != NULL) {
+        (void)fprintf(file, "automatic moves: off, %s\n", why_manual(map));
+    }
 }
 
 static json_t *list_json(const struct cluster_map *map, const uint64_t *inodes)
@@ -138,9 +136,10 @@ static json_t *list_json(const struct cluster_map *map, const uint64_t *inodes)
                               json_uint(map->slot_target[slot]), "inodes",
                               json_uint(inodes[slot])));
     }
-    return json_pack(
-        "{s:o, s:o, s:o}", "shards", json_uint(map->n_shards), "slots_to_move",
-        json_uint(cluster_slots_count_pending(map)), "slots", slots);
+    return json_pack("{s:o, s:b, s:o, s:o}", "shards", json_uint(map->n_shards),
+                     "automatic", why_manual(map) == NULL, "slots_to_move",
+                     json_uint(cluster_slots_count_pending(map)), "slots",
+                     slots);
 }
 
 /* Print the slots and inodes of each shard, and what is yet to move. */
@@ -333,8 +332,9 @@ static int plan(const struct tree_call *call,
     if (rc == 0 && !tree_call_is(call, "cancel")) {
         rc = count_inodes(call, target->inodes, msg);
     }
-    if (rc == 0 &&
-        (tree_call_is(call, "grow") || tree_call_is(call, "rebalance"))) {
+    target->is_automatic =
+        tree_call_is(call, "grow") || tree_call_is(call, "rebalance");
+    if (rc == 0 && target->is_automatic) {
         slot_balance_plan(target->inodes, target->n_shards, target->shards);
     }
     return rc;
@@ -347,6 +347,7 @@ static int submit(const struct tree_call *call,
     Gabion__SetShards body = GABION__SET_SHARDS__INIT;
 
     body.n_shards = (uint32_t)target->n_shards;
+    body.automatic = target->is_automatic;
     body.slot_shard = (ProtobufCBinaryData){ METADATA_SLOTS, target->shards };
     return ADMINISTER(call->rpc, call->map, msg, SHARDS, .shards = &body);
 }
@@ -465,6 +466,10 @@ static const char help[] =
     "the cluster is in use, and the moves go on if this command or a node is stopped.\n"
     "Mounts of release 0.1 must be unmounted meanwhile. That release needs at\n"
     "most 64 shards with one range of slots each; grow and rebalance create ranges.\n"
+    "\n"
+    "The cluster also moves the slots of an overloaded shard on its own, unless the\n"
+    "setting manual_shards is on. After move or cancel, it leaves all slots in place\n"
+    "until the next rebalance or grow.\n"
     "\n"
     "Commands:\n"
     "  list       list the shards with their inodes and slots, which is the default\n"

@@ -16,5 +16,6 @@ storaged_sources += files(
   'replica_manager.c',
   'replica_poll.c',
   'slot_change.c',
+  'slot_relief.c',
   'verdict_quorum.c',
 )

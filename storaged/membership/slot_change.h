@@ -1,10 +1,10 @@
 /* The planner's edits of the slot table (SlotTable in cluster.proto).
  *
- * An administrator sets the *target*. The planner then begins and finishes one
- * move after another until each slot is in its target shard. All state is in
- * the map, so a new leader of shard 0 continues where the old one stopped. Each
- * edit increments the map's version. After -ENOMEM, -ENOSPC or -EIO the caller
- * must discard the map. */
+ * An administrator or the balancer sets the *target*. The planner then begins
+ * and finishes one move after another until each slot is in its target shard.
+ * All state is in the map, so a new leader of shard 0 continues where the old
+ * one stopped. Each edit increments the map's version. After -ENOMEM, -ENOSPC
+ * or -EIO the caller must discard the map. */
 #pragma once
 
 #include <stdint.h>

@@ -63,10 +63,12 @@ for n in $(slots_per_shard); do
     [ "$n" -gt 200 ] || fail "the slots are uneven: $(slots_per_shard)"
 done
 check_loads "while growing"
+! gabion shards | contains "automatic moves: off" || fail "growing ends automatic moves"
 
 echo "all slots but the root's move into one shard"
 gabion shards move 1-1023 3 >/dev/null
 [ "$(slots_per_shard)" = "1 0 0 1023" ] || fail "the slots are not moved: $(slots_per_shard)"
+gabion shards | contains "automatic moves: off" || fail "the cluster may undo the move"
 gabion backup "$work/after" >/dev/null
 if is_long_form; then
     gabion shards grow 128 >/dev/null

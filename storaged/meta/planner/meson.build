@@ -1,5 +1,6 @@
 storaged_sources += files(
   'admission.c',
+  'balancer.c',
   'block_census.c',
   'census.c',
   'legacy_mounts.c',

@@ -399,6 +399,14 @@ void planner_serve(struct planner *planner, struct rpc_request *rpc)
 
 /* --------------------------------------------------------------- lifecycle */
 
+static int init_job(void *state)
+{
+    struct planner *planner = state;
+
+    shard_job_add(&planner->job, &planner->balancer.job, &balancer_job);
+    return 0;
+}
+
 static void close_job(void *state)
 {
     struct planner *planner = state;
@@ -410,6 +418,7 @@ const struct shard_job_type planner_job = {
     .name = "planner",
     .size = sizeof(struct planner),
     .has_own_thread = true,
+    .init = init_job,
     .lead = plan,
     .follow = plan,
     .close = close_job,

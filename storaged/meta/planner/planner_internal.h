@@ -1,7 +1,7 @@
 /* Declarations shared by the planner's files. planner.c has the thread and the
  * automatic changes, planner_nodes.c the requests about nodes, and admission.c
- * the admission of clients and joining machines. All of this code runs on the
- * planner's thread. */
+ * the admission of clients and joining machines. All of this code but
+ * balancer.c runs on the planner's thread. */
 #pragma once
 
 #include <stdatomic.h>
@@ -9,6 +9,7 @@
 
 #include "cluster/calls/leader_search.h"
 #include "common/log.h"
+#include "storaged/membership/slot_relief.h"
 #include "storaged/meta/planner/census.h"
 #include "storaged/meta/planner/planner.h"
 
@@ -41,8 +42,29 @@ struct planner_clients {
     int64_t used_ms[MAP_CLIENTS_MAX + 1];
 };
 
+/* The state of balancer.c, which only its own job accesses. */
+struct balancer {
+    struct shard_job job;
+    struct slot_relief relief;           /* the latest sample */
+    int64_t sampled_ms;                  /* its time; 0: there is none */
+    uint64_t slots_version;              /* of its map */
+    uint64_t n_requests[METADATA_SLOTS]; /* the leaders' counters then */
+    struct balancer_shard {
+        uint32_t leader;
+        uint64_t term;
+        unsigned n_overloaded; /* samples in a row */
+        int64_t retry_ms;      /* no relief is planned before */
+    } shards[SHARDS_MAX];
+    unsigned n_legacy;       /* samples in a row with a mount of release 0.1 */
+    int64_t legacy_until_ms; /* such a mount may return until then */
+};
+
+/* A second job on the planner's state. */
+extern const struct shard_job_type balancer_job;
+
 struct planner {
     struct shard_job job;
+    struct balancer balancer;
 
     /* Accessed only by the planner's thread. */
     struct seen *seen; /* owned: one for each node of the last map */

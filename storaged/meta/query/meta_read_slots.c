@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "common/array.h"
 #include "storaged/meta/query/meta_read_internal.h"
@@ -115,12 +116,41 @@ int meta_read_slot_export(struct meta_reader *reader,
 
 /* -------------------------------------------------------------- statistics */
 
+/* The inodes that one request counts, on a thread that must not block long. */
+#define COUNT_PORTION 32768u
+
+/* Find the first inode after the portion that begins at `from`, or 0. */
+static int find_next_portion(struct meta_reader *reader,
+                             uint64_t from,
+                             uint64_t *ret_ino)
+{
+    sqlite3_stmt *row = NULL;
+    int rc = prepare(reader,
+                     "SELECT ino FROM inode WHERE ino >= ?1"
+                     " ORDER BY ino LIMIT 1 OFFSET ?2",
+                     &row);
+
+    if (rc == 0) {
+        meta_sql_bind(row, SQL_VALUES(from, COUNT_PORTION));
+        rc = meta_sql_row(row);
+    }
+    *ret_ino = rc == 0 ? meta_sql_u64(row, 0) : 0;
+    (void)sqlite3_finalize(row);
+    return rc == -ENOENT ? 0 : rc;
+}
+
 static int count_inodes(struct meta_reader *reader,
+                        uint64_t from,
                         Gabion__ShardStatsReply *reply)
 {
     sqlite3_stmt *count = NULL;
-    int rc;
+    int rc =
+        from != 0 ? find_next_portion(reader, from, &reply->count_next) : 0;
+    uint64_t last = reply->count_next != 0 ? reply->count_next - 1 : INT64_MAX;
 
+    if (rc != 0) {
+        return rc;
+    }
     reply->slot_inodes = calloc(METADATA_SLOTS, sizeof *reply->slot_inodes);
     if (reply->slot_inodes == NULL) {
         return -ENOMEM;
@@ -129,9 +159,10 @@ static int count_inodes(struct meta_reader *reader,
     rc = prepare(reader,
                  "SELECT count(*) FROM inode WHERE ino BETWEEN ?1 AND ?2",
                  &count);
-    for (unsigned slot = 0; rc == 0 && slot < METADATA_SLOTS; slot++) {
-        meta_sql_bind(count,
-                      SQL_VALUES(ino_make(slot, 0), ino_make(slot + 1, 0) - 1));
+    for (unsigned slot = ino_slot(from); rc == 0 && slot <= ino_slot(last);
+         slot++) {
+        meta_sql_bind(count, SQL_VALUES(MAX(from, ino_make(slot, 0)),
+                                        MIN(last, ino_make(slot + 1, 0) - 1)));
         rc = meta_sql_row(count);
         if (rc == 0) {
             reply->slot_inodes[slot] = meta_sql_u64(count, 0);
@@ -143,7 +174,7 @@ static int count_inodes(struct meta_reader *reader,
 }
 
 int meta_read_slot_stats(struct meta_reader *reader,
-                         bool by_slot,
+                         const Gabion__ShardStatsRequest *request,
                          Gabion__ShardStatsReply *reply)
 {
     Gabion__SlotState *state = NULL;
@@ -157,7 +188,10 @@ int meta_read_slot_stats(struct meta_reader *reader,
         reply->moving = state->move->number;
     }
     gabion__slot_state__free_unpacked(state, NULL);
-    return by_slot ? count_inodes(reader, reply) : 0;
+    return request->by_slot
+               ? count_inodes(reader, MIN(request->count_from, INT64_MAX),
+                              reply)
+               : 0;
 }
 
 /* ------------------------------------------------------------------ leases */

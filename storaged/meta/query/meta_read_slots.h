@@ -14,7 +14,7 @@ MUST_CHECK int meta_read_slot_export(struct meta_reader *reader,
 
 /* Fill in `moved` and `moving`, and with `by_slot` also `slot_inodes`. */
 MUST_CHECK int meta_read_slot_stats(struct meta_reader *reader,
-                                    bool by_slot,
+                                    const Gabion__ShardStatsRequest *request,
                                     Gabion__ShardStatsReply *reply);
 
 typedef void meta_lease_found(void *context,

@@ -425,6 +425,32 @@ static void wait(struct pending *pending)
     txn_shard_schedule(pending->reads->txns, &pending->timer, pause_ms);
 }
 
+/* The first inode of a valid read that programs cause, or 0. */
+static uint64_t first_inode(const struct rpc_request *rpc)
+{
+    const struct rpc_method *method = rpc_request_method(rpc);
+    const void *request = rpc_request_message(rpc);
+
+    if (method == &rpc_meta_lookup) {
+        return ((const Gabion__LookupRequest *)request)->parent;
+    }
+    if (method == &rpc_meta_get_attr) {
+        return ((const Gabion__GetAttrRequest *)request)->ino;
+    }
+    if (method == &rpc_meta_get_layout) {
+        return ((const Gabion__GetLayoutRequest *)request)->ino;
+    }
+    if (method == &rpc_meta_read_dir) {
+        return ((const Gabion__ReadDirRequest *)request)->ino;
+    }
+    if (method == &rpc_meta_list_by_name) {
+        return ((const Gabion__ListByNameRequest *)request)->ino;
+    }
+    return method == &rpc_meta_inspect
+               ? ((const Gabion__InspectRequest *)request)->query[0]->ino
+               : 0;
+}
+
 static void read_ready(struct shard_read *read, int rc)
 {
     struct pending *pending = CONTAINER_OF(read, struct pending, read);
@@ -450,6 +476,7 @@ static void read_ready(struct shard_read *read, int rc)
         }
         rc = -EREMCHG; /* the client retries */
     } else if (rc == 0) {
+        shard_count_request(reads->shard, first_inode(pending->rpc));
         answer(reads, commit_seq, pending->rpc, reply);
     }
     if (rc != 0) {
@@ -492,6 +519,21 @@ int meta_reads_get_stats(struct meta_reads *reads,
     return rc;
 }
 
+/* Errors: -ENOMEM */
+static int add_requests(const struct shard *shard,
+                        Gabion__ShardStatsReply *reply)
+{
+    reply->slot_requests = calloc(METADATA_SLOTS, sizeof *reply->slot_requests);
+    if (reply->slot_requests == NULL) {
+        return -ENOMEM;
+    }
+    reply->n_slot_requests = METADATA_SLOTS;
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        reply->slot_requests[slot] = shard_slot_requests(shard, slot);
+    }
+    return 0;
+}
+
 /* Add the state of moves and the requested scans to the reply, or free it. */
 static int add_details(struct meta_reads *reads,
                        struct rpc_request *rpc,
@@ -503,7 +545,10 @@ static int add_details(struct meta_reads *reads,
     int rc = shard_reader_take(reads->shard, &reader);
 
     if (rc == 0) {
-        rc = meta_read_slot_stats(reader, request->by_slot, reply);
+        rc = meta_read_slot_stats(reader, request, reply);
+        if (rc == 0 && request->requests) {
+            rc = add_requests(reads->shard, reply);
+        }
         if (rc == 0 && request->margin_groups && reply->leads) {
             healer_report_margins(reads->healer, reader, reply);
             rc = coding_search_report(reads->codings, reader, reply);

@@ -418,6 +418,17 @@ static void begin(struct meta_submit *submit,
     }
 }
 
+/* The first inode that the ops specify, or 0. */
+static uint64_t first_inode(const Gabion__SubmitRequest *request)
+{
+    for (size_t i = 0; i < request->n_op; i++) {
+        if (op_n_inodes(request->op[i]) > 0) {
+            return op_inode(request->op[i], 0);
+        }
+    }
+    return 0;
+}
+
 void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
 {
     const Gabion__SubmitRequest *request =
@@ -443,6 +454,7 @@ void meta_submit_serve(struct meta_submit *submit, struct rpc_request *rpc)
         return;
     }
     sessions_note_ops(submit->config.sessions, session, request->n_op);
+    shard_count_request(submit->config.shard, first_inode(request));
     if (request->n_op > 0 && session == 0 &&
         shard_number(submit->config.shard) == 0) {
         request->op[0]->session = 0; /* OpenSession: shard 0 chooses */

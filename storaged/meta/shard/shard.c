@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/shard/shard_internal.h"
@@ -300,6 +301,18 @@ uint32_t shard_leader_node(struct shard *shard)
 uint32_t shard_number(const struct shard *shard)
 {
     return shard->config.id.shard;
+}
+
+void shard_count_request(struct shard *shard, uint64_t ino)
+{
+    if (ino != 0 && ino <= INT64_MAX) {
+        shard->slot_requests[ino_slot(ino)]++;
+    }
+}
+
+uint64_t shard_slot_requests(const struct shard *shard, unsigned slot)
+{
+    return shard->slot_requests[slot];
 }
 
 uint64_t shard_applied(struct shard *shard)

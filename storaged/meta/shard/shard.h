@@ -273,6 +273,11 @@ uint32_t shard_number(const struct shard *shard);
 /* Index of the last entry applied. */
 uint64_t shard_applied(struct shard *shard);
 
+/* Count a read or a submission for the slot of `ino`, which may be any number;
+ * 0 is ignored. Get that count since shard_new(). */
+void shard_count_request(struct shard *shard, uint64_t ino);
+uint64_t shard_slot_requests(const struct shard *shard, unsigned slot);
+
 /* Counters since shard_new(). */
 struct shard_stats {
     uint64_t entries; /* applied */

@@ -101,6 +101,8 @@ struct shard {
         uint32_t node;  /* node to fetch from */
     } install;          /* guarded by lock */
 
+    _Atomic uint64_t slot_requests[METADATA_SLOTS];
+
     struct page_watch *watch; /* owned: of the database */
     /* Starting thread only: the minimum applied index, from `expect` in
      * raft_machine. */

@@ -6,14 +6,12 @@
 #define ADDED_MAX 2u
 
 static unsigned n_added; /* at least */
-static bool may_move;
 
 static bool grow(struct rng *rng)
 {
     if (n_added == ADDED_MAX) {
         return false;
     }
-    may_move = true;
     if (!administrator_change(gabion_start("shards grow %u --no-wait",
                                            sim_cluster.n_shards + n_added + 1),
                               rng)) {
@@ -29,7 +27,6 @@ static bool move(struct rng *rng)
     unsigned last = first + (unsigned)rng_below(rng, N_SLOTS - first);
     unsigned shard = (unsigned)rng_below(rng, sim_cluster.n_shards + n_added);
 
-    may_move = true;
     return administrator_change(
         gabion_start("shards move %u-%u %u %s", first, last, shard,
                      rng_one_in(rng, 2) ? "--no-wait" : ""),
@@ -38,7 +35,6 @@ static bool move(struct rng *rng)
 
 static bool rebalance(struct rng *rng)
 {
-    may_move = true;
     return administrator_change(gabion_start("shards rebalance"), rng);
 }
 
@@ -55,9 +51,9 @@ const struct action shard_commands[] = {
     { 0 },
 };
 
+/* The final checks need slots that stay in place. */
 void shard_commands_finish(void)
 {
-    if (may_move) {
-        (void)gabion_require(SETTLE_NS, "shards wait");
-    }
+    (void)gabion_require(SETTLE_NS, "config set manual_shards yes");
+    (void)gabion_require(SETTLE_NS, "shards wait");
 }

@@ -8,6 +8,7 @@
 #include "storaged/block/direct_io.h"
 #include "storaged/block/row_cache.h"
 #include "storaged/block/segment_set_internal.h"
+#include "storaged/membership/slot_relief.h"
 #include "storaged/meta/jobs/heal_inbox.h"
 #include "storaged/meta/query/meta_read.h"
 #include "storaged/meta/query/meta_read_range.h"
@@ -51,6 +52,7 @@ enum limit_id {
     DIR_ENTRIES,
     EXTENTS,
     MOVED_ROWS,
+    BALANCE_MS,
     GARBAGE_OBJECTS,
     SCANNED_OBJECTS,
     REPAIRED_OBJECTS,
@@ -75,6 +77,7 @@ static const struct limit limits[N_LIMITS] = {
     [DIR_ENTRIES] = { "dir_entries", 40, 1, 16 },
     [EXTENTS] = { "extents", 40, 1, 16 },
     [MOVED_ROWS] = { "moved_rows", 60, 2, 64 },
+    [BALANCE_MS] = { "balance_ms", 40, 300, 2000 },
     [GARBAGE_OBJECTS] = { "garbage_objects", 30, 4, 32 },
     [SCANNED_OBJECTS] = { "scanned_objects", 30, 4, 32 },
     [REPAIRED_OBJECTS] = { "repaired_objects", 30, 8, 32 },
@@ -226,6 +229,18 @@ WRAP(meta_read_dir);
 WRAP(meta_read_range);
 WRAP(meta_read_layout);
 WRAP(txn_coordinator_new);
+WRAP(slot_relief_limits);
+
+struct slot_relief_limits __wrap_slot_relief_limits(void)
+{
+    const struct slot_relief_limits small = {
+        .excess = { .n_inodes = 2, .requests_per_min = 60 },
+        .sample_ms = (int64_t)chosen(BALANCE_MS, 0),
+        .n_samples = 1,
+    };
+
+    return small.sample_ms != 0 ? small : __real_slot_relief_limits();
+}
 
 int __wrap_shard_new(const struct shard_config *config,
                      struct shard **ret_shard)

@@ -1,0 +1,54 @@
+/* Decides whether a shard is overloaded, and which slots relieve it. Pure.
+ *
+ * Unlike a rebalance, a relief involves at most three shards, so its cost does
+ * not grow with the cluster. Each shard keeps one range of slots, as release
+ * 0.1 needs. One end of the overloaded range goes to a *receiver*. Unless that
+ * is its neighbour, the receiver leaves its own range to an *heir* beside it:
+ *
+ *     before      0000 1111 2222 3333
+ *     neighbour   0011 1111 2222 3333
+ *     heir 2      0033 1111 2222 2222 */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "cluster/validate/validate.h"
+
+struct slot_load {
+    uint64_t n_inodes;
+    uint64_t requests_per_min;
+};
+
+struct slot_relief_limits {
+    /* A shard is overloaded if it has this much more than twice the mean of
+     * the shards other than the highest. Both numbers are above 0. */
+    struct slot_load excess;
+    int64_t sample_ms;  /* between measurements */
+    unsigned n_samples; /* in a row that must show the overload */
+    int64_t retry_ms;   /* until a shard that no move helps is counted again */
+};
+
+struct slot_relief_limits slot_relief_limits(void);
+
+/* What is known of the cluster. */
+struct slot_relief {
+    size_t n_shards; /* at least 2 */
+    struct slot_load excess;
+    struct slot_load shards[SHARDS_MAX];
+    struct slot_load
+        slots[METADATA_SLOTS];    /* only those of the source matter */
+    bool is_excluded[SHARDS_MAX]; /* must be neither receiver nor heir */
+};
+
+/* The shard's load as a multiple of its limit: above 1, it is overloaded. */
+double slot_relief_pressure(const struct slot_relief *relief, uint32_t shard);
+
+/* Change `shards`, the shard of each slot, to relieve `source`. Each shard that
+ * is involved then has at most four fifths of the pressure that the source had.
+ * Returns false and changes nothing if that is not possible, or if some shard
+ * does not have exactly one range. */
+bool slot_relief_plan(const struct slot_relief *relief,
+                      uint32_t source,
+                      uint8_t shards[METADATA_SLOTS]);

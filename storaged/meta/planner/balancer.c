@@ -1,0 +1,375 @@
+/* Moves the slots of an overloaded shard without a command. The leader of shard
+ * 0 samples the load of all shards, and sets a target as an administrator
+ * would. planner_slots.c does the rest. This is a job of its own, because
+ * counting the inodes of a large shard takes long.
+ *
+ * The samples are only in memory. Whatever interrupts their series, such as an
+ * election or a move, restarts the wait for a lasting overload. */
+#include <errno.h>
+#include <inttypes.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "cluster/calls/routes.h"
+#include "cluster/map/cluster_slots.h"
+#include "cluster/usage/slot_count.h"
+#include "common/clock.h"
+#include "common/feature.h"
+#include "storaged/membership/slot_change.h"
+#include "storaged/meta/planner/planner_internal.h"
+
+#define CALL_MS  1000
+#define COUNT_MS 5000
+
+/* Samples for which a mount of release 0.1 is expected back. It may be cut off,
+ * or its host may be restarting. */
+#define LEGACY_SAMPLES 1440
+
+/* Free bytes that a replica needs for each inode that moves, which is about
+ * eight times the usual size. A move that has begun cannot be cancelled. */
+#define INODE_ROOM 2048u
+
+/* ---------------------------------------------------------------- sampling */
+
+static bool is_enabled(const struct cluster_map *map)
+{
+    return map->feature_level >= FEATURE_LEVEL_COHERENCE && map->n_shards > 1 &&
+           !map->manual_shards && !map->has_manual_slots &&
+           cluster_slots_count_pending(map) == 0;
+}
+
+/* Every replica replies to this RPC, but only the leader knows the requests.
+ * The caller frees the result. NULL: no leader has replied. */
+static Gabion__ShardStatsReply *query_leader(struct planner *planner,
+                                             const struct cluster_map *map,
+                                             uint32_t id)
+{
+    const struct cluster_shard *shard = &map->shards[id];
+    uint32_t *leader = &planner->balancer.shards[id].leader;
+    struct leader_search search = { .node = *leader };
+
+    for (size_t i = 0;
+         i <= shard->n_replicas && !shard_job_should_abort(planner); i++) {
+        const struct cluster_node *node =
+            cluster_map_node(map, leader_search_node(&search, shard));
+        Gabion__ShardStatsReply *reply = NULL;
+
+        if (node != NULL &&
+            CALL_SHARD_STATS(
+                TO_NODE(planner->job.host->rpc, map->id, node, CALL_MS), &reply,
+                .shard = id, .requests = true) == 0 &&
+            reply->leads && reply->n_slot_requests == METADATA_SLOTS) {
+            *leader = node->id;
+            return reply;
+        }
+        (void)leader_search_advance(&search, shard,
+                                    reply != NULL ? reply->leader : 0);
+        gabion__shard_stats_reply__free_unpacked(reply, NULL);
+    }
+    return NULL;
+}
+
+/* Returns whether the shard's sample continues its previous one. */
+static bool sample_shard(struct planner *planner,
+                         const struct cluster_map *map,
+                         uint32_t id,
+                         uint64_t elapsed_ms)
+{
+    struct balancer *balancer = &planner->balancer;
+    struct slot_load *load = &balancer->relief.shards[id];
+    Gabion__ShardStatsReply *reply = query_leader(planner, map, id);
+    bool continues;
+
+    if (reply == NULL) {
+        balancer->shards[id].term = 0;
+        return false;
+    }
+    continues = reply->term == balancer->shards[id].term && reply->moving == 0;
+    balancer->shards[id].term = reply->term;
+    *load = (struct slot_load){ .n_inodes = reply->n_inodes };
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        if (map->slot_shard[slot] == id) {
+            uint64_t n = reply->slot_requests[slot];
+            uint64_t rate =
+                (n - MIN(n, balancer->n_requests[slot])) * 60000 / elapsed_ms;
+
+            balancer->n_requests[slot] = n;
+            balancer->relief.slots[slot].requests_per_min = rate;
+            load->requests_per_min += rate;
+        }
+    }
+    gabion__shard_stats_reply__free_unpacked(reply, NULL);
+    return continues;
+}
+
+static void sample(struct planner *planner,
+                   const struct cluster_map *map,
+                   const struct slot_relief_limits *limits)
+{
+    struct balancer *balancer = &planner->balancer;
+    int64_t now_ms = clock_mono_ms();
+    int64_t elapsed_ms = MAX(now_ms - balancer->sampled_ms, 1);
+    bool continues = balancer->sampled_ms != 0 &&
+                     balancer->slots_version == map->slots_version;
+
+    balancer->sampled_ms = now_ms;
+    balancer->slots_version = map->slots_version;
+    balancer->relief.n_shards = map->n_shards;
+    balancer->relief.excess = limits->excess;
+    for (uint32_t i = 0; i < map->n_shards; i++) {
+        continues = sample_shard(planner, map, i, elapsed_ms) && continues;
+    }
+    for (uint32_t i = 0; i < map->n_shards; i++) {
+        unsigned *n = &balancer->shards[i].n_overloaded;
+
+        *n = continues && slot_relief_pressure(&balancer->relief, i) > 1
+                 ? *n + 1
+                 : 0;
+    }
+}
+
+/* Any mount looks like one of release 0.1 until its first report, so only those
+ * of two samples in a row are remembered. */
+static bool may_have_legacy_mount(struct planner *planner,
+                                  const struct cluster_map *map,
+                                  int64_t sample_ms)
+{
+    struct balancer *balancer = &planner->balancer;
+    struct errmsg msg = { "" };
+    int rc = legacy_mounts_check(planner, map, &msg);
+    int64_t now_ms = clock_mono_ms();
+
+    balancer->n_legacy = rc == -EBUSY ? balancer->n_legacy + 1 : 0;
+    if (balancer->n_legacy == 2) {
+        log_info("slots do not move automatically reason=\"%s\"", msg.text);
+    }
+    if (balancer->n_legacy >= 2) {
+        balancer->legacy_until_ms = now_ms + LEGACY_SAMPLES * sample_ms;
+    }
+    return rc != 0 || now_ms < balancer->legacy_until_ms;
+}
+
+/* ---------------------------------------------------------------- planning */
+
+/* Whether all replicas of the shard reply, and have room for so many inodes. */
+static bool is_fit(struct planner *planner,
+                   const struct cluster_map *map,
+                   uint32_t id,
+                   uint64_t n_inodes)
+{
+    const struct cluster_shard *shard = &map->shards[id];
+    bool is = true;
+
+    for (size_t i = 0; is && i < shard->n_replicas; i++) {
+        const struct cluster_node *node =
+            cluster_map_node(map, shard->replicas[i]);
+        Gabion__NodeStatsReply *reply = NULL;
+
+        is = node != NULL && !shard_job_should_abort(planner) &&
+             call_node_stats(
+                 TO_NODE(planner->job.host->rpc, map->id, node, CALL_MS),
+                 &NODE_STATS_REQUEST(), &reply) == 0 &&
+             reply->metadata_available / INODE_ROOM >= n_inodes;
+        gabion__node_stats_reply__free_unpacked(reply, NULL);
+    }
+    return is;
+}
+
+/* Exclude a shard that is not fit for the slots that `target` gives it. Returns
+ * false if there is none. Shards may share disks, so each needs room for all.
+ */
+static bool exclude_unfit(struct planner *planner,
+                          const struct cluster_map *map,
+                          uint32_t source,
+                          const uint8_t *target)
+{
+    struct slot_relief *relief = &planner->balancer.relief;
+    bool gains[SHARDS_MAX] = { false };
+    uint64_t n_of_source = 0;
+    uint64_t n_of_receiver = 0;
+
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        uint32_t from = map->slot_shard[slot];
+
+        if (target[slot] == from) {
+            continue;
+        }
+        gains[target[slot]] = true;
+        if (from == source) {
+            n_of_source += relief->slots[slot].n_inodes;
+        } else {
+            n_of_receiver = relief->shards[from].n_inodes;
+        }
+    }
+    for (uint32_t i = 0; i < map->n_shards; i++) {
+        if (gains[i] &&
+            !is_fit(planner, map, i, n_of_source + n_of_receiver + 1)) {
+            relief->is_excluded[i] = true;
+            return true;
+        }
+    }
+    return false;
+}
+
+static void copy_shards(const struct cluster_map *map, uint8_t *ret_shards)
+{
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        ret_shards[slot] = (uint8_t)map->slot_shard[slot];
+    }
+}
+
+/* Errors: -EDOM no move would help; those of slot_count_add() */
+static int plan(struct planner *planner,
+                const struct cluster_map *map,
+                uint32_t source,
+                uint8_t ret_target[METADATA_SLOTS])
+{
+    struct slot_relief *relief = &planner->balancer.relief;
+    uint64_t inodes[METADATA_SLOTS] = { 0 };
+    int rc = slot_count_add(
+        TO_LEADER(planner->job.host->rpc, map, .shard = source,
+                  .first_node = planner->balancer.shards[source].leader,
+                  .timeout_ms = COUNT_MS, .attempt_ms = COUNT_MS,
+                  .should_abort = shard_job_should_abort, .context = planner),
+        map, source, inodes);
+
+    if (rc != 0) {
+        return rc;
+    }
+    for (unsigned slot = 0; slot < METADATA_SLOTS; slot++) {
+        relief->slots[slot].n_inodes = inodes[slot];
+    }
+    memset(relief->is_excluded, 0, sizeof relief->is_excluded);
+    do {
+        copy_shards(map, ret_target);
+        if (!slot_relief_plan(relief, source, ret_target)) {
+            return -EDOM;
+        }
+    } while (exclude_unfit(planner, map, source, ret_target));
+    return 0;
+}
+
+/* ---------------------------------------------------------------- changing */
+
+struct proposal {
+    uint64_t version; /* of the map; no command in between is overridden */
+    Gabion__SetShards request;
+};
+
+/* planner_edit; the context is a struct proposal. */
+static int edit_target(struct planner *planner,
+                       Gabion__ClusterMap *map,
+                       const void *context,
+                       struct errmsg *msg)
+{
+    const struct proposal *proposal = context;
+
+    (void)planner;
+    return map->version == proposal->version
+               ? slot_change_set_target(map, &proposal->request, msg)
+               : -EAGAIN;
+}
+
+/* Errors: -EBUSY a mount of release 0.1 has come; -EAGAIN the map has changed;
+ * those of plan() and planner_change() */
+static int relieve(struct planner *planner,
+                   const struct cluster_map *map,
+                   uint32_t source)
+{
+    struct proposal proposal = { map->version, GABION__SET_SHARDS__INIT };
+    uint8_t target[METADATA_SLOTS];
+    struct errmsg msg = { "" };
+    int rc = plan(planner, map, source, target);
+
+    proposal.request.n_shards = (uint32_t)map->n_shards;
+    proposal.request.slot_shard =
+        (ProtobufCBinaryData){ sizeof target, target };
+    proposal.request.automatic = true;
+    if (rc == 0) {
+        rc = legacy_mounts_check(planner, map, &msg);
+    }
+    if (rc == 0) {
+        rc = planner_change(planner, edit_target, &proposal, &msg);
+    }
+    /* A mount that has come in between gets no map while slots are to move. */
+    if (rc == 0 && legacy_mounts_check(planner, map, &msg) != 0) {
+        proposal.version++;
+        copy_shards(map, target);
+        rc = planner_change(planner, edit_target, &proposal, &msg) == 0 ? -EBUSY
+                                                                        : 0;
+    }
+    return rc;
+}
+
+static void relieve_worst(struct planner *planner,
+                          const struct cluster_map *map,
+                          const struct slot_relief_limits *limits)
+{
+    struct balancer *balancer = &planner->balancer;
+    const struct slot_load *load;
+    double highest = 0;
+    uint32_t worst = 0;
+    int rc;
+
+    for (uint32_t i = 0; i < map->n_shards; i++) {
+        double pressure = slot_relief_pressure(&balancer->relief, i);
+
+        if (balancer->shards[i].n_overloaded >= limits->n_samples &&
+            balancer->shards[i].retry_ms <= balancer->sampled_ms &&
+            pressure > highest) {
+            highest = pressure;
+            worst = i;
+        }
+    }
+    if (highest <= 1) {
+        return;
+    }
+    balancer->shards[worst].n_overloaded = 0;
+    load = &balancer->relief.shards[worst];
+    rc = is_fit(planner, map, worst, 0) ? relieve(planner, map, worst)
+                                        : -EHOSTUNREACH;
+    if (rc == -EDOM) {
+        balancer->shards[worst].retry_ms = clock_mono_ms() + limits->retry_ms;
+    }
+    log_info("shard is overloaded shard=%" PRIu32 " inodes=%" PRIu64
+             " requests_per_min=%" PRIu64 " result=\"%s\"",
+             worst, load->n_inodes, load->requests_per_min,
+             rc == 0       ? "slots will move"
+             : rc == -EDOM ? "no possible move would help"
+                           : err_text(rc));
+}
+
+/* worker_step */
+static int64_t rest(void *state)
+{
+    struct planner *planner = state;
+
+    planner->balancer.sampled_ms = 0;
+    return slot_relief_limits().sample_ms;
+}
+
+/* worker_step */
+static int64_t balance(void *state)
+{
+    const struct slot_relief_limits limits = slot_relief_limits();
+    struct planner *planner = state;
+    struct cluster_map *map = shard_job_map(&planner->job);
+
+    if (is_enabled(map)) {
+        sample(planner, map, &limits);
+        if (!shard_job_should_abort(planner) &&
+            !may_have_legacy_mount(planner, map, limits.sample_ms)) {
+            relieve_worst(planner, map, &limits);
+        }
+    } else {
+        planner->balancer.sampled_ms = 0;
+    }
+    cluster_map_unref(map);
+    return limits.sample_ms;
+}
+
+const struct shard_job_type balancer_job = {
+    .name = "balancer",
+    .lead = balance,
+    .follow = rest,
+};
