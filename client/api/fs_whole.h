@@ -195,12 +195,18 @@ struct fs_list_query {
     const char *prefix; /* names that start with this; NULL: all */
     uint32_t limit;     /* 1..FS_LIST_LIMIT_MAX */
     uint32_t annotation_max; /* cut longer annotations to this; 0: never */
+    bool wants_directory;    /* see fs_listing.directory */
+    /* Entries whose inodes are in other shards cost one more round trip, which
+     * they share. This chooses those that need more than their number and type.
+     * NULL: all but directories. */
+    bool (*needs_info)(void *context, const char *name, mode_t type);
+    void *context; /* borrowed, for `needs_info` */
 };
 
 struct fs_list_entry {
     const char *name;
-    /* For a subdirectory, only `ino`, `shard` and the type in `mode` are
-     * certain to be set; fs_whole_stat() returns the rest. */
+    /* Unless the query needs it, only `ino`, `shard` and the type in `mode` may
+     * be set. `n_links` is then 0, and fs_whole_stat() returns the rest. */
     struct fs_info info;
     bool is_annotation_cut;
 };
@@ -211,6 +217,9 @@ struct fs_listing {
     struct fs_list_entry *entries;
     size_t n_entries; /* may be below the limit, but is 0 only at the end */
     bool is_end;      /* no further name matches */
+    /* With `wants_directory`: the directory itself. Nodes up to release 0.4.0
+     * leave it zeroed. */
+    struct fs_info directory;
 };
 
 /* Read one page, at a cost that does not depend on the size of the directory.
@@ -272,6 +281,10 @@ MUST_CHECK int fs_draft_new(struct client *client,
                             uint64_t directory,
                             struct fs_draft **ret_draft);
 void fs_draft_free(struct fs_draft *draft); /* NULL is allowed */
+
+/* Before the first byte, announce the slot that the file's own directory will
+ * have. A file in another shard than its directory is slower to look up. */
+void fs_draft_set_slot(struct fs_draft *draft, unsigned slot);
 
 /* Announce how many bytes will be written, before the first one. This only
  * affects the block size. */
@@ -375,13 +388,28 @@ MUST_CHECK int fs_whole_relink(struct client *client,
 
 /* Where a directory and its files are stored. */
 struct fs_placement {
-    uint32_t shard;
+    unsigned slot; /* see cluster/meta/ino.h */
     uint32_t policy;
 };
 
+/* When a new directory may be in another shard than its parent. */
+enum fs_spread {
+    FS_SPREAD_NEVER,
+    FS_SPREAD_IF_LARGE, /* the parent's shard is much larger than the others */
+    FS_SPREAD_ALWAYS,
+};
+
+/* Choose the slot for a new directory in `parent`. Directories with consecutive
+ * turns are spread evenly. FS_SPREAD_NEVER costs no RPC, and the others one for
+ * each shard, every ten seconds at most. */
+unsigned fs_whole_choose_slot(struct client *client,
+                              uint64_t parent,
+                              enum fs_spread spread,
+                              uint64_t turn);
+
 /* Create a directory. If `placement` is NULL, the directory inherits its
  * parent's policy and gets a shard as on a mount. `ret_info` may be NULL, and
- * gets no annotation. Errors: -EEXIST; -EINVAL no such shard */
+ * gets no annotation. Errors: -EEXIST; -EINVAL no such slot */
 MUST_CHECK int fs_whole_mkdir(struct client *client,
                               struct fs_name name,
                               const struct fs_properties *properties,

@@ -30,6 +30,9 @@
  * inodes, because its previous sibling did. */
 #define DIR_PLACEMENT_SUBTREE 512u
 
+/* That number for a shard that other mounts are filling too. */
+#define DIR_PLACEMENT_CROWDED 32u
+
 /* After this many new inodes, a mount puts its directories in another slot. */
 #define DIR_PLACEMENT_SLOT_RUN 1024u
 
@@ -51,7 +54,7 @@ struct dir_slot_tree {
 
 /* Choose the slot for a new directory by depth alone: one near the root goes to
  * a slot that depends on its name, unless there is a single shard, and a deeper
- * one stays in its parent's. For whole-file clients and DIR_PLACEMENT_SPREAD.
+ * one stays in its parent's. For buckets and DIR_PLACEMENT_SPREAD.
  */
 unsigned dir_slot(const struct dir_slot_tree *tree,
                   uint64_t parent,
@@ -89,6 +92,21 @@ unsigned dir_placement_slot(struct dir_placement *placement,
                             const struct dir_slot_tree *tree,
                             uint64_t parent,
                             uint32_t mode);
+
+/* The slot of `shard` that `seed` selects, or `fallback` if it has none. */
+unsigned dir_placement_find_slot(const struct meta_client *meta,
+                                 uint32_t shard,
+                                 uint64_t seed,
+                                 unsigned fallback);
+
+/* The shard for a directory of a tree that is to use all shards. Consecutive
+ * turns select those that respond and are not too large, one after another. If
+ * `prefers_parent`, it is the parent's `shard` unless that is too large. This
+ * queries the sizes of shards now and then, for a second at most. */
+uint32_t dir_placement_rotate(struct dir_placement *placement,
+                              uint32_t shard,
+                              bool prefers_parent,
+                              uint64_t turn);
 
 /* What a mount knows about a shard. */
 struct shard_load {

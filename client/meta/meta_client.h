@@ -184,6 +184,15 @@ MUST_CHECK int meta_client_inspect(struct meta_client *client,
                                    size_t n,
                                    Gabion__InspectReply **ret_reply);
 
+/* Run `n` queries in any shards concurrently, for five seconds at most. The
+ * caller frees each of `ret_infos`, also after an error, and repeats alone the
+ * queries whose result is NULL. Errors: -ENOMEM; those of attaching to a shard
+ */
+MUST_CHECK int meta_client_inspect_all(struct meta_client *client,
+                                       Gabion__InodeQuery *queries,
+                                       size_t n,
+                                       Gabion__InodeInfo **ret_infos);
+
 /* Renew the shared leases. The caller fills in `query`, except `cluster`. Times
  * out after SHARED_LEASE_TERM_MS. */
 MUST_CHECK int meta_client_renew_leases(struct meta_client *client,

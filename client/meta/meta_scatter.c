@@ -1,15 +1,17 @@
-/* The calls of meta_client.h that go to many shards at once: inode counts and
- * heartbeats. */
+/* The calls of meta_client.h that go to many shards at once: inode counts,
+ * queries and heartbeats. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "common/clock.h"
 #include "proto/stubs.pb-c.h"
 
 #include "client/meta/meta_client_internal.h"
 
-#define STATS_MS 2000 /* df(1) does not wait for longer */
+#define STATS_MS   2000 /* df(1) does not wait for longer */
+#define INSPECT_MS 5000
 
 int meta_client_count_shards(struct meta_client *client,
                              uint32_t first,
@@ -53,6 +55,88 @@ int meta_client_count_inodes(struct meta_client *client, uint64_t *ret_n)
     for (size_t i = 0; i < n; i++) {
         *ret_n += counts[i] != META_COUNT_UNKNOWN ? counts[i] : 0;
     }
+    return rc;
+}
+
+/* The queries of one Inspect RPC. */
+struct inspection {
+    Gabion__InspectRequest request;
+    Gabion__InodeQuery *queries[INSPECT_QUERIES_MAX]; /* borrowed */
+};
+
+/* Divide the queries among RPCs, and return the number of those. */
+static size_t group_queries(const struct meta_client *client,
+                            Gabion__InodeQuery *queries,
+                            size_t n,
+                            struct inspection *ret_groups)
+{
+    struct inspection *latest[SHARDS_MAX] = { NULL };
+    size_t n_groups = 0;
+
+    for (size_t i = 0; i < n; i++) {
+        uint32_t shard = meta_client_shard(client, queries[i].ino);
+        struct inspection *group = latest[shard];
+
+        if (group == NULL || group->request.n_query == INSPECT_QUERIES_MAX) {
+            group = latest[shard] = &ret_groups[n_groups++];
+            group->request =
+                INSPECT_REQUEST(.cluster = client->cluster, .shard = shard,
+                                .query = group->queries);
+        }
+        group->queries[group->request.n_query++] = &queries[i];
+    }
+    return n_groups;
+}
+
+/* Free the reply, and move each result to the index of its query. */
+static void take_infos(const struct meta_scatter_call *shot,
+                       const Gabion__InodeQuery *queries,
+                       Gabion__InodeInfo **ret_infos)
+{
+    const Gabion__InspectRequest *request = (const void *)shot->call.request;
+    Gabion__InspectReply *reply = (void *)shot->reply;
+
+    if (reply != NULL && validate_inspect_reply(request, reply, NULL) == 0) {
+        for (size_t i = 0; i < reply->n_info; i++) {
+            ret_infos[request->query[i] - queries] = reply->info[i];
+            reply->info[i] = NULL; /* protobuf-c frees only the others */
+        }
+    }
+    gabion__inspect_reply__free_unpacked(reply, NULL);
+}
+
+int meta_client_inspect_all(struct meta_client *client,
+                            Gabion__InodeQuery *queries,
+                            size_t n,
+                            Gabion__InodeInfo **ret_infos)
+{
+    size_t n_max = MIN(n, SHARDS_MAX + n / INSPECT_QUERIES_MAX);
+    struct inspection *groups = calloc(n_max, sizeof *groups);
+    struct meta_scatter_call *shots = calloc(n_max, sizeof *shots);
+    int rc = groups != NULL && shots != NULL ? 0 : -ENOMEM;
+    size_t n_groups = rc == 0 ? group_queries(client, queries, n, groups) : 0;
+
+    memset(ret_infos, 0, n * sizeof(Gabion__InodeInfo *));
+    for (size_t i = 0; rc == 0 && i < n_groups; i++) {
+        Gabion__InspectRequest *request = &groups[i].request;
+
+        shots[i].call =
+            (struct meta_call){ .shard = request->shard,
+                                RPC_CALL(rpc_meta_inspect, request) };
+        if (client->attach != NULL) {
+            rc = client->attach(client->context, request->shard,
+                                request->query[0]->ino, &request->session);
+        }
+    }
+    if (rc == 0) {
+        meta_call_scatter(&client->caller, shots, n_groups,
+                          clock_mono_ms() + INSPECT_MS);
+        for (size_t i = 0; i < n_groups; i++) {
+            take_infos(&shots[i], queries, ret_infos);
+        }
+    }
+    free(shots);
+    free(groups);
     return rc;
 }
 

@@ -207,19 +207,18 @@ static unsigned default_slot(struct client *client, struct fs_name name)
     return dir_slot(&tree, name.parent, name.name);
 }
 
-/* A slot of the shard, preferably the parent's. Errors: -EINVAL */
-static int find_slot(const struct client *client,
-                     uint64_t parent,
-                     uint32_t shard,
-                     unsigned *ret_slot)
+unsigned fs_whole_choose_slot(struct client *client,
+                              uint64_t parent,
+                              enum fs_spread spread,
+                              uint64_t turn)
 {
-    for (unsigned i = 0; i < METADATA_SLOTS; i++) {
-        *ret_slot = (ino_slot(parent) + i) % METADATA_SLOTS;
-        if (meta_client_slot_shard(client->meta, *ret_slot) == shard) {
-            return 0;
-        }
+    uint32_t shard = meta_client_shard(client->meta, parent);
+
+    if (spread != FS_SPREAD_NEVER) {
+        shard = dir_placement_rotate(&client->placement, shard,
+                                     spread == FS_SPREAD_IF_LARGE, turn);
     }
-    return -EINVAL;
+    return dir_placement_find_slot(client->meta, shard, turn, ino_slot(parent));
 }
 
 int fs_whole_mkdir(struct client *client,
@@ -242,7 +241,8 @@ int fs_whole_mkdir(struct client *client,
     if (rc == 0 && placement != NULL) {
         presets.sets_policy = true;
         presets.policy = placement->policy;
-        rc = find_slot(client, name.parent, placement->shard, &slot);
+        slot = placement->slot;
+        rc = slot < METADATA_SLOTS ? 0 : -EINVAL;
     } else if (rc == 0) {
         slot = default_slot(client, name);
     }

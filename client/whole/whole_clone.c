@@ -70,7 +70,7 @@ static bool is_remote(const struct fs_draft *draft,
     struct meta_client *meta = draft->client->meta;
 
     return meta_client_shard(meta, range->ino) !=
-           meta_client_shard(meta, draft->directory);
+           meta_client_slot_shard(meta, draft->slot);
 }
 
 /* Whether the source is durable, and in the draft's realm. The shard
@@ -286,6 +286,7 @@ int fs_draft_set_policy(struct fs_draft *draft, uint32_t policy)
     *draft = (struct fs_draft){
         .client = old->client,
         .directory = old->directory,
+        .slot = old->slot,
         .memory = { .store = old->memory.store, .policy = policy },
         .has_own_policy = true,
     };

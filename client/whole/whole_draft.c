@@ -1,6 +1,7 @@
 /* Writing a draft: in memory at first, then through the file layer. That layer
  * bounds the memory of all writers, and commits their data long before nodes
  * would delete it as orphaned. */
+#include <assert.h>
 #include <stdlib.h>
 
 #include "cluster/meta/ino.h"
@@ -24,6 +25,7 @@ int fs_draft_new(struct client *client,
     }
     draft->client = client;
     draft->directory = directory;
+    draft->slot = ino_slot(directory);
     draft->memory.store = client->files;
     draft->memory.policy = attr.policy;
     *ret_draft = draft;
@@ -61,8 +63,8 @@ static int create_inode(struct fs_draft *draft)
     static const struct file_attr empty = { .data_version = 1 };
     Gabion__CreateDraft body = GABION__CREATE_DRAFT__INIT;
     Gabion__Op op = session_op(&body.base);
-    int rc = whole_new_ino(draft->client, draft->directory,
-                           ino_slot(draft->directory), &body.ino);
+    int rc =
+        whole_new_ino(draft->client, draft->directory, draft->slot, &body.ino);
 
     if (rc == 0) {
         rc = inode_hold(draft->client->inodes, body.ino, &draft->file,
@@ -106,6 +108,12 @@ static int append_bytes(struct fs_draft *draft, const void *data, size_t size)
     rc = whole_draft_stage(draft);
     return rc != 0 ? rc
                    : file_write(draft->file, draft->size, size, data, false);
+}
+
+void fs_draft_set_slot(struct fs_draft *draft, unsigned slot)
+{
+    assert(draft->inode == NULL && slot < METADATA_SLOTS);
+    draft->slot = slot;
 }
 
 void fs_draft_expect(struct fs_draft *draft, uint64_t size)

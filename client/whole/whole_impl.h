@@ -15,7 +15,8 @@ _Static_assert(FS_ANNOTATION_MAX == ANNOTATION_SIZE_MAX, "the shard's limit");
  */
 struct fs_draft {
     struct client *client; /* borrowed */
-    uint64_t directory;    /* determines the shard and the realm */
+    uint64_t directory;    /* determines the realm */
+    unsigned slot;         /* of the inode, if the draft is staged */
     uint64_t size;
     uint64_t expected_size;     /* 0: unknown */
     struct short_object memory; /* all data, until the draft is staged */

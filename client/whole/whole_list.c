@@ -7,10 +7,20 @@
 
 #include "client/whole/whole_impl.h"
 
-static bool needs_query(const Gabion__InodeInfo *entry)
+static bool needs_query(const struct fs_list_query *query,
+                        const Gabion__InodeInfo *entry)
 {
-    return entry->error == 0 && whole_is_partial(entry) &&
-           !S_ISDIR(entry->attr->mode);
+    char name[NAME_LENGTH_MAX + 1];
+
+    if (entry->error != 0 || !whole_is_partial(entry)) {
+        return false;
+    }
+    if (query->needs_info == NULL) {
+        return !S_ISDIR(entry->attr->mode);
+    }
+    memcpy(name, entry->name.data, entry->name.len);
+    name[entry->name.len] = '\0';
+    return query->needs_info(query->context, name, entry->attr->mode);
 }
 
 /* Move the result of a query into the entry, or mark the entry with ENOENT. */
@@ -18,7 +28,9 @@ static int take_result(Gabion__InodeInfo *entry, Gabion__InodeInfo *result)
 {
     const Gabion__InodeInfo partial = *entry;
 
-    if (result->error == ENOENT) {
+    if (result->error == ENOENT ||
+        (result->error == 0 && S_ISDIR(result->attr->mode) &&
+         result->attr->nlink == 0)) {
         entry->error = ENOENT;
         return 0;
     }
@@ -29,60 +41,64 @@ static int take_result(Gabion__InodeInfo *entry, Gabion__InodeInfo *result)
     entry->attr = result->attr;
     entry->content_version = result->content_version;
     entry->annotation = result->annotation;
+    entry->retention = result->retention;
     result->attr = partial.attr;
+    result->retention = partial.retention;
     result->annotation = partial.annotation;
     return 0;
 }
 
-/* Query the first of `n` entries, and later ones in the same shard. The shard
- * may leave some of them partial. */
-static int query_group(struct client *client,
-                       Gabion__InodeInfo **entries,
-                       size_t n)
+/* Query the `n` entries that need it. Their shards may leave some partial. */
+static int query_numbers(struct client *client,
+                         const struct fs_list_query *query,
+                         Gabion__InodeInfo *const *entries,
+                         size_t n)
 {
-    uint32_t shard = meta_client_shard(client->meta, entries[0]->attr->ino);
-    Gabion__InodeInfo *queried[INSPECT_QUERIES_MAX];
-    Gabion__InodeQuery queries[INSPECT_QUERIES_MAX];
-    Gabion__InodeQuery *list[INSPECT_QUERIES_MAX] = { NULL };
+    Gabion__InodeQuery *queries = calloc(n, sizeof *queries);
+    Gabion__InodeInfo **results = calloc(n, sizeof(Gabion__InodeInfo *));
+    Gabion__InodeInfo **queried = calloc(n, sizeof(Gabion__InodeInfo *));
+    int rc =
+        queries != NULL && results != NULL && queried != NULL ? 0 : -ENOMEM;
     size_t n_queries = 0;
-    Gabion__InspectReply *reply;
-    int rc;
 
-    for (size_t i = 0; i < n && n_queries < INSPECT_QUERIES_MAX; i++) {
-        uint64_t ino = entries[i]->attr->ino;
-
-        if (needs_query(entries[i]) &&
-            meta_client_shard(client->meta, ino) == shard) {
+    for (; rc == 0 && n_queries < n; entries++) {
+        if (needs_query(query, *entries)) {
             gabion__inode_query__init(&queries[n_queries]);
-            queries[n_queries].ino = ino;
-            list[n_queries] = &queries[n_queries];
-            queried[n_queries++] = entries[i];
+            queries[n_queries].ino = (*entries)->attr->ino;
+            queries[n_queries].declines_lease = true;
+            queried[n_queries++] = *entries;
         }
     }
-    rc = meta_client_inspect(client->meta, list, n_queries, &reply);
-    if (rc != 0) {
-        return rc == -ERR_SLOT_MOVED ? 0 : rc;
+    if (rc == 0) {
+        rc = meta_client_inspect_all(client->meta, queries, n, results);
     }
-    for (size_t i = 0; rc == 0 && i < n_queries; i++) {
-        rc = take_result(queried[i], reply->info[i]);
+    for (size_t i = 0; i < n_queries; i++) {
+        if (rc == 0 && results[i] != NULL) {
+            rc = take_result(queried[i], results[i]);
+        }
+        gabion__inode_info__free_unpacked(results[i], NULL);
     }
-    gabion__inspect_reply__free_unpacked(reply, NULL);
+    free(queried);
+    free(results);
+    free(queries);
     return rc;
 }
 
-/* The entry's inode is gone, but its name may refer to another one by now. */
-static int query_name(struct client *client,
-                      uint64_t directory,
-                      Gabion__InodeInfo *entry)
+/* Query the entry alone, which waits for leases and moves: by its number, or
+ * by its name in `directory` unless that is 0. */
+static int query_alone(struct client *client,
+                       uint64_t directory,
+                       Gabion__InodeInfo *entry)
 {
     Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
     Gabion__InodeInfo *info;
     int rc;
 
-    query.ino = directory;
-    query.name = entry->name;
+    query.ino = directory != 0 ? directory : entry->attr->ino;
+    query.name = directory != 0 ? entry->name : wire_text("");
     rc = whole_inspect(client, &query, &info);
     if (rc != 0) {
+        entry->error = ENOENT;
         return rc == -ENOENT ? 0 : rc;
     }
     rc = take_result(entry, info);
@@ -90,25 +106,28 @@ static int query_name(struct client *client,
     return rc;
 }
 
-/* Fetch what the directory's shard does not know about its files. Entries that
+/* Fetch what the directory's shard does not know about its entries. Those that
  * have been removed meanwhile are left with an error. */
 static int complete_entries(struct client *client,
-                            uint64_t directory,
+                            const struct fs_list_query *query,
                             const Gabion__ListByNameReply *reply)
 {
-    int rc = 0;
+    size_t n = 0;
+    int rc;
 
+    for (size_t i = 0; i < reply->n_entry; i++) {
+        n += needs_query(query, reply->entry[i]);
+    }
+    rc = n > 0 ? query_numbers(client, query, reply->entry, n) : 0;
     for (size_t i = 0; rc == 0 && i < reply->n_entry; i++) {
-        Gabion__InodeInfo **entry = &reply->entry[i];
+        Gabion__InodeInfo *entry = reply->entry[i];
 
-        if (needs_query(*entry)) {
-            rc = query_group(client, entry, reply->n_entry - i);
+        if (needs_query(query, entry)) {
+            rc = query_alone(client, 0, entry);
         }
-        if (rc == 0 && needs_query(*entry)) {
-            rc = query_group(client, entry, 1);
-        }
-        if (rc == 0 && (*entry)->error == ENOENT) {
-            rc = query_name(client, directory, *entry);
+        /* The inode is gone, but its name may refer to another one by now. */
+        if (rc == 0 && entry->error == ENOENT) {
+            rc = query_alone(client, query->directory, entry);
         }
     }
     return rc;
@@ -139,7 +158,8 @@ static char *add_entry(const struct client *client,
     return size > 0 ? mempcpy(space, from->annotation.data, size) : space;
 }
 
-/* Copy the page into a single allocation. */
+/* Copy the entries into a single allocation, and take over the directory's
+ * annotation. */
 static int copy_page(const struct client *client,
                      const Gabion__ListByNameReply *reply,
                      uint32_t annotation_max,
@@ -166,6 +186,10 @@ static int copy_page(const struct client *client,
                           space, ret_listing);
         }
     }
+    if (reply->directory != NULL) {
+        ret_listing->directory = whole_info(client, reply->directory);
+        reply->directory->annotation = (ProtobufCBinaryData){ 0 };
+    }
     ret_listing->is_end = reply->end;
     return 0;
 }
@@ -173,6 +197,7 @@ static int copy_page(const struct client *client,
 /* Read a page. `request->from` then points to `next`, which receives the lowest
  * string above the page's names. */
 static int read_page(struct client *client,
+                     const struct fs_list_query *query,
                      Gabion__ListByNameRequest *request,
                      char next[LIST_BOUND_SIZE_MAX],
                      struct fs_listing *ret_listing)
@@ -187,7 +212,7 @@ static int read_page(struct client *client,
     if (rc != 0) {
         return rc;
     }
-    rc = complete_entries(client, request->ino, reply);
+    rc = complete_entries(client, query, reply);
     if (rc == 0) {
         rc = copy_page(client, reply, request->annotation_max, ret_listing);
     }
@@ -225,16 +250,18 @@ int fs_whole_list(struct client *client,
                                    .from = encode_bound(query->from),
                                    .prefix = encode_bound(query->prefix),
                                    .limit = query->limit,
+                                   .wants_directory = query->wants_directory,
                                    .annotation_max = query->annotation_max);
     do {
         fs_listing_clear(ret_listing);
-        rc = read_page(client, &request, next, ret_listing);
+        rc = read_page(client, query, &request, next, ret_listing);
     } while (rc == 0 && ret_listing->n_entries == 0 && !ret_listing->is_end);
     return rc;
 }
 
 void fs_listing_clear(struct fs_listing *listing)
 {
+    fs_info_clear(&listing->directory);
     free(listing->entries);
     memset(listing, 0, sizeof *listing);
 }

@@ -341,6 +341,9 @@ int validate_list_by_name_reply(const Gabion__ListByNameRequest *request,
     rc = REQUIRE(
         reply->n_entry <= request->limit && (reply->end || reply->n_entry > 0),
         msg, "listing has an invalid number of entries: %zu", reply->n_entry);
+    if (rc == 0 && reply->directory != NULL) {
+        rc = validate_info(reply->directory, msg);
+    }
     for (size_t i = 0; i < reply->n_entry && rc == 0; i++) {
         rc = validate_name(&reply->entry[i]->name, msg);
         if (rc == 0) {

@@ -3,6 +3,14 @@
 #include <stdio.h>
 #include <string.h>
 
+bool dir_scan_needs_all(void *context, const char *name, mode_t type)
+{
+    (void)context;
+    (void)name;
+    (void)type;
+    return true;
+}
+
 void dir_scan_seek(struct dir_scan *scan, const char *from)
 {
     while (scan->index < scan->page.n_entries &&
@@ -21,6 +29,7 @@ static void read_page(struct dir_scan *scan)
         .from = scan->from,
         .prefix = scan->prefix,
         .limit = FS_LIST_LIMIT_MAX,
+        .needs_info = scan->describes_directories ? dir_scan_needs_all : NULL,
     };
 
     fs_listing_clear(&scan->page);

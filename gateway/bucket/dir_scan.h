@@ -23,6 +23,7 @@ struct dir_scan {
     struct client *client; /* borrowed */
     uint64_t directory;
     const char *prefix; /* borrowed: only names that start with this; or NULL */
+    bool describes_directories; /* their `info` is complete too */
 
     /* Private, and zero at first. */
     struct fs_listing page;
@@ -30,6 +31,9 @@ struct dir_scan {
     char from[NAME_MAX + 2];
     int rc;
 };
+
+/* An fs_list_query.needs_info that chooses all entries. */
+bool dir_scan_needs_all(void *context, const char *name, mode_t type);
 
 /* Skip the names below `from`. The scan never moves backwards. */
 void dir_scan_seek(struct dir_scan *scan, const char *from);

@@ -18,6 +18,8 @@
 #include <sys/param.h>
 #include <sys/stat.h>
 
+#include "gateway/bucket/dir_scan.h"
+
 /* Entries to read after a seek, because another seek may follow at once. */
 #define N_AFTER_SEEK 8u
 
@@ -97,13 +99,17 @@ static void drop_page(struct level *level)
     level->index = 0;
 }
 
-static int read_page(struct key_walk *walk, struct level *level)
+static int read_page(struct key_walk *walk,
+                     struct level *level,
+                     bool wants_directory)
 {
     struct fs_list_query query = {
         .directory = level->ino,
         .from = level->cursor,
         .prefix = level->prefix,
         .limit = level->limit,
+        .wants_directory = wants_directory,
+        .needs_info = walk->config.is_shallow ? dir_scan_needs_all : NULL,
     };
     const struct fs_listing *page = &level->page;
     int rc;
@@ -313,6 +319,19 @@ static bool is_hidden(const struct key_walk *walk, const char *name)
            strcmp(name, walk->config.hidden) == 0;
 }
 
+/* The directory that has just been entered is in another shard than its name.
+ * Its first page is due anyway, and brings its attributes along. */
+static int describe_entered(struct key_walk *walk, struct key_entry *entry)
+{
+    struct level *level = walk->level;
+    int rc = level->is_end ? 0 : read_page(walk, level, true);
+
+    if (rc == 0 && level->page.directory.n_links != 0) {
+        entry->info = &level->page.directory;
+    }
+    return rc;
+}
+
 /* Enter the last deferred directory, and return it unless a seek has skipped
  * its own key. */
 static int take_deferred(struct key_walk *walk, struct key_entry *ret_entry)
@@ -334,7 +353,11 @@ static int take_deferred(struct key_walk *walk, struct key_entry *ret_entry)
         *ret_entry = (struct key_entry){ walk->key, taken.info,
                                          taken.info != &walk->found };
     }
-    return enter(walk, taken.info->ino);
+    rc = enter(walk, taken.info->ino);
+    return rc == 0 && ret_entry->key != NULL && taken.info->n_links == 0 &&
+                   !walk->config.is_shallow
+               ? describe_entered(walk, ret_entry)
+               : rc;
 }
 
 static void take_listed(struct key_walk *walk, struct key_entry *ret_entry)
@@ -376,7 +399,7 @@ int key_walk_next(struct key_walk *walk, struct key_entry *ret_entry)
         } else if (level->index < level->page.n_entries) {
             take_listed(walk, ret_entry);
         } else if (!level->is_end) {
-            rc = read_page(walk, level);
+            rc = read_page(walk, level, false);
         } else {
             leave(walk);
         }

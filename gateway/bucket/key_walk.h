@@ -33,6 +33,8 @@ struct key_walk_config {
     const char
         *hidden; /* the name of a directory in the root to omit, or NULL */
     uint32_t n_wanted; /* about how many entries the caller will take */
+    /* The caller skips most subdirectories, but needs their `info`. */
+    bool is_shallow;
 };
 
 /* Valid until the next call of key_walk_next(). */

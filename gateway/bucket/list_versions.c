@@ -197,6 +197,8 @@ static int read_versions(struct merge *merge,
                                   request->bucket, query->prefix);
     rc = is_within_key ? start_after_version(merge, key, version_id)
                        : start_after_key(merge, key);
+    history_expect_listing(merge->history, query->n_items_max,
+                           strlen(query->prefix), query->delimiter);
     return rc == 0 ? fill(merge) : rc;
 }
 

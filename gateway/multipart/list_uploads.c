@@ -96,12 +96,11 @@ static void consider(struct upload_page *page,
 
 static int visit(struct upload_page *page,
                  struct dir_scan *scan,
-                 const char *name)
+                 const struct fs_list_entry *entry)
 {
     struct arena *arena = page->request->arena;
     struct upload *upload = ARENA_NEW(arena, struct upload, 1);
-    struct fs_name where = { scan->directory, name };
-    int rc = upload_read(arena, scan->client, where, upload);
+    int rc = upload_from_entry(arena, scan->directory, entry, upload);
 
     if (rc == 0 && upload->record != NULL) {
         consider(page, scan, upload);
@@ -130,6 +129,7 @@ static int fill(struct upload_page *page)
     struct dir_scan scan = {
         .client = request->store->client,
         .prefix = prefix.text,
+        .describes_directories = true,
     };
     const struct fs_list_entry *entry;
     struct upload_id id;
@@ -143,7 +143,7 @@ static int fill(struct upload_page *page)
     dir_scan_seek(&scan, from.text);
     while (rc == 0 && (entry = dir_scan_next(&scan)) != NULL &&
            !is_beyond(page, entry->name)) {
-        rc = visit(page, &scan, entry->name);
+        rc = visit(page, &scan, entry);
     }
     rc = dir_scan_close(&scan, rc);
     return rc == -ENOENT ? 0 : rc;

@@ -14,35 +14,51 @@
 #include "gateway/bucket/upload_dirs.h"
 #include "gateway/object/metadata.h"
 #include "gateway/object/storage_class.h"
+#include "gateway/store/prefix_load.h"
 #include "gateway/store/protection.h"
 #include "gateway/store/tree.h"
+
+int upload_from_entry(struct arena *arena,
+                      uint64_t directory,
+                      const struct fs_list_entry *entry,
+                      struct upload *ret_upload)
+{
+    struct fs_annotation *bytes = &ret_upload->info.annotation;
+    Gabion__S3__Annotation *annotation;
+    int rc;
+
+    *ret_upload = (struct upload){
+        .name = { directory, arena_strdup(arena, entry->name) },
+        .info = entry->info,
+    };
+    bytes->data =
+        bytes->size > 0
+            ? (const uint8_t *)arena_copy(arena, bytes->data, bytes->size)
+            : NULL;
+    if (!upload_name_parse(entry->name, &ret_upload->id) ||
+        !S_ISDIR(entry->info.mode)) {
+        return -ENOENT;
+    }
+    rc = annotation_decode(arena, *bytes, &annotation);
+    if (rc == 0) {
+        ret_upload->record = annotation->upload;
+    }
+    return rc;
+}
 
 int upload_read(struct arena *arena,
                 struct client *client,
                 struct fs_name name,
                 struct upload *ret_upload)
 {
-    Gabion__S3__Annotation *annotation;
-    int rc;
+    struct fs_list_entry entry = { .name = name.name };
+    int rc = fs_whole_lookup(client, name, &entry.info);
 
-    *ret_upload = (struct upload){
-        .name = { name.parent, arena_strdup(arena, name.name) },
-    };
-    if (!upload_name_parse(name.name, &ret_upload->id)) {
-        return -ENOENT;
-    }
-    rc = fs_whole_lookup(client, name, &ret_upload->info);
-    if (rc != 0) {
-        return rc;
-    }
-    annotation_adopt(arena, &ret_upload->info);
-    if (!S_ISDIR(ret_upload->info.mode)) {
-        return -ENOENT;
-    }
-    rc = annotation_decode(arena, ret_upload->info.annotation, &annotation);
+    *ret_upload = (struct upload){ .name = name };
     if (rc == 0) {
-        ret_upload->record = annotation->upload;
+        rc = upload_from_entry(arena, name.parent, &entry, ret_upload);
     }
+    fs_info_clear(&entry.info);
     return rc;
 }
 
@@ -89,7 +105,7 @@ void upload_prune(const struct s3_request *request)
 }
 
 /* Get the directory of the request's key, or if that does not exist yet, the
- * ancestor whose placement it will have. Its `policy` is that for the object,
+ * ancestor whose policy it will have. Its `policy` is that for the object,
  * which `encrypts` or the bucket may demand to be encrypted.
  * Errors: -ENOENT the bucket is gone */
 static int stat_key_directory(const struct s3_request *request,
@@ -141,11 +157,16 @@ static int make_directory(struct s3_request *request,
         .gid = put->gid,
         .annotation = encode_record(request, put),
     };
-    struct fs_placement placement;
+    struct fs_placement placement = { 0 };
+    uint64_t nearest;
     struct fs_info directory;
     int rc =
         stat_key_directory(request, put->record, put->encrypts, &directory);
 
+    if (rc == 0) {
+        rc = put_find_slot(request, put->key, &nearest, &placement.slot);
+        rc = rc == -ENOTDIR ? 0 : rc; /* only the completion fails for that */
+    }
     if (rc == 0) {
         rc = bucket_make_reserved(request->store, request->bucket,
                                   UPLOAD_DIRS_NAME, &name.parent);
@@ -154,7 +175,7 @@ static int make_directory(struct s3_request *request,
         return rc;
     }
     metadata_reply_encryption(request, directory.policy);
-    placement = (struct fs_placement){ directory.shard, directory.policy };
+    placement.policy = directory.policy;
     return fs_whole_mkdir(request->store->client, name, &properties, &placement,
                           NULL);
 }
@@ -246,7 +267,10 @@ enum s3_error upload_begin_part(struct s3_request *request,
         stat_key_directory(request, upload->record->object,
                            protection_is_encrypted(&upload->info), &directory);
 
+    prefix_load_add(request->store->prefixes, request->bucket->info.ino,
+                    request->key);
     put->upload = upload->info.ino;
+    put->slot = ino_slot(upload->info.ino);
     put->uid = upload->info.uid;
     put->gid = upload->info.gid;
     if (rc == 0) {

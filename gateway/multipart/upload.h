@@ -38,6 +38,12 @@ MUST_CHECK int upload_read(struct arena *arena,
                            struct fs_name name,
                            struct upload *ret_upload);
 
+/* As upload_read(), from a complete entry of a listing of `directory`. */
+MUST_CHECK int upload_from_entry(struct arena *arena,
+                                 uint64_t directory,
+                                 const struct fs_list_entry *entry,
+                                 struct upload *ret_upload);
+
 /* Acquire the upload's lock and read the upload again. On success the caller
  * releases `*ret_mutex` with fs_whole_unlock(). Errors: -ENOENT */
 MUST_CHECK int upload_lock(struct arena *arena,

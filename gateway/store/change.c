@@ -58,7 +58,7 @@ int change_make_name(const struct change *change,
         return -EISDIR;
     }
     return tree_make_parent(change_tree(change), change->key, uid, gid,
-                            ret_name);
+                            change->slot, ret_name);
 }
 
 int change_remove_current(const struct change *change)

@@ -22,6 +22,7 @@ struct change {
     const struct bucket *bucket;
     const char *key; /* has passed key_check() */
     const struct condition *condition;
+    const unsigned *slot; /* as for tree_make_parent() */
     bool is_deletion;
     bool bypasses_governance;
     bool has_siblings;  /* set by a deletion that leaves its directory in use */

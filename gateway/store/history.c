@@ -28,6 +28,8 @@ struct history_cursor {
     struct fs_listing page;
     size_t page_index;
     uint32_t page_limit;
+    size_t prefix_size;    /* see history_expect_listing() */
+    const char *delimiter; /* borrowed; NULL: none */
 
     struct history_entry entry;
     struct history_entry ahead; /* read to see what a delete marker covers */
@@ -115,6 +117,36 @@ void history_seek(struct history_cursor *cursor, const char *key)
     seek_code(cursor, code);
 }
 
+void history_expect_listing(struct history_cursor *cursor,
+                            uint32_t n_wanted,
+                            size_t prefix_size,
+                            const char *delimiter)
+{
+    if (delimiter[0] == '\0') {
+        cursor->page_limit = MIN(n_wanted + PAGE_FIRST, FS_LIST_LIMIT_MAX);
+    } else {
+        cursor->prefix_size = prefix_size;
+        cursor->delimiter = delimiter;
+    }
+}
+
+/* fs_list_query.needs_info. A version stays in the shard of its key. */
+static bool is_outside_common_prefix(void *context,
+                                     const char *name,
+                                     mode_t type)
+{
+    const struct history_cursor *cursor = context;
+    char code[HISTORY_NAME_SIZE];
+    char key[S3_KEY_SIZE_MAX + 1];
+    uint64_t position;
+
+    stpcpy(mempcpy(code, cursor->code, cursor->depth * HISTORY_NAME_PIECE),
+           name);
+    return !S_ISDIR(type) && history_name_parse(code, key, &position) &&
+           strstr(key + strnlen(key, cursor->prefix_size), cursor->delimiter) ==
+               NULL;
+}
+
 /* Read the next page of the current directory. A directory that does not exist
  * counts as empty. */
 static int read_page(struct history_cursor *cursor)
@@ -124,6 +156,9 @@ static int read_page(struct history_cursor *cursor)
         .from = cursor->from,
         .prefix = prefix,
         .limit = cursor->page_limit,
+        .needs_info =
+            cursor->delimiter != NULL ? is_outside_common_prefix : NULL,
+        .context = cursor,
     };
     int rc = 0;
 

@@ -53,6 +53,14 @@ struct history_cursor *history_open_key(struct arena *arena,
                                         const struct bucket *bucket,
                                         const char *key);
 
+/* Announce a listing of about `n_wanted` entries. If the borrowed `delimiter`
+ * is not empty, and follows the first `prefix_size` bytes of a key anywhere,
+ * only `key` and `position` of that key's entries are valid. */
+void history_expect_listing(struct history_cursor *cursor,
+                            uint32_t n_wanted,
+                            size_t prefix_size,
+                            const char *delimiter);
+
 /* Move to the first entry whose key is at or above `key`, which may be any
  * string. */
 void history_seek(struct history_cursor *cursor, const char *key);

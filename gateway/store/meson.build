@@ -9,6 +9,7 @@ gateway_sources += files(
   'history_name.c',
   'key.c',
   'object.c',
+  'prefix_load.c',
   'protection.c',
   'put.c',
   'retention.c',

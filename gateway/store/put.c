@@ -2,11 +2,13 @@
 
 #include <string.h>
 
+#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
 
 #include "gateway/store/change.h"
 #include "gateway/store/key.h"
+#include "gateway/store/prefix_load.h"
 #include "gateway/store/protection.h"
 #include "gateway/store/retention.h"
 #include "gateway/store/versioning.h"
@@ -29,6 +31,7 @@ static struct change change_of(const struct s3_request *request,
         .bucket = request->bucket,
         .key = put->key,
         .condition = &put->condition,
+        .slot = &put->slot,
     };
 }
 
@@ -50,23 +53,43 @@ static void free_draft(void *draft)
     fs_draft_free(draft);
 }
 
-/* Begin the file in the deepest directory of the key that exists. */
+int put_find_slot(const struct s3_request *request,
+                  const char *key,
+                  uint64_t *ret_nearest,
+                  unsigned *ret_slot)
+{
+    const struct store *store = request->store;
+    struct tree tree = { store->client, request->bucket->info.ino };
+    struct prefix_plan plan;
+    size_t size;
+    int rc = tree_find_nearest(tree, key, ret_nearest, &size);
+
+    if (rc != -ENOENT) {
+        *ret_slot = ino_slot(*ret_nearest);
+        return rc;
+    }
+    plan = prefix_load_plan(store->prefixes, tree.root, key, size);
+    *ret_slot =
+        fs_whole_choose_slot(tree.client, *ret_nearest, plan.spread, plan.turn);
+    return 0;
+}
+
+/* Choose the slot, and begin the file, if there is one, in the deepest
+ * directory of the key that exists. */
 static int begin_draft(const struct s3_request *request, struct put *put)
 {
-    struct tree tree = { request->store->client, request->bucket->info.ino };
+    uint64_t bucket = request->bucket->info.ino;
+    uint64_t nearest = 0;
     int rc = -ENOENT;
 
-    for (unsigned i = 0; i < STORE_ATTEMPTS_MAX && rc == -ENOENT; i++) {
-        struct fs_name name = { .parent = tree.root };
-
-        rc = tree_find_parent(tree, put->key, &name);
-        if (rc == 0 || rc == -ENOENT) {
-            rc = fs_draft_new(tree.client, name.parent, &put->draft);
-        }
-        if (name.parent == tree.root) {
-            break;
+    for (unsigned i = 0;
+         i < STORE_ATTEMPTS_MAX && rc == -ENOENT && nearest != bucket; i++) {
+        rc = put_find_slot(request, put->key, &nearest, &put->slot);
+        if (rc == 0 && !key_is_folder(put->key)) {
+            rc = fs_draft_new(request->store->client, nearest, &put->draft);
         }
     }
+    prefix_load_add(request->store->prefixes, bucket, put->key);
     return rc;
 }
 
@@ -108,7 +131,7 @@ enum s3_error put_begin(struct s3_request *request, struct put *put)
     if (error == S3_OK && condition_is_set(&put->condition)) {
         error = check_condition(request, put);
     }
-    if (error != S3_OK || key_is_folder(put->key)) {
+    if (error != S3_OK) {
         return error;
     }
     rc = begin_draft(request, put);
@@ -116,7 +139,11 @@ enum s3_error put_begin(struct s3_request *request, struct put *put)
         return rc == -ENOENT ? S3_NO_SUCH_BUCKET
                              : change_fail(request, put->key, rc);
     }
+    if (key_is_folder(put->key)) {
+        return S3_OK;
+    }
     arena_defer(request->arena, free_draft, put->draft);
+    fs_draft_set_slot(put->draft, put->slot);
     rc = put_follow_class(put);
     if (rc == 0 && put->encrypts) {
         rc = protection_encrypt_draft(request->store->client, put->draft);
@@ -209,7 +236,7 @@ static int attempt_folder(struct change *change, void *context)
     const struct put *put = commit->put;
     struct fs_name directory;
     int rc = tree_make_parent(change_tree(change), put->key, put->uid, put->gid,
-                              &directory);
+                              &put->slot, &directory);
 
     if (rc == 0) {
         rc = change_look(change);

@@ -12,7 +12,7 @@
 /* The largest body of a key that ends in a slash. */
 #define PUT_FOLDER_SIZE_MAX 1024u
 
-/* The caller fills in all but `draft`. Pointers are borrowed. */
+/* The caller fills in all but the last two members. Pointers are borrowed. */
 struct put {
     const char *key;
     struct condition condition;
@@ -30,9 +30,18 @@ struct put {
     uint64_t upload;
     struct fs_retention retention; /* requested; put_commit() completes it */
     /* Set by put_begin(), except for a folder, and freed with the request. A
-     * caller that has its own draft sets this instead of calling that. */
+     * caller that has its own draft sets both instead of calling that. */
     struct fs_draft *draft;
+    unsigned slot; /* of the draft, and of the directories created for it */
 };
+
+/* Find the deepest directory of `key` that exists, and the slot that the key's
+ * own directory has or is to get. Both are also set after -ENOTDIR.
+ * Errors: those of fs_whole_walk(), except -ENOENT */
+MUST_CHECK int put_find_slot(const struct s3_request *request,
+                             const char *key,
+                             uint64_t *ret_nearest,
+                             unsigned *ret_slot);
 
 /* Check the key of a new upload. It must not create an entry ".snapshots",
  * which would hide a directory's snapshots. Errors: those of key_check();

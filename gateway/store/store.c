@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "gateway/store/key.h"
+#include "gateway/store/prefix_load.h"
 #include "gateway/store/tree.h"
 
 int store_new(struct client *client,
@@ -30,8 +31,9 @@ int store_new(struct client *client,
     if (store != NULL) {
         store->client = client;
         store->path = strndup(path + 1, length);
+        store->prefixes = prefix_load_new();
     }
-    if (store == NULL || store->path == NULL) {
+    if (store == NULL || store->path == NULL || store->prefixes == NULL) {
         store_free(store);
         errmsg_set(msg, "%s", err_text(-ENOMEM));
         return -ENOMEM;
@@ -43,6 +45,7 @@ int store_new(struct client *client,
 void store_free(struct store *store)
 {
     if (store != NULL) {
+        prefix_load_free(store->prefixes);
         free(store->path);
         free(store);
     }

@@ -6,7 +6,7 @@
  *     ROOT/BUCKET/.gabion-s3/versions/  other versions: see history.h
  *     ROOT/BUCKET/.gabion-s3/uploads/   multipart uploads
  *
- * The store keeps no state, and checks no permissions. Its functions are
+ * The store keeps only hints, and checks no permissions. Its functions are
  * thread-safe. Those that take a request allocate from its arena, and may
  * return any error of s3_fail_errno(). */
 #pragma once
@@ -29,6 +29,7 @@ struct store {
     /* Owned: the directory of the buckets, without a slash at either end. It is
      * looked up for each request, because a mount may replace it. */
     char *path;
+    struct prefix_load *prefixes; /* owned */
 };
 
 /* Create a store whose buckets are the directories in `path`, an absolute path

@@ -5,6 +5,8 @@
 #include <string.h>
 #include <sys/param.h>
 
+#include "cluster/meta/ino.h"
+
 #include "gateway/protocol/request.h"
 #include "gateway/store/annotation.h"
 #include "gateway/store/protection.h"
@@ -50,6 +52,29 @@ int tree_find_parent(struct tree tree,
     ret_name->name = path + name_offset(length);
     return fs_whole_walk(tree.client, tree.root, path, length,
                          &ret_name->parent);
+}
+
+int tree_find_nearest(struct tree tree,
+                      const char *path,
+                      uint64_t *ret_ino,
+                      size_t *ret_size)
+{
+    *ret_ino = tree.root;
+    *ret_size = 0;
+    for (;;) {
+        const char *name = path + *ret_size;
+        size_t length = strcspn(name, "/");
+        int rc;
+
+        if (name[length] == '\0') {
+            return 0;
+        }
+        rc = fs_whole_walk(tree.client, *ret_ino, name, length, ret_ino);
+        if (rc != 0) {
+            return rc;
+        }
+        *ret_size += length + 1;
+    }
 }
 
 int tree_lookup(struct tree tree, const char *path, struct fs_info *ret_info)
@@ -114,7 +139,8 @@ int tree_latest_arrival(struct tree tree, const char *path, int64_t *ret_ns)
 /* How missing directories are created. */
 struct recipe {
     struct fs_properties properties;
-    bool is_implicit; /* each parent determines the mode and the group */
+    bool is_implicit;     /* each parent determines the mode and the group */
+    const unsigned *slot; /* borrowed; NULL: each parent's */
 };
 
 static struct fs_annotation encode_implicit(
@@ -131,8 +157,6 @@ static struct fs_annotation encode_implicit(
     return annotation_encode(arena, &annotation);
 }
 
-/* A directory stays in its parent's shard, so that a file that was begun in the
- * parent, or a copy of one there, needs no transaction between shards. */
 static int make_directory(struct client *client,
                           struct fs_name name,
                           const struct recipe *recipe)
@@ -147,7 +171,10 @@ static int make_directory(struct client *client,
         properties.annotation = encode_implicit(&arena, &properties);
     }
     if (rc == 0) {
-        struct fs_placement placement = { parent.shard, parent.policy };
+        struct fs_placement placement = { recipe->slot != NULL
+                                              ? *recipe->slot
+                                              : ino_slot(name.parent),
+                                          parent.policy };
 
         rc = fs_whole_mkdir(client, name, &properties, &placement, NULL);
     }
@@ -213,9 +240,10 @@ int tree_make_parent(struct tree tree,
                      const char *path,
                      uid_t uid,
                      gid_t gid,
+                     const unsigned *slot,
                      struct fs_name *ret_name)
 {
-    const struct recipe recipe = { { .uid = uid, .gid = gid }, true };
+    const struct recipe recipe = { { .uid = uid, .gid = gid }, true, slot };
     size_t length = length_of_parent(path);
 
     ret_name->name = path + name_offset(length);

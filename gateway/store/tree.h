@@ -31,6 +31,13 @@ MUST_CHECK int tree_find_parent(struct tree tree,
                                 const char *path,
                                 struct fs_name *ret_name);
 
+/* Find the deepest directory above the last name in `path`, and the size of its
+ * path with the final slash. Both are also set after -ENOENT and -ENOTDIR. */
+MUST_CHECK int tree_find_nearest(struct tree tree,
+                                 const char *path,
+                                 uint64_t *ret_ino,
+                                 size_t *ret_size);
+
 /* Get the inode at `path`. A path that ends in a slash names a directory. */
 MUST_CHECK int tree_lookup(struct tree tree,
                            const char *path,
@@ -49,7 +56,7 @@ MUST_CHECK int tree_latest_arrival(struct tree tree,
                                    int64_t *ret_ns);
 
 /* Find the directory named by the first `length` bytes of `path`, and create
- * what is missing, in the shard of its parent.
+ * what is missing, in the slot of its parent.
  * Errors: -ENOENT a directory was removed meanwhile; -ENOTDIR */
 MUST_CHECK int tree_make(struct tree tree,
                          const char *path,
@@ -58,11 +65,13 @@ MUST_CHECK int tree_make(struct tree tree,
                          uint64_t *ret_ino);
 
 /* Like tree_find_parent(), and create the missing directories as implicit ones.
+ * They get `*slot` or, if `slot` is NULL, the slot of their parent.
  * Errors: those of tree_make() */
 MUST_CHECK int tree_make_parent(struct tree tree,
                                 const char *path,
                                 uid_t uid,
                                 gid_t gid,
+                                const unsigned *slot,
                                 struct fs_name *ret_name);
 
 /* Remove the empty implicit directories above the last name in `path`. A

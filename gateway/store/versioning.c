@@ -57,10 +57,10 @@ static int make_place(const struct change *change,
 
     ret_place->index.client = change->store->client;
     history_name_path(change->key, position, ret_place->path);
-    return rc != 0
-               ? rc
-               : tree_make_parent(ret_place->index, ret_place->path,
-                                  bucket->uid, bucket->gid, &ret_place->name);
+    return rc != 0 ? rc
+                   : tree_make_parent(ret_place->index, ret_place->path,
+                                      bucket->uid, bucket->gid, NULL,
+                                      &ret_place->name);
 }
 
 static int pin_place(struct change *change, const struct place *place)

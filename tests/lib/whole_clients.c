@@ -114,7 +114,8 @@ void expect_note(const struct fs_info *info, const char *text)
 
 uint64_t make_dir(const char *name, uint32_t shard)
 {
-    const struct fs_placement placement = { .shard = shard };
+    const struct fs_placement placement = { .slot =
+                                                shard * METADATA_SLOTS / 2 };
     const struct fs_properties properties = noted("");
     struct fs_info made;
     struct fs_info seen;

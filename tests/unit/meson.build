@@ -255,6 +255,8 @@ unit_tests = {
     'lib/cut_links.c'],
   'storaged/meta/jobs/test_partial_blocks.c': ['lib/node_world.c'],
   'storaged/meta/jobs/test_sparse_objects.c': ['lib/meta_fixture.c'],
+  'storaged/membership/test_slot_relief.c': [],
+  'storaged/meta/planner/test_balancer.c': ['lib/whole_clients.c', 'lib/node_world.c'],
   'storaged/meta/planner/test_feature_level.c': ['lib/node_world.c'],
   'storaged/meta/planner/test_lifetime.c': ['lib/node_world.c'],
   'storaged/meta/query/test_meta_census.c': ['lib/meta_fixture.c'],
@@ -354,6 +356,7 @@ fake_session = ['session_alive_until', 'session_flush_all', 'session_last_deferr
 # Functions of the product that a test looks in on.
 wrapped = {
   'archive': ['fd_read_all', 'fsync', 'renameat', 'unlinkat'],
+  'balancer': ['legacy_mounts_check', 'slot_relief_limits'],
   'local_target': ['syncfs'],
   'pace_peers': ['path_watch_distance_us', 'path_watch_find', 'rpc_client_node'],
   'auth': ['http_read', 'http_set_header', 'users_find_key', 'users_pace'],
@@ -400,6 +403,8 @@ wrapped = {
   'whole_faults': ['meta_client_heartbeat', 'meta_client_submit'],
   'whole_names': ['meta_client_inspect'],
 }
+wrapped += { 'dir_placement': ['meta_client_count_shards', 'meta_client_n_shards', 'meta_client_shard',
+  'meta_client_slot_shard', 'session_n_writers', 'session_number'] }
 wrapped += { 'lease_writeback': wrapped['leases'] }
 wrapped += { 'mount_fencing': wrapped['mount_sim'] }
 wrapped += { 'name_cache': ['meta_client_attr_is_partial', 'meta_client_find_name', 'meta_client_get_attrs',

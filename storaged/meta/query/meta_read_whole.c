@@ -355,6 +355,15 @@ static int fill_list(struct meta_reader *reader,
     size_t size = 0;
     int rc = check_directory(reader, request->ino, request->session);
 
+    if (rc == 0 && request->wants_directory) {
+        const Gabion__InodeQuery plain = GABION__INODE_QUERY__INIT;
+
+        reply->directory = info_new();
+        rc = reply->directory != NULL
+                 ? inspect_inode(reader, request->session, &plain, request->ino,
+                                 reply->directory)
+                 : -ENOMEM;
+    }
     if (rc != 0) {
         return rc;
     }

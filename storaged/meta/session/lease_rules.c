@@ -219,7 +219,8 @@ static void after_query(struct shared_leases *shared_leases,
         return;
     }
     shared_leases_observe(shared_leases, session, info->attr->ino);
-    if (!S_ISDIR(info->attr->mode) && !query->wants_lease) {
+    if (S_ISDIR(info->attr->mode) ? query->declines_lease
+                                  : !query->wants_lease) {
         return;
     }
     grant_attr(shared_leases, session, commit_seq, info->attr);

@@ -1,6 +1,9 @@
 /* The choice of a shard for a new directory, by size and load. */
+#include <sys/stat.h>
+
 #include <check.h>
 
+#include "cluster/meta/ino.h"
 #include "tests/run_suite.h"
 
 #include "client/inode/dir_placement.h"
@@ -73,6 +76,131 @@ START_TEST(no_shard_of_a_growing_filesystem_gets_much_more_than_the_mean)
 }
 END_TEST
 
+/* ------------------------------------------------- a mount among fake shards
+ */
+
+#define WRAP(name) __typeof__(name) __wrap_##name
+#define WIDTH      (METADATA_SLOTS / N_SHARDS)
+
+static struct dir_placement placement;
+static unsigned n_queries;
+
+WRAP(meta_client_count_shards);
+WRAP(meta_client_n_shards);
+WRAP(meta_client_shard);
+WRAP(meta_client_slot_shard);
+WRAP(session_n_writers);
+WRAP(session_number);
+
+int __wrap_meta_client_count_shards(struct meta_client *client,
+                                    uint32_t first,
+                                    size_t n,
+                                    int64_t deadline_ms,
+                                    uint64_t *ret_counts)
+{
+    (void)client;
+    (void)deadline_ms;
+    for (size_t i = 0; i < n; i++) {
+        ret_counts[i] = loads[first + i].n_inodes;
+        n_queries++;
+    }
+    return 0;
+}
+
+size_t __wrap_meta_client_n_shards(const struct meta_client *client)
+{
+    (void)client;
+    return N_SHARDS;
+}
+
+uint32_t __wrap_meta_client_slot_shard(const struct meta_client *client,
+                                       unsigned slot)
+{
+    (void)client;
+    return slot / WIDTH;
+}
+
+uint32_t __wrap_meta_client_shard(const struct meta_client *client,
+                                  uint64_t ino)
+{
+    return __wrap_meta_client_slot_shard(client, ino_slot(ino));
+}
+
+uint32_t __wrap_session_n_writers(struct session *session, uint32_t shard)
+{
+    (void)session;
+    return loads[shard].n_writers;
+}
+
+uint64_t __wrap_session_number(struct session *session)
+{
+    (void)session;
+    return 1;
+}
+
+/* A new mount fills 32 directories deep in a tree. Returns how many leave. */
+static unsigned count_leaving(bool is_leased, unsigned n_files)
+{
+    const uint64_t parent = ino_make(PARENT * WIDTH, 1);
+    const struct dir_slot_tree tree = { NULL, parent, 9, N_SHARDS, is_leased };
+    unsigned n = 0;
+
+    dir_placement_init(&placement, NULL, NULL);
+    n_queries = 0;
+    for (unsigned i = 0; i < 32; i++) {
+        unsigned slot = dir_placement_slot(&placement, &tree, parent, S_IFDIR);
+
+        n += slot / WIDTH != PARENT;
+        for (unsigned j = 0; j < n_files; j++) {
+            (void)dir_placement_slot(&placement, &tree, ino_make(slot, 2),
+                                     S_IFREG);
+        }
+    }
+    return n;
+}
+
+START_TEST(a_mount_that_works_alone_stays_and_sends_no_query)
+{
+    fill(100, 0);
+    ck_assert_uint_eq(count_leaving(false, 64), 0);
+    ck_assert_uint_eq(n_queries, 0);
+    loads[PARENT].n_writers = 1;
+    ck_assert_uint_eq(count_leaving(true, 64), 0);
+    ck_assert_uint_eq(n_queries, 0);
+}
+END_TEST
+
+START_TEST(a_deep_tree_that_many_mounts_fill_is_spread)
+{
+    fill(100, 0);
+    loads[PARENT].n_writers = 7;
+    ck_assert_uint_eq(count_leaving(false, 64), 32);
+    ck_assert_uint_eq(count_leaving(true, 64), 31);
+    ck_assert_uint_eq(count_leaving(false, 1), 2);
+    fill(100, 6);
+    loads[PARENT].n_writers = 7;
+    ck_assert_uint_eq(count_leaving(false, 64), 0);
+}
+END_TEST
+
+START_TEST(a_rotation_omits_large_and_unresponsive_shards)
+{
+    uint32_t chosen = 0;
+
+    fill(100, 0);
+    loads[0].n_inodes = META_COUNT_UNKNOWN;
+    loads[1].n_inodes = 1000000;
+    dir_placement_init(&placement, NULL, NULL);
+    for (uint64_t turn = 0; turn < N_SHARDS - 2; turn++) {
+        chosen |= 1u << dir_placement_rotate(&placement, PARENT, false, turn);
+        ck_assert_uint_eq(dir_placement_rotate(&placement, PARENT, true, turn),
+                          PARENT);
+        ck_assert_uint_ne(dir_placement_rotate(&placement, 1, true, turn), 1);
+    }
+    ck_assert_uint_eq(chosen, 0xfffc);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("dir_placement");
@@ -83,6 +211,9 @@ int main(void)
     tcase_add_test(tcase, large_and_unresponsive_shards_are_avoided);
     tcase_add_test(
         tcase, no_shard_of_a_growing_filesystem_gets_much_more_than_the_mean);
+    tcase_add_test(tcase, a_mount_that_works_alone_stays_and_sends_no_query);
+    tcase_add_test(tcase, a_deep_tree_that_many_mounts_fill_is_spread);
+    tcase_add_test(tcase, a_rotation_omits_large_and_unresponsive_shards);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

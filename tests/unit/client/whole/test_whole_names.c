@@ -141,7 +141,8 @@ START_TEST(invalid_names_and_annotations_are_refused)
     memset(too_long, 'x', NAME_MAX + 1);
     FAILS(walk(too_long, &ino), ENAMETOOLONG);
     FAILS(fs_whole_mkdir(one, at("e"), &properties,
-                         &(struct fs_placement){ .shard = 2 }, NULL),
+                         &(struct fs_placement){ .slot = METADATA_SLOTS },
+                         NULL),
           EINVAL);
     properties.annotation = (struct fs_annotation){ huge, sizeof huge };
     FAILS(fs_whole_mkdir(one, at("e"), &properties, NULL, NULL), E2BIG);
@@ -399,7 +400,8 @@ END_TEST
 START_TEST(a_listing_describes_files_of_all_shards)
 {
     const struct fs_annotate note = { .properties = noted("annotation") };
-    const struct fs_list_query query = { dir, NULL, "f", 100, 4 };
+    const struct fs_list_query query = { dir, NULL, "f", 100,
+                                         .annotation_max = 4 };
     uint64_t other = make_dir("other", 1);
     struct fs_listing listing;
 

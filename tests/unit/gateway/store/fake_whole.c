@@ -347,6 +347,24 @@ int fs_draft_new(struct client *client,
     return 0;
 }
 
+/* The fake has one slot. */
+unsigned fs_whole_choose_slot(struct client *client,
+                              uint64_t parent,
+                              enum fs_spread spread,
+                              uint64_t turn)
+{
+    (void)client;
+    (void)parent;
+    (void)spread;
+    (void)turn;
+    return 0;
+}
+
+void fs_draft_set_slot(struct fs_draft *draft, unsigned slot)
+{
+    assert(draft->size == 0 && slot == 0);
+}
+
 void fs_draft_free(struct fs_draft *draft)
 {
     free(draft);
@@ -669,4 +687,15 @@ int fs_whole_relink(struct client *client,
                     struct fs_condition condition)
 {
     return fs_whole_link(client, source, name, condition);
+}
+
+/* The fake has one tier. */
+int fs_whole_make_cold(struct client *client,
+                       const struct fs_info *info,
+                       struct fs_annotation annotation)
+{
+    const struct fs_annotate change = { .expected = info->annotation,
+                                        .properties.annotation = annotation };
+
+    return fs_whole_annotate(client, info->ino, &change);
 }

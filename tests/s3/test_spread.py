@@ -1,0 +1,113 @@
+"""A busy bucket uses all shards, and what that costs in RPCs."""
+import collections
+import concurrent.futures
+import json
+import re
+from collections.abc import Callable
+
+import s3test
+
+BUSY = 256  # PREFIX_LOAD_BUSY
+TOP = "a/b/c/d/"
+
+
+class Spread(s3test.TestCase):
+    def setUp(self) -> None:
+        self.gateway = self.enterContext(s3test.Gateway("--metrics", "127.0.0.1:0"))
+        self.s3 = s3test.client(self.user, self.gateway.endpoint)
+        self.addCleanup(self.s3.close)
+        super().setUp()
+        state = json.loads(s3test.gabion("shards", "--json"))
+        self.shards = [slot["shard"] for slot in state["slots"]]
+        self.n_shards = state["shards"]
+        self.prefixes = [f"{TOP}{i:03}/" for i in range(3 * self.n_shards)]
+
+    def slot(self, key: str) -> int:
+        return (self.directory / key).stat().st_ino >> 41
+
+    def shard(self, key: str) -> int:
+        return self.shards[self.slot(key)]
+
+    def rpcs(self) -> collections.Counter[str]:
+        port = re.search(r"serving metrics .*port=(\d+)", self.gateway.log())[1]
+        page = s3test.request("GET", f"http://127.0.0.1:{port}/metrics").body.decode()
+        counts = re.findall(r'gabion_rpc_sent_seconds_count{method="(\w+)"} (\d+)', page)
+        return collections.Counter({method: int(n) for method, n in counts})
+
+    def assert_cost(self, call: Callable[..., dict], pages: int, queries: int,
+                    **arguments: str) -> dict:
+        """Other tests and the gateway's own threads add RPCs now and then, so this repeats."""
+        for _ in range(10):
+            before = self.rpcs()
+            reply = call(Bucket=self.bucket, Prefix=TOP + "0", **arguments)
+            cost = self.rpcs() - before
+            if 0 < cost["ListByName"] <= pages and cost["Inspect"] <= queries:
+                return reply
+            # This ends the leases, so that no attempt profits from the one before.
+            for prefix in self.prefixes:
+                if (self.directory / prefix).exists():
+                    (self.directory / prefix).touch()
+        self.fail(f"too many RPCs: {cost}")
+
+    def put_all(self, keys: list[str]) -> None:
+        with concurrent.futures.ThreadPoolExecutor(8) as pool:
+            list(pool.map(self.put, keys))
+
+    def assert_even(self, name: str) -> None:
+        counts = collections.Counter(self.shard(prefix) for prefix in self.prefixes)
+        self.assertLessEqual(max(counts.values()), len(self.prefixes) // 2, counts)
+        for prefix in self.prefixes:
+            self.assertEqual(self.slot(prefix + name), self.slot(prefix))
+
+    def test_a_small_bucket_has_one_shard_and_can_be_divided(self) -> None:
+        for prefix in self.prefixes:
+            self.put(prefix + "key")
+        self.assertEqual({self.shard(prefix) for prefix in self.prefixes}, {self.shard("")})
+        self.assertGreater(len({self.slot(prefix) for prefix in self.prefixes}), 3)
+        self.assertEqual(self.rpcs()["ShardStats"], 0)
+        self.assert_cost(self.s3.list_objects_v2, 1, 0, Delimiter="/")
+        self.assert_cost(self.s3.list_objects_v2, 1 + len(self.prefixes), 0)
+
+    def test_a_busy_prefix_is_spread(self) -> None:
+        self.put_all([f"{TOP}first/{i}" for i in range(BUSY)])
+        self.enable_versioning()
+        self.check_uploads()
+        keys = [prefix + "key" for prefix in self.prefixes]
+        self.put_all(keys + self.prefixes[:4])
+        self.assert_even("key")
+        self.check_listings(keys)
+
+        self.prefixes = [f"{TOP}new{i}/" for i in range(len(keys))]
+        for i, prefix in enumerate(self.prefixes):
+            self.put(prefix + "key", bytes(3 * s3test.MIB if i < 2 else 1))
+        self.assert_even("key")
+        for prefix in self.prefixes:
+            self.s3.delete_object(Bucket=self.bucket, Key=prefix + "key")
+            self.assertFalse((self.directory / prefix).exists())
+
+    def check_uploads(self) -> None:
+        """Another gateway, for which the bucket is not busy, completes them."""
+        for prefix in self.prefixes:
+            self.s3.create_multipart_upload(Bucket=self.bucket, Key=prefix + "key")
+        for listed in self.assert_cost(self.s3.list_multipart_uploads, 1, self.n_shards)["Uploads"]:
+            upload = dict(Bucket=self.bucket, Key=listed["Key"], UploadId=listed["UploadId"])
+            etag = self.second.upload_part(**upload, PartNumber=1, Body=b"old")["ETag"]
+            self.second.complete_multipart_upload(
+                **upload, MultipartUpload={"Parts": [{"PartNumber": 1, "ETag": etag}]})
+        self.assert_even("key")
+
+    def check_listings(self, keys: list[str]) -> None:
+        n = len(keys)
+        reply = self.assert_cost(self.s3.list_objects_v2, 1 + n, 0)
+        self.assertEqual([item["Key"] for item in reply["Contents"]],
+                         sorted(keys + self.prefixes[:4]))
+        reply = self.assert_cost(self.s3.list_object_versions, 2 + n, self.n_shards)
+        self.assertEqual([(item["Key"], item["Size"]) for item in reply["Versions"]
+                          if not item["IsLatest"]], [(key, 3) for key in keys])
+        for call, pages in (self.s3.list_objects_v2, 1), (self.s3.list_object_versions, 2 + n):
+            reply = self.assert_cost(call, pages, self.n_shards, Delimiter="/")
+            self.assertEqual([item["Prefix"] for item in reply["CommonPrefixes"]], self.prefixes)
+
+
+if __name__ == "__main__":
+    s3test.main()
