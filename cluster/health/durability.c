@@ -113,8 +113,12 @@ static void add_shard(const struct cluster_status *status,
     uint32_t n_shared = 0;
 
     for (size_t i = 0; i < shard->n_replicas; i++) {
-        disks[i] =
-            status_node(status, shard->replicas[i].node)->metadata_filesystem;
+        const struct node_status *node =
+            status_node(status, shard->replicas[i].node);
+
+        disks[i] = node->metadata_filesystem;
+        basis->has_metadata_disks |=
+            disks[i] != 0 && disks[i] != node->filesystem;
         n_shared += disks[i] != 0 && id_list_has64(disks, i, disks[i]);
     }
     basis->n_replicas = MIN(basis->n_replicas, (uint32_t)shard->n_replicas);
@@ -213,13 +217,20 @@ static struct loss_model model_filesystems(const struct disk_pool *pool,
     return model;
 }
 
+/* The rate at which a shard loses all its `n` disks, of `n_candidates`. It adds
+ * nothing if those include all disks of the blocks. */
 static double shard_rate(const struct durability_basis *basis,
-                         uint32_t n_disks,
-                         uint32_t n_replicas,
-                         uint32_t n_lost)
+                         const struct loss_model *blocks,
+                         uint32_t n_candidates,
+                         uint32_t n)
 {
-    return loss_model_shard_rate(&basis->assumed, n_disks, n_replicas, n_lost,
-                                 basis->shard_bytes);
+    bool is_counted = !basis->has_metadata_disks &&
+                      (n == 1 ? blocks->n_nodes == 1
+                              : blocks->n_nodes + basis->n_other_nodes <= n);
+
+    return is_counted ? 0
+                      : loss_model_shard_rate(&basis->assumed, n_candidates, n,
+                                              n, basis->shard_bytes);
 }
 
 struct durability durability_estimate(const struct durability_basis *basis,
@@ -239,12 +250,12 @@ struct durability durability_estimate(const struct durability_basis *basis,
         return result;
     }
     model = model_nodes(basis, k, MIN(policy_m(policy), pool->n_disks - k));
-    result.separate_nines = loss_model_nines(loss_model_object_rate(&model) +
-                                             shard_rate(basis, n_nodes, n, n));
+    result.separate_nines = loss_model_nines(
+        loss_model_object_rate(&model) + shard_rate(basis, &model, n_nodes, n));
     model = model_filesystems(pool, model);
     /* Replicas that share filesystems have no spare one. */
     metadata =
-        shard_rate(basis, n_apart < n ? n_apart : n_nodes, n_apart, n_apart);
+        shard_rate(basis, &model, n_apart < n ? n_apart : n_nodes, n_apart);
     result.nines = loss_model_nines(loss_model_object_rate(&model) + metadata);
     result.any_nines = loss_model_nines(
         loss_model_any_rate(&model) +
@@ -254,9 +265,9 @@ struct durability durability_estimate(const struct durability_basis *basis,
 
 double durability_of_quorum(const struct durability_basis *basis)
 {
-    return loss_model_nines(
-        shard_rate(basis, basis->pool.n_disks + basis->n_other_nodes,
-                   basis->n_replicas, (basis->n_replicas + 1) / 2));
+    return loss_model_nines(loss_model_shard_rate(
+        &basis->assumed, basis->pool.n_disks + basis->n_other_nodes,
+        basis->n_replicas, (basis->n_replicas + 1) / 2, basis->shard_bytes));
 }
 
 /* ------------------------------------------------------------- all policies */

@@ -19,6 +19,7 @@ struct durability_basis {
     uint32_t n_shards;
     uint32_t n_replicas;        /* the fewest that a shard has */
     uint32_t n_shared_replicas; /* the most that add no filesystem to a shard */
+    bool has_metadata_disks; /* some replica is not on its node's data disk */
     double shard_bytes;
 };
 

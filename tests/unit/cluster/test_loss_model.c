@@ -1,12 +1,12 @@
 /* The model against closed formulas, and against a cluster that is simulated
  * block by block, at rates at which it loses data often. */
 #include <math.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include <check.h>
 
 #include "cluster/health/loss_model.h"
+#include "common/mix64.h"
 #include "tests/run_suite.h"
 
 /* In this test a node fails once a year, which is 1,000 ticks. */
@@ -44,7 +44,7 @@ static struct loss_model model_of(const struct scenario *scenario)
  * list that has lost too many is counted and made whole. */
 struct world {
     const struct scenario *scenario;
-    unsigned short random[3];
+    uint64_t n_draws;
     uint32_t nodes[N_LISTS][BLOCKS_MAX];
     double due[N_LISTS][BLOCKS_MAX]; /* when its repair may begin; 0: intact */
     double now;
@@ -52,6 +52,13 @@ struct world {
     double rebuilt;     /* when that ends */
     unsigned n_lists_lost, n_losses;
 };
+
+/* A random number from 0 to below 1. */
+static double draw(struct world *world)
+{
+    return (double)(mix64(++world->n_draws * 0x9e3779b97f4a7c15u) >> 11) *
+           0x1p-53;
+}
 
 static uint32_t count_lacking(const struct world *world, uint32_t list)
 {
@@ -71,7 +78,7 @@ static void draw_lists(struct world *world)
         uint32_t n_wanted = scenario->k + scenario->m;
 
         for (uint32_t node = scenario->n_nodes; node > 0; node--) {
-            if (erand48(world->random) * node < n_wanted) {
+            if (draw(world) * node < n_wanted) {
                 world->nodes[list][--n_wanted] = node;
             }
         }
@@ -99,7 +106,7 @@ static void fail_node(struct world *world, uint32_t node)
 /* Choose the next block. Returns when to try again if none is due. */
 static double choose_block(struct world *world)
 {
-    uint32_t first = (uint32_t)(erand48(world->random) * N_LISTS);
+    uint32_t first = (uint32_t)(draw(world) * N_LISTS);
     double next = INFINITY;
     uint32_t most = 0;
 
@@ -145,15 +152,14 @@ START_TEST(a_simulated_cluster_loses_as_much)
 {
     const struct scenario *scenario = &scenarios[_i];
     const struct loss_model model = model_of(scenario);
-    struct world world = { .scenario = scenario, .random = { 1, 2, 3 } };
+    struct world world = { .scenario = scenario };
     double seconds;
 
     draw_lists(&world);
     for (unsigned i = 0; i < scenario->n_failures; i++) {
-        repair_until(&world, world.now - log1p(-erand48(world.random)) * 1000 /
+        repair_until(&world, world.now - log1p(-draw(&world)) * 1000 /
                                              scenario->n_nodes);
-        fail_node(&world,
-                  1 + (uint32_t)(erand48(world.random) * scenario->n_nodes));
+        fail_node(&world, 1 + (uint32_t)(draw(&world) * scenario->n_nodes));
     }
     seconds = world.now * TICK_S;
     ck_assert_uint_gt(world.n_losses, 100);

@@ -100,13 +100,14 @@ START_TEST(the_measured_rate_and_the_settings_count)
 }
 END_TEST
 
-/* One disk that fails with 2 % a year has 1.7 nines. */
+/* One disk that fails with 2 % a year has 1.7 nines, whether it has the
+ * metadata, the data or both. */
 START_TEST(a_shared_filesystem_counts_as_one_disk)
 {
     scene_open(12, 1, 0);
     for (size_t i = 0; i < 12; i++) {
-        *(_i == 0 ? &scene.nodes[i].filesystem
-                  : &scene.nodes[i].metadata_filesystem) = 77;
+        scene.nodes[i].filesystem = _i != 0 ? 77 : i + 1;
+        scene.nodes[i].metadata_filesystem = _i != 1 ? 77 : i + 1;
     }
     ck_assert_double_eq_tol(estimate(), 1.7, 0.01);
     CHECK_HAS(scene_print(SCENE_TEXT),
@@ -163,7 +164,7 @@ int main(void)
                         (int)(sizeof choices / sizeof *choices));
     tcase_add_test(tcase, a_small_disk_is_not_put_into_every_stripe);
     tcase_add_test(tcase, the_measured_rate_and_the_settings_count);
-    tcase_add_loop_test(tcase, a_shared_filesystem_counts_as_one_disk, 0, 2);
+    tcase_add_loop_test(tcase, a_shared_filesystem_counts_as_one_disk, 0, 3);
     tcase_add_test(tcase, weak_data_and_dead_disks_miss_the_goal);
     tcase_add_test(tcase, a_class_has_its_own_disks_and_rate);
     suite_add_tcase(suite, tcase);

@@ -195,6 +195,29 @@ START_TEST(no_margin_is_promised_until_a_report_is_assessed)
 }
 END_TEST
 
+/* There are more replicas than one batch of queries has. */
+START_TEST(all_of_many_queries_are_made)
+{
+    struct cluster_status status;
+    struct cluster_shard *shards = calloc(SHARDS_MAX, sizeof *shards);
+
+    ck_assert_ptr_nonnull(shards);
+    for (uint32_t i = 0; i < SHARDS_MAX; i++) {
+        shards[i] = map->shards[0];
+        shards[i].id = i;
+    }
+    free(map->shards);
+    map->shards = shards;
+    map->n_shards = SHARDS_MAX;
+    stop_fake(&fakes[4]);
+    collect(&status);
+    for (size_t i = 0; i < SHARDS_MAX; i++) {
+        ck_assert_uint_eq(status.shards[i].n_up, N_NODES - 1);
+    }
+    status_clear(&status);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("health");
@@ -213,6 +236,7 @@ int main(void)
     tcase_add_test(tcase, two_spellings_are_one_host);
     tcase_add_test(tcase, a_hold_is_left_behind_after_a_day);
     tcase_add_test(tcase, no_margin_is_promised_until_a_report_is_assessed);
+    tcase_add_test(tcase, all_of_many_queries_are_made);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
