@@ -256,6 +256,7 @@ unit_tests = {
   'storaged/meta/jobs/test_partial_blocks.c': ['lib/node_world.c'],
   'storaged/meta/jobs/test_sparse_objects.c': ['lib/meta_fixture.c'],
   'storaged/membership/test_slot_relief.c': [],
+  'storaged/meta/query/test_slot_stats.c': ['lib/meta_fixture.c'],
   'storaged/meta/planner/test_balancer.c': ['lib/whole_clients.c', 'lib/node_world.c'],
   'storaged/meta/planner/test_feature_level.c': ['lib/node_world.c'],
   'storaged/meta/planner/test_lifetime.c': ['lib/node_world.c'],
