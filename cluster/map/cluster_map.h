@@ -135,7 +135,6 @@ struct cluster_map {
     struct cluster_class classes[DISK_CLASSES]; /* the first is unused */
     uint32_t hot_tiers[CLUSTER_HOT_TIERS_MAX];  /* ClusterMap.hot_tier */
     size_t n_hot_tiers;
-    uint32_t client_level;      /* the lowest that a program must support */
     struct cluster_node *nodes; /* owned, ascending ids */
     size_t n_nodes;
     struct cluster_client_entry *clients; /* owned, ascending ids */
@@ -170,11 +169,12 @@ struct cluster_map {
     uint32_t orphan_after_s;
     uint32_t rewrite_after_s;
     uint32_t min_nines;
-    uint64_t repair_bytes_per_s;
     bool manual_shards;
+    uint64_t repair_bytes_per_s;
 
     uint64_t evicted[CLUSTER_EVICTED_MAX]; /* sessions, oldest first */
     size_t n_evicted;
+    uint32_t client_level;    /* the lowest that a program must support */
     uint32_t last_node;       /* highest id of a removed node; 0: none */
     struct cluster_key *keys; /* owned; new data uses the last one */
     size_t n_keys;

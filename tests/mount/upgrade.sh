@@ -209,5 +209,5 @@ if [ "$(old_level)" -lt $newest_level ]; then
     expect_error "first upgrade 1 of the mounts" gabion policy /kept copies:3 --cold ec:2+2
     with "$old" umount "$work/new"
     wait_until 60 gabion policy /kept copies:3 --cold ec:2+2 || fail "tiers are still refused"
-    expect_error "upgrade" "$old/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$work/new"
+    expect_error "upgrade" "$old/fusefs/gabion-fusefs" "127.0.0.1:$((port + 3)):/" "$work/new"
 fi
