@@ -1,31 +1,51 @@
 #include "storaged/cluster_service.h"
 
 #include <errno.h>
+#include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "cluster/calls/cluster_client.h"
 #include "cluster/map/cluster_aliases.h"
 #include "cluster/map/cluster_reuse.h"
 #include "cluster/map/legacy_map.h"
+#include "cluster/map/map_delta.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/rpc/rpc_caller.h"
+#include "common/thread/lock_guard.h"
 #include "proto/cluster.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/access/access.h"
 
 #define WAIT_MS_MAX 60000u /* upper limit of a long poll */
 
+/* A caller whose map is not among so many that this node has served gets the
+ * whole map. */
+#define N_BASES 4u
+
+/* A map that callers may have, and the last delta that was made from it. */
+struct base {
+    struct cluster_map *map;   /* counted; NULL: unused */
+    ProtobufCBinaryData delta; /* owned */
+    uint64_t version;          /* to which `delta` leads; 0: there is none */
+    uint64_t client;           /* for which it was made: see find_client() */
+};
+
 struct cluster_service {
     uint64_t cluster;
     struct map_tracker *maps; /* borrowed */
     struct data_keys *keys;   /* borrowed */
+    pthread_mutex_t lock;     /* guards what follows */
+    struct base bases[N_BASES];
+    size_t n_noted; /* maps so far */
 };
 
 /* A GetMap request that waits for a new map. */
 struct long_poll {
     struct map_wait wait;
-    struct rpc_request *rpc; /* owned */
+    struct cluster_service *service; /* borrowed */
+    struct rpc_request *rpc;         /* owned */
 };
 
 /* Returns 0, or a positive errno for the reply, described in `msg`. */
@@ -55,6 +75,18 @@ static void refuse(struct rpc_request *rpc, int error, struct errmsg *msg)
     reply.error = error;
     reply.detail = msg->text;
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
+}
+
+/* The id of the calling client, or 0 for a caller that may see the whole map.
+ */
+static uint64_t find_client(struct rpc_request *rpc)
+{
+    struct rpc_caller caller;
+
+    return rpc_request_caller(rpc, &caller) == 0 &&
+                   caller.role.kind == ROLE_CLIENT
+               ? MAX(caller.role.id, 1)
+               : 0;
 }
 
 /* Remove the other clients from a client's copy of the map, because their
@@ -103,31 +135,129 @@ static void list_nested_mirrored(const struct cluster_map *map,
     }
 }
 
-/* Reply with the map, or without it if the caller has this version. */
-static void reply_with_map(struct rpc_request *rpc,
-                           const struct cluster_map *map)
+/* The map as the caller may see it, or NULL when out of memory. */
+static Gabion__ClusterMap *encode_for(struct rpc_request *rpc,
+                                      const struct cluster_map *map)
 {
-    const Gabion__GetMapRequest *request =
-        (const Gabion__GetMapRequest *)rpc_request_message(rpc);
-    Gabion__ClusterMap *message = NULL;
-    struct errmsg msg = { "" };
-    Gabion__GetMapReply reply;
+    Gabion__ClusterMap *message = cluster_map_encode(map);
 
-    gabion__get_map_reply__init(&reply);
-    reply.error = -legacy_map_check_level(map, request->feature_level, &msg);
-    if (reply.error == 0 && request->known < map->version) {
-        message = cluster_map_encode(map);
-        if (message == NULL) {
-            rpc_reject(rpc, -ENOMEM, "out of memory");
-            return;
-        }
+    if (message != NULL) {
         hide_clients(rpc, map, message);
         if (message->n_client < map->n_clients) {
             list_nested_mirrored(map, message);
         }
+    }
+    return message;
+}
+
+static struct base *find_base_locked(struct cluster_service *service,
+                                     uint64_t version)
+{
+    for (size_t i = 0; i < N_BASES; i++) {
+        if (service->bases[i].map != NULL &&
+            service->bases[i].map->version == version) {
+            return &service->bases[i];
+        }
+    }
+    return NULL;
+}
+
+static void clear_base(struct base *base)
+{
+    cluster_map_unref(base->map);
+    free(base->delta.data);
+    *base = (struct base){ .map = NULL };
+}
+
+static void note_base(struct cluster_service *service, struct cluster_map *map)
+{
+    LOCK_GUARD(&service->lock);
+    if (find_base_locked(service, map->version) == NULL) {
+        struct base *base = &service->bases[service->n_noted++ % N_BASES];
+
+        clear_base(base);
+        base->map = cluster_map_ref(map);
+    }
+}
+
+/* Errors: -ENOMEM */
+static int make_delta(struct base *base,
+                      struct rpc_request *rpc,
+                      const struct cluster_map *map)
+{
+    Gabion__ClusterMap *old = encode_for(rpc, base->map);
+    Gabion__ClusterMap *new = encode_for(rpc, map);
+    ProtobufCBinaryData delta;
+    int rc =
+        old != NULL && new != NULL ? map_delta_make(old, new, &delta) : -ENOMEM;
+
+    if (rc == 0) {
+        free(base->delta.data);
+        *base =
+            (struct base){ base->map, delta, map->version, find_client(rpc) };
+    }
+    gabion__cluster_map__free_unpacked(new, NULL);
+    gabion__cluster_map__free_unpacked(old, NULL);
+    return rc;
+}
+
+/* Returns whether it has replied. */
+static bool reply_with_delta(struct cluster_service *service,
+                             struct rpc_request *rpc,
+                             uint64_t known,
+                             const struct cluster_map *map)
+{
+    Gabion__GetMapReply reply;
+    struct base *base;
+
+    LOCK_GUARD(&service->lock);
+    base = find_base_locked(service, known);
+    if (base == NULL ||
+        ((base->version != map->version || base->client != find_client(rpc)) &&
+         make_delta(base, rpc, map) != 0)) {
+        return false;
+    }
+    gabion__get_map_reply__init(&reply);
+    reply.version = map->version;
+    reply.delta = base->delta;
+    rpc_reply(rpc, &reply.base, NULL, 0, 0);
+    return true;
+}
+
+/* Reply with the map, or without it if the caller has this version. */
+static void reply_with_map(struct cluster_service *service,
+                           struct rpc_request *rpc,
+                           struct cluster_map *map)
+{
+    const Gabion__GetMapRequest *request =
+        (const Gabion__GetMapRequest *)rpc_request_message(rpc);
+    bool needs_map = request->known < map->version && !request->version_only;
+    Gabion__ClusterMap *message = NULL;
+    struct errmsg msg = { "" };
+    int error = -legacy_map_check_level(map, request->feature_level, &msg);
+    Gabion__GetMapReply reply;
+
+    if (error != 0) {
+        refuse(rpc, error, &msg);
+        return;
+    }
+    if (request->takes_delta) {
+        note_base(service, map);
+        if (needs_map && reply_with_delta(service, rpc, request->known, map)) {
+            return;
+        }
+    }
+    gabion__get_map_reply__init(&reply);
+    if (needs_map) {
+        message = encode_for(rpc, map);
+        if (message == NULL) {
+            rpc_reject(rpc, -ENOMEM, "out of memory");
+            return;
+        }
         reply.error =
             request->follows_slots ? 0 : -legacy_map_convert(message, &msg);
     }
+    reply.version = map->version;
     reply.detail = msg.text;
     reply.map = reply.error == 0 ? message : NULL;
     rpc_reply(rpc, &reply.base, NULL, 0, 0);
@@ -139,7 +269,7 @@ static void finish_poll(struct map_wait *wait, struct cluster_map *map)
 {
     struct long_poll *long_poll = CONTAINER_OF(wait, struct long_poll, wait);
 
-    reply_with_map(long_poll->rpc, map);
+    reply_with_map(long_poll->service, long_poll->rpc, map);
     free(long_poll);
 }
 
@@ -156,8 +286,15 @@ static void start_poll(struct cluster_service *service,
         rpc_reject(rpc, -ENOMEM, "out of memory");
         return;
     }
+    if (request->takes_delta) {
+        struct cluster_map *map = map_tracker_get(service->maps);
+
+        note_base(service, map);
+        cluster_map_unref(map);
+    }
     *long_poll =
-        (struct long_poll){ .rpc = rpc,
+        (struct long_poll){ .service = service,
+                            .rpc = rpc,
                             .wait = { .known = request->known,
                                       .deadline_ms = clock_mono_ms() + wait_ms,
                                       .done = finish_poll } };
@@ -179,7 +316,7 @@ static void handle_get_map(struct rpc_request *rpc, void *context)
     } else {
         struct cluster_map *map = map_tracker_get(service->maps);
 
-        reply_with_map(rpc, map);
+        reply_with_map(service, rpc, map);
         cluster_map_unref(map);
     }
 }
@@ -249,12 +386,20 @@ int cluster_service_new(uint64_t cluster,
     service->cluster = cluster;
     service->maps = maps;
     service->keys = keys;
+    (void)pthread_mutex_init(&service->lock, NULL);
     *ret_service = service;
     return 0;
 }
 
 void cluster_service_free(struct cluster_service *service)
 {
+    if (service == NULL) {
+        return;
+    }
+    for (size_t i = 0; i < N_BASES; i++) {
+        clear_base(&service->bases[i]);
+    }
+    (void)pthread_mutex_destroy(&service->lock);
     free(service);
 }
 

@@ -2,6 +2,7 @@
  * fault of its data directory. Also the entry point of the offline tools. */
 #include <errno.h>
 #include <inttypes.h>
+#include <limits.h>
 #include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
@@ -10,6 +11,8 @@
 #include <unistd.h>
 
 #include "cluster/map/cluster_map.h"
+#include "cluster/map/cluster_map_load.h"
+#include "cluster/map/topology.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -480,6 +483,31 @@ static int recover_node(const struct daemon_options *options,
                : fail(EXIT_NODE, msg.text[0] != '\0' ? msg.text : err_text(rc));
 }
 
+static bool has_file(const char *dir, const char *name)
+{
+    char path[PATH_MAX];
+
+    return snprintf(path, sizeof path, "%s/%s", dir, name) < PATH_MAX &&
+           access(path, F_OK) == 0;
+}
+
+/* A node saves a map only once the cluster has formed. */
+static int load_conf(const struct daemon_options *options,
+                     struct cluster_map **ret_map,
+                     struct errmsg *msg)
+{
+    int rc = cluster_map_load_unplaced(options->cluster, ret_map, msg);
+
+    if (rc != 0 || !topology_is_large(*ret_map) ||
+        (has_file(options->data, "formation") &&
+         has_file(options->data, "map"))) {
+        return rc;
+    }
+    cluster_map_unref(*ret_map);
+    *ret_map = NULL;
+    return cluster_map_load(options->cluster, ret_map, msg);
+}
+
 static int run(const struct process *process,
                const struct daemon_command *command)
 {
@@ -490,7 +518,7 @@ static int run(const struct process *process,
     int status;
 
     if (daemon_options_read(config, &options, &msg) != 0 ||
-        cluster_map_load(options.cluster, &map, &msg) != 0) {
+        load_conf(&options, &map, &msg) != 0) {
         status = fail(EXIT_CONFIG, msg.text);
     } else if (cluster_map_node(map, options.id) == NULL) {
         errmsg_set(&msg, "%s: node %" PRIu32 " is not in %s", config,

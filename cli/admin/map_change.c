@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "cluster/calls/cluster_client.h"
 #include "cluster/calls/routes.h"
@@ -16,24 +17,78 @@
 #define REPLY_MS       500
 #define PROPAGATION_MS 2000
 
-/* Return a node's map version, or 0 if it is unreachable. The node waits up to
- * `wait_ms` for a version newer than `known`. */
-static uint64_t query_version(struct rpc_client *rpc,
-                              const struct cluster_node *node,
-                              uint64_t known,
-                              uint32_t wait_ms)
+#define CALLS_MAX 64u /* at a time */
+
+/* Returns whether there is a call to wait for. */
+static bool start_query(struct rpc_client *rpc,
+                        const struct cluster_node *node,
+                        const Gabion__GetMapRequest *request,
+                        struct rpc_call *ret_call)
 {
-    Gabion__GetMapReply *reply;
+    struct rpc_queue *queue = rpc_client_thread_queue(rpc);
+    struct rpc_peer *peer;
+
+    if (queue == NULL ||
+        rpc_client_node(rpc, node->id, node->address, &peer) != 0) {
+        return false;
+    }
+    *ret_call = (struct rpc_call){ RPC_CALL(rpc_cluster_get_map, request),
+                                   .deadline_ms = clock_mono_ms() +
+                                                  request->wait_ms + REPLY_MS };
+    rpc_call_start(queue, peer, ret_call);
+    return true;
+}
+
+/* Return the node's version, but at least `known`, or 0 if it is unreachable.
+ */
+static uint64_t finish_query(struct rpc_client *rpc,
+                             struct rpc_call *call,
+                             uint64_t known)
+{
+    const Gabion__GetMapReply *reply;
     uint64_t version = 0;
 
-    if (CALL_GET_MAP(TO_NODE(rpc, 0, node, wait_ms + REPLY_MS), &reply,
-                     .protocol = CLUSTER_PROTOCOL, .follows_slots = true,
-                     .feature_level = FEATURE_LEVEL_MAX, .known = known,
-                     .wait_ms = wait_ms) == 0) {
-        version = reply->map != NULL ? reply->map->version : known;
+    while (!call->is_finished) {
+        (void)rpc_queue_wait(rpc_client_thread_queue(rpc), INT64_MAX);
     }
-    gabion__get_map_reply__free_unpacked(reply, NULL);
+    reply = (const void *)call->reply;
+    if (call->rc == 0 && reply->error == 0) {
+        version = reply->map != NULL ? reply->map->version
+                                     : MAX(reply->version, known);
+    }
+    rpc_call_clear(call);
     return version;
+}
+
+/* Update those `versions` of the nodes that are in 1..known. Each node waits up
+ * to `wait_ms` for a newer one. */
+static void query_versions(struct rpc_client *rpc,
+                           const struct cluster_map *map,
+                           uint64_t known,
+                           uint32_t wait_ms,
+                           uint64_t *versions)
+{
+    const Gabion__GetMapRequest request =
+        GET_MAP_REQUEST(.protocol = CLUSTER_PROTOCOL, .follows_slots = true,
+                        .feature_level = FEATURE_LEVEL_MAX,
+                        .version_only = true, .known = known,
+                        .wait_ms = wait_ms);
+    struct rpc_call calls[CALLS_MAX];
+    size_t indexes[CALLS_MAX];
+
+    for (size_t next = 0; next < map->n_nodes;) {
+        size_t n = 0;
+
+        for (; next < map->n_nodes && n < CALLS_MAX; next++) {
+            if (versions[next] != 0 && versions[next] <= known &&
+                start_query(rpc, &map->nodes[next], &request, &calls[n])) {
+                indexes[n++] = next;
+            }
+        }
+        for (size_t i = 0; i < n; i++) {
+            versions[indexes[i]] = finish_query(rpc, &calls[i], known);
+        }
+    }
 }
 
 /* The leader of shard 0 has the new map before it replies, the other nodes
@@ -44,15 +99,18 @@ static void await_nodes(struct rpc_client *rpc, const struct cluster_map *map)
     uint64_t *versions = calloc(map->n_nodes, sizeof *versions);
     uint64_t newest = 0;
 
-    for (size_t i = 0; versions != NULL && i < map->n_nodes; i++) {
-        versions[i] = query_version(rpc, &map->nodes[i], map->version, 0);
-        newest = versions[i] > newest ? versions[i] : newest;
+    if (versions == NULL) {
+        return;
     }
-    for (size_t i = 0; versions != NULL && i < map->n_nodes; i++) {
-        if (versions[i] != 0 && versions[i] < newest) {
-            (void)query_version(rpc, &map->nodes[i], newest - 1,
-                                PROPAGATION_MS);
-        }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        versions[i] = map->version;
+    }
+    query_versions(rpc, map, map->version, 0, versions);
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        newest = MAX(newest, versions[i]);
+    }
+    if (newest > map->version) {
+        query_versions(rpc, map, newest - 1, PROPAGATION_MS, versions);
     }
     free(versions);
 }

@@ -8,6 +8,7 @@
 #include <sys/queue.h>
 
 #include "cluster/calls/damage_reports.h"
+#include "cluster/map/topology.h"
 #include "cluster/validate/validate.h"
 #include "common/checksum.h"
 #include "common/clock.h"
@@ -32,9 +33,6 @@
 /* A transfer lags if it takes this long, and twice the average of its type. */
 #define LAG_MS 10
 
-/* In a larger cluster, a client may never need most of the nodes. */
-#define PREPARED_NODES_MAX 32u
-
 /* The health of a peer. */
 struct block_node {
     struct rpc_peer *peer;       /* borrowed */
@@ -54,10 +52,12 @@ struct block_client {
     struct damage_reports *reports; /* owned; NULL: disabled */
     _Atomic int64_t average_us[BLOCK_SYNC + 1]; /* of all nodes, by type */
     struct job_local key;                       /* the thread's block_queue */
-    pthread_mutex_t lock;      /* guards what follows, and the queues' links */
-    bool is_prepared;          /* see block_client_prepare() */
-    struct cluster_map *map;   /* counted */
-    struct block_node **nodes; /* owned: as map->nodes, each from all */
+    pthread_mutex_t lock;    /* guards what follows, and the queues' links */
+    bool is_prepared;        /* see block_client_prepare() */
+    struct cluster_map *map; /* counted */
+    /* Owned: as map->nodes, each from `all`. In a large cluster, NULL until it
+     * is needed. */
+    struct block_node **nodes;
     /* Owned: of all maps so far, which transfers in flight may still use. */
     struct block_node *all;
     LIST_HEAD(, block_queue) queues; /* owned: of all threads */
@@ -84,13 +84,49 @@ static struct block_client *client_of(struct block_io *io)
     return (struct block_client *)(void *)io;
 }
 
+/* The state of a node at its address, known already or new. Errors: -EINVAL,
+ * -ENOMEM */
+static int get_node_locked(struct block_client *client,
+                           const struct cluster_node *listed,
+                           struct block_node **ret_node)
+{
+    struct block_node *node = client->all;
+    struct rpc_peer *peer;
+    int rc = rpc_client_node(client->rpc, listed->id, listed->address, &peer);
+
+    if (rc != 0) {
+        return rc;
+    }
+    while (node != NULL && node->peer != peer) {
+        node = node->next;
+    }
+    if (node == NULL) {
+        node = calloc(1, sizeof *node);
+        if (node == NULL) {
+            return -ENOMEM;
+        }
+        node->peer = peer;
+        node->client = client;
+        node->next = client->all;
+        client->all = node;
+    }
+    *ret_node = node;
+    return 0;
+}
+
 static struct block_node *find_node(struct block_client *client, uint32_t id)
 {
-    const struct cluster_node *node;
+    const struct cluster_node *listed;
+    struct block_node **node;
 
     LOCK_GUARD(&client->lock);
-    node = cluster_map_node(client->map, id);
-    return node != NULL ? client->nodes[node - client->map->nodes] : NULL;
+    listed = cluster_map_node(client->map, id);
+    if (listed == NULL) {
+        return NULL;
+    }
+    node = &client->nodes[listed - client->map->nodes];
+    return *node != NULL || get_node_locked(client, listed, node) == 0 ? *node
+                                                                       : NULL;
 }
 
 static bool is_silent(const struct block_node *node)
@@ -574,43 +610,14 @@ static struct block_queue *client_queue(struct block_io *io)
     return queue != NULL ? queue : make_queue(client);
 }
 
-/* The state of a node at its address, known already or new. Errors: -EINVAL,
- * -ENOMEM */
-static int get_node_locked(struct block_client *client,
-                           const struct cluster_node *listed,
-                           struct block_node **ret_node)
-{
-    struct block_node *node = client->all;
-    struct rpc_peer *peer;
-    int rc = rpc_client_node(client->rpc, listed->id, listed->address, &peer);
-
-    if (rc != 0) {
-        return rc;
-    }
-    while (node != NULL && node->peer != peer) {
-        node = node->next;
-    }
-    if (node == NULL) {
-        node = calloc(1, sizeof *node);
-        if (node == NULL) {
-            return -ENOMEM;
-        }
-        node->peer = peer;
-        node->client = client;
-        node->next = client->all;
-        client->all = node;
-    }
-    *ret_node = node;
-    return 0;
-}
-
 static int set_map_locked(struct block_client *client, struct cluster_map *map)
 {
     struct block_node **nodes =
         calloc(map->n_nodes, sizeof(struct block_node *));
+    size_t n = map->n_nodes <= TOPOLOGY_SMALL_MAX ? map->n_nodes : 0;
     int rc = nodes != NULL ? 0 : -ENOMEM;
 
-    for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
+    for (size_t i = 0; i < n && rc == 0; i++) {
         rc = get_node_locked(client, &map->nodes[i], &nodes[i]);
     }
     if (rc != 0) {
@@ -668,7 +675,7 @@ int block_client_new(struct rpc_client *rpc,
 void block_client_prepare(struct block_client *client)
 {
     LOCK_GUARD(&client->lock);
-    if (!client->is_prepared && client->map->n_nodes <= PREPARED_NODES_MAX) {
+    if (!client->is_prepared && client->map->n_nodes <= TOPOLOGY_SMALL_MAX) {
         client->is_prepared = true;
         for (size_t i = 0; i < client->map->n_nodes; i++) {
             rpc_peer_prepare(client->nodes[i]->peer);

@@ -3,9 +3,13 @@
 #include <errno.h>
 
 #include "cluster/calls/cluster_client.h"
+#include "cluster/map/id_list.h"
+#include "cluster/map/map_delta.h"
+#include "cluster/map/topology.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/log.h"
+#include "common/mix64.h"
 #include "common/thread/backoff.h"
 #include "proto/stubs.pb-c.h"
 
@@ -19,21 +23,67 @@
 
 #define REFUSAL_PERIOD_MS 600000
 
+/* How long a node whose parents fail polls the replicas instead. */
+#define DETOUR_MS 10000
+
+/* A parent rarely lacks a map that its substitute has, so it holds a request
+ * for longer. */
+#define PARENT_WAIT_MS 4000u
+
+/* The number of turns that come before those of the replicas. */
+static size_t count_parents(const struct map_follow *follow,
+                            const struct cluster_map *map)
+{
+    const struct cluster_shard *shard = &map->shards[0];
+
+    return topology_is_large(map) &&
+                   topology_parent(map, follow->self, 0) != NULL &&
+                   !id_list_has32(shard->replicas, shard->n_replicas,
+                                  follow->self)
+               ? 2
+               : 0;
+}
+
+/* The nearest ancestor that should be running, or NULL. */
+static const struct cluster_node *find_ancestor(const struct cluster_map *map,
+                                                uint32_t self,
+                                                unsigned which)
+{
+    const struct cluster_node *node = topology_parent(map, self, which);
+
+    while (node != NULL && node->is_dead) {
+        node = topology_parent(map, node->id, which);
+    }
+    return node;
+}
+
 /* The next node to poll, or NULL if there is no other node. */
 static const struct cluster_node *find_node(struct map_follow *follow,
                                             const struct cluster_map *map)
 {
     const struct cluster_shard *shard = &map->shards[0];
-    size_t n = shard->n_replicas + map->n_nodes;
+    size_t n_parents = count_parents(follow, map);
+    size_t n_first = n_parents + shard->n_replicas;
+    size_t n_others = map->n_nodes;
+    size_t offset = 0;
 
-    for (size_t i = 0; i < n; i++) {
-        size_t turn = (follow->turn + i) % n;
-        const struct cluster_node *node =
-            turn < shard->n_replicas
-                ? cluster_map_node(map, shard->replicas[turn])
-                : &map->nodes[turn - shard->n_replicas];
+    if (topology_is_large(
+            map)) { /* a few others at a time, and not the same for all */
+        n_others = TOPOLOGY_FAN_OUT;
+        offset = (size_t)mix64((uint64_t)clock_mono_ns());
+    }
+    for (size_t i = 0; i < n_first + n_others; i++) {
+        size_t turn = (follow->turn + i) % (n_first + n_others);
+        const struct cluster_node *node;
 
-        if (node->id != follow->self) {
+        if (turn < n_parents) {
+            node = find_ancestor(map, follow->self, (unsigned)turn);
+        } else if (turn < n_first) {
+            node = cluster_map_node(map, shard->replicas[turn - n_parents]);
+        } else {
+            node = &map->nodes[(offset + turn - n_first) % map->n_nodes];
+        }
+        if (node != NULL && node->id != follow->self) {
             follow->turn = turn;
             return node;
         }
@@ -41,23 +91,36 @@ static const struct cluster_node *find_node(struct map_follow *follow,
     return NULL;
 }
 
+/* After a reply. The node may be partitioned from the others, so the next turn
+ * is another's. */
+static void rotate(struct map_follow *follow, const struct cluster_map *map)
+{
+    size_t n_parents = count_parents(follow, map);
+
+    if (follow->turn < n_parents) {
+        follow->turn = (follow->turn + 1) % n_parents;
+    } else if (n_parents > 0 && clock_mono_ms() >= follow->return_ms) {
+        follow->return_ms = clock_mono_ms() + DETOUR_MS;
+        follow->turn = 0;
+    } else {
+        follow->turn = n_parents + (follow->turn - n_parents + 1) %
+                                       map->shards[0].n_replicas;
+    }
+}
+
 /* Errors: as map_follow_step() */
-static int take_reply(const Gabion__GetMapReply *reply,
-                      const struct cluster_map *known,
-                      struct cluster_map **ret_newer)
+static int take_map(const Gabion__ClusterMap *message,
+                    const struct cluster_map *known,
+                    struct cluster_map **ret_newer)
 {
     struct errmsg why = { "" };
     struct cluster_map *map;
     int rc;
 
-    if (reply->error != 0) {
-        return reply->error > 0 && reply->error < 4096 ? -reply->error
-                                                       : -EINVAL;
-    }
-    if (reply->map == NULL || reply->map->version <= known->version) {
+    if (message == NULL || message->version <= known->version) {
         return -EAGAIN;
     }
-    rc = cluster_map_decode(reply->map, &map, &why);
+    rc = cluster_map_decode(message, &map, &why);
     if (rc == 0 && map->id != known->id) {
         cluster_map_unref(map);
         rc = -EINVAL;
@@ -68,6 +131,43 @@ static int take_reply(const Gabion__GetMapReply *reply,
     }
     *ret_newer = map;
     return 0;
+}
+
+/* The same version can have other content after a recovery, or for a client
+ * whose rights have changed. Errors: as map_follow_step() */
+static int take_delta(struct map_follow *follow,
+                      ProtobufCBinaryData delta,
+                      const struct cluster_map *known,
+                      struct cluster_map **ret_newer)
+{
+    Gabion__ClusterMap *old = cluster_map_encode(known);
+    Gabion__ClusterMap *new = NULL;
+    int rc = old != NULL ? map_delta_apply(old, delta, &new) : -ENOMEM;
+
+    follow->needs_whole = rc == -EBADMSG;
+    if (rc == 0) {
+        rc = take_map(new, known, ret_newer);
+    }
+    gabion__cluster_map__free_unpacked(new, NULL);
+    gabion__cluster_map__free_unpacked(old, NULL);
+    return follow->needs_whole ? -EINVAL : rc;
+}
+
+/* Errors: as map_follow_step() */
+static int take_reply(struct map_follow *follow,
+                      const Gabion__GetMapReply *reply,
+                      const struct cluster_map *known,
+                      struct cluster_map **ret_newer)
+{
+    if (reply->error != 0) {
+        return reply->error > 0 && reply->error < 4096 ? -reply->error
+                                                       : -EINVAL;
+    }
+    if (reply->delta.len > 0) {
+        return take_delta(follow, reply->delta, known, ret_newer);
+    }
+    follow->needs_whole &= reply->map == NULL;
+    return take_map(reply->map, known, ret_newer);
 }
 
 /* Every long-running program follows the map, so it reports here why its
@@ -87,13 +187,17 @@ static int ask(struct map_follow *follow,
                const struct cluster_map *known,
                struct cluster_map **ret_newer)
 {
-    uint32_t wait_ms =
-        follow->waits_long ? MAP_FOLLOW_LONG_WAIT_MS : MAP_FOLLOW_WAIT_MS;
+    uint32_t wait_ms = follow->waits_long ? MAP_FOLLOW_LONG_WAIT_MS
+                       : follow->turn < count_parents(follow, known)
+                           ? PARENT_WAIT_MS
+                           : MAP_FOLLOW_WAIT_MS;
     Gabion__GetMapRequest request =
         GET_MAP_REQUEST(.protocol = CLUSTER_PROTOCOL, .follows_slots = true,
                         .feature_level = FEATURE_LEVEL_MAX,
                         .cluster = known->id, .known = known->version,
-                        .wait_ms = wait_ms);
+                        .wait_ms = wait_ms,
+                        .takes_delta =
+                            topology_is_large(known) && !follow->needs_whole);
     struct rpc_call call = {
         RPC_CALL(rpc_cluster_get_map, &request),
         .lane = RPC_CONTROL,
@@ -108,7 +212,7 @@ static int ask(struct map_follow *follow,
     rc = rpc_call_long_poll(follow->rpc, peer, &call, follow->should_abort,
                             follow->context);
     if (rc == 0) {
-        rc = take_reply((const Gabion__GetMapReply *)call.reply, known,
+        rc = take_reply(follow, (const Gabion__GetMapReply *)call.reply, known,
                         ret_newer);
     } else if (rc == -EACCES) {
         log_refusal(node, rpc_call_reason(&call));
@@ -139,8 +243,7 @@ int map_follow_step(struct map_follow *follow,
 
         follow->pause_ms = 0;
         *ret_delay_ms = rc == -EAGAIN && is_early ? REST_EARLY_MS : 0;
-        /* Rotate, in case this replica is partitioned from the others. */
-        follow->turn = (follow->turn + 1) % known->shards[0].n_replicas;
+        rotate(follow, known);
         return rc;
     }
     follow->turn++;

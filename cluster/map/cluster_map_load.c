@@ -4,6 +4,8 @@
  * cluster computes the same. This computation ignores hosts and must not
  * change: nodes of all releases compare checksums of its result. Hosts are
  * taken into account when the cluster forms (storaged/join/formation.h). */
+#include "cluster/map/cluster_map_load.h"
+
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -14,6 +16,7 @@
 #include "cluster/map/cluster_map.h"
 #include "cluster/map/cluster_settings.h"
 #include "cluster/map/shard_plan.h"
+#include "cluster/map/topology.h"
 #include "cluster/map/weight.h"
 #include "cluster/validate/validate.h"
 #include "common/config/setting.h"
@@ -29,6 +32,7 @@ struct cluster_conf {
     uint32_t n_shards;
     uint32_t n_replicas;    /* of each shard at first; 0: not given */
     bool has_weight_number; /* some node has a weight that is not a size */
+    bool needs_placement;
     size_t n_nodes;
     struct cluster_node nodes[PLACEMENT_NODES_MAX]; /* addresses owned */
     bool is_replaced[PLACEMENT_NODES_MAX]; /* a later node may have its address
@@ -320,6 +324,26 @@ static int complete(struct cluster_conf *conf,
     return 0;
 }
 
+/* Errors: -ENOMEM */
+static int place_in_turn(const struct cluster_conf *conf,
+                         struct placement **ret_placement)
+{
+    uint32_t width = conf->draft.policy.k + conf->draft.policy.m;
+    size_t n = (size_t)PLACEMENT_PARTITIONS * width;
+    uint32_t *table = calloc(n, sizeof *table);
+    int rc;
+
+    if (table == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < n; i++) {
+        table[i] = conf->nodes[i % conf->n_nodes].id;
+    }
+    rc = placement_decode(table, width, ret_placement);
+    free(table);
+    return rc;
+}
+
 /* Compute the placement and the nodes of the shards. */
 static int place(const struct cluster_conf *conf, struct cluster_map *draft)
 {
@@ -338,7 +362,10 @@ static int place(const struct cluster_conf *conf, struct cluster_map *draft)
                                     draft->policy.k + draft->policy.m);
         draft->client_level = FEATURE_LEVEL_CLASSES;
     }
-    rc = placement_new_shaped(nodes, conf->n_nodes, shape, &draft->placement);
+    rc = conf->needs_placement || conf->n_nodes <= TOPOLOGY_SMALL_MAX
+             ? placement_new_shaped(nodes, conf->n_nodes, shape,
+                                    &draft->placement)
+             : place_in_turn(conf, &draft->placement);
     if (rc == 0) {
         rc = shard_plan(nodes, conf->n_nodes, conf->n_shards, conf->n_replicas,
                         &draft->shards);
@@ -377,9 +404,10 @@ static int make_map(struct cluster_conf *conf,
     return rc;
 }
 
-int cluster_map_load(const char *path,
-                     struct cluster_map **ret_map,
-                     struct errmsg *msg)
+static int load(const char *path,
+                bool needs_placement,
+                struct cluster_map **ret_map,
+                struct errmsg *msg)
 {
     struct cluster_conf *conf = calloc(1, sizeof *conf);
     struct errmsg why = { "" };
@@ -389,6 +417,7 @@ int cluster_map_load(const char *path,
         errmsg_set(msg, "%s: %s", path, err_text(ENOMEM));
         return -ENOMEM;
     }
+    conf->needs_placement = needs_placement;
     rc = setting_init(&cluster_fixed_settings, conf);
     if (rc == 0) {
         rc = setting_init(&cluster_settings, &conf->draft);
@@ -411,6 +440,20 @@ int cluster_map_load(const char *path,
     }
     free(conf);
     return rc;
+}
+
+int cluster_map_load(const char *path,
+                     struct cluster_map **ret_map,
+                     struct errmsg *msg)
+{
+    return load(path, true, ret_map, msg);
+}
+
+int cluster_map_load_unplaced(const char *path,
+                              struct cluster_map **ret_map,
+                              struct errmsg *msg)
+{
+    return load(path, false, ret_map, msg);
 }
 
 char *cluster_map_print_added(const struct cluster_map *conf,

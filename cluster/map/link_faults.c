@@ -1,28 +1,92 @@
 #include "cluster/map/link_faults.h"
 
 #include <assert.h>
+#include <sys/resource.h>
 
+#include "cluster/map/topology.h"
+#include "common/clock.h"
 #include "common/log.h"
 #include "common/rpc/path/path_watch.h"
 
+/* How long an unused connection stays open in a large cluster. Programs wait
+ * for the handshakes of a client, so it keeps its own for longer. */
+#define NODE_IDLE_MS   20000
+#define CLIENT_IDLE_MS 120000
+
+/* path_directory.find */
+static const char *find_address(void *context, uint32_t id)
+{
+    const struct cluster_node *node = cluster_map_node(context, id);
+
+    return node != NULL ? node->address : NULL;
+}
+
+/* path_directory.release */
+static void release_map(void *context)
+{
+    cluster_map_unref(context);
+}
+
+/* A client needs contacts only as witnesses, so any will do. */
+static void mark_contacts(const struct cluster_map *map,
+                          uint32_t self,
+                          bool *ret_is_contact)
+{
+    struct topology_walk walk =
+        topology_walk_from(map, self != 0 ? self : (uint32_t)clock_mono_ms());
+    const struct cluster_node *node;
+
+    for (size_t i = 0;
+         i < TOPOLOGY_FAN_OUT && (node = topology_walk_next(&walk)) != NULL;
+         i++) {
+        ret_is_contact[node - map->nodes] = true;
+    }
+    topology_mark_partners(map, self, ret_is_contact);
+}
+
+/* The usual soft limit of 1,024 is too low for a program that calls all nodes.
+ */
+static void raise_descriptor_limit(void)
+{
+    struct rlimit limit;
+
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0 &&
+        limit.rlim_cur < limit.rlim_max) {
+        limit.rlim_cur = limit.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
+    }
+}
+
 void link_faults_watch(struct rpc_client *rpc,
-                       const struct cluster_map *map,
+                       struct cluster_map *map,
                        uint32_t self)
 {
     struct rpc_peer *peers[PLACEMENT_NODES_MAX];
-    size_t n = 0;
+    bool is_contact[PLACEMENT_NODES_MAX] = { false };
+    struct path_nodes nodes = { .version = map->version,
+                                .peers = peers,
+                                .self = self };
+    bool is_large = topology_is_large(map);
 
     assert(map->n_nodes <= PLACEMENT_NODES_MAX);
+    if (is_large) {
+        raise_descriptor_limit();
+        mark_contacts(map, self, is_contact);
+        nodes.others = (struct path_directory){ find_address, release_map,
+                                                cluster_map_ref(map) };
+        nodes.idle_ms = self != 0 ? NODE_IDLE_MS : CLIENT_IDLE_MS;
+    }
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
 
-        if (node->id != self &&
-            rpc_client_node(rpc, node->id, node->address, &peers[n]) == 0) {
-            n++;
+        if (node->id != self && (!is_large || is_contact[i]) &&
+            rpc_client_node(rpc, node->id, node->address,
+                            &peers[nodes.n_peers]) == 0) {
+            nodes.n_peers++;
         }
     }
-    if (n > 0 &&
-        path_watch_set_nodes(rpc, map->version, peers, n, self != 0) != 0) {
+    if ((is_large || nodes.n_peers > 0) &&
+        path_watch_set_nodes(rpc, &nodes) != 0) {
         log_debug("cannot watch the paths to all nodes");
     }
 }

@@ -14,9 +14,12 @@
 
 /* Watch the paths to the nodes of `map`, unless a newer map has been passed.
  * `self` is the id of the calling node, or 0. When out of memory, some paths
- * stay unwatched until the next call. */
+ * stay unwatched until the next call.
+ *
+ * In a large cluster, this also has idle connections closed, and raises the
+ * process's soft limit of descriptors to the hard one. */
 void link_faults_watch(struct rpc_client *rpc,
-                       const struct cluster_map *map,
+                       struct cluster_map *map,
                        uint32_t self);
 
 /* The memory of a field `repeated LinkFault`. It must not be moved. */

@@ -72,13 +72,12 @@ static bool has_stepped_locked(const struct agreed_time *time)
 
 /* ---------------------------------------------------------------- measuring */
 
-static int64_t find_period_ms(const struct agreed_time *time,
-                              const struct cluster_map *map)
+static int64_t find_period_ms(const struct agreed_time *time)
 {
     return time->config.node == 0
                ? CLIENT_PERIOD_MS
                : MAX(NODE_PERIOD_MS_MIN,
-                     (int64_t)map->n_nodes * PERIOD_MS_PER_NODE);
+                     (int64_t)time->poll.n_read * PERIOD_MS_PER_NODE);
 }
 
 static void log_result(struct agreed_time *time, int rc, bool was_disputed)
@@ -111,11 +110,11 @@ static void log_result(struct agreed_time *time, int rc, bool was_disputed)
 static void measure(struct agreed_time *time, bool has_stepped)
 {
     struct cluster_map *map = time->config.map(time->config.context);
-    int64_t period_ms = find_period_ms(time, map);
     int64_t local_boot_ns = read_local_boot_ns();
     bool was_disputed = time->last_rc == -ERANGE;
     int64_t boot_ns = 0;
     int rc = clock_poll_run(&time->poll, map, &boot_ns);
+    int64_t period_ms = find_period_ms(time);
     int64_t now_ms = clock_boot_ms();
 
     cluster_map_unref(map);

@@ -3,8 +3,11 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "cluster/map/id_list.h"
+#include "cluster/map/topology.h"
 #include "cluster/time/clock_vote.h"
 #include "common/clock.h"
+#include "common/rpc_address.h"
 #include "proto/stubs.pb-c.h"
 
 #define NS_PER_MS INT64_C(1000000)
@@ -15,6 +18,14 @@
 
 /* Later times, after the year 2223, could overflow. */
 #define TIME_NS_MAX INT64_C(8000000000000000000)
+
+/* The nodes in the two samples of a large cluster, including the caller. */
+#define SAMPLE_SMALL (TOPOLOGY_FAN_OUT + 1)
+#define SAMPLE_WIDE  (TOPOLOGY_SMALL_MAX + 1)
+
+/* While a cluster starts, few nodes reply. A node therefore widens its sample
+ * for lack of replies only after so many failures. */
+#define FAILURES_TOLERATED 4u
 
 /* The request to one node. The readings are relative to clock_boot_ns(). */
 struct query {
@@ -122,32 +133,118 @@ static struct clock_reading query_source(const struct clock_poll *poll,
     return query.agreed;
 }
 
-/* A client that reaches too few nodes for a vote takes the result of any. */
-static int query_all(struct clock_poll *poll,
-                     const struct cluster_map *map,
-                     struct clock_reading *ret_agreed)
+/* The result is `ret_vote->median`. A client that reaches too few nodes for a
+ * vote takes the result of any. */
+static int hold_vote(struct clock_poll *poll,
+                     uint64_t cluster,
+                     const struct cluster_node *nodes,
+                     size_t n,
+                     struct clock_vote *ret_vote)
 {
-    struct query *queries = calloc(map->n_nodes, sizeof *queries);
-    struct clock_reading *readings = calloc(map->n_nodes, sizeof *readings);
+    struct query *queries = calloc(n + 1, sizeof *queries);
+    struct clock_reading *readings = calloc(n + 1, sizeof *readings);
     struct clock_reading relayed = { .is_known = false };
-    struct clock_vote vote;
     int rc = -ENOMEM;
 
+    poll->n_read = n;
     if (queries != NULL && readings != NULL) {
-        run_queries(poll, map->id, map->nodes, queries, map->n_nodes);
-        for (size_t i = 0; i < map->n_nodes; i++) {
+        run_queries(poll, cluster, nodes, queries, n);
+        for (size_t i = 0; i < n; i++) {
             readings[i] = queries[i].wall;
             if (poll->self == 0 && queries[i].agreed.is_known) {
-                poll->source = map->nodes[i].id;
+                poll->source = nodes[i].id;
                 relayed = queries[i].agreed;
             }
         }
-        rc = clock_vote_count(map, readings, &vote);
-        *ret_agreed = rc == 0 ? vote.median : relayed;
+        rc = clock_vote_count_among(nodes, n, readings, ret_vote);
     }
     free(readings);
     free(queries);
-    return rc == -EHOSTUNREACH && relayed.is_known ? 0 : rc;
+    if (rc == -EHOSTUNREACH && relayed.is_known) {
+        ret_vote->median = relayed;
+        return 0;
+    }
+    return rc;
+}
+
+struct sample {
+    struct cluster_node nodes[SAMPLE_WIDE]; /* their addresses are borrowed */
+    uint64_t hosts[SAMPLE_WIDE];
+    uint32_t ids[SAMPLE_WIDE];
+    size_t n;
+};
+
+static void offer(struct sample *sample,
+                  const struct cluster_node *node,
+                  bool needs_new_host)
+{
+    uint64_t host = rpc_address_host_key(node->address);
+
+    if (needs_new_host ? !id_list_has64(sample->hosts, sample->n, host)
+                       : !id_list_has32(sample->ids, sample->n, node->id)) {
+        sample->hosts[sample->n] = host;
+        sample->ids[sample->n] = node->id;
+        sample->nodes[sample->n++] = *node;
+    }
+}
+
+/* Hold a vote among the caller and its successors, on as many hosts as
+ * possible. */
+static int vote_in_sample(struct clock_poll *poll,
+                          const struct cluster_map *map,
+                          size_t size,
+                          struct clock_vote *ret_vote)
+{
+    const struct cluster_node *node = cluster_map_node(map, poll->self);
+    struct sample sample = { .n = 0 };
+
+    if (node != NULL) {
+        offer(&sample, node, true);
+    }
+    for (unsigned pass = 0; pass < 2; pass++) {
+        struct topology_walk walk = topology_walk_from(map, poll->self);
+
+        while (sample.n < size && (node = topology_walk_next(&walk)) != NULL) {
+            offer(&sample, node, pass == 0);
+        }
+    }
+    return hold_vote(poll, map->id, sample.nodes, sample.n, ret_vote);
+}
+
+/* A bare majority of a sample may be a minority of the cluster. The small
+ * sample must therefore be unanimous, and the wide one needs three quarters,
+ * unless it has all hosts. */
+static int vote_in_large(struct clock_poll *poll,
+                         const struct cluster_map *map,
+                         struct clock_vote *ret_vote)
+{
+    int rc = vote_in_sample(poll, map, SAMPLE_SMALL, ret_vote);
+
+    if ((rc == 0 && ret_vote->n_agreeing == ret_vote->n_replied) ||
+        (rc == -EHOSTUNREACH && poll->self != 0 &&
+         poll->n_failures % (FAILURES_TOLERATED + 1) < FAILURES_TOLERATED)) {
+        return rc;
+    }
+    rc = vote_in_sample(poll, map, SAMPLE_WIDE, ret_vote);
+    if (rc == -ENOMEM || ret_vote->n_hosts < SAMPLE_WIDE ||
+        4 * ret_vote->n_agreeing >= 3 * ret_vote->n_replied) {
+        return rc;
+    }
+    return hold_vote(poll, map->id, map->nodes, map->n_nodes, ret_vote);
+}
+
+static int query_clocks(struct clock_poll *poll,
+                        const struct cluster_map *map,
+                        struct clock_reading *ret_agreed)
+{
+    struct clock_vote vote = { 0 };
+    int rc = topology_is_large(map)
+                 ? vote_in_large(poll, map, &vote)
+                 : hold_vote(poll, map->id, map->nodes, map->n_nodes, &vote);
+
+    poll->n_failures = rc == 0 ? 0 : poll->n_failures + 1;
+    *ret_agreed = vote.median;
+    return rc;
 }
 
 int clock_poll_run(struct clock_poll *poll,
@@ -162,7 +259,7 @@ int clock_poll_run(struct clock_poll *poll,
     if (poll->self == 0) {
         agreed = query_source(poll, map);
     }
-    rc = agreed.is_known ? 0 : query_all(poll, map, &agreed);
+    rc = agreed.is_known ? 0 : query_clocks(poll, map, &agreed);
     if (rc != 0) {
         return rc;
     }

@@ -25,15 +25,16 @@ DEFINE_ORDER(by_host,
              voter->reading->offset_ns);
 
 /* List the nodes that count, and return their number. */
-static size_t list_nodes(const struct cluster_map *map,
+static size_t list_nodes(const struct cluster_node *nodes,
+                         size_t n_nodes,
                          const struct clock_reading *readings,
                          struct voter *ret_voters)
 {
     bool is_one_host = true;
     size_t n = 0;
 
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        const struct cluster_node *node = &map->nodes[i];
+    for (size_t i = 0; i < n_nodes; i++) {
+        const struct cluster_node *node = &nodes[i];
 
         if (readings[i].is_known ||
             (!node->is_dead && node->incarnation != 0)) {
@@ -93,19 +94,27 @@ static void find_largest_group(struct voter *hosts, struct clock_vote *vote)
     }
 }
 
-int clock_vote_count(const struct cluster_map *map,
-                     const struct clock_reading *readings,
-                     struct clock_vote *ret_vote)
+int clock_vote_count_among(const struct cluster_node *nodes,
+                           size_t n,
+                           const struct clock_reading *readings,
+                           struct clock_vote *ret_vote)
 {
     struct voter voters[PLACEMENT_NODES_MAX];
 
-    assert(map->n_nodes <= PLACEMENT_NODES_MAX);
+    assert(n <= PLACEMENT_NODES_MAX);
     *ret_vote = (struct clock_vote){ 0 };
-    merge_hosts(voters, list_nodes(map, readings, voters), ret_vote);
+    merge_hosts(voters, list_nodes(nodes, n, readings, voters), ret_vote);
     find_largest_group(voters, ret_vote);
     if (2 * ret_vote->n_agreeing > ret_vote->n_hosts) {
         return 0;
     }
     return ret_vote->n_agreeing == ret_vote->n_replied ? -EHOSTUNREACH
                                                        : -ERANGE;
+}
+
+int clock_vote_count(const struct cluster_map *map,
+                     const struct clock_reading *readings,
+                     struct clock_vote *ret_vote)
+{
+    return clock_vote_count_among(map->nodes, map->n_nodes, readings, ret_vote);
 }

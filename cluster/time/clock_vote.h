@@ -39,3 +39,9 @@ struct clock_vote {
 MUST_CHECK int clock_vote_count(const struct cluster_map *map,
                                 const struct clock_reading *readings,
                                 struct clock_vote *ret_vote);
+
+/* As clock_vote_count(), among `n` of a cluster's nodes. */
+MUST_CHECK int clock_vote_count_among(const struct cluster_node *nodes,
+                                      size_t n,
+                                      const struct clock_reading *readings,
+                                      struct clock_vote *ret_vote);

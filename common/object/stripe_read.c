@@ -73,7 +73,9 @@ static uint32_t n_usual_places(const struct stripe_read *read)
 }
 
 /* How many nodes may hold block `index`. The last group of places counts only
- * once the assigned node has replied that it does not have the block. */
+ * once the assigned node has replied that it does not have the block. Nodes
+ * outside the list may be thousands, and are left out while the object may have
+ * been deleted. */
 static uint32_t n_places(const struct stripe_read *read, uint32_t index)
 {
     struct read_context *context = read->context;
@@ -83,6 +85,9 @@ static uint32_t n_places(const struct stripe_read *read, uint32_t index)
     }
     if ((read->absent & 1u << index) == 0) {
         return n_usual_places(read);
+    }
+    if (context->object->may_be_deleted) {
+        return context->n_listed;
     }
     if (context->n_nodes == 0) {
         context->n_nodes = placement_search_order(
@@ -270,13 +275,14 @@ static void fetch(struct stripe_read *read,
 }
 
 /* The block to fetch next for a rebuild, or -1. In order of priority, prefer
- * nodes that are up, assigned nodes over spares, and wanted blocks. */
+ * nodes that are up, nodes of the list, assigned nodes over spares, and wanted
+ * blocks. */
 static int next_candidate(const struct stripe_read *read)
 {
     uint32_t out = read->have | read->running | read->unavailable | read->lost;
     uint32_t missing = read->wanted & ~read->delivered;
     int best = -1;
-    int best_cost = 8;
+    int best_cost = 16;
 
     for (uint32_t i = 0; i < n_blocks(read); i++) {
         int cost;
@@ -284,8 +290,9 @@ static int next_candidate(const struct stripe_read *read)
         if (out & 1u << i) {
             continue;
         }
-        cost = (is_place_up(read, i) ? 0 : 4) + (read->places[i] > 0 ? 2 : 0) +
-               (missing & 1u << i ? 0 : 1);
+        cost = (is_place_up(read, i) ? 0 : 8) +
+               (read->places[i] >= read->context->n_listed ? 4 : 0) +
+               (read->places[i] > 0 ? 2 : 0) + (missing & 1u << i ? 0 : 1);
         if (cost < best_cost) {
             best = (int)i;
             best_cost = cost;

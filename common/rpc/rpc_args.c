@@ -38,8 +38,8 @@
  * of off (INT_MAX), because only then does gRPC set TCP_USER_TIMEOUT to the
  * keepalive timeout. That also ends a write which blocks a cancellation.
  *
- * Idle connections stay open. The minimum backoff is also the time limit of a
- * connection attempt. */
+ * Only a link closes an idle connection. The minimum backoff is also the time
+ * limit of a connection attempt. */
 #define ARGS_CLIENT                                                        \
     ARGS_COMMON,                                                           \
         ARG("grpc.max_receive_message_length", (int)RPC_MESSAGE_SIZE_MAX), \

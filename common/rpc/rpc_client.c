@@ -28,6 +28,8 @@
 #define RECONNECT_MS   1000
 #define LONG_POLLS_MS  2000
 
+#define N_BUCKETS 256u
+
 struct rpc_client {
     struct job_local thread_queue; /* struct rpc_queue, owned by its thread */
     grpc_completion_queue *idle;   /* owned: polled by `poller`; may be NULL */
@@ -42,10 +44,13 @@ struct rpc_client {
     int64_t reconnecting_until_ms; /* atomic: see poll_when_idle() */
     _Atomic bool spreads_data;
 
-    pthread_mutex_t lock;            /* guards what follows */
-    struct identity *identity;       /* counted; NULL: plain text */
-    struct rpc_peer *peers;          /* owned; only ever grows */
-    struct rpc_extension *extension; /* owned; may be NULL */
+    pthread_mutex_t lock;                /* guards what follows */
+    struct identity *identity;           /* counted; NULL: plain text */
+    struct rpc_peer *peers;              /* owned; only ever grows */
+    struct rpc_extension *extension;     /* owned; may be NULL */
+    struct rpc_peer *buckets[N_BUCKETS]; /* borrowed: `peers`, by node */
+    struct rpc_timer *watch; /* borrowed: of new peers; may be NULL */
+    int64_t idle_ms;         /* of all links */
     size_t n_queues;
 };
 
@@ -283,14 +288,59 @@ static struct rpc_peer *find_peer_locked(const struct rpc_client *client,
                                          uint32_t node,
                                          const char *address)
 {
-    for (struct rpc_peer *peer = client->peers; peer != NULL;
-         peer = peer->next) {
+    for (struct rpc_peer *peer = client->buckets[node % N_BUCKETS];
+         peer != NULL; peer = peer->next_in_bucket) {
         if (peer->node == node &&
             (peer->is_pinned || strcmp(peer->address, address) == 0)) {
             return peer;
         }
     }
     return NULL;
+}
+
+static void limit_idle(struct rpc_peer *peer, int64_t idle_ms)
+{
+    for (size_t i = 0; i < RPC_N_LANES; i++) {
+        rpc_link_limit_idle(&peer->links[i], idle_ms);
+    }
+}
+
+static void add_peer_locked(struct rpc_client *client, struct rpc_peer *peer)
+{
+    struct rpc_peer **bucket = &client->buckets[peer->node % N_BUCKETS];
+
+    limit_idle(peer, client->idle_ms);
+    rpc_peer_watch(peer, client->watch);
+    peer->next_in_bucket = *bucket;
+    *bucket = peer;
+    peer->next = client->peers;
+    client->peers = peer;
+}
+
+struct rpc_peer *rpc_client_peers(struct rpc_client *client)
+{
+    LOCK_GUARD(&client->lock);
+    return client->peers;
+}
+
+void rpc_client_limit_idle(struct rpc_client *client, int64_t idle_ms)
+{
+    LOCK_GUARD(&client->lock);
+    for (struct rpc_peer *peer = client->peers;
+         peer != NULL && idle_ms != client->idle_ms; peer = peer->next) {
+        limit_idle(peer, idle_ms);
+    }
+    client->idle_ms = idle_ms;
+}
+
+void rpc_client_watch_peers(struct rpc_client *client, struct rpc_timer *watch)
+{
+    LOCK_GUARD(&client->lock);
+    client->watch = watch;
+    for (struct rpc_peer *peer = client->peers; peer != NULL;
+         peer = peer->next) {
+        rpc_peer_watch(peer, watch);
+    }
 }
 
 int rpc_client_node(struct rpc_client *client,
@@ -307,8 +357,7 @@ int rpc_client_node(struct rpc_client *client,
         rc = rpc_peer_new(client->timers, client->identity, node, address,
                           &peer);
         if (rc == 0) {
-            peer->next = client->peers;
-            client->peers = peer;
+            add_peer_locked(client, peer);
         }
     }
     (void)pthread_mutex_unlock(&client->lock);

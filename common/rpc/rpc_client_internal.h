@@ -48,6 +48,17 @@ void rpc_client_count(struct rpc_client *client,
 
 bool rpc_client_has_identity(struct rpc_client *client);
 
+/* The newest peer, from which `next` leads to all others. Borrowed. */
+struct rpc_peer *rpc_client_peers(struct rpc_client *client);
+
+/* Apply rpc_link_limit_idle() to all links, including future ones. */
+void rpc_client_limit_idle(struct rpc_client *client, int64_t idle_ms);
+
+struct rpc_timer;
+
+/* Apply rpc_peer_watch() to all peers, including future ones. */
+void rpc_client_watch_peers(struct rpc_client *client, struct rpc_timer *watch);
+
 /* State of a higher layer that lives as long as the client. */
 struct rpc_extension {
     /* Runs after the timers have stopped, and before the peers are freed. */

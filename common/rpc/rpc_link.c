@@ -113,9 +113,12 @@ static bool is_retry_due_locked(const struct rpc_link *link, int64_t now_ms)
 static int64_t maintain_locked(struct rpc_link *link, int64_t now_ms)
 {
     bool is_bad = link->is_outdated || has_failed(link->current);
+    bool is_brief = link->is_brief || link->idle_ms > 0;
+    int64_t idle_ms = link->idle_ms > 0 ? link->idle_ms : UNUSED_MS;
+    int64_t end_ms = link->used_ms + idle_ms;
 
-    if ((is_bad || link->is_brief) && link->current->n_exchanges == 0 &&
-        now_ms >= link->used_ms + UNUSED_MS) {
+    if ((is_bad || is_brief) && link->current->n_exchanges == 0 &&
+        now_ms >= end_ms) {
         link->current = link->next = NULL;
         return INT64_MAX;
     }
@@ -126,13 +129,23 @@ static int64_t maintain_locked(struct rpc_link *link, int64_t now_ms)
             GRPC_CHANNEL_CONNECTING) {
             return next_check_ms(now_ms);
         }
-        return link->is_brief ? now_ms + UNUSED_MS : INT64_MAX;
+        if (!is_brief) {
+            return INT64_MAX;
+        }
+        return next_check_ms(now_ms < end_ms ? end_ms : now_ms + idle_ms);
     }
     try_next_locked(link);
     if ((link->is_outdated || has_failed(link->current)) &&
         is_retry_due_locked(link, now_ms)) {
         link->next = add_channel_locked(link, now_ms);
         try_next_locked(link);
+    }
+    /* In a large cluster, only a waiting stream is worth gRPC's quick retries.
+     */
+    if (link->idle_ms > 0 && link->next != NULL &&
+        link->current->n_exchanges == 0 && link->current->grpc != NULL &&
+        has_failed(link->current)) {
+        rpc_channel_close(link->current, "failed to connect");
     }
     return next_check_ms(now_ms);
 }
@@ -335,6 +348,15 @@ void rpc_link_close(struct rpc_link *link)
     assert(LIST_EMPTY(&link->channels));
     grpc_channel_credentials_release(link->route.credentials);
     (void)pthread_mutex_destroy(&link->lock);
+}
+
+void rpc_link_limit_idle(struct rpc_link *link, int64_t idle_ms)
+{
+    LOCK_GUARD(&link->lock);
+    link->idle_ms = idle_ms;
+    if (link->current != NULL) {
+        rpc_timer_advance(&link->timer, 0);
+    }
 }
 
 void rpc_link_set_credentials(struct rpc_link *link,

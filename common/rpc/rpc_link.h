@@ -24,6 +24,7 @@ struct rpc_link {
     struct rpc_channel *next;    /* replaces it once connected; may be NULL */
     bool is_outdated;            /* `current` has earlier credentials */
     bool is_brief;               /* see rpc_link_init() */
+    int64_t idle_ms;             /* see rpc_link_limit_idle() */
     int64_t attempt_ms;          /* when the newest channel was created */
     int64_t retry_ms;            /* the pause after it, if it fails */
     int64_t used_ms;             /* when the last exchange began */
@@ -44,6 +45,9 @@ void rpc_link_close(struct rpc_link *link);
  * them is established, so that none waits or fails because of the switch. */
 void rpc_link_set_credentials(struct rpc_link *link,
                               grpc_channel_credentials *credentials);
+
+/* Disconnect whenever no exchange has begun for `idle_ms`. 0 ends that. */
+void rpc_link_limit_idle(struct rpc_link *link, int64_t idle_ms);
 
 /* Copy the server's numeric addresses; "" if its name is not resolved. */
 void rpc_link_get_target(struct rpc_link *link,

@@ -18,11 +18,14 @@
 #define RPC_SYMPTOM_SLOW       1u /* a call took as long as a retransmission */
 #define RPC_SYMPTOM_UNANSWERED 2u /* a call was ended without its reply */
 #define RPC_SYMPTOM_FAILED     4u /* a call or a stream has failed */
+#define RPC_SYMPTOM_REPORTED   8u /* another caller has one of these */
 
 struct identity;
 
 struct rpc_peer {
     struct rpc_peer *next; /* in the client's list; owned by the list */
+    struct rpc_peer
+        *next_in_bucket;   /* borrowed; guarded by the client's lock */
     uint32_t node;         /* or RPC_ANY_NODE */
     bool is_pinned;        /* see rpc_pin.h; guarded by the client's lock */
     char *address;         /* owned: as given */

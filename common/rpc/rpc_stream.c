@@ -564,6 +564,10 @@ static void *run_streams(void *context)
                        (polls && connecting);
         int64_t poll_ms = streams->n_flushing > 0 ? FLUSH_MS : POLL_MS;
 
+        if (LIST_EMPTY(&streams->list)) {
+            (void)pthread_cond_wait(&streams->wake, &streams->lock);
+            continue;
+        }
         if (!is_busy) {
             nap_locked(streams, connecting);
         }
@@ -640,6 +644,7 @@ int rpc_stream_open(struct rpc_streams *streams,
     stream->end = (struct stream_event){ on_ended, stream };
     (void)pthread_mutex_lock(&streams->lock);
     LIST_INSERT_HEAD(&streams->list, stream, link);
+    (void)pthread_cond_broadcast(&streams->wake);
     connect_stream(stream);
     (void)pthread_mutex_unlock(&streams->lock);
     *ret_stream = stream;

@@ -27,8 +27,10 @@ struct rpc_timers {
     grpc_completion_queue *cq; /* owned */
     grpc_channel *lame;        /* owned */
     struct rpc_timer wait_timer;
+    /* Atomic and borrowed: the timers that are set. Most links of a large
+     * cluster have none. */
+    struct rpc_timer *first;
     pthread_mutex_t lock;    /* guards what follows */
-    struct rpc_timer *first; /* borrowed; the list only grows, at its head */
     LIST_HEAD(, wait) waits; /* borrowed */
 };
 
@@ -46,6 +48,19 @@ static bool lower(struct rpc_timer *timer, int64_t due_ms)
     return due_ms < old_ms;
 }
 
+static void enlist(struct rpc_timer *timer)
+{
+    struct rpc_timer **first = &timer->timers->first;
+
+    if (__atomic_exchange_n(&timer->is_listed, true, __ATOMIC_SEQ_CST)) {
+        return;
+    }
+    timer->next = __atomic_load_n(first, __ATOMIC_SEQ_CST);
+    while (!__atomic_compare_exchange_n(first, &timer->next, timer, true,
+                                        __ATOMIC_SEQ_CST, __ATOMIC_SEQ_CST)) {
+    }
+}
+
 static int64_t delay_until(int64_t due_ms)
 {
     int64_t now_ms = clock_mono_ms();
@@ -56,6 +71,7 @@ static int64_t delay_until(int64_t due_ms)
 void rpc_timer_advance(struct rpc_timer *timer, int64_t due_ms)
 {
     if (lower(timer, due_ms)) {
+        enlist(timer);
         worker_wake_in(&timer->timers->worker, delay_until(due_ms));
     }
 }
@@ -64,9 +80,7 @@ void rpc_timers_add(struct rpc_timers *timers, struct rpc_timer *timer)
 {
     timer->timers = timers;
     timer->due_ms = INT64_MAX;
-    LOCK_GUARD(&timers->lock);
-    timer->next = timers->first;
-    timers->first = timer;
+    timer->is_listed = false;
 }
 
 static void run_events(struct rpc_timers *timers, gpr_timespec deadline)
@@ -89,19 +103,24 @@ static int64_t run_timers(void *context)
     struct rpc_timers *timers = context;
     int64_t now_ms = clock_mono_ms();
     int64_t next_ms = INT64_MAX;
-    struct rpc_timer *timer;
+    struct rpc_timer *rest;
 
     run_events(timers, gpr_inf_past(GPR_CLOCK_MONOTONIC));
-    (void)pthread_mutex_lock(&timers->lock);
-    timer = timers->first;
-    (void)pthread_mutex_unlock(&timers->lock);
-    for (; timer != NULL; timer = timer->next) {
-        int64_t due_ms = __atomic_load_n(&timer->due_ms, __ATOMIC_SEQ_CST);
+    rest = __atomic_exchange_n(&timers->first, NULL, __ATOMIC_SEQ_CST);
+    while (rest != NULL) {
+        struct rpc_timer *timer = rest;
+        int64_t due_ms;
 
+        rest = timer->next;
+        __atomic_store_n(&timer->is_listed, false, __ATOMIC_SEQ_CST);
+        due_ms = __atomic_load_n(&timer->due_ms, __ATOMIC_SEQ_CST);
         if (due_ms <= now_ms) {
             __atomic_store_n(&timer->due_ms, INT64_MAX, __ATOMIC_SEQ_CST);
             due_ms = timer->run(timer->context, now_ms);
             (void)lower(timer, due_ms);
+        }
+        if (due_ms != INT64_MAX) {
+            enlist(timer);
         }
         next_ms = MIN(next_ms, due_ms);
     }

@@ -6,6 +6,7 @@
  * Thread-safe. For the rpc_* modules only. */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include <grpc/grpc.h>
@@ -25,6 +26,7 @@ struct rpc_timer {
     struct rpc_timers *timers; /* borrowed */
     struct rpc_timer *next;    /* borrowed */
     int64_t due_ms;            /* atomic */
+    bool is_listed;            /* atomic: in the list of timers that are set */
 };
 
 /* gRPC must be initialised. Errors: -ENOMEM; -EAGAIN no thread */

@@ -30,6 +30,12 @@
 /* A store that a full disk has stopped is reopened once so much is free. */
 #define ROOM_MIN ((uint64_t)16 << 20)
 
+/* A state file above SMALL_FILE_SIZE grows with the cluster. While its
+ * attributes stay the same, it is read so rarely that a check reads CHECK_SIZE
+ * on average. */
+#define SMALL_FILE_SIZE (64 << 10)
+#define CHECK_SIZE      4096
+
 /* Entries that keep their inode while the node runs. The first N_DISKS may each
  * be on a disk of their own. */
 static const char *const fixed_names[] = { ".",    "blocks",
@@ -67,12 +73,18 @@ struct inode {
     ino_t number;
 };
 
+struct last_read {
+    struct stat status;
+    off_t n_checks; /* since then */
+};
+
 struct data_watch {
     char *dir;                        /* owned */
     struct superblock *superblock;    /* borrowed */
     struct block_store *store;        /* borrowed */
     struct inode inodes[N_FIXED];     /* as first seen */
     uint64_t versions[N_STATE_FILES]; /* as last seen; 0: never seen */
+    struct last_read reads[N_STATE_FILES];
     struct disk_probe probes[N_DISKS];
     struct disk_meter meters[N_DISKS]; /* without a path: unused */
     int64_t next_probe_ms;
@@ -115,16 +127,38 @@ static const char *check_inodes(struct data_watch *watch)
     return NULL;
 }
 
+static bool is_read_due(struct data_watch *watch, size_t index)
+{
+    struct last_read *last = &watch->reads[index];
+    struct stat now = { 0 };
+
+    if (fstatat(superblock_directory(watch->superblock),
+                state_files[index].name, &now, 0) == 0 &&
+        now.st_size > SMALL_FILE_SIZE && now.st_size == last->status.st_size &&
+        now.st_ino == last->status.st_ino &&
+        now.st_ctim.tv_sec == last->status.st_ctim.tv_sec &&
+        now.st_ctim.tv_nsec == last->status.st_ctim.tv_nsec &&
+        ++last->n_checks < now.st_size / CHECK_SIZE) {
+        return false;
+    }
+    *last = (struct last_read){ .status = now };
+    return true;
+}
+
 /* The name of a file that was removed, rolled back or damaged; NULL: none. */
 static const char *check_state_files(struct data_watch *watch)
 {
     for (size_t i = 0; i < N_STATE_FILES; i++) {
         ProtobufCMessage *message = NULL;
         uint64_t version = 0;
-        int rc = state_file_load(superblock_directory(watch->superblock),
-                                 state_files[i].name, state_files[i].type,
-                                 &message, NULL);
+        int rc;
 
+        if (!is_read_due(watch, i)) {
+            continue;
+        }
+        rc = state_file_load(superblock_directory(watch->superblock),
+                             state_files[i].name, state_files[i].type, &message,
+                             NULL);
         if (rc == 0) {
             version = state_files[i].version(message);
             protobuf_c_message_free_unpacked(message, NULL);
@@ -132,6 +166,7 @@ static const char *check_state_files(struct data_watch *watch)
             version = watch->versions[i];
         }
         if (state_file_is_damage(rc) || version < watch->versions[i]) {
+            watch->reads[i].status.st_size = 0; /* report it each time */
             return state_files[i].name;
         }
         watch->versions[i] = version;

@@ -9,6 +9,7 @@
 #include <sys/param.h>
 
 #include "cluster/calls/cluster_client.h"
+#include "cluster/map/topology.h"
 #include "common/checksum.h"
 #include "common/clock.h"
 #include "common/feature.h"
@@ -18,42 +19,16 @@
 #include "common/thread/worker.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/join/formation_file.h"
+#include "storaged/join/formation_round.h"
 #include "storaged/state/superblock.h"
 
-/* The timeout of one round of calls. The pause between rounds doubles while
- * nothing changes. */
-#define CALL_MS        2000
-#define SLICE_MS       50 /* how often a round checks for a stop */
+/* The pause between rounds doubles while nothing changes. */
 #define BACKOFF_MIN_MS 20
 #define BACKOFF_MAX_MS 1280
+#define LARGE_PAUSE_MS 200 /* the least in a large cluster */
 
 #define REMIND_MS 30000 /* how often the missing nodes are logged */
 #define NAMES_MAX 200   /* bytes of their ids in a line */
-
-/* Why a node does not count towards the agreement. */
-enum problem {
-    NO_PROBLEM,
-    UNREACHABLE,    /* does not reply */
-    FOREIGN,        /* belongs to another cluster, or replies invalidly */
-    WRONG_NODE,     /* its address reaches another node */
-    DUPLICATE_NODE, /* another process uses this node's id */
-    OTHER_CONF,     /* another cluster.conf */
-    OTHER_CHOICE,   /* the list chosen, here or there, can never be agreed */
-    NO_CHOICE       /* has not chosen yet: it soon will */
-};
-
-/* A node of cluster.conf. Used only by the worker thread. */
-struct peer {
-    uint32_t node;
-    struct rpc_peer *rpc; /* borrowed */
-    struct rpc_call call;
-    bool has_chosen_ours;          /* stays true once it is reported */
-    bool by_host;                  /* as in its last HelloReply */
-    uint32_t feature_level;        /* likewise */
-    enum problem problem;          /* in this round */
-    enum problem logged;           /* the last problem logged */
-    struct initial_member founder; /* valid with NO_PROBLEM or NO_CHOICE */
-};
 
 struct formation {
     char *dir; /* owned */
@@ -73,9 +48,7 @@ struct formation {
     struct formation_list list; /* when not WAITING */
 
     /* Used only by the worker thread. */
-    Gabion__HelloRequest request;
-    struct peer *peers;  /* owned: one for each node of the map */
-    size_t n_open;       /* calls in flight */
+    struct formation_round round;
     int64_t backoff_ms;  /* before the next round */
     int64_t remind_ms;   /* when to log the missing nodes again */
     size_t n_waited_for; /* in the last round */
@@ -163,7 +136,7 @@ static enum problem adopt(struct formation *formation,
     Gabion__Formation *choice;
 
     if (reply->formation == NULL) {
-        formation->request.joins = true;
+        formation->round.source = reply->self->node;
         return NO_CHOICE;
     }
     if (!formation_may_join(reply->formation, formation->map->id)) {
@@ -233,8 +206,7 @@ static void handle_hello(struct rpc_request *rpc, void *context)
         reply.chosen = formation->choice->founder;
         reply.n_chosen = formation->choice->n_founder;
         reply.agreed = formation->state != FORMATION_WAITING;
-        reply.formation =
-            reply.agreed && request->joins ? formation->choice : NULL;
+        reply.formation = request->joins ? formation->choice : NULL;
     }
     rpc_reply(rpc, &reply.base, NULL, 0, 0); /* packs the list */
 }
@@ -296,6 +268,46 @@ static enum problem compare_choice(const struct formation *formation,
                : OTHER_CHOICE;
 }
 
+/* Choose the list that a peer has chosen, which includes this data directory,
+ * or request it for the next round. */
+static enum problem copy_choice(struct formation *formation,
+                                const Gabion__HelloReply *reply)
+{
+    Gabion__Formation *choice;
+
+    if (reply->formation == NULL) {
+        formation->round.source = reply->self->node;
+        return NO_CHOICE;
+    }
+    if (!formation_may_choose(reply->formation, formation->map->id,
+                              &formation->self)) {
+        return FOREIGN;
+    }
+    choice = formation_copy(reply->formation);
+    if (choice != NULL) {
+        choice->agreed = false;
+    }
+    return save_choice(formation, choice) ? NO_PROBLEM : NO_CHOICE;
+}
+
+/* Handle the reply of a peer that is waiting too. */
+static enum problem take_choice(struct formation *formation,
+                                struct peer *peer,
+                                const Gabion__HelloReply *reply)
+{
+    enum problem problem = compare_choice(formation, peer, reply);
+
+    if (formation->round.parent != NULL &&
+        reply->feature_level < FEATURE_LEVEL_COHERENCE) {
+        formation->round.parent = NULL;
+        formation_round_restart(&formation->round);
+    }
+    return problem == NO_PROBLEM && formation->round.parent != NULL &&
+                   formation->choice == NULL && reply->n_chosen > 0
+               ? copy_choice(formation, reply)
+               : problem;
+}
+
 static enum problem classify_reply(struct formation *formation,
                                    struct peer *peer,
                                    const Gabion__HelloReply *reply)
@@ -326,45 +338,10 @@ static enum problem classify_reply(struct formation *formation,
                                              .started_ns = self->started_ns };
     peer->by_host = reply->by_host;
     peer->feature_level = reply->feature_level;
-    return compare_choice(formation, peer, reply);
+    return take_choice(formation, peer, reply);
 }
 
 /* --------------------------------------------------------------- one round */
-
-static void take_reply(struct rpc_call *call)
-{
-    size_t *n_open = call->context;
-
-    --*n_open;
-}
-
-/* Call all nodes, including this node's address, which should reach this
- * process. */
-static void call_all(struct formation *formation, struct rpc_queue *queue)
-{
-    for (size_t i = 0; i < formation->map->n_nodes; i++) {
-        struct peer *peer = &formation->peers[i];
-
-        peer->call = (struct rpc_call){
-            RPC_CALL(rpc_cluster_hello, &formation->request),
-            .lane = RPC_CONTROL,
-            .deadline_ms = clock_mono_ms() + CALL_MS,
-            .done = take_reply,
-            .context = &formation->n_open,
-        };
-        formation->n_open++;
-        rpc_call_start(queue, peer->rpc, &peer->call);
-    }
-    while (formation->n_open > 0) {
-        if (rpc_queue_wait(queue, clock_mono_ms() + SLICE_MS) != 0 &&
-            worker_is_stopping(&formation->worker)) {
-            for (size_t i = 0; i < formation->map->n_nodes; i++) {
-                rpc_call_cancel(&formation->peers[i].call);
-            }
-            (void)rpc_queue_wait(queue, INT64_MAX);
-        }
-    }
-}
 
 /* It is no problem if the node cannot reach its own address. Replies that are
  * processed after the bootstrap has finished are ignored. */
@@ -405,15 +382,17 @@ static void choose(struct formation *formation)
         return;
     }
     for (size_t i = 0; i < n; i++) {
-        founders[i] = formation->peers[i].founder;
-        by_host = by_host && formation->peers[i].by_host;
-        level = MIN(level, formation->peers[i].feature_level);
+        founders[i] = formation->round.peers[i].founder;
+        by_host = by_host && formation->round.peers[i].by_host;
+        level = MIN(level, formation->round.peers[i].feature_level);
     }
     choice = formation_choice_new(formation->map, founders, by_host);
     if (choice != NULL) {
         choice->map->feature_level = level;
     }
-    (void)save_choice(formation, choice);
+    if (save_choice(formation, choice)) {
+        formation_round_restart(&formation->round);
+    }
     free(founders);
 }
 
@@ -425,11 +404,12 @@ static void conclude(struct formation *formation)
 
     for (size_t i = 0; i < formation->map->n_nodes; i++) {
         have_all_chosen =
-            have_all_chosen && formation->peers[i].has_chosen_ours;
+            have_all_chosen && formation->round.peers[i].has_chosen_ours;
     }
     if (have_all_chosen) {
         agree(formation);
-    } else if (formation->choice == NULL && formation->n_waited_for == 0) {
+    } else if (formation->choice == NULL && formation->n_waited_for == 0 &&
+               formation_round_confirm(&formation->round)) {
         choose(formation);
     }
 }
@@ -438,7 +418,7 @@ static void conclude(struct formation *formation)
 
 static void log_problem(const struct formation *formation, struct peer *peer)
 {
-    const char *address = rpc_peer_address(peer->rpc);
+    const char *address = cluster_map_node(formation->map, peer->node)->address;
 
     peer->logged = peer->problem;
     switch (peer->problem) {
@@ -486,7 +466,7 @@ static void name_waited_for(const struct formation *formation,
 
     names[0] = '\0';
     for (size_t i = 0; i < formation->map->n_nodes; i++) {
-        const struct peer *peer = &formation->peers[i];
+        const struct peer *peer = &formation->round.peers[i];
 
         if (peer->problem != NO_PROBLEM && length + 16 < NAMES_MAX) {
             length += (size_t)snprintf(names + length, NAMES_MAX - length,
@@ -502,13 +482,18 @@ static void log_progress(struct formation *formation)
     int64_t now_ms = clock_mono_ms();
 
     for (size_t i = 0; i < formation->map->n_nodes; i++) {
-        struct peer *peer = &formation->peers[i];
+        struct peer *peer = &formation->round.peers[i];
 
         if (peer->problem != peer->logged) {
             log_problem(formation, peer);
         }
     }
-    if (formation->n_waited_for > 0 && now_ms >= formation->remind_ms) {
+    if (formation->round.parent != NULL && now_ms >= formation->remind_ms) {
+        formation->remind_ms = now_ms + REMIND_MS;
+        log_info("waiting for nodes to form the cluster: the log of the first "
+                 "node lists them node=%" PRIu32,
+                 formation->map->nodes[0].id);
+    } else if (formation->n_waited_for > 0 && now_ms >= formation->remind_ms) {
         formation->remind_ms = now_ms + REMIND_MS;
         name_waited_for(formation, names);
         log_info("waiting for nodes to form the cluster n=%zu of=%zu "
@@ -533,34 +518,42 @@ static int64_t run_round(void *context)
     if (queue == NULL) {
         return BACKOFF_MAX_MS;
     }
-    call_all(formation, queue);
+    formation_round_run(&formation->round, queue, &formation->worker);
     if (worker_is_stopping(&formation->worker)) {
         for (size_t i = 0; i < formation->map->n_nodes; i++) {
-            rpc_call_clear(&formation->peers[i].call);
+            rpc_call_clear(&formation->round.peers[i].call);
         }
         return WORKER_NO_TIMER;
     }
     formation->n_waited_for = 0;
     for (size_t i = 0; i < formation->map->n_nodes; i++) {
-        classify_peer(formation, &formation->peers[i]);
-        formation->n_waited_for += formation->peers[i].problem != NO_PROBLEM;
+        if (formation->round.peers[i].is_called) {
+            classify_peer(formation, &formation->round.peers[i]);
+        }
+        formation->n_waited_for +=
+            formation->round.peers[i].problem != NO_PROBLEM;
     }
-    if (formation->state == FORMATION_WAITING) {
+    if (formation->state == FORMATION_WAITING &&
+        formation->round.parent == NULL) {
         conclude(formation);
     }
     if (formation->state != FORMATION_WAITING) {
+        formation_round_close(&formation->round);
         formation->done(formation->context, formation->state,
                         formation_get_list(formation));
         return WORKER_NO_TIMER;
     }
     log_progress(formation);
-    if (formation->n_waited_for != n_before ||
+    if ((formation->n_waited_for != n_before &&
+         formation->round.parent == NULL) ||
+
         formation->choice != choice_before) {
         formation->backoff_ms = 0;
     }
     formation->backoff_ms =
         backoff_next(formation->backoff_ms, BACKOFF_MIN_MS, BACKOFF_MAX_MS);
-    return formation->backoff_ms;
+    return MAX(formation->backoff_ms,
+               topology_is_large(formation->map) ? LARGE_PAUSE_MS : 0);
 }
 
 /* --------------------------------------------------------------- life cycle */
@@ -586,26 +579,9 @@ static int sum_map(const struct cluster_map *map, uint32_t *ret_sum)
     return bytes != NULL ? 0 : -ENOMEM;
 }
 
-static int make_peers(struct formation *formation)
-{
-    const struct cluster_map *map = formation->map;
-    int rc = 0;
-
-    formation->peers = calloc(map->n_nodes, sizeof *formation->peers);
-    if (formation->peers == NULL) {
-        return -ENOMEM;
-    }
-    for (size_t i = 0; i < map->n_nodes && rc == 0; i++) {
-        formation->peers[i].node = map->nodes[i].id;
-        rc = rpc_client_node(formation->rpc, map->nodes[i].id,
-                             map->nodes[i].address, &formation->peers[i].rpc);
-    }
-    return rc;
-}
-
 static void fill_request(struct formation *formation)
 {
-    formation->request =
+    formation->round.request =
         HELLO_REQUEST(.protocol = CLUSTER_PROTOCOL,
                       .cluster = formation->map->id,
                       .node = formation->self.node,
@@ -618,14 +594,15 @@ static int make_parts(struct formation *formation, struct errmsg *msg)
                                     : -ENOMEM;
 
     if (rc == 0) {
-        rc = make_peers(formation);
-    }
-    if (rc == 0) {
         rc = formation_file_load(formation->dir, formation->map->id,
                                  &formation->self, &formation->choice, msg);
     }
     if (rc == 0) {
         rc = find_state(formation->choice, &formation->state, &formation->list);
+    }
+    if (rc == 0 && formation->state == FORMATION_WAITING) {
+        rc = formation_round_init(&formation->round, formation->rpc,
+                                  formation->map, formation->self.node);
     }
     return rc;
 }
@@ -667,7 +644,7 @@ void formation_free(struct formation *formation)
     if (formation == NULL) {
         return;
     }
-    free(formation->peers);
+    formation_round_close(&formation->round);
     cluster_map_unref(formation->list.map);
     gabion__formation__free_unpacked(formation->choice, NULL);
     (void)pthread_mutex_destroy(&formation->lock);

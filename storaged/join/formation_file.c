@@ -250,6 +250,14 @@ static int check_choice(const Gabion__Formation *choice,
     return 0;
 }
 
+bool formation_may_choose(const Gabion__Formation *formation,
+                          uint64_t cluster,
+                          const struct initial_member *self)
+{
+    return !formation->joins &&
+           check_choice(formation, cluster, self, NULL) == 0;
+}
+
 int formation_file_load(const char *dir,
                         uint64_t cluster,
                         const struct initial_member *self,

@@ -32,6 +32,12 @@ Gabion__Formation *formation_copy(const Gabion__Formation *formation);
 /* Whether a formation received from a peer is agreed and of this cluster. */
 bool formation_may_join(const Gabion__Formation *formation, uint64_t cluster);
 
+/* Whether the data directory `self` may choose a formation received from a
+ * peer. */
+bool formation_may_choose(const Gabion__Formation *formation,
+                          uint64_t cluster,
+                          const struct initial_member *self);
+
 /* Whether a list received from a peer is valid: founders with ascending ids. */
 bool formation_is_valid_list(Gabion__Founder *const *list, size_t n);
 

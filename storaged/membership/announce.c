@@ -6,6 +6,7 @@
 
 #include "cluster/calls/cluster_client.h"
 #include "cluster/calls/routes.h"
+#include "cluster/map/topology.h"
 #include "common/feature.h"
 #include "common/log.h"
 
@@ -73,17 +74,23 @@ static struct cluster_map *get_newer_map(struct rpc_client *rpc,
 }
 
 /* The node's regular polling (map_follow.h) stays with the listed replicas of
- * shard 0 for as long as they reply, even if they have lost their metadata. */
-static void search_newer_map(const struct announce *announce,
+ * shard 0 for as long as they reply, even if they have lost their metadata. In
+ * a large cluster, each attempt continues the search with a few nodes. */
+static void search_newer_map(struct announce *announce,
                              const struct cluster_map *map)
 {
     struct cluster_map *newer = NULL;
+    size_t n = topology_is_large(map) ? TOPOLOGY_FAN_OUT : map->n_nodes;
 
-    for (size_t i = 0; i < map->n_nodes && newer == NULL &&
-                       !announce->should_abort(announce->context);
-         i++) {
-        if (map->nodes[i].id != announce->node) {
-            newer = get_newer_map(announce->rpc, &map->nodes[i], map);
+    while (n-- > 0 && newer == NULL &&
+           !announce->should_abort(announce->context)) {
+        const struct cluster_node *node =
+            &map->nodes[((size_t)announce->node * TOPOLOGY_FAN_OUT +
+                         announce->n_searched++) %
+                        map->n_nodes];
+
+        if (node->id != announce->node) {
+            newer = get_newer_map(announce->rpc, node, map);
         }
     }
     if (newer != NULL) {

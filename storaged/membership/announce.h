@@ -23,6 +23,7 @@ struct announce {
      * of the node may have received its blocks there. May be NULL. */
     void (*displaced)(void *context);
     void *offer_context; /* borrowed, for these two */
+    size_t n_searched;   /* private: nodes queried for a newer map */
     bool is_displaced;   /* private: `displaced` has been called */
     int last_error;      /* private: the last error logged; 0: none */
 };

@@ -3,8 +3,10 @@
 #include <errno.h>
 #include <pthread.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "cluster/map/id_list.h"
+#include "cluster/map/topology.h"
 #include "common/clock.h"
 #include "common/rpc/path/path_watch.h"
 #include "common/thread/lock_guard.h"
@@ -100,6 +102,9 @@ unsigned link_view_handicap(const struct bad_links *links,
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
         n_alive += !map->nodes[i].is_dead;
+    }
+    if (topology_is_large(map)) { /* the node examines only its contacts */
+        n_alive = MIN(n_alive, TOPOLOGY_FAN_OUT + place->n_replicas);
     }
     return (2 * n_sound <= place->n_replicas ? 2u : 0u) +
            (2 * links->n >= n_alive ? 1u : 0u);

@@ -12,6 +12,7 @@ storaged_sources += files(
   'map_spread.c',
   'node_change.c',
   'node_usage.c',
+  'node_watch.c',
   'reconciler.c',
   'replica_manager.c',
   'replica_poll.c',

@@ -3,9 +3,11 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "cluster/calls/routes.h"
 #include "cluster/map/id_list.h"
+#include "cluster/map/topology.h"
 #include "common/log.h"
 #include "common/thread/worker.h"
 
@@ -19,6 +21,7 @@
 struct replica_manager {
     struct replica_manager_config config;
     struct worker worker;
+    size_t n_searched[SHARDS_MAX]; /* nodes queried for an unlisted leader */
 };
 
 /* announce.should_abort */
@@ -54,8 +57,8 @@ static bool confirms_removal(struct replica_manager *manager,
 }
 
 /* A leader that the map no longer lists stays until all listed replicas vote.
- * If one of those waits for the place of this replica, every node is queried.
- */
+ * If one of those waits for the place of this replica, the other nodes are
+ * queried, a limited number in each attempt. */
 static bool is_removed(struct replica_manager *manager,
                        const struct cluster_map *map,
                        const struct cluster_shard *shard,
@@ -72,8 +75,11 @@ static bool is_removed(struct replica_manager *manager,
         }
     }
     for (size_t i = 0;
-         has_successor && i < map->n_nodes && !should_abort(manager); i++) {
-        const struct cluster_node *node = &map->nodes[i];
+         has_successor && i < MIN(map->n_nodes, TOPOLOGY_SMALL_MAX) &&
+         !should_abort(manager);
+         i++) {
+        const struct cluster_node *node =
+            &map->nodes[manager->n_searched[shard->id]++ % map->n_nodes];
 
         if (!node->is_dead && cluster_shard_replica_on(shard, node->id) == 0 &&
             confirms_removal(manager, map, node->id, shard->id, view)) {

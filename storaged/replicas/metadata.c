@@ -90,7 +90,7 @@ static bool is_alive(void *context, uint32_t node)
 {
     struct metadata *metadata = context;
 
-    return is_up(metadata, node) ||
+    return raft_peers_seems_up(metadata->peers, node) ||
            path_watch_is_reached_by_others(metadata->config.rpc, node);
 }
 
@@ -184,6 +184,28 @@ static int room_new(struct metadata *metadata)
     return meta_space_new(&config, &metadata->room);
 }
 
+/* node_watch_config.started */
+static void note_start(void *context, uint32_t node)
+{
+    struct metadata *metadata = context;
+
+    instance_poll_expire(metadata->instances, node);
+}
+
+static int watch_new(struct metadata *metadata)
+{
+    struct node_watch_config config = { .cluster = metadata->config.map->id,
+                                        .node = metadata->config.node,
+                                        .rpc = metadata->config.rpc,
+                                        .peers = metadata->peers,
+                                        .map = current_map,
+                                        .view = view,
+                                        .started = note_start,
+                                        .context = metadata };
+
+    return node_watch_new(&config, &metadata->watch);
+}
+
 static int parts_new(struct metadata *metadata, struct errmsg *msg)
 {
     const struct metadata_config *config = &metadata->config;
@@ -206,6 +228,9 @@ static int parts_new(struct metadata *metadata, struct errmsg *msg)
     }
     if (rc == 0) {
         rc = instance_poll_new(config->rpc, &metadata->instances);
+    }
+    if (rc == 0) {
+        rc = watch_new(metadata);
     }
     if (rc == 0) {
         rc = thread_pool_new("apply", APPLIERS, &metadata->appliers);
@@ -271,6 +296,7 @@ void metadata_free(struct metadata *metadata)
     thread_pool_free(metadata->installers);
     thread_pool_free(metadata->checkpointers);
     thread_pool_free(metadata->appliers);
+    node_watch_free(metadata->watch);
     instance_poll_free(metadata->instances);
     meta_space_free(metadata->room);
     txn_runner_free(metadata->txns);
@@ -296,6 +322,7 @@ void metadata_bind(struct metadata *metadata, struct rpc_bindings *bindings)
     copy_source_bind(metadata->copies, bindings);
     meta_space_bind(metadata->room, bindings);
     link_view_bind(metadata->links, bindings);
+    node_watch_bind(metadata->watch, bindings);
     relay_bind(metadata->relay, bindings);
 }
 
@@ -515,6 +542,9 @@ int metadata_open(struct metadata *metadata,
     if (rc == 0) {
         rc = followers_new(metadata);
     }
+    if (rc == 0) {
+        rc = node_watch_start(metadata->watch);
+    }
     if (rc != 0 && msg->text[0] == '\0') {
         errmsg_set(msg, "metadata: %s", err_text(rc));
     }
@@ -525,6 +555,7 @@ void metadata_close(struct metadata *metadata)
 {
     struct raft_node *raft = raft_get(metadata);
 
+    node_watch_stop(metadata->watch);
     followers_free(metadata);
     if (metadata->balance != NULL) {
         leader_balance_stop(metadata->balance);

@@ -7,6 +7,7 @@
 
 #include "common/rpc/path/relay.h"
 #include "storaged/membership/link_view.h"
+#include "storaged/membership/node_watch.h"
 #include "storaged/membership/reconciler.h"
 #include "storaged/membership/replica_manager.h"
 #include "storaged/meta/service/meta_router.h"
@@ -50,6 +51,7 @@ struct metadata {
     struct meta_space *room;          /* owned */
 
     struct instance_poll *instances;   /* owned: shared by the healers */
+    struct node_watch *watch;          /* owned */
     struct thread_pool *appliers;      /* owned */
     struct thread_pool *checkpointers; /* owned */
     struct thread_pool *installers;    /* owned */

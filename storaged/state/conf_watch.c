@@ -7,6 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/map/cluster_map_load.h"
 #include "cluster/map/cluster_settings.h"
 #include "common/checksum.h"
 #include "common/log.h"
@@ -209,7 +210,8 @@ struct conf_watch {
     struct stat file;         /* when it was loaded last */
     struct cluster_map *conf; /* counted; NULL: see `failure` */
     struct errmsg failure;
-    uint64_t digest; /* of the warnings that were logged last; 0: none */
+    uint64_t version; /* of the map that `conf` was compared with; 0: none */
+    uint64_t digest;  /* of the warnings that were logged last; 0: none */
 };
 
 struct summary {
@@ -249,9 +251,10 @@ static void load_if_changed(struct conf_watch *watch)
         return;
     }
     watch->file = file;
+    watch->version = 0;
     cluster_map_unref(watch->conf);
     watch->conf = NULL;
-    if (cluster_map_load(watch->path, &watch->conf, &why) != 0) {
+    if (cluster_map_load_unplaced(watch->path, &watch->conf, &why) != 0) {
         errmsg_set(&watch->failure, "the node cannot start again: %s",
                    why.text);
     }
@@ -271,6 +274,11 @@ static int64_t check(void *context)
     }
     load_if_changed(watch);
     current = config->current(config->context);
+    if (current->version == watch->version) {
+        cluster_map_unref(current);
+        return POLL_MS;
+    }
+    watch->version = current->version;
     if (watch->conf != NULL) {
         conf_watch_compare(watch->conf, first, current, summarize, &summary);
     } else {

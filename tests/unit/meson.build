@@ -136,6 +136,7 @@ unit_tests = {
   'fusefs/ops/test_inflight.c': [],
   'cluster/test_agreed_time.c': ['lib/host_dirs.c'],
   'cluster/test_block_client.c': [],
+  'cluster/test_topology.c': [],
   'cluster/test_cluster_client.c': ['lib/node_world.c'],
   'cluster/test_cluster_map.c': [],
   'cluster/test_cluster_pause.c': [],

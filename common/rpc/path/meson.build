@@ -2,6 +2,7 @@ common_sources += files(
   'pace_query.c',
   'path_exam.c',
   'path_fault.c',
+  'path_list.c',
   'path_watch.c',
   'raw_call.c',
   'relay.c',

@@ -8,7 +8,6 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
-#include "common/array.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/log.h"
@@ -16,7 +15,9 @@
 #include "common/mix64.h"
 #include "common/rpc/path/pace_query.h"
 #include "common/rpc/path/path_exam.h"
+#include "common/rpc/path/path_list.h"
 #include "common/rpc/rpc_client_internal.h"
+#include "common/thread/lock_guard.h"
 
 /* The rest between two examinations of one path. For a node that seems to be
  * down, it doubles up to DOWN_DOUBLINGS times. */
@@ -33,6 +34,11 @@
 #define ECHO_PERIOD_MS 4000
 #define ECHO_BURST     2
 
+/* A node of a large cluster patrols and examines so many times less often. Its
+ * machine may run dozens of nodes, whose examinations would keep it overloaded.
+ */
+#define LARGE_THRIFT 4
+
 /* Small packets that end a probe if none is lost. */
 #define SAMPLES_BRIEF   12u
 #define SAMPLES_SUSPECT 64u
@@ -44,34 +50,18 @@
 
 #define FAULT_METRIC "gabion_link_fault"
 
-struct path {
-    struct rpc_peer *peer;   /* borrowed */
-    struct path_exam *exam;  /* owned; NULL: none is running */
-    struct pace_query *pace; /* owned */
-    bool is_listed;          /* by the last path_watch_set_nodes() */
-    uint32_t distance_us;    /* the shortest round trip so far; 0: unknown */
-
-    /* Of the last examination. */
-    bool can_relay; /* `witness` can be the relay */
-    enum path_fault fault;
-    struct rpc_peer *witness; /* borrowed: reaches the peer; may be NULL */
-    unsigned n_repeats;       /* earlier ones in a row with this result */
-    uint32_t loss_percent;
-    int64_t begin_ms;
-    int64_t end_ms; /* 0: there was none */
-};
-
 struct path_watch {
     struct rpc_extension extension;
     struct rpc_client *client; /* borrowed */
     struct rpc_timer timer;
+    struct rpc_timer admission; /* for the symptoms of peers without a path */
     struct own_pace own;
     pthread_mutex_t lock;   /* guards what follows; taken before the client's */
     pthread_cond_t checked; /* the timer has run */
-    struct path *paths;     /* owned; only ever grows */
-    size_t n_paths;
+    struct path_list paths;
     uint64_t version;
     uint64_t n_exams;
+    int64_t thrift; /* 1 or LARGE_THRIFT */
     size_t witness_turn;
     size_t patrol_turn;
     int64_t patrol_ms;     /* the next one; INT64_MAX: never */
@@ -97,8 +87,8 @@ static bool is_own_loss_locked(const struct path_watch *watch)
     size_t n_lossy = 0;
     size_t n_sound = 0;
 
-    for (size_t i = 0; i < watch->n_paths; i++) {
-        const struct path *path = &watch->paths[i];
+    for (size_t i = 0; i < watch->paths.n; i++) {
+        const struct path *path = &watch->paths.items[i];
 
         n_lossy += path->is_listed && path->fault == PATH_LOSS;
         n_sound += path->is_listed && path->fault == PATH_SOUND;
@@ -166,8 +156,8 @@ static void end_exam_locked(struct path_watch *watch,
     take_verdict(path, now_ms);
     log_change(&before, path);
     route_locked(watch, path);
-    for (size_t i = 0; i < watch->n_paths && path->fault != before.fault; i++) {
-        const struct path *other = &watch->paths[i];
+    for (size_t i = 0; i < watch->paths.n && path->fault != before.fault; i++) {
+        const struct path *other = &watch->paths.items[i];
 
         if (other->fault == PATH_LOSS) {
             route_locked(watch, other);
@@ -270,18 +260,26 @@ static struct path *find_next_locked(struct path_watch *watch,
     struct path *next = NULL;
 
     *ret_due_ms = INT64_MAX;
-    for (size_t i = 0; i < watch->n_paths; i++) {
-        int64_t due_ms = due_ms_of(&watch->paths[i]);
+    for (size_t i = 0; i < watch->paths.n; i++) {
+        int64_t due_ms = due_ms_of(&watch->paths.items[i]);
 
-        if (due_ms <= now_ms && is_urgent(&watch->paths[i])) {
+        if (due_ms <= now_ms && is_urgent(&watch->paths.items[i])) {
             due_ms -= now_ms;
         }
         if (due_ms < *ret_due_ms) {
             *ret_due_ms = due_ms;
-            next = &watch->paths[i];
+            next = &watch->paths.items[i];
         }
     }
     return next;
+}
+
+/* A witness examines its own path. If it always queried further witnesses, all
+ * nodes of a large cluster would come to examine each node that is down. */
+static bool may_use_witnesses(const struct path *path)
+{
+    return path->until_ms == INT64_MAX || path->is_used ||
+           rpc_link_is_connected(&path->peer->links[RPC_CONTROL]);
 }
 
 /* The last witness comes first, so that the relay stays the same. For a node
@@ -292,13 +290,14 @@ static void choose_witnesses_locked(struct path_watch *watch,
 {
     bool seems_down = path->fault == PATH_CUT && path->witness == NULL;
     size_t n_max = seems_down ? 1 : PATH_WITNESSES_MAX;
-    size_t first = (size_t)mix64(watch->witness_turn++) % watch->n_paths;
+    size_t first = (size_t)mix64(watch->witness_turn++) % watch->paths.n;
 
     if (path->witness != NULL && rpc_peer_is_up(path->witness)) {
         exam->witnesses[exam->n_witnesses++] = path->witness;
     }
-    for (size_t i = 0; i < watch->n_paths && exam->n_witnesses < n_max; i++) {
-        const struct path *other = &watch->paths[(first + i) % watch->n_paths];
+    for (size_t i = 0; i < watch->paths.n && exam->n_witnesses < n_max; i++) {
+        const struct path *other =
+            &watch->paths.items[(first + i) % watch->paths.n];
 
         if (other != path && other->is_listed && other->fault == PATH_SOUND &&
             other->peer != path->witness && rpc_peer_is_up(other->peer)) {
@@ -347,9 +346,10 @@ static void start_exam_locked(struct path_watch *watch,
                               int64_t now_ms)
 {
     struct path_exam *exam = calloc(1, sizeof *exam);
-    unsigned symptoms = rpc_peer_take_symptoms(path->peer);
+    unsigned symptoms = path_list_take_symptoms(path);
 
-    watch->exam_spent_ms = MAX(watch->exam_spent_ms, now_ms) + EXAM_PERIOD_MS;
+    watch->exam_spent_ms =
+        MAX(watch->exam_spent_ms, now_ms) + watch->thrift * EXAM_PERIOD_MS;
     if (exam == NULL) {
         return;
     }
@@ -364,7 +364,9 @@ static void start_exam_locked(struct path_watch *watch,
     exam->wire.is_tls = rpc_client_has_identity(watch->client);
     size_probe(path, symptoms, &exam->wire);
     plan_query_locked(watch, path, symptoms);
-    choose_witnesses_locked(watch, path, exam);
+    if (may_use_witnesses(path)) {
+        choose_witnesses_locked(watch, path, exam);
+    }
     path_exam_start(exam, now_ms);
     path->exam = exam;
     watch->n_exams++;
@@ -389,12 +391,12 @@ static int64_t start_due_locked(struct path_watch *watch, int64_t now_ms)
 
 static void patrol_locked(struct path_watch *watch, int64_t now_ms)
 {
-    watch->patrol_ms = now_ms - now_ms % PATROL_MS + PATROL_MS;
-    for (size_t i = 0; i < watch->n_paths; i++) {
+    watch->patrol_ms = now_ms - now_ms % PATROL_MS + watch->thrift * PATROL_MS;
+    for (size_t i = 0; i < watch->paths.n; i++) {
         struct path *path =
-            &watch->paths[watch->patrol_turn++ % watch->n_paths];
+            &watch->paths.items[watch->patrol_turn++ % watch->paths.n];
 
-        if (path->is_listed && path->exam == NULL &&
+        if (path->until_ms == INT64_MAX && path->exam == NULL &&
             path->fault == PATH_SOUND) {
             start_exam_locked(watch, path, now_ms);
             return;
@@ -410,22 +412,35 @@ static int64_t check(void *context, int64_t now_ms)
     int64_t due_ms;
 
     (void)pthread_mutex_lock(&watch->lock);
+    path_list_expire(&watch->paths, now_ms);
     if (now_ms >= watch->patrol_ms) {
         patrol_locked(watch, now_ms);
     }
     next_ms = watch->patrol_ms;
-    for (size_t i = 0; i < watch->n_paths; i++) {
-        if (watch->paths[i].exam != NULL) {
-            due_ms = continue_exam_locked(watch, &watch->paths[i], now_ms);
+    for (size_t i = 0; i < watch->paths.n; i++) {
+        if (watch->paths.items[i].exam != NULL) {
+            due_ms =
+                continue_exam_locked(watch, &watch->paths.items[i], now_ms);
             next_ms = MIN(next_ms, due_ms);
         }
-        due_ms = continue_query_locked(watch, &watch->paths[i], now_ms);
+        due_ms = continue_query_locked(watch, &watch->paths.items[i], now_ms);
         next_ms = MIN(next_ms, due_ms);
     }
     due_ms = start_due_locked(watch, now_ms);
     (void)pthread_cond_broadcast(&watch->checked);
     (void)pthread_mutex_unlock(&watch->lock);
     return MIN(next_ms, due_ms);
+}
+
+/* The timer `admission`. */
+static int64_t admit(void *context, int64_t now_ms)
+{
+    struct path_watch *watch = context;
+
+    (void)now_ms;
+    LOCK_GUARD(&watch->lock);
+    path_list_add_suspects(&watch->paths);
+    return INT64_MAX;
 }
 
 /* --------------------------------------------------------------- life cycle */
@@ -435,17 +450,9 @@ static void free_watch(struct rpc_extension *extension)
     struct path_watch *watch =
         CONTAINER_OF(extension, struct path_watch, extension);
 
-    for (size_t i = 0; i < watch->n_paths; i++) {
-        if (watch->paths[i].exam != NULL) {
-            path_exam_abort(watch->paths[i].exam);
-            free(watch->paths[i].exam);
-        }
-        raw_call_abort(&watch->paths[i].pace->call);
-        free(watch->paths[i].pace);
-    }
+    path_list_close(&watch->paths);
     (void)pthread_cond_destroy(&watch->checked);
     (void)pthread_mutex_destroy(&watch->lock);
-    free(watch->paths);
     free(watch);
 }
 
@@ -460,12 +467,17 @@ static struct rpc_extension *new_watch(struct rpc_client *client)
     watch->extension.free = free_watch;
     watch->client = client;
     watch->timer = (struct rpc_timer){ .run = check, .context = watch };
+    watch->admission = (struct rpc_timer){ .run = admit, .context = watch };
+    watch->paths = (struct path_list){ .client = client,
+                                       .timer = &watch->timer,
+                                       .admission = &watch->admission };
     watch->witness_turn = (size_t)mix64((uint64_t)clock_mono_ns());
     watch->patrol_turn = watch->witness_turn;
     watch->patrol_ms = INT64_MAX;
     (void)pthread_mutex_init(&watch->lock, NULL);
     clock_cond_init(&watch->checked);
     rpc_timers_add(rpc_client_timers(client), &watch->timer);
+    rpc_timers_add(rpc_client_timers(client), &watch->admission);
     return &watch->extension;
 }
 
@@ -491,55 +503,28 @@ static void unlock_watch(struct path_watch *watch)
     }
 }
 
-/* Errors: -ENOMEM */
-static int list_peer_locked(struct path_watch *watch, struct rpc_peer *peer)
-{
-    size_t i = 0;
-
-    while (i < watch->n_paths && watch->paths[i].peer != peer) {
-        i++;
-    }
-    if (i == watch->n_paths) {
-        struct pace_query *pace = calloc(1, sizeof *pace);
-
-        if (pace == NULL || ARRAY_GROW(&watch->paths, watch->n_paths) != 0) {
-            free(pace);
-            return -ENOMEM;
-        }
-        pace->peer = peer;
-        pace->cq = rpc_timers_cq(rpc_client_timers(watch->client));
-        watch->paths[watch->n_paths++] =
-            (struct path){ .peer = peer, .pace = pace };
-        rpc_peer_watch(peer, &watch->timer);
-    }
-    watch->paths[i].is_listed = true;
-    return 0;
-}
-
 int path_watch_set_nodes(struct rpc_client *client,
-                         uint64_t version,
-                         struct rpc_peer *const *peers,
-                         size_t n_peers,
-                         bool patrols)
+                         const struct path_nodes *nodes)
 {
     struct path_watch *watch = lock_watch(client);
     int rc = watch != NULL ? 0 : -ENOMEM;
 
-    if (watch == NULL || (watch->n_paths > 0 && version <= watch->version)) {
+    if (watch == NULL ||
+        (watch->paths.n > 0 && nodes->version <= watch->version)) {
         unlock_watch(watch);
+        path_list_release_directory(&nodes->others);
         return rc;
     }
-    for (size_t i = 0; i < watch->n_paths; i++) {
-        watch->paths[i].is_listed = false;
+    rc = path_list_set(&watch->paths, nodes);
+    for (size_t i = 0; i < watch->paths.n; i++) {
+        route_locked(watch, &watch->paths.items[i]);
     }
-    for (size_t i = 0; i < n_peers && rc == 0; i++) {
-        rc = list_peer_locked(watch, peers[i]);
-    }
-    for (size_t i = 0; i < watch->n_paths; i++) {
-        route_locked(watch, &watch->paths[i]);
-    }
-    watch->version = rc == 0 ? version : watch->version;
-    watch->patrol_ms = patrols ? clock_mono_ms() + PATROL_MS : INT64_MAX;
+    watch->version = rc == 0 ? nodes->version : watch->version;
+    watch->patrol_ms =
+        nodes->self != 0 ? clock_mono_ms() + PATROL_MS : INT64_MAX;
+    watch->thrift =
+        nodes->self != 0 && nodes->others.find != NULL ? LARGE_THRIFT : 1;
+    rpc_client_limit_idle(client, nodes->idle_ms);
     rpc_timer_advance(&watch->timer, 0);
     unlock_watch(watch);
     return rc;
@@ -551,12 +536,13 @@ int path_watch_set_nodes(struct rpc_client *client,
 static const struct path *find_locked(const struct path_watch *watch,
                                       uint32_t node)
 {
-    for (size_t i = 0; watch != NULL && i < watch->n_paths; i++) {
-        if (watch->paths[i].is_listed && watch->paths[i].peer->node == node) {
-            return &watch->paths[i];
-        }
-    }
-    return NULL;
+    return watch != NULL ? path_list_find(&watch->paths, node) : NULL;
+}
+
+/* As find_locked(), but a node of the directory gets a path. */
+static const struct path *need_locked(struct path_watch *watch, uint32_t node)
+{
+    return watch != NULL ? path_list_need(&watch->paths, node) : NULL;
 }
 
 /* The link notices the return of a node before the next examination does. */
@@ -589,8 +575,8 @@ size_t path_watch_list(struct rpc_client *client,
     size_t n = 0;
 
     for (unsigned pass = 0; watch != NULL && pass < 2; pass++) {
-        for (size_t i = 0; i < watch->n_paths && n < n_max; i++) {
-            const struct path *path = &watch->paths[i];
+        for (size_t i = 0; i < watch->paths.n && n < n_max; i++) {
+            const struct path *path = &watch->paths.items[i];
 
             if (is_certain(path) == (pass == 0) && is_faulty(path)) {
                 ret_reports[n++] = describe(path);
@@ -633,7 +619,7 @@ bool path_watch_await_relay(struct rpc_client *client,
     const struct path *path;
     bool has_relay;
 
-    while (watch != NULL && is_in_doubt(find_locked(watch, node)) &&
+    while (watch != NULL && is_in_doubt(need_locked(watch, node)) &&
            clock_cond_wait(&watch->checked, &watch->lock, until_ms)) {
     }
     path = find_locked(watch, node);
@@ -647,7 +633,7 @@ struct rpc_peer *path_watch_find(struct rpc_client *client,
                                  bool *ret_is_sound)
 {
     struct path_watch *watch = lock_watch(client);
-    const struct path *path = find_locked(watch, node);
+    const struct path *path = need_locked(watch, node);
     struct rpc_peer *peer = path != NULL ? path->peer : NULL;
 
     *ret_is_sound = path != NULL && !is_faulty(path);
@@ -670,7 +656,8 @@ bool path_watch_is_slow(struct rpc_client *client,
                         bool is_lagging)
 {
     struct path_watch *watch = lock_watch(client);
-    const struct path *path = find_locked(watch, node);
+    const struct path *path =
+        is_lagging ? need_locked(watch, node) : find_locked(watch, node);
     bool is_slow = path != NULL && path->pace->is_slow;
 
     if (path != NULL && is_lagging && path->pace->need != PACE_NEED_LAGGING) {
@@ -709,9 +696,9 @@ size_t path_watch_nodes(struct rpc_client *client,
     struct path_watch *watch = lock_watch(client);
     size_t n = 0;
 
-    for (size_t i = 0; watch != NULL && i < watch->n_paths && n < n_max; i++) {
-        if (watch->paths[i].is_listed) {
-            ret_nodes[n++] = watch->paths[i].peer->node;
+    for (size_t i = 0; watch != NULL && i < watch->paths.n && n < n_max; i++) {
+        if (watch->paths.items[i].is_listed) {
+            ret_nodes[n++] = watch->paths.items[i].peer->node;
         }
     }
     unlock_watch(watch);
@@ -734,8 +721,8 @@ void path_watch_write_metrics(struct rpc_client *client, FILE *page)
                  "Tests of the network path to a node", (double)watch->n_exams);
     metric_begin(page, FAULT_METRIC, METRIC_GAUGE,
                  "1 while the network path to a running node is faulty");
-    for (size_t i = 0; i < watch->n_paths; i++) {
-        const struct path *path = &watch->paths[i];
+    for (size_t i = 0; i < watch->paths.n; i++) {
+        const struct path *path = &watch->paths.items[i];
         char node[16];
         const struct metric_label labels[] = {
             { "peer", node }, { "fault", path_fault_name(path->fault) }

@@ -18,14 +18,31 @@
 #include "common/rpc/path/path_fault.h"
 #include "common/rpc/rpc_client.h"
 
-/* Watch exactly these peers of `client`, unless an earlier call had at least
- * this `version`. With `patrols`, paths are also examined in turn without a
- * cause. The watch ends with the client. Errors: -ENOMEM */
+/* All nodes of a large cluster. */
+struct path_directory {
+    /* Return the node's address, borrowed, or NULL if there is no such node. */
+    const char *(*find)(void *context, uint32_t node);
+    void (*release)(void *context);
+    void *context; /* owned */
+};
+
+struct path_nodes {
+    uint64_t version;
+    struct rpc_peer *const *peers; /* borrowed: these are always watched */
+    size_t n_peers;
+    /* The calling node, which also examines `peers` in turn without a cause. 0:
+     * the caller is no node. */
+    uint32_t self;
+    /* These are watched only while there is a cause. Zeroed: there are none. */
+    struct path_directory others;
+    int64_t idle_ms; /* after which unused connections close; 0: never */
+};
+
+/* Watch exactly these nodes, unless an earlier call had at least this version.
+ * `nodes->others` is always taken over. The watch ends with the client. Errors:
+ * -ENOMEM */
 MUST_CHECK int path_watch_set_nodes(struct rpc_client *client,
-                                    uint64_t version,
-                                    struct rpc_peer *const *peers,
-                                    size_t n_peers,
-                                    bool patrols);
+                                    const struct path_nodes *nodes);
 
 /* One faulty path. */
 struct path_report {
@@ -52,7 +69,8 @@ bool path_watch_await_relay(struct rpc_client *client,
                             uint32_t node,
                             int64_t until_ms);
 
-/* Return the peer of a watched node, borrowed, or NULL. */
+/* Return the peer of a node, borrowed, or NULL if it is unknown. One of the
+ * directory is then watched for a while. */
 struct rpc_peer *path_watch_find(struct rpc_client *client,
                                  uint32_t node,
                                  bool *ret_is_sound);

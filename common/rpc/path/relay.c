@@ -110,7 +110,7 @@ static void start_forward(struct forward *forward, struct rpc_peer *target)
     int rc;
 
     if (forward->is_probe) {
-        rpc_peer_suspect(target, RPC_SYMPTOM_SLOW | RPC_SYMPTOM_UNANSWERED);
+        rpc_peer_suspect(target, RPC_SYMPTOM_REPORTED);
     } else {
         forward->call.sent = rpc_request_take_raw(forward->request);
     }

@@ -680,10 +680,8 @@ void garbage_wake(struct garbage *garbage)
 static int init_job(void *state)
 {
     struct garbage *garbage = state;
-    int rc = follow_map(garbage);
 
-    return rc != 0 ? rc
-                   : rpc_queue_new(garbage->job.host->rpc, &garbage->queue);
+    return rpc_queue_new(garbage->job.host->rpc, &garbage->queue);
 }
 
 static void close_job(void *state)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "common/clock.h"
+#include "common/sorted.h"
 #include "common/thread/lock_guard.h"
 
 /* The state of one node of the map. */
@@ -33,15 +34,16 @@ struct heal_verify {
     size_t n_verified;
 };
 
+DEFINE_ORDER(by_verified_node, struct verified, verified, verified->node);
+DEFINE_ORDER(by_tracked_node, struct tracked, tracked, tracked->node);
+
 static struct verified find_verified_locked(const struct heal_verify *verify,
                                             uint32_t node)
 {
-    for (size_t i = 0; i < verify->n_verified; i++) {
-        if (verify->verified[i].node == node) {
-            return verify->verified[i];
-        }
-    }
-    return (struct verified){ .node = node };
+    const struct verified *found = SEARCH(verify->verified, verify->n_verified,
+                                          by_verified_node, .node = node);
+
+    return found != NULL ? *found : (struct verified){ .node = node };
 }
 
 /* The verified instance of a node; its `instance` is 0 if there is none. */
@@ -56,12 +58,8 @@ static struct verified get_verified(struct heal_verify *verify, uint32_t node)
 
 static struct tracked *find_tracked(struct heal_verify *verify, uint32_t node)
 {
-    for (size_t i = 0; i < verify->n_tracked; i++) {
-        if (verify->tracked[i].node == node) {
-            return &verify->tracked[i];
-        }
-    }
-    return NULL;
+    return SEARCH(verify->tracked, verify->n_tracked, by_tracked_node,
+                  .node = node);
 }
 
 static bool is_unverified(struct heal_verify *verify,
@@ -172,6 +170,7 @@ void heal_verify_skip(struct heal_verify *verify,
 
         if (tracked != NULL) {
             tracked->covered = 0;
+            instance_poll_expire(verify->poll, tracked->node);
         }
     }
 }
@@ -253,6 +252,7 @@ void heal_verify_apply(struct heal_verify *verify,
     free(verify->verified);
     verify->verified = list;
     verify->n_verified = list != NULL ? op->n_verified : 0;
+    SORT(verify->verified, verify->n_verified, by_verified_node);
 }
 
 uint64_t *heal_verify_list(struct heal_verify *verify, size_t *ret_n)

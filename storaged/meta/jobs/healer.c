@@ -51,6 +51,7 @@ struct healer {
     struct heal_margins *margins; /* owned */
     int64_t next_verify_ms;       /* no pass for unverified nodes before then */
     uint64_t layout;              /* of `map` */
+    uint64_t term;                /* of the last step as the leader */
     size_t n_up;                  /* nodes that were up at the last check */
     int64_t next_pass_ms;         /* if the layout does not change */
     int64_t next_recheck_ms;      /* the pass after a return; 0: none is due */
@@ -681,6 +682,10 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
     *ret_wait_ms = POLL_MS;
     if (rc != 0) {
         return rc;
+    }
+    if (healer->term != healer->job.host->term) {
+        healer->term = healer->job.host->term;
+        instance_poll_expire_all(healer->job.host->instances);
     }
     (void)poll_nodes(healer);
     if (have_nodes_returned(healer)) {

@@ -2,15 +2,23 @@
 
 #include <errno.h>
 #include <pthread.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/map/topology.h"
+#include "common/checksum.h"
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
 #include "proto/stubs.pb-c.h"
 #include "storaged/meta/jobs/heal_nodes.h"
 
 #define TIMEOUT_MS 5000
+
+/* In a large cluster: the calls of a round, and how many nodes it queries in
+ * turn while blocks are being written, for recent samples. */
+#define ROUND_CALLS_MAX 512u
+#define BUSY_TURNS      64u
 
 /* Samples kept for each node, and the least time between the older ones. */
 #define SAMPLES_MAX    64u
@@ -24,14 +32,19 @@ struct sample {
 
 struct polled_node {
     uint32_t id;
-    bool is_current; /* `result` is not out of date */
-    int64_t sent_ms; /* of the last request */
+    bool is_current;   /* `result` is not out of date */
+    bool is_expected;  /* the map lists it as running */
+    bool has_grown;    /* its log, since the last round */
+    uint64_t identity; /* a hash of its entry in the map */
+    int64_t sent_ms;   /* of the last request */
     struct polled_instance result;
     struct sample samples[SAMPLES_MAX]; /* of result.current, oldest first */
     size_t n_samples;
 };
 
 struct instance_poll {
+    _Atomic uint8_t expired[(UINT16_MAX + 1) / 8]; /* bits, by node id */
+
     /* Guards what follows. It is held while waiting for replies, so that
      * concurrent callers use the results of the same round. */
     pthread_mutex_t lock;
@@ -41,6 +54,9 @@ struct instance_poll {
     uint64_t cluster;
     uint64_t map_version; /* 0: there is no map yet */
     int64_t next_round_ms;
+    bool is_large;
+    size_t turn;  /* the next node to query without a cause */
+    size_t first; /* where the last round has ended */
 };
 
 static void add_sample(struct polled_node *polled, uint64_t log_end)
@@ -48,6 +64,7 @@ static void add_sample(struct polled_node *polled, uint64_t log_end)
     struct sample *samples = polled->samples;
     size_t n = polled->n_samples;
 
+    polled->has_grown = n > 0 && samples[n - 1].log_end != log_end;
     if ((n > 0 && samples[n - 1].log_end == log_end) ||
         (n > 1 && samples[n - 1].ms - samples[n - 2].ms < SAMPLE_STEP_MS)) {
         n--;
@@ -107,23 +124,93 @@ static int take_reply(struct heal_node *node, const ProtobufCMessage *message)
     return 0;
 }
 
+void instance_poll_expire(struct instance_poll *poll, uint32_t node)
+{
+    if (node <= UINT16_MAX) {
+        (void)atomic_fetch_or(&poll->expired[node / 8],
+                              (uint8_t)(1u << node % 8));
+    }
+}
+
+static bool take_expiry(struct instance_poll *poll, uint32_t node)
+{
+    uint8_t bit = (uint8_t)(1u << node % 8);
+
+    return (atomic_fetch_and(&poll->expired[node / 8], (uint8_t)~bit) & bit) !=
+           0;
+}
+
+void instance_poll_expire_all(struct instance_poll *poll)
+{
+    LOCK_GUARD(&poll->lock);
+    for (size_t i = 0; poll->is_large && i < poll->n_results; i++) {
+        poll->results[i].is_current = false;
+        instance_poll_expire(poll, poll->results[i].id);
+    }
+}
+
+/* The turns also find a start whose report a deposed leader has accepted. */
+static void expire_in_turn_locked(struct instance_poll *poll)
+{
+    size_t n_turns = 1;
+
+    for (size_t i = 0; i < poll->n_results; i++) {
+        n_turns = poll->results[i].has_grown ? BUSY_TURNS : n_turns;
+        poll->results[i].has_grown = false;
+    }
+    while (poll->n_results > 0 && n_turns-- > 0) {
+        instance_poll_expire(poll,
+                             poll->results[poll->turn++ % poll->n_results].id);
+    }
+}
+
+static bool is_due_locked(struct instance_poll *poll,
+                          const struct heal_node *node,
+                          const struct polled_node *polled)
+{
+    if (!poll->is_large || take_expiry(poll, node->id)) {
+        return true;
+    }
+    return polled->is_expected &&
+           (!polled->is_current || node->retry_ms != 0) &&
+           heal_node_is_ready(node);
+}
+
+/* Cancel the calls in flight, and discard the results that may be out of date.
+ */
+static void cancel_locked(struct instance_poll *poll)
+{
+    size_t n;
+    const struct heal_node *nodes = heal_nodes_all(poll->nodes, &n);
+
+    for (size_t i = 0; i < n; i++) {
+        if (!poll->is_large || nodes[i].is_calling) {
+            poll->results[i].is_current = false;
+        }
+    }
+    heal_nodes_cancel(poll->nodes);
+}
+
 static void run_round_locked(struct instance_poll *poll)
 {
     Gabion__NodeStatsRequest request =
         NODE_STATS_REQUEST(.cluster = poll->cluster, .instance_only = true);
     int64_t begin_ms = clock_mono_ms();
+    size_t n_left = poll->is_large ? ROUND_CALLS_MAX : SIZE_MAX;
     size_t n;
     struct heal_node *nodes = heal_nodes_all(poll->nodes, &n);
 
     /* Replies that were left uncollected for this long are out of date. */
     if (begin_ms - poll->next_round_ms > TIMEOUT_MS) {
-        heal_nodes_cancel(poll->nodes);
-        for (size_t i = 0; i < n; i++) {
-            poll->results[i].is_current = false;
-        }
+        cancel_locked(poll);
     }
-    for (size_t i = 0; i < n; i++) {
-        if (!nodes[i].is_calling) {
+    expire_in_turn_locked(poll);
+    for (size_t n_seen = 0; n_seen < n && n_left > 0; n_seen++) {
+        size_t i = poll->first++ % n;
+
+        if (!nodes[i].is_calling &&
+            is_due_locked(poll, &nodes[i], &poll->results[i])) {
+            n_left--;
             poll->results[i].sent_ms = begin_ms;
             nodes[i].context = &poll->results[i];
             nodes[i].on_reply = take_reply;
@@ -155,8 +242,10 @@ struct polled_instance instance_poll_get(struct instance_poll *poll,
     LOCK_GUARD(&poll->lock);
     found = heal_nodes_find(poll->nodes, node);
     /* A node in backoff has failed its last query. */
-    if (found != NULL && found->context != NULL && found->retry_ms == 0) {
-        const struct polled_node *polled = found->context;
+    if (found != NULL && found->retry_ms == 0) {
+        size_t n;
+        const struct polled_node *polled =
+            &poll->results[found - heal_nodes_all(poll->nodes, &n)];
 
         result = polled->is_current ? polled->result : result;
     }
@@ -165,14 +254,18 @@ struct polled_instance instance_poll_get(struct instance_poll *poll,
 
 /* Give `results` the nodes of `map`, with what is known of them. Both lists are
  * in the order of the ids. */
-static void carry_over(const struct instance_poll *poll,
+static void carry_over(struct instance_poll *poll,
                        const struct cluster_map *map,
                        struct polled_node *results)
 {
     size_t old = 0;
 
     for (size_t i = 0; i < map->n_nodes; i++) {
-        uint32_t id = map->nodes[i].id;
+        const struct cluster_node *node = &map->nodes[i];
+        uint64_t identity =
+            node->incarnation + node->is_dead +
+            checksum_crc32c(node->address, strlen(node->address));
+        uint32_t id = node->id;
 
         while (old < poll->n_results && poll->results[old].id < id) {
             old++;
@@ -181,7 +274,12 @@ static void carry_over(const struct instance_poll *poll,
             results[i] = poll->results[old];
         }
         results[i].id = id;
-        results[i].is_current = false;
+        if (results[i].identity != identity) {
+            results[i].identity = identity;
+            results[i].is_current = false;
+            instance_poll_expire(poll, id);
+        }
+        results[i].is_expected = !node->is_dead && node->incarnation != 0;
     }
 }
 
@@ -191,7 +289,7 @@ static int set_map_locked(struct instance_poll *poll,
     struct polled_node *results = calloc(map->n_nodes, sizeof *results);
     int rc;
 
-    heal_nodes_cancel(poll->nodes);
+    cancel_locked(poll);
     rc = results != NULL ? heal_nodes_set_map(poll->nodes, map) : -ENOMEM;
     if (rc != 0) {
         free(results);
@@ -202,6 +300,7 @@ static int set_map_locked(struct instance_poll *poll,
     poll->results = results;
     poll->n_results = map->n_nodes;
     poll->cluster = map->id;
+    poll->is_large = topology_is_large(map);
     poll->map_version = map->version;
     poll->next_round_ms = 0;
     return 0;

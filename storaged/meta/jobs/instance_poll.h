@@ -2,6 +2,10 @@
  * heal_verify.h). The healers of a node share one instance_poll, so the number
  * of RPCs does not depend on the number of shards.
  *
+ * In a large cluster, a result stays valid until the node reports a start
+ * (node_watch.h). A round then queries only the nodes without a valid result,
+ * and a few others in turn.
+ *
  * Each reply also gives the end of the node's log, and the last minutes of
  * those samples are kept. A node that has restarted reports how much of its log
  * is intact, and the samples turn that place into a time. Thread-safe. */
@@ -44,6 +48,13 @@ MUST_CHECK int instance_poll_set_map(struct instance_poll *poll,
 /* Query the nodes, unless that was done within INSTANCE_POLL_PERIOD_MS for the
  * same map. Waits only briefly; a later call collects slow replies. */
 void instance_poll_refresh(struct instance_poll *poll);
+
+/* Have the next round query `node`, which may be any number. Does not block. */
+void instance_poll_expire(struct instance_poll *poll, uint32_t node);
+
+/* Have all nodes queried, because their reports may have gone to another
+ * leader. */
+void instance_poll_expire_all(struct instance_poll *poll);
 
 /* The result of the last query to `node` that has completed. */
 struct polled_instance instance_poll_get(struct instance_poll *poll,

@@ -7,10 +7,12 @@
 
 #include "cluster/calls/key_client.h"
 #include "cluster/map/cluster_keys.h"
+#include "cluster/map/topology.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "common/rpc/rpc_message.h"
+#include "common/sorted.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/access/access.h"
@@ -25,6 +27,10 @@
 
 /* A map must fit into a reply. */
 #define MAP_SIZE_MAX (RPC_MESSAGE_SIZE_MAX - (256u << 10))
+
+/* In a large cluster, the time after an announcement in which more can gather.
+ * It is less than their timeout. */
+#define GATHER_MS 400
 
 /* When a node was last seen. */
 struct seen {
@@ -223,16 +229,16 @@ static void serve_admit_policy(struct planner *planner, struct rpc_request *rpc)
 
 /* ------------------------------------------------------- automatic changes */
 
+DEFINE_ORDER(by_node, struct seen, seen, seen->node);
+
 int64_t planner_last_seen(const struct planner *planner,
                           uint32_t node,
                           int64_t now_ms)
 {
-    for (size_t i = 0; i < planner->n_seen; i++) {
-        if (planner->seen[i].node == node) {
-            return planner->seen[i].up_ms;
-        }
-    }
-    return now_ms;
+    const struct seen *seen =
+        SEARCH(planner->seen, planner->n_seen, by_node, .node = node);
+
+    return seen != NULL ? seen->up_ms : now_ms;
 }
 
 /* Record which nodes are up. Errors: -ENOMEM */
@@ -265,6 +271,9 @@ static void declare_unresponsive_dead(struct planner *planner,
 {
     int64_t limit_ms = (int64_t)map->dead_after_s * 1000;
     int64_t now_ms = clock_mono_ms();
+    uint32_t nodes[PLACEMENT_NODES_MAX];
+    size_t n = 0;
+    size_t n_at_once;
 
     for (size_t i = 0; i < map->n_nodes && limit_ms > 0; i++) {
         const struct cluster_node *node = &map->nodes[i];
@@ -272,11 +281,15 @@ static void declare_unresponsive_dead(struct planner *planner,
         if (node->incarnation != 0 && !node->is_dead &&
             node->maintenance_until_ms == 0 &&
             now_ms - planner_last_seen(planner, node->id, now_ms) > limit_ms) {
-            struct errmsg msg = { "" };
-            int rc = planner_nodes_mark_dead(planner, node->id, &msg);
-
-            (void)rc; /* tried again */
+            nodes[n++] = node->id;
         }
+    }
+    n_at_once = topology_is_large(map) ? n : 1;
+    for (size_t i = 0; i < n; i += n_at_once) {
+        struct errmsg msg = { "" };
+        int rc = planner_nodes_mark_dead(planner, &nodes[i], n_at_once, &msg);
+
+        (void)rc; /* tried again */
     }
 }
 
@@ -361,17 +374,40 @@ static void run_request(struct planner *planner, struct rpc_request *rpc)
     serve[rpc_request_method(rpc)->id](planner, rpc);
 }
 
+/* Returns whether to continue. Each version of a large map costs all nodes
+ * time, so nodes that start together share one. */
+static bool run_requests(struct planner *planner)
+{
+    struct shard_job_request requests[PLANNER_BATCH_MAX];
+    struct cluster_map *map = shard_job_map(&planner->job);
+    bool is_large = topology_is_large(map);
+    int64_t wait_ms = planner->gathers_until_ms - clock_mono_ms();
+    size_t n;
+
+    cluster_map_unref(map);
+    if (wait_ms > 0) {
+        worker_wake_in(&planner->job.worker, wait_ms);
+        return false;
+    }
+    n = shard_job_take(&planner->job, is_large ? PLANNER_BATCH_MAX : 1,
+                       requests);
+    if (is_large && planner_nodes_announce_all(planner, requests, n) > 0) {
+        planner->gathers_until_ms = clock_mono_ms() + GATHER_MS;
+    }
+    for (size_t i = 0; i < n; i++) {
+        run_request(planner, requests[i].rpc);
+    }
+    return n > 0;
+}
+
 /* worker_step */
 static int64_t plan(void *context)
 {
     struct planner *planner = context;
     int64_t until_ms = clock_mono_ms() + POLL_MS;
-    struct shard_job_request request;
 
     planner_recovery_run(planner);
-    while (!worker_is_stopping(&planner->job.worker) &&
-           shard_job_take(&planner->job, 1, &request) > 0) {
-        run_request(planner, request.rpc);
+    while (!worker_is_stopping(&planner->job.worker) && run_requests(planner)) {
         /* A stream of requests must not starve maintain(). */
         if (clock_mono_ms() >= until_ms) {
             worker_wake(&planner->job.worker);

@@ -67,8 +67,9 @@ struct planner {
     struct balancer balancer;
 
     /* Accessed only by the planner's thread. */
-    struct seen *seen; /* owned: one for each node of the last map */
-    size_t n_seen;     /* 0: this replica has not served recently */
+    struct seen *seen;        /* owned: one for each node of the last map */
+    size_t n_seen;            /* 0: this replica has not served recently */
+    int64_t gathers_until_ms; /* requests wait until then */
     /* map version that needs no further placement changes */
     uint64_t placed_version;
     struct leader_search polled; /* in the destination of a move */
@@ -111,10 +112,21 @@ void planner_reply(struct rpc_request *rpc, int rc, const struct errmsg *msg);
 /* Whether the node is up. */
 bool planner_nodes_is_up(const struct planner *planner, uint32_t node);
 
-/* Declare the node dead, so that its data moves to other nodes. Errors:
+/* The requests that the planner of a large cluster takes at a time. */
+#define PLANNER_BATCH_MAX 64u
+
+/* Try to enter all announcements among `requests` in one version of the map.
+ * The caller then serves each request as usual, which reports any error.
+ * Returns the number of announcements. */
+size_t planner_nodes_announce_all(struct planner *planner,
+                                  const struct shard_job_request *requests,
+                                  size_t n);
+
+/* Declare the nodes dead, so that their data moves to other nodes. Errors:
  * -ENOENT, those of planner_change() */
 int planner_nodes_mark_dead(struct planner *planner,
-                            uint32_t node,
+                            const uint32_t *nodes,
+                            size_t n,
                             struct errmsg *msg);
 
 /* If shard 0 has been recovered, advance its map and its session numbers past

@@ -1,12 +1,16 @@
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
 #include "cluster/calls/cluster_client.h"
 #include "cluster/calls/routes.h"
+#include "cluster/map/topology.h"
 #include "cluster/meta/ino.h"
+#include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
+#include "common/rpc/path/path_watch.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/membership/map_spread.h"
@@ -107,16 +111,16 @@ static int rearrange(Gabion__ClusterMap *map)
     return rc == -EALREADY ? 0 : rc;
 }
 
-/* planner_edit; the context is the request. */
-static int edit_announce(struct planner *planner,
-                         Gabion__ClusterMap *map,
-                         const void *context,
-                         struct errmsg *msg)
+/* Change only the node's entry. `*ret_is_first`: it has never run before. */
+static int enter_node(struct planner *planner,
+                      Gabion__ClusterMap *map,
+                      const Gabion__AnnounceRequest *request,
+                      bool *ret_is_first,
+                      struct errmsg *msg)
 {
-    const Gabion__AnnounceRequest *request = context;
-    bool is_first = false;
     int rc;
 
+    *ret_is_first = false;
     if (request->feature_level < map->feature_level) {
         errmsg_set(msg,
                    "node %" PRIu32 " supports feature level %" PRIu32
@@ -127,7 +131,7 @@ static int edit_announce(struct planner *planner,
     for (size_t i = 0; i < map->n_node; i++) {
         const Gabion__Node *node = map->node[i];
 
-        is_first |= node->id == request->node && node->incarnation == 0;
+        *ret_is_first |= node->id == request->node && node->incarnation == 0;
         rc = node->id == request->node
                  ? check_vacant(planner, node, request, msg)
                  : 0;
@@ -135,13 +139,79 @@ static int edit_announce(struct planner *planner,
             return rc;
         }
     }
-    rc = map_edit_announce(map, request->node, request->incarnation,
-                           request->address);
+    return map_edit_announce(map, request->node, request->incarnation,
+                             request->address);
+}
+
+/* planner_edit; the context is the request. */
+static int edit_announce(struct planner *planner,
+                         Gabion__ClusterMap *map,
+                         const void *context,
+                         struct errmsg *msg)
+{
+    const Gabion__AnnounceRequest *request = context;
+    bool is_first;
+    int rc = enter_node(planner, map, request, &is_first, msg);
+
     if (rc == 0) {
         rc = rearrange(map);
     }
     return rc == 0 && is_first ? map_spread_within_host(map, request->node)
                                : rc;
+}
+
+struct announcements {
+    const Gabion__AnnounceRequest *items[PLANNER_BATCH_MAX]; /* borrowed */
+    size_t n;
+};
+
+/* planner_edit; the context is a struct announcements. */
+static int edit_announce_all(struct planner *planner,
+                             Gabion__ClusterMap *map,
+                             const void *context,
+                             struct errmsg *msg)
+{
+    const struct announcements *all = context;
+    uint64_t version = map->version;
+    bool is_first[PLANNER_BATCH_MAX];
+    int rc;
+
+    for (size_t i = 0; i < all->n; i++) {
+        rc = enter_node(planner, map, all->items[i], &is_first[i], msg);
+        if (rc != 0 && rc != -EALREADY) {
+            return rc;
+        }
+    }
+    rc = map->version != version ? rearrange(map) : -EALREADY;
+    for (size_t i = 0; i < all->n && rc == 0; i++) {
+        rc = is_first[i] ? map_spread_within_host(map, all->items[i]->node) : 0;
+    }
+    map->version = version + 1;
+    return rc;
+}
+
+size_t planner_nodes_announce_all(struct planner *planner,
+                                  const struct shard_job_request *requests,
+                                  size_t n)
+{
+    struct announcements all = { .n = 0 };
+    struct errmsg msg = { "" };
+
+    assert(n <= PLANNER_BATCH_MAX);
+    for (size_t i = 0; i < n; i++) {
+        const ProtobufCMessage *message = rpc_request_message(requests[i].rpc);
+        const Gabion__AnnounceRequest *request = (const void *)message;
+
+        if (message->descriptor == &gabion__announce_request__descriptor &&
+            request->incarnation != 0) {
+            all.items[all.n++] = request;
+        }
+    }
+    if (all.n > 1 &&
+        planner_change(planner, edit_announce_all, &all, &msg) != 0) {
+        log_debug("registering nodes one at a time error=\"%s\"", msg.text);
+    }
+    return all.n;
 }
 
 void planner_nodes_announce(struct planner *planner, struct rpc_request *rpc)
@@ -234,33 +304,52 @@ void planner_nodes_add(struct planner *planner, struct rpc_request *rpc)
 
 /* -------------------------------------------------------------- dead nodes */
 
-/* planner_edit; the context is the node's id. Its data moves at once, or as
- * soon as another node can take it. */
+struct deaths {
+    const uint32_t *nodes; /* borrowed */
+    size_t n;
+};
+
+/* planner_edit; the context is a struct deaths. Their data moves at once, or as
+ * soon as other nodes can take it. */
 static int edit_dead(struct planner *planner,
                      Gabion__ClusterMap *map,
                      const void *context,
                      struct errmsg *msg)
 {
-    const uint32_t *node = context;
-    int rc = map_edit_declare_dead(map, *node);
+    const struct deaths *deaths = context;
+    uint64_t version = map->version;
 
     (void)planner;
-    if (rc == -ENOENT) {
-        errmsg_set(msg, "the cluster has no node %" PRIu32, *node);
+    for (size_t i = 0; i < deaths->n; i++) {
+        int rc = map_edit_declare_dead(map, deaths->nodes[i]);
+
+        if (rc == -ENOENT) {
+            errmsg_set(msg, "the cluster has no node %" PRIu32,
+                       deaths->nodes[i]);
+        }
+        if (rc != 0 && rc != -EALREADY) {
+            return rc;
+        }
     }
-    return rc == 0 ? rearrange(map) : rc;
+    if (map->version == version) {
+        return -EALREADY;
+    }
+    map->version = version + 1;
+    return rearrange(map);
 }
 
 int planner_nodes_mark_dead(struct planner *planner,
-                            uint32_t node,
+                            const uint32_t *nodes,
+                            size_t n,
                             struct errmsg *msg)
 {
-    int rc = planner_change(planner, edit_dead, &node, msg);
+    int rc =
+        planner_change(planner, edit_dead, &(struct deaths){ nodes, n }, msg);
 
-    if (rc == 0) {
+    for (size_t i = 0; i < n && rc == 0; i++) {
         log_warn("node declared dead, rebuilding its data on other nodes "
                  "node=%" PRIu32,
-                 node);
+                 nodes[i]);
     }
     return rc;
 }
@@ -272,6 +361,24 @@ bool planner_nodes_is_up(const struct planner *planner, uint32_t node)
     return node == planner->job.host->node || view->is_up(view->context, node);
 }
 
+/* In a large cluster, the report that a node has stopped takes some seconds. */
+static bool is_still_up(struct planner *planner, uint32_t id)
+{
+    struct cluster_map *map = shard_job_map(&planner->job);
+    const struct cluster_node *node = cluster_map_node(map, id);
+    bool is_up = planner_nodes_is_up(planner, id);
+
+    if (is_up && node != NULL && topology_is_large(map)) {
+        is_up = CALL_NODE_STATS(
+                    TO_NODE(planner->job.host->rpc, map->id, node, PROBE_MS),
+                    NULL, .instance_only = true) != -EHOSTUNREACH ||
+                path_watch_await_relay(planner->job.host->rpc, id,
+                                       clock_mono_ms() + PROBE_MS / 2);
+    }
+    cluster_map_unref(map);
+    return is_up;
+}
+
 void planner_nodes_declare_dead(struct planner *planner,
                                 struct rpc_request *rpc)
 {
@@ -280,11 +387,11 @@ void planner_nodes_declare_dead(struct planner *planner,
     struct errmsg msg = { "" };
     int rc = -EBUSY;
 
-    if (planner_nodes_is_up(planner, request->node)) {
+    if (is_still_up(planner, request->node)) {
         errmsg_set(&msg, "node %" PRIu32 " is still up: stop it first",
                    request->node);
     } else {
-        rc = planner_nodes_mark_dead(planner, request->node, &msg);
+        rc = planner_nodes_mark_dead(planner, &request->node, 1, &msg);
     }
     planner_reply(rpc, rc, &msg);
 }

@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/random.h>
 
+#include "cluster/map/topology.h"
 #include "common/buf.h"
 #include "common/clock.h"
 #include "common/log.h"
@@ -26,6 +27,11 @@
 
 #define LOG_PERIOD_MS 60000
 
+/* How long a stream that is opened on demand may take to connect, and how long
+ * it stays after it was last needed. */
+#define CONNECT_MS 1500
+#define KEEP_MS    30000
+
 /* Bytes that a message takes in a frame besides its own: tag and length. */
 #define MESSAGE_PREFIX 6u
 
@@ -36,6 +42,9 @@ struct target {
     uint32_t node;             /* id */
     char *address;             /* owned */
     struct rpc_stream *stream; /* owned */
+    bool is_permanent;
+    int64_t opened_ms;
+    int64_t needed_ms;
 };
 
 struct incoming_stream;
@@ -64,8 +73,10 @@ struct raft_peers {
     pthread_mutex_t map_lock; /* one map at a time; taken first */
     bool is_closed;           /* under map_lock: no more targets are added */
 
-    pthread_mutex_t out_lock; /* guards targets */
-    struct target *targets;   /* owned */
+    pthread_mutex_t out_lock; /* guards the next two */
+    struct cluster_map
+        *large_map;         /* counted; NULL: no stream opens on demand */
+    struct target *targets; /* owned */
 
     pthread_mutex_t in_lock; /* guards what follows; held during `receive`, to
                                 keep a node's streams in order */
@@ -96,6 +107,71 @@ static struct target *find_target(struct raft_peers *peers, uint32_t node)
 
     while (target != NULL && target->node != node) {
         target = target->next;
+    }
+    return target;
+}
+
+static void free_targets(struct target *target)
+{
+    while (target != NULL) {
+        struct target *next = target->next;
+
+        rpc_stream_close(target->stream);
+        free(target->address);
+        free(target);
+        target = next;
+    }
+}
+
+/* The new target becomes the first. Errors: as raft_peers_set_map() */
+static int add_target_locked(struct raft_peers *peers,
+                             const struct cluster_node *node)
+{
+    struct rpc_stream_config config = { .method = rpc_raft_messages.path,
+                                        .opening = make_opening };
+    struct target *target = calloc(1, sizeof *target);
+    int rc = -ENOMEM;
+
+    if (target != NULL) {
+        target->peers = peers;
+        target->node = node->id;
+        target->address = strdup(node->address);
+    }
+    if (target != NULL && target->address != NULL) {
+        config.context = target;
+        rc = rpc_client_node(peers->config.client, node->id, node->address,
+                             &config.peer);
+    }
+    if (rc == 0) {
+        rc = rpc_stream_open(peers->streams, &config, &target->stream);
+    }
+    if (rc != 0) {
+        free_targets(target);
+        return rc;
+    }
+    target->opened_ms = clock_mono_ms();
+    target->next = peers->targets;
+    peers->targets = target;
+    return 0;
+}
+
+/* Find the target, or open it on demand. Returns NULL if that is not possible.
+ */
+static struct target *need_target_locked(struct raft_peers *peers, uint32_t id)
+{
+    struct target *target = find_target(peers, id);
+
+    if (target == NULL && peers->large_map != NULL &&
+        id != peers->config.node) {
+        const struct cluster_node *node =
+            cluster_map_node(peers->large_map, id);
+
+        if (node != NULL && add_target_locked(peers, node) == 0) {
+            target = peers->targets;
+        }
+    }
+    if (target != NULL && peers->large_map != NULL) {
+        target->needed_ms = clock_mono_ms();
     }
     return target;
 }
@@ -145,7 +221,7 @@ void raft_peers_send(struct raft_peers *peers,
     struct target *target;
 
     LOCK_GUARD(&peers->out_lock);
-    target = find_target(peers, node);
+    target = need_target_locked(peers, node);
     while (target != NULL && n > 0) {
         size_t length = frame_length(messages, n);
 
@@ -155,67 +231,45 @@ void raft_peers_send(struct raft_peers *peers,
     }
 }
 
-bool raft_peers_is_up(struct raft_peers *peers, uint32_t node)
+/* `target` may be NULL. */
+static bool is_connected(const struct target *target)
 {
     struct rpc_stream_status status = { 0 };
-    struct target *target;
 
-    (void)pthread_mutex_lock(&peers->out_lock);
-    target = find_target(peers, node);
     if (target != NULL) {
         rpc_stream_get_status(target->stream, &status);
     }
-    (void)pthread_mutex_unlock(&peers->out_lock);
     return status.is_up;
+}
+
+bool raft_peers_is_up(struct raft_peers *peers, uint32_t node)
+{
+    LOCK_GUARD(&peers->out_lock);
+    return is_connected(need_target_locked(peers, node));
+}
+
+bool raft_peers_seems_up(struct raft_peers *peers, uint32_t node)
+{
+    const struct cluster_node *listed = NULL;
+    const struct target *target;
+
+    LOCK_GUARD(&peers->out_lock);
+    target = find_target(peers, node);
+    if (peers->large_map != NULL &&
+        (target == NULL || clock_mono_ms() < target->opened_ms + CONNECT_MS)) {
+        listed = cluster_map_node(peers->large_map, node);
+    }
+    return (listed != NULL && !listed->is_dead && listed->incarnation != 0) ||
+           is_connected(target);
 }
 
 /* ------------------------------------------------------------------ targets */
 
-static void free_targets(struct target *target)
-{
-    while (target != NULL) {
-        struct target *next = target->next;
-
-        rpc_stream_close(target->stream);
-        free(target->address);
-        free(target);
-        target = next;
-    }
-}
-
-static int add_target(struct raft_peers *peers, const struct cluster_node *node)
-{
-    struct rpc_stream_config config = { .method = rpc_raft_messages.path,
-                                        .opening = make_opening };
-    struct target *target = calloc(1, sizeof *target);
-    int rc = -ENOMEM;
-
-    if (target != NULL) {
-        target->peers = peers;
-        target->node = node->id;
-        target->address = strdup(node->address);
-    }
-    if (target != NULL && target->address != NULL) {
-        config.context = target;
-        rc = rpc_client_node(peers->config.client, node->id, node->address,
-                             &config.peer);
-    }
-    if (rc == 0) {
-        rc = rpc_stream_open(peers->streams, &config, &target->stream);
-    }
-    if (rc != 0) {
-        free_targets(target);
-        return rc;
-    }
-    LOCK_GUARD(&peers->out_lock);
-    target->next = peers->targets;
-    peers->targets = target;
-    return 0;
-}
-
-/* Unlink and return the targets that the map does not list at their address. */
+/* Unlink and return the targets that the map does not list at their address.
+ * With `trims`, those that are no longer needed follow too. */
 static struct target *take_obsolete(struct raft_peers *peers,
-                                    const struct cluster_map *map)
+                                    const struct cluster_map *map,
+                                    bool trims)
 {
     struct target **link = &peers->targets;
     struct target *obsolete = NULL;
@@ -224,7 +278,9 @@ static struct target *take_obsolete(struct raft_peers *peers,
     while ((target = *link) != NULL) {
         const struct cluster_node *node = cluster_map_node(map, target->node);
 
-        if (node != NULL && strcmp(target->address, node->address) == 0) {
+        if (node != NULL && strcmp(target->address, node->address) == 0 &&
+            (!trims || target->is_permanent ||
+             clock_mono_ms() < target->needed_ms + KEEP_MS)) {
             link = &target->next;
         } else {
             *link = target->next;
@@ -235,34 +291,64 @@ static struct target *take_obsolete(struct raft_peers *peers,
     return obsolete;
 }
 
-static int set_map_locked(struct raft_peers *peers,
-                          const struct cluster_map *map)
+/* Errors: as raft_peers_set_map() */
+static int add_permanent_locked(struct raft_peers *peers,
+                                const struct cluster_map *map)
 {
-    struct target *obsolete;
+    bool is_partner[PLACEMENT_NODES_MAX] = { false };
     int rc = 0;
 
-    (void)pthread_mutex_lock(&peers->out_lock);
-    obsolete = take_obsolete(peers, map);
-    (void)pthread_mutex_unlock(&peers->out_lock);
-    free_targets(obsolete);
-
+    topology_mark_partners(map, peers->config.node, is_partner);
     for (size_t i = 0; i < map->n_nodes; i++) {
         const struct cluster_node *node = &map->nodes[i];
 
-        if (node->id != peers->config.node &&
+        if ((is_partner[i] || peers->large_map == NULL) &&
+            node->id != peers->config.node &&
             find_target(peers, node->id) == NULL) {
-            int error = add_target(peers, node);
+            int error = add_target_locked(peers, node);
 
             rc = rc != 0 ? rc : error;
         }
     }
+    for (struct target *target = peers->targets; target != NULL;
+         target = target->next) {
+        target->is_permanent =
+            is_partner[cluster_map_node(map, target->node) - map->nodes];
+    }
     return rc;
 }
 
-int raft_peers_set_map(struct raft_peers *peers, const struct cluster_map *map)
+static int set_map_locked(struct raft_peers *peers, struct cluster_map *map)
+{
+    struct target *obsolete;
+
+    (void)pthread_mutex_lock(&peers->out_lock);
+    cluster_map_unref(peers->large_map);
+    peers->large_map = topology_is_large(map) ? cluster_map_ref(map) : NULL;
+    obsolete = take_obsolete(peers, map, false);
+    (void)pthread_mutex_unlock(&peers->out_lock);
+    free_targets(obsolete);
+    LOCK_GUARD(&peers->out_lock);
+    return add_permanent_locked(peers, map);
+}
+
+int raft_peers_set_map(struct raft_peers *peers, struct cluster_map *map)
 {
     LOCK_GUARD(&peers->map_lock);
     return peers->is_closed ? 0 : set_map_locked(peers, map);
+}
+
+void raft_peers_trim(struct raft_peers *peers)
+{
+    struct target *unused = NULL;
+
+    LOCK_GUARD(&peers->map_lock);
+    (void)pthread_mutex_lock(&peers->out_lock);
+    if (peers->large_map != NULL) {
+        unused = take_obsolete(peers, peers->large_map, true);
+    }
+    (void)pthread_mutex_unlock(&peers->out_lock);
+    free_targets(unused);
 }
 
 /* ---------------------------------------------------------------- receiving */
@@ -485,6 +571,8 @@ void raft_peers_stop(struct raft_peers *peers)
     (void)pthread_mutex_lock(&peers->out_lock);
     targets = peers->targets;
     peers->targets = NULL;
+    cluster_map_unref(peers->large_map);
+    peers->large_map = NULL;
     (void)pthread_mutex_unlock(&peers->out_lock);
     free_targets(targets);
     rpc_streams_free(peers->streams);

@@ -1,5 +1,6 @@
 /* The Raft transport: one ordered stream of frames to each other node, and one
- * from each.
+ * from each. In a large cluster, only nodes with replicas of the same shard
+ * keep their streams. Others open on demand.
  *
  * A stream begins with an opening message (proto/raft.proto) that identifies
  * the sender and the intended receiver. Only each sender's newest stream is
@@ -45,13 +46,13 @@ MUST_CHECK int raft_peers_new(const struct raft_peers_config *config,
 MUST_CHECK int raft_peers_serve(struct raft_peers *peers,
                                 struct rpc_server *server);
 
-/* Connect to exactly the nodes of `map` (borrowed). May be called again at any
- * time, from any thread. Only peers that have changed are reconnected, and none
- * after raft_peers_stop().
- * Errors, after which the other nodes are still connected: -ENOMEM; -EINVAL an
- * address is invalid */
+/* Connect to the nodes of `map`, which is referenced if the cluster is large.
+ * May be called again at any time, from any thread. Only peers that have
+ * changed are reconnected, and none after raft_peers_stop(). Errors, after
+ * which the other nodes are still connected: -ENOMEM; -EINVAL an address is
+ * invalid */
 MUST_CHECK int raft_peers_set_map(struct raft_peers *peers,
-                                  const struct cluster_map *map);
+                                  struct cluster_map *map);
 
 /* Send messages (borrowed) to a node, in order, in as many frames as needed.
  * They are dropped if the node is not connected, not in the map, or too slow.
@@ -61,8 +62,18 @@ void raft_peers_send(struct raft_peers *peers,
                      Gabion__RaftMessage *const *messages,
                      size_t n);
 
-/* Whether the outgoing connection to the node is up. */
+/* Whether the outgoing connection to the node is up. Like sending, this opens
+ * it on demand. */
 bool raft_peers_is_up(struct raft_peers *peers, uint32_t node);
+
+/* As raft_peers_is_up(), but without connecting. In a large cluster, a node
+ * that should be running counts as up until a stream to it has had time to
+ * connect. */
+bool raft_peers_seems_up(struct raft_peers *peers, uint32_t node);
+
+/* Close the streams that were opened on demand, and have not been needed for a
+ * while. Waits briefly. */
+void raft_peers_trim(struct raft_peers *peers);
 
 /* Disconnect. After it returns, nothing is received and sent messages are
  * dropped. May be called before or after rpc_server_stop(). */

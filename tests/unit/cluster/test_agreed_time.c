@@ -6,9 +6,12 @@
 
 #include <check.h>
 
+#include "cluster/map/topology.h"
 #include "cluster/time/agreed_time.h"
+#include "cluster/time/clock_poll.h"
 #include "cluster/time/clock_vote.h"
 #include "common/clock.h"
+#include "common/feature.h"
 #include "common/rpc/rpc_server.h"
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"
@@ -215,6 +218,45 @@ START_TEST(a_node_alone_has_no_time)
 }
 END_TEST
 
+/* Of 60 nodes, the nearest successors of node 1 have a wrong clock. */
+static const struct {
+    unsigned n_wrong;
+    unsigned n_read;
+    int ahead_s;
+} samples[] = { { 0, 9, 0 }, { 8, 33, 0 }, { 20, 60, 0 }, { 59, 33, DAY } };
+
+START_TEST(a_large_cluster_reads_more_clocks_until_the_vote_is_clear)
+{
+    static struct cluster_node nodes[60];
+    static struct cluster_map large = { .version = 2,
+                                        .feature_level = FEATURE_LEVEL_MAX,
+                                        .nodes = nodes,
+                                        .n_nodes = 60 };
+    struct clock_poll clocks = { .rpc = client, .self = 1 };
+    int64_t until_ms = clock_mono_ms() + 30000;
+    struct topology_walk walk;
+    int64_t boot_ns;
+
+    agreed = NULL;
+    fakes[1].ahead_s = DAY;
+    for (uint32_t i = 0; i < large.n_nodes; i++) {
+        nodes[i] = (struct cluster_node){ .id = i + 1,
+                                          .incarnation = 1,
+                                          .address = addresses[0] };
+    }
+    walk = topology_walk_from(&large, 1);
+    for (unsigned i = 0; i < samples[_i].n_wrong; i++) {
+        nodes[topology_walk_next(&walk) - nodes].address = addresses[1];
+    }
+    /* On a busy machine, some replies come too late. */
+    while (clock_poll_run(&clocks, &large, &boot_ns) != 0 ||
+           clocks.n_read != samples[_i].n_read) {
+        ck_assert_int_lt(clock_mono_ms(), until_ms);
+    }
+    ck_assert(is_ahead(boot_ns + clock_boot_ns(), samples[_i].ahead_s));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("agreed_time");
@@ -231,6 +273,9 @@ int main(void)
     tcase_add_loop_test(
         rpc, a_client_takes_the_result_of_any_node_and_not_its_clock, 0, NODES);
     tcase_add_test(rpc, a_node_alone_has_no_time);
+    tcase_add_loop_test(
+        rpc, a_large_cluster_reads_more_clocks_until_the_vote_is_clear, 0,
+        sizeof samples / sizeof *samples);
     suite_add_tcase(suite, rpc);
     return run_suite(suite);
 }

@@ -432,6 +432,9 @@ START_TEST(blocks_are_found_on_nodes_that_have_left_the_list)
     write_object(c, STRIPE);
     newer = push_off_lists(c);
     objio_set_placement(c->objio, newer, LAYOUT + 1);
+    c->info.may_be_deleted = true; /* the caller checks that first */
+    ck_assert_int_eq(read_range(c, 0, STRIPE), -EIO);
+    c->info.may_be_deleted = false;
     expect_readable(c);
     block_fake_set_mode(c->fake, c->nodes[0], FAKE_DOWN);
     block_fake_set_mode(c->fake, c->nodes[1], FAKE_DOWN);

@@ -95,7 +95,11 @@ static void introduce(const char *address)
     struct rpc_peer *other;
 
     ck_assert_int_eq(rpc_client_node(relay.rpc, TARGET, address, &other), 0);
-    ck_assert_int_eq(path_watch_set_nodes(relay.rpc, 1, &other, 1, false), 0);
+    ck_assert_int_eq(
+        path_watch_set_nodes(relay.rpc, &(struct path_nodes){ .version = 1,
+                                                              .peers = &other,
+                                                              .n_peers = 1 }),
+        0);
 }
 
 static void setup(void)
@@ -118,7 +122,11 @@ static void setup(void)
     ck_assert_int_eq(rpc_client_node(client, RELAY, relay.address, &peers[0]),
                      0);
     ck_assert_int_eq(rpc_client_node(client, TARGET, closed, &peers[1]), 0);
-    ck_assert_int_eq(path_watch_set_nodes(client, 1, peers, 2, false), 0);
+    ck_assert_int_eq(
+        path_watch_set_nodes(
+            client,
+            &(struct path_nodes){ .version = 1, .peers = peers, .n_peers = 2 }),
+        0);
     peer = peers[1];
     held = NULL;
 }
@@ -277,6 +285,51 @@ START_TEST(a_slow_node_is_avoided_until_it_recovers)
 }
 END_TEST
 
+/* path_directory.find: all nodes have the address `context`. */
+static const char *find_any(void *context, uint32_t node)
+{
+    (void)node;
+    return context;
+}
+
+START_TEST(a_node_of_the_directory_is_watched_and_relayed_on_demand)
+{
+    static char closed[32];
+    bool is_sound;
+    struct rpc_peer *via = path_watch_find(client, RELAY, &is_sound);
+    const struct path_nodes own = { .version = 2,
+                                    .peers = &via,
+                                    .n_peers = 1,
+                                    .others = { find_any, NULL, closed } };
+    const struct path_nodes relays = {
+        .version = 1, .others = { find_any, NULL, target.address }
+    };
+
+    (void)snprintf(closed, sizeof closed, "%s", rpc_peer_address(peer));
+    ck_assert_int_eq(path_watch_set_nodes(client, &own), 0);
+    ck_assert_int_eq(path_watch_set_nodes(relay.rpc, &relays), 0);
+    ck_assert_int_eq(rpc_client_node(client, 77, closed, &peer), 0);
+    rpc_sync_until_served(PATIENCE_MS);
+    ck_assert(path_watch_is_reached_by_others(client, 77));
+}
+END_TEST
+
+START_TEST(an_idle_connection_closes_and_the_next_call_reopens_it)
+{
+    const struct path_nodes nodes = { .version = 2, .idle_ms = 100 };
+    int64_t begin_ms = clock_mono_ms();
+
+    ck_assert_int_eq(rpc_client_node(client, 77, target.address, &peer), 0);
+    rpc_sync_until_served(PATIENCE_MS);
+    ck_assert(rpc_link_is_connected(&peer->links[RPC_CONTROL]));
+    ck_assert_int_eq(path_watch_set_nodes(client, &nodes), 0);
+    while (rpc_link_is_connected(&peer->links[RPC_CONTROL])) {
+        wait_briefly(begin_ms);
+    }
+    rpc_sync_until_served(PATIENCE_MS);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("rpc_path");
@@ -293,6 +346,9 @@ int main(void)
     tcase_add_test(tc, a_probe_tries_each_address_and_the_server_tolerates_it);
     tcase_add_test(tc, a_server_that_gets_no_processor_has_a_sound_path);
     tcase_add_test(tc, a_slow_node_is_avoided_until_it_recovers);
+    tcase_add_test(tc,
+                   a_node_of_the_directory_is_watched_and_relayed_on_demand);
+    tcase_add_test(tc, an_idle_connection_closes_and_the_next_call_reopens_it);
     suite_add_tcase(suite, tc);
     return run_suite(suite);
 }

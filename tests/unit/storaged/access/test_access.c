@@ -328,6 +328,7 @@ static const struct {
     { "/gabion.Raft/TermCheck", false, false },
     { "/gabion.Raft/Room", false, false },
     { "/gabion.Cluster/ReportLink", false, false },
+    { "/gabion.Cluster/ReportNodes", false, false },
     { "/gabion.Block/Gauge", false, false },
     { "/gabion.Rpc/Pace", true, true },
     { "/gabion.Rpc/Deliver", false, false },
@@ -736,7 +737,11 @@ START_TEST(a_forwarded_call_has_the_rights_of_its_caller)
     struct relay *relay;
 
     ck_assert_int_eq(rpc_client_peer(rpc, address, &target), 0);
-    ck_assert_int_eq(path_watch_set_nodes(rpc, 1, &target, 1, false), 0);
+    ck_assert_int_eq(
+        path_watch_set_nodes(rpc, &(struct path_nodes){ .version = 1,
+                                                        .peers = &target,
+                                                        .n_peers = 1 }),
+        0);
     ck_assert_int_eq(relay_new(rpc, &relay), 0);
     relay_bind(relay, &bindings);
     ck_assert_int_eq(
