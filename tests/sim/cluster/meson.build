@@ -12,6 +12,7 @@ subdir('mount')
 subdir('workload')
 subdir('features')
 subdir('patterns')
+subdir('scale')
 subdir('audit')
 subdir('undone')
 
@@ -49,3 +50,4 @@ alias_target('simulate', simulation, image)
 test('fixed_seeds', files('fixed_seeds.sh'), args: meson.project_build_root(), depends: [simulation, image],
   suite: 'simulation', priority: 190, timeout: 1200)
 test('patterns', simulation, args: ['--patterns', '*', '1'], depends: image, suite: 'simulation', timeout: 600)
+test('many_nodes', simulation, args: ['--nodes', '100', '1'], depends: image, suite: 'simulation', timeout: 600)

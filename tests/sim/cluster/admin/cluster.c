@@ -125,7 +125,7 @@ struct machine *cluster_add_host(void)
     char *name = sim_format("host%u", sim_cluster.n_hosts + 1);
     struct machine *host = machine_new(name);
 
-    assert(sim_cluster.n_hosts < HOSTS_MAX);
+    assert(sim_cluster.n_hosts < MANY_NODES_MAX);
     sim_cluster.hosts[sim_cluster.n_hosts++] = host;
     files_write(host, KEY_FILE, "1 " KEY KEY "\n");
     free(name);
@@ -146,7 +146,7 @@ static struct sim_node *make_node(struct machine *host)
     char *address = cluster_next_address(host);
     char *seeds = sim_cluster.seeds;
 
-    assert(sim_cluster.n_nodes < NODES_MAX);
+    assert(sim_cluster.n_nodes < MANY_NODES_MAX);
     node->id = ++sim_cluster.n_nodes;
     node->machine = host;
     (void)snprintf(node->address, sizeof node->address, "%s", address);
@@ -160,8 +160,10 @@ static struct sim_node *make_node(struct machine *host)
                        node->id);
         node->ssd = disk_new(host, node->metadata, capacity);
     }
-    sim_cluster.seeds = seeds == NULL ? sim_format("%s", address)
-                                      : sim_format("%s,%s", seeds, address);
+    if (node->id <= NODES_MAX) {
+        sim_cluster.seeds = seeds == NULL ? sim_format("%s", address)
+                                          : sim_format("%s,%s", seeds, address);
+    }
     free(address);
     return node;
 }

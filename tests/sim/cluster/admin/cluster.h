@@ -3,8 +3,10 @@
 
 #include "tests/sim/cluster/os/process.h"
 
-#define HOSTS_MAX 16u
-#define NODES_MAX 16u
+/* Of a run with faults, and of any run. */
+#define HOSTS_MAX      16u
+#define NODES_MAX      16u
+#define MANY_NODES_MAX 4096u
 
 /* The struct lasts until the run ends, also after the node's removal. */
 struct sim_node {
@@ -22,13 +24,14 @@ struct sim_node {
 
 /* Only admin/ changes it. */
 struct sim_cluster {
-    struct machine *hosts[HOSTS_MAX]; /* borrowed */
+    struct machine *hosts[MANY_NODES_MAX]; /* borrowed */
     unsigned n_hosts;
     bool needs_right_time; /* a check waits for the end of a period */
-    struct sim_node nodes[NODES_MAX];
+    struct sim_node nodes[MANY_NODES_MAX];
     unsigned n_nodes;
     struct machine *console; /* borrowed: runs commands, and has no faults */
-    char *seeds; /* all addresses, with commas; old values stay valid */
+    char *seeds; /* the first NODES_MAX addresses, with commas; old values stay
+                    valid */
 
     /* As in cluster.conf. The administrator changes some of these. */
     unsigned k;

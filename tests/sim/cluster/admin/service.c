@@ -31,7 +31,7 @@ struct service {
     struct wait_queue released;
 };
 
-static struct service services[NODES_MAX];
+static struct service services[MANY_NODES_MAX];
 
 static struct service *service_of(const struct sim_node *node)
 {

@@ -17,7 +17,7 @@ static int64_t permitted_ns[NODES_MAX];
 static int64_t block_loss_ns[NODES_MAX];
 
 /* When a replica on each node was last removed from its group, or 0. */
-static int64_t removed_ns[NODES_MAX];
+static int64_t removed_ns[MANY_NODES_MAX];
 
 /* A node that was declared dead loses its votes, even if it returns with its
  * files. A group of three then survives no loss until it has a new voter. */
@@ -29,7 +29,7 @@ void audit_note_log(const char *line, size_t size)
         const char *last = memrchr(line, '=', size);
         unsigned long id = strtoul(last + 1, NULL, 10);
 
-        assert(id >= 1 && id <= NODES_MAX);
+        assert(id >= 1 && id <= MANY_NODES_MAX);
         removed_ns[id - 1] = now_ns();
     }
 }

@@ -41,6 +41,12 @@ void connection_send(struct endpoint *from, struct packet *packet)
 {
     bool is_first = STAILQ_EMPTY(&from->sent);
 
+    for (enum side side = CLIENT; side <= SERVER; side++) {
+        struct traffic *traffic = from->connection->ends[side].process->traffic;
+
+        traffic->n_packets++;
+        traffic->n_bytes += GRPC_SLICE_LENGTH(packet->message);
+    }
     packet->sent_ns = now_ns();
     transmit(from, packet);
     STAILQ_INSERT_TAIL(&from->sent, packet, link);
@@ -81,6 +87,7 @@ static void close_end(struct endpoint *end, const char *reason)
           end->process->name, end->side == CLIENT ? "to" : "from",
           peer->process->name, reason);
     end->is_closed = true;
+    end->process->traffic->n_open--;
     if (peer->is_closed) {
         drop_packets(end, 0);
         drop_packets(peer, 0);
@@ -145,6 +152,8 @@ struct connection *connection_new(const struct process *client,
         end->connection = connection;
         end->side = side;
         end->process = side == CLIENT ? client : server_process(server);
+        end->process->traffic->n_opened++;
+        end->process->traffic->n_open++;
         end->timer = (struct timer){ .fire = on_timer, .context = end };
         TAILQ_INIT(&end->calls);
         STAILQ_INIT(&end->sent);

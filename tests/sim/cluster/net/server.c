@@ -44,11 +44,15 @@ struct grpc_server {
     grpc_server *next; /* owned */
 };
 
-static grpc_server *servers;
+#define N_BUCKETS 1024u
+
+static grpc_server *servers[N_BUCKETS]; /* by the number of the machine */
 
 grpc_server *server_at(const struct machine *machine, int port)
 {
-    for (grpc_server *server = servers; server != NULL; server = server->next) {
+    for (grpc_server *server =
+             machine != NULL ? servers[machine->number % N_BUCKETS] : NULL;
+         server != NULL; server = server->next) {
         if (server->port == port && server->process->machine == machine &&
             server->process->is_alive && server->state <= SERVER_STARTED) {
             return server;
@@ -221,8 +225,8 @@ grpc_server *grpc_server_create(const grpc_channel_args *args, void *reserved)
     (void)args, (void)reserved;
     server->process = process_self();
     server->unknown = add_method(server, NULL);
-    server->next = servers;
-    servers = server;
+    server->next = servers[server->process->machine->number % N_BUCKETS];
+    servers[server->process->machine->number % N_BUCKETS] = server;
     return server;
 }
 

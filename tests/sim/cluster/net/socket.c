@@ -15,7 +15,7 @@
 #include "tests/sim/cluster/net/transport.h"
 #include "tests/sim/cluster/os/replace.h"
 
-#define SOCKETS_MAX 4096
+#define SOCKETS_MAX 65536
 
 struct socket {
     const struct process *process; /* borrowed; NULL: it is closed */

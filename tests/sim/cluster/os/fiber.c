@@ -15,6 +15,9 @@
 #define STACK_SIZE ((size_t)1 << 20)
 #define GUARD_SIZE ((size_t)1 << 17)
 
+/* Each guard takes two of the 65,530 mappings that Linux allows by default. */
+#define GUARDS_MAX 4096u
+
 struct fiber {
     jmp_buf now;
     jmp_buf start; /* for its next user */
@@ -31,6 +34,7 @@ struct fiber {
 static struct fiber main_fiber = { .state = FIBER_STARTED };
 static struct fiber *current = &main_fiber;
 static struct fiber *free_fibers;
+static unsigned n_fibers;
 
 struct fiber *fiber_new(void (*run)(void))
 {
@@ -44,7 +48,11 @@ struct fiber *fiber_new(void (*run)(void))
                  MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
 
         assert(memory != MAP_FAILED);
-        (void)mprotect(memory, GUARD_SIZE, PROT_NONE);
+        if (n_fibers++ < GUARDS_MAX) {
+            (void)mprotect(memory, GUARD_SIZE, PROT_NONE);
+        } else {
+            (void)madvise(memory, GUARD_SIZE + STACK_SIZE, MADV_NOHUGEPAGE);
+        }
         fiber = sim_alloc(sizeof *fiber);
         fiber->stack = memory + GUARD_SIZE;
     }

@@ -17,6 +17,9 @@
 #include "tests/sim/cluster/os/thread.h"
 #include "tests/sim/cluster/run/report.h"
 
+/* Further copies save memory, and take longer to load again. */
+#define WHOLE_COPIES_MAX 64u
+
 static struct {
     const char *path;
     int fd;
@@ -67,24 +70,33 @@ void image_init(const char *path, bool is_debugged)
     }
 }
 
+static void fill(const struct image *image)
+{
+    if (pwrite(image->fd, original.bytes, original.copied_size, 0) !=
+        (ssize_t)original.copied_size) {
+        sim_fail("image", "cannot copy %s", original.path);
+    }
+}
+
 static struct image *find_unused(void)
 {
+    static unsigned n_copies;
     struct image *image = copies;
-    int fd;
 
     while (image != NULL && image->handle != NULL) {
         image = image->next;
     }
     if (image != NULL) {
+        if (image->is_sparse) {
+            fill(image);
+        }
         return image;
     }
-    fd = memfd_create("image", MFD_CLOEXEC);
-    if (write(fd, original.bytes, original.copied_size) !=
-        (ssize_t)original.copied_size) {
-        sim_fail("image", "cannot copy %s", original.path);
-    }
     image = sim_alloc(sizeof *image);
-    image->path = sim_format("/proc/%d/fd/%d", getpid(), fd);
+    image->fd = memfd_create("image", MFD_CLOEXEC);
+    image->is_sparse = ++n_copies > WHOLE_COPIES_MAX && original.code != NULL;
+    image->path = sim_format("/proc/%d/fd/%d", getpid(), image->fd);
+    fill(image);
     image->next = copies;
     copies = image;
     return image;
@@ -104,6 +116,28 @@ static void share_code(const struct image *image, const ElfW(Phdr) * code)
     }
 }
 
+/* Map all read-only segments from the original, and free their pages in the
+ * copy. */
+static void make_sparse(const struct image *image)
+{
+    const ElfW(Ehdr) *header = (const void *)original.bytes;
+    const ElfW(Phdr) *segment =
+        (const void *)(original.bytes + header->e_phoff);
+
+    for (unsigned i = 0; i < header->e_phnum; i++, segment++) {
+        if (segment->p_type == PT_LOAD && (segment->p_flags & PF_W) == 0) {
+            size_t kept =
+                (size_t)getpagesize(); /* dlopen(3) reads the headers */
+
+            share_code(image, segment);
+            (void)fallocate(image->fd,
+                            FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+                            (off_t)(segment->p_offset + kept),
+                            (off_t)(segment->p_filesz - kept));
+        }
+    }
+}
+
 struct image *image_load(void)
 {
     struct image *image = find_unused();
@@ -112,7 +146,9 @@ struct image *image_load(void)
     if (image->handle == NULL) {
         sim_fail("image", "%s", dlerror());
     }
-    if (original.code != NULL) {
+    if (image->is_sparse) {
+        make_sparse(image);
+    } else if (original.code != NULL) {
         share_code(image, original.code);
     }
     return image;

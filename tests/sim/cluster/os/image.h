@@ -8,6 +8,8 @@
 struct image {
     void *handle;       /* owned: of dlopen(3); NULL: not in use */
     char *path;         /* owned: of the copy */
+    int fd;             /* owned: of the copy */
+    bool is_sparse;     /* the copy gives up its code once it is loaded */
     struct image *next; /* owned */
 };
 

@@ -80,6 +80,7 @@ struct process *process_new(struct machine *machine, const char *name)
 
     assert(machine->is_on);
     (void)snprintf(process->name, sizeof process->name, "%s", name);
+    process->traffic = sim_alloc(sizeof *process->traffic);
     process->machine = machine;
     process->pid = ++last_pid;
     process->is_alive = true;

@@ -17,6 +17,14 @@ enum {
     PROCESS_EXECUTES = -2, /* by execve(2): continue with process_repeat() */
 };
 
+/* What a process has sent and received so far, as a client or a server. */
+struct traffic {
+    uint64_t n_packets; /* about two for each RPC */
+    uint64_t n_bytes;
+    uint64_t n_opened; /* connections */
+    uint64_t n_open;
+};
+
 struct process {
     char name[16];
     struct machine *machine; /* borrowed */
@@ -30,6 +38,7 @@ struct process {
     char last_error[1024];       /* the last line on standard error */
     struct wait_queue changed;   /* woken when it is ready, pauses or ends */
     struct process_files *files; /* owned by disk/; NULL at first */
+    struct traffic *traffic;     /* owned; net/ counts it */
 
     /* Only os/ uses the rest. */
     struct image *image; /* owned */

@@ -29,6 +29,7 @@ static struct rng rng;
 static int64_t points_per_turn; /* on average */
 static int64_t points_left;
 static int64_t stall_ns_max;
+static int64_t turn_ns;
 static bool is_reporting;      /* threads run only to print their stacks */
 static struct fiber *reporter; /* borrowed: where they go afterwards */
 
@@ -243,12 +244,13 @@ static void run_turn(struct thread *thread)
     fiber_switch(thread->fiber);
     process_leave();
     self = NULL;
-    time_spend((int64_t)(rng_next(&rng) % TURN_NS));
+    time_spend((int64_t)(rng_next(&rng) % turn_ns));
 }
 
 void threads_run(void (*run)(void *context), void *context)
 {
     rng = rng_named("scheduler", 0);
+    turn_ns = choose("cpu.turn_ns", TURN_NS, TURN_NS);
     points_per_turn = choose_scale("cpu.points_per_turn", 8, 1000);
     stall_ns_max = choose_scale("cpu.stall_us", 100, 20000) * MICROSECOND;
     (void)thread_start(NULL, "scenario", run, context);

@@ -11,13 +11,14 @@
 #include "tests/sim/cluster/patterns/patterns.h"
 #include "tests/sim/cluster/run/lane.h"
 #include "tests/sim/cluster/run/report.h"
+#include "tests/sim/cluster/scale/scale.h"
 
 static _Noreturn void usage(void)
 {
     (void)fputs("usage: simulation [--trace TOPIC,...] [--set NAME=NUMBER]... "
                 "[--keep LANE=STEPS]...\n"
                 "                  [--stop SECONDS] [--debug] [--image FILE] "
-                "[--patterns GLOB] SEED\n"
+                "[--patterns GLOB | --nodes N] SEED\n"
                 "topics: steps, logs, messages, files, threads, stacks\n",
                 stderr);
     exit(2);
@@ -73,6 +74,8 @@ static void run(void *context)
 
     if (patterns != NULL) {
         patterns_run(patterns);
+    } else if (scale_is_chosen()) {
+        scale_run();
     } else {
         scenario_run();
     }
@@ -88,6 +91,7 @@ int main(int argc, char **argv)
         { "stop", required_argument, NULL, 'e' },
         { "image", required_argument, NULL, 'i' },
         { "patterns", required_argument, NULL, 'p' },
+        { "nodes", required_argument, NULL, 'n' },
         { "debug", no_argument, NULL, 'd' },
         { NULL, 0, NULL, 0 },
     };
@@ -112,6 +116,8 @@ int main(int argc, char **argv)
         } else if (option == 'p') {
             patterns = optarg;
             patterns_fix_choices();
+        } else if (option == 'n') {
+            scale_choose(parse_number(optarg));
         } else if (option == 'd') {
             is_debugged = true;
         } else {

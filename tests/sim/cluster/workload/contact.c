@@ -6,7 +6,7 @@
 #include "tests/sim/cluster/admin/history.h"
 #include "tests/sim/cluster/run/report.h"
 
-#define CONTACT_MACHINES_MAX 64u
+#define CONTACT_MACHINES_MAX 2048u
 #define CONTACT_SHARDS_MAX   32u
 
 /* A client distrusts its session somewhat before the 15 s are over. */
