@@ -1,5 +1,6 @@
 #include "storaged/join/formation_round.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -18,6 +19,7 @@
 /* While its parent fails, a node also tries one other node in each round. */
 static void select_parent(struct formation_round *round)
 {
+    assert(round->map->n_nodes > 1);
     round->parent->is_called = true;
     if (round->parent->problem != NO_PROBLEM &&
         round->parent->problem != NO_CHOICE) {

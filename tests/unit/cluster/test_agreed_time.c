@@ -227,16 +227,17 @@ static const struct {
 
 START_TEST(a_large_cluster_reads_more_clocks_until_the_vote_is_clear)
 {
-    static struct cluster_node nodes[60];
-    static struct cluster_map large = { .version = 2,
-                                        .feature_level = FEATURE_LEVEL_MAX,
-                                        .nodes = nodes,
-                                        .n_nodes = 60 };
+    struct cluster_node *nodes = calloc(60, sizeof *nodes);
+    struct cluster_map large = { .version = 2,
+                                 .feature_level = FEATURE_LEVEL_MAX,
+                                 .nodes = nodes,
+                                 .n_nodes = 60 };
     struct clock_poll clocks = { .rpc = client, .self = 1 };
     int64_t until_ms = clock_mono_ms() + 30000;
     struct topology_walk walk;
     int64_t boot_ns;
 
+    ck_assert_ptr_nonnull(nodes);
     agreed = NULL;
     fakes[1].ahead_s = DAY;
     for (uint32_t i = 0; i < large.n_nodes; i++) {
@@ -254,6 +255,7 @@ START_TEST(a_large_cluster_reads_more_clocks_until_the_vote_is_clear)
         ck_assert_int_lt(clock_mono_ms(), until_ms);
     }
     ck_assert(is_ahead(boot_ns + clock_boot_ns(), samples[_i].ahead_s));
+    free(nodes);
 }
 END_TEST
 

@@ -11,16 +11,19 @@
 #include "tests/run_suite.h"
 
 #define NODES_MAX 4096u
-#define N_ENTRIES (32768u * 16)
+#define N_ENTRIES 524288u
 
 static const uint32_t sizes[] = { 33, 64, 100, 1200, NODES_MAX };
 
-static struct cluster_node nodes[NODES_MAX];
+static struct cluster_node *nodes;
 static struct cluster_map map;
 
 /* The ids have gaps, as after removals. */
 static void make_nodes(uint32_t n)
 {
+    free(nodes);
+    nodes = calloc(NODES_MAX, sizeof *nodes);
+    ck_assert_ptr_nonnull(nodes);
     map.version = 2;
     map.feature_level = FEATURE_LEVEL_MAX;
     map.nodes = nodes;
