@@ -217,6 +217,19 @@ static void replace_for_hard_mounts(struct sim_node *node)
     }
 }
 
+/* A lost node may have been declared dead. That ends its maintenance, and the
+ * command then refuses it. */
+static void end_maintenance(const struct sim_node *node)
+{
+    const char *line = sim_format("node maintenance %u --cancel", node->id);
+
+    if (node->is_lost) {
+        (void)gabion_run(SETTLE_NS, "%s", line);
+    } else {
+        (void)gabion_require(SETTLE_NS, "%s", line);
+    }
+}
+
 void node_commands_finish(void)
 {
     struct rng rng = rng_named("last additions", 0);
@@ -229,8 +242,7 @@ void node_commands_finish(void)
             (void)gabion_require(SETTLE_NS, "node drain %u --cancel", node->id);
         }
         if (stays && may_be_in_maintenance[i]) {
-            (void)gabion_require(SETTLE_NS, "node maintenance %u --cancel",
-                                 node->id);
+            end_maintenance(node);
         }
     }
     while (cluster_size() - (leaving != NULL && cluster_has(leaving)) <
