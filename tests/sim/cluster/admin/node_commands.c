@@ -1,6 +1,6 @@
 /* Commands that change the nodes: see hosts.md and operations.md. */
-#include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "tests/sim/cluster/admin/administrator.h"
 #include "tests/sim/cluster/admin/service.h"
@@ -149,16 +149,32 @@ const struct action node_commands[] = {
     { 0 },
 };
 
-/* A stronger policy may have given the metadata a replica on each node. */
-static void add_if_advised(const struct process *refusal,
+/* The most replicas that a shard has, by status. */
+static size_t count_replicas(void)
+{
+    json_t *status = gabion_json(gabion_run(SETTLE_NS, "status --json"));
+    const json_t *shards = json_object_get(status, "shards");
+    size_t n = 0;
+
+    for (size_t i = 0; i < json_array_size(shards); i++) {
+        const json_t *shard = json_array_get(shards, i);
+
+        n = MAX(n, json_array_size(json_object_get(shard, "replicas")));
+    }
+    json_decref(status);
+    return n;
+}
+
+/* A stronger policy may have given the metadata a replica on each node. A drain
+ * is then refused, and a lost node needs a replacement. */
+static void add_if_advised(const struct process *command,
                            const struct sim_node *node)
 {
-    static const char words[] = "the metadata has ";
-    const char *text = strstr(refusal->last_error, words);
     struct rng rng = rng_named("advised addition", sim_cluster.n_nodes);
 
-    if (text != NULL && strtoul(text + strlen(words), NULL, 10) >
-                            cluster_size() - cluster_has(node)) {
+    if ((node->is_lost ||
+         strstr(command->last_error, "the metadata has ") != NULL) &&
+        count_replicas() > cluster_size() - cluster_has(node)) {
         add_on(cluster_add_host(), &rng);
         services_await();
     }
