@@ -120,6 +120,15 @@ static bool may_report_expiry(const struct call *call,
     return contact_may_have_expired(call->mount, from_ns);
 }
 
+/* durability.md, "Conflicts after a pause": another mount's late removal makes
+ * later writes to the file fail. */
+static bool may_report_late_removal(const struct call *call,
+                                    const struct handle *handle)
+{
+    return is_writer(handle) && handle->inode != NULL &&
+           inode_may_be_removed_late(handle->inode, call->mount);
+}
+
 bool error_is_allowed(const struct call *call,
                       const struct handle *handle,
                       int rc)
@@ -148,6 +157,7 @@ bool error_is_allowed(const struct call *call,
                               now_ns());
     case EIO:
         return may_report_expiry(call, handle) ||
+               may_report_late_removal(call, handle) ||
                may_lack_blocks(call, handle) ||
                may_report_discard(call, handle, from_ns);
     default:

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "tests/sim/cluster/workload/contact.h"
 #include "tests/sim/cluster/workload/stamp.h"
 
 struct removal {
@@ -135,6 +136,21 @@ bool inode_may_be_removed(const struct inode *inode, int64_t since_ns)
     for (const struct removal *r = removals; r != NULL; r = r->next) {
         if ((call_deadline_ns(r->version->call) > since_ns ||
              r->version->call->mount == inode->needed_by) &&
+            cell_may_replace(r->version, inode->tag)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool inode_may_be_removed_late(const struct inode *inode,
+                               const struct mount *writer)
+{
+    for (const struct removal *r = removals; r != NULL; r = r->next) {
+        const struct call *call = r->version->call;
+
+        if (call->mount != writer &&
+            contact_may_have_expired(call->mount, call->begin_ns) &&
             cell_may_replace(r->version, inode->tag)) {
             return true;
         }

@@ -74,6 +74,11 @@ void inodes_note_removal(struct version *version);
  * counts only if `needed_by` has made it. */
 bool inode_may_be_removed(const struct inode *inode, int64_t since_ns);
 
+/* Whether another mount than `writer` may have removed it with a change that
+ * it sent after its session had expired. */
+bool inode_may_be_removed_late(const struct inode *inode,
+                               const struct mount *writer);
+
 void inode_note_name(struct inode *inode, const struct call *call);
 
 /* Whether `rc` may mean that the inode was removed, or its creation lost. */
