@@ -131,13 +131,17 @@ static int64_t effective_ns(const struct version *version)
 
 /* It precedes the versions that begin after this time. That holds for a late
  * change too, which never replaces a later one (durability.md, "Conflicts after
- * a pause"). But a name may be free again, or be back, when it arrives. */
+ * a pause"). But a name may be free again, or be back, when it arrives, and
+ * late data moves an mtime that another client has set. */
 static int64_t position_ns(const struct version *version)
 {
     int64_t ns;
 
     if (version->call == NULL) {
         return 0;
+    }
+    if (version->is_side_effect && call_is_at_risk(version->call)) {
+        return safe_ns(version);
     }
     ns = call_deadline_ns(version->call);
     if (version->cell->is_entry && call_is_at_risk(version->call)) {

@@ -24,6 +24,7 @@ struct version {
     struct values values; /* it has one of these */
     struct cell *source;  /* borrowed: it has what the call finds there */
     bool is_optional;     /* it may have no effect even if the call succeeds */
+    bool is_side_effect;  /* of a write: the mtime */
 
     /* Only cell.c changes the rest. */
     struct values replaced;    /* after cell_replace() */

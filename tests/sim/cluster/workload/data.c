@@ -149,6 +149,7 @@ struct call *data_begin(struct actor *actor,
     call->is_unopposed = inode->is_private && handle->is_creator;
     call->is_fenced = handle->is_fenced;
     cell_set(&inode->attributes[ATTRIBUTE_MTIME], call, 0)->is_optional = true;
+    inode->attributes[ATTRIBUTE_MTIME].newest->is_side_effect = true;
     return call;
 }
 
