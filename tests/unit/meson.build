@@ -358,7 +358,7 @@ fake_session = ['session_alive_until', 'session_flush_all', 'session_last_deferr
 # Functions of the product that a test looks in on.
 wrapped = {
   'archive': ['fd_read_all', 'fsync', 'renameat', 'unlinkat'],
-  'balancer': ['legacy_mounts_check', 'slot_relief_limits'],
+  'balancer': ['sessions_get_note', 'slot_relief_limits'],
   'local_target': ['syncfs'],
   'pace_peers': ['path_watch_distance_us', 'path_watch_find', 'rpc_client_node'],
   'auth': ['http_read', 'http_set_header', 'users_find_key', 'users_pace'],

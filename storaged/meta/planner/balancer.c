@@ -11,6 +11,7 @@
 #include <sys/param.h>
 
 #include "cluster/calls/routes.h"
+#include "cluster/map/cluster_settings.h"
 #include "cluster/map/cluster_slots.h"
 #include "cluster/usage/slot_count.h"
 #include "common/clock.h"
@@ -21,8 +22,8 @@
 #define CALL_MS  1000
 #define COUNT_MS 5000
 
-/* Samples for which a mount of release 0.1 is expected back. It may be cut off,
- * or its host may be restarting. */
+/* Samples for which a mount of an older release is expected back. It may be cut
+ * off, or its host may be restarting. */
 #define LEGACY_SAMPLES 1440
 
 /* Free bytes that a replica needs for each inode that moves, which is about
@@ -128,15 +129,48 @@ static void sample(struct planner *planner,
     }
 }
 
-/* Any mount looks like one of release 0.1 until its first report, so only those
- * of two samples in a row are remembered. */
+/* ------------------------------------------------------------ older mounts */
+
+/* planner_edit */
+static int edit_manual(struct planner *planner,
+                       Gabion__ClusterMap *map,
+                       const void *context,
+                       struct errmsg *msg)
+{
+    (void)planner;
+    (void)context;
+    (void)msg;
+    if (!cluster_setting_change(map, GABION__SETTING__SETTING_MANUAL_SHARDS,
+                                1)) {
+        return -EALREADY;
+    }
+    map->version++;
+    return 0;
+}
+
+/* A mount of release 0.1 that misses a move fails until it is mounted again.
+ * The setting protects it through elections and restarts too. */
+static void stop_for_release_01(struct planner *planner,
+                                const struct cluster_map *map)
+{
+    struct errmsg reason = { "" };
+    struct errmsg msg = { "" };
+
+    if (legacy_mounts_check(planner, map, &reason) == -EBUSY &&
+        planner_change(planner, edit_manual, NULL, &msg) == 0) {
+        log_warn("turned on manual_shards reason=\"%s\"", reason.text);
+    }
+}
+
+/* Commands have sessions too, so only the programs of two samples in a row are
+ * remembered. */
 static bool may_have_legacy_mount(struct planner *planner,
                                   const struct cluster_map *map,
                                   int64_t sample_ms)
 {
     struct balancer *balancer = &planner->balancer;
     struct errmsg msg = { "" };
-    int rc = legacy_mounts_check(planner, map, &msg);
+    int rc = legacy_mounts_check_automatic(planner, map, &msg);
     int64_t now_ms = clock_mono_ms();
 
     balancer->n_legacy = rc == -EBUSY ? balancer->n_legacy + 1 : 0;
@@ -145,6 +179,7 @@ static bool may_have_legacy_mount(struct planner *planner,
     }
     if (balancer->n_legacy >= 2) {
         balancer->legacy_until_ms = now_ms + LEGACY_SAMPLES * sample_ms;
+        stop_for_release_01(planner, map);
     }
     return rc != 0 || now_ms < balancer->legacy_until_ms;
 }

@@ -94,6 +94,20 @@ int legacy_mounts_check(struct planner *planner,
     return rc;
 }
 
+int legacy_mounts_check_automatic(struct planner *planner,
+                                  const struct cluster_map *map,
+                                  struct errmsg *msg)
+{
+    struct old_mounts old;
+    int rc = find_older(planner, map, FEATURE_LEVEL_COHERENCE, &old, msg);
+
+    if (rc == -EBUSY) {
+        errmsg_set(msg, "upgrade %zu of the mounts and gateways: %s", old.n,
+                   old.names);
+    }
+    return rc;
+}
+
 int legacy_mounts_exclude(struct planner *planner,
                           const struct cluster_map *map,
                           Gabion__ClusterMap *next,

@@ -55,7 +55,7 @@ struct balancer {
         unsigned n_overloaded; /* samples in a row */
         int64_t retry_ms;      /* no relief is planned before */
     } shards[SHARDS_MAX];
-    unsigned n_legacy;       /* samples in a row with a mount of release 0.1 */
+    unsigned n_legacy;       /* samples in a row with a mount up to 0.4.0 */
     int64_t legacy_until_ms; /* such a mount may return until then */
 };
 
@@ -170,6 +170,12 @@ int64_t planner_slots_advance(struct planner *planner,
 int legacy_mounts_check(struct planner *planner,
                         const struct cluster_map *map,
                         struct errmsg *msg);
+
+/* The same for a move that nobody has asked for. A mount up to release 0.4.0
+ * that is cut off during a move can leave a new file's data in a conflict. */
+int legacy_mounts_check_automatic(struct planner *planner,
+                                  const struct cluster_map *map,
+                                  struct errmsg *msg);
 
 /* Raise the client_level of `next`, which is to follow `map`, if older programs
  * cannot work with it. Errors, described in `msg`: those of

@@ -1,10 +1,14 @@
 /* Slots move without a command, on real nodes with small limits. */
+#include <errno.h>
 #include <stdatomic.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/calls/routes.h"
 #include "cluster/map/cluster_slots.h"
-#include "storaged/meta/planner/planner_internal.h"
+#include "common/feature.h"
+#include "storaged/membership/slot_relief.h"
+#include "storaged/meta/session/sessions.h"
 #include "tests/lib/whole_clients.h"
 #include "tests/run_suite.h"
 
@@ -17,10 +21,14 @@ static atomic_uint excess_inodes = NEVER;
 static atomic_uint excess_requests = NEVER;
 static atomic_uint n_samples = 2;
 static atomic_uint n_steps;
-static atomic_bool has_legacy_mount;
+static _Atomic enum {
+    CURRENT,
+    RELEASE_04,
+    RELEASE_01
+} mounts_release;
 
 WRAP(slot_relief_limits);
-WRAP(legacy_mounts_check);
+WRAP(sessions_get_note);
 
 struct slot_relief_limits __wrap_slot_relief_limits(void)
 {
@@ -30,14 +38,31 @@ struct slot_relief_limits __wrap_slot_relief_limits(void)
     };
 }
 
-int __wrap_legacy_mounts_check(struct planner *planner,
-                               const struct cluster_map *map,
-                               struct errmsg *msg)
+/* Make each mount look as if it had sent a heartbeat of `mounts_release`. */
+int __wrap_sessions_get_note(struct sessions *sessions,
+                             uint64_t session,
+                             struct sessions_note *ret_note)
 {
-    (void)planner;
-    (void)map;
-    (void)msg;
-    return has_legacy_mount ? -EBUSY : 0;
+    Gabion__MountReport report;
+    Gabion__MountInfo info;
+    char address[] = "127.0.0.1:1";
+    int rc = __real_sessions_get_note(sessions, session, ret_note);
+
+    if (rc != 0) {
+        return rc;
+    }
+    gabion__mount_report__init(&report);
+    gabion__mount_info__init(&info);
+    report.feature_level = mounts_release == CURRENT ? FEATURE_LEVEL_MAX : 0;
+    info.report = mounts_release != RELEASE_01 ? &report : NULL;
+    info.address = address;
+    free(ret_note->bytes);
+    ret_note->bytes = malloc(gabion__mount_info__get_packed_size(&info));
+    if (ret_note->bytes == NULL) {
+        return -ENOMEM;
+    }
+    ret_note->size = gabion__mount_info__pack(&info, ret_note->bytes);
+    return 0;
 }
 
 static void administer(Gabion__AdministerRequest request)
@@ -59,6 +84,15 @@ static void set_manual(bool is_manual)
     administer(ADMINISTER_REQUEST(.body_case =
                                       GABION__ADMINISTER_REQUEST__BODY_SETTING,
                                   .setting = &body));
+}
+
+static bool get_manual(void)
+{
+    struct cluster_map *map = node_world_get_map(&world);
+    bool is_manual = map->manual_shards;
+
+    cluster_map_unref(map);
+    return is_manual;
 }
 
 /* Whether no slot is to move, and shard 1 begins where it first did or not. */
@@ -155,15 +189,22 @@ START_TEST(a_lasting_overload_moves_slots_unless_something_forbids_it)
         }
     }
 
-    /* A mount of release 0.1 may return. */
+    /* A mount of release 0.4.0 prevents moves, and may return. */
     excess_requests = NEVER;
     move_back(true);
     await_rest(false);
-    has_legacy_mount = true;
+    mounts_release = RELEASE_04;
     excess_inodes = 4;
     expect_no_move();
-    has_legacy_mount = false;
+    mounts_release = CURRENT;
     expect_no_move();
+    ck_assert(!get_manual());
+
+    /* One of release 0.1 is remembered in the map. */
+    mounts_release = RELEASE_01;
+    for (since_ms = 0; !get_manual();) {
+        keep_waiting(&since_ms);
+    }
 }
 END_TEST
 
