@@ -170,11 +170,18 @@ static int check(struct tree_call *call, struct errmsg *msg)
 
 /* --------------------------------------------------------------- one policy */
 
-/* The replicas that `gabion config set policy` would leave. */
-static uint32_t count_replicas(const struct durability_basis *basis,
+/* The replicas that `gabion config set policy` would leave. It adds none to a
+ * cluster that has chosen fewer than its policy suggests. */
+static uint32_t count_replicas(const struct tree_call *call,
+                               const struct durability_basis *basis,
                                uint32_t policy)
 {
-    return MAX(basis->n_replicas, policy_choice_full_replicas(basis, policy));
+    const struct cluster_map *map = call->map;
+
+    return map != NULL && map->n_replicas < 2 * map->policy.m + 1
+               ? basis->n_replicas
+               : MAX(basis->n_replicas,
+                     policy_choice_full_replicas(basis, policy));
 }
 
 /* Show the policy that the request names or implies. `current` is the default.
@@ -193,7 +200,7 @@ static int show_policy(const struct tree_call *call,
     char text[POLICY_TEXT_SIZE];
     double overhead;
 
-    choice.n_replicas = count_replicas(&basis, choice.policy);
+    choice.n_replicas = count_replicas(call, &basis, choice.policy);
     if (request->nines > 0) {
         int rc =
             policy_choice_find(&basis, current, request->nines, &choice, msg);
@@ -291,7 +298,7 @@ static void print_table(const struct tree_call *call, struct arena *arena)
         struct durability estimate;
         char text[POLICY_TEXT_SIZE];
 
-        basis.n_replicas = count_replicas(&basis, policy);
+        basis.n_replicas = count_replicas(call, &basis, policy);
         estimate = durability_estimate(&basis, policy);
         policy_print_full(policy, text);
         (void)fprintf(call->file,
@@ -379,7 +386,7 @@ static int run_on_cluster(const struct tree_call *call,
     if (call->json) {
         json_print(status_durability_json(status, &request->given), call->file);
     } else {
-        status_durability_print(status, &request->given, call->file);
+        status_durability_print_all(status, &request->given, call->file);
     }
     return 0;
 }

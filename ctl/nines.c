@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <sys/param.h>
 
 #include "cli/admin/map_change.h"
 #include "cli/argument_values.h"
@@ -63,8 +64,11 @@ int nines_apply(const struct tree_call *call,
     }
     policy.setting = GABION__SETTING__SETTING_POLICY;
     policy.value = choice->policy;
+    /* The number is even while nodes are dead. A cluster that is too small for
+     * the usual number gets more as it grows. */
     policy.replicas =
-        choice->n_replicas | 1; /* it is even while nodes are dead */
+        MAX(choice->n_replicas | 1,
+            MIN(2 * policy_m(choice->policy) + 1, POLICY_CHOICE_REPLICAS));
     goal.setting = GABION__SETTING__SETTING_MIN_NINES;
     goal.value = nines;
     rc = ADMINISTER(call->rpc, call->map, msg, SETTING, .setting = &policy);

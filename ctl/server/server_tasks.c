@@ -501,7 +501,7 @@ static void report_durability(struct task *task)
     }
     if (task->status.map != NULL) {
         (void)putchar('\n');
-        status_durability_print(&task->status, NULL, stdout);
+        status_durability_print_all(&task->status, NULL, stdout);
     }
     (void)fflush(stdout);
 }

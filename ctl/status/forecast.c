@@ -171,7 +171,7 @@ static void print_durability(struct cluster_status *status,
         status->shards[i].replicas[1].node = map->nodes[1].id;
     }
     (void)fputc('\n', file);
-    status_durability_print(status, NULL, file);
+    status_durability_print_all(status, NULL, file);
 }
 
 /* Whether the nodes 1 to `n` have the majority of the replicas of some shard.

@@ -9,8 +9,7 @@
 
 #include "common/object/policy.h"
 
-#define USUAL_NINES    11u
-#define USUAL_REPLICAS 5u
+#define USUAL_NINES 11u
 
 /* Disks of one nominal size differ a little. That must not decide. */
 #define CAPACITY_NOISE 1.005
@@ -98,7 +97,8 @@ static struct policy_choice assess(struct durability_basis basis,
 {
     uint32_t n_max = policy_choice_full_replicas(&basis, policy);
 
-    basis.n_replicas = MAX(basis.n_replicas, MIN(USUAL_REPLICAS, n_max));
+    basis.n_replicas =
+        MAX(basis.n_replicas, MIN(POLICY_CHOICE_REPLICAS, n_max));
     while (basis.n_replicas < n_max && durability_of_quorum(&basis) < nines) {
         basis.n_replicas = (basis.n_replicas + 1) | 1;
     }

@@ -8,6 +8,9 @@
 #include "cluster/health/durability.h"
 #include "common/object/policy.h"
 
+/* A choice has more replicas only if its nines need them. */
+#define POLICY_CHOICE_REPLICAS 5u
+
 /* ec:4+2 if there are enough nodes, and otherwise up to three copies. */
 uint32_t policy_choice_default(uint32_t n_nodes);
 

@@ -115,6 +115,14 @@ void status_durability_print(const struct cluster_status *status,
     arena_close(&arena);
 }
 
+static const char *advise_on_sharing(const struct durability_basis *basis)
+{
+    return basis->pool.on_filesystem > 1
+               ? "give each node a disk of its own"
+               : "its metadata is on too few disks, so add hosts, or give each "
+                 "node its own metadata disk";
+}
+
 /* The text has no estimate, which varies and would repeat notifications. */
 void status_durability_warn(const struct cluster_status *status,
                             status_warning_cb *report,
@@ -130,7 +138,7 @@ void status_durability_warn(const struct cluster_status *status,
         const struct durability *estimate = &list.rows[i].estimate;
         const char *remedy =
             estimate->separate_nines >= goal
-                ? "give each node a disk of its own"
+                ? advise_on_sharing(list.rows[i].basis)
             : i > 0 ? "'gabion policy DIR POLICY -R' converts it"
                     : arena_printf(&arena,
                                    "replace any dead disks, or run 'gabion "
@@ -147,6 +155,19 @@ void status_durability_warn(const struct cluster_status *status,
         }
     }
     arena_close(&arena);
+}
+
+static void print_warning(const char *warning, void *file)
+{
+    (void)fprintf(file, "warning: %s\n", warning);
+}
+
+void status_durability_print_all(const struct cluster_status *status,
+                                 const struct loss_assumptions *given,
+                                 FILE *file)
+{
+    status_durability_print(status, given, file);
+    status_durability_warn(status, print_warning, file);
 }
 
 /* --------------------------------------------------------------------- JSON */

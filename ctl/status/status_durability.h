@@ -23,3 +23,8 @@ void status_durability_print_sharing(const struct durability *estimate,
 void status_durability_warn(const struct cluster_status *status,
                             status_warning_cb *report,
                             void *context);
+
+/* Print the estimates, and then those warnings, which ignore `given`. */
+void status_durability_print_all(const struct cluster_status *status,
+                                 const struct loss_assumptions *given,
+                                 FILE *file);

@@ -29,6 +29,9 @@ create=(gabion cluster create "$PWD/conf" --data "$PWD/d7" --no-start --nines 11
 expect_error "add 2 hosts with 1 disk" "${create[@]}" 127.0.0.{2,3}
 says '^durability: ec:8\+4 has about 11.9 nines' "${create[@]}" 127.0.0.{2..13}
 grep -qx 'replicas = 5' conf/cluster.conf || fail "$(cat conf/cluster.conf)"
+rm -rf conf d7/*
+install -d -o 65534 ssd
+says '^warning: .* its metadata is on too few disks' "${create[@]}" --metadata "$PWD/ssd" --disks 6 127.0.0.{2..4}
 
 echo "a server"
 refuses "add 2 disks" d1 d2 --nines 11
