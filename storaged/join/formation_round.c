@@ -118,11 +118,13 @@ bool formation_round_confirm(struct formation_round *round)
     bool is_recent = true;
 
     for (size_t i = 0; i < round->map->n_nodes; i++) {
-        if (now_ms - round->peers[i].called_ms > RECENT_MS) {
+        if (now_ms - round->peers[i].called_ms > RECENT_MS ||
+            (!round->is_confirming && !round->peers[i].is_called)) {
             round->peers[i].problem = NO_CHOICE;
         }
         is_recent &= round->peers[i].problem == NO_PROBLEM;
     }
+    round->is_confirming = true;
     return is_recent;
 }
 

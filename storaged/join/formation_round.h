@@ -37,6 +37,7 @@ struct formation_round {
     const struct cluster_map *map; /* borrowed */
     struct peer *peers;            /* owned: one for each node of the map */
     size_t turn;                   /* where the next round continues */
+    bool is_confirming;            /* all nodes have replied once */
 
     /* The caller may set these. */
     Gabion__HelloRequest request;
@@ -66,5 +67,5 @@ void formation_round_restart(struct formation_round *round);
 
 /* Whether all replies are recent enough to choose a list from them. Otherwise
  * the next rounds repeat the old ones, because a disk may have been replaced
- * during a long wait. */
+ * since. Replies from before the round that found the last node are old. */
 bool formation_round_confirm(struct formation_round *round);

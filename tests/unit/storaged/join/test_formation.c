@@ -14,6 +14,7 @@
 #include "proto/services.pb-c.h"
 #include "storaged/join/formation.h"
 #include "storaged/join/formation_file.h"
+#include "storaged/join/formation_round.h"
 #include "storaged/join/replica_id.h"
 #include "storaged/state/superblock.h"
 #include "tests/lib/host_dirs.h"
@@ -674,6 +675,35 @@ START_TEST(replicas_have_ids_of_their_own)
 }
 END_TEST
 
+static void reply_alone(struct formation_round *round, size_t index)
+{
+    for (size_t i = 0; i < N_NODES; i++) {
+        round->peers[i].is_called = i == index;
+    }
+    round->peers[index].called_ms = clock_mono_ms();
+    round->peers[index].problem = NO_PROBLEM;
+}
+
+/* A round of a large cluster calls only the missing nodes. A list with a disk
+ * that has been wiped since its reply could never be agreed. */
+START_TEST(earlier_replies_are_repeated_once_before_the_choice)
+{
+    struct formation_round round = { 0 };
+
+    ck_assert_int_eq(formation_round_init(&round, rpc, map, 1), 0);
+    for (size_t i = 0; i < N_NODES; i++) {
+        reply_alone(&round, i);
+    }
+    for (size_t i = 0; i + 1 < N_NODES; i++) {
+        ck_assert(!formation_round_confirm(&round));
+        ck_assert_int_eq(round.peers[i].problem, NO_CHOICE);
+        reply_alone(&round, i);
+    }
+    ck_assert(formation_round_confirm(&round));
+    formation_round_close(&round);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("formation");
@@ -699,6 +729,7 @@ int main(void)
     tcase_add_test(tcase, a_damaged_file_is_refused);
     tcase_add_test(tcase, a_file_of_another_directory_is_refused);
     tcase_add_test(tcase, replicas_have_ids_of_their_own);
+    tcase_add_test(tcase, earlier_replies_are_repeated_once_before_the_choice);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
