@@ -365,6 +365,53 @@ START_TEST(a_long_listing_is_whole_and_may_end_anywhere)
 }
 END_TEST
 
+/* ---------------------------------------------------- the kernel's entries */
+
+/* system_call_probe */
+static struct system_call in_mkdir(uint32_t thread)
+{
+    return (struct system_call){ SYSTEM_CALL_CREATE, thread };
+}
+
+/* Whether the kernel gets an alias when the thread looks up "d". */
+static bool gets_alias(uint32_t thread, uint64_t parent)
+{
+    const struct fs_cache_name name = {
+        .parent = parent, .name = "d", .thread = thread, .probe = in_mkdir
+    };
+    struct fs_entry entry;
+    bool is_alias;
+
+    OK(fs_cache_lookup(a.client, &name, &entry, &is_alias));
+    return is_alias;
+}
+
+/* The second exchange undoes the first, but the kernel swaps its entries.
+ * Moving them back could fail a mkdir(2). Thread 2 has one name from the
+ * kernel's cache. */
+START_TEST(an_overtaken_exchange_leaves_both_places_in_doubt)
+{
+    struct fs_caller caller;
+    uint64_t from;
+    uint64_t to;
+
+    (void)begin(_i);
+    caller = (struct fs_caller){ .client = a.client, .pid = 2 };
+    from = make_dir(dir, "from");
+    to = make_dir(dir, "to");
+    (void)make_dir(from, "d");
+    (void)make_dir(to, "d");
+    ck_assert(!gets_alias(1, from));
+    ck_assert(!gets_alias(2, to));
+    OK(fs_rename(&b, from, "d", to, "d", RENAME_EXCHANGE));
+    ck_assert(gets_alias(3, from)); /* only the mount learns of it */
+    ck_assert(gets_alias(4, to));
+    OK(fs_rename(&caller, from, "d", to, "d", RENAME_EXCHANGE));
+    ck_assert(gets_alias(5, from));
+    ck_assert(gets_alias(6, to));
+}
+END_TEST
+
 /* ------------------------------------------------------------------ client */
 
 START_TEST(a_client_may_start_in_a_subdirectory)
@@ -407,6 +454,7 @@ int main(void)
         a_listing_in_parts_has_each_name_once,
         a_resumed_listing_fetches_a_short_page_first,
         a_long_listing_is_whole_and_may_end_anywhere,
+        an_overtaken_exchange_leaves_both_places_in_doubt,
         a_client_may_start_in_a_subdirectory,
         NULL,
     };
