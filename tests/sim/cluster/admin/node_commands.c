@@ -238,12 +238,18 @@ static void replace_for_hard_mounts(struct sim_node *node)
 static void end_maintenance(const struct sim_node *node)
 {
     const char *line = sim_format("node maintenance %u --cancel", node->id);
+    int64_t until_ns = now_ns() + SETTLE_NS;
 
-    if (node->is_lost) {
-        (void)gabion_run(SETTLE_NS, "%s", line);
-    } else {
-        (void)gabion_require(SETTLE_NS, "%s", line);
+    while (node->is_lost && now_ns() < until_ns) {
+        const struct process *command = gabion_run(SETTLE_NS, "%s", line);
+
+        if (command->status == 0 ||
+            strstr(command->last_error, "already declared dead") != NULL) {
+            return;
+        }
+        thread_sleep(RETRY_NS);
     }
+    (void)gabion_require(SETTLE_NS, "%s", line);
 }
 
 void node_commands_finish(void)

@@ -147,11 +147,11 @@ bool inode_may_be_removed_late(const struct inode *inode,
                                const struct mount *writer)
 {
     for (const struct removal *r = removals; r != NULL; r = r->next) {
-        const struct call *call = r->version->call;
+        struct call *call = r->version->call;
 
         if (call->mount != writer &&
             contact_may_have_expired(call->mount, call->begin_ns) &&
-            cell_may_replace(r->version, inode->tag)) {
+            cell_may_replace(r->version, inode->tag) && call_is_at_risk(call)) {
             return true;
         }
     }
