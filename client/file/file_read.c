@@ -439,6 +439,8 @@ static int run_read(struct read *read, size_t length)
     int rc = 0;
 
     for (unsigned attempt = 0; attempt < ATTEMPTS_MAX; attempt++) {
+        /* Search all nodes at least once, even if the file keeps changing. */
+        read->is_current |= attempt + 1 == ATTEMPTS_MAX;
         rc = prepare(read, length, &version);
         if (rc == 0) {
             rc = fetch(read);

@@ -388,6 +388,7 @@ wrapped = {
     'shard_routes_count', 'shard_routes_free', 'shard_routes_new', 'shard_routes_of_slot',
     'shard_routes_slots_version'],
   'meta_transaction': ['clock_mono_ms', 'page_vfs_is_damaged'],
+  'file_read': ['objio_read'],
   'fs': ['fs_charge_create'],
   'page_vfs': ['posix_fadvise64'],
   'raft_log_redo': ['pread64'],

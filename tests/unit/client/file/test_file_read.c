@@ -1,4 +1,5 @@
 /* How many transfers and copies it takes to read files. */
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -287,6 +288,45 @@ START_TEST(a_scan_after_random_reads_gets_whole_blocks_again)
 }
 END_TEST
 
+/* While it is set, only a search of all nodes finds blocks, and each other
+ * attempt meets an append to this file. */
+static _Thread_local struct file *appender;
+
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl*) */
+__typeof__(objio_read) __real_objio_read, __wrap_objio_read;
+
+int __wrap_objio_read(struct objio *objio,
+                      const struct object_info *object,
+                      uint64_t offset,
+                      size_t length,
+                      uint8_t *target)
+{
+    if (appender == NULL || !object->may_be_deleted) {
+        return __real_objio_read(objio, object, offset, length, target);
+    }
+    ck_assert_int_eq(write_at(appender, shard_attr(INO).size, PAGE), 0);
+    ck_assert_int_eq(file_fsync(appender), 0);
+    return -EIO;
+}
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl*) */
+
+START_TEST(a_growing_file_is_read_from_nodes_that_have_left_the_list)
+{
+    struct file *writer = create_file(INO);
+    struct file *reader;
+
+    ck_assert_int_eq(write_at(writer, 0, SIZE / 2), 0);
+    ck_assert_int_eq(file_fsync(writer), 0);
+    reader = open_in(file_fake_second_store(fake), INO);
+    appender = writer;
+    expect_range(reader, SIZE / 4, PAGE);
+    appender = NULL;
+    ck_assert_uint_gt(shard_attr(INO).size, SIZE / 2);
+    file_put(reader);
+    file_put(writer);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("file_read");
@@ -308,5 +348,7 @@ int main(void)
     tcase_add_test(tcase, a_scan_after_random_reads_gets_whole_blocks_again);
     tcase = new_case(suite, "failure", setup);
     tcase_add_test(tcase, a_failed_read_leaves_its_view_empty);
+    tcase_add_test(tcase,
+                   a_growing_file_is_read_from_nodes_that_have_left_the_list);
     return run_suite(suite);
 }
