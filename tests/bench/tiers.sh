@@ -30,6 +30,7 @@ trap stop_disks EXIT
 # measure DIR: print the reads and the writes a second
 measure() {
     python3 - "$1" "$seconds" <<'END'
+import glob
 import mmap
 import os
 import random
@@ -38,18 +39,26 @@ import time
 
 page = mmap.mmap(-1, 4096)
 for name, flags, call in ("read", os.O_DIRECT, os.preadv), ("written", os.O_DSYNC, os.pwritev):
-    fd = os.open(f"{sys.argv[1]}/{name}", os.O_RDWR | flags)
-    size, n, begin = os.fstat(fd).st_size, 0, time.monotonic()
+    fds = [os.open(path, os.O_RDWR | flags) for path in glob.glob(f"{sys.argv[1]}/{name}*")]
+    size, n, begin = os.fstat(fds[0]).st_size, 0, time.monotonic()
     while time.monotonic() < begin + float(sys.argv[2]):
-        call(fd, [page], random.randrange(0, size, 4096))
+        call(random.choice(fds), [page], random.randrange(0, size, 4096))
         n += 1
     print(round(n / (time.monotonic() - begin)), end=" ")
-    os.close(fd)
+    for fd in fds:
+        os.close(fd)
 END
 }
 
 fill() {
     dd if=/dev/zero of="$1" bs=1M count="$2" conv=fsync status=none
+}
+
+# Both clusters share the processors, so the deferred work of the last load must end first. Nodes
+# decide by timing whether their writes bypass the page cache, so it is emptied for both.
+settle() {
+    sleep 3
+    find "$work"/cluster{,2}/node[1-3]/data/blocks -type f -exec dd if={} iflag=nocache count=0 status=none \; 2>/dev/null || true
 }
 
 set_tiers() {
@@ -80,8 +89,11 @@ gabion node class 4 5 6 7 8 9 hdd >/dev/null
 mkdir "$mnt/hot" "$mnt2/hot"
 set_tiers hot 30d
 await_status 'code == 0 and all(shard["leader"] <= 3 for shard in s["shards"])'
+# One node serves all reads of an object, so it takes many objects to use every SSD.
 for dir in "$mnt/hot" "$mnt2/hot"; do
-    fill "$dir/read" "$mib"
+    for i in {1..32}; do
+        fill "$dir/read$i" 8
+    done
     fill "$dir/written" 32
 done
 
@@ -92,8 +104,11 @@ for round in $(seq "$rounds"); do
     for dir in "$mnt/$round"/*; do
         fill "$dir/file" $((mib / 4))
     done
+    settle
     alone=$(measure "$mnt2/hot")
+    settle
     idle=$(measure "$mnt/hot")
+    settle
     before=$(cold_mib)
     set_tiers "$round" 1s
     wait_until 120 exceeds $((before + 8)) || fail "no data goes cold"
