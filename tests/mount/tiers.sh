@@ -39,6 +39,10 @@ set_tiers() {
     gabion policy "$mnt/$1" copies:3,ssd --cold ec:2+1,hdd --after "${@:2}"
 }
 
+fill_ssd() {
+    fallocate -l $(($(df -B1 --output=avail "$work/cluster/node3/data" | tail -1) - 12 * MIB)) "$work/cluster/node3/data/ballast"
+}
+
 read_forever() {
     exec python3 -c 'import pathlib, sys, time
 while pathlib.Path(sys.argv[1]).read_bytes():
@@ -106,7 +110,7 @@ gabion trash restore "$mnt/t/trashed" >/dev/null
 
 echo "a full hot tier spills, and evicts"
 write slow/evicted
-fallocate -l $(($(df -B1 --output=avail "$work/cluster/node3/data" | tail -1) - 12 * MIB)) "$work/cluster/node3/data/ballast"
+fill_ssd
 must_log "the hot tier is full"
 await_map
 expect_error "class ssd is full" gabion tier /slow --hot
@@ -128,6 +132,38 @@ write slow/late
 is_cold /slow/late || fail "new data is not cold"
 start_nodes 1 2
 wait_healthy "after the failure"
+
+echo "small files that share an object get their tiers by their own ages"
+mkdir "$mnt/small"
+for name in 1 2 3 4 5; do
+    head -c 16000 "$work/data" >"$mnt/small/$name"
+done
+touch -d 2020-01-01 "$mnt"/small/{1,3}
+wait_until 60 shows /small '[(p["stored"], p["bytes"]) for p in t["places"]] == [("ec:4+2", 80000)]' || fail "not packed"
+set_tiers small 30d -R
+wait_until 60 shows /small 't["hot_bytes"] + t["cold_bytes"] == 80000' || fail "not converted"
+is_cold /small/1 && is_hot /small/2 && is_cold /small/3 && is_hot /small/4 || fail "wrong tiers: $(gabion tier /small)"
+
+echo "unused data stays hot while its cold copy would lack a block"
+mkdir "$mnt/waiting"
+gabion policy "$mnt/waiting" copies:3,ssd --cold copies:3,hdd --after 1s
+cluster kill 6
+write waiting/file
+must_log "cannot move data to its cold tier"
+is_hot /waiting || fail "the move has cost redundancy"
+
+echo "nothing spills to a cold tier that takes no writes"
+start_nodes 6
+fill_ssd
+await_status 'any(c["spilling"] for c in s["classes"])'
+cluster kill 6
+await_status 'not any(c["spilling"] for c in s["classes"])'
+remount
+write slow/kept
+is_hot /slow/kept || fail "new data is not hot"
+rm "$work/cluster/node3/data/ballast"
+start_nodes 6
+wait_healthy "after the cold tier's failure"
 remount
 for file in "$mnt"/{t,slow}/* "$mnt"/.snapshots/before/{old,slow}/file; do
     cmp "$work/data" "$file"

@@ -206,7 +206,9 @@ static int move(const struct extent_mover *mover,
         return rc;
     }
     rc = object_copier_run(mover->copier, &copy, &info);
-    if (rc == 0 && is_pack(plan) && info.missing != 0 && !mover->is_awaited) {
+    /* A move that nothing waits for must not cost redundancy. */
+    if (rc == 0 && (is_pack(plan) || mover->can_wait) && info.missing != 0 &&
+        !mover->is_awaited) {
         rc = -EHOSTUNREACH;
     }
     if (rc != 0) {

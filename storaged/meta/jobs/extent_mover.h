@@ -27,9 +27,10 @@ struct extent_mover {
 /* Move the pieces of the plan, which is not empty, into a new object. For
  * `makes_room`, see object_writer_use_reserve(). Inline pieces are moved only
  * if every block is stored, because they would otherwise lose redundancy.
+ * So are all pieces with `can_wait`.
  * An awaited move needs only as many blocks as that client's own writes.
  *
- * Errors: -ESTALE another leader was faster; -EHOSTUNREACH a block of inline
+ * Errors: -ESTALE another leader was faster; -EHOSTUNREACH a block of such
  * pieces could not be stored; those of object_copier_run() and shard_run_op()
  */
 MUST_CHECK int extent_mover_run(const struct extent_mover *mover,

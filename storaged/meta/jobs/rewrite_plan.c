@@ -7,6 +7,7 @@
 #include "common/object/policy.h"
 #include "common/sorted.h"
 #include "storaged/meta/db/meta_extent.h"
+#include "storaged/meta/jobs/tier_scan.h"
 
 /* Pieces of a file that are read at a time. */
 #define PORTION 128u
@@ -142,6 +143,15 @@ static void end_run(struct rewrite_plan *plan, struct run *run)
         plan->bytes -= run->bytes;
     }
     *run = (struct run){ .begin = plan->n, .mean_max = run->mean_max };
+}
+
+bool rewrite_plan_is_unused(const struct meta_rewrite_item *note,
+                            int64_t now_ns)
+{
+    int64_t period_ns = (int64_t)policy_cold_after_s(note->policy) * 1000000000;
+
+    return period_ns > 0 &&
+           tier_scan_age_ns(note->used_ns, now_ns) >= period_ns;
 }
 
 /* Either tier suits a file, unless its note names one. */
@@ -295,9 +305,11 @@ static int add_small_file(struct meta_reader *reader,
 int rewrite_plan_small_files(struct meta_reader *reader,
                              const struct objio_policy *policy,
                              const struct meta_rewrite_item *note,
+                             int64_t now_ns,
                              struct rewrite_plan *ret_plan,
                              uint64_t *ret_last)
 {
+    bool is_unused = rewrite_plan_is_unused(note, now_ns);
     struct meta_rewrite_item next = *note;
     int rc = 0;
 
@@ -305,7 +317,8 @@ int rewrite_plan_small_files(struct meta_reader *reader,
     ret_plan->n = 0;
     ret_plan->bytes = 0;
     for (unsigned i = 0; i < REWRITE_PIECES_MAX && rc == 0; i++) {
-        if (rewrite_plan_is_small(&next) && next.size > 0) {
+        if (rewrite_plan_is_small(&next) && next.size > 0 &&
+            rewrite_plan_is_unused(&next, now_ns) == is_unused) {
             if (next.policy != note->policy ||
                 ((next.why ^ note->why) & REWRITE_TIERS) != 0 ||
                 ino_realm(next.ino) != ino_realm(note->ino)) {

@@ -42,14 +42,20 @@ MUST_CHECK int rewrite_plan_objects(struct meta_reader *reader,
 /* Whether the note is of a small file whose policy has changed. */
 bool rewrite_plan_is_small(const struct meta_rewrite_item *note);
 
+/* Whether the file has tiers, and has been unused for their period. */
+bool rewrite_plan_is_unused(const struct meta_rewrite_item *note,
+                            int64_t now_ns);
+
 /* Plan to re-encode the small file in `note` together with the following ones
  * in the queue that have its realm and policy, so that packed files stay
- * packed. `*ret_last` is the inode of the last note that has been considered.
+ * packed. Those that differ from it in rewrite_plan_is_unused() are skipped.
+ * `*ret_last` is the inode of the last note that has been considered.
  * The plan may be empty, or cover a file in part. Errors: those of
  * meta_read_pieces() */
 MUST_CHECK int rewrite_plan_small_files(struct meta_reader *reader,
                                         const struct objio_policy *policy,
                                         const struct meta_rewrite_item *note,
+                                        int64_t now_ns,
                                         struct rewrite_plan *ret_plan,
                                         uint64_t *ret_last);
 

@@ -60,7 +60,8 @@ struct rewriter {
     struct cluster_map *map;   /* counted: see refresh_map() */
     struct rewrite_plan *plan; /* owned: while a step runs */
     int64_t scanned_ms;        /* end of the last scan for files */
-    uint64_t last_small;       /* of this scan: rewrite_plan_small_files() */
+    /* Of this scan, by rewrite_plan_is_unused(): rewrite_plan_small_files() */
+    uint64_t last_small[2];
     struct sparse_objects sparse;
     struct busy_files busy;
     struct tier_scan tiers;
@@ -257,10 +258,7 @@ static bool is_quiet(const struct rewriter *rewriter,
 static struct objio_policy choose_tier(struct rewriter *rewriter,
                                        struct meta_rewrite_item *note)
 {
-    int64_t period_ns = (int64_t)policy_cold_after_s(note->policy) * 1000000000;
-    bool is_unused =
-        period_ns > 0 &&
-        tier_scan_age_ns(note->used_ns, clock_real_ns()) >= period_ns;
+    bool is_unused = rewrite_plan_is_unused(note, clock_real_ns());
     uint32_t tier;
 
     refresh_map(rewriter);
@@ -346,9 +344,16 @@ static int rewrite_small_files(struct rewriter *rewriter,
 {
     struct meta_rewrite_item wanted = *note;
     struct objio_policy policy = choose_tier(rewriter, &wanted);
-    int rc = SHARD_QUERY(rewriter->job.shard, rewrite_plan_small_files, &policy,
-                         &wanted, rewriter->plan, &rewriter->last_small);
+    int64_t now_ns = clock_real_ns();
+    uint64_t *last =
+        &rewriter->last_small[rewrite_plan_is_unused(note, now_ns)];
+    int rc;
 
+    if (note->ino <= *last) {
+        return 0;
+    }
+    rc = SHARD_QUERY(rewriter->job.shard, rewrite_plan_small_files, &policy,
+                     &wanted, now_ns, rewriter->plan, last);
     if (rc == 0 && rewriter->plan->n > 0) {
         rc = extent_mover_run(&rewriter->mover, rewriter->plan, false);
     }
@@ -362,8 +367,7 @@ static int rewrite_file(struct rewriter *rewriter,
                  ? rewrite_inline(rewriter, note)
                  : 0;
 
-    if (rc == 0 && rewrite_plan_is_small(note) &&
-        note->ino > rewriter->last_small) {
+    if (rc == 0 && rewrite_plan_is_small(note)) {
         rc = rewrite_small_files(rewriter, note);
     }
     if (rc == 0) {
@@ -436,7 +440,7 @@ static int rewrite_files(struct rewriter *rewriter)
     struct shard_job_round round;
     int rc = shard_job_round_begin(&round, rewriter->job.shard);
 
-    rewriter->last_small = 0;
+    memset(rewriter->last_small, 0, sizeof rewriter->last_small);
     while (rc == 0 && !is_stopping(rewriter)) {
         rc = SHARD_QUERY(rewriter->job.shard, meta_read_rewrite_item, note.ino,
                          &note);

@@ -60,6 +60,30 @@ static bool is_full(const struct cluster_space *sample,
            (3 * n_low >= sample->n || n_up - n_low < state->n_assigned);
 }
 
+/* Whether writes to the cold tier would have to wait for nodes. The map has no
+ * cold policies, so this assumes the slowest class in use, and a coding that
+ * needs more than two thirds of its nodes, as 2+1, 4+2 and 8+4 do. */
+static bool is_cold_down(const struct planner *planner,
+                         const struct cluster_map *map,
+                         uint32_t hot_class)
+{
+    uint32_t cold_class = DISK_CLASS_ANY;
+    uint32_t n_up = 0;
+
+    for (uint32_t i = hot_class - 1; i >= DISK_CLASS_HDD; i--) {
+        cold_class = map->classes[i].n_assigned > 0 ? i : cold_class;
+    }
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        const struct cluster_node *node = &map->nodes[i];
+
+        n_up +=
+            (cold_class == DISK_CLASS_ANY || node->disk_class <= cold_class) &&
+            node->incarnation != 0 && !node->is_dead &&
+            planner_nodes_is_up(planner, node->id);
+    }
+    return 3 * n_up <= 2 * cluster_classes_n_assigned(map, cold_class);
+}
+
 static Gabion__Spill examine(struct planner *planner,
                              const struct cluster_map *map,
                              uint32_t disk_class)
@@ -71,7 +95,8 @@ static Gabion__Spill examine(struct planner *planner,
     int64_t now_ms = clock_mono_ms();
     size_t n_up = 0;
 
-    if (n_needed == 0) {
+    /* Even a full or failed hot tier still has its headroom and its spares. */
+    if (n_needed == 0 || is_cold_down(planner, map, disk_class)) {
         return GABION__SPILL__SPILL_NONE;
     }
     for (size_t i = 0; i < map->n_nodes; i++) {
