@@ -753,7 +753,7 @@ static void add_slow(Suite *suite)
 {
     TCase *tcase = new_case(suite, "slow", setup_without_writeback);
 
-tcase_add_test(tcase, inline_and_stored_files_of_a_policy_share_a_commit);
+    tcase_add_test(tcase, inline_and_stored_files_of_a_policy_share_a_commit);
     tcase_add_loop_test(tcase, a_flush_of_many_stripes_ends_with_the_timeout, 0,
                         2);
 }

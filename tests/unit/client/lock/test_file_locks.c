@@ -705,7 +705,7 @@ int main(void)
     tcase_add_test(tcase, processes_of_other_mounts_have_no_number);
     tcase_add_test(tcase, a_queued_request_queries_once_per_recall);
     tcase_add_test(tcase, leased_locks_are_granted_in_order);
-tcase_add_test(tcase, a_lock_that_is_lost_during_its_close_blocks_nobody);
+    tcase_add_test(tcase, a_lock_that_is_lost_during_its_close_blocks_nobody);
     tcase_add_test(tcase,
                    a_lease_ends_with_a_session_that_is_lost_during_its_recall);
     tcase_add_test(tcase,
