@@ -298,6 +298,32 @@ static int submit_commit(struct file_meta_rpc *meta,
     return rc;
 }
 
+/* After a slot has moved, a flush must regroup its files and copy its objects.
+ * Any other commit, such as an empty one, simply follows the file. */
+static int submit_routed(struct file_meta_rpc *meta,
+                         const Gabion__Op *op,
+                         const struct file_commit *what,
+                         struct file_attr *ret_attrs)
+{
+    int64_t deadline_ms = meta_client_deadline_ms(meta->meta);
+    bool follows =
+        what->ret_ticket == NULL && what->n_writes == 1 && what->n_objects == 0;
+
+    for (;;) {
+        uint64_t version = meta_client_slots_version(meta->meta);
+        Gabion__Op attempt = *op;
+        int rc = submit_commit(meta, &attempt, what, ret_attrs);
+
+        if (rc != -ERR_SLOT_MOVED || !follows) {
+            return rc;
+        }
+        rc = meta_client_await_slots(meta->meta, version, deadline_ms);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+}
+
 /* Apply the first write of an empty file to its attributes, as the shard will.
  */
 static void predict_attr(const struct file_write *write, Gabion__Attr *attr)
@@ -376,7 +402,7 @@ int file_meta_commit(struct file_meta *base,
     op.body_case = GABION__OP__BODY_COMMIT_WRITES;
     if (rc == 0 && what->n_writes > 0) {
         rc = what->is_deferred ? defer_commit(meta, &op, what, ret_attrs)
-                               : submit_commit(meta, &op, what, ret_attrs);
+                               : submit_routed(meta, &op, what, ret_attrs);
     }
     free(op.commit_writes);
     return rc;

@@ -24,6 +24,8 @@
 
 #include "client/meta/meta_call.h"
 
+static bool is_next_commit_moved;
+
 #define CLUSTER      77u
 #define SESSIONS_MAX 64u
 #define HELD_MAX     64u
@@ -223,6 +225,10 @@ static Gabion__OpResult *submit_now(uint32_t shard, const Gabion__Op *op)
     if (op->depends_on != 0 &&
         !results_sim_has_succeeded(&place->results, op->depends_on)) {
         result = new_result(ECANCELED);
+    } else if (is_next_commit_moved &&
+               op->body_case == GABION__OP__BODY_COMMIT_WRITES) {
+        is_next_commit_moved = false;
+        result = new_result(ERR_SLOT_MOVED);
     } else {
         result = space_sim_refuses_op(op) ? new_result(ENOSPC) : apply(&copy);
     }
@@ -764,4 +770,9 @@ void shards_sim_close(void)
         (void)snprintf(name, sizeof name, "%s%s", service.path, suffixes[i]);
         (void)unlink(name);
     }
+}
+
+void shards_sim_move_next_commit(void)
+{
+    is_next_commit_moved = true;
 }

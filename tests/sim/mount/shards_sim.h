@@ -34,6 +34,9 @@ void shards_sim_keep(void);
  * orphan_after. */
 void shards_sim_refuse_objects(const struct object_id *last);
 
+/* Refuse the next commit as if its slot had moved. */
+void shards_sim_move_next_commit(void);
+
 /* From now on, the shards have no receipts of expired sessions. */
 void shards_sim_forget_receipts(void);
 

@@ -14,6 +14,7 @@
 #include "tests/lib/fs_calls.h"
 #include "tests/run_suite.h"
 #include "tests/sim/mount/pair_sim.h"
+#include "tests/sim/mount/shards_sim.h"
 #include "tests/sim/mount/space_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
@@ -415,6 +416,24 @@ START_TEST(data_that_has_failed_yields_to_a_later_write)
 }
 END_TEST
 
+/* An empty commit checks whether the stuck data is still valid. */
+START_TEST(the_check_of_stuck_data_follows_a_moved_slot)
+{
+    struct fs_file *file;
+    struct stat stat;
+
+    begin();
+    file = begin_stuck_write("new", FAKE_NOSPC);
+    ck_assert_int_ne(fs_flush(file, 0), 0);
+    OK(pair_overwrite(other, "/d/new", 'x', SMALL));
+    shards_sim_move_next_commit();
+    OK(mount_sim_stat(writer, "new", &stat));
+    ck_assert_int_eq(stat.st_size, SMALL);
+    pair_set_nodes(2, FAKE_OK);
+    ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
+    pair_end();
+}
+
 /* The file is empty at the shard. It is truncated directly, or under a lease.
  */
 START_TEST(data_that_was_stuck_yields_to_a_later_truncation)
@@ -700,6 +719,7 @@ int main(void)
     tcase_add_test(tcase, a_recall_does_not_wait_for_a_call_that_is_stuck);
     tcase_add_test(tcase, data_that_outlives_its_lock_yields_to_a_later_write);
     tcase_add_test(tcase, a_file_can_be_emptied_after_a_failed_overwrite);
+    tcase_add_test(tcase, the_check_of_stuck_data_follows_a_moved_slot);
     tcase_add_loop_test(tcase, data_that_was_stuck_yields_to_a_later_truncation,
                         0, 2);
     tcase_add_loop_test(tcase, late_data_yields_to_an_exclusive_lock, 0, 3);
