@@ -1,5 +1,6 @@
 #include "gateway/store/object.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -526,6 +527,7 @@ enum s3_error object_make_cold(struct s3_request *request,
         now.info.content_version != object->info.content_version) {
         return S3_PRECONDITION_FAILED;
     }
+    assert(now.record != NULL);
     now.record->storage_class = storage_class;
     rc = fs_whole_make_cold(
         request->store->client, &now.info,
