@@ -29,10 +29,11 @@ struct cluster_node {
     /* cluster.conf leaves the weight to the size of the disk. This is not
      * encoded, because nodes of all releases compare the encoded map. */
     bool wants_disk_weight;
-    uint64_t incarnation; /* of its data directory; 0: not known yet */
-    bool is_dead;         /* declared dead, until it announces itself */
-    bool is_draining;     /* serves its data, receives no new data */
-    uint64_t joined_ms;   /* join tokens created up to this time are invalid */
+    bool is_dead;           /* declared dead, until it announces itself */
+    bool is_draining;       /* serves its data, receives no new data */
+    bool has_fast_metadata; /* on a separate SSD */
+    uint64_t incarnation;   /* of its data directory; 0: not known yet */
+    uint64_t joined_ms; /* join tokens created up to this time are invalid */
     /* id of the join attempt that used the last token; 0: none */
     uint64_t join;
     /* since the epoch: it is not declared dead before; 0: not in maintenance */
@@ -40,7 +41,6 @@ struct cluster_node {
     char *address;       /* owned, "host:port" */
     uint32_t disk_class; /* common/object/disk_class.h */
     Gabion__ClassSource class_source;
-    bool has_fast_metadata; /* on a separate SSD */
 };
 
 /* See ClassTable in cluster.proto, and placement_of_class() for the table. */
