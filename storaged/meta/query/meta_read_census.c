@@ -93,6 +93,7 @@ static const struct table policy_tables[] = {
       visit_policy, false },
     { "SELECT id, policy, 0 FROM old_inode WHERE id >= ?1 ORDER BY id",
       visit_policy, false },
+    { NULL, NULL, false }, /* the stored objects: see note_stored() */
 };
 
 static const struct table realm_tables[] = {
@@ -130,6 +131,7 @@ static int read_rows(const struct search *search, const struct table *table)
     return rc;
 }
 
+/* Errors: as read_rows() */
 static int note_stored(struct meta_reader *reader, const struct search *search)
 {
     uint32_t stored[META_POLICIES_MAX];
@@ -139,7 +141,7 @@ static int note_stored(struct meta_reader *reader, const struct search *search)
     for (size_t i = 0; i < n; i++) {
         note_policy(search, stored[i], 0);
     }
-    return rc;
+    return rc != 0 ? rc : -ENOENT;
 }
 
 static int step(struct meta_reader *reader,
@@ -171,13 +173,13 @@ static int step(struct meta_reader *reader,
     }
     reply->table = request->table;
     reply->from = request->from;
-    rc = read_rows(&search, &tables[reply->table]);
+    rc = tables[reply->table].query != NULL
+             ? read_rows(&search, &tables[reply->table])
+             : note_stored(reader, &search);
     if (rc == -ENOENT) {
         reply->from = 0;
         reply->end = ++reply->table == n_tables;
-        return reply->end && tables == policy_tables
-                   ? note_stored(reader, &search)
-                   : 0;
+        return 0;
     }
     return rc;
 }
