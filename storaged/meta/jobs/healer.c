@@ -51,7 +51,7 @@ struct healer {
     struct heal_margins *margins; /* owned */
     int64_t next_verify_ms;       /* no pass for unverified nodes before then */
     uint64_t layout;              /* of `map` */
-    uint64_t term;                /* of the last step as the leader */
+    uint64_t term;                /* of the last step; 0: as a follower */
     size_t n_up;                  /* nodes that were up at the last check */
     int64_t next_pass_ms;         /* if the layout does not change */
     int64_t next_recheck_ms;      /* the pass after a return; 0: none is due */
@@ -664,10 +664,8 @@ uint64_t healer_request_pass(struct healer *healer)
 /* Whether a pass has been requested. Clears the request. */
 static bool take_pass_request(struct healer *healer)
 {
-    bool is_pass_requested;
-
     LOCK_GUARD(&healer->job.lock);
-    is_pass_requested = healer->is_pass_requested;
+    bool is_pass_requested = healer->is_pass_requested;
     healer->is_pass_requested = false;
     return is_pass_requested;
 }
@@ -677,14 +675,15 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
     uint64_t n_repaired = healer->n_repaired;
     uint64_t n_bytes = healer->n_bytes;
     uint64_t n_left = 0;
+    uint64_t term = healer->job.host->term;
     int rc = follow_map(healer);
 
     *ret_wait_ms = POLL_MS;
-    if (rc != 0) {
+    if (rc != 0 || term == 0) {
         return rc;
     }
-    if (healer->term != healer->job.host->term) {
-        healer->term = healer->job.host->term;
+    if (healer->term != term) {
+        healer->term = term;
         instance_poll_expire_all(healer->job.host->instances);
     }
     (void)poll_nodes(healer);
@@ -712,10 +711,21 @@ static int heal(struct healer *healer, int64_t *ret_wait_ms)
     return rc;
 }
 
+static void end_term(void *state)
+{
+    struct healer *healer = state;
+
+    if (healer->term != 0) {
+        healer->term = 0;
+        instance_poll_cancel(healer->job.host->instances);
+    }
+}
+
 static int64_t follow(void *context)
 {
     struct healer *healer = context;
 
+    end_term(healer);
     healer->begin_ms = 0;
     healer->n_up = 0;
     heal_inbox_discard(&healer->inbox);
@@ -785,5 +795,6 @@ const struct shard_job_type healer_job = {
     .lead = healer_step,
     .follow = follow,
     .init = init_job,
+    .stop = end_term,
     .close = close_job,
 };

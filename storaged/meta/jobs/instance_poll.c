@@ -176,19 +176,24 @@ static bool is_due_locked(struct instance_poll *poll,
            heal_node_is_ready(node);
 }
 
-/* Cancel the calls in flight, and discard the results that may be out of date.
- */
-static void cancel_locked(struct instance_poll *poll)
+/* Cancel the calls in flight, and discard the results of their nodes. */
+static void cancel_locked(struct instance_poll *poll, bool discards_all)
 {
     size_t n;
     const struct heal_node *nodes = heal_nodes_all(poll->nodes, &n);
 
     for (size_t i = 0; i < n; i++) {
-        if (!poll->is_large || nodes[i].is_calling) {
+        if (discards_all || nodes[i].is_calling) {
             poll->results[i].is_current = false;
         }
     }
     heal_nodes_cancel(poll->nodes);
+}
+
+void instance_poll_cancel(struct instance_poll *poll)
+{
+    LOCK_GUARD(&poll->lock);
+    cancel_locked(poll, false);
 }
 
 static void run_round_locked(struct instance_poll *poll)
@@ -202,7 +207,7 @@ static void run_round_locked(struct instance_poll *poll)
 
     /* Replies that were left uncollected for this long are out of date. */
     if (begin_ms - poll->next_round_ms > TIMEOUT_MS) {
-        cancel_locked(poll);
+        cancel_locked(poll, !poll->is_large);
     }
     expire_in_turn_locked(poll);
     for (size_t n_seen = 0; n_seen < n && n_left > 0; n_seen++) {
@@ -289,7 +294,7 @@ static int set_map_locked(struct instance_poll *poll,
     struct polled_node *results = calloc(map->n_nodes, sizeof *results);
     int rc;
 
-    cancel_locked(poll);
+    cancel_locked(poll, !poll->is_large);
     rc = results != NULL ? heal_nodes_set_map(poll->nodes, map) : -ENOMEM;
     if (rc != 0) {
         free(results);

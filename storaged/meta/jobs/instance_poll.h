@@ -49,6 +49,11 @@ MUST_CHECK int instance_poll_set_map(struct instance_poll *poll,
  * same map. Waits only briefly; a later call collects slow replies. */
 void instance_poll_refresh(struct instance_poll *poll);
 
+/* Cancel the queries in flight; the next round repeats them. A caller that
+ * stops refreshing must do this, because a reply that is not collected keeps
+ * its connection open and probed. */
+void instance_poll_cancel(struct instance_poll *poll);
+
 /* Have the next round query `node`, which may be any number. Does not block. */
 void instance_poll_expire(struct instance_poll *poll, uint32_t node);
 

@@ -6,6 +6,8 @@
 #include <check.h>
 
 #include "common/clock.h"
+#include "common/rpc/rpc_peer.h"
+#include "common/thread/lock_guard.h"
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "storaged/meta/db/recent_objects.h"
@@ -15,6 +17,7 @@
 
 #define SOON_MS     30000
 #define OBJECTS_MAX 16u
+#define POLLS       99u /* as `gated_serial`: NodeStats requests wait */
 #define K           2u
 #define N           3u /* K + m */
 
@@ -150,6 +153,7 @@ static void node_stats(struct rpc_request *rpc, void *context)
     struct healing *healing = context;
     Gabion__NodeStatsReply reply;
 
+    wait_at_gate(POLLS);
     gabion__node_stats_reply__init(&reply);
     (void)pthread_mutex_lock(&lock);
     reply.node = (uint32_t)(healing - healings) + 1;
@@ -731,6 +735,26 @@ START_TEST(callers_share_one_poll_that_follows_the_node)
 }
 END_TEST
 
+START_TEST(a_former_leader_leaves_no_poll_in_flight)
+{
+    int64_t deadline_ms = clock_mono_ms() + SOON_MS;
+    const char *address = fixture.fakes[1].address;
+    const struct rpc_channel *channel;
+    struct rpc_peer *peer;
+
+    ck_assert_int_eq(rpc_client_node(fixture.client, 2, address, &peer), 0);
+    for (gated_serial = POLLS; waiting_serial != POLLS;) {
+        ck_assert(look_again(deadline_ms));
+    }
+    metadata_close(fixture.metadata);
+    gated_serial = waiting_serial = 0;
+    LOCK_GUARD(&peer->links[RPC_CONTROL].lock);
+    LIST_FOREACH (channel, &peer->links[RPC_CONTROL].channels, link) {
+        ck_assert_uint_eq(channel->n_exchanges, 0);
+    }
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("meta_healer");
@@ -762,6 +786,7 @@ int main(void)
     tcase_add_test(tcase,
                    the_recent_objects_are_listed_completely_or_not_at_all);
     tcase_add_test(tcase, callers_share_one_poll_that_follows_the_node);
+    tcase_add_test(tcase, a_former_leader_leaves_no_poll_in_flight);
     tcase_add_test(tcase, a_round_does_not_follow_a_writer);
     tcase_add_test(tcase,
                    a_disk_is_no_longer_verified_once_another_has_replaced_it);
