@@ -5,6 +5,7 @@ common_sources += files(
   'rpc_channel.c',
   'rpc_client.c',
   'rpc_credentials.c',
+  'rpc_dialer.c',
   'rpc_link.c',
   'rpc_long_poll.c',
   'rpc_lookup.c',

@@ -3,7 +3,6 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -21,11 +20,6 @@
 /* A check that is this late shows that this process did not run. */
 #define STALL_MS 250
 
-/* The longest pause between the connection attempts of a patient channel. */
-#define PATIENT_BACKOFF_MS 1000
-
-#define ARGS_MAX 32u
-
 #define DEADLINE_REASON "the deadline has passed"
 
 static int64_t on_grid(int64_t ms)
@@ -33,33 +27,10 @@ static int64_t on_grid(int64_t ms)
     return ms - ms % GRID_MS;
 }
 
-/* gRPC's minimum backoff is its time limit for a connection attempt. */
-grpc_channel *rpc_channel_create_grpc(const struct rpc_route *route,
-                                      const char *target,
-                                      bool is_patient)
+static struct rpc_dialer *new_dialer(const struct rpc_channel *channel)
 {
-    grpc_arg list[ARGS_MAX];
-    const grpc_channel_args args = { route->args->num_args, list };
-
-    assert(args.num_args <= ARGS_MAX);
-    for (size_t i = 0; i < args.num_args; i++) {
-        list[i] = route->args->args[i];
-        if (is_patient &&
-            strcmp(list[i].key, GRPC_ARG_MIN_RECONNECT_BACKOFF_MS) == 0) {
-            list[i].value.integer = RPC_CHANNEL_PATIENT_MS;
-        }
-        if (is_patient &&
-            strcmp(list[i].key, GRPC_ARG_MAX_RECONNECT_BACKOFF_MS) == 0) {
-            list[i].value.integer = PATIENT_BACKOFF_MS;
-        }
-    }
-    return grpc_channel_create(target, route->credentials, &args);
-}
-
-static grpc_channel *create_grpc(const struct rpc_channel *channel)
-{
-    return rpc_channel_create_grpc(channel->route, channel->route->target,
-                                   channel->is_patient);
+    return rpc_dialer_new(channel->route, channel->route->target,
+                          channel->is_patient);
 }
 
 /* ---------------------------------------------------------------- exchanges */
@@ -203,11 +174,11 @@ static bool is_saturated(const struct rpc_channel *channel)
 static void send_probe(struct rpc_channel *channel)
 {
     const struct rpc_route *route = channel->route;
-    bool is_separate = is_saturated(channel);
+    struct rpc_dialer *own = is_saturated(channel) ? new_dialer(channel) : NULL;
 
-    channel->probe = rpc_probe_start(
-        is_separate ? create_grpc(channel) : channel->grpc, is_separate,
-        rpc_timers_cq(route->timers), RPC_PROBE_METHOD);
+    channel->probe =
+        rpc_probe_start(own != NULL ? rpc_dialer_channel(own) : channel->grpc,
+                        own, rpc_timers_cq(route->timers), RPC_PROBE_METHOD);
     channel->probed_ms = clock_mono_ms();
     channel->verdict_ms = on_grid(channel->probed_ms + PROBE_MS);
 }
@@ -299,7 +270,8 @@ void rpc_channel_open(struct rpc_channel *channel)
     struct rpc_exchange *exchange;
 
     assert(rpc_channel_is_pending(channel));
-    channel->grpc = create_grpc(channel);
+    channel->dialer = new_dialer(channel);
+    channel->grpc = rpc_dialer_channel(channel->dialer);
     note_reply(channel, clock_mono_ms());
     TAILQ_FOREACH (exchange, &channel->exchanges, link) {
         if (exchange->call == NULL) {
@@ -320,10 +292,9 @@ void rpc_channel_close(struct rpc_channel *channel, const char *reason)
     express_pool_pause(&channel->express, 0);
     rpc_probe_free(channel->probe);
     channel->probe = NULL;
-    if (channel->grpc != NULL) {
-        grpc_channel_destroy(channel->grpc);
-        channel->grpc = NULL;
-    }
+    rpc_dialer_free(channel->dialer);
+    channel->dialer = NULL;
+    channel->grpc = NULL;
 }
 
 void rpc_channel_free(struct rpc_channel *channel)

@@ -11,21 +11,9 @@
 #include <grpc/grpc.h>
 
 #include "common/rpc/express/express_pool.h"
-#include "common/rpc/rpc_lookup.h"
-
-/* How long a patient channel may take to connect. Others have a second. */
-#define RPC_CHANNEL_PATIENT_MS 8000
+#include "common/rpc/rpc_dialer.h"
 
 struct rpc_probe;
-struct rpc_timers;
-
-/* What is needed to open a channel. */
-struct rpc_route {
-    struct rpc_timers *timers;             /* borrowed */
-    const grpc_channel_args *args;         /* static */
-    grpc_channel_credentials *credentials; /* owned */
-    char target[RPC_LOOKUP_TARGET_SIZE];   /* numeric; "": not resolved yet */
-};
 
 /* A unary call, or one connection of a stream. Its owner zeroes
  * it and sets the fields up to `start`. */
@@ -54,7 +42,8 @@ struct rpc_exchange {
 struct rpc_channel {
     LIST_ENTRY(rpc_channel) link;         /* for the owner */
     const struct rpc_route *route;        /* borrowed */
-    grpc_channel *grpc;                   /* owned; NULL unless open */
+    struct rpc_dialer *dialer;            /* owned; NULL unless open */
+    grpc_channel *grpc;                   /* borrowed from it, or NULL */
     const char *close_reason;             /* static; NULL unless closed */
     TAILQ_HEAD(, rpc_exchange) exchanges; /* borrowed */
     size_t n_exchanges;
@@ -72,12 +61,6 @@ struct rpc_channel {
  * first use. Returns NULL when out of memory. */
 struct rpc_channel *rpc_channel_new(const struct rpc_route *route,
                                     bool is_patient);
-
-/* Create a bare gRPC channel to a numeric `target`, which the caller destroys.
- */
-grpc_channel *rpc_channel_create_grpc(const struct rpc_route *route,
-                                      const char *target,
-                                      bool is_patient);
 
 /* It must have no exchanges. */
 void rpc_channel_free(struct rpc_channel *channel);

@@ -34,7 +34,8 @@ struct rpc_client {
     struct job_local thread_queue; /* struct rpc_queue, owned by its thread */
     grpc_completion_queue *idle;   /* owned: polled by `poller`; may be NULL */
     struct worker poller;
-    struct rpc_timers *timers; /* owned */
+    struct rpc_timers *timers;   /* owned */
+    struct rpc_dialers *dialers; /* owned */
     struct rpc_long_polls long_polls;
     grpc_completion_queue *server_cq; /* borrowed; may be NULL */
     struct metric_table *calls;       /* owned */
@@ -191,6 +192,7 @@ int rpc_client_new(bool polls, struct rpc_client **ret_client)
     (void)pthread_mutex_init(&client->long_polls.lock, NULL);
     if (metric_table_new(&client->calls) != 0 ||
         rpc_timers_new(&client->timers) != 0 ||
+        rpc_dialers_new(client->timers, &client->dialers) != 0 ||
         (polls && start_poller(client) != 0)) {
         rpc_client_free(client);
         return -ENOMEM;
@@ -273,6 +275,7 @@ void rpc_client_free(struct rpc_client *client)
     }
     stop_poller(client);
     rpc_timers_free(client->timers);
+    rpc_dialers_free(client->dialers);
     (void)pthread_mutex_destroy(&client->long_polls.lock);
     (void)pthread_mutex_destroy(&client->lock);
     job_local_close(&client->thread_queue);
@@ -354,8 +357,8 @@ int rpc_client_node(struct rpc_client *client,
     (void)pthread_mutex_lock(&client->lock);
     peer = find_peer_locked(client, node, address);
     if (peer == NULL) {
-        rc = rpc_peer_new(client->timers, client->identity, node, address,
-                          &peer);
+        rc = rpc_peer_new(client->timers, client->dialers, client->identity,
+                          node, address, &peer);
         if (rc == 0) {
             add_peer_locked(client, peer);
         }

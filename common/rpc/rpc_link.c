@@ -388,8 +388,8 @@ bool rpc_link_is_connected(struct rpc_link *link)
            rpc_channel_state(link->current, false) == GRPC_CHANNEL_READY;
 }
 
-grpc_channel *rpc_link_connect(struct rpc_link *link, const char *target)
+struct rpc_dialer *rpc_link_connect(struct rpc_link *link, const char *target)
 {
     LOCK_GUARD(&link->lock);
-    return rpc_channel_create_grpc(&link->route, target, true);
+    return rpc_dialer_new(&link->route, target, true);
 }

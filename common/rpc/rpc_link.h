@@ -56,8 +56,8 @@ void rpc_link_get_target(struct rpc_link *link,
 bool rpc_link_is_connected(struct rpc_link *link);
 
 /* Create a patient channel with the link's credentials, apart from the link.
- * The caller destroys it. */
-grpc_channel *rpc_link_connect(struct rpc_link *link, const char *target);
+ * The caller frees it. */
+struct rpc_dialer *rpc_link_connect(struct rpc_link *link, const char *target);
 
 /* Begin an exchange. On success the caller starts its batches on
  * `exchange->call`.

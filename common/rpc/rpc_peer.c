@@ -14,12 +14,13 @@
 #define DOWN_MS 1000
 
 int rpc_peer_new(struct rpc_timers *timers,
+                 struct rpc_dialers *dialers,
                  const struct identity *identity,
                  uint32_t node,
                  const char *address,
                  struct rpc_peer **ret_peer)
 {
-    struct rpc_route route = { .timers = timers };
+    struct rpc_route route = { .timers = timers, .dialers = dialers };
     struct rpc_peer *peer;
     int rc = rpc_address_target(address, route.target);
 

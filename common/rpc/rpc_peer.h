@@ -43,6 +43,7 @@ struct rpc_peer {
 
 /* Errors: those of rpc_client_node() */
 MUST_CHECK int rpc_peer_new(struct rpc_timers *timers,
+                            struct rpc_dialers *dialers,
                             const struct identity *identity,
                             uint32_t node,
                             const char *address,

@@ -12,7 +12,7 @@
 struct rpc_probe {
     struct rpc_event event; /* the tag; first */
     unsigned n_refs;        /* atomic: the owner and the batch */
-    grpc_channel *channel;  /* owned; may be NULL */
+    struct rpc_dialer *own; /* owned; may be NULL */
     grpc_call *call;        /* owned */
     int rc;
 
@@ -32,9 +32,7 @@ static void unref(struct rpc_probe *probe)
     grpc_metadata_array_destroy(&probe->trailing_metadata);
     grpc_slice_unref(probe->details);
     grpc_call_unref(probe->call);
-    if (probe->channel != NULL) {
-        grpc_channel_destroy(probe->channel);
-    }
+    rpc_dialer_free(probe->own);
     free(probe);
 }
 
@@ -70,21 +68,19 @@ static void start_batch(struct rpc_probe *probe)
 }
 
 struct rpc_probe *rpc_probe_start(grpc_channel *channel,
-                                  bool owns_channel,
+                                  struct rpc_dialer *own,
                                   grpc_completion_queue *cq,
                                   const char *method)
 {
     struct rpc_probe *probe = calloc(1, sizeof *probe);
 
     if (probe == NULL) {
-        if (owns_channel) {
-            grpc_channel_destroy(channel);
-        }
+        rpc_dialer_free(own);
         return NULL;
     }
     probe->event.run = on_finished;
     probe->n_refs = 2;
-    probe->channel = owns_channel ? channel : NULL;
+    probe->own = own;
     probe->call = rpc_grpc_call(channel, cq, method, INT64_MAX);
     probe->rc = -EINPROGRESS;
     grpc_metadata_array_init(&probe->initial_metadata);

@@ -5,19 +5,18 @@
  * For the rpc_* modules only. */
 #pragma once
 
-#include <stdbool.h>
-
 #include <grpc/grpc.h>
 
 #include "common/rpc/rpc_caller.h"
+#include "common/rpc/rpc_dialer.h"
 
 struct rpc_probe;
 
-/* Send a probe, which has no deadline. With `owns_channel` it destroys the
- * channel in the end. The tags of `cq` are of type struct rpc_event. Returns
- * NULL when out of memory. */
+/* Send a probe, which has no deadline. It takes over `own`, which is the
+ * channel's dialer or NULL. The tags of `cq` are of type struct rpc_event.
+ * Returns NULL when out of memory. */
 struct rpc_probe *rpc_probe_start(grpc_channel *channel,
-                                  bool owns_channel,
+                                  struct rpc_dialer *own,
                                   grpc_completion_queue *cq,
                                   const char *method);
 

@@ -131,7 +131,7 @@ struct express_dial *express_dial_start(grpc_channel *channel,
     }
     dial->deadline_ms = clock_mono_ms() + DIAL_MS;
     dial->fd = -1;
-    dial->request = rpc_probe_start(channel, false, cq, EXPRESS_TICKET_METHOD);
+    dial->request = rpc_probe_start(channel, NULL, cq, EXPRESS_TICKET_METHOD);
     if (dial->request == NULL) {
         free(dial);
         return NULL;

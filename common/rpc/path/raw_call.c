@@ -18,9 +18,7 @@ static void on_finished(struct rpc_event *event, bool is_ok)
     grpc_metadata_array_destroy(&call->trailing_metadata);
     grpc_slice_unref(call->metadata.value);
     grpc_call_unref(call->exchange.call);
-    if (call->channel != NULL) {
-        grpc_channel_destroy(call->channel);
-    }
+    rpc_dialer_free(call->dialer);
     call->is_running = false;
     call->done(call);
 }
@@ -83,14 +81,14 @@ int raw_call_start(struct raw_call *call, struct rpc_link *link)
     return 0;
 }
 
-void raw_call_start_alone(struct raw_call *call, grpc_channel *channel)
+void raw_call_start_alone(struct raw_call *call, struct rpc_dialer *dialer)
 {
     struct rpc_exchange *exchange = &call->exchange;
 
     prepare(call);
-    call->channel = channel;
-    exchange->call = rpc_grpc_call(channel, exchange->cq, exchange->method,
-                                   exchange->deadline_ms);
+    call->dialer = dialer;
+    exchange->call = rpc_grpc_call(rpc_dialer_channel(dialer), exchange->cq,
+                                   exchange->method, exchange->deadline_ms);
     start_batch(exchange);
 }
 

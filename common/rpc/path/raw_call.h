@@ -28,8 +28,8 @@ struct raw_call {
 
     /* Private. */
     struct rpc_event event;
-    struct rpc_link *link; /* borrowed; NULL with `channel` */
-    grpc_channel *channel; /* owned */
+    struct rpc_link *link;     /* borrowed; NULL with `dialer` */
+    struct rpc_dialer *dialer; /* owned */
     grpc_metadata metadata;
     grpc_metadata_array initial_metadata;
     grpc_metadata_array trailing_metadata;
@@ -39,9 +39,9 @@ struct raw_call {
  * Errors: -ENOMEM `done` will not run, and the status is UNAVAILABLE */
 int raw_call_start(struct raw_call *call, struct rpc_link *link);
 
-/* Start the call on a channel, which it takes over. The caller must enforce the
+/* Start the call on a dialer, which it takes over. The caller must enforce the
  * deadline. */
-void raw_call_start_alone(struct raw_call *call, grpc_channel *channel);
+void raw_call_start_alone(struct raw_call *call, struct rpc_dialer *dialer);
 
 /* `done` still runs. A call on a link may be cancelled from any thread. Does
  * nothing to a call that has ended or is zeroed. */

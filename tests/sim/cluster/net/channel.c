@@ -153,6 +153,11 @@ static grpc_channel *new_channel(grpc_connectivity_state state)
     return channel;
 }
 
+const char *grpc_version_string(void)
+{
+    return "simulated";
+}
+
 grpc_channel *grpc_channel_create(const char *target,
                                   grpc_channel_credentials *creds,
                                   const grpc_channel_args *args)

@@ -29,6 +29,11 @@ void grpc_shutdown_blocking(void)
 {
 }
 
+void *gpr_zalloc(size_t size)
+{
+    return sim_alloc(size);
+}
+
 void gpr_free(void *ptr)
 {
     free(ptr);

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/syscall.h>
+#include <unistd.h>
 
 #include <check.h>
 
@@ -239,6 +240,60 @@ START_TEST(a_slow_handshake_completes)
 }
 END_TEST
 
+static void await_input(int fd)
+{
+    ck_assert_int_eq(poll(&(struct pollfd){ fd, POLLIN, 0 }, 1, PATIENCE_MS),
+                     1);
+}
+
+/* Returns a connection whose client waits for the server's settings. */
+static int accept_handshake(int listener)
+{
+    int fd;
+
+    await_input(listener);
+    fd = accept(listener, NULL, NULL);
+    ck_assert_int_ge(fd, 0);
+    await_input(fd);
+    return fd;
+}
+
+/* In the second case, the channel has failed before. */
+START_TEST(a_channel_that_is_freed_in_its_handshake_disconnects)
+{
+    static const uint8_t settings[9] = { [3] = 4 }; /* an empty HTTP/2 frame */
+    struct sockaddr_in address = { .sin_family = AF_INET,
+                                   .sin_addr = loopback_address() };
+    socklen_t size = sizeof address;
+    int listener = socket(AF_INET, SOCK_STREAM, 0);
+    struct rpc_dialer *dialer;
+    char text[256];
+    int fd;
+
+    is_clock_behind = false;
+    ck_assert_int_eq(bind(listener, (struct sockaddr *)&address, size), 0);
+    ck_assert_int_eq(getsockname(listener, (struct sockaddr *)&address, &size),
+                     0);
+    ck_assert_int_eq(listen(listener, 4), 0);
+    (void)snprintf(text, sizeof text, "ipv4:%s:%d", host,
+                   ntohs(address.sin_port));
+    dialer = rpc_link_connect(&peer->links[RPC_CONTROL], text);
+    (void)grpc_channel_check_connectivity_state(rpc_dialer_channel(dialer),
+                                                true);
+    if (_i == 1) {
+        (void)close(accept_handshake(listener));
+    }
+    fd = accept_handshake(listener);
+    rpc_dialer_free(dialer);
+    (void)send(fd, settings, sizeof settings, MSG_NOSIGNAL);
+    do {
+        await_input(fd);
+    } while (read(fd, text, sizeof text) > 0);
+    (void)close(fd);
+    (void)close(listener);
+}
+END_TEST
+
 START_TEST(short_calls_detect_an_unresponsive_connection)
 {
     rpc_sync_until_served(PATIENCE_MS);
@@ -373,6 +428,8 @@ int main(void)
     tcase_add_test(tcase, a_stopping_server_notices_its_last_reply);
     tcase_add_test(tcase, new_channels_to_a_dead_server_become_rarer);
     tcase_add_test(tcase, a_slow_handshake_completes);
+    tcase_add_loop_test(
+        tcase, a_channel_that_is_freed_in_its_handshake_disconnects, 0, 2);
     tcase_add_test(tcase, short_calls_detect_an_unresponsive_connection);
     tcase_add_loop_test(tcase, held_calls_last_as_long_as_the_server_responds,
                         0, 2);
