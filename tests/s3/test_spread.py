@@ -37,9 +37,12 @@ class Spread(s3test.TestCase):
     def assert_cost(self, call: Callable[..., dict], pages: int, queries: int,
                     **arguments: str) -> dict:
         """Other tests and the gateway's own threads add RPCs now and then, so this repeats."""
+        arguments.setdefault("Prefix", TOP + "0")
         for _ in range(10):
+            # The directories that lead to the prefix are usually cached.
+            self.s3.list_objects_v2(Bucket=self.bucket, Prefix=arguments["Prefix"] + "~")
             before = self.rpcs()
-            reply = call(Bucket=self.bucket, Prefix=TOP + "0", **arguments)
+            reply = call(Bucket=self.bucket, **arguments)
             cost = self.rpcs() - before
             if 0 < cost["ListByName"] <= pages and cost["Inspect"] <= queries:
                 return reply
@@ -76,6 +79,7 @@ class Spread(s3test.TestCase):
         self.put_all(keys + self.prefixes[:4])
         self.assert_even("key")
         self.check_listings(keys)
+        self.check_one_prefix()
 
         self.prefixes = [f"{TOP}new{i}/" for i in range(len(keys))]
         for i, prefix in enumerate(self.prefixes):
@@ -107,6 +111,21 @@ class Spread(s3test.TestCase):
         for call, pages in (self.s3.list_objects_v2, 1), (self.s3.list_object_versions, 2 + n):
             reply = self.assert_cost(call, pages, self.n_shards, Delimiter="/")
             self.assertEqual([item["Prefix"] for item in reply["CommonPrefixes"]], self.prefixes)
+
+    def check_one_prefix(self) -> None:
+        """Within a prefix in another shard, only noncurrent versions cost a query."""
+        prefix = next(p for p in self.prefixes[4:] if self.shard(p) != self.shard(""))
+        for i in range(10):
+            before = self.rpcs()
+            self.put(f"{prefix}new{i}")
+            cost = self.rpcs() - before
+            if cost["Submit"] == 1 and cost["ListByName"] == 0:
+                break
+        else:
+            self.fail(f"a new key needs the bucket's shard: {cost}")
+        self.assert_cost(self.s3.list_objects_v2, 1, 0, Prefix=prefix, Delimiter="/")
+        self.assert_cost(self.s3.list_object_versions, 2, 0, Prefix=prefix + "new")
+        self.assert_cost(self.s3.list_object_versions, 2, 1, Prefix=prefix + "key")
 
 
 if __name__ == "__main__":
