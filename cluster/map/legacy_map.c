@@ -74,10 +74,26 @@ int legacy_map_check(const Gabion__ClusterMap *map, struct errmsg *msg)
     return legacy_map_check_slots(table->shard.data, map->n_shard, msg);
 }
 
+/* Whether the refusal is for a move that may have begun without a command, and
+ * ends with that move. */
+static bool is_passing(const Gabion__ClusterMap *map)
+{
+    return map->slots != NULL && map->slots->automatic &&
+           legacy_map_check_slots(map->slots->target.data, map->n_shard,
+                                  NULL) == 0;
+}
+
 int legacy_map_convert(Gabion__ClusterMap *map, struct errmsg *msg)
 {
     int rc = legacy_map_check(map, msg);
 
+    if (rc != 0 && is_passing(map)) {
+        errmsg_set(msg, "metadata slots are moving, which release 0.1 "
+                        "cannot follow; mount with '-o hard' to wait for them, "
+                        "try again after 'gabion shards wait', "
+                        "or upgrade the client");
+        return -ETIMEDOUT;
+    }
     if (rc != 0 || map->slots == NULL) {
         return rc;
     }

@@ -35,7 +35,9 @@ MUST_CHECK int legacy_map_check(const Gabion__ClusterMap *map,
                                 struct errmsg *msg);
 
 /* Replace the slot table of a validated map, if it has one, by ranges.
- * Errors: those of legacy_map_check(); the map is then unchanged */
+ * After an error, the map is unchanged.
+ * Errors: -ETIMEDOUT automatic moves are in progress, and the release repeats
+ * its request after this error; those of legacy_map_check() */
 MUST_CHECK int legacy_map_convert(Gabion__ClusterMap *map, struct errmsg *msg);
 
 /* Check that a program that supports `feature_level` may use the cluster.

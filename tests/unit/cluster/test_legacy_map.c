@@ -78,6 +78,7 @@ END_TEST
 
 START_TEST(a_slot_that_is_to_move_is_refused)
 {
+    map.has_manual_slots = true;
     map.slot_target[399] = 2;
     check_refusal("gabion shards wait");
 }
@@ -85,9 +86,22 @@ END_TEST
 
 START_TEST(a_move_in_progress_is_refused_whatever_the_target)
 {
+    map.has_manual_slots = true;
     map.n_moves = 1;
     slot_set_add(&map.moves[0].slots, 399);
     check_refusal("gabion shards wait");
+}
+END_TEST
+
+START_TEST(an_automatic_move_makes_the_client_wait)
+{
+    map.slot_target[399] = 2;
+    ck_assert_int_eq(cluster_slots_encode(&map, &message), 0);
+    ck_assert_int_eq(legacy_map_convert(&message, &msg), -ETIMEDOUT);
+
+    /* Waiting is useless if a range will be split. */
+    message.slots->target.data[100] = 2;
+    ck_assert_int_eq(legacy_map_convert(&message, &msg), -EPROTONOSUPPORT);
 }
 END_TEST
 
@@ -130,6 +144,7 @@ int main(void)
     tcase_add_test(tcase, a_map_without_table_stays_as_it_is);
     tcase_add_test(tcase, a_slot_that_is_to_move_is_refused);
     tcase_add_test(tcase, a_move_in_progress_is_refused_whatever_the_target);
+    tcase_add_test(tcase, an_automatic_move_makes_the_client_wait);
     tcase_add_test(tcase, a_split_range_is_refused);
     tcase_add_test(tcase, a_shard_without_slots_is_refused);
     tcase_add_test(tcase, the_limit_is_64_shards);
