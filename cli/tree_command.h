@@ -43,8 +43,6 @@ enum tree_flag {
     TREE_PRECHECKED = 1 << 6,
     /* All words, also --help, are operands that `run` passes to a program. */
     TREE_UNPARSED = 1 << 7,
-    /* After -ERR_SLOT_MOVED, `run` is called again with a newer map. */
-    TREE_FOLLOWS_SLOTS = 1 << 8,
 };
 
 struct tree_call;

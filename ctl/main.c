@@ -10,9 +10,7 @@
 #include "cli/help_options.h"
 #include "cli/tree_arguments.h"
 #include "common/buf.h"
-#include "common/clock.h"
 #include "common/log.h"
-#include "common/thread/backoff.h"
 #include "ctl/util/program.h"
 
 /* clang-format off */
@@ -71,7 +69,7 @@ static bool awaits_level(const struct tree_call *call)
            (call->map->version == 1 && call->group != &status_group);
 }
 
-static int run_once(struct tree_call *call, struct errmsg *msg)
+static int run_command(struct tree_call *call, struct errmsg *msg)
 {
     int rc = 0;
 
@@ -95,24 +93,6 @@ static int run_once(struct tree_call *call, struct errmsg *msg)
     rpc_client_free(call->rpc);
     call->map = NULL;
     call->rpc = NULL;
-    return rc;
-}
-
-/* How long a command is repeated while slots move, and at what interval. */
-#define MOVES_MS 30000
-#define PAUSE_MS 200
-
-static int run_command(struct tree_call *call, struct errmsg *msg)
-{
-    struct backoff backoff =
-        backoff_until(clock_mono_ms() + MOVES_MS, PAUSE_MS);
-    int rc;
-
-    do {
-        msg->text[0] = '\0';
-        rc = run_once(call, msg);
-    } while (rc == -ERR_SLOT_MOVED && (call->flags & TREE_FOLLOWS_SLOTS) != 0 &&
-             backoff_wait(&backoff) == 0);
     return rc;
 }
 

@@ -3,6 +3,7 @@
 #include <stdarg.h>
 #include <sys/param.h>
 
+#include "cli/admin/tree_path.h"
 #include "cli/output/json.h"
 #include "cli/output/mirror_figures.h"
 #include "cli/output/size_text.h"
@@ -95,7 +96,7 @@ static int64_t measure(struct check *check, const struct site *site)
                                    .map = site->map,
                                    .timeout_ms = COMMAND_TIMEOUT_MS };
     struct usage_total total = { .ino = site->root };
-    int rc = site->map != NULL ? usage_client_totals(&client, &total, 1) : 0;
+    int rc = site->map != NULL ? tree_path_measure(&client, &total) : 0;
 
     if (rc != 0) {
         add(check, "space", "cannot measure the %s: %s",

@@ -2,10 +2,13 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
+#include "cli/admin/newest_map.h"
 #include "cluster/calls/cluster_client.h"
 #include "cluster/calls/routes.h"
+#include "cluster/map/cluster_slots.h"
 #include "common/clock.h"
 #include "common/feature.h"
 #include "common/thread/backoff.h"
@@ -129,6 +132,31 @@ void map_change_explain(int rc, const char *action, struct errmsg *msg)
     }
 }
 
+/* The planner cannot search the metadata while slots move. Returns whether it
+ * has refused the call for such a move, which is now over. */
+static bool await_moves(const struct leader_call *call,
+                        uint32_t planner,
+                        int64_t *deadline_ms)
+{
+    const struct cluster_query query = {
+        .nodes = cluster_map_node(call->map, planner),
+        .n_seeds = 1,
+        .cluster = call->map->id,
+        .deadline_ms = clock_mono_ms() + REPLY_MS,
+    };
+    struct cluster_map *map = NULL;
+    bool has_moved =
+        call->msg != NULL &&
+        strstr(call->msg->text, CLUSTER_SLOTS_MOVING) != NULL &&
+        query.nodes != NULL &&
+        cluster_client_get_map(call->rpc, &query, &map, NULL) == 0 &&
+
+        newest_map_await_moves(call->rpc, &map, deadline_ms);
+
+    cluster_map_unref(map);
+    return has_moved;
+}
+
 static int send_to_planner(struct stub_route route,
                            const struct rpc_method *method,
                            ProtobufCMessage *request,
@@ -136,15 +164,20 @@ static int send_to_planner(struct stub_route route,
 {
     const struct leader_call *call = route.context;
     struct backoff backoff = backoff_until(clock_mono_ms() + CALL_MS, PAUSE_MS);
+    int64_t moves_deadline_ms = 0;
     uint32_t replier;
-    struct stub_route leader =
-        TO_LEADER(call->rpc, call->map, .deadline_ms = backoff.deadline_ms,
-                  .replier = &replier, .msg = call->msg);
     int rc;
 
     do {
+        struct stub_route leader =
+            TO_LEADER(call->rpc, call->map, .deadline_ms = backoff.deadline_ms,
+                      .replier = &replier, .msg = call->msg);
+
         replier = 0;
         rc = leader.send(leader, method, request, ret_reply);
+        if (rc == -EAGAIN && await_moves(call, replier, &moves_deadline_ms)) {
+            backoff.deadline_ms = clock_mono_ms() + CALL_MS;
+        }
     } while (rc == -EAGAIN && backoff_wait(&backoff) == 0);
     if (rc == 0) {
         await_nodes(call->rpc, call->map);

@@ -14,3 +14,13 @@ MUST_CHECK int newest_map(struct rpc_client *rpc, struct cluster_map **map);
  * forming, or whose last node has just been upgraded. Errors: -ENOMEM */
 MUST_CHECK int newest_map_await_level(struct rpc_client *rpc,
                                       struct cluster_map **map);
+
+/* For a step that has failed because it needs all slots to stay in place: wait
+ * until they do, and update `*map`. `*deadline_ms` is 0 before the first call,
+ * and bounds all waits of the step together.
+ *
+ * Returns whether to repeat the step. That is false at once if only commands
+ * move slots, or if a shard that the move needs has no leader. */
+bool newest_map_await_moves(struct rpc_client *rpc,
+                            struct cluster_map **map,
+                            int64_t *deadline_ms);

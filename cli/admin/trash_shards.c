@@ -32,11 +32,33 @@ static int send_when_migrated(struct stub_route route,
     return rc;
 }
 
-#define TO_TRASH(view, shard)                                                  \
-    ((struct stub_route){                                                      \
-        send_when_migrated,                                                    \
-        LEADER_CALL((view)->call->rpc, (view)->call->map, .msg = (view)->msg), \
-        shard })
+#define TO_TRASH(view, shard)                                                \
+    ((struct stub_route){ send_when_migrated,                                \
+                          LEADER_CALL((view)->call->rpc, (view)->client.map, \
+                                      .msg = (view)->msg),                   \
+                          shard })
+
+static int send_to_inode(struct stub_route route,
+                         const struct rpc_method *method,
+                         ProtobufCMessage *request,
+                         ProtobufCMessage **ret_reply)
+{
+    struct trash_view *view = route.context;
+    int rc;
+
+    do {
+        uint32_t shard = view->client.map->slot_shard[ino_slot(route.target)];
+
+        rc = send_when_migrated(TO_TRASH(view, shard), method, request,
+                                ret_reply);
+    } while (light_client_follows(&view->client, rc));
+    return rc;
+}
+
+struct stub_route trash_view_to_inode(struct trash_view *view, uint64_t ino)
+{
+    return (struct stub_route){ send_to_inode, view, ino };
+}
 
 static int change_shard(const struct trash_view *view,
                         uint32_t shard,
@@ -45,18 +67,17 @@ static int change_shard(const struct trash_view *view,
     return CALL_TRASH(TO_TRASH(view, shard), NULL, .change = change);
 }
 
-int trash_view_change(const struct trash_view *view,
-                      Gabion__ChangeTrash *change)
+int trash_view_change(struct trash_view *view, Gabion__ChangeTrash *change)
 {
-    const struct cluster_map *map = view->call->map;
+    const struct cluster_map *map = view->client.map;
     int rc = 0;
 
     if (change->undo != NULL) {
         return change_shard(view, 0, change);
     }
     if (change->rule != NULL) {
-        return change_shard(view, map->slot_shard[ino_slot(change->rule->ino)],
-                            change);
+        return CALL_TRASH(trash_view_to_inode(view, change->rule->ino), NULL,
+                          .change = change);
     }
     for (uint32_t shard = 0; rc == 0 && shard < map->n_shards; shard++) {
         rc = change_shard(view, shard, change);
@@ -76,7 +97,7 @@ static int store_shard(const struct trash_view *view, uint32_t shard)
         const struct trash_item *item = &view->items[i];
 
         if (item->is_chosen &&
-            view->call->map->slot_shard[ino_slot(item->entry->ino)] == shard) {
+            view->client.map->slot_shard[ino_slot(item->entry->ino)] == shard) {
             entries[change.n_entry++] = item->entry;
         }
         if (change.n_entry == TRASH_PAGE_MAX ||
@@ -88,9 +109,9 @@ static int store_shard(const struct trash_view *view, uint32_t shard)
     return rc;
 }
 
-int trash_view_store(struct trash_view *view)
+static int store_shards(struct trash_view *view)
 {
-    size_t n_shards = view->call->map->n_shards;
+    size_t n_shards = view->client.map->n_shards;
     int rc = 0;
 
     for (uint32_t shard = 0; rc == 0 && shard < n_shards; shard++) {
@@ -98,6 +119,17 @@ int trash_view_store(struct trash_view *view)
         rc = store_shard(view, shard);
     }
     progress_clear(&view->progress);
+    return rc;
+}
+
+/* An entry that is sent twice changes nothing the second time. */
+int trash_view_store(struct trash_view *view)
+{
+    int rc;
+
+    do {
+        rc = store_shards(view);
+    } while (light_client_follows(&view->client, rc));
     return rc;
 }
 
@@ -128,11 +160,11 @@ static int pass_page(const Gabion__ReadTrashReply *page,
     return 0;
 }
 
-int trash_view_query(const struct trash_view *view,
-                     Gabion__ReadTrashRequest request,
-                     struct trash_pages *pages)
+static int query_shards(const struct trash_view *view,
+                        Gabion__ReadTrashRequest request,
+                        struct trash_pages *pages)
 {
-    const struct cluster_map *map = view->call->map;
+    const struct cluster_map *map = view->client.map;
     int rc = 0;
 
     while (rc == 0 && request.shard < map->n_shards) {
@@ -152,7 +184,29 @@ int trash_view_query(const struct trash_view *view,
     return rc;
 }
 
-int trash_view_read(const struct trash_view *view,
+static void drop_pages(struct trash_pages *pages, size_t n_kept)
+{
+    while (pages->n > n_kept) {
+        gabion__read_trash_reply__free_unpacked(pages->pages[--pages->n], NULL);
+    }
+}
+
+/* Pages from before and after a move could omit or repeat entries. */
+int trash_view_query(struct trash_view *view,
+                     Gabion__ReadTrashRequest request,
+                     struct trash_pages *pages)
+{
+    size_t n_earlier = pages->n;
+    int rc;
+
+    do {
+        drop_pages(pages, n_earlier);
+        rc = query_shards(view, request, pages);
+    } while (light_client_follows(&view->client, rc));
+    return rc;
+}
+
+int trash_view_read(struct trash_view *view,
                     bool lists_rules,
                     struct trash_pages *pages)
 {
@@ -164,16 +218,14 @@ int trash_view_read(const struct trash_view *view,
 
 void trash_pages_close(struct trash_pages *pages)
 {
-    for (size_t i = 0; i < pages->n; i++) {
-        gabion__read_trash_reply__free_unpacked(pages->pages[i], NULL);
-    }
+    drop_pages(pages, 0);
     free(pages->pages);
     *pages = (struct trash_pages){ NULL, 0 };
 }
 
 /* ------------------------------------------------------------------- rules */
 
-int trash_find_any_rule(const struct trash_view *view, bool *ret_has)
+int trash_find_any_rule(struct trash_view *view, bool *ret_has)
 {
     struct trash_pages rules = { NULL, 0 };
     int rc = trash_view_read(view, true, &rules);
@@ -188,7 +240,7 @@ int trash_find_any_rule(const struct trash_view *view, bool *ret_has)
     return rc;
 }
 
-int trash_set_recording(const struct trash_view *view, bool is_on)
+int trash_set_recording(struct trash_view *view, bool is_on)
 {
     Gabion__ChangeTrash change = GABION__CHANGE_TRASH__INIT;
 
@@ -197,7 +249,7 @@ int trash_set_recording(const struct trash_view *view, bool is_on)
     return trash_view_change(view, &change);
 }
 
-int trash_follow_rules(const struct trash_view *view)
+int trash_follow_rules(struct trash_view *view)
 {
     bool has_rule;
     int rc = trash_find_any_rule(view, &has_rule);

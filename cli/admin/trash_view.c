@@ -16,8 +16,6 @@
 #include "common/sorted.h"
 #include "common/text/path.h"
 
-#define CALL_MS 10000
-
 /* A directory, in the tree or in the trash, and its name. */
 struct directory {
     struct hash_link link;
@@ -27,10 +25,12 @@ struct directory {
 
 int trash_view_fail(const struct trash_view *view, int rc)
 {
-    if (rc == -ERR_SLOT_MOVED || rc == -EAGAIN) {
-        errmsg_set(
-            view->msg,
-            "slots or directories have just moved: run the command again");
+    if (rc == -ERR_SLOT_MOVED) {
+        errmsg_set(view->msg,
+                   "a move of slots does not finish: see gabion status");
+    } else if (rc == -EAGAIN) {
+        errmsg_set(view->msg,
+                   "directories have just moved: run the command again");
     } else if (rc != 0 && view->msg->text[0] == '\0') {
         errmsg_set(view->msg, "%s", err_text(rc));
     }
@@ -429,8 +429,7 @@ void trash_view_init(struct trash_view *view,
                     .is_undo = true },
         .since_ns = INT64_MIN,
         .before_ns = INT64_MAX,
-        .rules = { .call = { .rpc = call->rpc, .map = call->map },
-                   .timeout_ms = CALL_MS },
+        .rules = { .route = trash_view_to_inode(view, 0) },
     };
     progress_init(&view->progress, call->progress);
 }

@@ -1,5 +1,5 @@
 /* The trash of a tree as one list of paths. All errors are described in the
- * `msg` that the view was opened with. */
+ * `msg` that the view was opened with. Its requests follow slots that move. */
 #pragma once
 
 #include "cli/admin/tree_path.h"
@@ -50,6 +50,9 @@ MUST_CHECK int trash_view_open(struct trash_view *view,
                                struct errmsg *msg);
 void trash_view_close(struct trash_view *view);
 
+/* The route of a request about the trash to the shard of an inode. */
+struct stub_route trash_view_to_inode(struct trash_view *view, uint64_t ino);
+
 /* Read the items afresh. Errors: -ENOMEM, -EPROTO; those of to_shard() */
 MUST_CHECK int trash_view_load(struct trash_view *view);
 
@@ -65,19 +68,19 @@ MUST_CHECK int trash_view_store(struct trash_view *view);
 /* Apply a change at all shards or, if it has a rule, at that of its directory.
  * One with `undo` goes to shard 0.
  * Errors: those of to_shard() */
-MUST_CHECK int trash_view_change(const struct trash_view *view,
+MUST_CHECK int trash_view_change(struct trash_view *view,
                                  Gabion__ChangeTrash *change);
 
 /* Append the pages of all entries, or of all rules, to `pages`.
  * Errors: as for trash_view_load() */
-MUST_CHECK int trash_view_read(const struct trash_view *view,
+MUST_CHECK int trash_view_read(struct trash_view *view,
                                bool lists_rules,
                                struct trash_pages *pages);
 void trash_pages_close(struct trash_pages *pages);
 
 /* Append the pages with which all shards reply to a request. Errors: -E2BIG a
  * shard cannot select places; those of trash_view_load() */
-MUST_CHECK int trash_view_query(const struct trash_view *view,
+MUST_CHECK int trash_view_query(struct trash_view *view,
                                 Gabion__ReadTrashRequest request,
                                 struct trash_pages *pages);
 
@@ -86,12 +89,11 @@ int trash_view_fail(const struct trash_view *view, int rc);
 
 /* Find out whether any rule keeps removals. Errors: those of trash_view_read()
  */
-MUST_CHECK int trash_find_any_rule(const struct trash_view *view,
-                                   bool *ret_has);
+MUST_CHECK int trash_find_any_rule(struct trash_view *view, bool *ret_has);
 
 /* Have the shards record removals, or not. Errors: those of trash_view_change()
  */
-MUST_CHECK int trash_set_recording(const struct trash_view *view, bool is_on);
+MUST_CHECK int trash_set_recording(struct trash_view *view, bool is_on);
 
 /* Store a rule. The directory's ancestors are kept as long, since its paths
  * lead through them. Errors: those of trash_view_change() */
@@ -101,4 +103,4 @@ MUST_CHECK int trash_put_rule(struct trash_view *view,
 
 /* Have the shards record removals exactly if a rule keeps some.
  * Errors: those of trash_view_change() */
-MUST_CHECK int trash_follow_rules(const struct trash_view *view);
+MUST_CHECK int trash_follow_rules(struct trash_view *view);

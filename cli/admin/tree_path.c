@@ -215,3 +215,18 @@ int tree_path_of(struct rpc_client *rpc,
     light_client_close(&light);
     return rc;
 }
+
+int tree_path_measure(const struct usage_client *client,
+                      struct usage_total *total)
+{
+    struct light_client light = { .rpc = client->rpc, .map = client->map };
+    struct usage_client routed = *client;
+    int rc;
+
+    do {
+        routed.map = light.map;
+        rc = usage_client_totals(&routed, total, 1);
+    } while (light_client_follows(&light, rc));
+    light_client_close(&light);
+    return rc;
+}

@@ -10,6 +10,7 @@
 #include <stdint.h>
 
 #include "cluster/map/cluster_map.h"
+#include "cluster/usage/usage_client.h"
 #include "common/err.h"
 #include "common/rpc/rpc_client.h"
 
@@ -59,3 +60,7 @@ MUST_CHECK int tree_path_of(struct rpc_client *rpc,
                             const char *hint,
                             char ret_path[PATH_MAX],
                             struct errmsg *msg);
+
+/* As usage_client_totals() for one directory, whose slot may have moved. */
+MUST_CHECK int tree_path_measure(const struct usage_client *client,
+                                 struct usage_total *total);

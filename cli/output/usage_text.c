@@ -108,7 +108,7 @@ int usage_describe_error(int rc, struct errmsg *msg)
     } else if (rc == -EHOSTUNREACH || rc == -ETIMEDOUT) {
         errmsg_set(msg, "a metadata shard has no leader: see gabion status");
     } else if (rc == -ERR_SLOT_MOVED) {
-        errmsg_set(msg, "the directory is moving to another shard: try again");
+        errmsg_set(msg, "a move of slots does not finish: see gabion status");
     } else if (rc == -EUSERS) {
         errmsg_set(msg, "the cluster has %u quotas, which is the limit",
                    QUOTAS_MAX);

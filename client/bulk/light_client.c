@@ -17,6 +17,9 @@
 /* Longer than the session of a dead mount lasts. */
 #define LEASE_MS 30000
 
+/* How long the map may take to show a move that a shard has reported. */
+#define FOLLOW_MS 30000
+
 /* Of a listing with attributes. */
 #define PAGE_ENTRIES 1024u
 
@@ -61,6 +64,20 @@ void light_client_close(struct light_client *light)
 {
     meta_client_free(light->meta);
     cluster_map_unref(light->newer);
+}
+
+bool light_client_follows(struct light_client *light, int rc)
+{
+    int64_t until_ms = light->follow_until_ms != 0
+                           ? light->follow_until_ms
+                           : clock_mono_ms() + FOLLOW_MS;
+    bool follows =
+        rc == -ERR_SLOT_MOVED && prepare(light) == 0 &&
+        meta_client_await_slots(
+            light->meta, meta_client_slots_version(light->meta), until_ms) == 0;
+
+    light->follow_until_ms = follows ? until_ms : 0;
+    return follows;
 }
 
 static uint32_t shard_of(const struct light_client *light, uint64_t ino)

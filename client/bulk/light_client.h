@@ -23,9 +23,21 @@ struct light_client {
     /* Private. */
     struct meta_client *meta;  /* owned; NULL until the first call */
     struct cluster_map *newer; /* counted: `map`, once it has been replaced */
+    int64_t follow_until_ms;   /* 0: the latest step has met no move */
 };
 
 void light_client_close(struct light_client *light);
+
+/* The calls of this header follow slots to other shards. This does the same for
+ * a step that routes its own requests, and must take `light->map` afresh:
+ *
+ *     do {
+ *         rc = step(light->map);
+ *     } while (light_client_follows(light, rc));
+ *
+ * After -ERR_SLOT_MOVED, it fetches the map and returns true, unless the map
+ * has failed to catch up for too long. */
+bool light_client_follows(struct light_client *light, int rc);
 
 /* ------------------------------------------------------------------- reads */
 

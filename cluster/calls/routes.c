@@ -54,7 +54,7 @@ static int send_to_shard(struct stub_route route,
         method, request, ret_reply);
 
     if (rc == -ERR_SLOT_MOVED) {
-        errmsg_set(&why, "slots have just moved: run the command again");
+        errmsg_set(&why, "a move of slots does not finish: see gabion status");
     }
     if (rc != 0) {
         errmsg_set(call->msg, "shard %" PRIu64 ": %s", route.target, why.text);

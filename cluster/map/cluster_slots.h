@@ -7,6 +7,10 @@
 #include "cluster/map/cluster_map.h"
 #include "common/err.h"
 
+/* The detail with which the planner postpones a request until a move is over.
+ * Commands recognize it, and wait. */
+#define CLUSTER_SLOTS_MOVING "slots are moving between shards: try again later"
+
 /* Set the slot table and the move of `map` from a validated message. */
 void cluster_slots_decode(const Gabion__ClusterMap *message,
                           struct cluster_map *map);

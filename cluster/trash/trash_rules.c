@@ -68,12 +68,17 @@ static int add(struct trash_rules *rules,
 static int fetch(struct trash_rules *rules, uint64_t directory)
 {
     struct leader_call call = rules->call;
+    struct stub_route route = rules->route;
     Gabion__ReadTrashReply *reply;
     int rc;
 
-    call.shard = call.map->slot_shard[ino_slot(directory)];
-    call.timeout_ms = rules->timeout_ms;
-    rc = CALL_READ_TRASH(to_leader(&call), &reply, .directory = directory);
+    route.target = directory;
+    if (route.send == NULL) {
+        call.shard = call.map->slot_shard[ino_slot(directory)];
+        call.timeout_ms = rules->timeout_ms;
+        route = to_leader(&call);
+    }
+    rc = CALL_READ_TRASH(route, &reply, .directory = directory);
     for (size_t i = 0; rc == 0 && i < reply->n_rule; i++) {
         rc = add(rules, reply->rule[i], reply);
     }

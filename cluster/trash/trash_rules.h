@@ -5,12 +5,14 @@
 #include "cluster/calls/leader_call.h"
 #include "common/hash_table.h"
 #include "proto/metadata.pb-c.h"
+#include "proto/route.h"
 
 /* A cache of rules. It suits only entries that were read before its first use.
- * The caller zeroes it and sets the first two members. */
+ * The caller zeroes it and sets the first two members, or else `route`. */
 struct trash_rules {
     struct leader_call call; /* only `rpc`, `map`, `should_abort`, `context` */
     int64_t timeout_ms;      /* of each RPC */
+    struct stub_route route; /* to the directory that is put in its `target` */
     struct hash_table known; /* owned */
 };
 

@@ -48,7 +48,8 @@ static int request_page(const struct comparison *comparison,
 
 /* Add the page after `*after`, and advance `*after`, to 0 after the last page.
  * Errors: -EAGAIN the list is not ready; -ESTALE a change of leader has
- * discarded it; -EIO any other failure of the request; those of crossings_add()
+ * discarded it; -EBUSY slots are moving; -EIO any other failure of the request;
+ * those of crossings_add()
  */
 static int take_page(const struct comparison *comparison,
                      uint32_t shard,
@@ -58,7 +59,7 @@ static int take_page(const struct comparison *comparison,
     int rc = request_page(comparison, shard, *after, &reply);
 
     if (rc != 0) {
-        return rc == -ESTALE && *after != 0 ? rc : -EIO;
+        return rc == -EBUSY || (rc == -ESTALE && *after != 0) ? rc : -EIO;
     }
     if (!reply->done) {
         rc = -EAGAIN;

@@ -13,6 +13,8 @@
 #include "common/feature.h"
 #include "common/sorted.h"
 
+#include "client/bulk/light_client.h"
+
 /* The most ancestors that are followed, in case they form a cycle. */
 #define DEPTH_MAX 4096u
 
@@ -40,8 +42,7 @@ struct known_dir {
 };
 
 struct finder {
-    struct rpc_client *rpc;          /* borrowed */
-    const struct cluster_map *map;   /* borrowed */
+    struct light_client light;       /* has the connections and the map */
     struct damaged_files *files;     /* borrowed */
     unsigned n_timeouts[SHARDS_MAX]; /* consecutive timeouts */
     struct errmsg why;               /* the latest error */
@@ -84,11 +85,11 @@ static int send_unless_down(struct stub_route route,
     struct finder *finder = route.context;
     uint32_t shard = (uint32_t)route.target;
     struct stub_route leader =
-        TO_SHARD(finder->rpc, finder->map, shard, &finder->why);
+        TO_SHARD(finder->light.rpc, finder->light.map, shard, &finder->why);
     unsigned *n_timeouts;
     int rc = -EHOSTUNREACH;
 
-    if (shard >= finder->map->n_shards) {
+    if (shard >= finder->light.map->n_shards) {
         errmsg_set(&finder->why,
                    "an object id refers to nonexistent shard %" PRIu32, shard);
         return -EPROTO;
@@ -193,7 +194,7 @@ static void find_all_extents(struct finder *finder,
                              const struct damaged_object *objects,
                              size_t n)
 {
-    for (uint32_t shard = 0; shard < finder->map->n_shards; shard++) {
+    for (uint32_t shard = 0; shard < finder->light.map->n_shards; shard++) {
         for (size_t first = 0; first < n; first += FIND_MAX) {
             record_error(finder, find_extents(finder, shard, &objects[first],
                                               n - first < FIND_MAX ? n - first
@@ -225,14 +226,35 @@ static const char *cache_path(struct finder *finder, uint64_t ino, char *path)
     return path;
 }
 
+static int send_to_inode(struct stub_route route,
+                         const struct rpc_method *method,
+                         ProtobufCMessage *request,
+                         ProtobufCMessage **ret_reply)
+{
+    struct finder *finder = route.context;
+    int rc;
+
+    do {
+        uint32_t shard = finder->light.map->slot_shard[ino_slot(route.target)];
+
+        rc = send_unless_down(route_of(finder, shard), method, request,
+                              ret_reply);
+    } while (light_client_follows(&finder->light, rc));
+    return rc;
+}
+
+static struct stub_route to_inode(struct finder *finder, uint64_t ino)
+{
+    return (struct stub_route){ send_to_inode, finder, ino };
+}
+
 /* The directory's parent. Errors: -ENOENT it is gone, or outside the snapshot
  */
 static int get_parent(struct finder *finder, uint64_t ino, uint64_t *ret_parent)
 {
     Gabion__AttrReply *reply;
-    int rc =
-        CALL_GET_ATTR(route_of(finder, finder->map->slot_shard[ino_slot(ino)]),
-                      &reply, .ino = ino, .snapshot = finder->snapshot);
+    int rc = CALL_GET_ATTR(to_inode(finder, ino), &reply, .ino = ino,
+                           .snapshot = finder->snapshot);
 
     if (rc != 0) {
         return rc == -EXDEV ? -ENOENT : rc;
@@ -289,9 +311,7 @@ static int get_name(struct finder *finder,
     while (rc == 0 && !is_end && *ret_path == NULL) {
         Gabion__ReadDirReply *reply;
 
-        rc = call_read_dir(
-            route_of(finder, finder->map->slot_shard[ino_slot(parent)]),
-            &request, &reply);
+        rc = call_read_dir(to_inode(finder, parent), &request, &reply);
         if (rc != 0) {
             return rc;
         }
@@ -415,7 +435,7 @@ static void find_all_names(struct finder *finder)
         for (size_t i = 0; i < n; i++) {
             inos[i] = files->files[first + i].ino;
         }
-        for (size_t i = 0; i < finder->map->n_shards; i++) {
+        for (size_t i = 0; i < finder->light.map->n_shards; i++) {
             record_error(finder, find_names(finder, (uint32_t)i, inos, n));
         }
     }
@@ -493,8 +513,8 @@ static bool search_snapshot(struct finder *finder,
 
 static int name_snapshots(struct finder *finder, struct damaged_files *all)
 {
-    const struct snapshot_client client = { .rpc = finder->rpc,
-                                            .map = finder->map };
+    const struct snapshot_client client = { .rpc = finder->light.rpc,
+                                            .map = finder->light.map };
     Gabion__ListSnapshotsReply *list = NULL;
     unsigned n_searches = 0;
     int rc = snapshot_client_list(&client, false, &list, &finder->why);
@@ -530,9 +550,9 @@ int find_files(struct rpc_client *rpc,
                struct damaged_files *ret_files,
                struct errmsg *msg)
 {
-    struct finder finder = {
-        .rpc = rpc, .map = map, .files = ret_files, .msg = msg
-    };
+    struct finder finder = { .light = { .rpc = rpc, .map = map },
+                             .files = ret_files,
+                             .msg = msg };
 
     SORT(objects, n_objects, by_id);
     find_all_extents(&finder, objects, n_objects);
@@ -545,5 +565,6 @@ int find_files(struct rpc_client *rpc,
         record_error(&finder, name_snapshots(&finder, ret_files));
     }
     free(finder.kept);
+    light_client_close(&finder.light);
     return finder.rc;
 }

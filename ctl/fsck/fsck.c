@@ -17,6 +17,19 @@
 /* The most cross-shard errors that are described, as for each shard. */
 #define DESCRIBED_MAX 100u
 
+struct run {
+    struct rpc_client *rpc;  /* borrowed */
+    struct cluster_map *map; /* counted; is replaced when slots move */
+    int64_t moves_deadline_ms;
+};
+
+/* Whether to repeat a check that has ended with `rc`. */
+static bool outlasts_move(struct run *run, int rc)
+{
+    return rc == -EBUSY &&
+           newest_map_await_moves(run->rpc, &run->map, &run->moves_deadline_ms);
+}
+
 /* Begin a check and wait for its end. If the node restarts meanwhile, the check
  * is started again. */
 static int check_shard(struct node_call *call,
@@ -138,17 +151,20 @@ static int check_any(struct rpc_client *rpc,
 }
 
 /* Print the result to `text` or, if that is NULL, append it to `*shards`. */
-static enum fsck_result fsck_shard(struct rpc_client *rpc,
-                                   const struct cluster_map *map,
-                                   const struct cluster_shard *shard,
+static enum fsck_result fsck_shard(struct run *run,
+                                   uint32_t shard,
                                    FILE *text,
                                    json_t **shards)
 {
     struct outcome outcome = { .failure = NULL };
     Gabion__CheckShardReply *reply = NULL;
     struct node_call call = { 0 };
-    int rc = check_any(rpc, map, shard, &call, &reply);
+    int rc;
 
+    do {
+        rc = check_any(run->rpc, run->map, &run->map->shards[shard], &call,
+                       &reply);
+    } while (outlasts_move(run, rc));
     if (rc == -EBUSY) {
         outcome.failure = "slots are moving to or from it; check again later";
     } else if (rc != 0) {
@@ -159,11 +175,11 @@ static enum fsck_result fsck_shard(struct rpc_client *rpc,
         outcome.n_texts = reply->n_finding;
     }
     if (text != NULL) {
-        (void)fprintf(text, "shard %" PRIu32 " on node %" PRIu32 ": ",
-                      shard->id, call.node);
+        (void)fprintf(text, "shard %" PRIu32 " on node %" PRIu32 ": ", shard,
+                      call.node);
         print_outcome(&outcome, text);
     } else {
-        json_t *object = json_pack("{s:o, s:o}", "shard", json_uint(shard->id),
+        json_t *object = json_pack("{s:o, s:o}", "shard", json_uint(shard),
                                    "node", json_uint(call.node));
 
         put_outcome(&outcome, &object);
@@ -216,19 +232,27 @@ static int check_slots(struct rpc_client *rpc,
 }
 
 /* Print the result to `text` or, if that is NULL, add it to `*json`. */
-static enum fsck_result fsck_between(struct rpc_client *rpc,
-                                     struct cluster_map *map,
-                                     FILE *text,
-                                     json_t **json)
+static enum fsck_result fsck_between(struct run *run, FILE *text, json_t **json)
 {
     struct crossings *crossings = NULL;
     struct outcome outcome = { .failure = NULL };
     struct errmsg msg = { "" };
     struct words words;
-    int rc = compare_shards(rpc, map, &crossings, &msg);
-    bool has_wrong_sums = rc == 0 && usage_audit_finds_mismatch(rpc, map);
+    bool has_wrong_sums;
+    int rc;
 
-    if (check_slots(rpc, map, &msg) != 0 || rc != 0) {
+    do {
+        int slots_rc;
+
+        crossings_free(crossings);
+        crossings = NULL;
+        rc = compare_shards(run->rpc, run->map, &crossings, &msg);
+        has_wrong_sums =
+            rc == 0 && usage_audit_finds_mismatch(run->rpc, run->map);
+        slots_rc = check_slots(run->rpc, run->map, &msg);
+        rc = slots_rc != 0 ? slots_rc : rc;
+    } while (outlasts_move(run, rc));
+    if (rc != 0) {
         outcome.failure = msg.text;
     } else {
         describe_findings(crossings, &words, &outcome);
@@ -264,26 +288,27 @@ enum fsck_result fsck_run(struct rpc_client *rpc,
                           FILE *progress,
                           FILE *file)
 {
+    struct run run = { .rpc = rpc, .map = cluster_map_ref(map) };
     FILE *text = options->json ? NULL : file;
     enum fsck_result worst = FSCK_CLEAN;
     json_t *json = json_object();
     json_t *shards = json_array();
 
-    for (size_t i = 0; i < map->n_shards; i++) {
-        worst =
-            worse(worst, fsck_shard(rpc, map, &map->shards[i], text, &shards));
+    for (uint32_t i = 0; i < run.map->n_shards; i++) {
+        worst = worse(worst, fsck_shard(&run, i, text, &shards));
     }
     json_put(&json, "shards", shards);
-    worst = worse(worst, fsck_between(rpc, map, text, &json));
+    worst = worse(worst, fsck_between(&run, text, &json));
     if (!options->metadata) {
         (void)fflush(file);
-        worst =
-            worse(worst, fsck_data(rpc, map, options, progress, file, &json));
+        worst = worse(worst,
+                      fsck_data(rpc, run.map, options, progress, file, &json));
     }
     if (options->json) {
         json_print(json, file);
     } else {
         json_decref(json);
     }
+    cluster_map_unref(run.map);
     return worst;
 }

@@ -14,6 +14,8 @@
 #include "common/terminal/path_print.h"
 #include "proto/stubs.pb-c.h"
 
+#include "client/bulk/light_client.h"
+
 #define DEPTH_MAX 64u
 
 /* clang-format off */
@@ -38,6 +40,7 @@ static const char help[] =
 
 struct du {
     const struct tree_call *call; /* borrowed */
+    struct light_client light;    /* has the map for `client` */
     struct usage_client client;
     json_t *directories; /* counted: those below the operand */
 };
@@ -63,10 +66,15 @@ static int show_children(struct du *du,
 {
     struct usage_total *children = NULL;
     size_t n = 0;
-    int rc = depth > 0 ? usage_client_children(&du->client, ino, SIZE_MAX,
-                                               &children, &n)
-                       : 0;
+    int rc;
 
+    if (depth == 0) {
+        return 0;
+    }
+    do {
+        du->client.map = du->light.map;
+        rc = usage_client_children(&du->client, ino, SIZE_MAX, &children, &n);
+    } while (light_client_follows(&du->light, rc));
     for (size_t i = 0; rc == 0 && i < n; i++) {
         char *child;
 
@@ -204,8 +212,8 @@ static int show(struct du *du,
 static int run_du(const struct tree_call *call, struct errmsg *msg)
 {
     struct du du = { .call = call,
+                     .light = { .rpc = call->rpc, .map = call->map },
                      .client = { .rpc = call->rpc,
-                                 .map = call->map,
                                  .timeout_ms = USAGE_TIMEOUT_MS } };
     const char *depth_text = tree_call_option(call, "depth");
     Gabion__UsageReply *reply = NULL;
@@ -230,13 +238,17 @@ static int run_du(const struct tree_call *call, struct errmsg *msg)
     }
     request.by_owner = tree_call_option(call, "users") != NULL ||
                        tree_call_option(call, "groups") != NULL;
-    rc =
-        usage_client_read(&du.client, call->map->slot_shard[ino_slot(path.ino)],
-                          &request, &reply);
+    do {
+        du.client.map = du.light.map;
+        rc = usage_client_read(&du.client,
+                               du.light.map->slot_shard[ino_slot(path.ino)],
+                               &request, &reply);
+    } while (light_client_follows(&du.light, rc));
     if (rc == 0) {
         rc = show(&du, &path, reply, depth);
         gabion__usage_reply__free_unpacked(reply, NULL);
     }
+    light_client_close(&du.light);
     return usage_describe_error(rc, msg);
 }
 

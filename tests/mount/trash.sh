@@ -182,7 +182,7 @@ gabion trash list "$home" >"$work/list"
 grep -qF 'odd\012forged' "$work/list" || fail "a name is not quoted"
 gabion shards grow 3 --no-wait >/dev/null
 # The new shard has not migrated yet.
-gabion trash list --rules >"$work/said" 2>&1 || grep -q "just moved" "$work/said" || fail "$(cat "$work/said")"
+gabion trash list --rules >"$work/said" 2>&1 || fail "$(cat "$work/said")"
 gabion shards wait >/dev/null
 gabion shards move 1-1023 2 >/dev/null
 check_metadata

@@ -110,6 +110,7 @@ unit_tests = {
   'ctl/test_host.c': [],
   'ctl/test_host_alias.c': [],
   'ctl/test_join.c': ['lib/identity_files.c'],
+  'ctl/test_moved_slots.c': ['lib/whole_clients.c', 'lib/node_world.c'],
   'ctl/test_scrub.c': ['lib/block_fixture.c'],
   'ctl/test_trash_moment.c': [],
   'ctl/fsck/test_crossings.c': ['lib/cluster_oracle.c', 'lib/crossing_lists.c'],
@@ -358,7 +359,8 @@ fake_session = ['session_alive_until', 'session_flush_all', 'session_last_deferr
 # Functions of the product that a test looks in on.
 wrapped = {
   'archive': ['fd_read_all', 'fsync', 'renameat', 'unlinkat'],
-  'balancer': ['sessions_get_note', 'slot_relief_limits'],
+  'moved_slots': ['newest_map_await_moves', 'node_change_apply', 'node_change_narrow', 'slot_change_finish_move'],
+  'balancer': ['meta_space_measure', 'sessions_get_note', 'slot_relief_limits'],
   'local_target': ['syncfs'],
   'pace_peers': ['path_watch_distance_us', 'path_watch_find', 'rpc_client_node'],
   'auth': ['http_read', 'http_set_header', 'users_find_key', 'users_pace'],

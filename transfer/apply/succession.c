@@ -349,8 +349,7 @@ int succession_run(const struct apply_config *applied,
         call.map = fs_whole_map(applied->client);
         rc = attempt(&work);
         cluster_map_unref(call.map);
-    } while ((rc == -ERR_SLOT_MOVED || rc == -EAGAIN) &&
-             backoff_wait(&backoff) == 0);
+    } while (rc == -EAGAIN && backoff_wait(&backoff) == 0);
     if (rc != 0 && msg->text[0] == '\0') {
         errmsg_set(msg, "%s", diff_error_text(rc));
     }

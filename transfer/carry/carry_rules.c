@@ -112,8 +112,7 @@ static int list_trash_rules(struct work *work)
 
 static bool is_transient(int rc)
 {
-    return rc == -ERR_SLOT_MOVED || rc == -EAGAIN || rc == -EHOSTUNREACH ||
-           rc == -ETIMEDOUT;
+    return rc == -EAGAIN || rc == -EHOSTUNREACH || rc == -ETIMEDOUT;
 }
 
 /* Read the cluster's rules, and run `body`, which may be repeated. */

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "cli/admin/tree_path.h"
 #include "cli/output/size_text.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_client.h"
@@ -153,7 +154,7 @@ int convert_check_usage(const struct conversion *work)
                                    .map = work->call.map,
                                    .timeout_ms = USAGE_TIMEOUT_MS };
     struct usage_total total = { .ino = work->attr.ino };
-    int rc = usage_client_totals(&client, &total, 1);
+    int rc = tree_path_measure(&client, &total);
 
     return rc != 0 ? rc
                    : convert_check_space(work, total.used.bytes,

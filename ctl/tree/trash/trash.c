@@ -146,8 +146,8 @@ static int list_rule(const struct trash_view *view,
 {
     const struct tree_call *call = view->call;
     char path[PATH_MAX];
-    int rc =
-        tree_path_of(call->rpc, call->map, rule->ino, NULL, path, view->msg);
+    int rc = tree_path_of(call->rpc, view->client.map, rule->ino, NULL, path,
+                          view->msg);
 
     if (rc != 0 || !(path_is_within(path, view->top.path) ||
                      path_is_within(view->top.path, path))) {
@@ -164,7 +164,7 @@ static int list_rule(const struct trash_view *view,
     return 0;
 }
 
-static int list_rules(const struct trash_view *view, json_t **array)
+static int list_rules(struct trash_view *view, json_t **array)
 {
     struct trash_pages rules = { NULL, 0 };
     int rc = trash_view_read(view, true, &rules);
@@ -174,8 +174,6 @@ static int list_rules(const struct trash_view *view, json_t **array)
             const Gabion__TrashRule *rule = rules.pages[i]->rule[j];
 
             rc = rule->is_set ? list_rule(view, rule, array) : 0;
-            /* A repetition would print the earlier rules twice. */
-            rc = rc == -ERR_SLOT_MOVED ? -EAGAIN : rc;
         }
     }
     trash_pages_close(&rules);
@@ -256,6 +254,6 @@ const struct tree_group trash_group = {
     .name = "trash",
     .summary = "keep removed files, and bring them back",
     .help = help,
-    .flags = TREE_ON_PATHS | TREE_FOLLOWS_SLOTS,
+    .flags = TREE_ON_PATHS,
     .subcommands = subcommands,
 };

@@ -6,16 +6,11 @@
 
 #include "cli/admin/trash_view.h"
 #include "cli/tree_arguments.h"
-#include "common/clock.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
-#include "common/thread/backoff.h"
 #include "ctl/tree/policy_batch.h"
 #include "ctl/tree/trash.h"
 #include "proto/wire.h"
-
-#define MOVES_MS 30000
-#define PAUSE_MS 200
 
 /* As on a mount, users change only their own files. One that still has a name
  * is not the trash's to change. The default may have changed since a file was
@@ -81,9 +76,9 @@ static int change_items(struct trash_view *view, uint32_t wanted, uid_t user)
     return rc != 0 ? rc : refusal;
 }
 
-static int follow_once(const struct tree_call *call,
-                       uid_t user,
-                       struct errmsg *msg)
+int trash_follow_policy_as(const struct tree_call *call,
+                           uid_t user,
+                           struct errmsg *msg)
 {
     struct trash_view view;
     int rc = trash_view_open(&view, call, msg);
@@ -101,34 +96,6 @@ static int follow_once(const struct tree_call *call,
     }
     rc = trash_view_fail(&view, rc);
     trash_view_close(&view);
-    return rc;
-}
-
-/* Slots may have moved during the walk of the live tree. TREE_FOLLOWS_SLOTS
- * would repeat that long walk too. */
-int trash_follow_policy_as(const struct tree_call *call,
-                           uid_t user,
-                           struct errmsg *msg)
-{
-    int rc = follow_once(call, user, msg);
-    struct backoff backoff;
-
-    if (rc != -ERR_SLOT_MOVED) {
-        return rc;
-    }
-    backoff = backoff_until(clock_mono_ms() + MOVES_MS, PAUSE_MS);
-    while (rc == -ERR_SLOT_MOVED && backoff_wait(&backoff) == 0) {
-        struct tree_call again = *call;
-
-        again.rpc = NULL;
-        again.map = NULL;
-        rc = tree_call_connect(call, &again.rpc, &again.map, msg);
-        if (rc == 0) {
-            rc = follow_once(&again, user, msg);
-        }
-        cluster_map_unref(again.map);
-        rpc_client_free(again.rpc);
-    }
     return rc;
 }
 

@@ -403,6 +403,7 @@ static int make_plan(struct restore *restore)
 static int delete_obsolete(struct restore *restore)
 {
     struct trash_view obsolete;
+    int rc;
 
     trash_view_init(&obsolete, restore->view.call, restore->view.msg);
     obsolete.items =
@@ -417,7 +418,9 @@ static int delete_obsolete(struct restore *restore)
                                      .is_chosen = true };
         }
     }
-    return trash_view_store(&obsolete);
+    rc = trash_view_store(&obsolete);
+    light_client_close(&obsolete.client);
+    return rc;
 }
 
 static int execute(struct restore *restore)
@@ -458,8 +461,8 @@ static struct outcome add_up(const struct trash_plan *plan)
             outcome.n_taken++;
         } else if (op->error != 0 && outcome.failure == NULL) {
             outcome.failure =
-                op->error == ERR_SLOT_MOVED || op->error == ENOENT
-                    ? "slots or files have just moved: run the command again"
+                op->error == ENOENT
+                    ? "files have just moved: run the command again"
                     : err_text(-op->error);
         } else if (op->error == 0 && op->kind == TRASH_OP_LINK) {
             outcome.n_restored++;

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "cluster/calls/leader_call.h"
+#include "cluster/map/cluster_slots.h"
 #include "common/clock.h"
 #include "proto/stubs.pb-c.h"
 
@@ -91,7 +92,7 @@ int census_continue(struct census *census,
     int rc;
 
     if (map->n_moves > 0) {
-        errmsg_set(msg, "slots are moving between shards: try again later");
+        errmsg_set(msg, CLUSTER_SLOTS_MOVING);
         return -EAGAIN;
     }
     if (now_ms >= census->expires_ms ||

@@ -433,6 +433,7 @@ START_TEST(the_check_of_stuck_data_follows_a_moved_slot)
     ck_assert_int_eq(fs_close(file, NULL, NULL), -EIO);
     pair_end();
 }
+END_TEST
 
 /* The file is empty at the shard. It is truncated directly, or under a lease.
  */

@@ -8,6 +8,7 @@
 #include "cluster/map/cluster_slots.h"
 #include "common/feature.h"
 #include "storaged/membership/slot_relief.h"
+#include "storaged/meta/service/meta_space.h"
 #include "storaged/meta/session/sessions.h"
 #include "tests/lib/whole_clients.h"
 #include "tests/run_suite.h"
@@ -21,6 +22,7 @@ static atomic_uint excess_inodes = NEVER;
 static atomic_uint excess_requests = NEVER;
 static atomic_uint n_samples = 2;
 static atomic_uint n_steps;
+static atomic_bool is_nearly_full;
 static _Atomic enum {
     CURRENT,
     RELEASE_04,
@@ -29,6 +31,20 @@ static _Atomic enum {
 
 WRAP(slot_relief_limits);
 WRAP(sessions_get_note);
+WRAP(meta_space_measure);
+
+/* A node that is nearly full reports room for two inodes. */
+int __wrap_meta_space_measure(struct meta_space *room,
+                              struct space_usage *ret_usage,
+                              uint64_t *ret_filesystem)
+{
+    int rc = __real_meta_space_measure(room, ret_usage, ret_filesystem);
+
+    if (rc == 0 && is_nearly_full) {
+        ret_usage->available = 4096;
+    }
+    return rc;
+}
 
 struct slot_relief_limits __wrap_slot_relief_limits(void)
 {
@@ -171,7 +187,17 @@ START_TEST(a_lasting_overload_moves_slots_unless_something_forbids_it)
     set_manual(true);
     n_samples = 2;
     expect_no_move();
+
+    /* The target has no room. */
+    is_nearly_full = true;
     set_manual(false);
+    expect_no_move();
+
+    /* A replica is down. */
+    node_world_stop(&world, 3);
+    is_nearly_full = false;
+    expect_no_move();
+    node_world_start(&world, 3);
     await_rest(true);
     expect_file((struct fs_name){ high, "a" }, 400, 10);
 

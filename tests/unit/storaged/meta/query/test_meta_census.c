@@ -98,6 +98,22 @@ START_TEST(policies_are_found_beyond_the_first_step)
 }
 END_TEST
 
+/* A leader of release 0.4.0 may have left the search in its third table. */
+START_TEST(a_search_of_an_older_leader_continues)
+{
+    Gabion__CensusRequest request = GABION__CENSUS_REQUEST__INIT;
+    Gabion__CensusReply *reply;
+
+    insert("INSERT INTO object(session, serial, k, m) VALUES (1, 1, 2, 4)");
+    request.width_max = 5;
+    request.table = 2;
+    ck_assert_int_eq(meta_read_census(f.reader, &request, &reply), 0);
+    ck_assert_uint_eq(reply->policy, policy_pack(2, 4));
+    ck_assert(reply->end);
+    gabion__census_reply__free_unpacked(reply, NULL);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("meta_census");
@@ -107,6 +123,7 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_test(tcase, realms_are_found_in_every_table_and_slot);
     tcase_add_test(tcase, policies_are_found_beyond_the_first_step);
+    tcase_add_test(tcase, a_search_of_an_older_leader_continues);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

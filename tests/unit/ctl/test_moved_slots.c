@@ -1,0 +1,225 @@
+/* Commands succeed although slots move after they have fetched the map. */
+#include <errno.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "cli/admin/map_change.h"
+#include "cli/admin/newest_map.h"
+#include "cli/admin/trash_view.h"
+#include "cli/command_list.h"
+#include "cli/tree_arguments.h"
+#include "cluster/calls/routes.h"
+#include "storaged/membership/node_change.h"
+#include "storaged/membership/slot_change.h"
+#include "tests/lib/whole_clients.h"
+#include "tests/run_suite.h"
+
+#define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
+
+/* The last slot of shard 0, at first. */
+#define SLOT (METADATA_SLOTS / 2 - 1)
+
+/* Keeps a move in the map until a command waits for it. */
+static atomic_bool holds_move;
+
+WRAP(slot_change_finish_move);
+WRAP(newest_map_await_moves);
+WRAP(node_change_narrow);
+WRAP(node_change_apply);
+
+int __wrap_slot_change_finish_move(Gabion__ClusterMap *map, uint64_t number)
+{
+    return holds_move ? -EAGAIN : __real_slot_change_finish_move(map, number);
+}
+
+bool __wrap_newest_map_await_moves(struct rpc_client *rpc,
+                                   struct cluster_map **map,
+                                   int64_t *deadline_ms)
+{
+    holds_move = false;
+    return __real_newest_map_await_moves(rpc, map, deadline_ms);
+}
+
+/* These two make a drain search the metadata, as if it left a single node. */
+uint32_t __wrap_node_change_narrow(Gabion__ClusterMap *map,
+                                   const Gabion__ChangeNodeRequest *request)
+{
+    (void)map;
+    (void)request;
+    return 1;
+}
+
+int __wrap_node_change_apply(Gabion__ClusterMap *map,
+                             const Gabion__ChangeNodeRequest *request,
+                             struct errmsg *msg)
+{
+    (void)map;
+    (void)request;
+    (void)msg;
+    return 0;
+}
+
+static bool has_advanced(const struct cluster_map *before)
+{
+    struct cluster_map *map = node_world_get_map(&world);
+    bool has = holds_move ? map->n_moves > 0
+                          : map->slots_version > before->slots_version;
+
+    cluster_map_unref(map);
+    return has;
+}
+
+/* Move SLOT to the other shard, as the balancer would. Returns a reference to
+ * the map from before. */
+static struct cluster_map *move_slot(void)
+{
+    struct cluster_map *before = node_world_get_map(&world);
+    Gabion__SetShards body = GABION__SET_SHARDS__INIT;
+    uint8_t shards[METADATA_SLOTS] = { 0 };
+    struct errmsg msg = { "" };
+
+    memset(&shards[SLOT], 1, METADATA_SLOTS - SLOT);
+    shards[SLOT] = before->slot_shard[SLOT] == 0;
+    body.n_shards = 2;
+    body.slot_shard = (ProtobufCBinaryData){ sizeof shards, shards };
+    body.automatic = true;
+    OK(map_change_administer(
+        world.rpc, before,
+        &ADMINISTER_REQUEST(.body_case =
+                                GABION__ADMINISTER_REQUEST__BODY_SHARDS,
+                            .shards = &body),
+        &msg));
+    for (int64_t since_ms = 0; !has_advanced(before);) {
+        keep_waiting(&since_ms);
+    }
+    return before;
+}
+
+/* Run a command with an outdated map. Its output must contain `expected`. */
+static void run(const char *command, const char *expected)
+{
+    static const struct tree_group *const groups[] = { COMMAND_LIST };
+    char line[256], output[4096] = "";
+    struct errmsg msg = { "" };
+    char *argv[16] = { NULL };
+    struct tree_call call;
+    int argc = 0;
+    int rc;
+
+    (void)snprintf(line, sizeof line, "gabion %s --cluster %s", command,
+                   world.addresses[1]);
+    for (char *rest = line; rest != NULL;) {
+        argv[argc++] = strsep(&rest, " ");
+    }
+    OK(tree_arguments_parse(groups, argc, argv, &call, &msg));
+    call.rpc = world.rpc;
+    call.map = move_slot();
+    call.file = fmemopen(output, sizeof output - 1, "w");
+    rc = call.command->run(&call, &msg);
+    OK(fclose(call.file));
+    cluster_map_unref(call.map);
+    tree_call_close(&call);
+    ck_assert_msg(rc == 0 && strstr(output, expected) != NULL, "%s: %d %s %s",
+                  command, rc, msg.text, output);
+}
+
+/* Create a directory in the root and in SLOT, with a file. */
+static struct fs_name make_file(const char *directory)
+{
+    const struct fs_properties properties = noted("");
+    struct fs_name file = { .name = "file" };
+    struct fs_info made;
+
+    OK(fs_whole_mkdir(one, (struct fs_name){ fs_root(one), directory },
+                      &properties, &(struct fs_placement){ .slot = SLOT },
+                      &made));
+    file.parent = made.ino;
+    (void)put(file, 1, SHORT_SIZE);
+    return file;
+}
+
+START_TEST(usage_is_read_from_the_new_shard)
+{
+    struct usage_total total = { .ino = make_file("used").parent };
+    struct cluster_map *map = move_slot();
+    const struct usage_client client = { .rpc = world.rpc,
+                                         .map = map,
+                                         .timeout_ms = NODE_WORLD_PATIENCE_MS };
+
+    OK(tree_path_measure(&client, &total));
+    ck_assert(total.is_known);
+    cluster_map_unref(map);
+    run("du /used", "/used");
+    run("du / --depth 2", "/used");
+}
+END_TEST
+
+/* Empty the trash of /kept, with a move before each step. */
+static void empty_in_steps(uint64_t directory)
+{
+    struct tree_call call = { .rpc = world.rpc, .map = move_slot() };
+    struct errmsg msg = { "" };
+    struct trash_view view;
+    Gabion__TrashRule rule;
+
+    trash_view_init(&view, &call, &msg);
+    (void)snprintf(view.top.path, sizeof view.top.path, "/kept");
+    OK(trash_rules_get(&view.rules, directory, &rule));
+    ck_assert_uint_eq(rule.keep_s, 86400);
+    cluster_map_unref(move_slot());
+    OK(trash_view_load(&view));
+    ck_assert_uint_eq(view.n_items, 1);
+    view.items[0].is_chosen = true;
+    view.items[0].entry->until_ms = 0;
+    cluster_map_unref(move_slot());
+    OK(trash_view_store(&view));
+    trash_view_close(&view);
+    cluster_map_unref(call.map);
+}
+
+START_TEST(the_trash_follows_its_slots)
+{
+    struct fs_name file = make_file("kept");
+
+    run("trash set /kept --keep 1d", "/kept");
+    OK(fs_whole_remove(one, file, ANY, NULL));
+    run("trash restore /kept/file", "restored 1 entry");
+    OK(fs_whole_remove(one, file, ANY, NULL));
+    empty_in_steps(file.parent);
+    run("trash list /kept", "nothing in the trash");
+}
+END_TEST
+
+START_TEST(fsck_waits_for_a_move)
+{
+    run("fsck --metadata", "between shards");
+}
+END_TEST
+
+START_TEST(a_search_of_the_planner_waits_for_a_move)
+{
+    struct errmsg msg = { "" };
+    struct cluster_map *map;
+
+    (void)make_file("wide");
+    holds_move = true;
+    map = move_slot();
+    FAILS(CALL_CHANGE_NODE(TO_PLANNER(world.rpc, map, &msg), NULL, .node = 3,
+                           .change = GABION__NODE_CHANGE__NODE_DRAIN),
+          ENOSPC);
+    cluster_map_unref(map);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("moved_slots");
+    TCase *tcase = add_whole_case(suite);
+
+    tcase_add_test(tcase, usage_is_read_from_the_new_shard);
+    tcase_add_test(tcase, the_trash_follows_its_slots);
+    tcase_add_test(tcase, fsck_waits_for_a_move);
+    tcase_add_test(tcase, a_search_of_the_planner_waits_for_a_move);
+    return run_suite(suite);
+}
