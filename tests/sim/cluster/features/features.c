@@ -18,7 +18,7 @@ static const struct feature *const features[] = {
     &feature_quota,     &feature_trash,   &feature_expiry,
     &feature_schedule,  &feature_objects, &feature_counter,
     &feature_retention, &feature_policy,  &feature_access,
-    &feature_directory, &feature_stream,
+    &feature_directory, &feature_stream,  &feature_prefixes,
 };
 
 #define N_FEATURES (sizeof features / sizeof(void *))

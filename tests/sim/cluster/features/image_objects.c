@@ -3,9 +3,12 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/meta/ino.h"
+
 #include "client/api/fs_whole.h"
 
-#define N_PARTS 3u
+#define N_PARTS    3u
+#define N_PREFIXES 5u
 
 static const struct fs_condition if_absent = { .kind = FS_IF_ABSENT };
 
@@ -119,6 +122,102 @@ int objects_assemble(struct client *client, void *argument)
     fs_info_clear(&info);
     free(found);
     free(bytes);
+    return 0;
+}
+
+/* ---------------------------------------------------------- spread prefixes */
+
+/* Write the key "A/key", "B/key" and so on, as for a busy bucket: the file is
+ * begun before its directory exists. Then link it into the bucket as "a", "b"
+ * and so on, like a noncurrent version, and read that. */
+static void put_prefix(struct episode *episode,
+                       struct client *client,
+                       uint64_t bucket,
+                       unsigned turn,
+                       size_t size)
+{
+    const char names[2][2] = { { (char)('A' + turn) }, { (char)('a' + turn) } };
+    const struct fs_name prefix = { bucket, names[0] };
+    const struct fs_name version = { bucket, names[1] };
+    const struct fs_placement placement = {
+        .slot = fs_whole_choose_slot(client, bucket, FS_SPREAD_ALWAYS, turn)
+    };
+    uint8_t *bytes = episode_bytes(episode, size);
+    uint8_t *found = episode_bytes(episode, size);
+    struct fs_name key = { 0, "key" };
+    struct fs_reader *reader = NULL;
+    struct fs_draft *draft = NULL;
+    struct fs_info info = { 0 };
+
+    if (MUST(episode, fs_draft_new(client, bucket, &draft)) == 0) {
+        fs_draft_set_slot(draft, placement.slot);
+    }
+    MUST(episode, fs_draft_write(draft, bytes, size));
+    MUST(episode,
+         fs_whole_mkdir(client, prefix, &annotated, &placement, &info));
+    key.parent = info.ino;
+    MUST(episode, fs_draft_publish(draft, key, if_absent, &annotated, &info));
+    episode_claim(episode, ino_slot(info.ino) == placement.slot, "wrong slot",
+                  "%u, not %u", ino_slot(info.ino), placement.slot);
+    MUST(episode, fs_whole_link(client, &info, version, if_absent));
+    MUST(episode, fs_reader_open(client, version, FS_ANY_SPAN, &reader));
+    MUST(episode, fs_reader_read(reader, 0, found, size));
+    episode_claim(episode, memcmp(found, bytes, size) == 0, "wrong data",
+                  "%zu bytes", size);
+    fs_reader_close(reader);
+    fs_draft_free(draft);
+    free(found);
+    free(bytes);
+}
+
+/* fs_list_query.needs_info */
+static bool needs_all(void *context, const char *name, mode_t type)
+{
+    (void)context;
+    (void)name;
+    (void)type;
+    return true;
+}
+
+/* A listing must describe the inodes of all shards. */
+static void list_prefixes(struct episode *episode,
+                          struct client *client,
+                          uint64_t bucket,
+                          const size_t *sizes,
+                          size_t n)
+{
+    const struct fs_list_query query = { .directory = bucket,
+                                         .limit = FS_LIST_LIMIT_MAX,
+                                         .needs_info = needs_all };
+    struct fs_listing page = { 0 };
+
+    MUST(episode, fs_whole_list(client, &query, &page));
+    episode_claim(episode, page.n_entries == 2 * n, "wrong listing",
+                  "%zu entries for %zu prefixes", page.n_entries, n);
+    for (size_t i = 0; i < page.n_entries && i < 2 * n; i++) {
+        const struct fs_info *info = &page.entries[i].info;
+
+        episode_claim(episode,
+                      info->n_links == 2 &&
+                          info->size == (i < n ? 1 : sizes[i - n]) &&
+                          info->annotation.size == sizeof record,
+                      "wrong listing", "entry %s", page.entries[i].name);
+    }
+    fs_listing_clear(&page);
+}
+
+int objects_spread(struct client *client, void *argument)
+{
+    struct episode *episode = argument;
+    size_t sizes[N_PREFIXES];
+    uint64_t bucket = 0;
+
+    MUST(episode, find_directory(client, episode->path, &bucket));
+    for (unsigned i = 0; i < N_PREFIXES && !episode->is_abandoned; i++) {
+        sizes[i] = (size_t)rng_scale(&episode->rng, 2000, 1500000);
+        put_prefix(episode, client, bucket, i, sizes[i]);
+        list_prefixes(episode, client, bucket, sizes, i + 1);
+    }
     return 0;
 }
 

@@ -5,6 +5,7 @@
 
 /* These take the episode. */
 gateway_job objects_assemble; /* leaves the annotated file "whole" */
+gateway_job objects_spread;   /* leaves directories in all shards */
 gateway_job objects_retain; /* leaves "locked/file", with a hold and a period */
 gateway_job objects_release; /* ends that hold */
 gateway_job objects_unpin;   /* ends the pin of "locked" */

@@ -31,6 +31,17 @@ static void run_objects(struct episode *episode)
     episode->kept = manifest_read(episode, program, episode->path);
 }
 
+static void run_prefixes(struct episode *episode)
+{
+    struct mount *gateway = episode_gateway(episode);
+
+    if (gateway != NULL) {
+        MUST(episode, gateway_run(gateway, "objects_spread", episode));
+        episode->kept =
+            manifest_read(episode, episode_reader(episode), episode->path);
+    }
+}
+
 /* This goes on after errors, whose outcome is unknown. */
 static void count(struct episode *episode, unsigned user, void *counter)
 {
@@ -98,6 +109,7 @@ static void clear_retention(struct episode *episode)
 }
 
 const struct feature feature_objects = { "objects", 30, run_objects, NULL };
+const struct feature feature_prefixes = { "prefixes", 40, run_prefixes, NULL };
 const struct feature feature_counter = { "counter", 25, run_counter, NULL };
 const struct feature feature_retention = { "retention", 20, run_retention,
                                            clear_retention };
