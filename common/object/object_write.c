@@ -113,6 +113,9 @@ int object_writer_new(struct objio *objio,
         free(writer);
         return rc;
     }
+    if (policy->disk_class != DISK_CLASS_ANY) {
+        objio_await_table(objio, policy->disk_class);
+    }
     writer->objio = objio;
     writer->policy = *policy;
     writer->id = *id;

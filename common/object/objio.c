@@ -3,12 +3,16 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "common/clock.h"
 #include "common/object/objio_impl.h"
 #include "common/thread/backoff.h"
 #include "common/thread/lock_guard.h"
 
 /* A small read waits at most this long for others to join it. */
 #define MERGE_HOLD_MS 4
+
+/* All writers share this wait, because the table may have been removed. */
+#define TABLE_WAIT_MS 10000
 
 bool object_is_valid(const struct object_info *object)
 {
@@ -45,6 +49,7 @@ int objio_new(const struct objio_config *config, struct objio **ret_objio)
     objio->place.layout = config->layout;
     (void)pthread_mutex_init(&objio->place_lock, NULL);
     (void)pthread_mutex_init(&objio->lock, NULL);
+    clock_cond_init(&objio->place_changed);
     recent_syncs_init(&objio->syncs);
     frame_cache_init(&objio->frame_cache);
     *ret_objio = objio;
@@ -63,6 +68,7 @@ void objio_free(struct objio *objio)
     }
     (void)pthread_mutex_destroy(&objio->lock);
     (void)pthread_mutex_destroy(&objio->place_lock);
+    (void)pthread_cond_destroy(&objio->place_changed);
     placement_unref(objio->place.placement);
     get_merger_free(objio->merger);
     recent_syncs_close(&objio->syncs);
@@ -81,6 +87,8 @@ void objio_set_placement(struct objio *objio,
     old = objio->place.placement;
     objio->place.placement = placement_ref(placement);
     objio->place.layout = layout;
+    objio->table_deadline_ms = 0;
+    (void)pthread_cond_broadcast(&objio->place_changed);
     (void)pthread_mutex_unlock(&objio->place_lock);
     placement_unref(old);
 }
@@ -98,6 +106,24 @@ struct objio_place objio_take_place(struct objio *objio)
     place = objio->place;
     (void)placement_ref(place.placement);
     return place;
+}
+
+void objio_await_table(struct objio *objio, uint32_t disk_class)
+{
+    int64_t deadline_ms =
+        clock_mono_ms() + earlier(TABLE_WAIT_MS, objio->config.timeout_ms);
+    bool has_time = true;
+
+    LOCK_GUARD(&objio->place_lock);
+    while (has_time && placement_of_class(objio->place.placement, disk_class) ==
+                           objio->place.placement) {
+        if (objio->table_deadline_ms == 0) {
+            objio->table_deadline_ms = deadline_ms;
+        }
+        has_time =
+            clock_cond_wait(&objio->place_changed, &objio->place_lock,
+                            earlier(deadline_ms, objio->table_deadline_ms));
+    }
 }
 
 size_t objio_stripe_buf_size(const struct objio_policy *policy)

@@ -21,9 +21,11 @@ struct objio_place {
 struct objio {
     struct objio_config config; /* except the fields in `place` */
     struct get_merger *merger;  /* owned */
-    pthread_mutex_t place_lock; /* guards place */
+    pthread_mutex_t place_lock; /* guards place and table_deadline_ms */
+    pthread_cond_t place_changed;
     struct objio_place place;
-    pthread_mutex_t lock; /* held while a codec is made */
+    int64_t table_deadline_ms; /* 0: no writer has missed a table in `place` */
+    pthread_mutex_t lock;      /* held while a codec is made */
     /* Codecs by k and m, owned, NULL until first used. Atomic; never changed
      * once set. */
     struct ec *codecs[EC_K_MAX + 1][EC_M_MAX + 1];
@@ -50,6 +52,10 @@ MUST_CHECK int objio_codec(struct objio *objio,
 
 /* Return the current placement with a reference, which the caller releases. */
 struct objio_place objio_take_place(struct objio *objio);
+
+/* Wait a few seconds for a placement that has the table of the class. A policy
+ * can arrive before the map that admits it. */
+void objio_await_table(struct objio *objio, uint32_t disk_class);
 
 /* Set the op's node to the assigned one. Returns whether that is up. */
 bool objio_assign_node(struct objio *objio, struct block_op *op);

@@ -404,6 +404,35 @@ static void *change_soon(void *context)
     return NULL;
 }
 
+START_TEST(a_writer_waits_for_the_table_of_its_class)
+{
+    struct cluster *c = new_cluster(6, &ec42);
+    const uint32_t *table = placement_table(c->placement);
+    struct change change = { c->objio, NULL };
+    struct placement *of_class;
+    pthread_t thread;
+
+    ck_assert_int_eq(placement_decode(table, 6, &change.newer), 0);
+    ck_assert_int_eq(placement_decode(table, 6, &of_class), 0);
+    placement_set_class(change.newer, DISK_CLASS_SSD, of_class);
+    c->policy.disk_class = DISK_CLASS_SSD;
+    ck_assert_int_eq(pthread_create(&thread, NULL, change_soon, &change), 0);
+    write_object(c, STRIPE);
+    ck_assert_int_eq(pthread_join(thread, NULL), 0);
+    ck_assert_uint_eq(object_writer_layout(c->writer), LAYOUT + 1);
+
+    /* If the table does not come, that of all nodes is used. */
+    c->policy.disk_class = DISK_CLASS_HDD;
+    set_timeout(c, SHORT_MS);
+    begin_object(c, STRIPE);
+    set_timeout(c, LONG_MS);
+    put_all(c);
+    expect_readable(c);
+    placement_unref(change.newer);
+    free_cluster(c);
+}
+END_TEST
+
 /* A placement with lists of six nodes, none of which has a block. */
 static struct placement *push_off_lists(const struct cluster *c)
 {
@@ -665,6 +694,7 @@ int main(void)
     tcase_add_test(shape, an_aligned_small_read_is_one_transfer);
     tcase_add_loop_test(shape, every_policy_survives_m_lost_nodes, 0,
                         n_policies);
+    tcase_add_test(shape, a_writer_waits_for_the_table_of_its_class);
     suite_add_tcase(suite, shape);
 
     tcase_set_timeout(reads, 60);
