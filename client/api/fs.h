@@ -121,7 +121,7 @@ uint64_t fs_n_losses(struct client *client);
  * Errors: described in `msg`, with their amount */
 MUST_CHECK int fs_syncfs(struct client *client, struct errmsg *msg);
 
-/* statvfs(3), reduced to the directory quotas that apply to `ino`, unless 0. */
+/* statvfs(3), for the classes and the directory quotas of `ino`, unless 0. */
 MUST_CHECK int fs_statfs(struct client *client,
                          uint64_t ino,
                          struct statvfs *ret_stat);

@@ -1,10 +1,14 @@
 #include "client/cluster/statfs.h"
 
+#include <errno.h>
 #include <stdbool.h>
+#include <stdlib.h>
+#include <sys/param.h>
 
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/log.h"
+#include "common/object/policy.h"
 #include "common/thread/lock_guard.h"
 
 #define FRAGMENT 4096u
@@ -30,19 +34,43 @@ void statfs_cache_close(struct statfs_cache *cache)
     cluster_space_clear(&cache->space);
 }
 
+/* Copy the figures of a class, or of DISK_CLASS_ANY. Errors: -ENOMEM */
+static int copy_space(const struct cluster_space *space,
+                      const struct cluster_map *map,
+                      uint32_t disk_class,
+                      struct cluster_space *ret_copy)
+{
+    ret_copy->n = 0;
+    ret_copy->nodes = calloc(space->n + 1, sizeof *space->nodes);
+    if (ret_copy->nodes == NULL) {
+        return -ENOMEM;
+    }
+    for (size_t i = 0; i < space->n; i++) {
+        const struct cluster_node *node =
+            cluster_map_node(map, space->nodes[i].node);
+
+        if (node != NULL &&
+            (disk_class == DISK_CLASS_ANY || node->disk_class == disk_class)) {
+            ret_copy->nodes[ret_copy->n++] = space->nodes[i];
+        }
+    }
+    return 0;
+}
+
 static int query_nodes(struct statfs_cache *cache,
                        const struct cluster_map *map,
+                       struct cluster_space *space,
                        struct statvfs *ret_stat)
 {
     uint64_t total;
     uint64_t available;
     uint64_t n_inodes;
-    int rc = cluster_space_query(cache->rpc, map, &cache->space);
+    int rc = cluster_space_query(cache->rpc, map, space);
 
     if (rc != 0) {
         return rc;
     }
-    cluster_space_sum(&cache->space, &map->policy, &total, &available);
+    cluster_space_sum(space, &map->policy, &total, &available);
     if (meta_client_count_inodes(cache->meta, &n_inodes) != 0) {
         log_debug("inode count is incomplete, a metadata shard did not reply");
     }
@@ -63,12 +91,13 @@ static void renew_locked(struct statfs_cache *cache)
 {
     struct cluster_map *map = map_watch_newest(cache->watch);
     struct statvfs stat;
-    int rc;
+    struct cluster_space space;
+    int rc = copy_space(&cache->space, map, DISK_CLASS_ANY, &space);
 
     cache->is_renewing = true;
     cache->queried_ms = clock_mono_ms();
     (void)pthread_mutex_unlock(&cache->lock);
-    rc = query_nodes(cache, map, &stat);
+    rc = rc != 0 ? rc : query_nodes(cache, map, &space, &stat);
     cluster_map_unref(map);
     (void)pthread_mutex_lock(&cache->lock);
     cache->is_renewing = false;
@@ -76,11 +105,80 @@ static void renew_locked(struct statfs_cache *cache)
     if (rc == 0) {
         cache->stat = stat;
         cache->has_stat = true;
+        cache->policy = 0;
+        cluster_space_clear(&cache->space);
+        cache->space = space;
+    } else {
+        cluster_space_clear(&space);
     }
     (void)pthread_cond_broadcast(&cache->renewed);
 }
 
-int statfs_cache_get(struct statfs_cache *cache, struct statvfs *ret_stat)
+struct room {
+    uint64_t total, available;
+};
+
+/* A class that has lost nodes still takes writes, so its stripes then count
+ * with the blocks that its remaining nodes get. Errors: -ENOMEM */
+static int sum_tier_locked(struct statfs_cache *cache,
+                           uint32_t tier,
+                           struct room *ret_room)
+{
+    struct cluster_map *map = map_watch_newest(cache->watch);
+    struct cluster_space space;
+    int rc = copy_space(&cache->space, map, policy_class(tier), &space);
+
+    *ret_room = (struct room){ 0 };
+    if (rc == 0 && space.n >= policy_k(tier)) {
+        struct objio_policy coding = { .k = policy_k(tier) };
+
+        coding.m = MIN(policy_m(tier), (uint32_t)space.n - coding.k);
+        cluster_space_sum(&space, &coding, &ret_room->total,
+                          &ret_room->available);
+    }
+    cluster_space_clear(&space);
+    cluster_map_unref(map);
+    return rc;
+}
+
+/* A full hot tier spills, so the tiers add up unless they share disks. */
+static int sum_policy_locked(struct statfs_cache *cache, uint32_t policy)
+{
+    uint32_t hot_class = policy_class(policy);
+    uint32_t cold_class = policy_class(policy_cold(policy));
+    struct room hot = { 0 };
+    struct room cold;
+    int rc = sum_tier_locked(cache, policy_cold(policy), &cold);
+
+    if (rc == 0 && hot_class != cold_class && hot_class != DISK_CLASS_ANY &&
+        cold_class != DISK_CLASS_ANY) {
+        rc = sum_tier_locked(cache, policy, &hot);
+    }
+    if (rc == 0) {
+        cache->policy = policy;
+        cache->of_policy = cache->stat;
+        cache->of_policy.f_blocks = (hot.total + cold.total) / FRAGMENT;
+        cache->of_policy.f_bfree = (hot.available + cold.available) / FRAGMENT;
+        cache->of_policy.f_bavail = cache->of_policy.f_bfree;
+    }
+    return rc;
+}
+
+bool statfs_cache_has_classes(struct statfs_cache *cache)
+{
+    struct cluster_map *map = map_watch_newest(cache->watch);
+    bool has = false;
+
+    for (uint32_t i = DISK_CLASS_HDD; i < DISK_CLASSES; i++) {
+        has |= map->classes[i].n_assigned > 0;
+    }
+    cluster_map_unref(map);
+    return has;
+}
+
+int statfs_cache_get(struct statfs_cache *cache,
+                     uint32_t policy,
+                     struct statvfs *ret_stat)
 {
     LOCK_GUARD(&cache->lock);
     if (!cache->is_renewing &&
@@ -89,6 +187,14 @@ int statfs_cache_get(struct statfs_cache *cache, struct statvfs *ret_stat)
     }
     while (cache->is_renewing && !cache->has_stat) {
         (void)pthread_cond_wait(&cache->renewed, &cache->lock);
+    }
+    if (cache->has_stat &&
+        (policy_class(policy) != DISK_CLASS_ANY ||
+         policy_class(policy_cold(policy)) != DISK_CLASS_ANY)) {
+        int rc = policy != cache->policy ? sum_policy_locked(cache, policy) : 0;
+
+        *ret_stat = cache->of_policy;
+        return rc;
     }
     *ret_stat = cache->stat;
     return cache->has_stat ? 0 : cache->rc;

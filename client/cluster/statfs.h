@@ -17,16 +17,18 @@
 
 /* All members are private. */
 struct statfs_cache {
-    struct rpc_client *rpc;     /* borrowed */
-    struct map_watch *watch;    /* borrowed */
-    struct meta_client *meta;   /* borrowed */
-    struct cluster_space space; /* owned; used by the renewing thread */
+    struct rpc_client *rpc;   /* borrowed */
+    struct map_watch *watch;  /* borrowed */
+    struct meta_client *meta; /* borrowed */
     pthread_mutex_t lock;
     pthread_cond_t renewed;
     /* Guarded by lock. */
-    struct statvfs stat; /* the last result */
-    int64_t queried_ms;  /* when it was requested; 0: never */
-    int rc;              /* of the last renewal */
+    struct cluster_space space; /* owned; only the renewing thread changes it */
+    struct statvfs stat;        /* the last result */
+    struct statvfs of_policy;   /* that result for `policy` */
+    uint32_t policy;            /* 0: none */
+    int64_t queried_ms;         /* when it was requested; 0: never */
+    int rc;                     /* of the last renewal */
     bool has_stat;
     bool is_renewing;
 } CACHED;
@@ -38,6 +40,12 @@ void statfs_cache_init(struct statfs_cache *cache,
                        struct meta_client *meta);
 void statfs_cache_close(struct statfs_cache *cache); /* it may be zeroed */
 
-/* Errors: -ETIMEDOUT, -EHOSTUNREACH no node has replied yet */
+/* Whether the result can depend on the policy. */
+bool statfs_cache_has_classes(struct statfs_cache *cache);
+
+/* The space for files with `policy` if that names a class, and otherwise that
+ * of all nodes under the default policy.
+ * Errors: -ETIMEDOUT, -EHOSTUNREACH no node has replied yet; -ENOMEM */
 MUST_CHECK int statfs_cache_get(struct statfs_cache *cache,
+                                uint32_t policy,
                                 struct statvfs *ret_stat);

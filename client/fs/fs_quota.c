@@ -280,7 +280,11 @@ void fs_end_arrival(struct client *client,
 
 int fs_statfs(struct client *client, uint64_t ino, struct statvfs *ret_stat)
 {
-    int rc = statfs_cache_get(&client->statfs, ret_stat);
+    Gabion__Attr attr;
+    bool has_attr = ino != 0 && statfs_cache_has_classes(&client->statfs) &&
+                    fs_attr_pending(client, ino, &attr) == 0;
+    int rc =
+        statfs_cache_get(&client->statfs, has_attr ? attr.policy : 0, ret_stat);
 
     return rc != 0 ? rc : quotas_limit_statfs(client->quotas, ino, ret_stat);
 }
