@@ -3,6 +3,7 @@ storaged_sources += files(
   'balancer.c',
   'block_census.c',
   'census.c',
+  'class_change.c',
   'legacy_mounts.c',
   'planner.c',
   'planner_admin.c',

@@ -129,6 +129,13 @@ int planner_nodes_mark_dead(struct planner *planner,
                             size_t n,
                             struct errmsg *msg);
 
+/* Give the node the class of its disk. Errors, described in `msg`: -ENOSPC its
+ * present class needs it; -EAGAIN that is not known yet; those of
+ * planner_change() */
+int planner_nodes_detect_class(struct planner *planner,
+                               uint32_t node,
+                               struct errmsg *msg);
+
 /* If shard 0 has been recovered, advance its map and its session numbers past
  * those that the rest of the cluster knows. The caller retries periodically. */
 void planner_recovery_run(struct planner *planner);

@@ -1,10 +1,13 @@
 #include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "cluster/calls/cluster_client.h"
 #include "cluster/calls/routes.h"
+#include "cluster/map/cluster_space.h"
+#include "cluster/map/id_list.h"
 #include "cluster/map/topology.h"
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
@@ -16,6 +19,7 @@
 #include "storaged/membership/map_spread.h"
 #include "storaged/membership/node_change.h"
 #include "storaged/membership/node_usage.h"
+#include "storaged/meta/planner/class_change.h"
 #include "storaged/meta/planner/planner_internal.h"
 
 #define PROBE_MS 1000 /* for the answer of a node that may be alive */
@@ -536,6 +540,94 @@ static int edit_change_node(struct planner *planner,
     return rc;
 }
 
+/* Give the nodes of the request a class that is not DISK_CLASS_ANY. */
+static int assign_class(struct planner *planner,
+                        Gabion__ClusterMap *map,
+                        const Gabion__ChangeNodeRequest *request,
+                        struct errmsg *msg)
+{
+    struct cluster_map *before = NULL;
+    int rc = cluster_map_decode(map, &before, msg);
+
+    if (rc == 0) {
+        rc = edit_change_node(planner, map, request, msg);
+    }
+    if (rc == 0) {
+        rc = class_change_check(planner->job.host->rpc, before, map, msg);
+    }
+    cluster_map_unref(before);
+    return rc;
+}
+
+/* Query the disks of the request's nodes. Those that do not reply stay unknown.
+ * The caller clears `*ret_disks`, also after an error. */
+static int query_disks(struct planner *planner,
+                       const Gabion__ChangeNodeRequest *request,
+                       struct cluster_space *ret_disks)
+{
+    struct cluster_map *map = shard_job_map(&planner->job);
+    int rc = -ENOMEM;
+
+    ret_disks->n = 0;
+    ret_disks->nodes = calloc(map->n_nodes, sizeof *ret_disks->nodes);
+    if (ret_disks->nodes != NULL) {
+        for (size_t i = 0; i < map->n_nodes; i++) {
+            if (id_list_has32(request->zoned, request->n_zoned,
+                              map->nodes[i].id)) {
+                ret_disks->nodes[ret_disks->n++].node = map->nodes[i].id;
+            }
+        }
+        rc = cluster_space_refresh(planner->job.host->rpc, map, ret_disks);
+    }
+    cluster_map_unref(map);
+    return rc == -ENOMEM ? rc : 0;
+}
+
+/* planner_edit; the context is the request. Detected classes are first assigned
+ * like any other, so that the same checks apply. */
+static int edit_class(struct planner *planner,
+                      Gabion__ClusterMap *map,
+                      const void *context,
+                      struct errmsg *msg)
+{
+    const Gabion__ChangeNodeRequest *request = context;
+    uint64_t version = map->version;
+    struct cluster_space disks;
+    int rc;
+
+    if (request->disk_class != DISK_CLASS_ANY) {
+        return assign_class(planner, map, request, msg);
+    }
+    rc = query_disks(planner, request, &disks);
+    for (uint32_t i = DISK_CLASS_HDD; i < DISK_CLASSES && rc == 0; i++) {
+        uint32_t ids[PLACEMENT_NODES_MAX];
+        Gabion__ChangeNodeRequest part =
+            CHANGE_NODE_REQUEST(.change = request->change, .disk_class = i,
+                                .zoned = ids);
+
+        for (size_t j = 0; j < disks.n; j++) {
+            if (disks.nodes[j].detected_class == i) {
+                ids[part.n_zoned++] = disks.nodes[j].node;
+            }
+        }
+        rc = part.n_zoned > 0 ? assign_class(planner, map, &part, msg) : 0;
+    }
+    cluster_space_clear(&disks);
+    map->version = version;
+    return rc != 0 ? rc : node_change_apply(map, request, msg);
+}
+
+int planner_nodes_detect_class(struct planner *planner,
+                               uint32_t node,
+                               struct errmsg *msg)
+{
+    const Gabion__ChangeNodeRequest request =
+        CHANGE_NODE_REQUEST(.change = GABION__NODE_CHANGE__NODE_CLASS,
+                            .zoned = &node, .n_zoned = 1);
+
+    return planner_change(planner, edit_class, &request, msg);
+}
+
 static int change_node(struct planner *planner,
                        const Gabion__ChangeNodeRequest *request,
                        struct errmsg *msg)
@@ -543,6 +635,9 @@ static int change_node(struct planner *planner,
     struct cluster_map *map = NULL;
     int rc = 0;
 
+    if (request->change == GABION__NODE_CHANGE__NODE_CLASS) {
+        return planner_change(planner, edit_class, request, msg);
+    }
     if (request->change == GABION__NODE_CHANGE__NODE_REMOVE) {
         rc = planner_read_map(planner, &map);
         if (rc == 0) {

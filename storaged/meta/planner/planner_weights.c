@@ -4,6 +4,7 @@
  * once for each data directory that it gets. The size of a filesystem that
  * shares a pool with others changes all the time, and must not move data. */
 #include <errno.h>
+#include <inttypes.h>
 
 #include "cluster/map/cluster_space.h"
 #include "common/feature.h"
@@ -30,6 +31,34 @@ static bool lacks_class(const struct cluster_map *map,
     return map->feature_level >= FEATURE_LEVEL_CLASSES &&
            node->class_source == GABION__CLASS_SOURCE__CLASS_PENDING &&
            node->incarnation != 0 && !node->is_dead && !node->is_draining;
+}
+
+/* Move the nodes whose new disks are of another class, with the checks of the
+ * command. Afterwards `weighing` changes no class that is known. */
+static void change_classes(struct planner *planner, struct weighing *weighing)
+{
+    for (size_t i = 0; i < weighing->space.n; i++) {
+        struct node_space *disk = &weighing->space.nodes[i];
+        const struct cluster_node *node =
+            cluster_map_node(weighing->map, disk->node);
+        struct errmsg msg = { "" };
+
+        if (!lacks_class(weighing->map, node) ||
+            node->disk_class == DISK_CLASS_ANY ||
+            disk->detected_class == DISK_CLASS_ANY ||
+            disk->detected_class == node->disk_class) {
+            continue;
+        }
+        if (planner_nodes_detect_class(planner, node->id, &msg) == -ENOSPC) {
+            log_warn("node keeps its class node=%" PRIu32
+                     " class=%s detected=%s reason=\"%s\"",
+                     node->id, disk_class_name(node->disk_class),
+                     disk_class_name(disk->detected_class), msg.text);
+            disk->detected_class = node->disk_class;
+        } else {
+            disk->detected_class = DISK_CLASS_ANY; /* until the next poll */
+        }
+    }
 }
 
 /* Returns whether a node has got its class. */
@@ -106,11 +135,12 @@ void planner_weights_measure(struct planner *planner,
             (is_pending(&map->nodes[i]) || lacks_class(map, &map->nodes[i])) &&
             planner_nodes_is_up(planner, map->nodes[i].id);
     }
-    if (is_due &&
-        cluster_space_query(planner->job.host->rpc, map, &weighing.space) ==
-            0 &&
-        planner_change(planner, edit_weights, &weighing, &msg) == 0) {
-        log_debug("weights derived from the sizes of the disks");
+    if (is_due && cluster_space_query(planner->job.host->rpc, map,
+                                      &weighing.space) == 0) {
+        change_classes(planner, &weighing);
+        if (planner_change(planner, edit_weights, &weighing, &msg) == 0) {
+            log_debug("weights derived from the sizes of the disks");
+        }
     }
     cluster_space_clear(&weighing.space);
 }
