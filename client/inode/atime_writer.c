@@ -205,7 +205,7 @@ static bool record(struct atime_writer *times,
         quarter_ms > 0 ? MIN(quarter_ms * 1000000, DAY_NS) : DAY_NS;
     bool is_kept;
 
-    if ((times->config.tiers_only && quarter_ms == 0) ||
+    if ((times->config.tiers_only && !policy_has_tiers(policy)) ||
         !touch_atime(inode, clock_real_ns(),
                      times->config.is_strict ? 0 : interval_ns, &is_kept)) {
         return false;

@@ -5,7 +5,6 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "cluster/map/id_list.h"
 #include "common/object/policy.h"
 #include "proto/wire.h"
 
@@ -48,12 +47,25 @@ static bool has_homes(const struct cluster_map *map, uint32_t tier)
            cluster_classes_n_assigned(map, policy_class(tier));
 }
 
+bool cluster_classes_has_pair(const uint32_t *policies,
+                              size_t n,
+                              uint32_t policy)
+{
+    for (size_t i = 0; i < n; i++) {
+        if (policy_shape(policies[i]) == policy_shape(policy) &&
+            policy_shape(policy_cold(policies[i])) ==
+                policy_shape(policy_cold(policy))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool cluster_classes_cover(const struct cluster_map *map, uint32_t policy)
 {
     return has_homes(map, policy) && has_homes(map, policy_cold(policy)) &&
            (!policy_has_tiers(policy) ||
-            id_list_has32(map->hot_tiers, map->n_hot_tiers,
-                          policy_shape(policy)));
+            cluster_classes_has_pair(map->hot_tiers, map->n_hot_tiers, policy));
 }
 
 int cluster_classes_decode(const Gabion__ClusterMap *message,

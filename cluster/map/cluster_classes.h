@@ -15,6 +15,12 @@ uint32_t cluster_classes_n_assigned(const struct cluster_map *map,
 /* The classes whose hot tiers spill, for policy_for_writes(). */
 uint32_t cluster_classes_spilling(const struct cluster_map *map);
 
+/* Whether one of `policies` has the codings and classes of both tiers of
+ * `policy`. */
+bool cluster_classes_has_pair(const uint32_t *policies,
+                              size_t n,
+                              uint32_t policy);
+
 /* Whether the map has all that the codings and classes of `policy` need. */
 bool cluster_classes_cover(const struct cluster_map *map, uint32_t policy);
 

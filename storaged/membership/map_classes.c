@@ -9,7 +9,6 @@
 
 #include "cluster/map/cluster_classes.h"
 #include "cluster/map/failure_domain.h"
-#include "cluster/map/id_list.h"
 #include "common/object/policy.h"
 #include "common/sorted.h"
 #include "proto/wire.h"
@@ -306,16 +305,22 @@ int map_classes_add_hot(Gabion__ClusterMap *map, uint32_t policy)
     uint32_t *tiers;
 
     if (!policy_has_tiers(policy) ||
-        id_list_has32(map->hot_tier, map->n_hot_tier, policy_shape(policy))) {
+        cluster_classes_has_pair(map->hot_tier, map->n_hot_tier, policy)) {
         return -EALREADY;
     }
     tiers = reallocarray(map->hot_tier, map->n_hot_tier + 1, sizeof *tiers);
     if (tiers == NULL) {
         return -ENOMEM;
     }
-    tiers[map->n_hot_tier++] = policy_shape(policy);
+    tiers[map->n_hot_tier++] = policy;
     map->hot_tier = tiers;
     return 0;
+}
+
+static bool is_too_wide(uint32_t tier, uint32_t disk_class, uint32_t n_homes)
+{
+    return policy_class(tier) == disk_class &&
+           policy_k(tier) + policy_m(tier) > n_homes;
 }
 
 void map_classes_narrow(Gabion__ClusterMap *map,
@@ -325,11 +330,11 @@ void map_classes_narrow(Gabion__ClusterMap *map,
     size_t n = 0;
 
     for (size_t i = 0; i < map->n_hot_tier; i++) {
-        uint32_t tier = map->hot_tier[i];
+        uint32_t policy = map->hot_tier[i];
 
-        if (policy_class(tier) != disk_class ||
-            policy_k(tier) + policy_m(tier) <= n_homes) {
-            map->hot_tier[n++] = tier;
+        if (!is_too_wide(policy, disk_class, n_homes) &&
+            !is_too_wide(policy_cold(policy), disk_class, n_homes)) {
+            map->hot_tier[n++] = policy;
         }
     }
     map->n_hot_tier = n;

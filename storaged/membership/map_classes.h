@@ -18,7 +18,7 @@ MUST_CHECK int map_classes_admit(Gabion__ClusterMap *map,
                                  uint32_t tier,
                                  struct errmsg *msg);
 
-/* List the hot tier of the policy. Errors: -EALREADY it is listed, or the
+/* List the tiers of the policy. Errors: -EALREADY they are listed, or the
  * policy has no tiers; -ENOMEM */
 MUST_CHECK int map_classes_add_hot(Gabion__ClusterMap *map, uint32_t policy);
 

@@ -19,7 +19,7 @@ mount_tests = {
     'space': 10, 'sqlite_wal': 30, 'trash': 30, 'tree': 15, 'unmount': 5, 'waits': 20, 'wiped': 10,
     'full_mapping': 10, 'mappings': 10,
     'handover': 20, 'nfs': 5, 'server': 25, 'syncfs': 35, 'volume_convert': 20, 'wire': 10, 'writeback': 40,
-    'server_first_start': 15, 'server_move': 25, 'server_pair': 50, 'tiers': 110,
+    'server_first_start': 15, 'server_move': 25, 'server_pair': 50, 'tiers': 90, 'classes': 25,
   },
   'extended': {
     'applications': 30, 'backup': 35, 'backup_holds': 40, 'certificates': 30, 'clock_certificates': 40,

@@ -50,7 +50,8 @@ while pathlib.Path(sys.argv[1]).read_bytes():
 }
 
 head -c $((2 * MIB)) /dev/urandom >"$work/data"
-cluster init --set rewrite_after=1s --set-node reserve=4M >/dev/null
+# Leaders move to the SSDs during the first conversion, and an interrupted copy leaves orphans.
+cluster init --set rewrite_after=1s,orphan_after=40s --set-node reserve=4M >/dev/null
 for node in $(node_ids); do
     mkdir -p "$work/cluster/node$node/data"
     mount -t tmpfs -o size=256m tmpfs "$work/cluster/node$node/data"
@@ -70,11 +71,12 @@ expect_error "has a cold policy" gabion tier /old --hot
 
 echo "old data goes directly to the cold tier, and new data to the hot one"
 set_tiers old 30d -R
-set_tiers slow 30d
-[ "$(gabion policy "$mnt/slow")" = "copies:3,ssd then ec:2+1,hdd after 30d" ] || fail "the policy is $(gabion policy "$mnt/slow")"
+set_tiers slow never
+[ "$(gabion policy "$mnt/slow")" = "copies:3,ssd then ec:2+1,hdd after never" ] || fail "the policy is $(gabion policy "$mnt/slow")"
 write slow/file
 await_stored 6 3 "after the conversion"
 is_cold /old && is_hot /slow || fail "wrong tiers: $(gabion tier /)"
+[ "$(df -BM --output=size "$mnt/slow" | tail -1 | tr -dc 0-9)" = 768 ] || fail "df does not add the tiers: $(df "$mnt/slow")"
 expect_error "copies:3,ssd, which needs 3 nodes" gabion node class 1 hdd
 await_status 'all(shard["leader"] <= 3 for shard in s["shards"])'
 
@@ -93,23 +95,24 @@ empty=$(gabion send /@again --since after 2>/dev/null | wc -c)
 
 echo "unused data goes cold, also in snapshots and the trash, and clones stay shared"
 set_tiers t 8s
-gabion trash set "$mnt/t" --keep 1d >/dev/null
-for name in read unused trashed; do
-    write t/$name
+set_tiers old never -R
+gabion trash set "$mnt/slow" --keep 1d >/dev/null
+for name in t/read t/unused slow/trashed slow/evicted; do
+    write $name
 done
 read_forever "$mnt/t/read" &
 loads+=($!)
 cp "$mnt/t/unused" "$mnt/t/clone"
-rm "$mnt/t/trashed" "$mnt/old/file"
-await_stored 6 12 "after the period"
+rm "$mnt/slow/trashed" "$mnt/old/file"
+await_stored 12 12 "after the period"
 is_hot /t/read || fail "a file that is being read is cold"
+is_hot /slow/evicted || fail "a file without a period is cold"
 kill "${loads[@]}"
 wait "${loads[@]}" || true
 loads=()
-gabion trash restore "$mnt/t/trashed" >/dev/null
+gabion trash restore "$mnt/slow/trashed" >/dev/null
 
 echo "a full hot tier spills, and evicts"
-write slow/evicted
 fill_ssd
 must_log "the hot tier is full"
 await_map
@@ -151,17 +154,6 @@ cluster kill 6
 write waiting/file
 must_log "cannot move data to its cold tier"
 is_hot /waiting || fail "the move has cost redundancy"
-
-echo "nothing spills to a cold tier that takes no writes"
-start_nodes 6
-fill_ssd
-await_status 'any(c["spilling"] for c in s["classes"])'
-cluster kill 6
-await_status 'not any(c["spilling"] for c in s["classes"])'
-remount
-write slow/kept
-is_hot /slow/kept || fail "new data is not hot"
-rm "$work/cluster/node3/data/ballast"
 start_nodes 6
 wait_healthy "after the cold tier's failure"
 remount

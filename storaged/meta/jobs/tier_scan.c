@@ -56,10 +56,8 @@ static bool is_due(struct search *search, const struct meta_use *use)
     int64_t age_ns = MIN(tier_scan_age_ns(use->atime_ns, search->now_ns),
                          tier_scan_age_ns(use->ctime_ns, search->now_ns));
 
-    if (period_ns == 0) {
-        return false;
-    }
-    if (age_ns >= MIN(period_ns, search->age_max_ns)) {
+    if (use->is_deleted || age_ns > search->age_max_ns ||
+        (period_ns != 0 && age_ns >= period_ns)) {
         return true;
     }
     *longest_ns = MAX(*longest_ns, age_ns);
@@ -216,6 +214,18 @@ static int64_t find_age_max(const struct tier_scan *scan,
                : INT64_MAX;
 }
 
+/* Policies with different cold tiers can have the same hot one. */
+static bool is_listed_earlier(const struct cluster_map *map, size_t index)
+{
+    for (size_t i = 0; i < index; i++) {
+        if (policy_shape(map->hot_tiers[i]) ==
+            policy_shape(map->hot_tiers[index])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 int tier_scan_step(struct tier_scan *scan,
                    const struct cluster_map *map,
                    const struct extent_mover *mover,
@@ -234,9 +244,11 @@ int tier_scan_step(struct tier_scan *scan,
         end_pass(scan, map);
         return -EALREADY;
     }
-    search.tier = map->hot_tiers[scan->tier_index];
+    search.tier = policy_shape(map->hot_tiers[scan->tier_index]);
     search.age_max_ns = find_age_max(scan, map, policy_class(search.tier));
-    rc = SHARD_QUERY(mover->shard, fill_plan, &search);
+    rc = is_listed_earlier(map, scan->tier_index)
+             ? -ENOENT
+             : SHARD_QUERY(mover->shard, fill_plan, &search);
     scan->queries_ns += clock_mono_ns() - begin_ns;
     if (rc == -ENOENT) {
         scan->tier_index++;

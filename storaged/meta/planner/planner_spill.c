@@ -60,28 +60,43 @@ static bool is_full(const struct cluster_space *sample,
            (3 * n_low >= sample->n || n_up - n_low < state->n_assigned);
 }
 
-/* Whether writes to the cold tier would have to wait for nodes. The map has no
- * cold policies, so this assumes the slowest class in use, and a coding that
- * needs more than two thirds of its nodes, as 2+1, 4+2 and 8+4 do. */
+/* The running nodes that can take a block of the class. */
+static uint32_t count_takers(const struct planner *planner,
+                             const struct cluster_map *map,
+                             uint32_t disk_class)
+{
+    uint32_t n = 0;
+
+    for (size_t i = 0; i < map->n_nodes; i++) {
+        const struct cluster_node *node = &map->nodes[i];
+        bool is_listed = disk_class == DISK_CLASS_ANY ||
+                         (node->disk_class != DISK_CLASS_ANY &&
+                          node->disk_class <= disk_class);
+
+        n += is_listed && node->incarnation != 0 && !node->is_dead &&
+             planner_nodes_is_up(planner, node->id);
+    }
+    return n;
+}
+
+/* Whether some writes that spill from the class would have to wait for nodes.
+ * A policy that the map no longer covers is not in use. */
 static bool is_cold_down(const struct planner *planner,
                          const struct cluster_map *map,
                          uint32_t hot_class)
 {
-    uint32_t cold_class = DISK_CLASS_ANY;
-    uint32_t n_up = 0;
+    for (size_t i = 0; i < map->n_hot_tiers; i++) {
+        uint32_t policy = map->hot_tiers[i];
+        const struct objio_policy cold =
+            policy_to_objio(policy_cold(policy), &map->policy);
 
-    for (uint32_t i = hot_class - 1; i >= DISK_CLASS_HDD; i--) {
-        cold_class = map->classes[i].n_assigned > 0 ? i : cold_class;
+        if (policy_class(policy) == hot_class &&
+            cluster_classes_cover(map, policy) &&
+            count_takers(planner, map, cold.disk_class) < cold.min_write) {
+            return true;
+        }
     }
-    for (size_t i = 0; i < map->n_nodes; i++) {
-        const struct cluster_node *node = &map->nodes[i];
-
-        n_up +=
-            (cold_class == DISK_CLASS_ANY || node->disk_class <= cold_class) &&
-            node->incarnation != 0 && !node->is_dead &&
-            planner_nodes_is_up(planner, node->id);
-    }
-    return 3 * n_up <= 2 * cluster_classes_n_assigned(map, cold_class);
+    return false;
 }
 
 static Gabion__Spill examine(struct planner *planner,

@@ -231,9 +231,11 @@ static const char of_no_class[] =
 
 /* An old extent follows the last policy that its file has had. */
 static const char uses[] =
-    USES("extent", "0, i.policy, i.atime, i.ctime", "CROSS") " UNION ALL "
+    USES("extent", "0, i.policy, i.atime, i.ctime, i.nlink = 0 AND EXISTS"
+         " (SELECT 1 FROM trash t WHERE t.ino = e.ino AND until_ms > 0)", "CROSS")
+    " UNION ALL "
     USES("old_extent", "e.died, coalesce(i.policy, (SELECT policy FROM old_inode"
-         " WHERE ino = e.ino ORDER BY died DESC)), 0, 0", "LEFT");
+         " WHERE ino = e.ino ORDER BY died DESC)), 0, 0, 1", "LEFT");
 /* clang-format on */
 
 int meta_read_of_tier(struct meta_reader *reader,
@@ -270,6 +272,7 @@ int meta_read_uses(struct meta_reader *reader,
     SQL_FOR_ROWS (rows, &rc) {
         const struct meta_use use = { to_piece(rows),
                                       (uint32_t)meta_sql_u64(rows, 13),
+                                      meta_sql_u64(rows, 16) != 0,
                                       sqlite3_column_int64(rows, 14),
                                       sqlite3_column_int64(rows, 15) };
 

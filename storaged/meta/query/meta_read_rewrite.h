@@ -110,6 +110,7 @@ MUST_CHECK int meta_read_of_tier(struct meta_reader *reader,
 struct meta_use {
     struct meta_piece piece;
     uint32_t policy;
+    bool is_deleted; /* only snapshots or the trash keep it */
     int64_t atime_ns;
     int64_t ctime_ns;
 };
