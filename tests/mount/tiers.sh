@@ -31,6 +31,20 @@ await_stored() {
     wait_until 120 has_stored "$1" "$2" || fail "$3: the classes do not have $1 and $2 MiB: $(gabion node list)"
 }
 
+# The mount gets a map later than the nodes, by seconds if some are down.
+mount_spills() {
+    local version
+    version=$(sed -n 's/.*cluster map updated version=//p' "$work/cluster/mount.log" | tail -1)
+    status_shows "s['version'] == $version and any(c['spilling'] for c in s['classes'])"
+}
+
+# check_spilled NAME: of a new file
+check_spilled() {
+    wait_until 120 mount_spills || fail "the mount has no map that spills"
+    write "$1"
+    is_cold "/$1" || fail "new data is not cold: $(gabion tier "/$1")"
+}
+
 write() {
     dd if="$work/data" of="$mnt/$1" bs=1M conv=fsync status=none
 }
@@ -118,8 +132,7 @@ must_log "the hot tier is full"
 await_map
 expect_error "class ssd is full" gabion tier /slow --hot
 [[ $(gabion status) == *"class ssd"*"hot tier spills"* ]] || fail "status is silent: $(gabion status)"
-write slow/spilled
-is_cold /slow/spilled || fail "new data is not cold"
+check_spilled slow/spilled
 await_stored 0 21 "while the tier is full"
 rm "$work/cluster/node3/data/ballast"
 must_log "the hot tier takes new data again"
@@ -131,8 +144,7 @@ cluster kill 2
 write slow/early
 must_log "the hot tier has failed"
 gabion node dead 1 >/dev/null
-write slow/late
-is_cold /slow/late || fail "new data is not cold"
+check_spilled slow/late
 start_nodes 1 2
 wait_healthy "after the failure"
 
