@@ -13,12 +13,15 @@ struct durability_basis {
     struct pool_disk *disks; /* borrowed: those of `pool`, by domain and host */
     struct disk_pool pool;
     struct loss_assumptions assumed;
-    uint64_t measured_bytes; /* behind assumed.bytes_per_s; 0: it is a guess */
+    uint64_t measured_bytes; /* of past rebuilds; 0: too few for a rate */
     uint32_t n_lists;       /* of the placement; 0: as many as a policy needs */
     uint32_t n_other_nodes; /* that can have replicas, but no such blocks */
     uint32_t n_shards;
     uint32_t n_replicas;        /* the fewest that a shard has */
     uint32_t n_shared_replicas; /* the most that add no filesystem to a shard */
+    uint32_t n_replicas_on_disk; /* the most of one shard on one filesystem */
+    uint32_t n_down;  /* disks of `pool` that are inferred from the others */
+    bool is_measured; /* assumed.bytes_per_s is not a guess */
     bool has_metadata_disks; /* some replica is not on its node's data disk */
     double shard_bytes;
 };
@@ -32,7 +35,8 @@ struct durability_basis durability_survey(const struct cluster_status *status,
                                           uint32_t disk_class,
                                           struct arena *arena);
 
-/* Each figure includes the loss of all replicas of the metadata. */
+/* Each figure includes the loss of all replicas of a shard, and that of its
+ * last changes with a majority. */
 struct durability {
     uint32_t policy;
     double nines;     /* of a given object */
@@ -44,6 +48,9 @@ struct durability {
 /* `policy` is not 0. With too few disks, stripes count as lacking blocks. */
 struct durability durability_estimate(const struct durability_basis *basis,
                                       uint32_t policy);
+
+/* The fewest disks that may be the only ones with a committed change. */
+uint32_t durability_majority_disks(const struct durability_basis *basis);
 
 /* The nines of a given shard against the loss of its majority. */
 double durability_of_quorum(const struct durability_basis *basis);

@@ -208,6 +208,20 @@ double loss_model_shard_rate(const struct loss_assumptions *assumed,
     return 1 / chain.total_s;
 }
 
+double loss_model_burst_rate(const struct loss_assumptions *assumed,
+                             uint32_t n_disks,
+                             uint32_t n_lost)
+{
+    struct chain chain = { 0 };
+
+    assert(n_lost > 0 && n_lost <= n_disks);
+    advance(&chain, assumed, n_disks, INFINITY);
+    for (uint32_t j = 1; j < n_lost; j++) {
+        advance(&chain, assumed, n_disks - j, (double)LOSS_LAG_S / j);
+    }
+    return 1 / chain.total_s;
+}
+
 /* ------------------------------------------------------------------ results */
 
 double loss_model_probability(double rate)

@@ -13,6 +13,9 @@
 /* The most nines that are reported or can be requested. */
 #define LOSS_NINES_MAX 30u
 
+/* A committed change reaches all remaining replicas within this time. */
+#define LOSS_LAG_S 600u
+
 struct loss_assumptions {
     double loss_percent; /* of the nodes, each year: above 0, below 100 */
     double rot;          /* undetected corruptions per TB and year */
@@ -49,6 +52,12 @@ double loss_model_shard_rate(const struct loss_assumptions *assumed,
                              uint32_t n_replicas,
                              uint32_t n_lost,
                              double bytes);
+
+/* The rate at which `n_lost` of a shard's `n_disks` fail within LOSS_LAG_S of
+ * each other. If they have a majority, committed changes can be lost. */
+double loss_model_burst_rate(const struct loss_assumptions *assumed,
+                             uint32_t n_disks,
+                             uint32_t n_lost);
 
 /* The probability of a loss within a year. */
 double loss_model_probability(double rate);

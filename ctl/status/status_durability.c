@@ -39,18 +39,32 @@ static struct policy_suggestion suggest(const struct cluster_map *map,
                : policy_choice_suggest(list->rows[0].basis, usual->policy);
 }
 
+static const char *describe_measurement(const struct durability_basis *basis,
+                                        struct arena *arena)
+{
+    if (basis->measured_bytes == 0) {
+        return "not measured";
+    }
+    return arena_printf(arena, "%s %s",
+                        basis->is_measured
+                            ? "measured over"
+                            : "assumed; a higher rate was measured over only",
+                        size_text(basis->measured_bytes).text);
+}
+
 static const char *describe_disks(const struct durability_basis *basis,
                                   struct arena *arena)
 {
     return arena_printf(
-        arena, "%" PRIu32 " full disk%s of up to %s, rebuilt at %.0f MB/s (%s)",
+        arena,
+        "%" PRIu32 " full disk%s of up to %s%s, rebuilt at %.0f MB/s (%s)",
         basis->pool.n_disks, basis->pool.n_disks == 1 ? "" : "s",
         size_text(basis->pool.largest_bytes).text,
-        basis->assumed.bytes_per_s / 1e6,
-        basis->measured_bytes > 0
-            ? arena_printf(arena, "measured over %s",
-                           size_text(basis->measured_bytes).text)
-            : "not measured");
+        basis->n_down > 0
+            ? arena_printf(arena, " (%" PRIu32 " inferred from the others)",
+                           basis->n_down)
+            : "",
+        basis->assumed.bytes_per_s / 1e6, describe_measurement(basis, arena));
 }
 
 static const char *describe_failures(const struct loss_assumptions *assumed,
@@ -72,6 +86,21 @@ void status_durability_print_sharing(const struct durability *estimate,
                       INDENT "nodes share a filesystem, which counts as one "
                              "disk; otherwise %.1f nines\n",
                       estimate->separate_nines);
+    }
+}
+
+/* This is worth a line if the blocks survive as many failures. */
+static void print_majority(const struct durability_row *row, FILE *file)
+{
+    uint32_t n = durability_majority_disks(row->basis);
+
+    if (n <= policy_m(row->estimate.policy) &&
+        n + row->basis->n_shared_replicas < row->basis->n_replicas) {
+        (void)fprintf(file,
+                      INDENT
+                      "and if losing %" PRIu32
+                      " metadata disk%s undoes at most %u min of changes\n",
+                      n, n == 1 ? "" : "s at once", LOSS_LAG_S / 60);
     }
 }
 
@@ -102,6 +131,7 @@ void status_durability_print(const struct cluster_status *status,
 
         (void)fprintf(file, INDENT "if %s\n",
                       describe_failures(&list.rows[0].basis->assumed, &arena));
+        print_majority(&list.rows[0], file);
         if (better.choice.policy != 0) {
             (void)fprintf(
                 file, "hint: %s has %.1f nines%s in no more space: %s\n",
@@ -187,8 +217,9 @@ static json_t *row_json(const struct durability_row *row, struct arena *arena)
     json_put(&object, "disk_bytes", json_uint(basis->pool.largest_bytes));
     json_put(&object, "rebuild_bytes_per_s",
              json_real(round(basis->assumed.bytes_per_s)));
-    json_put(&object, "rebuild_measured",
-             json_boolean(basis->measured_bytes > 0));
+    json_put(&object, "rebuild_measured", json_boolean(basis->is_measured));
+    json_put(&object, "rebuild_measured_bytes",
+             json_uint(basis->measured_bytes));
     return object;
 }
 
@@ -208,6 +239,7 @@ static json_t *list_json(const struct cluster_map *map,
     json_put(&object, "min_nines", json_uint(map->min_nines));
     json_put(&object, "codings", rows);
     json_put(&object, "metadata_replicas", json_uint(basis->n_replicas));
+    json_put(&object, "replica_lag_s", json_uint(LOSS_LAG_S));
     json_put(&object, "loss_percent", json_real(basis->assumed.loss_percent));
     json_put(&object, "replace_s", json_real(basis->assumed.replace_s));
     json_put(&object, "rot_per_tb_year", json_real(basis->assumed.rot));

@@ -298,7 +298,8 @@ function showDurability({ durability }) {
       element("tr", "", ["Policy", "An object", "All data", "Disks", "Rebuild rate"].map((name) => element("th", "", name))),
       codings.map((coding) => codingRow(coding, durability.min_nines))),
     element("p", "muted", `This assumes full disks, of which ${durability.loss_percent}% fail each year, ` +
-      `independently, and are replaced within ${duration(durability.replace_s)}.`),
+      `independently, and are replaced within ${duration(durability.replace_s)}. A shard that loses most of its ` +
+      `replicas at once is taken to lose the changes of its last ${duration(durability.replica_lag_s)}.`),
     suggestion && element("p", "", `${suggestion.coding} has ${suggestion.nines.toFixed(1)} nines`,
       sharesDisks(codings[0]) && " on separate disks,", " in no more space: ", element("code", "", suggestion.command)));
 }

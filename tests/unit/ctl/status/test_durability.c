@@ -88,10 +88,10 @@ START_TEST(the_measured_rate_and_the_settings_count)
     scene.nodes[4].reply->rebuild_bytes = 1500000;
     scene.nodes[4].reply->rebuild_ms = 10;
     ck_assert_double_eq_tol(estimate(), 8.4, 0.05);
-    scene.nodes[5].reply->rebuild_bytes = 1500000000;
-    scene.nodes[5].reply->rebuild_ms = 10000;
+    scene.nodes[5].reply->rebuild_bytes = 1500000000000;
+    scene.nodes[5].reply->rebuild_ms = 10000000;
     ck_assert_double_eq_tol(estimate(), 9.3, 0.05);
-    CHECK_HAS(scene_print(SCENE_TEXT), "150 MB/s (measured over 1.40 GiB)");
+    CHECK_HAS(scene_print(SCENE_TEXT), "150 MB/s (measured over 1.36 TiB)");
     scene.map->dead_after_s = 0;
     nines = estimate();
     ck_assert_double_lt(nines, 8.5);
@@ -112,6 +112,86 @@ START_TEST(a_shared_filesystem_counts_as_one_disk)
     ck_assert_double_eq_tol(estimate(), 1.7, 0.01);
     CHECK_HAS(scene_print(SCENE_TEXT),
               "counts as one disk; otherwise 8.4 nines");
+}
+END_TEST
+
+START_TEST(a_small_rebuild_can_only_lower_the_estimate)
+{
+    scene_open(12, 12, 0);
+    scene.nodes[5].reply->rebuild_bytes = 1500000000;
+    scene.nodes[5].reply->rebuild_ms = 1000;
+    ck_assert_double_eq_tol(estimate(), 8.4, 0.05);
+    CHECK_HAS(scene_print(SCENE_TEXT), "50 MB/s (assumed; a higher rate");
+    scene.nodes[5].reply->rebuild_ms = 300000;
+    ck_assert_double_lt(estimate(), 7);
+}
+END_TEST
+
+/* The last nodes have the replicas. */
+static const struct {
+    uint32_t n_hosts, n_data_disks, n_metadata_disks;
+    uint32_t down; /* bit i: the node at index i */
+} outages[] = {
+    { 1, 1, 12, 0xf00 },  { 1, 12, 1, 0x800 },
+    { 3, 12, 3, 0x800 },  { 3, 12, 3, 0x924 }, /* a whole host */
+    { 3, 12, 12, 0x924 },
+};
+
+START_TEST(nodes_that_are_down_still_share_their_filesystems)
+{
+    double nines;
+
+    scene_open(12, outages[_i].n_hosts, 0);
+    for (uint32_t i = 0; i < 12; i++) {
+        scene.nodes[i].filesystem = 1 + i % outages[_i].n_data_disks;
+        scene.nodes[i].metadata_filesystem =
+            77 + i % outages[_i].n_metadata_disks;
+    }
+    nines = estimate();
+    for (uint32_t i = 0; i < 12; i++) {
+        if (outages[_i].down & 1u << i) {
+            scene_take_down(i);
+        }
+    }
+    ck_assert_double_eq_tol(estimate(), nines, 0.001);
+}
+END_TEST
+
+START_TEST(the_largest_disk_counts_while_it_is_down)
+{
+    double nines;
+
+    scene_open(12, 12, 0);
+    for (size_t i = 0; i < 12; i++) {
+        scene.map->nodes[i].weight = i == 0 ? 200 : 100;
+        scene.map->nodes[i].weight_source =
+            GABION__WEIGHT_SOURCE__WEIGHT_MEASURED;
+    }
+    scene.nodes[0].total *= 2;
+    nines = estimate();
+    scene_take_down(0);
+    ck_assert_double_eq_tol(estimate(), nines, 0.001);
+}
+END_TEST
+
+/* With l = 0.0202 failures a year and t = 10 minutes, three of five disks fail
+ * together 30 l^3 t^2 times a year, and two of three 6 l^2 t times. */
+START_TEST(the_loss_of_a_majority_limits_a_wide_code)
+{
+    const char *text;
+
+    scene_open(100, 100, 0);
+    scene.map->policy = (struct objio_policy){ .k = 8, .m = 6, .min_write = 9 };
+    text = scene_print(SCENE_TEXT);
+    CHECK_HAS(text, "13.0 for all data");
+    CHECK_HAS(text, "losing 3 metadata disks at once undoes at most 10 min");
+    ck_assert_double_lt(estimate(), 17.8);
+    for (size_t i = 0; i < 100; i++) {
+        scene.nodes[i].metadata_filesystem = 777 + i % 3;
+    }
+    text = scene_print(SCENE_TEXT);
+    CHECK_HAS(text, "7.3 for all data");
+    CHECK_HAS(text, "losing 2 metadata disks at once");
 }
 END_TEST
 
@@ -142,13 +222,18 @@ START_TEST(a_class_has_its_own_disks_and_rate)
     for (size_t i = 0; i < 3; i++) {
         scene.nodes[i].total = UINT64_C(1) << 40;
     }
-    scene.nodes[0].reply->rebuild_bytes = 400000000;
-    scene.nodes[0].reply->rebuild_ms = 1000;
+    scene.nodes[0].reply->rebuild_bytes = 400000000000;
+    scene.nodes[0].reply->rebuild_ms = 1000000;
     text = scene_print(SCENE_TEXT);
     CHECK_HAS(text, "ec:4+2,hdd has about 7.2 nines");
     CHECK_HAS(text, "with 6 full disks of up to 18.2 TiB, rebuilt at 50 MB/s");
     CHECK_HAS(text, "with 3 full disks of up to 1.00 TiB, rebuilt at 400 MB/s");
     CHECK_HAS(text, "with 9 full disks of up to 18.2 TiB, rebuilt at 50 MB/s");
+    for (uint32_t i = 3; i < 9; i++) {
+        scene_take_down(i);
+    }
+    CHECK_HAS(scene_print(SCENE_TEXT),
+              "(6 inferred from the others), rebuilt at 50 MB/s");
 }
 END_TEST
 
@@ -165,6 +250,12 @@ int main(void)
     tcase_add_test(tcase, a_small_disk_is_not_put_into_every_stripe);
     tcase_add_test(tcase, the_measured_rate_and_the_settings_count);
     tcase_add_loop_test(tcase, a_shared_filesystem_counts_as_one_disk, 0, 3);
+    tcase_add_test(tcase, a_small_rebuild_can_only_lower_the_estimate);
+    tcase_add_loop_test(tcase,
+                        nodes_that_are_down_still_share_their_filesystems, 0,
+                        (int)(sizeof outages / sizeof *outages));
+    tcase_add_test(tcase, the_largest_disk_counts_while_it_is_down);
+    tcase_add_test(tcase, the_loss_of_a_majority_limits_a_wide_code);
     tcase_add_test(tcase, weak_data_and_dead_disks_miss_the_goal);
     tcase_add_test(tcase, a_class_has_its_own_disks_and_rate);
     suite_add_tcase(suite, tcase);
