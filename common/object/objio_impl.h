@@ -18,6 +18,8 @@ struct objio_place {
     uint64_t layout;             /* see objio_set_placement() */
 };
 
+#define OBJIO_UNLISTED_MAX 32u
+
 struct objio {
     struct objio_config config; /* except the fields in `place` */
     struct get_merger *merger;  /* owned */
@@ -38,6 +40,9 @@ struct objio {
     uint64_t latency_us[2];
     /* When a node last delivered for a large read, by id modulo 64. Atomic */
     int64_t delivered_ms[64];
+    /* A ring of the last nodes that had a block without being on its list. */
+    _Atomic uint32_t unlisted[OBJIO_UNLISTED_MAX];
+    _Atomic uint32_t n_unlisted; /* ever added */
     struct recent_syncs syncs;
     struct frame_cache frame_cache;
     struct decompressor_pool decompressors;

@@ -72,10 +72,50 @@ static uint32_t n_usual_places(const struct stripe_read *read)
     return n_nodes > n_blocks(read) ? 1 + n_nodes - n_blocks(read) : 1;
 }
 
+static bool has_had_unlisted(const struct objio *objio, uint32_t node)
+{
+    for (uint32_t i = 0; i < OBJIO_UNLISTED_MAX; i++) {
+        if (objio->unlisted[i] == node) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void note_unlisted(struct objio *objio, uint32_t node)
+{
+    if (!has_had_unlisted(objio, node)) {
+        objio->unlisted[objio->n_unlisted++ % OBJIO_UNLISTED_MAX] = node;
+    }
+}
+
+/* Add the nodes outside the list, first those on which earlier reads have found
+ * blocks. The others may be thousands, and are left out while the object may
+ * have been deleted, as in all read-ahead. */
+static void widen_search(struct read_context *context)
+{
+    uint32_t *nodes = context->nodes;
+    uint32_t n_likely = context->n_listed;
+    uint32_t n;
+
+    if (context->object->may_be_deleted && context->objio->n_unlisted == 0) {
+        context->n_nodes = n_likely;
+        return;
+    }
+    n = placement_search_order(context->placement, &context->object->id, nodes);
+    for (uint32_t i = n_likely; i < n; i++) {
+        uint32_t node = nodes[i];
+
+        if (has_had_unlisted(context->objio, node)) {
+            nodes[i] = nodes[n_likely];
+            nodes[n_likely++] = node;
+        }
+    }
+    context->n_nodes = context->object->may_be_deleted ? n_likely : n;
+}
+
 /* How many nodes may hold block `index`. The last group of places counts only
- * once the assigned node has replied that it does not have the block. Nodes
- * outside the list may be thousands, and are left out while the object may have
- * been deleted. */
+ * once the assigned node has replied that it does not have the block. */
 static uint32_t n_places(const struct stripe_read *read, uint32_t index)
 {
     struct read_context *context = read->context;
@@ -86,12 +126,8 @@ static uint32_t n_places(const struct stripe_read *read, uint32_t index)
     if ((read->absent & 1u << index) == 0) {
         return n_usual_places(read);
     }
-    if (context->object->may_be_deleted) {
-        return context->n_listed;
-    }
     if (context->n_nodes == 0) {
-        context->n_nodes = placement_search_order(
-            context->placement, &context->object->id, context->nodes);
+        widen_search(context);
     }
     return context->n_nodes;
 }
@@ -166,6 +202,9 @@ static void take_bytes(struct stripe_read *read, const struct block_op *op)
                    range.length);
         }
         read->delivered |= bit;
+    }
+    if (read->places[index] >= read->context->n_listed) {
+        note_unlisted(read->context->objio, op->node);
     }
     read->context->block_size_seen = op->result_block_size;
     OBJIO_COUNT(read->context->objio, blocks_got);

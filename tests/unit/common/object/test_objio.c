@@ -465,6 +465,9 @@ START_TEST(blocks_are_found_on_nodes_that_have_left_the_list)
     ck_assert_int_eq(read_range(c, 0, STRIPE), -EIO);
     c->info.may_be_deleted = false;
     expect_readable(c);
+    c->info.may_be_deleted = true; /* as in read-ahead */
+    expect_readable(c);
+    c->info.may_be_deleted = false;
     block_fake_set_mode(c->fake, c->nodes[0], FAKE_DOWN);
     block_fake_set_mode(c->fake, c->nodes[1], FAKE_DOWN);
     expect_readable(c);
