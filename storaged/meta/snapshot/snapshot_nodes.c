@@ -1,4 +1,5 @@
 /* What a snapshot needs of the nodes' block stores. */
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -10,12 +11,16 @@
 #define SYNC_MS 20000
 #define SLOW_MS \
     3000 /* after which as many nodes may lag as the policy can lose */
-#define POLL_MS 100
+#define POLL_MS  100
+#define RETRY_MS 500
 
+/* The calls of one round. */
 struct syncs {
+    int64_t deadline_ms;
     size_t n_started;
     size_t n_ended;
     size_t n_synced;
+    size_t n_unreachable;
 };
 
 int snapshot_nodes_check_space(struct snapshotter *snapshotter,
@@ -44,17 +49,23 @@ int snapshot_nodes_check_space(struct snapshotter *snapshotter,
     return 0;
 }
 
+static bool has_synced(const struct rpc_call *call)
+{
+    return call->rc == 0 && call->reply != NULL &&
+           ((const Gabion__SyncBlocksReply *)call->reply)->error == 0;
+}
+
 /* rpc_call.done */
 static void synced(struct rpc_call *call)
 {
     struct syncs *syncs = call->context;
 
     syncs->n_ended++;
-    syncs->n_synced +=
-        call->rc == 0 &&
-        ((const Gabion__SyncBlocksReply *)call->reply)->error == 0;
+    syncs->n_synced += has_synced(call);
+    syncs->n_unreachable += call->rc == -EHOSTUNREACH;
 }
 
+/* `calls` has an entry for each node, with the result of any earlier round. */
 static void start_syncs(const struct snapshotter *snapshotter,
                         struct rpc_queue *queue,
                         struct rpc_call *calls,
@@ -68,16 +79,17 @@ static void start_syncs(const struct snapshotter *snapshotter,
         const struct cluster_node *node = &snapshotter->map->nodes[i];
         bool is_up = node->id == host->node ||
                      host->view->is_up(host->view->context, node->id);
+        struct rpc_call *call = &calls[i];
         struct rpc_peer *peer;
 
-        if (is_up &&
+        if (is_up && !has_synced(call) &&
             rpc_client_node(host->rpc, node->id, node->address, &peer) == 0) {
-            struct rpc_call *call = &calls[syncs->n_started++];
-
+            syncs->n_started++;
+            rpc_call_clear(call);
             *call =
                 (struct rpc_call){ RPC_CALL(rpc_block_sync_blocks, &request),
                                    .lane = RPC_CONTROL,
-                                   .deadline_ms = clock_mono_ms() + SYNC_MS,
+                                   .deadline_ms = syncs->deadline_ms,
                                    .done = synced, .context = syncs };
             rpc_call_start(queue, peer, call);
         }
@@ -86,8 +98,7 @@ static void start_syncs(const struct snapshotter *snapshotter,
 
 static int await_syncs(struct snapshotter *snapshotter,
                        struct rpc_queue *queue,
-                       const struct syncs *syncs,
-                       struct errmsg *msg)
+                       const struct syncs *syncs)
 {
     int64_t slow_ms = clock_mono_ms() + SLOW_MS;
 
@@ -100,14 +111,35 @@ static int await_syncs(struct snapshotter *snapshotter,
             return 0;
         }
         if (is_over) {
-            errmsg_set(msg,
-                       "%zu nodes could not sync their data: see gabion status",
-                       n_lacking);
             return -EIO;
         }
         (void)rpc_queue_wait(queue, clock_mono_ms() + POLL_MS);
     }
     return -ECANCELED;
+}
+
+/* A node that has just failed still counts as up, in a large cluster until its
+ * predecessor reports it. It is called until it replies or counts as down. */
+static int run_rounds(struct snapshotter *snapshotter,
+                      struct rpc_queue *queue,
+                      struct rpc_call *calls,
+                      struct syncs *syncs)
+{
+    int64_t deadline_ms = clock_mono_ms() + SYNC_MS;
+
+    for (;;) {
+        int rc;
+
+        *syncs = (struct syncs){ .deadline_ms = deadline_ms };
+        start_syncs(snapshotter, queue, calls, syncs);
+        rc = await_syncs(snapshotter, queue, syncs);
+        if (rc != -EIO || syncs->n_unreachable == 0 ||
+            clock_mono_ms() + RETRY_MS >= deadline_ms) {
+            return rc;
+        }
+        assert(syncs->n_ended == syncs->n_started);
+        (void)rpc_queue_wait(queue, clock_mono_ms() + RETRY_MS);
+    }
 }
 
 int snapshot_nodes_sync(struct snapshotter *snapshotter, struct errmsg *msg)
@@ -119,11 +151,15 @@ int snapshot_nodes_sync(struct snapshotter *snapshotter, struct errmsg *msg)
                            : -ENOMEM;
 
     if (rc == 0) {
-        start_syncs(snapshotter, queue, calls, &syncs);
-        rc = await_syncs(snapshotter, queue, &syncs, msg);
+        rc = run_rounds(snapshotter, queue, calls, &syncs);
         rpc_queue_free(queue);
     }
-    for (size_t i = 0; i < syncs.n_started; i++) {
+    if (rc == -EIO) {
+        errmsg_set(msg,
+                   "%zu nodes could not sync their data: see gabion status",
+                   syncs.n_started - syncs.n_synced);
+    }
+    for (size_t i = 0; calls != NULL && i < snapshotter->map->n_nodes; i++) {
         rpc_call_clear(&calls[i]);
     }
     free(calls);

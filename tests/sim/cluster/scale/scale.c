@@ -294,6 +294,19 @@ static void add_one(void)
     }
 }
 
+/* The leader has yet to learn of the failures. */
+static void take_snapshot_at_once(void)
+{
+    const struct process *command =
+        gabion_run(WAIT_NS, "snapshot create / outage");
+
+    if (command->status != 0) {
+        sim_fail("unexplained error", "snapshot create: %s",
+                 command->last_error);
+    }
+    (void)gabion_require(WAIT_NS, "snapshot delete /@outage");
+}
+
 /* Nodes that fail or return together share versions of the map. */
 static void lose_and_regain_many(void)
 {
@@ -304,6 +317,7 @@ static void lose_and_regain_many(void)
     for (unsigned i = 0; i < n; i++) {
         kill_node(&nodes[i]);
     }
+    take_snapshot_at_once();
     await_dead(n);
     for (unsigned i = 0; i < n; i++) {
         service_release(&nodes[i]);
