@@ -13,6 +13,9 @@ from pathlib import Path
 
 # Prometheus adds these to the series of each target.
 TARGET_LABELS = {"job", "instance", "cluster"}
+# The dashboard must show these figures of `gabion status`.
+SHOWN = {"gabion_cluster_health", "gabion_cluster_durability_nines",
+         "gabion_class_available_bytes", "gabion_class_losable_nodes"}
 SELECTOR = re.compile(r"\b(gabion_\w+)(?:\{([^}]*)\})?")
 MATCHER = re.compile(r'(\w+)(=~|=)"([^"]*)"')
 GROUPING = re.compile(r"\b(?:by|without) \(([^)]*)\)")
@@ -67,6 +70,8 @@ def main():
     dashboard = json.loads((folder / "grafana.json").read_text())
     targets = [target for panel in dashboard["panels"] for target in panel.get("targets", [])]
     assert alerts and targets
+    shown = {name for target in targets for name, _ in SELECTOR.findall(target["expr"])}
+    assert SHOWN <= shown, f"the dashboard lacks {SHOWN - shown}"
     for alert in alerts:
         check_query(alert, series)
     for target in targets:
