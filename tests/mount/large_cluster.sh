@@ -1,8 +1,8 @@
 #!/bin/bash
 # A large cluster forms, takes a tree, loses two nodes, heals, and restarts after all nodes are killed.
-# Its idle nodes then keep only a few connections. Prints when each phase ends.
+# Its idle nodes then keep only a few connections, and open others again. Prints when each phase ends.
 #
-#   large_cluster.sh BUILD-FOLDER [NODES]    default: 100
+#   large_cluster.sh BUILD-FOLDER [NODES [--tls]]    default: 100
 #
 # Only scripts/soak runs this: it needs the whole machine.
 
@@ -29,7 +29,8 @@ has_few_sockets() {
     [ "$(sockets_per_node)" -le $SOCKETS_MAX ]
 }
 
-start_cluster --nodes "$N_NODES" --shards 4
+[ "${3:-}" != --tls ] || be_admin
+start_cluster --nodes "$N_NODES" --shards 4 "${@:3}"
 wait_healthy "at the start"
 echo "$SECONDS s: $N_NODES nodes have formed"
 
@@ -66,3 +67,8 @@ diff -r /usr/include/linux "$mnt/tree" || fail "the tree differs"
 python3 "$here/content.py" verify "$mnt/data" || fail "data is unreadable"
 cluster umount "$mnt"
 wait_until 120 has_few_sockets || fail "an idle node has $(sockets_per_node) sockets"
+echo "$SECONDS s: an idle node has $(sockets_per_node) sockets"
+
+# For a snapshot, the leader connects to all nodes again.
+gabion snapshot create / idle >/dev/null
+wait_whole "after the idle time"
