@@ -1,17 +1,19 @@
 #!/bin/bash
-# A hot tier of three SSDs beside six emulated hard disks, against three SSDs alone: random reads
-# and synced writes of 4 KiB a second, also while other data goes cold, and the space of that data.
+# A hot tier of three SSDs beside six emulated hard disks, against a cluster of SSDs alone: random
+# reads and synced writes of 4 KiB a second, also while other data goes cold, and the space of that data.
 #
-#   tiers.sh BUILD-FOLDER [ROUNDS [SECONDS [MIB [REPLICAS]]]]
+#   tiers.sh BUILD-FOLDER [ROUNDS [SECONDS [MIB [REPLICAS [SSDS]]]]]
 #
 # Each load runs for SECONDS, and MIB go cold in each round. The SSDs are directories of /var/tmp.
-# The three SSDs alone have three metadata replicas, and the nine nodes have REPLICAS, by default five.
+# The nine nodes have REPLICAS of the metadata, by default five. The other cluster has SSDS nodes, each
+# with a replica. By default it has as many replicas, so that both tolerate the same failures.
 on_disk=1
 # shellcheck source=tests/bench/lib.sh
 . "$(dirname "$0")/lib.sh" "$1"
 # shellcheck source=tests/mount/second_cluster.sh
 . "$here/second_cluster.sh"
 rounds=${2:-3} seconds=${3:-2} mib=${4:-256} replicas=${5:-5}
+ssds=${6:-$replicas}
 N_NODES=9
 export HDD_PROGRAM=$work/hdd
 
@@ -58,7 +60,8 @@ fill() {
 # decide by timing whether their writes bypass the page cache, so it is emptied for both.
 settle() {
     sleep 3
-    find "$work"/cluster{,2}/node[1-3]/data/blocks -type f -exec dd if={} iflag=nocache count=0 status=none \; 2>/dev/null || true
+    find "$work"/{cluster/node[1-3],cluster2/node*}/data/blocks -type f \
+        -exec dd if={} iflag=nocache count=0 status=none \; 2>/dev/null || true
 }
 
 set_tiers() {
@@ -83,11 +86,12 @@ for node in 4 5 6 7 8 9; do
     rmdir "$work/cluster/node$node/data/lost+found"
 done
 up_and_mount
-up_and_mount2 --nodes 3 --shards "$N_SHARDS"
+up_and_mount2 --nodes "$ssds" --shards "$N_SHARDS" --set "replicas=$ssds"
 gabion node class 1 2 3 ssd >/dev/null
 gabion node class 4 5 6 7 8 9 hdd >/dev/null
 mkdir "$mnt/hot" "$mnt2/hot"
 set_tiers hot 30d
+"$build/ctl/gabion" policy "$mnt2/hot" copies:3
 await_status 'code == 0 and all(shard["leader"] <= 3 for shard in s["shards"])'
 # One node serves all reads of an object, so it takes many objects to use every SSD.
 for dir in "$mnt/hot" "$mnt2/hot"; do
