@@ -79,6 +79,11 @@ uint64_t file_store_n_losses(struct file_store *store);
  * error. Each file's own error is also reported to its next caller. */
 MUST_CHECK int file_store_commit(struct file_store *store, uint32_t shard);
 
+/* The same for all shards. `*ret_growth` is at least the number of bytes by
+ * which the data that is left behind will enlarge its files. */
+MUST_CHECK int file_store_commit_all(struct file_store *store,
+                                     uint64_t *ret_growth);
+
 /* The writes of a thread's process after a moment. */
 struct file_writer {
     pid_t thread SAVED_AS(scope_thread);

@@ -388,27 +388,53 @@ void file_store_session_lost(struct file_store *store)
     file_list_release(list);
 }
 
-static int commit_before(struct file_store *store,
-                         uint32_t shard,
-                         uint64_t op_position)
+static struct flush_result commit_before(struct file_store *store,
+                                         uint32_t shard,
+                                         uint64_t op_position)
 {
     const struct file_selection wanted = { .shard = shard,
                                            .before = op_position,
                                            .omits_stuck = true };
 
     return flush_list(store, file_list_collect(store, wanted), HOW_COMMIT,
-                      LOG_WAIT_BRIEF)
-        .error;
+                      LOG_WAIT_BRIEF);
 }
 
 int file_store_commit(struct file_store *store, uint32_t shard)
 {
-    return commit_before(store, shard, OP_POSITION_NONE);
+    return commit_before(store, shard, OP_POSITION_NONE).error;
+}
+
+static uint64_t growth_of(const struct file_view *view)
+{
+    LOCK_GUARD(view->lock);
+    uint64_t size = file_view_size(view);
+
+    return size - (file_view_has_attr(view) ? MIN(size, view->attr.size) : 0);
+}
+
+/* After a success, the other dirty files have only newer data. */
+int file_store_commit_all(struct file_store *store, uint64_t *ret_growth)
+{
+    const struct flush_result result =
+        commit_before(store, UINT32_MAX, OP_POSITION_NONE);
+    struct file_list list = file_list_collect(store, FILES_ALL_DIRTY);
+
+    *ret_growth = 0;
+    for (size_t i = 0; i < list.n; i++) {
+        if (result.outcome != FLUSH_OK || file_is_stuck(list.files[i])) {
+            uint64_t growth = growth_of(file_view(list.files[i]));
+
+            *ret_growth += MIN(growth, UINT64_MAX - *ret_growth);
+        }
+    }
+    file_list_release(list);
+    return result.error;
 }
 
 int file_store_commit_before(struct file_store *store, uint64_t op_position)
 {
-    return commit_before(store, UINT32_MAX, op_position);
+    return commit_before(store, UINT32_MAX, op_position).error;
 }
 
 bool file_store_has_closed(struct file_store *store)

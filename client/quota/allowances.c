@@ -215,9 +215,10 @@ static bool run_survey(struct allowances *allowances)
 }
 
 /* A change that has failed permanently takes no space, so it counts as saved.
- */
+ * Data that waits for nodes or for space may belong to any account. */
 static void flush(struct allowances *allowances)
 {
+    struct quota_amount waiting = nothing;
     bool is_saved = true;
     bool is_needed;
 
@@ -234,15 +235,16 @@ static void flush(struct allowances *allowances)
     (void)pthread_mutex_unlock(&allowances->lock);
     if (run_survey(allowances) || is_needed) {
         is_saved = !file_error_is_transient(leases_flush(allowances->leases)) &&
-                   !file_error_is_transient(
-                       file_store_commit(allowances->files, UINT32_MAX));
+                   !file_error_is_transient(file_store_commit_all(
+                       allowances->files, &waiting.bytes));
     }
     LOCK_GUARD(&allowances->lock);
     HASH_TABLE_FOR_EACH (link, &allowances->accounts) {
         struct account *account = HASH_ENTRY(link, struct account, link);
 
         transfer(&account->flushing, &account->saved,
-                 is_saved ? account->flushing : nothing);
+                 is_saved ? quota_subtract(account->flushing, waiting)
+                          : nothing);
     }
     allowances->n_ended++;
 }

@@ -1,5 +1,7 @@
 /* What an fsync costs while other programs of the mount write and close files.
- */
+ * Also what a commit leaves behind. */
+#include <errno.h>
+
 #include "tests/lib/file_fixture.h"
 #include "tests/run_suite.h"
 
@@ -82,6 +84,30 @@ START_TEST(a_single_sync_does_not_slow_a_copy_down)
 }
 END_TEST
 
+/* Quotas must count it, also once commits omit the file. */
+START_TEST(a_commit_reports_the_growth_that_it_leaves_behind)
+{
+    struct file_store *store = file_fake_store(fake);
+    struct file *file = create_file(INO);
+    uint64_t growth;
+
+    ck_assert_int_eq(write_at(file, 0, 100), 0);
+    ck_assert_int_eq(file_store_commit_all(store, &growth), 0);
+    ck_assert_uint_eq(growth, 0);
+    ck_assert_int_eq(write_at(file, 50, 300), 0);
+    file_fake_fail_commits(fake, 1000, -ENOSPC, false);
+    for (unsigned i = 0; i < 3; i++) {
+        (void)!file_store_commit_all(store, &growth);
+        ck_assert_uint_eq(growth, 250);
+    }
+    file_fake_fail_commits(fake, 0, 0, false);
+    ck_assert_int_eq(file_flush(file), 0);
+    ck_assert_int_eq(file_store_commit_all(store, &growth), 0);
+    ck_assert_uint_eq(growth, 0);
+    file_put(file);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("file_backlog");
@@ -90,5 +116,6 @@ int main(void)
     tcase_add_test(tcase, a_synced_page_goes_inline_with_the_closed_files);
     tcase_add_loop_test(tcase, recurring_syncs_keep_the_backlog_short, 0, 2);
     tcase_add_test(tcase, a_single_sync_does_not_slow_a_copy_down);
+    tcase_add_test(tcase, a_commit_reports_the_growth_that_it_leaves_behind);
     return run_suite(suite);
 }
