@@ -17,11 +17,13 @@
 
 #define NEVER   1000000000u
 #define N_STEPS 60u /* of the three nodes together; a move needs about 12 */
+#define N_NOTES 20u /* of the mounts, in at least three samples */
 
 static atomic_uint excess_inodes = NEVER;
 static atomic_uint excess_requests = NEVER;
 static atomic_uint n_samples = 2;
 static atomic_uint n_steps;
+static atomic_uint n_old_notes;
 static atomic_bool is_nearly_full;
 static _Atomic enum {
     CURRENT,
@@ -67,6 +69,7 @@ int __wrap_sessions_get_note(struct sessions *sessions,
     if (rc != 0) {
         return rc;
     }
+    n_old_notes += mounts_release != CURRENT;
     gabion__mount_report__init(&report);
     gabion__mount_info__init(&info);
     report.feature_level = mounts_release == CURRENT ? FEATURE_LEVEL_MAX : 0;
@@ -222,6 +225,9 @@ START_TEST(a_lasting_overload_moves_slots_unless_something_forbids_it)
     mounts_release = RELEASE_04;
     excess_inodes = 4;
     expect_no_move();
+    for (since_ms = 0; n_old_notes < N_NOTES;) {
+        keep_waiting(&since_ms); /* the leader's steps may be the slowest */
+    }
     mounts_release = CURRENT;
     expect_no_move();
     ck_assert(!get_manual());
