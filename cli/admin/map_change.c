@@ -150,7 +150,6 @@ static bool await_moves(const struct leader_call *call,
         strstr(call->msg->text, CLUSTER_SLOTS_MOVING) != NULL &&
         query.nodes != NULL &&
         cluster_client_get_map(call->rpc, &query, &map, NULL) == 0 &&
-
         newest_map_await_moves(call->rpc, &map, deadline_ms);
 
     cluster_map_unref(map);

@@ -94,42 +94,70 @@ static int narrow(struct loan_check *check,
 }
 
 /* The target of a move has rows without loans until the last chunk arrives. */
-static int check_no_move(struct loan_check *check, uint32_t borrower)
+static bool is_target(const struct cluster_map *map, uint32_t shard)
 {
-    const struct cluster_map *map = *check->map;
-
     for (size_t i = 0; i < map->n_moves; i++) {
-        if (map->moves[i].to == borrower) {
-            errmsg_set(check->msg, "slots are moving to shard %" PRIu32,
-                       borrower);
-            return -EBUSY;
+        if (map->moves[i].to == shard) {
+            return true;
         }
     }
-    return 0;
+    return false;
 }
 
-/* The map is fetched before the borrower is queried, so a move that the map
- * does not show has removed its rows without loans by then. */
-static int check_owner(struct loan_check *check, struct object_states *query)
+/* Keep the objects that lack a loan. The map is fetched between the two
+ * queries, so it shows any move that was unfinished at the first. */
+static int find_missing(struct loan_check *check,
+                        uint32_t owner,
+                        struct object_states *query)
 {
-    uint32_t owner = query->shard;
-    int rc = narrow(check, query, is_unlent);
+    int rc;
 
+    query->shard = owner;
+    query->checks_loans = true;
+    rc = narrow(check, query, is_unlent);
     if (rc != 0 || query->n == 0) {
         return rc;
     }
     query->shard = query->borrower;
     query->checks_loans = false;
     rc = newest_map(check->rpc, check->map);
-    if (rc == 0) {
-        rc = narrow(check, query, lacks_loan);
+    return rc != 0 ? rc : narrow(check, query, lacks_loan);
+}
+
+/* Errors: -EBUSY the moves have not ended */
+static int await_moves(struct loan_check *check, uint32_t borrower)
+{
+    if (newest_map_await_moves(check->rpc, check->map,
+                               &check->moves_deadline_ms)) {
+        return 0;
     }
-    if (rc != 0 || query->n == 0) {
-        return rc;
+    errmsg_set(check->msg, "slots are moving to shard %" PRIu32, borrower);
+    return -EBUSY;
+}
+
+/* A loan counts as missing only if no move has overlapped the search. */
+static int check_owner(struct loan_check *check,
+                       uint32_t owner,
+                       struct object_states *query)
+{
+    int rc = 0;
+
+    while (rc == 0) {
+        uint64_t version = (*check->map)->slots_version;
+
+        rc = find_missing(check, owner, query);
+        if (rc != 0 || query->n == 0) {
+            break;
+        }
+        if (is_target(*check->map, query->borrower)) {
+            rc = await_moves(check, query->borrower);
+        } else if ((*check->map)->slots_version == version) {
+            restore_loans(check, owner, query);
+            break;
+        }
     }
-    rc = check_no_move(check, query->borrower);
-    if (rc == 0) {
-        restore_loans(check, owner, query);
+    if (rc == 0 && check->rc == 0) {
+        check->moves_deadline_ms = 0; /* the next move may be hours later */
     }
     return rc;
 }
@@ -143,10 +171,7 @@ void loan_check_page(struct loan_check *check,
 
     assert(*n <= CLASSIFY_OBJECTS_MAX);
     for (uint32_t owner = 0; owner < (*check->map)->n_shards; owner++) {
-        struct object_states query = { .rpc = check->rpc,
-                                       .shard = owner,
-                                       .checks_loans = true,
-                                       .borrower = shard };
+        struct object_states query = { .rpc = check->rpc, .borrower = shard };
         int rc;
 
         if (owner == shard || check->has_failed[owner]) {
@@ -157,7 +182,7 @@ void loan_check_page(struct loan_check *check,
                 query.objects[query.n++] = &objects[i];
             }
         }
-        rc = check_owner(check, &query);
+        rc = check_owner(check, owner, &query);
         if (rc != 0) {
             check->has_failed[owner] = true;
             check->rc = rc;

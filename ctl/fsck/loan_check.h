@@ -23,6 +23,7 @@ struct loan_check {
     int rc;
     bool has_failed[SHARDS_MAX]; /* these owners are not queried again */
     uint64_t n_restored;         /* loans */
+    int64_t moves_deadline_ms;   /* see newest_map_await_moves() */
 };
 
 /* Check the borrowed objects among the `*n` that `shard` has listed, at most

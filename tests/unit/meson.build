@@ -359,7 +359,8 @@ fake_session = ['session_alive_until', 'session_flush_all', 'session_last_deferr
 # Functions of the product that a test looks in on.
 wrapped = {
   'archive': ['fd_read_all', 'fsync', 'renameat', 'unlinkat'],
-  'moved_slots': ['newest_map_await_moves', 'node_change_apply', 'node_change_narrow', 'slot_change_finish_move'],
+  'moved_slots': ['newest_map_await_moves', 'node_change_apply', 'node_change_narrow', 'object_states_query',
+    'slot_change_finish_move'],
   'balancer': ['meta_space_measure', 'sessions_get_note', 'slot_relief_limits'],
   'local_target': ['syncfs'],
   'pace_peers': ['path_watch_distance_us', 'path_watch_find', 'rpc_client_node'],

@@ -9,7 +9,11 @@
 #include "cli/admin/trash_view.h"
 #include "cli/command_list.h"
 #include "cli/tree_arguments.h"
+#include "cluster/calls/cluster_client.h"
 #include "cluster/calls/routes.h"
+#include "common/clock.h"
+#include "ctl/fsck/loan_check.h"
+#include "ctl/fsck/object_states.h"
 #include "storaged/membership/node_change.h"
 #include "storaged/membership/slot_change.h"
 #include "tests/lib/whole_clients.h"
@@ -23,10 +27,28 @@
 /* Keeps a move in the map until a command waits for it. */
 static atomic_bool holds_move;
 
+/* The version of the slots from which on all objects are lent. */
+static uint64_t lent_version;
+
 WRAP(slot_change_finish_move);
 WRAP(newest_map_await_moves);
 WRAP(node_change_narrow);
 WRAP(node_change_apply);
+WRAP(object_states_query);
+
+int __wrap_object_states_query(const struct object_states *query,
+                               struct errmsg *msg)
+{
+    (void)msg;
+    for (size_t i = 0; i < query->n; i++) {
+        query->objects[i]->is_referenced = true;
+        if (query->checks_loans) {
+            query->objects[i]->is_lent =
+                query->map->slots_version >= lent_version;
+        }
+    }
+    return 0;
+}
 
 int __wrap_slot_change_finish_move(Gabion__ClusterMap *map, uint64_t number)
 {
@@ -60,11 +82,19 @@ int __wrap_node_change_apply(Gabion__ClusterMap *map,
     return 0;
 }
 
-static bool has_advanced(const struct cluster_map *before)
+static bool has_advanced(const struct cluster_map *before, size_t node_index)
 {
-    struct cluster_map *map = node_world_get_map(&world);
-    bool has = holds_move ? map->n_moves > 0
-                          : map->slots_version > before->slots_version;
+    const struct cluster_query query = {
+        .nodes = &before->nodes[node_index],
+        .n_seeds = 1,
+        .cluster = before->id,
+        .deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS,
+    };
+    struct cluster_map *map = NULL;
+    bool has = cluster_client_get_map(world.rpc, &query, &map, NULL) == 0 &&
+               map->version > before->version &&
+               (holds_move ? map->n_moves > 0
+                           : map->slots_version > before->slots_version);
 
     cluster_map_unref(map);
     return has;
@@ -90,8 +120,11 @@ static struct cluster_map *move_slot(void)
                                 GABION__ADMINISTER_REQUEST__BODY_SHARDS,
                             .shards = &body),
         &msg));
-    for (int64_t since_ms = 0; !has_advanced(before);) {
-        keep_waiting(&since_ms);
+    /* A command may get its next map from any node. */
+    for (size_t i = 0; i < before->n_nodes; i++) {
+        for (int64_t since_ms = 0; !has_advanced(before, i);) {
+            keep_waiting(&since_ms);
+        }
     }
     return before;
 }
@@ -197,6 +230,30 @@ START_TEST(fsck_waits_for_a_move)
 }
 END_TEST
 
+/* The move ends just after the owner's reply, or only when fsck waits. */
+START_TEST(fsck_misses_no_loan_that_a_move_has_yet_to_take)
+{
+    struct checked_object object = { .info.id.session = 1 };
+    struct errmsg msg = { "" };
+    struct cluster_map *map = NULL;
+    struct loan_check check = { .rpc = world.rpc, .map = &map, .msg = &msg };
+    uint32_t owner;
+    size_t n = 1;
+
+    holds_move = _i == 1;
+    map = move_slot();
+    lent_version = map->slots_version + 1;
+    owner = map->slot_shard[SLOT];
+    object.info.id.serial = object_serial(owner, 1);
+    loan_check_page(&check, 1 - owner, &object, &n);
+    cluster_map_unref(map);
+    OK(check.rc);
+    ck_assert(object.is_lent);
+    ck_assert_uint_eq(check.n_restored, 0);
+    ck_assert_uint_eq(n, 0);
+}
+END_TEST
+
 START_TEST(a_search_of_the_planner_waits_for_a_move)
 {
     struct errmsg msg = { "" };
@@ -220,6 +277,8 @@ int main(void)
     tcase_add_test(tcase, usage_is_read_from_the_new_shard);
     tcase_add_test(tcase, the_trash_follows_its_slots);
     tcase_add_test(tcase, fsck_waits_for_a_move);
+    tcase_add_loop_test(tcase, fsck_misses_no_loan_that_a_move_has_yet_to_take,
+                        0, 2);
     tcase_add_test(tcase, a_search_of_the_planner_waits_for_a_move);
     return run_suite(suite);
 }
