@@ -405,27 +405,45 @@ int file_store_commit(struct file_store *store, uint32_t shard)
     return commit_before(store, shard, OP_POSITION_NONE).error;
 }
 
+/* Data that fills a hole counts, although the size stays the same. */
 static uint64_t growth_of(const struct file_view *view)
 {
     LOCK_GUARD(view->lock);
     uint64_t size = file_view_size(view);
+    uint64_t allocated = file_view_has_attr(view) ? view->attr.allocated : 0;
+    uint64_t unallocated = size - MIN(size, allocated);
 
-    return size - (file_view_has_attr(view) ? MIN(size, view->attr.size) : 0);
+    return MIN(view->active->map.bytes + view->flushing->map.bytes,
+               unallocated);
 }
 
-/* After a success, the other dirty files have only newer data. */
+static bool has_stuck(struct file_store *store)
+{
+    struct file *file = oldest_stuck(store);
+
+    if (file == NULL) {
+        return false;
+    }
+    file_put(file);
+    return true;
+}
+
+/* After a success, the other dirty files have only newer data. Listing them
+ * would freeze their order, and so make their writers wait for flushes. */
 int file_store_commit_all(struct file_store *store, uint64_t *ret_growth)
 {
     const struct flush_result result =
         commit_before(store, UINT32_MAX, OP_POSITION_NONE);
-    struct file_list list = file_list_collect(store, FILES_ALL_DIRTY);
+    struct file_list list;
 
     *ret_growth = 0;
+    if (result.outcome == FLUSH_OK && !has_stuck(store)) {
+        return 0;
+    }
+    list = file_list_collect(store, FILES_ALL_DIRTY);
     for (size_t i = 0; i < list.n; i++) {
         if (result.outcome != FLUSH_OK || file_is_stuck(list.files[i])) {
-            uint64_t growth = growth_of(file_view(list.files[i]));
-
-            *ret_growth += MIN(growth, UINT64_MAX - *ret_growth);
+            *ret_growth += growth_of(file_view(list.files[i]));
         }
     }
     file_list_release(list);

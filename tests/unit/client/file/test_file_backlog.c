@@ -108,6 +108,25 @@ START_TEST(a_commit_reports_the_growth_that_it_leaves_behind)
 }
 END_TEST
 
+/* In the first case the data fills a hole, and in the second it leaves one. */
+START_TEST(the_growth_of_a_sparse_file_is_its_new_data)
+{
+    struct file *file = create_file(INO);
+    uint64_t growth;
+
+    ck_assert_int_eq(write_at(file, 1000, 100), 0);
+    ck_assert_int_eq(file_flush(file), 0);
+    ck_assert_int_eq(write_at(file, _i == 0 ? 0 : 2000, 300), 0);
+    file_fake_fail_commits(fake, 1000, -ENOSPC, false);
+    ck_assert_int_eq(file_store_commit_all(file_fake_store(fake), &growth),
+                     -ENOSPC);
+    ck_assert_uint_eq(growth, 300);
+    file_fake_fail_commits(fake, 0, 0, false);
+    ck_assert_int_eq(file_flush(file), 0);
+    file_put(file);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("file_backlog");
@@ -117,5 +136,7 @@ int main(void)
     tcase_add_loop_test(tcase, recurring_syncs_keep_the_backlog_short, 0, 2);
     tcase_add_test(tcase, a_single_sync_does_not_slow_a_copy_down);
     tcase_add_test(tcase, a_commit_reports_the_growth_that_it_leaves_behind);
+    tcase_add_loop_test(tcase, the_growth_of_a_sparse_file_is_its_new_data, 0,
+                        2);
     return run_suite(suite);
 }
