@@ -5,6 +5,7 @@
 #include "common/feature.h"
 
 #include "client/fs/fs_impl.h"
+#include "client/inode/inode_name.h"
 #include "client/quota/quotas.h"
 
 /* This many xattrs with values of this size never count. */
@@ -278,13 +279,29 @@ void fs_end_arrival(struct client *client,
     quota_charge_end(&arrival->charge);
 }
 
+/* statfs(2) must not wait for a shard that is down. Only the root can be in use
+ * before its attributes have been fetched. */
+static uint32_t last_known_policy(struct client *client, uint64_t ino)
+{
+    struct inode *inode = inode_find(client->inodes, ino);
+    uint32_t policy = 0;
+    Gabion__Attr attr;
+
+    if (inode != NULL && inode_info(inode).mode != 0) {
+        policy = inode_name_origin(inode).policy;
+    } else if (fs_attr_pending(client, ino, &attr) == 0) {
+        policy = attr.policy;
+    }
+    inode_put(inode);
+    return policy;
+}
+
 int fs_statfs(struct client *client, uint64_t ino, struct statvfs *ret_stat)
 {
-    Gabion__Attr attr;
-    bool has_attr = ino != 0 && statfs_cache_has_classes(&client->statfs) &&
-                    fs_attr_pending(client, ino, &attr) == 0;
-    int rc =
-        statfs_cache_get(&client->statfs, has_attr ? attr.policy : 0, ret_stat);
+    uint32_t policy = ino != 0 && statfs_cache_has_classes(&client->statfs)
+                          ? last_known_policy(client, ino)
+                          : 0;
+    int rc = statfs_cache_get(&client->statfs, policy, ret_stat);
 
     return rc != 0 ? rc : quotas_limit_statfs(client->quotas, ino, ret_stat);
 }
