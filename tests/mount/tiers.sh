@@ -111,7 +111,7 @@ echo "unused data goes cold, also in snapshots and the trash, and clones stay sh
 set_tiers t 8s
 set_tiers old never -R
 gabion trash set "$mnt/slow" --keep 1d >/dev/null
-for name in t/read t/unused slow/trashed slow/evicted; do
+for name in slow/trashed slow/evicted t/unused t/read; do
     write $name
 done
 read_forever "$mnt/t/read" &
