@@ -4,7 +4,8 @@
 #
 #   tiers.sh BUILD-FOLDER [ROUNDS [SECONDS [MIB [REPLICAS [SSDS]]]]]
 #
-# Each load runs for SECONDS, and MIB go cold in each round. The SSDs are directories of /var/tmp.
+# Each load warms up for a second and runs for SECONDS, and MIB go cold in each round.
+# The SSDs are directories of /var/tmp.
 # The nine nodes have REPLICAS of the metadata, by default five. The other cluster has SSDS nodes, each
 # with a replica. By default it has as many replicas, so that both tolerate the same failures.
 on_disk=1
@@ -42,10 +43,10 @@ import time
 page = mmap.mmap(-1, 4096)
 for name, flags, call in ("read", os.O_DIRECT, os.preadv), ("written", os.O_DSYNC, os.pwritev):
     fds = [os.open(path, os.O_RDWR | flags) for path in glob.glob(f"{sys.argv[1]}/{name}*")]
-    size, n, begin = os.fstat(fds[0]).st_size, 0, time.monotonic()
+    size, n, begin = os.fstat(fds[0]).st_size, 0, time.monotonic() + 1
     while time.monotonic() < begin + float(sys.argv[2]):
         call(random.choice(fds), [page], random.randrange(0, size, 4096))
-        n += 1
+        n += time.monotonic() > begin
     print(round(n / (time.monotonic() - begin)), end=" ")
     for fd in fds:
         os.close(fd)
