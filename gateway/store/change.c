@@ -89,25 +89,6 @@ int change_set_folder(struct change *change, Gabion__S3__Object *record)
                               info->mode);
 }
 
-/* Set `fills_vacancy` if that spares the bucket's shard. For a key in that
- * shard, the additional lookup would only slow down overwrites. */
-static int find_vacancy(struct change *change)
-{
-    struct fs_info directory;
-    int rc;
-
-    if (!change->is_plain_put ||
-        change->versioning != GABION__S3__BUCKET__VERSIONING__ENABLED) {
-        return 0;
-    }
-    rc = tree_stat_nearest(change_tree(change), change->key, &directory);
-    if (rc == 0 && directory.shard != change->bucket->info.shard) {
-        rc = change_look(change);
-        change->fills_vacancy = change->occupant.info.ino == 0;
-    }
-    return rc == -ENOENT ? 0 : rc;
-}
-
 /* Get the state of versioning, and the key's mutex if the history is involved.
  * Errors: -ENOENT the bucket is gone */
 static int prepare(struct change *change)
@@ -120,13 +101,8 @@ static int prepare(struct change *change)
 
     change->occupant = (struct object){ 0 };
     change->current = NULL;
-    change->fills_vacancy = false;
     if (rc != 0 || !uses_history || change->mutex != NULL ||
         key_is_folder(change->key)) {
-        return rc;
-    }
-    rc = find_vacancy(change);
-    if (rc != 0 || change->fills_vacancy) {
         return rc;
     }
     rc = fs_whole_lock(change->store->client, change->bucket->info.ino,

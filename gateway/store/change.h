@@ -27,13 +27,11 @@ struct change {
     bool bypasses_governance;
     bool has_siblings;  /* set by a deletion that leaves its directory in use */
     bool names_version; /* needs the history even without versioning */
-    bool is_plain_put;  /* adds a version that is not locked */
 
     /* Set before each attempt. */
     Gabion__S3__Bucket__Versioning versioning;
     struct fs_mutex *mutex; /* owned; held if the change uses the history */
-    bool fills_vacancy; /* see versioning.h; change_look() has been called */
-    struct arena arena; /* closed after the attempt */
+    struct arena arena;     /* closed after the attempt */
 
     /* Set by change_look(). */
     struct object occupant; /* of the key's path; `info.ino` is 0 if none */

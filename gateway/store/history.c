@@ -260,7 +260,6 @@ static void note_null(struct history_cursor *cursor,
     if (cursor->key_has_null) {
         entry->is_second_null = true;
         entry->first_null_covered_id = cursor->null_covered_id;
-        cursor->null_covered_id = 0; /* any third one is hidden in every case */
     } else {
         cursor->key_has_null = true;
         cursor->null_covered_id = entry->covered_id;

@@ -313,12 +313,12 @@ static int attempt_file(struct change *change, void *context)
     const struct commit *commit = context;
     const struct put *put = commit->put;
     struct fs_condition condition = { .kind = FS_IF_ANY };
-    bool has_history = change->mutex != NULL || change->fills_vacancy;
+    bool has_history = change->mutex != NULL;
     struct fs_name name;
     int rc = 0;
 
     if (has_history || condition_is_set(&put->condition)) {
-        rc = change->fills_vacancy ? 0 : change_look(change);
+        rc = change_look(change);
         if (rc == 0) {
             rc = change_check(change, change->current);
         }
@@ -362,7 +362,6 @@ enum s3_error put_commit(struct s3_request *request,
                            &charge);
     }
     if (error == S3_OK) {
-        change.is_plain_put = !fs_retention_is_set(&put->retention);
         error = change_run(
             request, &change,
             key_is_folder(put->key) ? attempt_folder : attempt_file, &commit);

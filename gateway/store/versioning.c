@@ -304,9 +304,8 @@ static bool replaces_null(struct change *change)
 }
 
 /* Dispose of the null versions below the latest one. A write on a mount must
- * not destroy older data, so in that case they are kept under a version id.
- * `has_null_marker`: a delete marker is known to have replaced them. */
-static int drop_old_nulls(struct change *change, bool has_null_marker)
+ * not destroy older data, so in that case they are kept under a version id. */
+static int drop_old_nulls(struct change *change)
 {
     struct history_cursor *history = open_history(change);
     const struct history_entry *entry;
@@ -315,8 +314,7 @@ static int drop_old_nulls(struct change *change, bool has_null_marker)
     while (rc == 0 && entry != NULL) {
         if (entry->object.version == 0 && !is_current(change, entry) &&
             history_is_hidden(entry, change->current)) {
-            rc = entry->object.is_delete_marker || has_null_marker ||
-                         replaces_null(change)
+            rc = entry->object.is_delete_marker || replaces_null(change)
                      ? remove_entry(change, entry->position)
                      : assign_version(change, entry);
         }
@@ -355,14 +353,14 @@ static int clean_up(struct change *change,
         (latest != NULL ? latest : &newest->object)->version != 0) {
         return rc;
     }
-    rc = drop_old_nulls(change, false);
+    rc = drop_old_nulls(change);
     return rc != 0 ? rc : history_next(open_history(change), ret_newest);
 }
 
 void versioning_finish(struct change *change)
 {
     if (!is_enabled(change) && change_look(change) == 0) {
-        (void)drop_old_nulls(change, false);
+        (void)drop_old_nulls(change);
     }
 }
 
@@ -435,9 +433,9 @@ int versioning_begin_put(struct change *change,
                          uint64_t promised,
                          Gabion__S3__Object *record)
 {
-    const struct history_entry *newest = NULL;
+    const struct history_entry *newest;
     uint64_t next = 0;
-    int rc = change->fills_vacancy ? 0 : clean_up(change, &newest);
+    int rc = clean_up(change, &newest);
     bool has_id = is_enabled(change) || promised != 0;
     bool keeps_current =
         has_id || (change->current != NULL && change->current->version != 0);
@@ -604,10 +602,6 @@ int versioning_remove(struct change *change,
         return 0;
     }
     rc = change_check(change, &entry->object);
-    if (rc == 0 && version == 0 && entry->object.is_delete_marker) {
-        /* A put that has filled a vacancy above it has not cleaned up. */
-        rc = drop_old_nulls(change, true);
-    }
     if (rc != 0) {
         return rc;
     }

@@ -16,11 +16,7 @@
  *
  * A new null version or null marker also replaces the old one, which is removed
  * last. history_is_hidden() hides whatever the other steps leave behind if the
- * gateway is killed, and the next change of the key begins by removing it.
- *
- * While versioning is enabled, a put may *fill a vacancy*: if the key has no
- * current file, it has nothing to link. Like a mount, it then takes no mutex,
- * ignores the history, and only requires that the name is still absent. */
+ * gateway is killed, and the next change of the key begins by removing it. */
 #pragma once
 
 #include <stdint.h>

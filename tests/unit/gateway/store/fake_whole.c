@@ -85,7 +85,6 @@ static uint64_t new_inode(mode_t type, const struct fs_properties *properties)
     inodes[n_inodes] =
         (struct fs_reader){ .info = {
                                 .ino = n_inodes + 1,
-                                .shard = fake_whole.shard,
                                 .content_version = FS_CONTENT_PUBLISHED,
                                 .mode = type | properties->mode,
                                 .retention = properties->retention,
@@ -547,7 +546,6 @@ int fs_whole_lock(struct client *client,
     (void)slot;
     assert(!is_locked);
     is_locked = true;
-    fake_whole.n_locks++;
     *ret_mutex = (struct fs_mutex *)&is_locked;
     return 0;
 }

@@ -10,8 +10,6 @@
 struct fake_whole {
     unsigned n_changes; /* attempted so far, apart from locks */
     unsigned n_reads;   /* of files and listings: what would cost an RPC */
-    unsigned n_locks;
-    uint32_t shard; /* of new inodes */
     /* Called before the change that would raise `n_changes` to `hook_at`. */
     void (*hook)(void);
     unsigned hook_at;

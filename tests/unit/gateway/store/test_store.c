@@ -390,13 +390,6 @@ static char *repeat(const char *text, size_t n)
     return result.data;
 }
 
-/* Give the bucket the directory "a", in another shard. */
-static void spread_bucket(void)
-{
-    fake_whole.shard = 1;
-    ck_assert_int_eq(put("a/", 1), S3_OK);
-}
-
 START_TEST(a_change_that_is_killed_at_any_step_is_all_or_nothing)
 {
     static struct versions seen;
@@ -407,10 +400,6 @@ START_TEST(a_change_that_is_killed_at_any_step_is_all_or_nothing)
     uint64_t random = _i;
 
     fake_whole.refuses_links = _i % 2 == 1;
-    if (_i >= 30) {
-        spread_bucket();
-        key = "a/k";
-    }
     ck_assert_int_eq(put(key, 1), S3_OK);
     list_versions(key, &seen);
     for (uint64_t serial = 2; serial < VERSIONS_MAX; serial++) {
@@ -438,62 +427,6 @@ START_TEST(a_change_that_is_killed_at_any_step_is_all_or_nothing)
                          S3_OK);
     }
     ck_assert_uint_eq(fake_whole_count(S_IFREG), 0);
-}
-END_TEST
-
-START_TEST(a_new_key_in_another_shard_needs_no_mutex_or_history)
-{
-    spread_bucket();
-    set_versioning(ENABLED);
-    ck_assert_int_eq(delete_key("other"), S3_OK);
-    fake_whole.n_locks = fake_whole.n_reads = 0;
-    ck_assert_int_eq(put("a/k", 1), S3_OK);
-    ck_assert_uint_eq(fake_whole.n_locks, 0);
-    ck_assert_uint_le(fake_whole.n_reads, 1);
-    ck_assert_int_eq(put("a/k", 2), S3_OK);
-    ck_assert_uint_eq(fake_whole.n_locks, 1);
-}
-END_TEST
-
-static void put_and_delete_rival(void)
-{
-    put_rival();
-    ck_assert_int_eq(delete_version("a/k", NULL, 3), S3_OK);
-}
-
-START_TEST(a_put_without_the_mutex_loses_no_rival)
-{
-    static struct versions seen;
-
-    spread_bucket();
-    set_versioning(ENABLED);
-    before_change(1, _i == 0 ? put_rival : put_and_delete_rival);
-    ck_assert_int_eq(put("a/k", 4), S3_OK);
-    ck_assert_int_eq(put("a/k", 5), S3_OK);
-    list_versions("a/k", &seen);
-    ck_assert_str_eq(format_versions(&seen),
-                     _i == 0 ? "5 4 2 " : "5 4 3-marker 2 ");
-    check_reads("a/k", &seen);
-}
-END_TEST
-
-START_TEST(a_replaced_null_version_never_returns)
-{
-    static struct versions seen;
-
-    spread_bucket();
-    set_versioning(SUSPENDED);
-    ck_assert_int_eq(delete_key("other"), S3_OK); /* creates the history */
-    ck_assert_int_eq(put("a/k", 1), S3_OK);
-    before_change(4, kill_gateway); /* it would remove the old null version */
-    ck_assert_int_eq(delete_version("a/k", NULL, 2), S3_OK);
-    ck_assert(fake_whole.is_killed);
-    fake_whole.is_killed = false;
-    set_versioning(ENABLED);
-    ck_assert_int_eq(put("a/k", 3), S3_OK);
-    ck_assert_int_eq(delete_version("a/k", "null", 0), S3_OK);
-    list_versions("a/k", &seen);
-    ck_assert_str_eq(format_versions(&seen), "3 ");
 }
 END_TEST
 
@@ -740,10 +673,7 @@ int main(void)
         tcase, a_slow_put_keeps_its_announced_id_and_is_the_latest, 0, 2);
     tcase_add_test(tcase, keys_in_one_directory_are_deleted_together);
     tcase_add_loop_test(
-        tcase, a_change_that_is_killed_at_any_step_is_all_or_nothing, 0, 45);
-    tcase_add_test(tcase, a_new_key_in_another_shard_needs_no_mutex_or_history);
-    tcase_add_loop_test(tcase, a_put_without_the_mutex_loses_no_rival, 0, 2);
-    tcase_add_test(tcase, a_replaced_null_version_never_returns);
+        tcase, a_change_that_is_killed_at_any_step_is_all_or_nothing, 0, 30);
     tcase_add_loop_test(
         tcase, a_file_that_a_mount_writes_meanwhile_is_kept_as_a_version, 0, 2);
     tcase_add_test(tcase, a_mount_does_not_destroy_the_old_null_version);
