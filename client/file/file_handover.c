@@ -12,6 +12,7 @@
 
 #include "client/data/log_record.h"
 #include "client/file/file_impl.h"
+#include "client/file/file_list.h"
 #include "client/ledger/ledger.h"
 #include "client/meta/session_handover.h"
 
@@ -336,4 +337,37 @@ int file_store_load(struct file_store *store, const Gabion__SavedMount *saved)
     }
     arena_close(&arena);
     return rc;
+}
+
+static struct growing_file describe_growth(struct file *file)
+{
+    struct growing_file growing = { .ino = file->ino,
+                                    .growth = file_growth(file) };
+
+    LOCK_GUARD(&file->lock);
+    if (file->origin != NULL) {
+        growing.parent = file->origin->parent;
+        growing.uid = file->origin->uid;
+        growing.gid = file->origin->gid;
+    }
+    return growing;
+}
+
+int file_store_list_growing(struct file_store *store,
+                            struct growing_file **ret_files,
+                            size_t *ret_n)
+{
+    struct file_list list = file_list_collect(store, FILES_ALL_DIRTY);
+    struct growing_file *files =
+        list.files != NULL ? calloc(list.n + 1, sizeof *files) : NULL;
+    size_t n = 0;
+
+    for (size_t i = 0; files != NULL && i < list.n; i++) {
+        files[n] = describe_growth(list.files[i]);
+        n += files[n].growth > 0;
+    }
+    file_list_release(list);
+    *ret_files = files;
+    *ret_n = n;
+    return files != NULL ? 0 : -ENOMEM;
 }

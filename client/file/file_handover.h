@@ -13,3 +13,20 @@ MUST_CHECK int file_store_load(struct file_store *store,
 
 /* Start the background writeback. Errors: -EAGAIN no thread */
 MUST_CHECK int file_store_start(struct file_store *store);
+
+/* The most that its pending data will add to a file's usage. */
+uint64_t file_growth(struct file *file);
+
+struct growing_file {
+    uint64_t ino;
+    uint64_t growth;
+    uint64_t parent; /* see file_origin; 0: unknown, like the next two */
+    uint32_t uid;
+    uint32_t gid;
+} TRANSIENT;
+
+/* List the files that have such growth, oldest first. The caller frees the
+ * array. Errors: -ENOMEM */
+MUST_CHECK int file_store_list_growing(struct file_store *store,
+                                       struct growing_file **ret_files,
+                                       size_t *ret_n);

@@ -406,8 +406,10 @@ int file_store_commit(struct file_store *store, uint32_t shard)
 }
 
 /* Data that fills a hole counts, although the size stays the same. */
-static uint64_t growth_of(const struct file_view *view)
+uint64_t file_growth(struct file *file)
 {
+    const struct file_view *view = file_view(file);
+
     LOCK_GUARD(view->lock);
     uint64_t size = file_view_size(view);
     uint64_t allocated = file_view_has_attr(view) ? view->attr.allocated : 0;
@@ -443,7 +445,7 @@ int file_store_commit_all(struct file_store *store, uint64_t *ret_growth)
     list = file_list_collect(store, FILES_ALL_DIRTY);
     for (size_t i = 0; i < list.n; i++) {
         if (result.outcome != FLUSH_OK || file_is_stuck(list.files[i])) {
-            *ret_growth += growth_of(file_view(list.files[i]));
+            *ret_growth += file_growth(list.files[i]);
         }
     }
     file_list_release(list);

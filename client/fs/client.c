@@ -460,8 +460,12 @@ static int open_quotas(struct client *client)
                                     .is_read_only = client->is_read_only,
                                     .get_attr = fs_attr_pending,
                                     .client = client };
+    struct quotas *quotas = NULL;
+    int rc = quotas_new(&config, &quotas);
 
-    return quotas_new(&config, &client->quotas);
+    /* The heartbeats have begun already. */
+    __atomic_store_n(&client->quotas, quotas, __ATOMIC_RELEASE);
+    return rc;
 }
 
 static int open_read_times(struct client *client)

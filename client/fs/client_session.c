@@ -13,6 +13,7 @@
 #include "client/meta/session_promise.h"
 #include "client/meta/session_replay.h"
 #include "client/name/inspect_cache.h"
+#include "client/quota/quota_inherited.h"
 #include "client/quota/quotas.h"
 
 /* session_config.is_open */
@@ -135,6 +136,7 @@ static void reported(void *context, const Gabion__HeartbeatReply *reply)
     for (size_t i = 0; i < reply->n_shared_mapping; i++) {
         mapped_files_note_shared(&client->mapped, reply->shared_mapping[i]);
     }
+    quotas_check_inherited(__atomic_load_n(&client->quotas, __ATOMIC_ACQUIRE));
 }
 
 /* session_config.is_evicted */

@@ -38,6 +38,7 @@
 #include "client/lock/lock_handover.h"
 #include "client/meta/session_handover.h"
 #include "client/name/lost_creates.h"
+#include "client/quota/quota_inherited.h"
 #include "client/snapshot/snapshot_impl.h"
 
 void fs_describe_origin(const struct client *client,
@@ -465,6 +466,9 @@ int fs_resume(struct client *client, const Gabion__SavedMount *saved)
     client->drained_version = 0; /* it has not covered the mapped pages */
     worker_wake(&client->drainer);
     rc = rc != 0 ? rc : file_store_start(client->files);
+    if (rc == 0 && saved->n_file > 0) {
+        quotas_note_inherited(client->quotas);
+    }
     return rc != 0 ? rc : file_locks_resume(client->locks);
 }
 

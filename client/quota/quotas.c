@@ -18,6 +18,12 @@
 /* Parents from different moments may form a cycle. */
 #define DEPTH_MAX 65536u
 
+static int survey(void *context)
+{
+    quota_inherited_survey(context);
+    return quota_nameless_survey(context);
+}
+
 int quotas_new(const struct quotas_config *config, struct quotas **ret_quotas)
 {
     struct quotas *quotas = calloc(1, sizeof *quotas);
@@ -26,7 +32,7 @@ int quotas_new(const struct quotas_config *config, struct quotas **ret_quotas)
         return -ENOMEM;
     }
     allowances_init(&quotas->allowances, config->meta, config->files,
-                    config->leases, quota_nameless_survey, quotas);
+                    config->leases, survey, quotas);
     quotas->config = *config;
     (void)pthread_mutex_init(&quotas->lock, NULL);
     *ret_quotas = quotas;
@@ -46,6 +52,7 @@ void quotas_free(struct quotas *quotas)
         quota_nameless_close(quotas);
         allowances_close(&quotas->allowances);
         (void)pthread_mutex_destroy(&quotas->lock);
+        free(quotas->inherited.files);
         free(quotas);
     }
 }

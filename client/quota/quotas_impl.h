@@ -1,6 +1,7 @@
 /* What the files that implement quotas.h share. */
 #pragma once
 
+#include "client/file/file_handover.h"
 #include "client/quota/quotas.h"
 
 #define QUOTA_PARENTS_SIZE 1024u
@@ -12,9 +13,18 @@ struct known_parent {
     int64_t read_ms;
 } CACHED;
 
+/* See quota_inherited.h. */
+struct quota_inherited {
+    _Atomic bool is_due;        /* only surveys use the other members */
+    struct growing_file *files; /* owned; NULL: not listed */
+    size_t n;
+    size_t n_charged;
+} TRANSIENT;
+
 struct quotas {
     struct quotas_config config REBUILT;
     struct allowances allowances CACHED;
+    struct quota_inherited inherited TRANSIENT;
     pthread_mutex_t
         lock; /* taken before those of `allowances`; guards the rest */
     struct known_parent parents[QUOTA_PARENTS_SIZE] CACHED;
@@ -25,6 +35,9 @@ struct quotas {
 MUST_CHECK int quotas_fetch_parent(struct quotas *quotas,
                                    uint64_t ino,
                                    uint64_t *ret_parent);
+
+/* quota_inherited.c */
+void quota_inherited_survey(struct quotas *quotas);
 
 /* quota_nameless.c */
 allowances_survey quota_nameless_survey;

@@ -5,7 +5,9 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "cluster/usage/quota.h"
 #include "common/clock.h"
+#include "proto/stubs.pb-c.h"
 #include "tests/lib/fs_fixture.h"
 #include "tests/lib/node_world.h"
 #include "tests/run_suite.h"
@@ -21,6 +23,16 @@ static struct process {
 } processes[3];
 static size_t n_processes;
 
+static _Atomic bool is_full;
+static struct file_meta real_meta;
+
+static int commit_unless_full(struct file_meta *meta,
+                              const struct file_commit *commit,
+                              struct file_attr *ret_attrs)
+{
+    return is_full ? -ENOSPC : real_meta.commit(meta, commit, ret_attrs);
+}
+
 /* Connect a new client, as `a`. */
 static void start_process(void)
 {
@@ -32,6 +44,10 @@ static void start_process(void)
     config.ledger = process->ledger;
     config.snapdir = ".snapshots";
     a.client = process->client = connect_with(config);
+    if (is_full) {
+        real_meta = a.client->file_meta.base;
+        a.client->file_meta.base.commit = commit_unless_full;
+    }
 }
 
 static void set_up(void)
@@ -42,6 +58,7 @@ static void set_up(void)
 
 static void tear_down(void)
 {
+    is_full = false;
     while (n_processes > 0) {
         const struct process *process = &processes[--n_processes];
 
@@ -179,6 +196,76 @@ START_TEST(the_next_leased_locks_refresh_mappings)
 }
 END_TEST
 
+static void set_quota(uint64_t bytes_max)
+{
+    Gabion__ChangeUsage op = GABION__CHANGE_USAGE__INIT;
+    Gabion__Quota quota = GABION__QUOTA__INIT;
+    Gabion__ChangeUsageReply *reply;
+
+    quota.kind = GABION__QUOTA_KIND__QUOTA_DIRECTORY;
+    quota.id = dir;
+    quota.bytes_max = bytes_max;
+    op.action = GABION__USAGE_ACTION__USAGE_SET_QUOTA;
+    op.quota = &quota;
+    OK(CALL_SET_QUOTA(meta_to_shard(b.client->meta, 0), &reply, .op = &op));
+    gabion__change_usage_reply__free_unpacked(reply, NULL);
+}
+
+/* Whether `b` gets this much of the quota, in place of what it had. */
+static bool is_granted(uint64_t bytes)
+{
+    Gabion__AllowanceClaim claim = GABION__ALLOWANCE_CLAIM__INIT;
+    Gabion__AllowanceClaim *claims[] = { &claim };
+    Gabion__AllowanceReply *reply;
+    uint64_t granted;
+
+    claim.key = quota_key(GABION__QUOTA_KIND__QUOTA_DIRECTORY, dir);
+    claim.needed_bytes = bytes;
+    OK(CALL_ALLOWANCE(meta_to_inode(b.client->meta, 0), &reply, .claim = claims,
+                      .n_claim = 1));
+    granted = reply->allowance[0]->bytes;
+    gabion__allowance_reply__free_unpacked(reply, NULL);
+    return granted == bytes;
+}
+
+static void await_room(uint64_t bytes)
+{
+    int64_t deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+
+    while (!is_granted(bytes) || is_granted(bytes + 1)) {
+        ck_assert_int_lt(clock_mono_ms(), deadline_ms);
+        (void)usleep(10000);
+    }
+}
+
+/* Both cases are crashes; in the second, the file has an origin. The old client
+ * lives on, so it writes past the quotas, and reserves nothing. */
+START_TEST(inherited_data_keeps_its_room_in_a_quota)
+{
+    static const uint8_t data[300] = { 1 };
+    uint64_t ino = make_file("waiting", "");
+    struct file *file;
+
+    OK(fs_sync(a.client));
+    set_quota(1000);
+    await_room(1000);
+    is_full = true;
+    start_process(); /* without a lease, whose end would commit the data */
+    worker_stop(&a.client->drainer);
+    file_store_stop(a.client->files);
+    OK(file_get(a.client->files, ino, &file));
+    OK(file_write(file, 0, 100, data, false));
+    if (_i == 1) {
+        file_set_origin(file, &(struct file_origin){ .parent = dir });
+    }
+    OK(file_write(file, 0, sizeof data, data, false));
+    file_put(file);
+    hand_over(true, NULL);
+    ck_assert(session_has_quotas(a.client->session)); /* a prompt heartbeat */
+    await_room(1000 - sizeof data);
+}
+END_TEST
+
 int main(void)
 {
     const TTest *const tests[] = {
@@ -187,6 +274,7 @@ int main(void)
         a_search_for_a_name_still_finds_the_snapshots,
         a_lost_create_leaves_no_reference,
         the_next_leased_locks_refresh_mappings,
+        inherited_data_keeps_its_room_in_a_quota,
         NULL,
     };
     Suite *suite = suite_create("fs_handover");
