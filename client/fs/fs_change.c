@@ -3,8 +3,11 @@
 #include <assert.h>
 
 #include "common/clock.h"
+#include "common/thread/backoff.h"
 
 #include "client/fs/fs_impl.h"
+
+#define CUT_PAUSE_MS 20
 
 /* ------------------------------------------------------------ lock fencing */
 
@@ -261,11 +264,26 @@ static int prepare_shard_cut(struct client *client, struct inode *inode)
     return leases_flush_to_destroy(client->leases, inode_number(inode));
 }
 
+/* While another mount has the append lock, the shard refuses a cut under a
+ * range lease, so that the lease can be returned meanwhile. */
+static bool must_repeat_cut(struct client *client, int64_t deadline_ms, int *rc)
+{
+    struct backoff backoff = backoff_until(deadline_ms, CUT_PAUSE_MS);
+
+    if (*rc != -EBUSY) {
+        return false;
+    }
+    *rc = meta_client_is_interrupted(client->meta) ? -EINTR
+                                                   : backoff_wait(&backoff);
+    return *rc == 0;
+}
+
 static int truncate_data(struct client *client,
                          struct inode *inode,
                          struct file *file,
                          uint64_t size)
 {
+    int64_t deadline_ms;
     int rc = -ERR_NEEDS_SHARD;
 
     if (S_ISREG(inode_info(inode).mode) &&
@@ -276,8 +294,12 @@ static int truncate_data(struct client *client,
     if (rc != -ERR_NEEDS_SHARD) {
         return rc;
     }
-    rc = prepare_shard_cut(client, inode);
-    return rc != 0 ? rc : file_truncate(file, size, clock_real_ns());
+    deadline_ms = meta_client_deadline_ms(client->meta);
+    do {
+        rc = prepare_shard_cut(client, inode);
+        rc = rc != 0 ? rc : file_truncate(file, size, clock_real_ns());
+    } while (must_repeat_cut(client, deadline_ms, &rc));
+    return rc;
 }
 
 int fs_truncate_data(struct client *client,
@@ -296,6 +318,7 @@ static int allocate_data(const struct fs_file *handle,
                          uint64_t length,
                          unsigned how)
 {
+    int64_t deadline_ms;
     int rc = -ERR_NEEDS_SHARD;
 
     if (begin_local_cut(handle->client, handle->inode, handle->file)) {
@@ -305,8 +328,12 @@ static int allocate_data(const struct fs_file *handle,
     if (rc != -ERR_NEEDS_SHARD) {
         return rc;
     }
-    rc = prepare_shard_cut(handle->client, handle->inode);
-    return rc != 0 ? rc : file_allocate(handle->file, offset, length, how);
+    deadline_ms = meta_client_deadline_ms(handle->client->meta);
+    do {
+        rc = prepare_shard_cut(handle->client, handle->inode);
+        rc = rc != 0 ? rc : file_allocate(handle->file, offset, length, how);
+    } while (must_repeat_cut(handle->client, deadline_ms, &rc));
+    return rc;
 }
 
 int fs_allocate_data(const struct fs_file *handle,

@@ -323,6 +323,24 @@ int apply_check_no_foreign_writer(struct apply *apply, uint64_t ino)
     return rc != 0 ? rc : check_exclusive(apply, ino, true, INT64_MAX);
 }
 
+/* The holder of the append lock may be waiting for this session's range lease,
+ * which its mount cannot return during a cut. Errors: -EBUSY, -EINPROGRESS */
+static int yield_to_append(struct apply *apply, uint64_t ino)
+{
+    uint64_t n_ranges = 0;
+    int rc = 0;
+
+    if (apply->op->body_case == GABION__OP__BODY_SET_ATTR ||
+        apply->op->body_case == GABION__OP__BODY_ALLOCATE) {
+        rc = meta_db_integer(apply->db, META_RANGE_LEASE_COUNT,
+                             SQL_VALUES(ino, apply->op->session), &n_ranges);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    return n_ranges > 0 ? -EBUSY : -EINPROGRESS;
+}
+
 /* An append gets its offset under the append lock. It is committed before that
  * lock, or the lease under which it was granted, is released.
  *
@@ -346,7 +364,7 @@ int apply_check_no_appends(struct apply *apply, uint64_t ino)
         return rc == -ENOENT ? 0 : rc;
     }
     rc = check_exclusive(apply, ino, true, APPEND_BYTE);
-    return rc == -EBUSY ? -EINPROGRESS : rc;
+    return rc == -EBUSY ? yield_to_append(apply, ino) : rc;
 }
 
 int apply_release_file_locks(struct apply *apply, uint64_t ino)

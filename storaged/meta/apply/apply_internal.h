@@ -287,7 +287,8 @@ MUST_CHECK int apply_check_no_foreign_locks(struct apply *apply, uint64_t ino);
 MUST_CHECK int apply_check_no_foreign_writer(struct apply *apply, uint64_t ino);
 
 /* Check before a client's op changes the size of a regular file, or cuts its
- * data. Errors: -EINPROGRESS another session may have uncommitted appends */
+ * data. Errors: -EINPROGRESS another session may have uncommitted appends;
+ * -EBUSY the same, for a cut by a session with range leases on the file */
 MUST_CHECK int apply_check_no_appends(struct apply *apply, uint64_t ino);
 
 /* Open a session that another shard has reported, unless it is or was open in
