@@ -4,6 +4,8 @@
 
 #include <fcntl.h>
 #include <linux/falloc.h>
+#include <pthread.h>
+#include <unistd.h>
 
 #include <check.h>
 
@@ -107,6 +109,32 @@ START_TEST(a_truncation_follows_the_append_that_holds_the_lock)
 }
 END_TEST
 
+static void *continue_append(void *context)
+{
+    (void)usleep(200000); /* simulated time */
+    OK(fs_append(CALLER(writer), ours, "def", 3));
+    return context;
+}
+
+/* The append needs the range lease of the mount that waits for its lock. */
+START_TEST(a_cut_with_buffered_writes_lets_the_append_finish)
+{
+    const struct fs_io io = { .size = 3,
+                              .is_append = true,
+                              .may_continue = true };
+    pthread_t thread;
+
+    begin();
+    OK(fs_write_io(CALLER(writer), ours, &io, "abc"));
+    OK(fs_write(CALLER(other), theirs, 0, "X", 1));
+    ck_assert(file_store_has_buffered(pair_client(other)->files, ino));
+    OK(pthread_create(&thread, NULL, continue_append, NULL));
+    (_i == 0 ? truncate_to : zero_up_to)(4);
+    OK(pthread_join(thread, NULL));
+    end(_i == 0 ? "Xbcd!" : "....ef!");
+}
+END_TEST
+
 static void lock_done(void *context, int rc)
 {
     (void)context;
@@ -135,6 +163,8 @@ int main(void)
     tcase_add_test(tcase, a_truncation_follows_the_append_that_holds_the_lock);
     tcase_add_loop_test(
         tcase, a_truncation_does_not_wait_for_the_lock_of_a_program, 0, 2);
+    tcase_add_loop_test(
+        tcase, a_cut_with_buffered_writes_lets_the_append_finish, 0, 2);
     tcase_set_timeout(tcase, 120);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
