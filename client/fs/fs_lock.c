@@ -154,6 +154,14 @@ static void start_wait(const struct fs_caller *caller,
 
 /* ------------------------------------------------------------ set and test */
 
+/* A write to a file that was closed before joins the promise of that close. */
+static bool may_have_promised(struct client *client, struct file_writer since)
+{
+    const struct file_writer now = file_store_writer(client->files, 0);
+
+    return now.promise > since.promise || now.after > since.after;
+}
+
 /* Secure what was changed under the locks that the request ends. A leased lock
  * can also pass on by expiring, which sends nothing. The changes under a lock
  * file, which is not written itself, are therefore sent at once. */
@@ -172,8 +180,7 @@ static int guard_writes(struct fs_file *handle,
     is_lock_file = !file_is_written_after(handle->file, writer) &&
                    !inode_info(handle->inode).is_wal_index;
     rc = file_store_guard(client->files, writer, must_commit || is_lock_file);
-    return rc == 0 && is_lock_file &&
-                   file_store_writer(client->files, 0).promise > writer.promise
+    return rc == 0 && is_lock_file && may_have_promised(client, writer)
                ? leases_keep_promises(client->leases)
                : rc;
 }
