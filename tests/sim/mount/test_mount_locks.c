@@ -8,6 +8,7 @@
 #include <check.h>
 
 #include "proto/wire.h"
+#include "tests/lib/fs_calls.h"
 #include "tests/run_suite.h"
 #include "tests/sim/mount/pair_sim.h"
 
@@ -286,6 +287,39 @@ START_TEST(a_local_listing_has_the_offsets_of_the_shard)
 }
 END_TEST
 
+/* A write to a file whose close is still promised, or a copy. */
+START_TEST(a_change_under_a_lock_file_survives_a_stall_after_the_unlock)
+{
+    struct fs_file *files[3];
+    uint64_t length = 100;
+    char data[100];
+    size_t size;
+
+    pair_begin(4, 1);
+    OK(pair_put(writer, "lock", 'l', 0));
+    OK(pair_put(writer, "source", 's', length));
+    OK(pair_put(writer, "target", 't', length));
+    OK(_i == 0 ? 0 : pair_sync());
+    files[0] = open_as(writer, "lock");
+    files[1] = open_as(writer, "source");
+    files[2] = open_as(writer, "target");
+    OK(fs_read(files[1], 0, data, sizeof data, &size));
+    OK(set_lock(files[0], 1, F_WRLCK));
+    OK(_i == 0
+           ? fs_write(CALLER(writer), files[2], 0, data, size)
+           : fs_copy_range(CALLER(writer), files[1], 0, files[2], 0, &length));
+    OK(set_lock(files[0], 1, F_UNLCK));
+    pair_set_paused(true);
+    pair_wait_s(20);
+    ck_assert(pair_has("target", 's', sizeof data));
+    pair_set_paused(false);
+    for (size_t i = 0; i < 3; i++) {
+        OK(fs_close(files[i], NULL, NULL));
+    }
+    pair_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("mount_locks");
@@ -304,6 +338,9 @@ int main(void)
                         2);
     tcase_add_loop_test(tcase, a_local_listing_has_the_offsets_of_the_shard, 0,
                         2);
+    tcase_add_loop_test(
+        tcase, a_change_under_a_lock_file_survives_a_stall_after_the_unlock, 0,
+        2);
     tcase_set_timeout(tcase, 120);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
