@@ -94,7 +94,10 @@ static int get_parent(struct meta_reader *reader, struct meta_inode *inode)
 {
     uint64_t parent = inode->parent;
 
-    if (parent == 0 || meta_reader_owns(reader, parent)) {
+    if (parent == 0) { /* it has been removed */
+        return -ENOENT;
+    }
+    if (meta_reader_owns(reader, parent)) {
         return meta_reader_inode(reader, parent, inode);
     }
     *inode = (struct meta_inode){ .ino = parent, .mode = S_IFDIR };
@@ -108,9 +111,8 @@ static int lookup_in_file(struct meta_reader *reader,
                           const Gabion__LookupRequest *request,
                           struct meta_inode *inode)
 {
-    int rc = wire_is_text(&request->name, ".") && inode->parent != 0
-                 ? get_parent(reader, inode)
-                 : -ENOENT;
+    int rc =
+        wire_is_text(&request->name, ".") ? get_parent(reader, inode) : -ENOENT;
 
     if (rc == 0) {
         rc = meta_reader_check_lease(reader, inode, request->session);
