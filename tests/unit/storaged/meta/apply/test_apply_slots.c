@@ -281,6 +281,22 @@ START_TEST(objects_stay_live_over_further_moves_and_back)
 }
 END_TEST
 
+START_TEST(a_removed_directory_has_no_parent_in_its_new_shard)
+{
+    Gabion__LookupRequest request = GABION__LOOKUP_REQUEST__INIT;
+    Gabion__AttrReply *reply;
+
+    request.parent = meta_fixture_directory(first, directory, "removed");
+    request.name = meta_fixture_bytes("..");
+    ck_assert_int_eq(meta_fixture_unlink(first, directory, "removed", true), 0);
+    move(0, 1);
+    ck_assert_int_eq(get_attr_error(&shards[1], request.parent), 0);
+    ck_assert_int_eq(meta_read_lookup(shards[1].reader, &request, &reply), 0);
+    ck_assert_int_eq(reply->error, ENOENT);
+    gabion__attr_reply__free_unpacked(reply, NULL);
+}
+END_TEST
+
 static uint64_t digest_slot(struct meta_fixture *f, uint64_t snapshot)
 {
     const struct digest_view view = { f->reader, snapshot, NULL };
@@ -416,6 +432,7 @@ int main(void)
     tcase_add_test(tcase,
                    a_source_of_level_3_hands_its_trash_to_a_newer_target);
     tcase_add_loop_test(tcase, malformed_steps_change_nothing, 0, 3);
+    tcase_add_test(tcase, a_removed_directory_has_no_parent_in_its_new_shard);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
