@@ -55,20 +55,33 @@ static int take_name(struct edit *edit, const char *what, struct errmsg *msg)
     return snapshot_check_name(what, name, msg);
 }
 
-/* Whether it is of the directory, or of a removed one with that path. One whose
- * directory was only renamed must not be deleted under its old path. */
-static bool is_named(const struct edit *edit,
-                     const Gabion__Snapshot *snapshot,
-                     const char *name)
+/* Check that it is of the directory, or of a removed one with that path. One
+ * whose directory was only renamed must not be deleted under its old path.
+ * Errors: -ESRCH it is not; those of tree_path_of() */
+static int check_owner(const struct edit *edit,
+                       const Gabion__Snapshot *snapshot,
+                       struct errmsg *msg)
 {
     uint64_t owner = snapshot_owner(snapshot);
+    struct errmsg why = { "" };
     char current[PATH_MAX];
+    int rc = 0;
 
-    return strcmp(snapshot->name, name) == 0 &&
-           (owner == edit->directory.ino ||
-            (strcmp(snapshot->path, edit->directory.path) == 0 &&
-             tree_path_of(edit->call->rpc, edit->call->map, owner, NULL,
-                          current, NULL) == -ENOENT));
+    if (owner == edit->directory.ino) {
+        return 0;
+    }
+    if (strcmp(snapshot->path, edit->directory.path) == 0) {
+        rc = tree_path_of(edit->call->rpc, edit->call->map, owner, NULL,
+                          current, &why);
+    }
+    if (rc == 0 || rc == -ENAMETOOLONG) {
+        return -ESRCH;
+    }
+    if (rc == -ENOENT) {
+        return 0;
+    }
+    errmsg_set(msg, "%s", why.text);
+    return rc;
 }
 
 /* A rename can give a directory the path of a removed one, and both may have a
@@ -85,10 +98,16 @@ static int choose(struct edit *edit, const char *name, struct errmsg *msg)
     }
     for (size_t i = 0; i < edit->list->n_snapshot; i++) {
         const Gabion__Snapshot *snapshot = edit->list->snapshot[i];
+        int rc = (number == 0 || snapshot->number == number) &&
+                         strcmp(snapshot->name, name) == 0
+                     ? check_owner(edit, snapshot, msg)
+                     : -ESRCH;
 
-        if ((number != 0 && snapshot->number != number) ||
-            !is_named(edit, snapshot, name)) {
+        if (rc == -ESRCH) {
             continue;
+        }
+        if (rc != 0) {
+            return rc;
         }
         if (edit->found != NULL) {
             errmsg_set(msg,
@@ -171,7 +190,8 @@ static int check_unused(struct edit *edit, struct errmsg *msg)
         const Gabion__Snapshot *snapshot = edit->list->snapshot[i];
 
         if (snapshot_owner(snapshot) != edit->directory.ino &&
-            is_named(edit, snapshot, edit->name)) {
+            strcmp(snapshot->name, edit->name) == 0 &&
+            check_owner(edit, snapshot, NULL) == 0) {
             errmsg_set(msg,
                        "snapshot '%s' of %s already exists, from before the "
                        "directory was removed",
