@@ -240,10 +240,13 @@ void verdict_await(const char *check,
 
     for (;;) {
         int64_t waited_ns = now_ns() - begin_ns;
+        /* The census reads only the shards of the previous claim. */
+        unsigned n_read = claim_latest()->n_shards;
         struct claim claim;
         struct sim_census *census = verdict_check(&claim);
         char *problem =
-            claim.n_shards > 0 && census->is_complete
+            claim.n_shards > 0 && claim.n_shards <= n_read &&
+                    census->is_complete
                 ? condition(&claim, census, context)
                 : sim_format(
                       "status fails, or no replica of a shard is readable");
