@@ -97,11 +97,13 @@ struct file_writer file_store_writer(struct file_store *store, pid_t thread);
 /* Call when a program releases a lock under which it has made these writes.
  * Unless `must_commit`, their data may stay pending if a later
  * file_store_hand_over() can commit it without storage nodes. All other data is
- * flushed. Errors: those of file_flush_keep_errors(), if the data is still
- * pending */
+ * flushed, unless it is promised, perhaps by an earlier close of its file.
+ * `*ret_has_promised` is then true. Errors: those of file_flush_keep_errors(),
+ * if the data is still pending */
 MUST_CHECK int file_store_guard(struct file_store *store,
                                 struct file_writer writer,
-                                bool must_commit);
+                                bool must_commit,
+                                bool *ret_has_promised);
 
 /* Call before a lock can pass to another client: keep all promises, and commit
  * the data of all open files. Data that cannot be stored, or whose shard is

@@ -168,18 +168,21 @@ static bool pin(struct file *file)
 
 int file_store_guard(struct file_store *store,
                      struct file_writer writer,
-                     bool must_commit)
+                     bool must_commit,
+                     bool *ret_has_promised)
 {
     struct file_list list = { .n = 0 };
     int rc = file_list_written(store, writer, &list);
 
+    *ret_has_promised = false;
     for (size_t i = 0; i < list.n && rc == 0; i++) {
         struct file *file = list.files[i];
         pid_t thread = file->order.write_thread;
 
-        if (!is_all_promised(file) &&
-            (thread == 0 || process_is_same(thread, writer.thread)) &&
-            (!pin(file) || must_commit)) {
+        if (is_all_promised(file)) {
+            *ret_has_promised = true;
+        } else if ((thread == 0 || process_is_same(thread, writer.thread)) &&
+                   (!pin(file) || must_commit)) {
             file->urgent_until_ms = clock_mono_ms() + FILE_HAND_OVER_MS;
             rc = file_flush_keep_errors(file);
             rc = file->order.since != OP_POSITION_NONE ? rc : 0;

@@ -346,7 +346,9 @@ int fs_copy_range(const struct fs_caller *caller,
         /* A recall must not wait for the source, which may be leased too. */
         leases_end_write(target->client->leases, &write);
         rc = copy_once(source, source_offset, target, target_offset, length);
-        file_note_writer(target->file, caller->pid);
+        if (rc == 0 && *length > 0) {
+            file_note_writer(target->file, caller->pid);
+        }
         rc = rc != 0 ? rc : fs_commit_unleased(target, &write);
         rc = rc == 0 && target->client->config.sync_data
                  ? fs_sync_file(target)

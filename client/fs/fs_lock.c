@@ -154,14 +154,6 @@ static void start_wait(const struct fs_caller *caller,
 
 /* ------------------------------------------------------------ set and test */
 
-/* A write to a file that was closed before joins the promise of that close. */
-static bool may_have_promised(struct client *client, struct file_writer since)
-{
-    const struct file_writer now = file_store_writer(client->files, 0);
-
-    return now.promise > since.promise || now.after > since.after;
-}
-
 /* Secure what was changed under the locks that the request ends. A leased lock
  * can also pass on by expiring, which sends nothing. The changes under a lock
  * file, which is not written itself, are therefore sent at once. */
@@ -172,6 +164,7 @@ static int guard_writes(struct fs_file *handle,
     struct client *client = handle->client;
     struct file_writer writer;
     bool is_lock_file;
+    bool has_promised;
     int rc;
 
     if (!lock_scope_is_ended_by(&handle->scope, lock, &writer)) {
@@ -179,8 +172,11 @@ static int guard_writes(struct fs_file *handle,
     }
     is_lock_file = !file_is_written_after(handle->file, writer) &&
                    !inode_info(handle->inode).is_wal_index;
-    rc = file_store_guard(client->files, writer, must_commit || is_lock_file);
-    return rc == 0 && is_lock_file && may_have_promised(client, writer)
+    rc = file_store_guard(client->files, writer, must_commit || is_lock_file,
+                          &has_promised);
+    has_promised |=
+        file_store_writer(client->files, 0).promise > writer.promise;
+    return rc == 0 && is_lock_file && has_promised
                ? leases_keep_promises(client->leases)
                : rc;
 }
