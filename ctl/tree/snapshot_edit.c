@@ -189,9 +189,14 @@ static int check_unused(struct edit *edit, struct errmsg *msg)
     for (size_t i = 0; rc == 0 && i < edit->list->n_snapshot; i++) {
         const Gabion__Snapshot *snapshot = edit->list->snapshot[i];
 
-        if (snapshot_owner(snapshot) != edit->directory.ino &&
-            strcmp(snapshot->name, edit->name) == 0 &&
-            check_owner(edit, snapshot, NULL) == 0) {
+        if (snapshot_owner(snapshot) == edit->directory.ino ||
+            strcmp(snapshot->name, edit->name) != 0) {
+            continue;
+        }
+        rc = check_owner(edit, snapshot, msg);
+        if (rc == -ESRCH) {
+            rc = 0;
+        } else if (rc == 0) {
             errmsg_set(msg,
                        "snapshot '%s' of %s already exists, from before the "
                        "directory was removed",
