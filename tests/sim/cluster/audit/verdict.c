@@ -244,12 +244,11 @@ void verdict_await(const char *check,
         unsigned n_read = claim_latest()->n_shards;
         struct claim claim;
         struct sim_census *census = verdict_check(&claim);
-        char *problem =
-            claim.n_shards > 0 && claim.n_shards <= n_read &&
-                    census->is_complete
-                ? condition(&claim, census, context)
-                : sim_format(
-                      "status fails, or no replica of a shard is readable");
+        char *problem = claim.n_shards > 0 && claim.n_shards <= n_read &&
+                                census->is_complete
+                            ? condition(&claim, census, context)
+                            : sim_format("status fails, a shard is new, or no "
+                                         "replica of a shard is readable");
 
         sim_census_free(census);
         if (problem == NULL) {
