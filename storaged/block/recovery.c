@@ -606,13 +606,15 @@ static int check_truncated(struct recovery *recovery, struct segment *segment)
 /* The segments' disk can return to a snapshot without the index's disk. Runs
  * that were open then lack blocks, even in files of the right size. A clean
  * stop leaves a stamp that settles the matter. After a crash, only the holes
- * are checked, unless a loss is already known. */
+ * are checked, unless a loss is already known.
+ *
+ * A rebuild reads only headers, and cannot know which records were synced. */
 static int check_recent(struct recovery *recovery)
 {
     const struct block_store *store = recovery->store;
     size_t n = store->set.n_segments;
     bool was_closed = store->previous != 0;
-    bool is_suspect = recovery->has_lost_synced ||
+    bool is_suspect = recovery->is_new || recovery->has_lost_synced ||
                       (was_closed && index_stamp_was_behind(store->index));
     int rc = 0;
 
@@ -675,7 +677,7 @@ static int recover_all(struct recovery *recovery)
     for (size_t i = 0; i < recovery->n_removed && rc == 0; i++) {
         rc = index_tx_remove_place(tx, recovery->removed[i], NULL);
     }
-    if (rc == 0 && tx->store->is_index_apart && !recovery->is_new) {
+    if (rc == 0 && (tx->store->is_index_apart || recovery->is_new)) {
         rc = check_recent(recovery);
     }
     segment_set_snapshot(&tx->store->set, &tx->segments);

@@ -1,6 +1,7 @@
 /* Background work of a block store: its share of the disk, its I/O, and what
  * goes on while it waits. */
 #include <errno.h>
+#include <fcntl.h>
 #include <unistd.h>
 
 #include <check.h>
@@ -275,6 +276,34 @@ START_TEST(a_rebuilt_index_has_exactly_the_live_blocks)
 }
 END_TEST
 
+/* Unsynced blocks need not be in the last segment. */
+START_TEST(a_rebuilt_index_does_not_count_a_torn_block_as_intact)
+{
+    static const uint8_t zeros[4096];
+    struct block_info damaged[2];
+    char path[128];
+    size_t n;
+    int fd;
+
+    store = fixture_open();
+    for (uint32_t i = 0; !fixture_segment(2, path); i++) {
+        struct block_key key = fixture_key(1, i, 0);
+
+        ck_assert_int_eq(fixture_put(store, &key, 0, 64 << 10), 0);
+    }
+    block_store_close(store);
+    ck_assert(fixture_segment(0, path));
+    fd = open(path, O_WRONLY);
+    ck_assert_int_eq(pwrite(fd, zeros, sizeof zeros, 32 << 10), sizeof zeros);
+    ck_assert_int_eq(close(fd), 0);
+    fixture_lose_index();
+    store = fixture_open();
+    ck_assert_int_eq(block_store_walk(store, 0, true, 2, damaged, &n), 0);
+    ck_assert_uint_eq(n, 1);
+    block_store_close(store);
+}
+END_TEST
+
 START_TEST(a_live_block_of_zeros_is_not_hollow)
 {
     static uint8_t zeros[LENGTH];
@@ -390,6 +419,8 @@ int main(void)
                         0, sizeof disks / sizeof *disks);
     tcase_add_test(tcase, a_deletion_is_synced_at_the_end_of_its_window);
     tcase_add_test(tcase, erasing_continues_after_a_kill);
+    tcase_add_test(tcase,
+                   a_rebuilt_index_does_not_count_a_torn_block_as_intact);
     tcase_add_loop_test(tcase, a_rebuilt_index_has_exactly_the_live_blocks, 0,
                         8);
     tcase_add_test(tcase, a_live_block_of_zeros_is_not_hollow);
