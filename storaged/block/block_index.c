@@ -501,6 +501,14 @@ static int write_row(struct block_index *index,
     return index_run(index, which);
 }
 
+int block_index_find(struct block_index *index,
+                     const struct block_key *key,
+                     struct index_row *ret_row)
+{
+    index_bind_key(index->statements[INDEX_FIND], 1, key);
+    return index_run_row(index->statements[INDEX_FIND], ret_row);
+}
+
 int block_index_insert(struct block_index *index,
                        const struct index_row *row,
                        struct index_row *ret_old)
@@ -512,8 +520,7 @@ int block_index_insert(struct block_index *index,
     if (rc < 0 || sqlite3_changes(index->db) > 0) {
         return rc;
     }
-    index_bind_key(index->statements[INDEX_FIND], 1, &row->key);
-    rc = index_run_row(index->statements[INDEX_FIND], ret_old);
+    rc = block_index_find(index, &row->key, ret_old);
     return rc < 0 ? rc : write_row(index, INDEX_UPDATE, row);
 }
 

@@ -77,6 +77,12 @@ MUST_CHECK int block_index_begin(struct block_index *index);
 MUST_CHECK int block_index_commit(struct block_index *index);
 void block_index_rollback(struct block_index *index);
 
+/* Find the row of `key` in the open transaction. Its place is 0 if there is
+ * none. */
+MUST_CHECK int block_index_find(struct block_index *index,
+                                const struct block_key *key,
+                                struct index_row *ret_row);
+
 /* Insert a row, replacing any row with the same key. `*ret_old` is the replaced
  * row; its place is 0 if there was none. */
 MUST_CHECK int block_index_insert(struct block_index *index,

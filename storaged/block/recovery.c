@@ -249,6 +249,21 @@ static int read_deletions(struct scan *scan,
     return rc;
 }
 
+/* Whether a block that may be unsynced would cause an intact copy to be erased,
+ * as after a crash during compaction. */
+static bool replaces_intact(const struct scan *scan,
+                            const struct record *record)
+{
+    struct block_store *store = scan->recovery->store;
+    struct index_row old;
+    struct record unused;
+
+    return record->type == RECORD_BLOCK &&
+           store->set.last_number - scan->segment->number < RECENT_SEGMENTS &&
+           block_index_find(store->index, &record->key, &old) == 0 &&
+           old.place != 0 && block_get_verify_row(store, &old, &unused) == 0;
+}
+
 /* Check that a record is complete. An unreadable one is assumed to be.
  * Errors: -ENOENT it was erased; -EBADMSG */
 static int check_record(struct scan *scan,
@@ -263,7 +278,7 @@ static int check_record(struct scan *scan,
     if (dead_range_is_hollow(scan->watch.real, scan->segment, offset, record)) {
         return -ENOENT;
     }
-    return scan->check_payload &&
+    return (scan->check_payload || replaces_intact(scan, record)) &&
                    segment_verify(&scan->watch.disk, scan->segment, offset,
                                   record) == -EBADMSG
                ? -EBADMSG
@@ -308,7 +323,8 @@ static int verify_row(struct recovery *recovery, const struct index_row *row)
                  ? block_get_verify_row(store, row, &record)
                  : 0;
 
-    if (rc != -EBADMSG && rc != -EIO) {
+    /* ext4 and XFS report damage to their own records as EUCLEAN. */
+    if (rc != -EBADMSG && rc != -EIO && rc != -EUCLEAN) {
         return rc;
     }
     note_lost_synced(recovery);

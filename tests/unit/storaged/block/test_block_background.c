@@ -304,6 +304,81 @@ START_TEST(a_rebuilt_index_does_not_count_a_torn_block_as_intact)
 }
 END_TEST
 
+/* disk.read, which fails for a byte in the first block of each segment. */
+static ssize_t read_unclean(struct disk *disk,
+                            int fd,
+                            const struct iovec *iov,
+                            int n_iov,
+                            off_t offset,
+                            int flags)
+{
+    (void)disk;
+    return offset <= LENGTH / 2 && (size_t)offset + iov[0].iov_len > LENGTH / 2
+               ? -EUCLEAN
+               : fault.disk.read(&fault.disk, fd, iov, n_iov, offset, flags);
+}
+
+START_TEST(an_index_is_rebuilt_on_a_damaged_filesystem)
+{
+    struct block_info damaged[3];
+    static struct fault_disk unclean;
+    char path[128];
+    size_t n;
+
+    store = fixture_open();
+    for (uint32_t i = 0; !fixture_segment(1, path); i++) {
+        const struct block_key key = fixture_key(1, i, 0);
+
+        ck_assert_int_eq(fixture_put(store, &key, 0, LENGTH), 0);
+    }
+    block_store_close(store);
+    fixture_lose_index();
+    fault_disk_init(&unclean);
+    unclean.disk.read = read_unclean;
+    fixture_options.disk = &unclean.disk;
+    store = fixture_open();
+    ck_assert_int_eq(block_store_walk(store, 0, true, 3, damaged, &n), 0);
+    ck_assert_uint_eq(n, 2);
+    block_store_close(store);
+}
+END_TEST
+
+/* A power failure has torn the second copy, before the first was erased. */
+START_TEST(a_rebuilt_index_keeps_the_original_of_a_torn_copy)
+{
+    static const uint8_t zeros[4096];
+    static uint8_t original[2 * LENGTH];
+    const struct block_key key = fixture_key(1, 0, 0);
+    char path[128];
+    ssize_t size;
+    int fd;
+
+    store = fixture_open();
+    ck_assert_int_eq(fixture_put(store, &key, 0, LENGTH), 0);
+    ck_assert(fixture_segment(0, path));
+    fd = open(path, O_RDWR);
+    size = pread(fd, original, sizeof original, 0);
+    ck_assert_int_gt(size, LENGTH);
+    /* A put stores a second copy only while the first is damaged. */
+    ck_assert_int_eq(pwrite(fd, zeros, sizeof zeros, LENGTH / 2), sizeof zeros);
+    ck_assert_int_eq(fixture_put(store, &key, 0, LENGTH), 0);
+    for (uint32_t i = 0; !fixture_segment(1, path); i++) {
+        const struct block_key other = fixture_key(2, i, 0);
+
+        ck_assert_int_eq(fixture_put(store, &other, 0, LENGTH), 0);
+    }
+    block_store_close(store);
+    ck_assert_int_eq(pwrite(fd, original, (size_t)size, 0), size);
+    ck_assert_int_eq(pwrite(fd, zeros, sizeof zeros, size + LENGTH / 2),
+                     sizeof zeros);
+    ck_assert_int_eq(close(fd), 0);
+    fixture_lose_index();
+    store = fixture_open();
+    ck_assert_int_eq(fixture_check(store, &key, 0, LENGTH), 0);
+    block_store_close(store);
+}
+END_TEST
+
 START_TEST(a_live_block_of_zeros_is_not_hollow)
 {
     static uint8_t zeros[LENGTH];
@@ -421,6 +496,8 @@ int main(void)
     tcase_add_test(tcase, erasing_continues_after_a_kill);
     tcase_add_test(tcase,
                    a_rebuilt_index_does_not_count_a_torn_block_as_intact);
+    tcase_add_test(tcase, a_rebuilt_index_keeps_the_original_of_a_torn_copy);
+    tcase_add_test(tcase, an_index_is_rebuilt_on_a_damaged_filesystem);
     tcase_add_loop_test(tcase, a_rebuilt_index_has_exactly_the_live_blocks, 0,
                         8);
     tcase_add_test(tcase, a_live_block_of_zeros_is_not_hollow);
