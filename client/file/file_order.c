@@ -33,6 +33,7 @@
 #include "client/file/file_order.h"
 
 #include <assert.h>
+#include <stdatomic.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -332,7 +333,11 @@ bool file_is_written_after(struct file *file, struct file_writer writer)
 void file_note_writer(struct file *file, pid_t thread)
 {
     struct file_order *order = file_order(file);
+    pid_t previous = atomic_exchange(&order->write_thread, thread);
+    uint64_t number = ++order->store->n_writes;
 
-    order->write_thread = thread;
-    order->write_number = ++order->store->n_writes;
+    if (previous != thread && (previous != 0 || order->write_number != 0)) {
+        order->switch_number = number;
+    }
+    order->write_number = number;
 }

@@ -48,6 +48,8 @@ struct file_order {
     /* Of the last write, unless a flush has reported its result since. */
     _Atomic uint64_t write_number REBUILT; /* 0: none */
     _Atomic pid_t write_thread REBUILT;
+    /* The write_number at which one thread last followed another. */
+    _Atomic uint64_t switch_number REBUILT;
 };
 
 struct file_order *file_order(struct file *file);

@@ -166,6 +166,15 @@ static bool pin(struct file *file)
     return true;
 }
 
+/* Whether the writer's process may have written to the file, although the last
+ * write is not known to be its own. */
+static bool may_have_written(const struct file *file, struct file_writer writer)
+{
+    return file->order.switch_number > writer.after ||
+           process_is_gone(file->order.write_thread) ||
+           process_is_gone(writer.thread);
+}
+
 int file_store_guard(struct file_store *store,
                      struct file_writer writer,
                      bool must_commit,
@@ -173,6 +182,7 @@ int file_store_guard(struct file_store *store,
 {
     struct file_list list = { .n = 0 };
     int rc = file_list_written(store, writer, &list);
+    bool is_unsure = false;
 
     *ret_has_promised = false;
     for (size_t i = 0; i < list.n && rc == 0; i++) {
@@ -181,15 +191,17 @@ int file_store_guard(struct file_store *store,
 
         if (is_all_promised(file)) {
             *ret_has_promised = true;
-        } else if ((thread == 0 || process_is_same(thread, writer.thread)) &&
-                   (!pin(file) || must_commit)) {
+        } else if (thread != 0 && !process_is_same(thread, writer.thread)) {
+            is_unsure |= must_commit && may_have_written(file, writer);
+        } else if (!pin(file) || must_commit) {
             file->urgent_until_ms = clock_mono_ms() + FILE_HAND_OVER_MS;
             rc = file_flush_keep_errors(file);
             rc = file->order.since != OP_POSITION_NONE ? rc : 0;
         }
     }
     file_list_release(list);
-    return rc;
+    /* That data may be another program's, which must not keep the lock (W4). */
+    return rc == 0 && is_unsure ? file_store_hand_over(store, 0) : rc;
 }
 
 /* The data of an open file may have been written under the lock. A few pages go

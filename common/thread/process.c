@@ -33,6 +33,14 @@ bool process_is_same(pid_t a, pid_t b)
     return access(path, F_OK) == 0 && is_proc_ours();
 }
 
+bool process_is_gone(pid_t thread)
+{
+    char path[64];
+
+    (void)snprintf(path, sizeof path, "/proc/%d", thread);
+    return thread != 0 && access(path, F_OK) != 0 && is_proc_ours();
+}
+
 /* A line has: addresses, permissions, offset, device, inode number, path. */
 struct process_maps process_maps_read(pid_t thread)
 {

@@ -13,6 +13,9 @@ FILE *process_open(pid_t thread, const char *name);
 /* Whether the threads are known to belong to one process. */
 bool process_is_same(pid_t a, pid_t b);
 
+/* Whether the thread has exited, or /proc hides it from this user. */
+bool process_is_gone(pid_t thread);
+
 /* The files of a process's shared mappings. */
 struct process_maps {
     uint64_t *numbers; /* owned: their st_ino, on any filesystem */

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <unistd.h>
 
 #include <check.h>
 
@@ -320,6 +321,47 @@ START_TEST(a_change_under_a_lock_file_survives_a_stall_after_the_unlock)
 }
 END_TEST
 
+/* Process 1 locks. The last write is by a thread that has exited, or another
+ * process repeats the write of process 1. */
+START_TEST(an_unlock_commits_a_file_whose_writer_is_uncertain)
+{
+    struct fs_caller caller;
+    struct fs_file *files[3];
+    char data[100];
+    size_t size;
+    int rc = 1;
+
+    pair_begin(4, 1);
+    OK(pair_put(writer, "lock", 'l', 0));
+    OK(pair_put(writer, "source", 's', sizeof data));
+    OK(pair_put(writer, "target", 't', sizeof data));
+    OK(pair_sync());
+    files[0] = open_as(writer, "lock");
+    files[1] = open_as(writer, "source");
+    files[2] = open_as(writer, "target");
+    OK(fs_read(files[1], 0, data, sizeof data, &size));
+    caller = (struct fs_caller){ .client = pair_client(writer),
+                                 .pid = 1,
+                                 .context = &rc };
+    fs_setlk(&caller, files[0],
+             &(struct fs_lock){ .type = F_WRLCK, .owner = 1 }, false,
+             store_result);
+    OK(rc);
+    OK(_i == 0 ? 0 : fs_write(&caller, files[2], 0, data, size));
+    caller.pid = _i == 0 ? INT32_MAX : getpid();
+    OK(fs_write(&caller, files[2], 0, data, size));
+    OK(set_lock(files[0], 1, F_UNLCK));
+    pair_set_paused(true);
+    pair_wait_s(20);
+    ck_assert(pair_has("target", 's', sizeof data));
+    pair_set_paused(false);
+    for (size_t i = 0; i < 3; i++) {
+        OK(fs_close(files[i], NULL, NULL));
+    }
+    pair_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("mount_locks");
@@ -341,6 +383,8 @@ int main(void)
     tcase_add_loop_test(
         tcase, a_change_under_a_lock_file_survives_a_stall_after_the_unlock, 0,
         2);
+    tcase_add_loop_test(
+        tcase, an_unlock_commits_a_file_whose_writer_is_uncertain, 0, 2);
     tcase_set_timeout(tcase, 120);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
