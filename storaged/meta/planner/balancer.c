@@ -162,6 +162,21 @@ static void stop_for_release_01(struct planner *planner,
     }
 }
 
+/* Older mounts are often unmounted while the nodes are upgraded, and one of
+ * release 0.1 cannot start during a move. A map without the ids of replicas
+ * comes from cluster.conf, and does not show the level. */
+static void expect_legacy_mounts(struct planner *planner, int64_t sample_ms)
+{
+    struct cluster_map *map = shard_job_map(&planner->job);
+
+    if (map->feature_level < FEATURE_LEVEL_COHERENCE &&
+        cluster_shard_has_ids(&map->shards[0])) {
+        planner->balancer.legacy_until_ms =
+            clock_mono_ms() + LEGACY_SAMPLES * sample_ms;
+    }
+    cluster_map_unref(map);
+}
+
 /* Commands have sessions too, so only the programs of two samples in a row are
  * remembered. */
 static bool may_have_legacy_mount(struct planner *planner,
@@ -378,9 +393,11 @@ static void relieve_worst(struct planner *planner,
 static int64_t rest(void *state)
 {
     struct planner *planner = state;
+    int64_t sample_ms = slot_relief_limits().sample_ms;
 
     planner->balancer.sampled_ms = 0;
-    return slot_relief_limits().sample_ms;
+    expect_legacy_mounts(planner, sample_ms);
+    return sample_ms;
 }
 
 /* worker_step */
@@ -398,6 +415,7 @@ static int64_t balance(void *state)
         }
     } else {
         planner->balancer.sampled_ms = 0;
+        expect_legacy_mounts(planner, limits.sample_ms);
     }
     cluster_map_unref(map);
     return limits.sample_ms;

@@ -8,6 +8,7 @@
 #include "cluster/map/cluster_slots.h"
 #include "common/feature.h"
 #include "storaged/membership/slot_relief.h"
+#include "storaged/meta/planner/planner_internal.h"
 #include "storaged/meta/service/meta_space.h"
 #include "storaged/meta/session/sessions.h"
 #include "tests/lib/whole_clients.h"
@@ -240,11 +241,40 @@ START_TEST(a_lasting_overload_moves_slots_unless_something_forbids_it)
 }
 END_TEST
 
+/* cluster_view.map */
+static struct cluster_map *given_map(void *context)
+{
+    return cluster_map_ref(context);
+}
+
+/* On the leader, and on a follower that may become it. */
+START_TEST(older_mounts_are_expected_back_after_an_upgrade)
+{
+    struct cluster_map *map = node_world_get_map(&world);
+    struct cluster_view view = { .map = given_map, .context = map };
+    struct shard_jobs host = { .view = &view };
+    struct planner *planner = calloc(1, sizeof *planner);
+
+    ck_assert_ptr_nonnull(planner);
+    planner->job.host = &host;
+    (void)balancer_job.follow(planner);
+    ck_assert_int_eq(planner->balancer.legacy_until_ms, 0);
+    map->feature_level = FEATURE_LEVEL_COHERENCE - 1;
+    (void)(_i == 0 ? balancer_job.lead : balancer_job.follow)(planner);
+    ck_assert_int_gt(planner->balancer.legacy_until_ms, 0);
+    free(planner);
+    cluster_map_unref(map);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("balancer");
+    TCase *tcase = add_whole_case(suite);
 
-    tcase_add_test(add_whole_case(suite),
+    tcase_add_test(tcase,
                    a_lasting_overload_moves_slots_unless_something_forbids_it);
+    tcase_add_loop_test(tcase, older_mounts_are_expected_back_after_an_upgrade,
+                        0, 2);
     return run_suite(suite);
 }
