@@ -28,7 +28,9 @@
 #define STOP_GRACE_MS      1000
 #define REFUSALS_PERIOD_MS 1000
 #define JOINS_MAX          64u /* that wait; their callers are not authenticated */
-#define CONF_SIZE_MAX      (1 << 20)
+
+/* Enough for the most nodes with the longest names. */
+#define CONF_SIZE_MAX (4 << 20)
 
 struct registrar {
     struct authority *authority; /* owned */
