@@ -21,22 +21,22 @@ static int send_when_migrated(struct stub_route route,
 {
     struct backoff backoff =
         backoff_until(clock_mono_ms() + ROUTE_COMMAND_MS, POLL_MS);
-    struct leader_call *call = route.context;
+    const struct trash_view *view = route.context;
     int rc;
 
-    route = to_shard(call, (uint32_t)route.target);
+    route = TO_SHARD(view->call->rpc, view->client.map, (uint32_t)route.target,
+                     view->msg);
     do {
-        call->msg->text[0] = '\0';
+        view->msg->text[0] = '\0';
         rc = route.send(route, method, request, ret_reply);
     } while (rc == -EOPNOTSUPP && backoff_wait(&backoff) == 0);
     return rc;
 }
 
-#define TO_TRASH(view, shard)                                                \
-    ((struct stub_route){ send_when_migrated,                                \
-                          LEADER_CALL((view)->call->rpc, (view)->client.map, \
-                                      .msg = (view)->msg),                   \
-                          shard })
+static struct stub_route to_trash(struct trash_view *view, uint32_t shard)
+{
+    return (struct stub_route){ send_when_migrated, view, shard };
+}
 
 static int send_to_inode(struct stub_route route,
                          const struct rpc_method *method,
@@ -44,15 +44,9 @@ static int send_to_inode(struct stub_route route,
                          ProtobufCMessage **ret_reply)
 {
     struct trash_view *view = route.context;
-    int rc;
 
-    do {
-        uint32_t shard = view->client.map->slot_shard[ino_slot(route.target)];
-
-        rc = send_when_migrated(TO_TRASH(view, shard), method, request,
-                                ret_reply);
-    } while (light_client_follows(&view->client, rc));
-    return rc;
+    return light_client_send(&view->client, route.target, to_trash(view, 0),
+                             method, request, ret_reply);
 }
 
 struct stub_route trash_view_to_inode(struct trash_view *view, uint64_t ino)
@@ -60,11 +54,11 @@ struct stub_route trash_view_to_inode(struct trash_view *view, uint64_t ino)
     return (struct stub_route){ send_to_inode, view, ino };
 }
 
-static int change_shard(const struct trash_view *view,
+static int change_shard(struct trash_view *view,
                         uint32_t shard,
                         Gabion__ChangeTrash *change)
 {
-    return CALL_TRASH(TO_TRASH(view, shard), NULL, .change = change);
+    return CALL_TRASH(to_trash(view, shard), NULL, .change = change);
 }
 
 int trash_view_change(struct trash_view *view, Gabion__ChangeTrash *change)
@@ -86,7 +80,7 @@ int trash_view_change(struct trash_view *view, Gabion__ChangeTrash *change)
 }
 
 /* Backwards, so that a directory follows its contents. */
-static int store_shard(const struct trash_view *view, uint32_t shard)
+static int store_shard(struct trash_view *view, uint32_t shard)
 {
     Gabion__ChangeTrash change = GABION__CHANGE_TRASH__INIT;
     Gabion__TrashEntry *entries[TRASH_PAGE_MAX];
@@ -160,7 +154,7 @@ static int pass_page(const Gabion__ReadTrashReply *page,
     return 0;
 }
 
-static int query_shards(const struct trash_view *view,
+static int query_shards(struct trash_view *view,
                         Gabion__ReadTrashRequest request,
                         struct trash_pages *pages)
 {
@@ -173,7 +167,7 @@ static int query_shards(const struct trash_view *view,
         rc = ARRAY_GROW(&pages->pages, pages->n);
         if (rc == 0) {
             rc =
-                call_read_trash(TO_TRASH(view, request.shard), &request, &page);
+                call_read_trash(to_trash(view, request.shard), &request, &page);
         }
         if (rc == 0) {
             pages->pages[pages->n++] = page;

@@ -85,6 +85,22 @@ static uint32_t shard_of(const struct light_client *light, uint64_t ino)
     return light->map->slot_shard[ino_slot(ino)];
 }
 
+int light_client_send(struct light_client *light,
+                      uint64_t ino,
+                      struct stub_route by_shard,
+                      const struct rpc_method *method,
+                      ProtobufCMessage *request,
+                      ProtobufCMessage **ret_reply)
+{
+    int rc;
+
+    do {
+        by_shard.target = shard_of(light, ino);
+        rc = by_shard.send(by_shard, method, request, ret_reply);
+    } while (light_client_follows(light, rc));
+    return rc;
+}
+
 static bool lacks_reply(int rc)
 {
     return rc == -ETIMEDOUT || rc == -EHOSTUNREACH;

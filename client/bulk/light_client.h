@@ -39,6 +39,15 @@ void light_client_close(struct light_client *light);
  * has failed to catch up for too long. */
 bool light_client_follows(struct light_client *light, int rc);
 
+/* Do that for one request to the shard of `ino`, which becomes the target of
+ * `by_shard`. Errors: those of that route */
+MUST_CHECK int light_client_send(struct light_client *light,
+                                 uint64_t ino,
+                                 struct stub_route by_shard,
+                                 const struct rpc_method *method,
+                                 ProtobufCMessage *request,
+                                 ProtobufCMessage **ret_reply);
+
 /* ------------------------------------------------------------------- reads */
 
 /* The route of any read to the shard of an inode (proto/route.h). It waits

@@ -232,15 +232,9 @@ static int send_to_inode(struct stub_route route,
                          ProtobufCMessage **ret_reply)
 {
     struct finder *finder = route.context;
-    int rc;
 
-    do {
-        uint32_t shard = finder->light.map->slot_shard[ino_slot(route.target)];
-
-        rc = send_unless_down(route_of(finder, shard), method, request,
-                              ret_reply);
-    } while (light_client_follows(&finder->light, rc));
-    return rc;
+    return light_client_send(&finder->light, route.target, route_of(finder, 0),
+                             method, request, ret_reply);
 }
 
 static struct stub_route to_inode(struct finder *finder, uint64_t ino)
