@@ -175,6 +175,12 @@ MUST_CHECK int fs_whole_lookup(struct client *client,
                                struct fs_name name,
                                struct fs_info *ret_info);
 
+/* Get the number of a directory in order to list it. This costs at most one
+ * RPC, also for a directory in another shard than its name. */
+MUST_CHECK int fs_whole_find_directory(struct client *client,
+                                       struct fs_name name,
+                                       uint64_t *ret_ino);
+
 /* Follow the first `length` bytes of `path` from the directory `start`. The
  * path consists of names of directories with single slashes between them, and
  * may be empty. `*ret_ino` is the directory reached: after -ENOENT or -ENOTDIR,
@@ -198,7 +204,9 @@ struct fs_list_query {
     bool wants_directory;    /* see fs_listing.directory */
     /* Entries whose inodes are in other shards cost one more round trip, which
      * they share. This chooses those that need more than their number and type.
-     * NULL: all but directories. */
+     * NULL: all but directories. With `whole_files_only`, directories that have
+     * entries are cached. Their size may then omit files that this client has
+     * added, but never counts a removed entry. */
     bool (*needs_info)(void *context, const char *name, mode_t type);
     void *context; /* borrowed, for `needs_info` */
 };

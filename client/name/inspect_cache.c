@@ -258,13 +258,18 @@ void inspect_cache_op_abandoned(struct inspect_cache *cache)
 
 /* ----------------------------------------------------------------- results */
 
+static bool is_for_directory(const Gabion__InodeQuery *query)
+{
+    return query->name.len == 0;
+}
+
 Gabion__InodeInfo *inspect_cache_find(struct inspect_cache *cache,
                                       Gabion__InodeQuery *query)
 {
     LOCK_GUARD(&cache->lock);
     struct inspect_entry *entry = find_locked(cache, query->ino, query->name);
 
-    assert(query->name.len > 0 && query->writer == 0);
+    assert(query->name.data != NULL && query->writer == 0);
     if (entry != NULL && validate_locked(cache, entry) &&
         (entry->has_layout || query->n_extents == 0)) {
         TAILQ_REMOVE(&cache->lru, entry, lru_link);
@@ -272,15 +277,20 @@ Gabion__InodeInfo *inspect_cache_find(struct inspect_cache *cache,
         return gabion__inode_info__unpack(NULL, entry->result_size,
                                           entry->bytes + entry->name_size);
     }
-    query->wants_lease = entry != NULL && query->offset == 0 &&
+    query->wants_lease = (entry != NULL || is_for_directory(query)) &&
+                         query->offset == 0 &&
                          may_lease_locked(cache, query->ino);
     (void)replace_locked(cache, query, 0);
     return NULL;
 }
 
 /* Object lock always decides by the shard's present state. */
-static bool can_cache(const Gabion__InodeInfo *info)
+static bool can_cache(const Gabion__InodeQuery *query,
+                      const Gabion__InodeInfo *info)
 {
+    if (is_for_directory(query)) {
+        return info->attr->is_shared && info->attr->size > 0;
+    }
     return info->is_parent_shared && info->attr->is_shared &&
            S_ISREG(info->attr->mode) && info->attr->nlink == 1 &&
            info->retention == NULL &&
@@ -299,11 +309,13 @@ void inspect_cache_put(struct inspect_cache *cache,
 
     assert(query->wants_lease && query->offset == 0);
     LOCK_GUARD(&cache->lock);
-    if (info->is_parent_shared) {
+    if (is_for_directory(query) ? info->attr->is_shared
+                                : info->is_parent_shared) {
         directory_locked(cache, query->ino)->leased = stamp;
     }
-    if (can_cache(info) && size <= RESULT_SIZE_MAX && fence->n_changing == 0 &&
-        fence->ended < stamp && clock_mono_ms() >= cache->in_doubt_until_ms) {
+    if (can_cache(query, info) && size <= RESULT_SIZE_MAX &&
+        fence->n_changing == 0 && fence->ended < stamp &&
+        clock_mono_ms() >= cache->in_doubt_until_ms) {
         entry = replace_locked(cache, query, size);
     }
     if (entry != NULL) {

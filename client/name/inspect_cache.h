@@ -1,5 +1,5 @@
-/* The results of Inspect for files that are read repeatedly by name, for a
- * client with `whole_files_only`.
+/* The results of Inspect for files that are read repeatedly by name, and for
+ * listed directories, for a client with `whole_files_only`.
  *
  * A result is valid while the client has the shared leases on the file and on
  * its directory that came with it. A lease delays the next change by another
@@ -13,10 +13,18 @@
  * those that specify the file's number. The caller must report those that
  * specify only its name. A file with several names is never cached.
  *
+ * A directory is queried by its number, with the name INSPECT_CACHE_SELF. Its
+ * first query requests a lease, as a lookup would. The caller reports a change
+ * of that name for each op on the directory's entries, unless the op can only
+ * add or replace a file. A cached size may therefore be too low. An empty
+ * directory is not cached, so the size always shows whether there are entries.
+ *
  * Thread-safe. The lock is taken before that of the inode table. */
 #pragma once
 
 #include "client/inode/inode.h"
+
+#define INSPECT_CACHE_SELF ""
 
 struct inspect_cache;
 
@@ -26,8 +34,8 @@ MUST_CHECK int inspect_cache_new(struct inode_table *inodes,
                                  struct inspect_cache **ret_cache);
 void inspect_cache_free(struct inspect_cache *cache); /* NULL is allowed */
 
-/* Get the result of a query by name, which the caller frees. If the result has
- * a layout, that describes the whole file. On a miss, return NULL and set
+/* Get the result of a query, which the caller frees. If the result has a
+ * layout, that describes the whole file. On a miss, return NULL and set
  * `query->wants_lease` if the shard's result is worth caching. */
 Gabion__InodeInfo *inspect_cache_find(struct inspect_cache *cache,
                                       Gabion__InodeQuery *query);

@@ -5,6 +5,7 @@
 #include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
+#include "client/name/inspect_cache.h"
 #include "client/whole/whole_impl.h"
 
 static bool needs_query(const struct fs_list_query *query,
@@ -48,6 +49,26 @@ static int take_result(Gabion__InodeInfo *entry, Gabion__InodeInfo *result)
     return 0;
 }
 
+/* Complete the entry from the cache, or else prepare its query. */
+static bool take_cached(struct client *client,
+                        Gabion__InodeInfo *entry,
+                        Gabion__InodeQuery *ret_query)
+{
+    Gabion__InodeInfo *cached = NULL;
+    bool is_taken;
+
+    gabion__inode_query__init(ret_query);
+    ret_query->ino = entry->attr->ino;
+    if (client->inspected != NULL && S_ISDIR(entry->attr->mode)) {
+        ret_query->name = wire_text(INSPECT_CACHE_SELF);
+        cached = inspect_cache_find(client->inspected, ret_query);
+    }
+    ret_query->declines_lease = !ret_query->wants_lease;
+    is_taken = cached != NULL && take_result(entry, cached) == 0;
+    gabion__inode_info__free_unpacked(cached, NULL);
+    return is_taken;
+}
+
 /* Query the `n` entries that need it. Their shards may leave some partial. */
 static int query_numbers(struct client *client,
                          const struct fs_list_query *query,
@@ -59,21 +80,27 @@ static int query_numbers(struct client *client,
     Gabion__InodeInfo **queried = calloc(n, sizeof(Gabion__InodeInfo *));
     int rc =
         queries != NULL && results != NULL && queried != NULL ? 0 : -ENOMEM;
+    inode_stamp stamp = inode_table_now(client->inodes);
     size_t n_queries = 0;
 
-    for (; rc == 0 && n_queries < n; entries++) {
-        if (needs_query(query, *entries)) {
-            gabion__inode_query__init(&queries[n_queries]);
-            queries[n_queries].ino = (*entries)->attr->ino;
-            queries[n_queries].declines_lease = true;
+    for (; rc == 0 && n > 0; entries++) {
+        if (!needs_query(query, *entries)) {
+            continue;
+        }
+        n--;
+        if (!take_cached(client, *entries, &queries[n_queries])) {
             queried[n_queries++] = *entries;
         }
     }
-    if (rc == 0) {
-        rc = meta_client_inspect_all(client->meta, queries, n, results);
+    if (n_queries > 0) {
+        rc = meta_client_inspect_all(client->meta, queries, n_queries, results);
     }
     for (size_t i = 0; i < n_queries; i++) {
         if (rc == 0 && results[i] != NULL) {
+            if (queries[i].wants_lease && results[i]->error == 0) {
+                inspect_cache_put(client->inspected, &queries[i], results[i],
+                                  stamp);
+            }
             rc = take_result(queried[i], results[i]);
         }
         gabion__inode_info__free_unpacked(results[i], NULL);

@@ -292,6 +292,32 @@ int fs_whole_lookup(struct client *client,
                : use_inode(client, name.parent, name.name, copy_info, &copy);
 }
 
+int fs_whole_find_directory(struct client *client,
+                            struct fs_name name,
+                            uint64_t *ret_ino)
+{
+    Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
+    Gabion__InodeInfo *info = NULL;
+    int rc = fs_check_name(name.name);
+
+    *ret_ino = rc == 0 ? cached_directory(client, name.parent, name.name) : 0;
+    if (rc != 0 || *ret_ino != 0) {
+        return rc;
+    }
+    query.ino = name.parent;
+    query.name = wire_text(name.name);
+    rc = leases_flush(client->leases);
+    if (rc == 0) {
+        rc = inspect_once(client, query, &info);
+    }
+    if (rc == 0) {
+        *ret_ino = info->attr->ino;
+        rc = S_ISDIR(info->attr->mode) ? 0 : -ENOTDIR;
+    }
+    gabion__inode_info__free_unpacked(info, NULL);
+    return rc;
+}
+
 /* ------------------------------------------------------------------- paths */
 
 /* Replace `*ino` with its subdirectory `name`. */

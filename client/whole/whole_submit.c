@@ -37,10 +37,16 @@ static int submit(struct client *client,
         rc = leases_flush_to_destroy(client->leases, 0);
     }
     if (rc == 0) {
+        bool may_remove =
+            effect.parent != 0 && op->body_case != GABION__OP__BODY_PUBLISH;
+        const char *self = may_remove ? INSPECT_CACHE_SELF : NULL;
+
+        inspect_cache_begin_change(client->inspected, effect.parent, self);
         inspect_cache_begin_change(client->inspected, effect.parent,
                                    effect.name);
         rc = fs_submit(client, &submission);
         inspect_cache_end_change(client->inspected, effect.parent, effect.name);
+        inspect_cache_end_change(client->inspected, effect.parent, self);
     }
     if (rc == 0) {
         fs_invalidate_names(client, &submission, 0);

@@ -1,8 +1,7 @@
 /* One page of the current objects of a bucket.
  *
- * Regular files and folders are listed if their paths are valid keys. Any
- * directory counts for common prefixes, even an empty one, so a common prefix
- * costs no RPC of its own.
+ * Regular files and folders are listed if their paths are valid keys. A
+ * directory is a common prefix only if there is a key below it.
  *
  * The work for a page is bounded. Where a long run of entries is not listed,
  * such as symbolic links or empty directories, a truncated page can have fewer

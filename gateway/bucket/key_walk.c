@@ -186,6 +186,12 @@ static bool contains_target(const struct key_walk *walk,
     return strncmp(walk->from, walk->key, level->key_size) == 0;
 }
 
+/* Whether only the subdirectory that the prefix names can match. */
+static bool leads_to_prefix(const struct level *level)
+{
+    return strchr(level->prefix, '/') != NULL;
+}
+
 /* Start on the directory whose key is the current one. */
 static int enter(struct key_walk *walk, uint64_t ino)
 {
@@ -203,8 +209,7 @@ static int enter(struct key_walk *walk, uint64_t ino)
     level->limit = MIN(walk->config.n_wanted + N_AFTER_SEEK, FS_LIST_LIMIT_MAX);
     walk->level = level;
 
-    if (strchr(level->prefix, '/') != NULL) {
-        /* Only the subdirectory that the prefix names can match. */
+    if (leads_to_prefix(level)) {
         size_t size = strcspn(level->prefix, "/");
 
         if (size > 0 && size <= NAME_MAX) {
@@ -308,9 +313,15 @@ static int find_directory(struct key_walk *walk,
 
     fs_info_clear(&walk->found);
     walk->cost += KEY_WALK_RPC_COST;
-    rc = fs_whole_lookup(walk->config.client, where, &walk->found);
+    if (leads_to_prefix(walk->level)) {
+        walk->found.mode = S_IFDIR; /* describe_entered() fetches the rest */
+        rc = fs_whole_find_directory(walk->config.client, where,
+                                     &walk->found.ino);
+    } else {
+        rc = fs_whole_lookup(walk->config.client, where, &walk->found);
+    }
     *ret_info = rc == 0 && S_ISDIR(walk->found.mode) ? &walk->found : NULL;
-    return rc == -ENOENT || rc == -EINVAL ? 0 : rc;
+    return rc == -ENOENT || rc == -ENOTDIR || rc == -EINVAL ? 0 : rc;
 }
 
 static bool is_hidden(const struct key_walk *walk, const char *name)
@@ -319,7 +330,7 @@ static bool is_hidden(const struct key_walk *walk, const char *name)
            strcmp(name, walk->config.hidden) == 0;
 }
 
-/* The directory that has just been entered is in another shard than its name.
+/* Only the number is known of the directory that has just been entered.
  * Its first page is due anyway, and brings its attributes along. */
 static int describe_entered(struct key_walk *walk, struct key_entry *entry)
 {
@@ -355,7 +366,7 @@ static int take_deferred(struct key_walk *walk, struct key_entry *ret_entry)
     }
     rc = enter(walk, taken.info->ino);
     return rc == 0 && ret_entry->key != NULL && taken.info->n_links == 0 &&
-                   !walk->config.is_shallow
+                   (!walk->config.is_shallow || leads_to_prefix(level))
                ? describe_entered(walk, ret_entry)
                : rc;
 }

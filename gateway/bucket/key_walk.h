@@ -43,7 +43,9 @@ struct key_entry {
     /* A seek invalidates this, too. It may be incomplete for a directory: see
      * struct fs_list_entry. */
     const struct fs_info *info;
-    bool is_listed; /* `info` is not cached, so a directory's size is exact */
+    /* `info` is from a listing, so a directory's size is never too high, and is
+     * 0 only if it is empty. */
+    bool is_listed;
 };
 
 /* Errors: -ENOMEM */

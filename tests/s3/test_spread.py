@@ -85,6 +85,7 @@ class Spread(s3test.TestCase):
         for i, prefix in enumerate(self.prefixes):
             self.put(prefix + "key", bytes(3 * s3test.MIB if i < 2 else 1))
         self.assert_even("key")
+        self.check_repeated_listing()
         for prefix in self.prefixes:
             self.s3.delete_object(Bucket=self.bucket, Key=prefix + "key")
             self.assertFalse((self.directory / prefix).exists())
@@ -111,6 +112,31 @@ class Spread(s3test.TestCase):
         for call, pages in (self.s3.list_objects_v2, 1), (self.s3.list_object_versions, 2 + n):
             reply = self.assert_cost(call, pages, self.n_shards, Delimiter="/")
             self.assertEqual([item["Prefix"] for item in reply["CommonPrefixes"]], self.prefixes)
+
+    def check_repeated_listing(self) -> None:
+        """It costs what it does in one shard, and omits a directory as soon as that is empty."""
+        def listed(prefix: str) -> list[str]:
+            reply = self.s3.list_objects_v2(Bucket=self.bucket, Prefix=prefix, Delimiter="/")
+            return [item["Prefix"] for item in reply.get("CommonPrefixes", [])]
+
+        def takes_one_rpc(prefix: str, expected: list[str]) -> bool:
+            before = self.rpcs()
+            self.assertEqual(listed(prefix), expected)
+            cost = self.rpcs() - before
+            return (cost["ListByName"], cost["Inspect"]) == (1, 0)
+
+        def is_entered_without_query() -> bool:
+            (self.directory / remote).touch()  # ends the gateway's lease
+            return takes_one_rpc(remote, [])
+
+        remote = next(p for p in self.prefixes if self.shard(p) != self.shard(TOP))
+        s3test.wait_until(is_entered_without_query, "a changed prefix is listed in one RPC")
+        s3test.wait_until(lambda: takes_one_rpc(TOP + "new", sorted(self.prefixes)),
+                          "the common prefixes are listed in one RPC")
+        (self.directory / remote / "key").unlink()
+        self.assertEqual(listed(TOP + "new"), sorted(set(self.prefixes) - {remote}))
+        self.put(remote + "key")
+        self.assertEqual(listed(TOP + "new"), sorted(self.prefixes))
 
     def check_one_prefix(self) -> None:
         """Within a prefix in another shard, only noncurrent versions cost a query."""

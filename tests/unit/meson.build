@@ -17,6 +17,7 @@ unit_tests = {
   'client/whole/test_whole_data.c': ['lib/whole_clients.c', 'lib/node_world.c'],
   'client/whole/test_whole_faults.c': ['lib/whole_clients.c', 'lib/node_world.c'],
   'client/whole/test_whole_names.c': ['lib/whole_clients.c', 'lib/node_world.c'],
+  'client/whole/test_whole_spread.c': ['lib/whole_clients.c', 'lib/node_world.c'],
   'client/cluster/test_map_watch.c': ['lib/meta_fake.c'],
   'client/data/test_extent_map.c': [],
   'client/data/test_range_set.c': [],
@@ -408,6 +409,7 @@ wrapped = {
   'whole_data': ['objio_read', 'objio_read_slices'],
   'whole_faults': ['meta_client_heartbeat', 'meta_client_submit'],
   'whole_names': ['meta_client_inspect'],
+  'whole_spread': ['meta_client_inspect_all'],
 }
 wrapped += { 'dir_placement': ['meta_client_count_shards', 'meta_client_n_shards', 'meta_client_shard',
   'meta_client_slot_shard', 'session_n_writers', 'session_number'] }

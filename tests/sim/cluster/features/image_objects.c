@@ -206,6 +206,33 @@ static void list_prefixes(struct episode *episode,
     fs_listing_clear(&page);
 }
 
+/* The listings so far may have cached the directory "A". The next one must
+ * show the removal of its key, which is then linked again. */
+static void empty_prefix(struct episode *episode,
+                         struct client *client,
+                         uint64_t bucket)
+{
+    const struct fs_list_query query = { .directory = bucket,
+                                         .limit = 1,
+                                         .needs_info = needs_all };
+    const struct fs_name prefix = { bucket, "A" };
+    const struct fs_condition always = { .kind = FS_IF_ANY };
+    struct fs_name key = { 0, "key" };
+    struct fs_listing page = { 0 };
+    struct fs_info file = { 0 };
+
+    MUST(episode, fs_whole_find_directory(client, prefix, &key.parent));
+    MUST(episode, fs_whole_lookup(client, key, &file));
+    MUST(episode, fs_whole_remove(client, key, always, NULL));
+    MUST(episode, fs_whole_list(client, &query, &page));
+    episode_claim(episode,
+                  page.n_entries == 1 && page.entries[0].info.size == 0,
+                  "wrong listing", "prefix %s is not empty", prefix.name);
+    MUST(episode, fs_whole_link(client, &file, key, if_absent));
+    fs_listing_clear(&page);
+    fs_info_clear(&file);
+}
+
 int objects_spread(struct client *client, void *argument)
 {
     struct episode *episode = argument;
@@ -218,6 +245,7 @@ int objects_spread(struct client *client, void *argument)
         put_prefix(episode, client, bucket, i, sizes[i]);
         list_prefixes(episode, client, bucket, sizes, i + 1);
     }
+    empty_prefix(episode, client, bucket);
     return 0;
 }
 

@@ -122,6 +122,23 @@ START_TEST(a_walk_stops_at_the_last_directory)
 }
 END_TEST
 
+START_TEST(one_query_finds_a_directory_of_another_shard)
+{
+    uint64_t made = make_dir("d", 1);
+    uint64_t ino;
+
+    (void)put(at("f"), 1, 1);
+    n_queries = 0;
+    OK(fs_whole_find_directory(two, at("d"), &ino));
+    ck_assert_uint_eq(n_queries, 1);
+    ck_assert_uint_eq(ino, made);
+    FAILS(fs_whole_find_directory(two, at("f"), &ino), ENOTDIR);
+    FAILS(fs_whole_find_directory(two, at(".."), &ino), EINVAL);
+    OK(fs_whole_rmdir(one, at("d"), NULL));
+    FAILS(fs_whole_find_directory(two, at("d"), &ino), ENOENT);
+}
+END_TEST
+
 START_TEST(invalid_names_and_annotations_are_refused)
 {
     static const char *const paths[] = { "/", "d/", "d//d", "d/..", "./d" };
@@ -691,6 +708,7 @@ int main(void)
 
     tcase_add_loop_test(calls, one_client_may_mix_both_interfaces, 0, 2);
     tcase_add_test(calls, a_walk_stops_at_the_last_directory);
+    tcase_add_test(calls, one_query_finds_a_directory_of_another_shard);
     tcase_add_test(calls, invalid_names_and_annotations_are_refused);
     tcase_add_test(calls, publishing_does_not_evict_the_directory);
     tcase_add_loop_test(calls, a_cached_directory_shows_all_changes_at_once, 0,

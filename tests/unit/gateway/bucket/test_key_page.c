@@ -64,6 +64,7 @@ int __wrap_fs_whole_stat(struct client *client,
                          uint64_t ino,
                          struct fs_info *ret_info);
 void __wrap_fs_info_clear(struct fs_info *info);
+__typeof__(fs_whole_find_directory) __wrap_fs_whole_find_directory;
 
 static int count_rpc(void)
 {
@@ -119,6 +120,10 @@ int __wrap_fs_whole_list(struct client *client,
             };
         }
     }
+    /* Otherwise the node is of a release that ignores the request. */
+    if (query->wants_directory && !has_short_pages) {
+        ret_listing->directory = info_of(query->directory);
+    }
     qsort(entries, n, sizeof *entries, compare_entries);
     ret_listing->n_entries = n < limit ? n : limit;
     ret_listing->is_end = n < limit;
@@ -168,6 +173,17 @@ int __wrap_fs_whole_lookup(struct client *client,
         return -EINVAL;
     }
     return rc == 0 && ino == ROOT ? -ENOENT : rc;
+}
+
+int __wrap_fs_whole_find_directory(struct client *client,
+                                   struct fs_name name,
+                                   uint64_t *ret_ino)
+{
+    struct fs_info info;
+    int rc = __wrap_fs_whole_lookup(client, name, &info);
+
+    *ret_ino = info.ino;
+    return rc == 0 && !S_ISDIR(info.mode) ? -ENOTDIR : rc;
 }
 
 void __wrap_fs_info_clear(struct fs_info *info)
