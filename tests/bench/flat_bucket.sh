@@ -20,11 +20,6 @@ n_keys=(10000 "${2:-10000000}") # by shard
 n_requests=${3:-2000}
 buckets=()
 
-s3() {
-    curl -fsS --fail-early --no-progress-meter --noproxy '*' --aws-sigv4 aws:amz:us-east-1:s3 \
-        -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$@"
-}
-
 # inodes SHARD
 inodes() {
     gabion shards --json | jq "[.slots[] | select(.shard == $1) | .inodes] | add"

@@ -21,6 +21,12 @@ cost() {
     awk -v ticks=$(($(ticks) - before)) -v hz="$(getconf CLK_TCK)" -v mib=$mib 'BEGIN { printf "%.2f", ticks / hz * 1024 / mib }'
 }
 
+# s3 CURL-ARGUMENT...: signed requests, with the settings that `cluster s3` prints
+s3() {
+    curl -fsS --fail-early --no-progress-meter --noproxy '*' --aws-sigv4 aws:amz:us-east-1:s3 \
+        -u "$AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' "$@"
+}
+
 # note KIND FIGURE...: of one round; two kinds take turns
 note() {
     echo "$*" | tee -a "$work/figures"
