@@ -59,7 +59,13 @@ cppcheck --quiet --std=c11 --error-exitcode=1 --inline-suppr -j "$(nproc)" \
     -D_GNU_SOURCE -I. -I$dir common proto cluster client fusefs gateway storaged cli ctl transfer
 
 echo "lint: clang-tidy"
-budget=(--extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang "--extra-arg=max-nodes=$max_nodes")
-checked '*.c' |
-    xargs -P "$(nproc)" -n 1 clang-tidy --quiet -p $dir "${budget[@]}" 2>/dev/null
+tidy=(clang-tidy --quiet -p "$dir"
+    --extra-arg=-Xclang --extra-arg=-analyzer-config --extra-arg=-Xclang "--extra-arg=max-nodes=$max_nodes")
+# Otherwise it prepares thousands of corrections of generated names for each file, and then discards them.
+echo 'Checks: "-*"' >$dir/proto/.clang-tidy
+# Batches save a fifth of the time, but the checks of va_list work only on the first file of a process.
+mapfile -t sources < <(checked '*.c')
+grep -lw va_list "${sources[@]}" | xargs -P "$(nproc)" -n 1 "${tidy[@]}" 2>/dev/null
+grep -Lw va_list "${sources[@]}" |
+    xargs -P "$(nproc)" -n 16 "${tidy[@]}" '--checks=-clang-analyzer-valist.*' 2>/dev/null
 echo "lint: clean"
