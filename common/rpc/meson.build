@@ -16,6 +16,7 @@ common_sources += files(
   'rpc_request.c',
   'rpc_server.c',
   'rpc_server_stream.c',
+  'rpc_shutdown.c',
   'rpc_stream.c',
   'rpc_timers.c',
 )

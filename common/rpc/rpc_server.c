@@ -23,6 +23,7 @@
 #include "common/rpc/rpc_request.h"
 #include "common/rpc/rpc_server_internal.h"
 #include "common/rpc/rpc_server_stream.h"
+#include "common/rpc/rpc_shutdown.h"
 #include "common/rpc_address.h"
 #include "common/thread/lock_guard.h"
 
@@ -553,8 +554,7 @@ void rpc_server_stop(struct rpc_server *server, int64_t grace_ms)
         return;
     }
     server->is_stopping = true;
-    grpc_server_shutdown_and_notify(server->grpc, first->cq,
-                                    &server->shut_down);
+    rpc_shutdown_begin(server->grpc, first->cq, &server->shut_down);
     rpc_server_streams_end(server->streams);
     express_server_drain(server->express);
     if (first->is_running) {

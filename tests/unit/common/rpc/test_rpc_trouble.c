@@ -1,9 +1,11 @@
 #include <arpa/inet.h>
+#include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
 #include <spawn.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -228,6 +230,44 @@ START_TEST(calls_answered_within_the_grace_succeed)
 }
 END_TEST
 
+/* gRPC calls this function to find an armed request for a new call. */
+#define TRY_POP "_ZN9grpc_core38LockedMultiProducerSingleConsumerQueue6TryPopEv"
+
+static atomic_bool delays_next_call;
+
+void *delayed_pop(void *requests) __asm__(TRY_POP);
+
+void *delayed_pop(void *requests)
+{
+    void *symbol = dlsym(RTLD_NEXT, TRY_POP);
+    void *(*next)(void *);
+
+    if (atomic_exchange(&delays_next_call, false)) {
+        (void)usleep(200000);
+    }
+    memcpy(&next, &symbol, sizeof next);
+    return next(requests);
+}
+
+/* A call that gRPC queues after the shutdown is never served, and can leak. */
+START_TEST(stop_does_not_overtake_an_arriving_call)
+{
+    struct rpc_call call = { 0 };
+
+    rpc_sync_until_served(SOON_MS);
+    delays_next_call = true;
+    rpc_start_sync(queue, peer, &call, ORDER_ANSWER, clock_mono_ms() + SOON_MS);
+    while (delays_next_call) {
+        ck_assert_int_lt(clock_mono_ms(), call.deadline_ms);
+        (void)usleep(1000);
+    }
+    rpc_server_stop(world.server, SOON_MS);
+    rpc_await(&call);
+    ck_assert_int_eq(call.rc, 0);
+    rpc_call_clear(&call);
+}
+END_TEST
+
 START_TEST(stop_under_load_ends_in_errors_not_in_hangs)
 {
     struct loader loaders[4] = { 0 };
@@ -385,6 +425,7 @@ static Suite *suite(void)
     tcase_add_test(tc, a_stopped_server_costs_the_deadline_at_most);
     tcase_add_test(tc, stop_waits_for_every_answer);
     tcase_add_test(tc, calls_answered_within_the_grace_succeed);
+    tcase_add_test(tc, stop_does_not_overtake_an_arriving_call);
     tcase_add_loop_test(tc, stop_under_load_ends_in_errors_not_in_hangs, 0, 5);
     tcase_add_test(tc, malformed_bytes_are_refused);
     tcase_add_test(tc, a_peer_that_ignores_the_limit_is_refused);

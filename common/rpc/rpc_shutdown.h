@@ -1,0 +1,9 @@
+/* Shutting a gRPC server down without losing a call that is just arriving. */
+#pragma once
+
+#include <grpc/grpc.h>
+
+/* Like grpc_server_shutdown_and_notify(). Must not be called from a handler. */
+void rpc_shutdown_begin(grpc_server *server,
+                        grpc_completion_queue *cq,
+                        void *tag);
