@@ -3,6 +3,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -20,6 +21,9 @@
 /* A check that is this late shows that this process did not run. */
 #define STALL_MS 250
 
+/* A server that stalls for this long fails a probe. */
+#define SERVER_MARGIN_MS (INT64_C(2) * PROBE_MS)
+
 #define DEADLINE_REASON "the deadline has passed"
 
 static int64_t on_grid(int64_t ms)
@@ -35,6 +39,17 @@ static struct rpc_dialer *new_dialer(const struct rpc_channel *channel)
 
 /* ---------------------------------------------------------------- exchanges */
 
+/* The server ends a call too, in case its caller is frozen. It counts from a
+ * cached time, which is as old as its last stall, so without a margin it could
+ * end the call early. A relay needs the exact deadline for its own call. */
+static int64_t server_deadline_ms(const struct rpc_exchange *exchange)
+{
+    bool is_exact = exchange->deadline_ms > INT64_MAX - SERVER_MARGIN_MS ||
+                    strcmp(exchange->method, RPC_FORWARD_METHOD) == 0;
+
+    return exchange->deadline_ms + (is_exact ? 0 : SERVER_MARGIN_MS);
+}
+
 /* An exchange that cannot be sent also gets a call, so that it ends on its
  * queue like any other. */
 static void create_call(struct rpc_exchange *exchange)
@@ -46,7 +61,7 @@ static void create_call(struct rpc_exchange *exchange)
 
     assert(exchange->call == NULL);
     exchange->call = rpc_grpc_call(grpc, exchange->cq, exchange->method,
-                                   exchange->deadline_ms);
+                                   server_deadline_ms(exchange));
 }
 
 int64_t rpc_channel_add(struct rpc_channel *channel,

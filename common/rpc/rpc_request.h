@@ -70,7 +70,8 @@ grpc_byte_buffer *rpc_request_take_raw(struct rpc_request *request);
 /* The queue of the request's poller. Borrowed. */
 grpc_completion_queue *rpc_request_cq(const struct rpc_request *request);
 
-/* The caller's deadline in clock_mono_ms(), at most 24 days from now. */
+/* The deadline that the caller has sent, in clock_mono_ms() and at most 24 days
+ * from now. It includes a margin, unless the call is to be forwarded. */
 int64_t rpc_request_deadline_ms(const struct rpc_request *request);
 
 /* Reply, and take over `message`. It and `text` may be NULL. */

@@ -121,7 +121,7 @@ START_TEST(a_missed_deadline_is_ETIMEDOUT)
     int64_t start = clock_mono_ms();
 
     ck_assert_int_eq(rpc_sync(ORDER_HOLD, 150), -ETIMEDOUT);
-    ck_assert_int_ge(clock_mono_ms() - start, 140);
+    ck_assert_int_ge(clock_mono_ms() - start, 150);
     ck_assert_int_lt(clock_mono_ms() - start, SOON_MS);
     ck_assert_int_eq(rpc_sync(ORDER_ANSWER, -1), -ETIMEDOUT);
     ck_assert(rpc_peer_is_up(peer));

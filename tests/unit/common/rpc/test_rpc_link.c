@@ -17,6 +17,7 @@
 #include "common/clock.h"
 #include "common/rpc/rpc_args.h"
 #include "common/rpc/rpc_peer.h"
+#include "common/rpc/rpc_request.h"
 #include "common/thread/lock_guard.h"
 #include "tests/lib/cut_links.h"
 #include "tests/lib/loopback.h"
@@ -161,6 +162,23 @@ START_TEST(calls_and_waits_time_out)
     ck_assert_int_eq(rpc_sync(ORDER_HOLD, 300), -ETIMEDOUT);
     ck_assert_int_eq(rpc_queue_wait(queue, clock_mono_ms() + 100), -ETIMEDOUT);
     ck_assert_int_eq(rpc_sync(ORDER_ANSWER, SOON_MS), 0);
+}
+END_TEST
+
+/* Otherwise a short stall of the server would make a call time out early. */
+START_TEST(the_server_gets_a_later_deadline_than_the_caller)
+{
+    struct rpc_call call = { 0 };
+
+    rpc_sync_until_served(PATIENCE_MS);
+    rpc_start_sync(queue, peer, &call, ORDER_HOLD,
+                   clock_mono_ms() + PATIENCE_MS);
+    world_await_held(&world, 1);
+    ck_assert_int_gt(rpc_request_deadline_ms(world.held[0]),
+                     call.deadline_ms + 500);
+    world_release(&world);
+    rpc_await(&call);
+    rpc_call_clear(&call);
 }
 END_TEST
 
@@ -424,6 +442,7 @@ int main(void)
     tcase_set_timeout(tcase, 60);
     tcase_add_loop_test(tcase, grpc_sends_no_keepalive_pings, 0, 3);
     tcase_add_test(tcase, calls_and_waits_time_out);
+    tcase_add_test(tcase, the_server_gets_a_later_deadline_than_the_caller);
     tcase_add_test(tcase, a_restarted_server_is_reconnected);
     tcase_add_test(tcase, a_stopping_server_notices_its_last_reply);
     tcase_add_test(tcase, new_channels_to_a_dead_server_become_rarer);
