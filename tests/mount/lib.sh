@@ -384,12 +384,19 @@ must_log() {
     wait_until 60 is_logged "$1" || fail "no node has logged: $1"
 }
 
+# has_logged_map LOG VERSION: or a later one, because a node may skip versions
+has_logged_map() {
+    local newest
+    newest=$(sed -n 's/.*new cluster map version=\([0-9]*\)$/\1/p' "$1" | tail -1)
+    [ "${newest:-0}" -ge "$2" ]
+}
+
 # Every node has the map that gabion uses.
 await_map() {
     local log version
     version=$({ gabion status --json || true; } | python3 -c 'import json, sys; print(json.load(sys.stdin)["version"])')
     for log in "$work"/cluster/node*/log; do
-        wait_until 60 grep -q "new cluster map version=$version$" "$log" || fail "$log lacks map $version"
+        wait_until 60 has_logged_map "$log" "$version" || fail "$log lacks map $version"
     done
 }
 

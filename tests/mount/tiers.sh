@@ -38,6 +38,12 @@ mount_spills() {
     status_shows "s['version'] == $version and any(c['spilling'] for c in s['classes'])"
 }
 
+# await_spilling True|False: the leader logs a change before the other nodes have its map.
+await_spilling() {
+    await_status "any(c['spilling'] for c in s['classes']) == $1"
+    await_map
+}
+
 # check_spilled NAME: of a new file
 check_spilled() {
     wait_until 120 mount_spills || fail "the mount has no map that spills"
@@ -108,7 +114,7 @@ empty=$(gabion send /@again --since after 2>/dev/null | wc -c)
 [ "$moved" -le $((empty + 8)) ] || fail "the increment has $moved bytes, and an empty one $empty"
 
 echo "unused data goes cold, also in snapshots and the trash, and clones stay shared"
-set_tiers t 8s
+set_tiers t 15s # a stall of three quarters of this would let t/read go cold
 set_tiers old never -R
 gabion trash set "$mnt/slow" --keep 1d >/dev/null
 for name in slow/trashed slow/evicted t/unused t/read; do
@@ -129,7 +135,7 @@ gabion trash restore "$mnt/slow/trashed" >/dev/null
 echo "a full hot tier spills, and evicts"
 fill_ssd
 must_log "the hot tier is full"
-await_map
+await_spilling True
 expect_error "class ssd is full" gabion tier /slow --hot
 [[ $(gabion status) == *"class ssd"*"hot tier spills"* ]] || fail "status is silent: $(gabion status)"
 check_spilled slow/spilled
@@ -138,7 +144,7 @@ rm "$work/cluster/node3/data/ballast"
 must_log "the hot tier takes new data again"
 
 echo "a failed hot tier spills"
-await_map
+await_spilling False
 cluster kill 1
 cluster kill 2
 write slow/early
@@ -147,6 +153,7 @@ gabion node dead 1 >/dev/null
 check_spilled slow/late
 start_nodes 1 2
 wait_healthy "after the failure"
+await_spilling False
 
 echo "small files that share an object get their tiers by their own ages"
 mkdir "$mnt/small"

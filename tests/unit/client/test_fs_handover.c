@@ -238,6 +238,17 @@ static void await_room(uint64_t bytes)
     }
 }
 
+/* The query sends a heartbeat at once, which may time out. */
+static void await_heartbeat(void)
+{
+    int64_t deadline_ms = clock_mono_ms() + NODE_WORLD_PATIENCE_MS;
+
+    while (!session_has_quotas(a.client->session)) {
+        ck_assert_int_lt(clock_mono_ms(), deadline_ms);
+        (void)usleep(10000);
+    }
+}
+
 /* Both cases are crashes; in the second, the file has an origin. The old client
  * lives on, so it writes past the quotas, and reserves nothing. */
 START_TEST(inherited_data_keeps_its_room_in_a_quota)
@@ -261,7 +272,7 @@ START_TEST(inherited_data_keeps_its_room_in_a_quota)
     OK(file_write(file, 0, sizeof data, data, false));
     file_put(file);
     hand_over(true, NULL);
-    ck_assert(session_has_quotas(a.client->session)); /* a prompt heartbeat */
+    await_heartbeat();
     await_room(1000 - sizeof data);
 }
 END_TEST

@@ -654,6 +654,7 @@ START_TEST(a_busy_stream_moves_and_loses_no_frame)
     uint64_t number = open_busy_stream(true);
 
     hold(true);
+    send_surely(++number, 100); /* the server reads no further than this */
     send_surely(++number, RPC_STREAM_FRAME_MAX);
     send_surely(++number, 100);
     ck_assert_uint_gt(status().queued_bytes, 0);

@@ -2,6 +2,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <check.h>
 
@@ -735,6 +736,7 @@ START_TEST(callers_share_one_poll_that_follows_the_node)
 }
 END_TEST
 
+/* The unanswered poll may prompt calls that examine the path. */
 START_TEST(a_former_leader_leaves_no_poll_in_flight)
 {
     int64_t deadline_ms = clock_mono_ms() + SOON_MS;
@@ -750,7 +752,12 @@ START_TEST(a_former_leader_leaves_no_poll_in_flight)
     gated_serial = waiting_serial = 0;
     LOCK_GUARD(&peer->links[RPC_CONTROL].lock);
     LIST_FOREACH (channel, &peer->links[RPC_CONTROL].channels, link) {
-        ck_assert_uint_eq(channel->n_exchanges, 0);
+        const struct rpc_exchange *exchange;
+
+        TAILQ_FOREACH (exchange, &channel->exchanges, link) {
+            ck_assert_msg(strstr(exchange->method, "/gabion.Rpc/") != NULL,
+                          "%s", exchange->method);
+        }
     }
 }
 END_TEST
