@@ -157,7 +157,8 @@ static enum writes_state assess_table(const struct cluster_status *status,
     return to_state(n_failing, n_lists);
 }
 
-/* One class can be full or down while the cluster as a whole has room. */
+/* One class can be full or down while the cluster as a whole has room, and its
+ * policies can need fewer nodes than the default. */
 static void assess_data(const struct cluster_status *status,
                         struct disks_status *disks)
 {
@@ -166,7 +167,7 @@ static void assess_data(const struct cluster_status *status,
 
     disks->writes =
         assess_table(status, map->placement, pair_min_write(map), disks);
-    for (size_t i = 0; i < used.n && disks->writes == WRITES_OK; i++) {
+    for (size_t i = 0; i < used.n && disks->writes != WRITES_SOME_FAIL; i++) {
         const struct objio_policy how =
             policy_to_objio(used.policies[i], &map->policy);
 
@@ -174,7 +175,7 @@ static void assess_data(const struct cluster_status *status,
             assess_table(status,
                          placement_of_class(map->placement, how.disk_class),
                          pair_is_detached(map) ? how.k : how.min_write,
-                         disks) != WRITES_OK) {
+                         disks) != disks->writes) {
             disks->writes = WRITES_SOME_FAIL;
         }
     }

@@ -114,6 +114,18 @@ START_TEST(spilling_and_a_full_class_are_reported)
 }
 END_TEST
 
+START_TEST(a_class_can_take_writes_while_the_default_policy_cannot)
+{
+    open_mixed(3);
+    for (size_t i = 3; i < 9; i++) {
+        scene.nodes[i].available = 0;
+    }
+    CHECK_HAS(scene_print(SCENE_TEXT), "writes: some file data cannot");
+    scene.nodes[0].available = scene.nodes[1].available = 0;
+    CHECK_HAS(scene_print(SCENE_TEXT), "writes: file data cannot");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("status_groups");
@@ -126,6 +138,8 @@ int main(void)
     tcase_add_test(tcase, each_class_has_its_space_and_tolerance);
     tcase_add_test(tcase, losses_count_by_the_table_of_the_class);
     tcase_add_test(tcase, spilling_and_a_full_class_are_reported);
+    tcase_add_test(tcase,
+                   a_class_can_take_writes_while_the_default_policy_cannot);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
