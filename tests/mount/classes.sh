@@ -39,6 +39,10 @@ has_size() {
     [ "$(df -BM --output=size "$mnt/$1" | tail -1 | tr -dc 0-9)" = "$2" ]
 }
 
+is_uncached() {
+    ! timeout 1 stat -L --cached=never "$1" >/dev/null 2>&1
+}
+
 replace_disk() {
     cluster kill "$1"
     find "$work/cluster/node$1/data" -mindepth 1 -delete
@@ -103,6 +107,14 @@ fill_until 'any(c["spilling"] for c in s["classes"])'
 wait_until 60 has_metric 'gabion_class_spilling{class="ssd"} 1' || fail "the metrics do not show the spilling"
 cluster kill 4
 await_status 'not any(c["spilling"] for c in s["classes"])'
-remount
+MOUNT_OPTIONS=hard remount
 write tiered/kept 1
 gabion tier /tiered/kept | contains '^hot' || fail "new data is not hot"
+
+echo "statfs does not wait for the shard of its directory"
+exec 3<"$mnt/tiered"
+cluster kill 1
+cluster kill 2
+wait_until 60 is_uncached /dev/fd/3 || fail "the attributes stay cached"
+timeout 60 stat -f /dev/fd/3 >/dev/null || fail "statfs needs the shard"
+exec 3<&-
