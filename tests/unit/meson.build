@@ -196,7 +196,7 @@ unit_tests = {
   'storaged/join/test_formation.c': ['lib/host_dirs.c'],
   'storaged/membership/test_client_numbers.c': ['lib/host_dirs.c'],
   'storaged/membership/test_group_step.c': [],
-  'storaged/membership/test_map_classes.c': [],
+  'storaged/membership/test_map_classes.c': ['lib/meta_fixture.c'],
   'storaged/membership/test_map_edit.c': [],
   'storaged/membership/test_membership.c': ['lib/node_world.c'],
   'storaged/meta/usage/test_quota_ledger.c': [],

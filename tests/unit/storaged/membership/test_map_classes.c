@@ -4,18 +4,23 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include <check.h>
 
 #include "cluster/map/cluster_classes.h"
 #include "cluster/map/failure_domain.h"
+#include "cluster/map/map_delta.h"
 #include "common/feature.h"
 #include "common/object/policy.h"
 #include "common/rpc/rpc_message.h"
 #include "storaged/membership/map_edit.h"
 #include "storaged/membership/map_place.h"
 #include "storaged/membership/node_change.h"
+#include "storaged/raft/log/raft_types.h"
+#include "storaged/state/state_file.h"
+#include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
 
 #define TIERS "copies:3,ssd then ec:4+2,hdd after 30d"
@@ -180,13 +185,103 @@ START_TEST(the_table_of_a_class_leaves_with_its_nodes)
 }
 END_TEST
 
-START_TEST(the_map_of_4096_nodes_with_tiers_fits_into_a_message)
+/* Each host has a name of 253 characters, and each zone one of 39. */
+static void lengthen_names(void)
 {
+    for (size_t i = 0; i < map->n_node; i++) {
+        Gabion__Node *node = map->node[i];
+        char name[ZONE_NAME_SIZE];
+        struct zone zone;
+
+        free(node->address);
+        ck_assert_int_gt(asprintf(&node->address,
+                                  "h%062zu.a%062d.b%062d.c%060d:%zu", i / 3, 0,
+                                  0, 0, 10000 + i),
+                         0);
+        (void)snprintf(name, sizeof name, "z%038zu", i / 300);
+        ck_assert_int_eq(zone_parse(name, &zone, &msg), 0);
+        node->zone = zone.number;
+        ck_assert_int_eq(cluster_map_name_zone(node, zone.name), 0);
+    }
+}
+
+static void check_and_free(Gabion__ClusterMap *copy)
+{
+    ck_assert_uint_eq(copy->version, map->version);
+    ck_assert_uint_eq(gabion__cluster_map__get_packed_size(copy),
+                      gabion__cluster_map__get_packed_size(map));
+    gabion__cluster_map__free_unpacked(copy, NULL);
+}
+
+static void pass_through_delta(const struct cluster_map *first)
+{
+    Gabion__ClusterMap *old = cluster_map_encode(first);
+    Gabion__ClusterMap *copy;
+    ProtobufCBinaryData delta;
+
+    ck_assert_int_eq(map_delta_make(old, map, &delta), 0);
+    ck_assert_int_eq(map_delta_apply(old, delta, &copy), 0);
+    check_and_free(copy);
+    free(delta.data);
+    gabion__cluster_map__free_unpacked(old, NULL);
+}
+
+static void pass_through_file(const char *dir)
+{
+    ProtobufCMessage *copy;
+    char path[128];
+
+    ck_assert_int_eq(state_file_save_in(dir, "map", &map->base), 0);
+    ck_assert_int_eq(
+        state_file_load_in(dir, "map", map->base.descriptor, &copy, &msg), 0);
+    check_and_free((Gabion__ClusterMap *)copy);
+    (void)snprintf(path, sizeof path, "%s/map", dir);
+    ck_assert_int_eq(unlink(path), 0);
+}
+
+static void pass_through_shard(struct meta_fixture *shard)
+{
+    Gabion__SetMap body = GABION__SET_MAP__INIT;
+    struct cluster_map *stored;
+
+    body.version = map->version - 1;
+    body.map.data = malloc(gabion__cluster_map__get_packed_size(map));
+    body.map.len = gabion__cluster_map__pack(map, body.map.data);
+    ck_assert_int_eq(
+        meta_fixture_apply_own(shard, GABION__OP__BODY_SET_MAP, &body)->error,
+        0);
+    free(body.map.data);
+    ck_assert_int_eq(meta_read_map(shard->reader, &stored), 0);
+    check_and_free(cluster_map_encode(stored));
+    cluster_map_unref(stored);
+}
+
+/* A quarter of a message stays free for clients, and for the message itself. */
+START_TEST(a_full_map_of_4096_nodes_fits_wherever_it_is_carried)
+{
+    struct meta_fixture shard;
+    struct cluster_map *first;
+
     make_map(4096);
     ck_assert_uint_eq(map->client_level, FEATURE_LEVEL_CLASSES);
+    map->id = FIXTURE_CLUSTER;
+    ck_assert_int_eq(cluster_map_decode(map, &first, &msg), 0);
+    lengthen_names();
+    for (size_t i = 0; i < map->n_node; i += 6) {
+        map->node[i]->disk_class = DISK_CLASS_NVME;
+    }
     ck_assert_int_eq(admit(TIERS), 0);
+    ck_assert_int_eq(admit("copies:3,nvme"), 0);
+    map->version = first->version + 1;
     ck_assert_uint_lt(gabion__cluster_map__get_packed_size(map),
-                      RPC_MESSAGE_SIZE_MAX / 2);
+                      (size_t)MIN(RPC_MESSAGE_SIZE_MAX, RAFT_DATA_MAX) / 4 * 3);
+    pass_through_delta(first);
+    meta_fixture_open(&shard);
+    meta_fixture_remake(&shard, first);
+    pass_through_shard(&shard);
+    pass_through_file(shard.directory);
+    meta_fixture_close(&shard);
+    cluster_map_unref(first);
 }
 END_TEST
 
@@ -201,7 +296,7 @@ int main(void)
     tcase_add_test(tcase, a_class_needs_its_nodes_and_failure_domains);
     tcase_add_test(tcase, only_slower_disks_stand_in_for_a_dead_one);
     tcase_add_test(tcase, the_table_of_a_class_leaves_with_its_nodes);
-    tcase_add_test(tcase, the_map_of_4096_nodes_with_tiers_fits_into_a_message);
+    tcase_add_test(tcase, a_full_map_of_4096_nodes_fits_wherever_it_is_carried);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }
