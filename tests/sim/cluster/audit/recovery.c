@@ -161,7 +161,16 @@ static bool compare_replica(sqlite3 *reference,
     return is_level;
 }
 
-static void compare_shard(unsigned shard)
+static bool has_other_members(unsigned shard, unsigned replicas)
+{
+    struct claim claim;
+
+    return claim_fetch(&claim) && claim.shards[shard].replicas != replicas;
+}
+
+/* Returns false if a replica has moved since the last status, as it does when a
+ * new disk registers. */
+static bool compare_shard(unsigned shard)
 {
     const struct claimed_shard claimed = claim_latest()->shards[shard];
     unsigned left = claimed.replicas & ~(1u << claimed.newest);
@@ -179,6 +188,9 @@ static void compare_shard(unsigned shard)
         }
         (void)sqlite3_close(reference);
         if (now_ns() - begin_ns > AGREEING_NS) {
+            if (has_other_members(shard, claimed.replicas)) {
+                return false;
+            }
             sim_fail("replicas differ",
                      "those of shard %u on the nodes %#x are damaged, or never "
                      "level with node %u",
@@ -186,6 +198,7 @@ static void compare_shard(unsigned shard)
         }
         thread_sleep(left != 0 ? 700 * MILLISECOND : 0);
     }
+    return true;
 }
 
 static void check_with_fsck(bool may_lack_blocks)
@@ -232,7 +245,11 @@ void audit_recovery(void)
     }
     check_with_fsck(recovery.has_loss);
     for (unsigned i = 0; i < claim_latest()->n_shards; i++) {
-        compare_shard(i);
+        for (unsigned n_moves = 0; !compare_shard(i); n_moves++) {
+            if (n_moves > 0) {
+                sim_fail("replicas keep moving", "those of shard %u", i);
+            }
+        }
     }
     sim_census_free(recovery.first);
 }
