@@ -196,6 +196,7 @@ bool file_defer_attr(struct file *file,
 
     if (is_held) {
         pending_set(&file->active, set, file_view_ctime(&file->view));
+        file->order.unsure_number = ++file->store->n_writes;
         file_set_dirty_locked(file);
     }
     if (is_held && file->is_closed) {

@@ -142,7 +142,8 @@ int file_list_written(struct file_store *store,
 
     LOCK_GUARD(&store->lock);
     TAILQ_FOREACH (order, &store->dirty, dirty_link) {
-        if (!file_is_written_after(order->file, writer)) {
+        if (!file_is_written_after(order->file, writer) &&
+            order->unsure_number <= writer.after) {
             continue;
         }
         if (ARRAY_GROW(&list->files, list->n) != 0) {

@@ -32,7 +32,7 @@ struct file_list {
 struct file_list file_list_collect(struct file_store *store,
                                    struct file_selection wanted);
 
-/* Add the dirty files that were written after the writer's moment. Errors:
+/* Add the dirty files that were changed after the writer's moment. Errors:
  * -ENOMEM */
 MUST_CHECK int file_list_written(struct file_store *store,
                                  struct file_writer writer,

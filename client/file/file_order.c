@@ -337,7 +337,7 @@ void file_note_writer(struct file *file, pid_t thread)
     uint64_t number = ++order->store->n_writes;
 
     if (previous != thread && (previous != 0 || order->write_number != 0)) {
-        order->switch_number = number;
+        order->unsure_number = number;
     }
     order->write_number = number;
 }

@@ -48,8 +48,9 @@ struct file_order {
     /* Of the last write, unless a flush has reported its result since. */
     _Atomic uint64_t write_number REBUILT; /* 0: none */
     _Atomic pid_t write_thread REBUILT;
-    /* The write_number at which one thread last followed another. */
-    _Atomic uint64_t switch_number REBUILT;
+    /* Of the last change whose thread is not recorded: a write that another
+     * thread has followed, or a buffered attribute. */
+    _Atomic uint64_t unsure_number REBUILT;
 };
 
 struct file_order *file_order(struct file *file);

@@ -170,7 +170,7 @@ static bool pin(struct file *file)
  * write is not known to be its own. */
 static bool may_have_written(const struct file *file, struct file_writer writer)
 {
-    return file->order.switch_number > writer.after ||
+    return file->order.unsure_number > writer.after ||
            process_is_gone(file->order.write_thread) ||
            process_is_gone(writer.thread);
 }
@@ -191,7 +191,8 @@ int file_store_guard(struct file_store *store,
 
         if (is_all_promised(file)) {
             *ret_has_promised = true;
-        } else if (thread != 0 && !process_is_same(thread, writer.thread)) {
+        } else if (!file_is_written_after(file, writer) ||
+                   (thread != 0 && !process_is_same(thread, writer.thread))) {
             is_unsure |= must_commit && may_have_written(file, writer);
         } else if (!pin(file) || must_commit) {
             file->urgent_until_ms = clock_mono_ms() + FILE_HAND_OVER_MS;

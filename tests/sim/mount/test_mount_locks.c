@@ -362,6 +362,36 @@ START_TEST(an_unlock_commits_a_file_whose_writer_is_uncertain)
 }
 END_TEST
 
+/* The mode of a new file would otherwise wait for its first commit. */
+START_TEST(an_unlock_commits_a_buffered_mode)
+{
+    const struct fs_setattr set = { .valid = FS_SET_MODE, .mode = 0600 };
+    struct fs_created created;
+    struct fs_file *lock;
+    struct fs_attr attr;
+    uint64_t directory;
+
+    pair_begin(4, 1);
+    OK(pair_put(writer, "lock", 'l', 0));
+    OK(pair_sync());
+    lock = open_as(writer, "lock");
+    OK(mount_sim_find(writer, "/d", &directory));
+    OK(fs_create(CALLER(writer), directory, "new", 0644, O_WRONLY, &created));
+    OK(set_lock(lock, 1, F_WRLCK));
+    OK(fs_setattr(CALLER(writer), created.entry.ino, &set, &attr));
+    OK(set_lock(lock, 1, F_UNLCK));
+    pair_set_paused(true);
+    pair_wait_s(20);
+    OK(mount_sim_stat(other, "/d/new", &attr.stat));
+    ck_assert_uint_eq(attr.stat.st_mode, S_IFREG | 0600);
+    pair_set_paused(false);
+    OK(fs_close(created.file, NULL, NULL));
+    OK(fs_close(lock, NULL, NULL));
+    fs_forget(pair_client(writer), created.entry.ino, 1);
+    pair_end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("mount_locks");
@@ -385,6 +415,7 @@ int main(void)
         2);
     tcase_add_loop_test(
         tcase, an_unlock_commits_a_file_whose_writer_is_uncertain, 0, 2);
+    tcase_add_test(tcase, an_unlock_commits_a_buffered_mode);
     tcase_set_timeout(tcase, 120);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
