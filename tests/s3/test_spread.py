@@ -1,14 +1,21 @@
 """A busy bucket uses all shards, and what that costs in RPCs."""
 import collections
 import concurrent.futures
+import contextlib
 import json
 import re
+import time
 from collections.abc import Callable
 
 import s3test
 
 BUSY = 256  # PREFIX_LOAD_BUSY
 TOP = "a/b/c/d/"
+STALL_SECONDS = 0.99  # ROTATION_QUERY_MS, less its rounding
+
+
+class Stalled(AssertionError):
+    """The spread is uneven, but the gateway may have omitted shards that replied late."""
 
 
 class Spread(s3test.TestCase):
@@ -17,10 +24,22 @@ class Spread(s3test.TestCase):
         self.s3 = s3test.client(self.user, self.gateway.endpoint)
         self.addCleanup(self.s3.close)
         super().setUp()
+        self.has_stalled = False
+        for operation in "PutObject", "CreateMultipartUpload":
+            self.s3.meta.events.register(f"before-call.s3.{operation}", self.begin_write)
+            self.s3.meta.events.register(f"after-call.s3.{operation}", self.end_write)
         state = json.loads(s3test.gabion("shards", "--json"))
         self.shards = [slot["shard"] for slot in state["slots"]]
         self.n_shards = state["shards"]
         self.prefixes = [f"{TOP}{i:03}/" for i in range(3 * self.n_shards)]
+
+    def begin_write(self, context: dict, **_: object) -> None:
+        context["began"] = time.monotonic()
+
+    def end_write(self, context: dict, **_: object) -> None:
+        """A write waits for the query of the shards' sizes, so it shows if that has timed out."""
+        if time.monotonic() - context["began"] >= STALL_SECONDS:
+            self.has_stalled = True
 
     def slot(self, key: str) -> int:
         return (self.directory / key).stat().st_ino >> 41
@@ -36,21 +55,27 @@ class Spread(s3test.TestCase):
 
     def assert_cost(self, call: Callable[..., dict], pages: int, queries: int,
                     **arguments: str) -> dict:
-        """Other tests and the gateway's own threads add RPCs now and then, so this repeats."""
+        """Retries, expired leases and the gateway's own threads add RPCs, so this repeats."""
         arguments.setdefault("Prefix", TOP + "0")
-        for _ in range(10):
+        deadline = time.monotonic() + s3test.TIMEOUT
+        costs = []
+        while len(costs) < 10 or time.monotonic() < deadline:
+            self.end_leases()
             # The directories that lead to the prefix are usually cached.
             self.s3.list_objects_v2(Bucket=self.bucket, Prefix=arguments["Prefix"] + "~")
             before = self.rpcs()
             reply = call(Bucket=self.bucket, **arguments)
-            cost = self.rpcs() - before
+            costs.append(cost := self.rpcs() - before)
             if 0 < cost["ListByName"] <= pages and cost["Inspect"] <= queries:
                 return reply
-            # This ends the leases, so that no attempt profits from the one before.
-            for prefix in self.prefixes:
-                if (self.directory / prefix).exists():
-                    (self.directory / prefix).touch()
-        self.fail(f"too many RPCs: {cost}")
+        self.fail(f"too many RPCs: {costs[-10:]}")
+
+    def end_leases(self) -> None:
+        """A listing must neither profit from earlier requests nor meet a lease of the mount."""
+        for prefix in self.prefixes:
+            if (self.directory / prefix).exists():
+                (self.directory / prefix).touch()
+        self.second.list_objects_v2(Bucket=self.bucket, Prefix=TOP + "0")
 
     def put_all(self, keys: list[str]) -> None:
         with concurrent.futures.ThreadPoolExecutor(8) as pool:
@@ -58,7 +83,8 @@ class Spread(s3test.TestCase):
 
     def assert_even(self, name: str) -> None:
         counts = collections.Counter(self.shard(prefix) for prefix in self.prefixes)
-        self.assertLessEqual(max(counts.values()), len(self.prefixes) // 2, counts)
+        if max(counts.values()) > len(self.prefixes) // 2:
+            raise Stalled(counts) if self.has_stalled else AssertionError(counts)
         for prefix in self.prefixes:
             self.assertEqual(self.slot(prefix + name), self.slot(prefix))
 
@@ -72,6 +98,13 @@ class Spread(s3test.TestCase):
         self.assert_cost(self.s3.list_objects_v2, 1 + len(self.prefixes), 0)
 
     def test_a_busy_prefix_is_spread(self) -> None:
+        for _ in range(5):
+            with contextlib.suppress(Stalled):
+                return self.check_busy_prefix()
+            self.setUp()  # with a new gateway and a new bucket
+        return self.check_busy_prefix()
+
+    def check_busy_prefix(self) -> None:
         self.put_all([f"{TOP}first/{i}" for i in range(BUSY)])
         self.enable_versioning()
         self.check_uploads()
@@ -130,6 +163,7 @@ class Spread(s3test.TestCase):
             return takes_one_rpc(remote, [])
 
         remote = next(p for p in self.prefixes if self.shard(p) != self.shard(TOP))
+        self.end_leases()
         s3test.wait_until(is_entered_without_query, "a changed prefix is listed in one RPC")
         s3test.wait_until(lambda: takes_one_rpc(TOP + "new", sorted(self.prefixes)),
                           "the common prefixes are listed in one RPC")
