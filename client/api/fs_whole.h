@@ -238,6 +238,17 @@ MUST_CHECK int fs_whole_list(struct client *client,
                              struct fs_listing *ret_listing);
 void fs_listing_clear(struct fs_listing *listing);
 
+#define FS_LIST_AHEAD_MAX 16u
+
+/* Run a valid query concurrently on 1..FS_LIST_AHEAD_MAX directories in place
+ * of its own. A page that could not be read is zeroed, so its `entries` are
+ * NULL. fs_whole_list() then returns that page or the error. */
+void fs_whole_list_ahead(struct client *client,
+                         const struct fs_list_query *query,
+                         const uint64_t *directories,
+                         size_t n,
+                         struct fs_listing *ret_listings);
+
 /* ----------------------------------------------------------------- reading */
 
 /* One version of a file's content. It stays readable if the file is replaced or

@@ -193,6 +193,14 @@ MUST_CHECK int meta_client_inspect_all(struct meta_client *client,
                                        size_t n,
                                        Gabion__InodeInfo **ret_infos);
 
+/* Read `n` pages concurrently, for five seconds at most. This sets the cluster,
+ * shard and session of each request. The caller frees each of `ret_replies`,
+ * which is NULL after any error. */
+void meta_client_list_all(struct meta_client *client,
+                          Gabion__ListByNameRequest *requests,
+                          size_t n,
+                          Gabion__ListByNameReply **ret_replies);
+
 /* Renew the shared leases. The caller fills in `query`, except `cluster`. Times
  * out after SHARED_LEASE_TERM_MS. */
 MUST_CHECK int meta_client_renew_leases(struct meta_client *client,

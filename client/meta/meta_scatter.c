@@ -1,5 +1,5 @@
 /* The calls of meta_client.h that go to many shards at once: inode counts,
- * queries and heartbeats. */
+ * queries, listings and heartbeats. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -138,6 +138,43 @@ int meta_client_inspect_all(struct meta_client *client,
     free(shots);
     free(groups);
     return rc;
+}
+
+void meta_client_list_all(struct meta_client *client,
+                          Gabion__ListByNameRequest *requests,
+                          size_t n,
+                          Gabion__ListByNameReply **ret_replies)
+{
+    struct meta_scatter_call *shots = calloc(n, sizeof *shots);
+    int rc = shots != NULL ? 0 : -ENOMEM;
+
+    for (size_t i = 0; rc == 0 && i < n; i++) {
+        Gabion__ListByNameRequest *request = &requests[i];
+
+        request->cluster = client->cluster;
+        request->shard = meta_client_shard(client, request->ino);
+        shots[i].call =
+            (struct meta_call){ .shard = request->shard,
+                                RPC_CALL(rpc_meta_list_by_name, request) };
+        if (client->attach != NULL) {
+            rc = client->attach(client->context, request->shard, request->ino,
+                                &request->session);
+        }
+    }
+    if (rc == 0) {
+        meta_call_scatter(&client->caller, shots, n,
+                          clock_mono_ms() + INSPECT_MS);
+    }
+    for (size_t i = 0; i < n; i++) {
+        ret_replies[i] = rc == 0 ? (void *)shots[i].reply : NULL;
+        if (ret_replies[i] != NULL &&
+            validate_list_by_name_reply(&requests[i], ret_replies[i], NULL) !=
+                0) {
+            gabion__list_by_name_reply__free_unpacked(ret_replies[i], NULL);
+            ret_replies[i] = NULL;
+        }
+    }
+    free(shots);
 }
 
 /* A heartbeat's part in a NodeHeartbeat RPC. */

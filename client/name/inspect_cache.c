@@ -25,6 +25,13 @@
 #define N_FENCES      1024u
 #define N_DIRECTORIES 1024u
 
+/* Limits the recalls in a directory. Validity does not depend on it. */
+struct inspect_directory {
+    uint64_t ino;
+    inode_stamp leased; /* of the last request that got a lease; 0: none */
+    int64_t paused_until_ms;
+} CACHED;
+
 /* A name that has been queried, and possibly its result. */
 struct inspect_entry {
     struct hash_link link;
@@ -32,6 +39,9 @@ struct inspect_entry {
     uint64_t parent;
     uint64_t ino;      /* of the result */
     inode_stamp stamp; /* of the request for the result */
+    /* For INSPECT_CACHE_SELF. The subdirectories of one listing would displace
+     * each other from inspect_cache.directories. */
+    struct inspect_directory self;
     bool has_layout;
     size_t name_size;
     size_t result_size; /* 0: there is no result */
@@ -43,13 +53,6 @@ struct inspect_entry {
 struct inspect_fence {
     unsigned n_changing;
     inode_stamp ended;
-} CACHED;
-
-/* Limits the recalls in a directory. Validity does not depend on it. */
-struct inspect_directory {
-    uint64_t ino;
-    inode_stamp leased; /* of the last request that got a lease; 0: none */
-    int64_t paused_until_ms;
 } CACHED;
 
 struct inspect_cache {
@@ -136,9 +139,11 @@ static struct inspect_entry *replace_locked(struct inspect_cache *cache,
                                             size_t result_size)
 {
     size_t size = sizeof(struct inspect_entry) + query->name.len + result_size;
-    struct inspect_entry *entry;
+    struct inspect_entry *entry = find_locked(cache, query->ino, query->name);
+    struct inspect_directory self = { .ino = query->ino };
 
-    drop_locked(cache, find_locked(cache, query->ino, query->name));
+    self = entry != NULL ? entry->self : self;
+    drop_locked(cache, entry);
     entry = TAILQ_FIRST(&cache->lru);
     while (entry != NULL && cache->size + size > cache->size_max) {
         struct inspect_entry *newer = TAILQ_NEXT(entry, lru_link);
@@ -151,6 +156,7 @@ static struct inspect_entry *replace_locked(struct inspect_cache *cache,
         return NULL;
     }
     *entry = (struct inspect_entry){ .parent = query->ino,
+                                     .self = self,
                                      .name_size = query->name.len,
                                      .result_size = result_size };
     memcpy(entry->bytes, query->name.data, query->name.len);
@@ -188,13 +194,13 @@ static void pause_leases(struct inspect_directory *directory)
     directory->paused_until_ms = clock_mono_ms() + PAUSE_MS;
 }
 
-static bool may_lease_locked(struct inspect_cache *cache, uint64_t parent)
+static bool may_lease_locked(const struct inspect_cache *cache,
+                             struct inspect_directory *directory)
 {
-    struct inspect_directory *directory = directory_locked(cache, parent);
-
     if (directory->leased != 0 &&
-        !is_leased(cache, parent, directory->leased)) {
+        !is_leased(cache, directory->ino, directory->leased)) {
         pause_leases(directory);
+        return false;
     }
     return clock_mono_ms() >= directory->paused_until_ms;
 }
@@ -277,9 +283,14 @@ Gabion__InodeInfo *inspect_cache_find(struct inspect_cache *cache,
         return gabion__inode_info__unpack(NULL, entry->result_size,
                                           entry->bytes + entry->name_size);
     }
-    query->wants_lease = (entry != NULL || is_for_directory(query)) &&
-                         query->offset == 0 &&
-                         may_lease_locked(cache, query->ino);
+    if (is_for_directory(query)) {
+        query->wants_lease =
+            entry != NULL && may_lease_locked(cache, &entry->self);
+    } else {
+        query->wants_lease =
+            entry != NULL && query->offset == 0 &&
+            may_lease_locked(cache, directory_locked(cache, query->ino));
+    }
     (void)replace_locked(cache, query, 0);
     return NULL;
 }
@@ -309,8 +320,7 @@ void inspect_cache_put(struct inspect_cache *cache,
 
     assert(query->wants_lease && query->offset == 0);
     LOCK_GUARD(&cache->lock);
-    if (is_for_directory(query) ? info->attr->is_shared
-                                : info->is_parent_shared) {
+    if (info->is_parent_shared) {
         directory_locked(cache, query->ino)->leased = stamp;
     }
     if (can_cache(query, info) && size <= RESULT_SIZE_MAX &&
@@ -323,5 +333,11 @@ void inspect_cache_put(struct inspect_cache *cache,
         entry->stamp = stamp;
         entry->has_layout = info->layout != NULL;
         (void)gabion__inode_info__pack(info, entry->bytes + entry->name_size);
+    }
+    if (is_for_directory(query) && info->attr->is_shared) {
+        entry = find_locked(cache, query->ino, query->name);
+        if (entry != NULL) {
+            entry->self.leased = stamp;
+        }
     }
 }

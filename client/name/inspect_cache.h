@@ -13,8 +13,8 @@
  * those that specify the file's number. The caller must report those that
  * specify only its name. A file with several names is never cached.
  *
- * A directory is queried by its number, with the name INSPECT_CACHE_SELF. Its
- * first query requests a lease, as a lookup would. The caller reports a change
+ * A directory is queried by its number, with the name INSPECT_CACHE_SELF. It
+ * too gets a lease only with its second query. The caller reports a change
  * of that name for each op on the directory's entries, unless the op can only
  * add or replace a file. A cached size may therefore be too low. An empty
  * directory is not cached, so the size always shows whether there are entries.

@@ -1,4 +1,5 @@
 /* Listing a directory by name. */
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -261,11 +262,21 @@ static ProtobufCBinaryData encode_bound(const char *text)
                       text != NULL ? strnlen(text, LIST_BOUND_SIZE_MAX) : 0);
 }
 
+static Gabion__ListByNameRequest encode_query(const struct fs_list_query *query)
+{
+    return LIST_BY_NAME_REQUEST(.ino = query->directory,
+                                .from = encode_bound(query->from),
+                                .prefix = encode_bound(query->prefix),
+                                .limit = query->limit,
+                                .wants_directory = query->wants_directory,
+                                .annotation_max = query->annotation_max);
+}
+
 int fs_whole_list(struct client *client,
                   const struct fs_list_query *query,
                   struct fs_listing *ret_listing)
 {
-    Gabion__ListByNameRequest request;
+    Gabion__ListByNameRequest request = encode_query(query);
     char next[LIST_BOUND_SIZE_MAX];
     int rc;
 
@@ -273,17 +284,48 @@ int fs_whole_list(struct client *client,
     if (query->limit == 0 || query->limit > FS_LIST_LIMIT_MAX) {
         return -EINVAL;
     }
-    request = LIST_BY_NAME_REQUEST(.ino = query->directory,
-                                   .from = encode_bound(query->from),
-                                   .prefix = encode_bound(query->prefix),
-                                   .limit = query->limit,
-                                   .wants_directory = query->wants_directory,
-                                   .annotation_max = query->annotation_max);
     do {
         fs_listing_clear(ret_listing);
         rc = read_page(client, query, &request, next, ret_listing);
     } while (rc == 0 && ret_listing->n_entries == 0 && !ret_listing->is_end);
     return rc;
+}
+
+void fs_whole_list_ahead(struct client *client,
+                         const struct fs_list_query *query,
+                         const uint64_t *directories,
+                         size_t n,
+                         struct fs_listing *ret_listings)
+{
+    Gabion__ListByNameRequest requests[FS_LIST_AHEAD_MAX];
+    Gabion__ListByNameReply *replies[FS_LIST_AHEAD_MAX] = { NULL };
+    struct fs_list_query each = *query;
+    int rc = leases_flush(client->leases);
+
+    assert(n > 0 && n <= FS_LIST_AHEAD_MAX);
+    memset(ret_listings, 0, n * sizeof *ret_listings);
+    for (size_t i = 0; i < n; i++) {
+        each.directory = directories[i];
+        requests[i] = encode_query(&each);
+    }
+    if (rc == 0) {
+        meta_client_list_all(client->meta, requests, n, replies);
+    }
+    for (size_t i = 0; i < n; i++) {
+        struct fs_listing *page = &ret_listings[i];
+
+        each.directory = directories[i];
+        if (rc == 0 && replies[i] != NULL) {
+            rc = complete_entries(client, &each, replies[i]);
+            rc = rc != 0
+                     ? rc
+                     : copy_page(client, replies[i], each.annotation_max, page);
+        }
+        if (page->n_entries == 0 && !page->is_end) {
+            fs_listing_clear(page);
+        }
+        gabion__list_by_name_reply__free_unpacked(replies[i], NULL);
+    }
 }
 
 void fs_listing_clear(struct fs_listing *listing)

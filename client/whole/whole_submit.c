@@ -1,7 +1,10 @@
 /* Submitting ops, alone or in batches. */
 #include <assert.h>
+#include <stdlib.h>
+#include <string.h>
 
 #include "cluster/meta/ino.h"
+#include "proto/wire.h"
 
 #include "client/name/inspect_cache.h"
 #include "client/whole/whole_impl.h"
@@ -17,6 +20,72 @@ int whole_new_ino(struct client *client,
         *ret_ino = ino_in_realm(*ret_ino, ino_realm(directory));
     }
     return rc;
+}
+
+/* The result of Publish has the directory's attributes, but neither a lease nor
+ * the annotation. If the client has both before the op, it knows all that a
+ * listing of the directory's parent in another shard would query. */
+struct leased_directory {
+    const struct client *client;    /* borrowed */
+    inode_stamp stamp;              /* before the lease was checked */
+    ProtobufCBinaryData annotation; /* owned; NULL: nothing will be cached */
+};
+
+/* A name_cache_use_blob() callback. */
+static int keep_annotation(void *context, const Gabion__InodeInfo *from)
+{
+    struct leased_directory *directory = context;
+    const struct meta_client *meta = directory->client->meta;
+    ProtobufCBinaryData *to = &directory->annotation;
+
+    if (meta_client_shard(meta, from->attr->ino) !=
+        meta_client_shard(meta, from->attr->parent)) {
+        to->len = from->annotation.len;
+        to->data = malloc(to->len + 1);
+    }
+    if (to->data != NULL) {
+        memcpy(to->data, from->annotation.data, to->len);
+    }
+    return 0;
+}
+
+static struct leased_directory find_leased(struct client *client,
+                                           const Gabion__Op *op)
+{
+    struct leased_directory directory = { .client = client };
+
+    if (client->inspected != NULL &&
+        op->body_case == GABION__OP__BODY_PUBLISH) {
+        directory.stamp = inode_table_now(client->inodes);
+        if (name_cache_use_blob(client->names, NAME_BLOB_ANNOTATION,
+                                op->publish->parent, keep_annotation,
+                                &directory) != 0) {
+            assert(directory.annotation.data == NULL);
+        }
+    }
+    return directory;
+}
+
+/* `found` is from the op's result, and may be NULL. */
+static void cache_leased(const struct leased_directory *directory,
+                         const Gabion__Attr *found)
+{
+    Gabion__InodeQuery query = GABION__INODE_QUERY__INIT;
+    Gabion__InodeInfo info = GABION__INODE_INFO__INIT;
+    Gabion__Attr attr;
+
+    if (directory->annotation.data == NULL || found == NULL) {
+        return;
+    }
+    attr = attr_copy(found);
+    attr.is_shared = true;
+    info.attr = &attr;
+    info.annotation = directory->annotation;
+    query.ino = attr.ino;
+    query.name = wire_text(INSPECT_CACHE_SELF);
+    query.wants_lease = true;
+    inspect_cache_put(directory->client->inspected, &query, &info,
+                      directory->stamp);
 }
 
 /* These ops are never deferred, so a lease of the directory ends with them. */
@@ -60,12 +129,17 @@ int whole_submit(struct client *client,
                  Gabion__Op *op,
                  Gabion__Attr *attr)
 {
+    struct leased_directory directory = find_leased(client, op);
     struct session_result result;
     const Gabion__Attr *found;
     int rc;
 
     op->manages_retention = client->config.manages_retention;
     rc = submit(client, effect, op, 0, &result);
+    if (rc == 0) {
+        cache_leased(&directory, session_result_attr(&result, effect.parent));
+    }
+    free(directory.annotation.data);
     found = attr != NULL ? session_result_attr(&result, attr->ino) : NULL;
     if (found != NULL) {
         *attr = *found;

@@ -178,6 +178,7 @@ int key_page_read(struct arena *arena,
         .hidden = STORE_RESERVED_NAME,
         .n_wanted = n_wanted,
         .is_shallow = query->page.delimiter[0] != '\0',
+        .reads_ahead = true,
     };
     struct reader reader = { .arena = arena, .query = query, .page = ret_page };
     int rc;

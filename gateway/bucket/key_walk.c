@@ -26,9 +26,21 @@
 /* Only so many of the innermost directories keep their pages in memory. */
 #define N_PAGES_MAX 8u
 
+/* A page that is read ahead has room for this many entries, plus twice as many
+ * as are expected. */
+#define N_AHEAD_SPARE 64u
+
 struct deferred {
     size_t size;                /* of the name */
     const struct fs_info *info; /* in the level's page; NULL: look it up */
+};
+
+/* The first pages of a directory's next subdirectories. */
+struct ahead {
+    uint64_t inos[FS_LIST_AHEAD_MAX];
+    struct fs_listing pages[FS_LIST_AHEAD_MAX]; /* zeroed once taken */
+    size_t n;
+    size_t end_index; /* in the level's page, after the last of them */
 };
 
 /* A directory on the path to the current entry. */
@@ -47,6 +59,12 @@ struct level {
     char deferred_name[NAME_MAX + 1];
     struct deferred deferred[NAME_MAX];
     size_t n_deferred;
+
+    struct ahead ahead;
+    size_t n_entered;      /* subdirectories */
+    size_t n_read;         /* those of them whose entries were needed */
+    bool is_read;          /* it counts in the parent's `n_read` */
+    size_t n_files_before; /* key_walk.n_files when it was entered */
 };
 
 struct key_walk {
@@ -57,6 +75,7 @@ struct key_walk {
     char from[KEY_WALK_SIZE_MAX + 2]; /* the target of the last seek */
     struct fs_info found;             /* owned: the result of the last lookup */
     uint64_t cost;
+    size_t n_files; /* returned so far */
 };
 
 /* Compare the key of the directory `name` with as many bytes of `text`. */
@@ -84,6 +103,14 @@ static void defer(struct level *level,
     level->deferred[level->n_deferred++] = (struct deferred){ size, info };
 }
 
+static void drop_ahead(struct ahead *ahead)
+{
+    while (ahead->n > 0) {
+        fs_listing_clear(&ahead->pages[--ahead->n]);
+    }
+    ahead->end_index = 0;
+}
+
 /* Free the page. Its remaining entries will be read again. */
 static void drop_page(struct level *level)
 {
@@ -96,7 +123,83 @@ static void drop_page(struct level *level)
         level->deferred[i].info = NULL;
     }
     fs_listing_clear(&level->page);
+    drop_ahead(&level->ahead);
     level->index = 0;
+}
+
+static bool is_hidden(const struct key_walk *walk,
+                      const struct level *level,
+                      const char *name)
+{
+    return level->parent == NULL && walk->config.hidden != NULL &&
+           strcmp(name, walk->config.hidden) == 0;
+}
+
+/* Run the query for a subdirectory of `parent`, and for as many of the next
+ * ones as the caller will need if they are as large as the previous ones. */
+static void read_ahead(const struct key_walk *walk,
+                       struct level *parent,
+                       struct fs_list_query query)
+{
+    size_t n_each =
+        MAX(1, (walk->n_files - parent->n_files_before) / (parent->n_read - 1));
+    size_t n_expected = walk->n_files + n_each;
+    struct ahead *ahead = &parent->ahead;
+    size_t n = 0;
+
+    drop_ahead(ahead);
+    ahead->inos[n++] = query.directory;
+    for (size_t i = parent->index;
+         i < parent->page.n_entries && n < FS_LIST_AHEAD_MAX &&
+         n_expected < walk->config.n_wanted;
+         i++) {
+        const struct fs_list_entry *entry = &parent->page.entries[i];
+
+        if (!S_ISDIR(entry->info.mode)) {
+            n_expected++;
+        } else if (!is_hidden(walk, parent, entry->name)) {
+            n_expected += n_each;
+            ahead->inos[n++] = entry->info.ino;
+            ahead->end_index = i + 1;
+            query.wants_directory |= entry->info.n_links == 0;
+        }
+    }
+    if (n > 1) {
+        query.limit = (uint32_t)MIN(query.limit, 2 * n_each + N_AHEAD_SPARE);
+        fs_whole_list_ahead(walk->config.client, &query, ahead->inos, n,
+                            ahead->pages);
+        ahead->n = n;
+    }
+}
+
+/* Try to get a directory's first page together with those of its siblings. That
+ * starts with the second one, and stops once the caller has skipped one. */
+static bool take_ahead(const struct key_walk *walk,
+                       struct level *level,
+                       const struct fs_list_query *query)
+{
+    struct level *parent = level->parent;
+
+    if (!walk->config.reads_ahead || parent == NULL || level->is_read) {
+        return false;
+    }
+    level->is_read = true;
+    parent->n_read++;
+    if (query->from[0] != '\0' || query->prefix[0] != '\0') {
+        return false;
+    }
+    if (parent->n_read > 1 && parent->n_read == parent->n_entered &&
+        parent->index > parent->ahead.end_index) {
+        read_ahead(walk, parent, *query);
+    }
+    for (size_t i = 0; i < parent->ahead.n; i++) {
+        if (parent->ahead.inos[i] == level->ino) {
+            level->page = parent->ahead.pages[i];
+            parent->ahead.pages[i] = (struct fs_listing){ 0 };
+            break;
+        }
+    }
+    return level->page.entries != NULL;
 }
 
 static int read_page(struct key_walk *walk,
@@ -115,7 +218,9 @@ static int read_page(struct key_walk *walk,
     int rc;
 
     drop_page(level);
-    rc = fs_whole_list(walk->config.client, &query, &level->page);
+    rc = take_ahead(walk, level, &query)
+             ? 0
+             : fs_whole_list(walk->config.client, &query, &level->page);
     if (rc != 0 && rc != -ENOENT) {
         return rc;
     }
@@ -204,6 +309,7 @@ static int enter(struct key_walk *walk, uint64_t ino)
     }
     level->parent = walk->level;
     level->ino = ino;
+    level->n_files_before = walk->n_files;
     level->key_size = strlen(walk->key);
     level->prefix = prefix + strnlen(prefix, level->key_size);
     level->limit = MIN(walk->config.n_wanted + N_AFTER_SEEK, FS_LIST_LIMIT_MAX);
@@ -236,6 +342,7 @@ static void leave(struct key_walk *walk)
 
     walk->level = level->parent;
     fs_listing_clear(&level->page);
+    drop_ahead(&level->ahead);
     free(level);
 }
 
@@ -324,12 +431,6 @@ static int find_directory(struct key_walk *walk,
     return rc == -ENOENT || rc == -ENOTDIR || rc == -EINVAL ? 0 : rc;
 }
 
-static bool is_hidden(const struct key_walk *walk, const char *name)
-{
-    return walk->level->parent == NULL && walk->config.hidden != NULL &&
-           strcmp(name, walk->config.hidden) == 0;
-}
-
 /* Only the number is known of the directory that has just been entered.
  * Its first page is due anyway, and brings its attributes along. */
 static int describe_entered(struct key_walk *walk, struct key_entry *entry)
@@ -353,7 +454,7 @@ static int take_deferred(struct key_walk *walk, struct key_entry *ret_entry)
     int rc;
 
     level->deferred_name[taken.size] = '\0';
-    if (is_hidden(walk, name)) {
+    if (is_hidden(walk, level, name)) {
         return 0;
     }
     rc = taken.info == NULL ? find_directory(walk, name, &taken.info) : 0;
@@ -364,6 +465,7 @@ static int take_deferred(struct key_walk *walk, struct key_entry *ret_entry)
         *ret_entry = (struct key_entry){ walk->key, taken.info,
                                          taken.info != &walk->found };
     }
+    level->n_entered++;
     rc = enter(walk, taken.info->ino);
     return rc == 0 && ret_entry->key != NULL && taken.info->n_links == 0 &&
                    (!walk->config.is_shallow || leads_to_prefix(level))
@@ -380,6 +482,7 @@ static void take_listed(struct key_walk *walk, struct key_entry *ret_entry)
         defer(level, entry->name, strlen(entry->name), &entry->info);
     } else if (set_key(walk, entry->name, "")) {
         *ret_entry = (struct key_entry){ walk->key, &entry->info, true };
+        walk->n_files++;
     }
 }
 

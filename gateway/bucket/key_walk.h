@@ -35,6 +35,8 @@ struct key_walk_config {
     uint32_t n_wanted; /* about how many entries the caller will take */
     /* The caller skips most subdirectories, but needs their `info`. */
     bool is_shallow;
+    /* Subdirectories may be read concurrently, before the walk reaches them. */
+    bool reads_ahead;
 };
 
 /* Valid until the next call of key_walk_next(). */

@@ -37,6 +37,9 @@ measure() {
     listing 'busy?prefix=0' $((1 + n_requests / 5)) Key 64
     listing 'busy?delimiter=%2F&prefix=[0-9]' 1 CommonPrefixes 16
     listing 'busy?delimiter=%2F&prefix=0' "$n_requests" CommonPrefixes 16
+    eval "$(cluster --gateway 2 s3)"
+    s3 "$AWS_ENDPOINT_URL/busy" >/dev/null # opens its sessions, but caches no prefix
+    listing 'busy?delimiter=%2F&prefix=[0-9]' 1 CommonPrefixes 16
 }
 
 for ((round = 0; round < ${2:-3}; round++)); do
@@ -52,4 +55,5 @@ for ((round = 0; round < ${2:-3}; round++)); do
         cluster down --wipe
     done
 done
-compare 'small, '{PUT,GET,'flat listing','delimited listing'} 'busy, '{flat,'first delimited','repeated delimited'}' listing'
+compare 'small, '{PUT,GET,'flat listing','delimited listing'} 'busy, '{flat,'first delimited','repeated delimited'}' listing' \
+    'busy, first delimited listing by another gateway'

@@ -179,6 +179,31 @@ static bool needs_all(void *context, const char *name, mode_t type)
     return true;
 }
 
+/* Reading ahead may omit pages, but must return no wrong one. */
+static void list_keys(struct episode *episode,
+                      struct client *client,
+                      const struct fs_list_entry *prefixes,
+                      const size_t *sizes,
+                      size_t n)
+{
+    const struct fs_list_query query = { .limit = 2 };
+    struct fs_listing pages[FS_LIST_AHEAD_MAX];
+    uint64_t inos[FS_LIST_AHEAD_MAX] = { 0 };
+
+    for (size_t i = 0; i < n; i++) {
+        inos[i] = prefixes[i].info.ino;
+    }
+    fs_whole_list_ahead(client, &query, inos, n, pages);
+    for (size_t i = 0; i < n; i++) {
+        episode_claim(episode,
+                      pages[i].entries == NULL ||
+                          (pages[i].n_entries == 1 &&
+                           pages[i].entries[0].info.size == sizes[i]),
+                      "wrong listing", "keys of prefix %s", prefixes[i].name);
+        fs_listing_clear(&pages[i]);
+    }
+}
+
 /* A listing must describe the inodes of all shards. */
 static void list_prefixes(struct episode *episode,
                           struct client *client,
@@ -202,6 +227,9 @@ static void list_prefixes(struct episode *episode,
                           info->size == (i < n ? 1 : sizes[i - n]) &&
                           info->annotation.size == sizeof record,
                       "wrong listing", "entry %s", page.entries[i].name);
+    }
+    if (page.n_entries == 2 * n && n <= FS_LIST_AHEAD_MAX) {
+        list_keys(episode, client, page.entries, sizes, n);
     }
     fs_listing_clear(&page);
 }

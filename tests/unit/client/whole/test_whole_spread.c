@@ -1,8 +1,10 @@
 /* client/api/fs_whole.h: listings whose subdirectories are in other shards. */
+#include "proto/wire.h"
 #include "tests/lib/whole_clients.h"
 #include "tests/run_suite.h"
 
 #include "client/meta/meta_client.h"
+#include "client/name/inspect_cache.h"
 
 static unsigned n_queries;
 static void (*after_reply)(void); /* runs once */
@@ -59,6 +61,16 @@ static void remove_remote_file(void)
     OK(fs_whole_remove(one, remote_file, ANY, NULL));
 }
 
+/* Add the file. The removal of another one invalidates what that has cached. */
+static void put_uncached(void)
+{
+    const struct fs_name other = { remote_file.parent, "other" };
+
+    (void)put(remote_file, 1, 1);
+    (void)put(other, 1, 1);
+    OK(fs_whole_remove(one, other, ANY, NULL));
+}
+
 /* `_i` selects how the directory becomes empty. */
 START_TEST(a_repeated_listing_needs_no_other_shard_until_a_removal)
 {
@@ -66,9 +78,9 @@ START_TEST(a_repeated_listing_needs_no_other_shard_until_a_removal)
 
     remote_file = (struct fs_name){ make_dir("d", 1), "f" };
     ck_assert_uint_eq(listed_size(), 0);
+    put_uncached();
     do {
         keep_waiting(&since_ms);
-        (void)put(remote_file, 1, 1);
         ck_assert_uint_eq(listed_size(), 1);
     } while (n_queries > 0);
     if (_i == 0) {
@@ -86,10 +98,91 @@ END_TEST
 START_TEST(a_listed_size_that_an_own_removal_overtakes_is_not_cached)
 {
     remote_file = (struct fs_name){ make_dir("d", 1), "f" };
-    (void)put(remote_file, 1, 1);
+    put_uncached();
+    (void)listed_size(); /* the next one requests a lease */
     after_reply = remove_remote_file;
     (void)listed_size();
     ck_assert_uint_eq(listed_size(), 0);
+}
+END_TEST
+
+START_TEST(the_first_listing_after_an_own_write_needs_no_other_shard)
+{
+    int64_t since_ms = 0;
+
+    remote_file = (struct fs_name){ make_dir("d", 1), "f" };
+    do {
+        keep_waiting(&since_ms);
+        (void)put(remote_file, 1, 1);
+        ck_assert_uint_eq(listed_size(), 1);
+        OK(fs_whole_remove(_i == 0 ? one : two, remote_file, ANY, NULL));
+    } while (n_queries > 0);
+    ck_assert_uint_eq(listed_size(), 0);
+}
+END_TEST
+
+START_TEST(reading_ahead_omits_only_the_pages_that_fail)
+{
+    const struct fs_list_query query = { .limit = 9, .wants_directory = true };
+    const uint64_t inos[] = { make_dir("gone", 1), make_dir("full", 1),
+                              make_dir("empty", 0) };
+    struct fs_listing pages[3] = { { 0 } };
+    int64_t since_ms = 0;
+
+    (void)put((struct fs_name){ inos[1], "f" }, 1, 1);
+    OK(fs_whole_rmdir(one, at("gone"), NULL));
+    do {
+        keep_waiting(&since_ms);
+        fs_listing_clear(&pages[1]);
+        fs_listing_clear(&pages[2]);
+        fs_whole_list_ahead(two, &query, inos, 3, pages);
+        ck_assert_ptr_null(pages[0].entries);
+    } while (pages[1].entries == NULL || pages[2].entries == NULL);
+    for (size_t i = 1; i < 3; i++) {
+        ck_assert_uint_eq(pages[i].directory.ino, inos[i]);
+        ck_assert_uint_eq(pages[i].n_entries, i == 1);
+        fs_listing_clear(&pages[i]);
+    }
+}
+END_TEST
+
+/* Query a directory and grant any lease. Returns whether one was requested. */
+static bool requests_lease(struct inspect_cache *cache, uint64_t ino)
+{
+    Gabion__InodeQuery query = { .ino = ino,
+                                 .name = wire_text(INSPECT_CACHE_SELF) };
+    Gabion__InodeInfo info = GABION__INODE_INFO__INIT;
+    Gabion__Attr attr = GABION__ATTR__INIT;
+
+    attr.ino = ino;
+    attr.size = ino % 2;
+    attr.is_shared = true;
+    info.attr = &attr;
+    ck_assert_ptr_null(inspect_cache_find(cache, &query));
+    if (query.wants_lease) {
+        inspect_cache_put(cache, &query, &info, 1);
+    }
+    return query.wants_lease;
+}
+
+START_TEST(each_of_many_directories_pauses_after_a_lost_lease)
+{
+    struct inode_table *inodes; /* has no term, so each lease is lost */
+    struct inspect_cache *cache;
+    unsigned n_requests[3] = { 0 };
+
+    OK(inode_table_new(0, 0, &inodes));
+    OK(inspect_cache_new(inodes, CACHE_SIZE, &cache));
+    for (size_t pass = 0; pass < 3; pass++) {
+        for (uint64_t ino = 1; ino <= 1000; ino++) {
+            n_requests[pass] += requests_lease(cache, ino);
+        }
+    }
+    ck_assert_uint_eq(n_requests[0], 0);
+    ck_assert_uint_eq(n_requests[1], 1000);
+    ck_assert_uint_eq(n_requests[2], 0);
+    inspect_cache_free(cache);
+    inode_table_free(inodes);
 }
 END_TEST
 
@@ -102,5 +195,9 @@ int main(void)
         calls, a_repeated_listing_needs_no_other_shard_until_a_removal, 0, 4);
     tcase_add_test(calls,
                    a_listed_size_that_an_own_removal_overtakes_is_not_cached);
+    tcase_add_loop_test(
+        calls, the_first_listing_after_an_own_write_needs_no_other_shard, 0, 2);
+    tcase_add_test(calls, reading_ahead_omits_only_the_pages_that_fail);
+    tcase_add_test(calls, each_of_many_directories_pauses_after_a_lost_lease);
     return run_suite(suite);
 }

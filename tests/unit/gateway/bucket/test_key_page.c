@@ -44,6 +44,7 @@ static uint64_t random_state;
 static bool has_short_pages;
 static unsigned n_rpcs_to_failure; /* 0: none fails */
 static unsigned n_rpcs;
+static unsigned n_overlapped; /* RPCs without a round trip of their own */
 static size_t n_entries_read;
 
 static size_t draw(size_t n)
@@ -65,6 +66,7 @@ int __wrap_fs_whole_stat(struct client *client,
                          struct fs_info *ret_info);
 void __wrap_fs_info_clear(struct fs_info *info);
 __typeof__(fs_whole_find_directory) __wrap_fs_whole_find_directory;
+__typeof__(fs_whole_list_ahead) __wrap_fs_whole_list_ahead;
 
 static int count_rpc(void)
 {
@@ -129,6 +131,25 @@ int __wrap_fs_whole_list(struct client *client,
     ret_listing->is_end = n < limit;
     n_entries_read += ret_listing->n_entries;
     return count_rpc();
+}
+
+void __wrap_fs_whole_list_ahead(struct client *client,
+                                const struct fs_list_query *query,
+                                const uint64_t *directories,
+                                size_t n,
+                                struct fs_listing *ret_listings)
+{
+    struct fs_list_query each = *query;
+
+    for (size_t i = 0; i < n; i++) {
+        each.directory = directories[i];
+        ret_listings[i] = (struct fs_listing){ 0 };
+        if (n_rpcs_to_failure == 0 && (!has_short_pages || draw(4) > 0)) {
+            ck_assert_int_eq(
+                __wrap_fs_whole_list(client, &each, &ret_listings[i]), 0);
+            n_overlapped += i > 0;
+        }
+    }
 }
 
 /* The entries are overwritten, so that a later use of them shows. */
@@ -380,6 +401,7 @@ static struct key_page read_page(const struct key_page_query *query)
     struct key_page page;
 
     n_rpcs = 0;
+    n_overlapped = 0;
     n_entries_read = 0;
     ck_assert_int_eq(key_page_read(&arena, query, &page), 0);
     return page;
@@ -464,6 +486,23 @@ START_TEST(a_page_of_a_large_directory_takes_one_rpc)
 }
 END_TEST
 
+START_TEST(only_the_needed_subdirectories_are_read_ahead)
+{
+    struct key_page_query query = query_of("", "", 99);
+
+    add_many(ROOT, "d", 50, S_IFDIR);
+    for (uint64_t ino = ROOT + 1; ino <= 50; ino++) {
+        add_many(ino, "key", 4, S_IFREG);
+    }
+    ck_assert_str_eq(read_page(&query).last, "d00024/key00002");
+    ck_assert_uint_eq(n_rpcs, 1 + 25);
+    ck_assert_uint_eq(n_rpcs - n_overlapped, 4);
+
+    add_many(ROOT + 3, "more", 200, S_IFREG);
+    check_listing(query, "");
+}
+END_TEST
+
 START_TEST(common_prefixes_are_skipped_unread)
 {
     struct key_page_query query = query_of("", "/", 1000);
@@ -539,6 +578,7 @@ int main(void)
                         (int)test_sized(100, 5000));
     tcase_add_test(tcase, a_deep_tree_is_listed_completely);
     tcase_add_test(tcase, a_page_of_a_large_directory_takes_one_rpc);
+    tcase_add_test(tcase, only_the_needed_subdirectories_are_read_ahead);
     tcase_add_test(tcase, common_prefixes_are_skipped_unread);
     tcase_add_loop_test(tcase, a_page_ends_in_a_long_run_of_unlisted_entries, 0,
                         2);
