@@ -231,6 +231,12 @@ void audit_recovery(void)
         verdict_await("garbage stays", REPAIR_NS, is_collected, recovery.first);
         churn_stop();
         churn_remove(program);
+
+        /* Its own writes may have left out a node that it considered slow. */
+        sim_census_free(recovery.first);
+        recovery.first = sim_census_take();
+        verdict_await("redundancy does not return", REPAIR_NS, is_redundant,
+                      &recovery);
     }
     /* A node that finds a damaged database restarts, which ends its scrub. */
     if (needs_scrub(&recovery)) {
