@@ -86,8 +86,8 @@ static enum s3_error describe_copy(struct s3_request *request,
     if (copy->replaces_headers) {
         error = metadata_parse_headers(request, record);
     } else {
-        metadata_copy_headers(request->arena, source, copy->source.name.key,
-                              record);
+        metadata_copy_headers(request->arena, &copy->source.object,
+                              copy->source.name.key, record);
     }
     if (error == S3_OK && copy->replaces_tags) {
         error = tags_parse_header(request, &tags);

@@ -1,10 +1,13 @@
 #include "gateway/object/metadata.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
 #include "common/object/policy.h"
+#include "common/timespec.h"
 
+#include "client/annotation/record.h"
 #include "gateway/access/access.h"
 #include "gateway/http/text.h"
 #include "gateway/lock/lock_fields.h"
@@ -16,6 +19,9 @@
 #include "gateway/store/protection.h"
 
 #define USER_PREFIX "x-amz-meta-"
+
+/* Where rclone keeps the exact mtime of a file, in seconds since the epoch. */
+#define MTIME_HEADER USER_PREFIX "mtime"
 
 /* Describes the transfer of a body, and not the object. */
 #define TRANSFER_CODING "aws-chunked"
@@ -145,20 +151,45 @@ enum s3_error metadata_parse_headers(struct s3_request *request,
     return S3_OK;
 }
 
+/* Every upload has a Content-Type. A CopyObject is an upload, although it has
+ * no MD5 if its source has none. */
+static bool is_written_by_mount(const struct object *object)
+{
+    const struct fs_info *info = &object->info;
+    const struct record_bytes file = { info->ino, info->content_version };
+
+    return S_ISREG(info->mode) && object->content->md5.len == 0 &&
+           (!object->claim.is_intact || object->record->n_headers == 0 ||
+            record_origin(object->record, file).content_version !=
+                FS_CONTENT_PUBLISHED);
+}
+
+static const char *format_mtime(struct arena *arena, int64_t mtime_ns)
+{
+    return arena_printf(arena, "%s%lld.%09lld", mtime_ns < 0 ? "-" : "",
+                        llabs(mtime_ns / NS_PER_S), llabs(mtime_ns % NS_PER_S));
+}
+
 void metadata_copy_headers(struct arena *arena,
-                           const Gabion__S3__Object *source,
+                           const struct object *source,
                            const char *source_key,
                            Gabion__S3__Object *record)
 {
+    record->n_headers = source->record->n_headers;
     record->headers =
-        ARENA_NEW(arena, Gabion__S3__Pair *, source->n_headers + 1);
-    record->n_headers = source->n_headers;
-    for (size_t i = 0; i < source->n_headers; i++) {
-        record->headers[i] = source->headers[i];
+        ARENA_NEW(arena, Gabion__S3__Pair *, record->n_headers + 2);
+    for (size_t i = 0; i < record->n_headers; i++) {
+        record->headers[i] = source->record->headers[i];
     }
     if (find_header(record, "content-type") == NULL) {
         add_header(arena, record, "content-type",
                    content_type_of_key(source_key));
+    }
+    /* Without an MD5, only this shows a client that the file is unchanged. */
+    if (is_written_by_mount(source) &&
+        find_header(record, MTIME_HEADER) == NULL) {
+        add_header(arena, record, MTIME_HEADER,
+                   format_mtime(arena, source->mtime_ns));
     }
 }
 
@@ -227,15 +258,12 @@ enum s3_error metadata_parse(struct s3_request *request, struct put *ret_put)
 void metadata_reply_headers(struct s3_request *request,
                             const struct object *object)
 {
-    const Gabion__S3__Object *record = object->record;
+    Gabion__S3__Object shown = GABION__S3__OBJECT__INIT;
 
-    for (size_t i = 0; i < record->n_headers; i++) {
-        http_set_header(request->http, record->headers[i]->name,
-                        record->headers[i]->value);
-    }
-    if (find_header(record, "content-type") == NULL) {
-        http_set_header(request->http, "content-type",
-                        content_type_of_key(request->key));
+    metadata_copy_headers(request->arena, object, request->key, &shown);
+    for (size_t i = 0; i < shown.n_headers; i++) {
+        http_set_header(request->http, shown.headers[i]->name,
+                        shown.headers[i]->value);
     }
 }
 

@@ -39,7 +39,7 @@ MUST_CHECK enum s3_error metadata_parse_headers(struct s3_request *request,
 
 /* Set `record->headers` to those that a GET of the source would return. */
 void metadata_copy_headers(struct arena *arena,
-                           const Gabion__S3__Object *source,
+                           const struct object *source,
                            const char *source_key,
                            Gabion__S3__Object *record);
 
@@ -53,7 +53,8 @@ MUST_CHECK enum s3_error metadata_parse(struct s3_request *request,
 /* --------------------------------------------------------------- responses */
 
 /* Set the stored headers of the object at `request->key`. A file that a mount
- * has created gets the content type of its extension. */
+ * has created gets the content type of its extension, and one that a mount has
+ * written gets its mtime as user metadata. */
 void metadata_reply_headers(struct s3_request *request,
                             const struct object *object);
 

@@ -74,6 +74,11 @@ def wait_until(condition, what):
     return value
 
 
+def mount_metadata(path):
+    """The user metadata of a file that a mount has written."""
+    return {"mtime": "%d.%09d" % divmod(path.stat().st_mtime_ns, 10**9)}
+
+
 def run(*command, **options):
     """Run a command that must succeed, and return its output."""
     result = subprocess.run([str(word) for word in command], capture_output=True, text=True,

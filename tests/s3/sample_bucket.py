@@ -54,6 +54,9 @@ def describe(test):
         del reply["ResponseMetadata"]
         if "Body" in reply:
             reply["Body"] = hashlib.md5(reply["Body"].read()).hexdigest()
+            # It repeats LastModified, and gateways up to 0.4.0 do not send it.
+            if mtime := reply["Metadata"].pop("mtime", None):
+                test.assertEqual(int(mtime.split(".")[0]), reply["LastModified"].timestamp())
         return reply
 
     state = call("list_object_versions")

@@ -47,6 +47,11 @@ class ClientTestCase(s3test.TestCase):
     def assertHoldsTree(self, directory):
         run("diff", "--recursive", "--exclude=.gabion-s3", self.tree, directory)
 
+    def rclone(self, *arguments):
+        return run("rclone", "--retries=1", "--low-level-retries=1", "--s3-provider=Other",
+                   "--s3-env-auth", f"--s3-endpoint={s3test.ENDPOINT}",
+                   "--s3-upload-cutoff=5M", *arguments, env=self.environment)
+
     def curl(self, *arguments):
         """Return the HTTP status."""
         return int(run("curl", "--disable", "--silent", "--show-error", "--output",
@@ -111,24 +116,19 @@ class Tools(ClientTestCase):
         self.assertHoldsTree(self.restored)
 
     def test_rclone_syncs_by_checksum(self):
-        def rclone(*arguments):
-            return run("rclone", "--retries=1", "--low-level-retries=1", "--s3-provider=Other",
-                       "--s3-env-auth", f"--s3-endpoint={s3test.ENDPOINT}",
-                       "--s3-upload-cutoff=5M", *arguments, env=self.environment)
-
         remote = f":s3:{self.bucket}"
-        rclone("sync", "--checksum", self.tree, remote)
+        self.rclone("sync", "--checksum", self.tree, remote)
         self.assertHoldsTree(self.directory)
         self.change_tree()
         write_random(self.tree / "many/9", 9)
-        rclone("sync", "--checksum", self.tree, remote)
+        self.rclone("sync", "--checksum", self.tree, remote)
         self.assertHoldsTree(self.directory)
-        self.assertEqual(sorted(rclone("md5sum", remote).splitlines()),
-                         sorted(rclone("md5sum", self.tree).splitlines()))
+        self.assertEqual(sorted(self.rclone("md5sum", remote).splitlines()),
+                         sorted(self.rclone("md5sum", self.tree).splitlines()))
         for directory in self.tree, self.directory:
             write_random(directory / "from-the-mount", 0)
-        rclone("check", self.tree, remote)
-        rclone("copy", remote, self.restored)
+        self.rclone("check", self.tree, remote)
+        self.rclone("copy", remote, self.restored)
         self.assertHoldsTree(self.restored)
 
     def test_s3cmd_syncs_and_publishes(self):
@@ -157,6 +157,23 @@ class Tools(ClientTestCase):
         restic("check", "--read-data")
         restic("restore", "latest", "--target", self.restored)
         self.assertHoldsTree(self.restored)
+
+
+class RcloneAfterMount(ClientTestCase):
+    """A mount copies a tree into the bucket, and rclone keeps it current."""
+
+    def test_only_changed_files_are_uploaded(self):
+        site = self.directory / "www"
+        for name in "same", "changed":
+            os.utime(write_random(self.tree / name, 10), ns=(0, 1714979289012345678))
+        run("cp", "-a", self.tree, site)
+        run("setfacl", "-R", "-m", "u:33:rX,d:u:33:rX,d:o::-", self.directory)
+        inode = (site / "same").stat().st_ino
+        os.utime(write_random(self.tree / "changed", 10), ns=(0, 1714979289012345679))
+        self.rclone("sync", self.tree, f":s3:{self.bucket}/www")
+        self.assertHoldsTree(site)
+        self.assertEqual((site / "same").stat().st_ino, inode)
+        self.assertRegex(run("getfacl", "-cnpe", site / "changed"), r"user:33:\S+\s+#effective:r")
 
 
 class Https(ClientTestCase):

@@ -185,6 +185,8 @@ class Model(s3test.TestCase):
         file.id = file.id or reply["VersionId"]
         file.etag = file.etag or reply["ETag"]
         digest = md5(file.data)
+        if not file.metadata:  # a mount has written the bytes
+            self.assertRegex(reply["Metadata"].pop("mtime"), r"^\d+\.\d{9}$")
         self.assertEqual(
             [md5(reply["Body"].read()), reply["VersionId"], reply["ETag"], reply["Metadata"],
              reply.get("TagCount", 0), "ServerSideEncryption" in reply],

@@ -23,7 +23,28 @@ class Edits(s3test.TestCase):
         for key in "k", "copy":
             reply = self.second.get_object(Bucket=self.bucket, Key=key)
             self.assertEqual([reply["Metadata"], reply.get("ContentEncoding"),
-                              reply["ContentType"], reply["TagCount"]], [{}, None, "a/b", 1])
+                              reply["ContentType"], reply["TagCount"]],
+                             [s3test.mount_metadata(self.directory / "k"), None, "a/b", 1])
+
+    def test_only_bytes_from_a_mount_show_their_mtime(self):
+        def metadata(key, **version):
+            return self.second.head_object(Bucket=self.bucket, Key=key, **version)["Metadata"]
+
+        self.enable_versioning()
+        self.put("edited", Metadata={"mtime": "7"})
+        for key, time_ns, text in [("edited", 1714979289000000001, "1714979289.000000001"),
+                                   ("created", -250000000, "-0.250000000")]:
+            (self.directory / key).write_bytes(b"mount")
+            os.utime(self.directory / key, ns=(0, time_ns))
+            self.assertEqual(metadata(key), {"mtime": text})
+            for directive, expected in ("COPY", {"mtime": text}), ("REPLACE", {}):
+                reply = self.s3.copy_object(Bucket=self.bucket, Key="copy",
+                                            CopySource=f"{self.bucket}/{key}",
+                                            MetadataDirective=directive)
+                self.assertEqual(metadata("copy"), expected)
+            self.put(key)
+            self.assertEqual(metadata(key), {})
+            self.assertEqual(metadata(key, VersionId=reply["CopySourceVersionId"]), {"mtime": text})
 
     def test_the_null_version_never_gives_other_bytes(self):
         for key in "edited", "kept", "source":

@@ -164,7 +164,7 @@ class Metadata(ObjectTest):
             path.chmod(0o640)
             self.assertEqual(self.head(path.name)["ETag"], etags[-1])
         self.assertEqual(len(set(etags)), 3)
-        self.assertEqual(self.head(path.name)["Metadata"], {})
+        self.assertEqual(self.head(path.name)["Metadata"], s3test.mount_metadata(path))
 
     def test_small_synced_writes_change_the_etag_no_later_than_their_close(self):
         path = self.directory / "journal"

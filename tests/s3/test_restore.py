@@ -192,7 +192,7 @@ class Restore(s3test.TestCase):
             saved.write_bytes(body)
             run("cp", "-a", saved, self.directory / "k")
             new = self.second.head_object(Bucket=self.bucket, Key="k")
-            self.assertEqual(new["Metadata"], {})
+            self.assertEqual(new["Metadata"], s3test.mount_metadata(self.directory / "k"))
             for name in "ETag", "VersionId":
                 self.assertNotEqual(new[name], old[name])
 
