@@ -2,6 +2,9 @@
 
 #include "gateway/store/key.h"
 
+/* By default, rclone deletes last, and not at all after an error. */
+#define SYNC_HINT ", as rclone sync --delete-before does"
+
 struct tree change_tree(const struct change *change)
 {
     return (struct tree){ change->store->client, change->bucket->info.ino };
@@ -115,8 +118,9 @@ static int prepare(struct change *change)
                                  &change->versioning);
 }
 
-/* A directory has the key's path. Remove it if a killed gateway has left it
- * behind, and ask for another attempt. Errors: -EISDIR it is in use */
+/* A directory has the key's path. Remove it if it is unused, because no client
+ * can see or delete it then, and ask for another attempt. Errors: -EISDIR it is
+ * in use */
 static int clear_path(const struct change *change)
 {
     struct fs_name name;
@@ -158,17 +162,21 @@ enum s3_error change_fail(struct s3_request *request, const char *key, int rc)
 {
     if (rc == -EISDIR) {
         return s3_fail(request, S3_KEY_CONFLICT,
-                       "The key \"%s\" is the name of a directory.", key);
+                       "The key \"%s\" is the name of a directory. Delete the "
+                       "keys below it first" SYNC_HINT
+                       ". If there are none, remove it on a mount.",
+                       key);
     }
     if (rc == -EPERM) {
         return s3_fail(request, S3_ACCESS_DENIED,
                        "The version is protected by object lock.");
     }
     if (rc == -ENOTDIR) {
-        return s3_fail(request, S3_KEY_CONFLICT,
-                       "The key \"%s\" needs a directory where there is "
-                       "another object or a special file.",
-                       key);
+        return s3_fail(
+            request, S3_KEY_CONFLICT,
+            "The key \"%s\" needs a directory where there is "
+            "another object or a special file. Delete that first" SYNC_HINT ".",
+            key);
     }
     return store_is_conflict(rc) ? S3_CONDITIONAL_REQUEST_CONFLICT
                                  : s3_fail_errno(request, rc);

@@ -189,8 +189,14 @@ static bool has_own_policy(const struct fs_info *directory,
 }
 
 static bool has_own_owner(const struct fs_info *directory,
-                          const Gabion__S3__Owner *creator)
+                          const struct fs_info *parent,
+                          const Gabion__S3__Annotation *annotation)
 {
+    const Gabion__S3__Owner *creator = annotation->creator;
+
+    if (!annotation->is_implicit) {
+        return directory->uid != parent->uid || directory->gid != parent->gid;
+    }
     return creator != NULL ? directory->uid != creator->uid ||
                                  directory->gid != creator->gid
                            : directory->attr_version != 0;
@@ -200,14 +206,17 @@ static bool has_own_owner(const struct fs_info *directory,
 static int check_permissions(struct client *client,
                              const struct fs_info *parent,
                              const struct fs_info *directory,
-                             const Gabion__S3__Owner *creator)
+                             const Gabion__S3__Annotation *annotation)
 {
     struct fs_acl acl = { 0 };
     int rc = fs_whole_get_acl(client, parent, FS_ACL_DEFAULT, &acl);
+    /* A mount's directory may also follow the umask that its parent had. */
+    bool has_own_mode =
+        (directory->mode & ALLPERMS) != directory_mode(parent, acl) &&
+        (annotation->is_implicit || directory->mode != parent->mode);
 
     if (rc == 0 &&
-        (has_own_owner(directory, creator) ||
-         (directory->mode & ALLPERMS) != directory_mode(parent, acl))) {
+        (has_own_owner(directory, parent, annotation) || has_own_mode)) {
         rc = -ENOTEMPTY;
     }
     if (rc == 0) {
@@ -228,8 +237,7 @@ static int check_property(struct client *client,
 
     switch (property) {
     case PROPERTY_PERMISSIONS:
-        return check_permissions(client, parent, directory,
-                                 annotation->creator);
+        return check_permissions(client, parent, directory, annotation);
     case PROPERTY_POLICY:
     case PROPERTY_TIERS:
     case PROPERTY_ENCRYPTION:

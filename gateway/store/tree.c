@@ -2,6 +2,8 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 
@@ -250,29 +252,47 @@ int tree_make_parent(struct tree tree,
     return make_path(tree, path, length, &recipe, &ret_name->parent);
 }
 
+/* Which unused directories are removed. */
+enum removal {
+    REMOVE_IMPLICIT,
+    REMOVE_ANY,   /* also those that a mount has created */
+    REMOVE_TRIAL, /* none, but the result is that of REMOVE_ANY */
+};
+
 static int remove_unused(struct client *client,
                          struct fs_name name,
-                         unsigned depth);
+                         unsigned depth,
+                         enum removal removal);
 
 /* Empty a directory of the unused directories in it, `depth` levels deep. */
-static int remove_children(struct client *client, uint64_t ino, unsigned depth)
+static int remove_children(struct client *client,
+                           uint64_t ino,
+                           unsigned depth,
+                           enum removal removal)
 {
-    struct fs_list_query query = { .directory = ino, .limit = 1 };
-    bool is_empty = false;
+    char *from = NULL; /* on the heap, because the recursion may be deep */
+    bool is_end = false;
     int rc = 0;
 
-    while (rc == 0 && !is_empty) {
+    while (rc == 0 && !is_end) {
+        struct fs_list_query query = { .directory = ino,
+                                       .from = from,
+                                       .limit = 1 };
         struct fs_listing listing;
 
         rc = fs_whole_list(client, &query, &listing);
-        is_empty = listing.n_entries == 0;
-        if (!is_empty) {
+        free(from);
+        is_end = listing.n_entries == 0;
+        if (!is_end) {
             const struct fs_list_entry *entry = &listing.entries[0];
             struct fs_name child = { ino, entry->name };
 
             rc = depth > 0 && S_ISDIR(entry->info.mode)
-                     ? remove_unused(client, child, depth - 1)
+                     ? remove_unused(client, child, depth - 1, removal)
                      : -ENOTEMPTY;
+            if (rc == 0 && asprintf(&from, "%s\x01", entry->name) < 0) {
+                rc = -ENOMEM;
+            }
         }
         fs_listing_clear(&listing);
     }
@@ -282,7 +302,8 @@ static int remove_children(struct client *client, uint64_t ino, unsigned depth)
 /* Errors: -ENOTEMPTY the inode must stay even without entries */
 static int check_dispensable(struct client *client,
                              uint64_t parent,
-                             const struct fs_info *info)
+                             const struct fs_info *info,
+                             enum removal removal)
 {
     Gabion__S3__Annotation *annotation;
     struct arena arena = { 0 };
@@ -290,7 +311,8 @@ static int check_dispensable(struct client *client,
 
     if (S_ISDIR(info->mode) &&
         annotation_decode(&arena, info->annotation, &annotation) == 0 &&
-        annotation->is_implicit && annotation->object == NULL) {
+        (annotation->is_implicit || removal != REMOVE_IMPLICIT) &&
+        annotation->object == NULL) {
         rc = protection_check_ordinary(client, parent, info, annotation);
     }
     arena_close(&arena);
@@ -300,22 +322,23 @@ static int check_dispensable(struct client *client,
 /* Succeeds if the directory is gone, even if another caller has removed it. */
 static int remove_unused(struct client *client,
                          struct fs_name name,
-                         unsigned depth)
+                         unsigned depth,
+                         enum removal removal)
 {
     enum property unused;
     struct fs_info info;
     int rc = fs_whole_lookup(client, name, &info);
 
     if (rc == 0) {
-        rc = check_dispensable(client, name.parent, &info);
+        rc = check_dispensable(client, name.parent, &info, removal);
     }
     if (rc == 0) {
-        rc = remove_children(client, info.ino, depth);
+        rc = remove_children(client, info.ino, depth, removal);
     }
     if (rc == 0) {
         rc = protection_check_rules(client, info.ino, &unused);
     }
-    if (rc == 0) {
+    if (rc == 0 && removal != REMOVE_TRIAL) {
         /* The condition fails if the directory has changed since the check. */
         rc = fs_whole_rmdir(client, name, &info);
     }
@@ -343,7 +366,7 @@ void tree_prune(struct tree tree, const char *path)
                                &name.parent);
         }
         if (rc == 0) {
-            rc = remove_unused(tree.client, name, 0);
+            rc = remove_unused(tree.client, name, 0, REMOVE_IMPLICIT);
         }
         length = parent_length;
     }
@@ -351,5 +374,8 @@ void tree_prune(struct tree tree, const char *path)
 
 int tree_remove_unused(struct client *client, struct fs_name name)
 {
-    return remove_unused(client, name, S3_KEY_DEPTH_MAX);
+    int rc = remove_unused(client, name, S3_KEY_DEPTH_MAX, REMOVE_TRIAL);
+
+    return rc != 0 ? rc
+                   : remove_unused(client, name, S3_KEY_DEPTH_MAX, REMOVE_ANY);
 }

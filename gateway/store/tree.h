@@ -78,6 +78,8 @@ MUST_CHECK int tree_make_parent(struct tree tree,
  * failure is ignored, because it costs no more than an empty directory. */
 void tree_prune(struct tree tree, const char *path);
 
-/* Remove an implicit directory that contains nothing but implicit directories.
- * Errors: -ENOTEMPTY it is anything else */
+/* Remove a tree of directories, implicit or not, of which none is an object or
+ * has a property of its own.
+ * Errors: -ENOTEMPTY it is anything else. Nothing has been removed then, unless
+ *         the tree has changed during the call. */
 MUST_CHECK int tree_remove_unused(struct client *client, struct fs_name name);

@@ -2,6 +2,7 @@
 import hashlib
 import os
 import random
+import shutil
 import time
 
 import boto3.s3.transfer
@@ -174,6 +175,20 @@ class RcloneAfterMount(ClientTestCase):
         self.assertHoldsTree(site)
         self.assertEqual((site / "same").stat().st_ino, inode)
         self.assertRegex(run("getfacl", "-cnpe", site / "changed"), r"user:33:\S+\s+#effective:r")
+
+    def test_files_and_directories_change_places(self):
+        self.enable_versioning()
+        for name in "a", "b/c/file", "b/d/file", "old":
+            write_random(self.tree / name, 1)
+        run("cp", "-a", self.tree, self.directory / "www")
+        shutil.rmtree(self.tree)
+        for name in "a/file", "b":
+            write_random(self.tree / name, 2)
+            with self.assertRaisesRegex(Exception, "KeyConflict.*--delete-before"):
+                self.put(f"www/{name}")
+        self.rclone("sync", "--checksum", "--delete-before", self.tree, f":s3:{self.bucket}/www")
+        self.assertHoldsTree(self.directory / "www")
+        self.assertEqual(len(self.s3.list_object_versions(Bucket=self.bucket)["Versions"]), 6)
 
 
 class Https(ClientTestCase):

@@ -102,6 +102,29 @@ class Directories(s3test.TestCase):
         self.assertNotIn("CommonPrefixes", listing)
         self.s3.delete_bucket(Bucket=self.bucket)
 
+    def test_a_put_replaces_a_tree_only_if_nothing_in_it_is_used(self):
+        uses = {"file": lambda path: (path / "k").touch(),
+                "link": lambda path: (path / "k").symlink_to("x"),
+                "folder": lambda path: self.put("top/folder/z/"),
+                "mode": lambda path: path.chmod(0o711),
+                "setgid": lambda path: path.chmod(0o2755),
+                "acl": lambda path: run("setfacl", "-dm", "g:2000:r", path),
+                "encrypted": s3test.encrypt}
+        if os.getuid() == 0:
+            uses["owner"] = lambda path: os.chown(path, 2001, -1)
+        top = self.directory / "top"
+        for name in *uses, "unused":
+            for child in "a", "z":
+                (top / name / child).mkdir(parents=True)
+        run("chmod", "-R", "775", top)
+        for name, use in uses.items():
+            use(top / name / "z")
+            with self.subTest(name), self.assertFails(409, "KeyConflict"):
+                self.put(f"top/{name}")
+            self.assertEqual(sorted(os.listdir(top / name)), ["a", "z"])
+        self.put("top/unused", b"1")
+        self.assertEqual((top / "unused").read_bytes(), b"1")
+
     def test_the_policy_follows_a_renamed_bucket(self):
         self.put("k", b"1")
         self.s3.put_bucket_policy(Bucket=self.bucket, Policy=json.dumps({"Statement": [
