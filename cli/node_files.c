@@ -14,6 +14,7 @@
 #include "cluster/map/cluster_map.h"
 #include "common/array.h"
 #include "common/config/setting.h"
+#include "common/config/text_file.h"
 #include "common/fd_io.h"
 #include "common/memory/arena.h"
 #include "common/rpc_address.h"
@@ -192,12 +193,12 @@ static void edit_line(struct edit *edit, const char *line, FILE *to)
     const char *key = line;
     const char *old = line + end + (line[end] != '\0');
     size_t key_length = config_trim(&key, end);
-    size_t old_length = config_trim(&old, strcspn(old, "\r\n"));
+    size_t old_length = config_trim(&old, strlen(old));
     const char *new;
 
     if (edit->key == NULL || key_length != strlen(edit->key) ||
         strncasecmp(key, edit->key, key_length) != 0) {
-        (void)fputs(line, to);
+        (void)fprintf(to, "%s\n", line);
         return;
     }
     old = arena_copy(&edit->arena, old, old_length);
@@ -214,29 +215,23 @@ static int edit_lines(struct edit *edit,
                       FILE *to,
                       struct errmsg *msg)
 {
-    FILE *from = fopen(path, "re");
-    int rc = from != NULL ? 0 : -errno;
-    bool lacks_newline = false;
-    char *line = NULL;
-    size_t size = 0;
+    struct text_file from;
+    const char *line;
+    int rc = text_file_read(path, &from);
 
-    while (from != NULL && getline(&line, &size, from) > 0) {
-        edit_line(edit, line, to);
-        lacks_newline = strchr(line, '\n') == NULL;
-    }
-    if (edit->ending != NULL) {
-        (void)fprintf(to, "%s%s", lacks_newline ? "\n" : "", edit->ending);
-        edit->is_changed = true;
-    }
-    if (from != NULL) {
-        rc = feof(from) != 0 ? 0 : -EIO;
-        (void)fclose(from);
-    }
     if (rc != 0) {
         errmsg_set(msg, "cannot read %s: %s", path, err_text(rc));
+        return rc;
     }
-    free(line);
-    return rc;
+    while ((line = text_file_next_line(&from)) != NULL) {
+        edit_line(edit, line, to);
+    }
+    if (edit->ending != NULL) {
+        (void)fputs(edit->ending, to);
+        edit->is_changed = true;
+    }
+    text_file_close(&from);
+    return 0;
 }
 
 /* Write the edited file `from` to `to` if `is_changed`, and release the edit.

@@ -1,14 +1,13 @@
 #include "gateway/service.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/fd_io.h"
+#include "common/config/text_file.h"
 #include "common/metrics_http.h"
 #include "common/mix64.h"
 #include "common/tls/identity.h"
@@ -23,7 +22,6 @@
 
 #define DEFAULT_REGION "us-east-1"
 
-#define PEM_SIZE_MAX          (64u << 10)
 #define FAILURE_LOG_PERIOD_MS 1000
 
 /* See gateway/http/connection.h. */
@@ -212,26 +210,19 @@ static int read_pem(struct arena *arena,
                     const char **ret_text,
                     struct errmsg *msg)
 {
-    char *text;
-    ssize_t size;
-    int fd;
+    struct text_file file;
+    int rc;
 
     if (path == NULL) {
         return 0;
     }
-    text = arena_alloc(arena, PEM_SIZE_MAX + 1);
-    fd = open(path, O_RDONLY | O_CLOEXEC);
-    size = fd >= 0 ? fd_read_all(fd, text, PEM_SIZE_MAX) : -errno;
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    if (size < 0 || size == PEM_SIZE_MAX) {
-        int rc = size < 0 ? (int)size : -EFBIG;
-
+    rc = text_file_read(path, &file);
+    if (rc != 0) {
         errmsg_set(msg, "cannot read %s: %s", path, err_text(rc));
         return rc;
     }
-    *ret_text = text;
+    *ret_text = arena_strdup(arena, file.text);
+    text_file_close(&file);
     return 0;
 }
 

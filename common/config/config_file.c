@@ -2,7 +2,6 @@
 #include <assert.h>
 #include <ctype.h>
 #include <errno.h>
-#include <iconv.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -10,9 +9,9 @@
 
 #include "common/array.h"
 #include "common/config/setting.h"
+#include "common/config/text_file.h"
 #include "common/suggestion.h"
 
-#define FILE_SIZE_MAX   ((size_t)16 << 20)
 #define LINE_LENGTH_MAX 1000 /* without its comment */
 #define SECTION_SIZE    64u
 
@@ -33,73 +32,6 @@ struct reader {
     char section[SECTION_SIZE]; /* the current one; "": none yet */
     struct errmsg why;          /* describes the error of a line */
 };
-
-/* -------------------------------------------------------------------- file */
-
-/* Convert UTF-16 with a byte order mark, as Windows programs may save it, to
- * UTF-8. Other text is left alone. Errors: -EILSEQ, -ENOMEM */
-static int decode_text(char **text, size_t *size)
-{
-    size_t room = 2 * *size;
-    size_t n_left = *size;
-    char *from = *text;
-    iconv_t converter;
-    char *converted;
-    char *to;
-    int rc;
-
-    if (*size < 2 || (memcmp(*text, "\xff\xfe", 2) != 0 &&
-                      memcmp(*text, "\xfe\xff", 2) != 0)) {
-        return 0;
-    }
-    converter = iconv_open("UTF-8", "UTF-16");
-    if ((intptr_t)converter == -1) {
-        return -EILSEQ;
-    }
-    to = converted = calloc(1, room + 1);
-    rc = converted == NULL                                            ? -ENOMEM
-         : iconv(converter, &from, &n_left, &to, &room) == (size_t)-1 ? -EILSEQ
-                                                                      : 0;
-    (void)iconv_close(converter);
-    if (rc != 0) {
-        free(converted);
-        return rc;
-    }
-    free(*text);
-    *text = converted;
-    *size = (size_t)(to - converted);
-    return 0;
-}
-
-/* Read a file or pipe, and append a NUL. The caller frees `*ret_text`, also
- * after an error. */
-static int read_text(const char *path, char **ret_text, size_t *ret_size)
-{
-    FILE *file = fopen(path, "re");
-    size_t capacity = 2048;
-    int rc = file != NULL ? 0 : -errno;
-
-    *ret_text = NULL;
-    *ret_size = 0;
-    while (rc == 0 && (*ret_text == NULL || feof(file) == 0)) {
-        char *larger = realloc(*ret_text, (capacity *= 2) + 1);
-
-        if (larger == NULL) {
-            rc = -ENOMEM;
-            break;
-        }
-        *ret_text = larger;
-        *ret_size += fread(larger + *ret_size, 1, capacity - *ret_size, file);
-        larger[*ret_size] = '\0';
-        rc = ferror(file) != 0           ? -errno
-             : *ret_size > FILE_SIZE_MAX ? -EFBIG
-                                         : 0;
-    }
-    if (file != NULL) {
-        (void)fclose(file);
-    }
-    return rc != 0 ? rc : decode_text(ret_text, ret_size);
-}
 
 /* ------------------------------------------------------------------ values */
 
@@ -380,27 +312,16 @@ static int take_setting(struct reader *reader, char *line)
     return rc;
 }
 
-/* Parse the lines of `text`, which is modified. A line ends with LF, CR LF or
- * CR. `*ret_line` is the number of the last line that was parsed. */
-static int take_lines(struct reader *reader,
-                      char *text,
-                      size_t size,
-                      unsigned *ret_line)
+static int take_lines(struct reader *reader, struct text_file *file)
 {
-    const char *end = text + size;
+    char *line;
     int rc = 0;
 
-    for (*ret_line = 0; rc == 0 && text < end;) {
-        char *line = text;
-        char *line_end = line + strcspn(line, "\r\n");
-
-        ++*ret_line;
-        if (*line_end == '\0' && line_end < end) {
+    while (rc == 0 && (line = text_file_next_line(file)) != NULL) {
+        if (file->line_has_nul) {
             errmsg_set(&reader->why, "the line contains a NUL byte");
             return -EINVAL;
         }
-        text = line_end + (strncmp(line_end, "\r\n", 2) == 0 ? 2 : 1);
-        *line_end = '\0';
         line = config_trim_in_place(line);
         if (*line == '[') {
             rc = take_section(reader, line);
@@ -436,24 +357,21 @@ int config_read(const char *path,
                 struct errmsg *msg)
 {
     struct reader reader = { .format = format, .target = target };
-    unsigned line;
-    size_t size;
-    char *text;
-    int rc = read_text(path, &text, &size);
+    struct text_file file;
+    int rc = text_file_read(path, &file);
 
     if (rc != 0) {
         errmsg_set(msg, "%s: cannot be read: %s", path, err_text(rc));
-        free(text);
         return rc;
     }
-    rc = take_lines(&reader, text, size, &line);
+    rc = take_lines(&reader, &file);
     if (rc != 0) {
-        errmsg_set(msg, "%s:%u: %s", path, line, reader.why.text);
+        errmsg_set(msg, "%s:%u: %s", path, file.line_number, reader.why.text);
     }
     for (size_t i = 0; rc == 0 && format->tables[i] != NULL; i++) {
         rc = check_required(&reader, format->tables[i], path, msg);
     }
     free(reader.seen);
-    free(text);
+    text_file_close(&file);
     return rc;
 }

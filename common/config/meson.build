@@ -5,4 +5,5 @@ common_sources += files(
   'mountpoint_line.c',
   'setting.c',
   'setting_types.c',
+  'text_file.c',
 )

@@ -7,13 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/random.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/config/text_file.h"
 #include "common/tls/pem_file.h"
-
-/* Longest line: most are comments. */
-#define LINE_SIZE 1024u
 
 static int hex_digit(char c)
 {
@@ -58,28 +55,23 @@ static int parse_line(char *line, struct key_file *file)
     return 0;
 }
 
-static int parse(FILE *stream,
+static int parse(struct text_file *text,
                  const char *path,
                  struct key_file *file,
                  struct errmsg *msg)
 {
-    char line[LINE_SIZE];
-    unsigned n_lines = 0;
+    char *line;
     int rc = 0;
 
-    while (rc == 0 && fgets(line, sizeof line, stream) != NULL) {
-        n_lines++;
+    while (rc == 0 && (line = text_file_next_line(text)) != NULL) {
         rc = parse_line(line, file);
     }
-    OPENSSL_cleanse(line, sizeof line);
     if (rc != 0) {
         errmsg_set(msg,
                    "%s:%u: invalid key: expected a unique number in 1..%u and "
                    "%u hexadecimal digits",
-                   path, n_lines, KEY_NUMBER_MAX, 2 * CIPHER_KEY_SIZE);
-    } else if (ferror(stream)) {
-        errmsg_set(msg, "%s: cannot be read", path);
-        rc = -EIO;
+                   path, text->line_number, KEY_NUMBER_MAX,
+                   2 * CIPHER_KEY_SIZE);
     }
     return rc;
 }
@@ -88,20 +80,16 @@ int key_file_read(const char *path,
                   struct key_file *ret_file,
                   struct errmsg *msg)
 {
-    FILE *stream = fopen(path, "re");
-    char buffer[BUFSIZ]; /* of the stream, so that it can be wiped */
-    struct stat stat;
-    int rc = 0;
+    struct text_file text;
+    int rc = text_file_read(path, &text);
 
     *ret_file = (struct key_file){ .newest = 0 };
-    if (stream == NULL) {
-        rc = -errno;
+    if (rc != 0) {
         errmsg_set(msg, "%s: cannot read the data encryption keys: %s", path,
                    err_text(rc));
         return rc;
     }
-    (void)setvbuf(stream, buffer, _IOFBF, sizeof buffer);
-    if (fstat(fileno(stream), &stat) == 0 && (stat.st_mode & S_IRWXO) != 0) {
+    if (text.is_public) {
         errmsg_set(msg,
                    "%s: the file holds a secret but is accessible to all "
                    "users: run chmod 600 %s",
@@ -109,10 +97,9 @@ int key_file_read(const char *path,
         rc = -EACCES;
     }
     if (rc == 0) {
-        rc = parse(stream, path, ret_file, msg);
+        rc = parse(&text, path, ret_file, msg);
     }
-    (void)fclose(stream);
-    OPENSSL_cleanse(buffer, sizeof buffer);
+    text_file_close(&text);
     if (rc != 0) {
         key_file_clear(ret_file);
     }
@@ -143,20 +130,10 @@ static int parse_text(const char *text,
                       struct key_file *ret_file,
                       struct errmsg *msg)
 {
-    size_t size = strlen(text);
-    char *copy = strdup(text);
-    FILE *stream = copy != NULL ? fmemopen(copy, size, "r") : NULL;
-    int rc = -ENOMEM;
+    struct text_file copy = { .text = strdup(text), .size = strlen(text) };
+    int rc = copy.text != NULL ? parse(&copy, path, ret_file, msg) : -ENOMEM;
 
-    if (stream != NULL) {
-        (void)setvbuf(stream, NULL, _IONBF, 0);
-        rc = parse(stream, path, ret_file, msg);
-        (void)fclose(stream);
-    }
-    if (copy != NULL) {
-        OPENSSL_cleanse(copy, size);
-        free(copy);
-    }
+    text_file_close(&copy);
     return rc;
 }
 
@@ -209,7 +186,7 @@ int key_file_save(const char *path, const char *text, struct errmsg *msg)
 int key_file_create(const char *path, struct errmsg *msg)
 {
     uint8_t key[CIPHER_KEY_SIZE];
-    char text[LINE_SIZE] = "1 ";
+    char text[sizeof "1 \n" + 2 * sizeof key] = "1 ";
     size_t length = 2;
     int rc = getrandom(key, sizeof key, 0) == sizeof key ? 0 : -EIO;
 

@@ -3,20 +3,57 @@
 #include <openssl/err.h>
 #include <openssl/ssl.h>
 
+#include "common/config/text_file.h"
+#include "common/tls/pem_file.h"
+
+static bool use_chain(SSL_CTX *context, BIO *text)
+{
+    X509 *certificate =
+        PEM_read_bio_X509_AUX(text, NULL, pem_no_password, NULL);
+    bool is_valid = certificate != NULL &&
+                    SSL_CTX_use_certificate(context, certificate) == 1;
+
+    while (certificate != NULL) {
+        X509_free(certificate);
+        certificate = PEM_read_bio_X509(text, NULL, pem_no_password, NULL);
+    }
+    /* Any other error means that a certificate is damaged or incomplete. */
+    return is_valid &&
+           ERR_GET_REASON(ERR_peek_last_error()) == PEM_R_NO_START_LINE;
+}
+
+static bool use_key(SSL_CTX *context, BIO *text)
+{
+    EVP_PKEY *key = PEM_read_bio_PrivateKey(text, NULL, pem_no_password, NULL);
+    bool is_valid = key != NULL && SSL_CTX_use_PrivateKey(context, key) == 1;
+
+    EVP_PKEY_free(key);
+    return is_valid;
+}
+
+static bool use_file(SSL_CTX *context,
+                     const char *path,
+                     bool (*use)(SSL_CTX *context, BIO *text))
+{
+    struct text_file file;
+    BIO *text = text_file_read(path, &file) == 0
+                    ? BIO_new_mem_buf(file.text, -1)
+                    : NULL;
+    bool is_valid = text != NULL && use(context, text);
+
+    (void)BIO_free(text);
+    text_file_close(&file);
+    return is_valid;
+}
+
 bool https_pair_is_valid(const char *certificate_path, const char *key_path)
 {
     SSL_CTX *context = SSL_CTX_new(TLS_server_method());
-    char password[] = ""; /* prevents a prompt */
-    bool is_valid;
+    bool is_valid = context != NULL &&
+                    use_file(context, certificate_path, use_chain) &&
+                    use_file(context, key_path, use_key) &&
+                    SSL_CTX_check_private_key(context) == 1;
 
-    if (context == NULL) {
-        return false;
-    }
-    SSL_CTX_set_default_passwd_cb_userdata(context, password);
-    is_valid =
-        SSL_CTX_use_certificate_chain_file(context, certificate_path) == 1 &&
-        SSL_CTX_use_PrivateKey_file(context, key_path, SSL_FILETYPE_PEM) == 1 &&
-        SSL_CTX_check_private_key(context) == 1;
     SSL_CTX_free(context);
     ERR_clear_error();
     return is_valid;

@@ -11,6 +11,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/config/text_file.h"
 #include "common/fd_io.h"
 
 int pem_no_password(char *buffer, /* NOLINT: its type is OpenSSL's */
@@ -23,22 +24,6 @@ int pem_no_password(char *buffer, /* NOLINT: its type is OpenSSL's */
     (void)is_writing;
     (void)data;
     return -1;
-}
-
-static int check_mode(BIO *file, const char *path, struct errmsg *msg)
-{
-    struct stat stat;
-    FILE *stream = NULL;
-
-    (void)BIO_get_fp(file, &stream);
-    if (fstat(fileno(stream), &stat) == 0 && (stat.st_mode & S_IRWXO) != 0) {
-        errmsg_set(msg,
-                   "%s: the file holds a secret but is accessible to all "
-                   "users: run chmod 600 %s",
-                   path, path);
-        return -EACCES;
-    }
-    return 0;
 }
 
 static int read_certificates(BIO *file, struct pem_file *pem)
@@ -112,22 +97,21 @@ int pem_file_read(const char *path,
                   struct pem_file *ret_file,
                   struct errmsg *msg)
 {
-    BIO *file;
-    int rc;
+    struct text_file file;
+    int rc = text_file_read(path, &file);
 
-    errno = 0;
-    file = BIO_new_file(path, "re");
-    if (file == NULL) {
-        rc = errno != 0 ? -errno : -ENOMEM;
-        ERR_clear_error();
+    if (rc != 0) {
         errmsg_set(msg, "%s: %s", path, err_text(rc));
-        return rc;
+    } else if (file.is_public) {
+        errmsg_set(msg,
+                   "%s: the file holds a secret but is accessible to all "
+                   "users: run chmod 600 %s",
+                   path, path);
+        rc = -EACCES;
+    } else {
+        rc = pem_file_parse(file.text, path, ret_file, msg);
     }
-    rc = check_mode(file, path, msg);
-    if (rc == 0) {
-        rc = read_parts(file, path, ret_file, msg);
-    }
-    (void)BIO_free(file);
+    text_file_close(&file);
     return rc;
 }
 

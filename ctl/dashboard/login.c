@@ -2,13 +2,12 @@
 
 #include <ctype.h>
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <sys/stat.h>
 
 #include "common/array.h"
+#include "common/config/text_file.h"
 #include "common/encoding.h"
 
 #define SCHEME "Basic "
@@ -52,27 +51,23 @@ static int add_user(struct login *login, const char *line, struct errmsg *why)
 }
 
 static int read_users(struct login *login,
-                      FILE *file,
+                      struct text_file *file,
                       const char *path,
                       struct errmsg *msg)
 {
     struct errmsg why = { "out of memory" };
-    char *line = NULL;
-    size_t capacity = 0;
-    size_t n_lines = 0;
+    char *line;
     int rc = 0;
 
-    while (rc == 0 && getline(&line, &capacity, file) >= 0) {
+    while (rc == 0 && (line = text_file_next_line(file)) != NULL) {
         const char *text = trim(line);
 
-        n_lines++;
         if (*text != '\0' && *text != '#') {
             rc = add_user(login, text, &why);
         }
     }
-    free(line);
     if (rc != 0) {
-        errmsg_set(msg, "%s:%zu: %s", path, n_lines, why.text);
+        errmsg_set(msg, "%s:%u: %s", path, file->line_number, why.text);
     } else if (login->n == 0) {
         errmsg_set(msg, "%s has no user: add a line USER:PASSWORD", path);
         rc = -EINVAL;
@@ -82,25 +77,21 @@ static int read_users(struct login *login,
 
 int login_load(struct login *login, const char *path, struct errmsg *msg)
 {
-    FILE *file = fopen(path, "re");
-    struct stat st;
-    int rc;
+    struct text_file file;
+    int rc = text_file_read(path, &file);
 
-    if (file == NULL || fstat(fileno(file), &st) != 0) {
-        rc = -errno;
+    if (rc != 0) {
         errmsg_set(msg, "cannot read %s: %s", path, err_text(rc));
-    } else if ((st.st_mode & S_IRWXO) != 0) {
+    } else if (file.is_public) {
         rc = -EACCES;
         errmsg_set(msg,
                    "%s holds passwords, but all users have access to it: run "
                    "chmod o= on it",
                    path);
     } else {
-        rc = read_users(login, file, path, msg);
+        rc = read_users(login, &file, path, msg);
     }
-    if (file != NULL) {
-        (void)fclose(file);
-    }
+    text_file_close(&file);
     return rc;
 }
 

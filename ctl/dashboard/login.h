@@ -21,7 +21,7 @@ struct login {
 /* Read a file with one USER:PASSWORD per line. Empty lines, lines that begin
  * with '#', and white space at the ends of a line are ignored.
  *
- * Errors, described in `msg`: those of open(2); -EACCES the file is
+ * Errors, described in `msg`: those of text_file_read(); -EACCES the file is
  * world-readable; -EINVAL a line is invalid, or there is no user; -ENOMEM */
 MUST_CHECK int login_load(struct login *login,
                           const char *path,

@@ -5,7 +5,6 @@
 #include "ctl/dashboard/web_server.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <microhttpd.h>
 #include <pthread.h>
 #include <stdio.h>
@@ -14,7 +13,7 @@
 #include <unistd.h>
 
 #include "common/clock.h"
-#include "common/fd_io.h"
+#include "common/config/text_file.h"
 #include "common/log.h"
 #include "common/rpc_address.h"
 #include "common/thread/lock_guard.h"
@@ -24,7 +23,6 @@
 #define CONNECTIONS_MAX          512u
 #define CONNECTIONS_PER_PEER_MAX 128u
 #define IDLE_S                   30u
-#define PEM_SIZE_MAX             (1u << 20)
 #define LOG_PERIOD_MS            10000
 
 /* A GnuTLS priority string. */
@@ -277,23 +275,17 @@ int web_server_check(const struct web_server_config *config, struct errmsg *msg)
     return -EINVAL;
 }
 
-/* The caller frees `*ret_text`, even after an error. */
+/* The caller frees `*ret_text`. */
 static int read_pem(const char *path, char **ret_text, struct errmsg *msg)
 {
-    int fd = open(path, O_RDONLY | O_CLOEXEC);
-    ssize_t size = fd >= 0 ? -ENOMEM : -errno;
+    struct text_file file;
+    int rc = text_file_read(path, &file);
 
-    *ret_text = calloc(1, PEM_SIZE_MAX + 1);
-    if (fd >= 0 && *ret_text != NULL) {
-        size = fd_read_all(fd, *ret_text, PEM_SIZE_MAX);
+    if (rc != 0) {
+        errmsg_set(msg, "cannot read %s: %s", path, err_text(rc));
+        return rc;
     }
-    if (fd >= 0) {
-        (void)close(fd);
-    }
-    if (size < 0) {
-        errmsg_set(msg, "cannot read %s: %s", path, err_text((int)size));
-        return (int)size;
-    }
+    *ret_text = file.text;
     return 0;
 }
 

@@ -13,6 +13,7 @@
 #include "cluster/calls/routes.h"
 #include "cluster/time/agreed_time.h"
 #include "common/clock.h"
+#include "common/config/text_file.h"
 #include "common/container.h"
 #include "common/log.h"
 #include "common/rpc/rpc_caller.h"
@@ -30,7 +31,6 @@
 #define JOINS_MAX          64u /* that wait; their callers are not authenticated */
 
 /* Enough for the most nodes with the longest names. */
-#define CONF_SIZE_MAX (4 << 20)
 
 struct registrar {
     struct authority *authority; /* owned */
@@ -185,31 +185,15 @@ static int print_conf(struct registrar *registrar,
 
 static int read_text(const char *path, char **ret_text, struct errmsg *msg)
 {
-    FILE *file = fopen(path, "re");
-    char *text = malloc(CONF_SIZE_MAX);
-    size_t n = 0;
-    int rc = file != NULL ? 0 : -errno;
+    struct text_file file;
+    int rc = text_file_read(path, &file);
 
-    if (rc == 0 && text != NULL) {
-        n = fread(text, 1, CONF_SIZE_MAX - 1, file);
-        text[n] = '\0';
-        rc = ferror(file) != 0 || feof(file) == 0 ? -EIO : 0;
-    }
-    if (file != NULL) {
-        (void)fclose(file);
-    }
-    if (rc == 0 && text != NULL) {
-        *ret_text = strdup(text);
-    }
-    if (text != NULL) {
-        explicit_bzero(text, n); /* may be keys */
-    }
-    free(text);
     if (rc != 0) {
         errmsg_set(msg, "%s: cannot be read: %s", path, err_text(rc));
         return rc;
     }
-    return *ret_text != NULL ? 0 : -ENOMEM;
+    *ret_text = file.text;
+    return 0;
 }
 
 /* A join does not wait for a majority of the hosts, since they may be unable to

@@ -197,6 +197,7 @@ class Https(ClientTestCase):
         run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
             "-nodes", "-subj", "/CN=gateway", "-addext", "subjectAltName=IP:127.0.0.1",
             "-keyout", key, "-out", certificate)
+        key.write_text(key.read_text(), encoding="utf-16", newline="\r\n")  # as PowerShell saves it
         body = random.randbytes(3 * MIB)
         with s3test.Gateway("--tls-certificate", certificate, "--tls-key", key) as gateway:
             client = s3test.client(self.user, gateway.endpoint, verify=str(certificate))

@@ -160,6 +160,7 @@ unit_tests = {
   'storaged/meta/service/test_meta_mounts.c': ['lib/bare_session.c', 'lib/node_world.c'],
   'test_config_files.c': [],
   'test_setting.c': [],
+  'test_text_files.c': ['lib/identity_files.c'],
   'storaged/test_index_move.c': ['lib/block_fixture.c'],
   'storaged/test_journal.c': [],
   'storaged/test_node.c': [],
