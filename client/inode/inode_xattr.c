@@ -88,13 +88,15 @@ static bool put_locked(struct inode *inode,
                        size_t size)
 {
     struct inode_xattr_entry *entry;
-    size_t total;
+    size_t total = 0;
 
     remove_locked(inode, name);
     if (state == ENTRY_ABSENT && inode->has_all_xattrs) {
         return true;
     }
-    (void)count_locked(inode, &total);
+    if (size > 0) {
+        (void)count_locked(inode, &total);
+    }
     if (size > INODE_XATTR_VALUE_MAX || total + size > VALUES_SIZE_MAX) {
         state = ENTRY_NAME;
     }
@@ -241,7 +243,8 @@ void inode_cache_xattrs(struct inode *inode,
         bool is_complete = true;
 
         (values != NULL ? inode_free_xattrs : remove_absent_locked)(inode);
-        for (size_t i = 0; i < n && is_complete; i++) {
+        /* The names are sorted, so each then belongs near the list's head. */
+        for (size_t i = n; is_complete && i-- > 0;) {
             char name[NAME_LENGTH_MAX + 1] = "";
 
             if (names[i].len == 0 || names[i].len > NAME_LENGTH_MAX) {

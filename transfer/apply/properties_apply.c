@@ -4,11 +4,14 @@
 
 #include "cluster/meta/ino.h"
 #include "cluster/meta/name_order.h"
+#include "cluster/meta/xattr_limits.h"
 
 #include "client/annotation/portable.h"
 #include "client/bulk/bulk.h"
 #include "transfer/apply/properties.h"
 #include "transfer/stream/stream_token.h"
+
+_Static_assert(STREAM_XATTRS_MAX >= XATTRS_MAX, "every inode can be sent");
 
 bool properties_is_token(ProtobufCBinaryData name)
 {
@@ -59,6 +62,26 @@ static int remove_other_xattrs(struct op_queue *queue,
         }
     }
     gabion__get_xattr_reply__free_unpacked(present, NULL);
+    return rc;
+}
+
+/* Small values come first, because they may replace large ones, whose number is
+ * limited. */
+static int set_xattrs(struct op_queue *queue,
+                      uint64_t ino,
+                      const struct stream_inode *wanted)
+{
+    int rc = 0;
+
+    for (int is_large = 0; is_large <= 1; is_large++) {
+        for (size_t i = 0; rc == 0 && i < wanted->n_xattrs; i++) {
+            const struct stream_xattr *xattr = &wanted->xattrs[i];
+
+            if ((xattr->value.len > XATTR_SMALL_MAX) == is_large) {
+                rc = bulk_set_xattr(queue, ino, xattr->name, xattr->value);
+            }
+        }
+    }
     return rc;
 }
 
@@ -133,9 +156,8 @@ static int apply_all(struct op_queue *queue,
     if (rc == 0 && live != NULL && live->attr->has_xattrs) {
         rc = remove_other_xattrs(queue, target, wanted);
     }
-    for (size_t i = 0; rc == 0 && i < wanted->n_xattrs; i++) {
-        rc = bulk_set_xattr(queue, target->ino, wanted->xattrs[i].name,
-                            wanted->xattrs[i].value);
+    if (rc == 0) {
+        rc = set_xattrs(queue, target->ino, wanted);
     }
     return rc != 0 ? rc
                    : properties_set_attr(queue, target->ino, wanted, valid);

@@ -26,7 +26,7 @@
 
 #define STREAM_NAMES_MAX   (UINT32_C(1) << 30)
 #define STREAM_DEPTH_MAX   4096u /* of a directory; the root has 0 */
-#define STREAM_XATTRS_MAX  256u
+#define STREAM_XATTRS_MAX  1024u
 #define STREAM_CARRIED_MAX (6u << 20)
 #define STREAM_FRAME_MAX   (24u << 20) /* bytes, before compression */
 

@@ -5,14 +5,12 @@
 #include <sys/stat.h>
 #include <sys/xattr.h>
 
+#include "cluster/meta/xattr_limits.h"
 #include "common/acl.h"
+#include "common/feature.h"
 #include "proto/wire.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_xattr.h"
-
-/* Of one inode: with names of the greatest length, and a NUL each, they fill
- * the 64 KiB that listxattr(2) can give. */
-#define XATTRS_MAX 256u
 
 enum xattr_kind {
     XATTR_PLAIN,
@@ -94,6 +92,36 @@ static int get_copy(struct meta_db *db,
     return rc == -ENOENT ? 0 : rc;
 }
 
+/* Whether the inode can take the attribute, which replaces one if `there`.
+ * Errors: -EDQUOT, because ENOSPC would be the database's */
+static int check_limits(struct meta_db *db,
+                        const struct meta_inode *inode,
+                        const Gabion__SetXattr *op,
+                        bool there)
+{
+    struct meta_xattr_totals others;
+    int rc;
+
+    if (inode->n_xattrs < XATTRS_LARGE_MAX) {
+        return 0;
+    }
+    if (meta_db_feature_level(db) < FEATURE_LEVEL_COHERENCE) {
+        return there || kind_of(&op->name) != XATTR_PLAIN ? 0 : -EDQUOT;
+    }
+    rc = meta_xattr_sum_others(db, inode->ino, &op->name, &others);
+    if (rc != 0) {
+        return rc;
+    }
+    if (!there &&
+        (inode->n_xattrs >= XATTRS_MAX ||
+         others.names_size + op->name.len + 1 > XATTR_NAMES_SIZE_MAX)) {
+        return -EDQUOT;
+    }
+    return op->value.len > XATTR_SMALL_MAX && others.n_large >= XATTRS_LARGE_MAX
+               ? -EDQUOT
+               : 0;
+}
+
 /* Write an inode whose xattrs have changed, and answer with it. */
 static int finish(struct apply *apply, struct meta_inode *inode)
 {
@@ -148,6 +176,10 @@ static int set_acl(struct apply *apply,
             (inode->mode & ~0777u) | acl_mode(op->value.data, op->value.len);
         store = !acl_is_minimal(op->value.data, op->value.len);
     }
+    rc = store ? check_limits(apply->db, inode, op, there) : 0;
+    if (rc != 0) {
+        return rc;
+    }
     if (store) {
         rc = meta_xattr_put(apply->db, inode->ino, &op->name, op->value.data,
                             op->value.len);
@@ -179,8 +211,9 @@ static int set_plain(struct apply *apply,
     if (!there && op->flags == XATTR_REPLACE) {
         return -ENODATA;
     }
-    if (!there && inode->n_xattrs >= XATTRS_MAX) {
-        return -EDQUOT; /* ENOSPC would be the database's */
+    rc = check_limits(apply->db, inode, op, there);
+    if (rc != 0) {
+        return rc;
     }
     rc = meta_xattr_put(apply->db, inode->ino, &op->name, op->value.data,
                         op->value.len);

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdbool.h>
 
+#include "cluster/meta/xattr_limits.h"
 #include "cluster/usage/quota.h"
 #include "storaged/meta/db/meta_db_internal.h"
 
@@ -120,5 +121,33 @@ int meta_xattr_usage(struct meta_db *db, uint64_t ino, uint32_t *ret_size)
                  : 0;
 
     *ret_size = (uint32_t)size;
+    return rc;
+}
+
+_Static_assert(META_XATTR_IN_ROW_MAX >= XATTR_SMALL_MAX,
+               "a value outside its row is large");
+
+int meta_xattr_sum_others(struct meta_db *db,
+                          uint64_t ino,
+                          const ProtobufCBinaryData *name,
+                          struct meta_xattr_totals *ret_totals)
+{
+    static const char query[] =
+        "SELECT sum(length(name) + 1), sum(value IS NULL OR length(value) > ?2)"
+        " FROM xattr WHERE ino = ?1 AND name <> ?3";
+    sqlite3_stmt *row;
+    int rc = meta_sql_query(&db->writer, query,
+                            SQL_VALUES(ino, XATTR_SMALL_MAX), &row);
+
+    if (rc != 0) {
+        return rc;
+    }
+    meta_sql_bind_bytes(row, 3, name->data, name->len);
+    rc = meta_sql_row(row);
+    if (rc == 0) {
+        ret_totals->names_size = (size_t)sqlite3_column_int64(row, 0);
+        ret_totals->n_large = (size_t)sqlite3_column_int64(row, 1);
+        (void)sqlite3_reset(row);
+    }
     return rc;
 }

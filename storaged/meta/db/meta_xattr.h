@@ -46,3 +46,15 @@ MUST_CHECK int meta_xattr_delete_all(struct meta_db *db, uint64_t ino);
 MUST_CHECK int meta_xattr_usage(struct meta_db *db,
                                 uint64_t ino,
                                 uint32_t *ret_size);
+
+/* What counts towards the limits of cluster/meta/xattr_limits.h. */
+struct meta_xattr_totals {
+    size_t names_size;
+    size_t n_large;
+};
+
+/* Sum up the inode's attributes other than `name`. */
+MUST_CHECK int meta_xattr_sum_others(struct meta_db *db,
+                                     uint64_t ino,
+                                     const ProtobufCBinaryData *name,
+                                     struct meta_xattr_totals *ret_totals);

@@ -79,6 +79,21 @@ START_TEST(a_write_clears_setid_bits_as_on_linux)
 }
 END_TEST
 
+/* Only the kernel decides which types of files take such names. */
+START_TEST(a_socket_takes_user_xattrs)
+{
+    struct fs_entry entry;
+    char value[5];
+    size_t length;
+
+    (void)begin(_i);
+    OK(fs_mknod(&a, dir, "s", S_IFSOCK | 0600, 0, &entry));
+    OK(fs_setxattr(&a, entry.ino, "user.a", "value", 5, XATTR_CREATE));
+    OK(fs_getxattr(&b, find(&b, "s"), "user.a", value, 5, &length));
+    ck_assert_mem_eq(value, "value", 5);
+}
+END_TEST
+
 START_TEST(xattrs_are_set_read_listed_and_removed)
 {
     struct fs_caller user;
@@ -239,6 +254,7 @@ int main(void)
     const TTest *const tests[] = {
         setattr_changes_only_what_is_specified,
         a_write_clears_setid_bits_as_on_linux,
+        a_socket_takes_user_xattrs,
         xattrs_are_set_read_listed_and_removed,
         only_the_owner_sets_a_valid_policy,
         a_large_truncation_frees_its_space_at_once,

@@ -8,6 +8,7 @@
 #include <check.h>
 
 #include "common/acl.h"
+#include "common/feature.h"
 #include "tests/lib/apply_world.h"
 #include "tests/lib/meta_commit.h"
 
@@ -97,6 +98,45 @@ START_TEST(an_inode_has_no_more_xattrs_than_can_be_listed)
     ck_assert_int_eq(meta_fixture_set_xattr(&f, ino, "user.x", "1", 1, 0),
                      EDQUOT);
     ck_assert_int_eq(meta_fixture_set_xattr(&f, ino, "user.0", "2", 1, 0), 0);
+}
+END_TEST
+
+static const struct {
+    uint32_t level;
+    int n_digits; /* of the names */
+    size_t size;  /* of the values */
+    unsigned n_max;
+} limits[] = {
+    { FEATURE_LEVEL_COHERENCE - 1, 4, 1, 256 },
+    { FEATURE_LEVEL_COHERENCE, 4, 0, 1024 },
+    { FEATURE_LEVEL_COHERENCE, 122, 512, 512 },
+    { FEATURE_LEVEL_COHERENCE, 4, 513, 256 },
+};
+
+static int set_numbered(int n_digits, unsigned number, size_t size)
+{
+    static const char value[513];
+    char name[256];
+
+    (void)snprintf(name, sizeof name, "user.%0*u", n_digits, number);
+    return meta_fixture_set_xattr(&f, ROOT, name, value, size, 0);
+}
+
+START_TEST(the_limit_depends_on_the_level_and_on_the_sizes)
+{
+    int n_digits = limits[_i].n_digits;
+    size_t size = limits[_i].size;
+
+    meta_fixture_migrate(&f, limits[_i].level);
+    for (unsigned i = 0; i < limits[_i].n_max; i++) {
+        ck_assert_int_eq(set_numbered(n_digits, i, size), 0);
+    }
+    ck_assert_int_eq(set_numbered(n_digits, 9999, size), EDQUOT);
+    ck_assert_int_eq(set_numbered(n_digits, 0, size), 0);
+    if (size > 512) {
+        ck_assert_int_eq(set_numbered(n_digits, 9999, 512), 0);
+        ck_assert_int_eq(set_numbered(n_digits, 9999, size), EDQUOT);
+    }
 }
 END_TEST
 
@@ -327,6 +367,8 @@ static void add_tests(TCase *tcase)
     tcase_add_test(tcase, xattrs_are_set_replaced_and_removed);
     tcase_add_test(tcase, xattr_refuses);
     tcase_add_test(tcase, an_inode_has_no_more_xattrs_than_can_be_listed);
+    tcase_add_loop_test(tcase, the_limit_depends_on_the_level_and_on_the_sizes,
+                        0, (int)(sizeof limits / sizeof *limits));
     tcase_add_test(tcase, xattrs_are_listed);
     tcase_add_test(tcase, access_acl_sets_the_mode);
     tcase_add_test(tcase, chmod_moves_the_mask);
