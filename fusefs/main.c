@@ -132,6 +132,11 @@ static int find_mountpoint(const struct options *options,
     char *path = NULL;
 
     origin->is_by_descriptor = succession->fds[SUCCESSION_DEVICE] >= 0;
+    /* The thread ids of such a mount may be those of another pid namespace. */
+    if (rc == 0 && origin->is_by_descriptor && options->allow_idmap) {
+        errmsg_set(msg, "allow_idmap does not work with a mount by descriptor");
+        rc = -EINVAL;
+    }
     if (rc == 0 && !origin->is_by_descriptor) {
         rc = mountpoint_check(options->mountpoint, options->nonempty, &path,
                               msg);

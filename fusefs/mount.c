@@ -182,6 +182,9 @@ static void ready(void *context)
         log_warn("this mount cannot outlive its process error=\"%s\"",
                  err_text(rc));
     }
+    if (mount->options->allow_idmap && !mount->ops.channel.allows_idmap) {
+        log_warn("allow_idmap has no effect, it needs Linux 6.12 or later");
+    }
     mountpoint_set_readahead(mount->mountpoint, READAHEAD_KIB);
     /* Detach stderr before logging: mount(8) prints nothing on success. */
     daemon_ready(mount->daemon, mount->options->log_file != NULL);
@@ -375,6 +378,7 @@ int mount_open_channel(struct mount *mount)
     mount->ops.ledger = mount->ledger;
     alias_set_ledger(mount->ledger);
     channel->wants_syncfs = mount->options->syncfs != SYNCFS_NO;
+    channel->allows_idmap = mount->options->allow_idmap;
     channel->refuses_changes = mount->succession->origin->is_by_descriptor &&
                                (mount->options->client.read_only ||
                                 fs_is_read_only(mount->ops.client));

@@ -227,6 +227,9 @@ static const struct setting mount_rows[] = {
     SETTING_WORD("stable_device", stable_device, true,
         "keep the same device number at every mount, as nfs-ganesha needs; "
         "only for root"),
+    SETTING_WORD("allow_idmap", allow_idmap, true,
+        "allow ID-mapped bind mounts, as containers with user namespaces "
+        "need; from Linux 6.12 on"),
     SETTING_WORD("sync", client.sync_data, true,
         "make every write and namespace change durable before it returns"),
     SETTING_WORD("dirsync", client.leases, false,

@@ -92,6 +92,10 @@ int snapshot_access_check_path(const struct fs_caller *caller,
     if (fs_is_privileged(caller) || node->top == client->root) {
         return 0;
     }
+    /* An unknown user may be one who had fewer rights than "others". */
+    if (caller->uid == (uid_t)-1) {
+        return -EACCES;
+    }
     rc = fs_attr_pending(client, node->top, &live.attr);
     for (unsigned i = 0; rc == 0 && old.attr.ino != client->root &&
                          old.attr.ino != FILESYSTEM_ROOT;

@@ -20,8 +20,9 @@
      SIGNAL_BIT(SIGWINCH) | SIGNAL_BIT(SIGSTOP) | SIGNAL_BIT(SIGTSTP) | \
      SIGNAL_BIT(SIGTTIN) | SIGNAL_BIT(SIGTTOU))
 
-/* The kernel's PF_SIGNALED, in the flags of /proc/TID/stat. */
-#define FLAG_SIGNALED 0x400u
+/* The kernel's PF_IO_WORKER and PF_SIGNALED, in the flags of /proc/TID/stat. */
+#define FLAG_IO_WORKER 0x10u
+#define FLAG_SIGNALED  0x400u
 
 /* Fields of /proc/TID/stat between the command name and the flags. */
 #define FIELDS_BEFORE_FLAGS 6
@@ -32,16 +33,37 @@
 #define SLEEP_POLL_NS  200000
 #define SLEEP_POLLS    4000
 
+/* The columns of the lines "Uid:" and "Gid:". */
+enum {
+    ID_REAL,
+    ID_EFFECTIVE,
+    ID_SAVED,
+    ID_FILES,
+    ID_KINDS
+};
+
 /* The part of /proc/TID/status that matters here. */
 struct status {
     uint64_t pending; /* signals for the thread or for its process */
     uint64_t handled; /* signals that are blocked, ignored or caught */
-    bool has_memory;  /* false once the thread is exiting */
+    bool has_memory;  /* false for the kernel's threads, and exiting ones */
+    uint32_t uids[ID_KINDS], gids[ID_KINDS]; /* valid if `has_memory` */
 };
 
 static bool has_key(const char *line, const char *key)
 {
     return strncmp(line, key, strlen(key)) == 0;
+}
+
+static void parse_ids(const char *text, uint32_t ret_ids[ID_KINDS])
+{
+    for (int i = 0; i < ID_KINDS; i++) {
+        char *end;
+        uint32_t id = (uint32_t)strtoul(text, &end, 10);
+
+        ret_ids[i] = end != text ? id : UINT32_MAX;
+        text = end;
+    }
 }
 
 static void parse_line(const char *line, struct status *status)
@@ -55,6 +77,10 @@ static void parse_line(const char *line, struct status *status)
         status->handled |= strtoull(value, NULL, 16);
     } else if (has_key(line, "VmSize:")) {
         status->has_memory = true;
+    } else if (has_key(line, "Uid:")) {
+        parse_ids(value, status->uids);
+    } else if (has_key(line, "Gid:")) {
+        parse_ids(value, status->gids);
     }
 }
 
@@ -78,16 +104,16 @@ static bool read_status(uint32_t tid, struct status *ret_status)
     return is_read;
 }
 
-/* Whether a signal made the thread exit. Only for exiting threads: reading
- * "stat" blocks during an execve(2), which may itself wait for this mount. */
-static bool was_signaled(uint32_t tid)
+/* Returns `fallback` if the flags cannot be read. Reading "stat" blocks while
+ * execve(2) replaces the program, which may itself wait for this mount. */
+static unsigned long read_flags(uint32_t tid, unsigned long fallback)
 {
     FILE *file = process_open((pid_t)tid, "stat");
     char text[256] = "";
     const char *field;
 
     if (file == NULL) {
-        return false;
+        return fallback;
     }
     text[fread(text, 1, sizeof text - 1, file)] = '\0';
     (void)fclose(file);
@@ -95,7 +121,7 @@ static bool was_signaled(uint32_t tid)
     for (int i = 0; field != NULL && i <= FIELDS_BEFORE_FLAGS; i++) {
         field = strchr(field + 1, ' ');
     }
-    return field != NULL && (strtoul(field, NULL, 10) & FLAG_SIGNALED) != 0;
+    return field != NULL ? strtoul(field, NULL, 10) : fallback;
 }
 
 /* The kernel turns most fatal signals into a pending SIGKILL for every thread,
@@ -113,7 +139,28 @@ enum caller_state caller_state(uint32_t tid)
     if (status.has_memory) {
         return CALLER_RUNNING;
     }
-    return was_signaled(tid) ? CALLER_KILLED : CALLER_EXITING;
+    return (read_flags(tid, 0) & FLAG_SIGNALED) != 0 ? CALLER_KILLED
+                                                     : CALLER_EXITING;
+}
+
+/* The threads of nfsd and io_uring borrow the IDs of others. access(2) uses the
+ * real IDs, which in a set-ID program have fewer rights. */
+bool caller_ids(uint32_t tid, uint32_t *ret_uid, uint32_t *ret_gid)
+{
+    struct status status;
+
+    if (!read_status(tid, &status) || !status.has_memory ||
+        (read_flags(tid, FLAG_IO_WORKER) & FLAG_IO_WORKER) != 0) {
+        return false;
+    }
+    if (status.uids[ID_REAL] != 0 &&
+        (status.uids[ID_REAL] != status.uids[ID_FILES] ||
+         status.gids[ID_REAL] != status.gids[ID_FILES])) {
+        return false;
+    }
+    *ret_uid = status.uids[ID_FILES];
+    *ret_gid = status.gids[ID_FILES];
+    return true;
 }
 
 static enum system_call_kind classify(long number)

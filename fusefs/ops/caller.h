@@ -23,5 +23,11 @@ enum caller_state caller_state(uint32_t tid);
  * until the thread sleeps, for about a second at most. */
 system_call_probe caller_system_call;
 
+/* Get the IDs with which the thread accesses files. They are left alone, and
+ * the result is false, if the thread is not visible or may be acting with other
+ * IDs than /proc shows. The thread must be waiting for a request that execve(2)
+ * does not make once it has begun to replace the program. */
+bool caller_ids(uint32_t tid, uint32_t *ret_uid, uint32_t *ret_gid);
+
 /* Whether the thread is visible and belongs to umount(8). */
 bool caller_is_umount(uint32_t tid);

@@ -21,6 +21,9 @@
 /* FUSE_DIRECT_IO_ALLOW_MMAP of Linux 6.6, as a bit of `flags2`. */
 #define MAPS_DIRECT (1u << 4)
 
+/* FUSE_ALLOW_IDMAP of Linux 6.12, as a bit of `flags2`. */
+#define ALLOWS_IDMAP (1u << 8)
+
 #define NOTIFY_RESEND 7 /* FUSE_NOTIFY_RESEND of Linux 6.9 */
 
 /* An INTERRUPT has the number of its request with this bit. */
@@ -169,6 +172,8 @@ static void parse_init(struct channel *channel,
         init != NULL && (init->flags & FUSE_HANDLE_KILLPRIV_V2) != 0;
     init = argument(buf, size, sizeof *init);
     channel->maps_direct = init != NULL && (init->flags2 & MAPS_DIRECT) != 0;
+    channel->allows_idmap = channel->allows_idmap && init != NULL &&
+                            (init->flags2 & ALLOWS_IDMAP) != 0;
     channel->has_syncfs = channel->wants_syncfs && init != NULL &&
                           (init->flags2 & CHANNEL_HAS_SYNCFS) != 0;
 }
@@ -414,6 +419,10 @@ static void add_capabilities(const struct channel *channel,
     if (channel->maps_direct) {
         init->flags |= FUSE_INIT_EXT;
         init->flags2 |= MAPS_DIRECT;
+    }
+    if (channel->allows_idmap) {
+        init->flags |= FUSE_INIT_EXT;
+        init->flags2 |= ALLOWS_IDMAP;
     }
     if (channel->has_syncfs) {
         init->flags |= FUSE_INIT_EXT;

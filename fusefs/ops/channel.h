@@ -3,11 +3,11 @@
  * libfuse 3.14 does not expose some features that this filesystem needs: the
  * INIT capability FUSE_HANDLE_KILLPRIV_V2, without which the kernel requests
  * security.capability before every write; the related per-request flags;
- * the capabilities FUSE_DIRECT_IO_ALLOW_MMAP and FUSE_HAS_SYNCFS; and the
- * request SYNCFS. So this module reads requests and writes replies
- * (fuse_session_custom_io), and counts them. They pass unchanged, except for
- * those flags in the INIT reply and for SYNCFS. INTERRUPT requests go to
- * fusefs/ops/inflight.h instead of libfuse. */
+ * the capabilities FUSE_DIRECT_IO_ALLOW_MMAP, FUSE_ALLOW_IDMAP and
+ * FUSE_HAS_SYNCFS; and the request SYNCFS. So this module reads requests and
+ * writes replies (fuse_session_custom_io), and counts them. They pass
+ * unchanged, except for those flags in the INIT reply and for SYNCFS. INTERRUPT
+ * requests go to fusefs/ops/inflight.h instead of libfuse. */
 #pragma once
 
 #include <stdbool.h>
@@ -36,6 +36,7 @@ struct channel {
     bool maps_direct REBUILT;     /* FUSE_DIRECT_IO_ALLOW_MMAP was negotiated */
     bool wants_syncfs REBUILT;    /* accept FUSE_HAS_SYNCFS; set before INIT */
     bool has_syncfs REBUILT;      /* it was negotiated */
+    bool allows_idmap REBUILT;    /* INIT clears it if the kernel lacks that */
     /* Called once, when the kernel has received the INIT reply and the mount is
      * usable. May be NULL. */
     void (*ready)(void *context);

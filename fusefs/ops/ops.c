@@ -7,6 +7,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "fusefs/ops/caller.h"
 #include "fusefs/ops/inflight.h"
 
 /* How many of a caller's supplementary groups are considered. */
@@ -76,10 +77,19 @@ bool ops_is_interrupted(void)
                : inflight_is_cancelled(current.inflight, current.req);
 }
 
+struct fs_caller ops_identify(struct fs_caller caller)
+{
+    if (caller.uid == (uid_t)-1) {
+        (void)caller_ids((uint32_t)caller.pid, &caller.uid, &caller.gid);
+    }
+    return caller;
+}
+
 /* fs_caller.is_in_group. fuse_req_getgroups() fails for a process in another
  * PID namespace. */
 static bool is_in_group(void *req, gid_t gid)
 {
+    struct fuse_ctx ids = *fuse_req_ctx(req);
     gid_t groups[GROUPS_MAX];
     int n = fuse_req_getgroups(req, GROUPS_MAX, groups);
 
@@ -88,7 +98,8 @@ static bool is_in_group(void *req, gid_t gid)
             return true;
         }
     }
-    return false;
+    return ids.gid == (gid_t)-1 &&
+           caller_ids((uint32_t)ids.pid, &ids.uid, &ids.gid) && ids.gid == gid;
 }
 
 /* fs_caller.bind_thread */

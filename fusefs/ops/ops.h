@@ -85,6 +85,11 @@ fuse_req_t ops_end(fuse_req_t req);
  * of its callbacks is the request. */
 struct fs_caller ops_begin_caller(fuse_req_t req);
 
+/* With `allow_idmap`, only requests that create an inode carry the caller's
+ * IDs. The others have -1, which has no rights. This looks the IDs up, which
+ * takes longer than most requests, so call it only where they matter. */
+struct fs_caller ops_identify(struct fs_caller caller);
+
 /* As ops_begin_caller(), for a lock request that any signal interrupts. */
 struct fs_caller ops_begin_lock_wait(fuse_req_t req);
 

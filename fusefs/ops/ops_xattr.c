@@ -8,6 +8,9 @@
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/upgrade_request.h"
 
+/* Of the names whose values the client library shows only to root. */
+#define ROOT_PREFIX "trusted.gabion."
+
 void ops_setxattr(fuse_req_t req,
                   fuse_ino_t node,
                   const char *name,
@@ -15,7 +18,7 @@ void ops_setxattr(fuse_req_t req,
                   size_t size,
                   int flags)
 {
-    const struct fs_caller caller = ops_begin_caller(req);
+    const struct fs_caller caller = ops_identify(ops_begin_caller(req));
     uint64_t ino = ops_ino(caller.client, node);
 
     ops_reply_error(req, fs_is_snapshot(ino) ? -EROFS
@@ -25,7 +28,7 @@ void ops_setxattr(fuse_req_t req,
 
 void ops_removexattr(fuse_req_t req, fuse_ino_t node, const char *name)
 {
-    const struct fs_caller caller = ops_begin_caller(req);
+    const struct fs_caller caller = ops_identify(ops_begin_caller(req));
     uint64_t ino = ops_ino(caller.client, node);
 
     ops_reply_error(
@@ -87,19 +90,22 @@ void ops_getxattr(fuse_req_t req,
                   const char *name,
                   size_t size)
 {
-    const struct fs_caller caller = ops_begin_caller(req);
+    struct fs_caller caller = ops_begin_caller(req);
     uint64_t ino = ops_ino(caller.client, node);
     char value[XATTR_SIZE_MAX];
     size_t length = 0;
     int rc;
 
     if (node == FUSE_ROOT_ID && strcmp(name, UPGRADE_REQUEST_XATTR) == 0) {
-        upgrade(req, caller.uid, size);
+        upgrade(req, ops_identify(caller).uid, size);
         return;
     }
     if (strcmp(name, FLUSH_REQUEST_XATTR) == 0) {
         flush_for_unmount(req, caller.client, size);
         return;
+    }
+    if (strncmp(name, ROOT_PREFIX, strlen(ROOT_PREFIX)) == 0) {
+        caller = ops_identify(caller);
     }
     rc = fs_is_snapshot(ino)
              ? fs_snapshot_getxattr(&caller, ino, name, value, &length)
@@ -110,7 +116,7 @@ void ops_getxattr(fuse_req_t req,
 
 void ops_listxattr(fuse_req_t req, fuse_ino_t node, size_t size)
 {
-    const struct fs_caller caller = ops_begin_caller(req);
+    const struct fs_caller caller = ops_identify(ops_begin_caller(req));
     uint64_t ino = ops_ino(caller.client, node);
     char list[XATTR_LIST_MAX];
     size_t length = 0;
