@@ -5,14 +5,20 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "cluster/map/pair.h"
 #include "cluster/validate/validate.h"
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/object/policy.h"
+#include "common/sorted.h"
 #include "common/thread/lock_guard.h"
 
 #define FRAGMENT 4096u
 #define FRESH_MS 1000
+
+/* A credit lasts longer by this many times the duration of its query, so that
+ * an unresponsive node delays few calls. */
+#define CREDIT_QUERIES 30
 
 /* The number of free inodes that statfs(2) reports. */
 #define INODES_FREE (UINT64_C(1) << 40)
@@ -142,16 +148,22 @@ static int sum_tier_locked(struct statfs_cache *cache,
 }
 
 /* A full hot tier spills, so the tiers add up unless they share disks. */
-static int sum_policy_locked(struct statfs_cache *cache, uint32_t policy)
+static bool has_separate_tiers(uint32_t policy)
 {
     uint32_t hot_class = policy_class(policy);
     uint32_t cold_class = policy_class(policy_cold(policy));
+
+    return hot_class != cold_class && hot_class != DISK_CLASS_ANY &&
+           cold_class != DISK_CLASS_ANY;
+}
+
+static int sum_policy_locked(struct statfs_cache *cache, uint32_t policy)
+{
     struct room hot = { 0 };
     struct room cold;
     int rc = sum_tier_locked(cache, policy_cold(policy), &cold);
 
-    if (rc == 0 && hot_class != cold_class && hot_class != DISK_CLASS_ANY &&
-        cold_class != DISK_CLASS_ANY) {
+    if (rc == 0 && has_separate_tiers(policy)) {
         rc = sum_tier_locked(cache, policy, &hot);
     }
     if (rc == 0) {
@@ -198,4 +210,81 @@ int statfs_cache_get(struct statfs_cache *cache,
     }
     *ret_stat = cache->stat;
     return cache->has_stat ? 0 : cache->rc;
+}
+
+/* ---------------------------------------------------------- room for writes */
+
+DEFINE_ORDER(by_most_available,
+             struct node_space,
+             node,
+             DESCENDING(node->available));
+
+/* Writes leave out full nodes, and go on while enough others have room. */
+static uint64_t room_of_tier(const struct cluster_space *all,
+                             const struct cluster_map *map,
+                             uint32_t tier)
+{
+    struct objio_policy coding = policy_to_objio(tier, &map->policy);
+    uint32_t n_needed = pair_is_detached(map) ? coding.k : coding.min_write;
+    struct room whole = { 0 };
+    struct room degraded = { 0 };
+    struct cluster_space space;
+
+    if (copy_space(all, map, policy_class(tier), &space) == 0 &&
+        space.n >= n_needed) {
+        coding.m = MIN(coding.m, (uint32_t)space.n - coding.k);
+        cluster_space_sum(&space, &coding, &whole.total, &whole.available);
+        SORT(space.nodes, space.n, by_most_available);
+        space.n = n_needed;
+        coding.m = n_needed - coding.k;
+        cluster_space_sum(&space, &coding, &degraded.total,
+                          &degraded.available);
+    }
+    cluster_space_clear(&space);
+    return whole.total > 0 ? MAX(whole.available, degraded.available)
+                           : UINT64_MAX;
+}
+
+static uint64_t query_room(struct statfs_cache *cache, uint32_t policy)
+{
+    struct cluster_map *map = map_watch_newest(cache->watch);
+    struct cluster_space space = { 0 };
+    uint64_t room = UINT64_MAX;
+
+    if (cluster_space_query(cache->rpc, map, &space) == 0) {
+        uint64_t hot = room_of_tier(&space, map, policy_hot(policy));
+        uint64_t cold = policy_has_tiers(policy)
+                            ? room_of_tier(&space, map, policy_cold(policy))
+                            : 0;
+
+        room = has_separate_tiers(policy) ? hot + MIN(cold, UINT64_MAX - hot)
+                                          : MAX(hot, cold);
+    }
+    cluster_space_clear(&space);
+    cluster_map_unref(map);
+    return room;
+}
+
+uint64_t statfs_cache_room(struct statfs_cache *cache,
+                           uint32_t policy,
+                           uint64_t wanted)
+{
+    struct statfs_credit *credit = &cache->credits[policy % STATFS_CREDITS];
+    int64_t began_ms = clock_mono_ms();
+    uint64_t room;
+
+    LOCK_GUARD(&cache->lock);
+    room = credit->size;
+    if (credit->policy != policy || began_ms >= credit->until_ms ||
+        room < wanted) {
+        (void)pthread_mutex_unlock(&cache->lock);
+        room = query_room(cache, policy);
+        (void)pthread_mutex_lock(&cache->lock);
+        credit->policy = policy;
+        credit->until_ms =
+            began_ms + FRESH_MS +
+            CREDIT_QUERIES * MIN(clock_mono_ms() - began_ms, FRESH_MS);
+    }
+    credit->size = room - MIN(room, wanted);
+    return room;
 }

@@ -15,6 +15,15 @@
 #include "client/ledger/handover_marks.h"
 #include "client/meta/meta_client.h"
 
+/* What statfs_cache_room() may report for a policy without a query. */
+struct statfs_credit {
+    uint32_t policy;
+    uint64_t size;
+    int64_t until_ms;
+} CACHED;
+
+#define STATFS_CREDITS 7u
+
 /* All members are private. */
 struct statfs_cache {
     struct rpc_client *rpc;   /* borrowed */
@@ -31,6 +40,7 @@ struct statfs_cache {
     int rc;                     /* of the last renewal */
     bool has_stat;
     bool is_renewing;
+    struct statfs_credit credits[STATFS_CREDITS]; /* hashed by policy */
 } CACHED;
 
 /* The arguments are borrowed for the life of the cache. */
@@ -49,3 +59,10 @@ bool statfs_cache_has_classes(struct statfs_cache *cache);
 MUST_CHECK int statfs_cache_get(struct statfs_cache *cache,
                                 uint32_t policy,
                                 struct statvfs *ret_stat);
+
+/* The bytes that can be written with `policy`, if need be with less redundancy;
+ * UINT64_MAX if that is unknown. A result below `wanted` is never a cached one.
+ * Waits for two seconds at most. */
+uint64_t statfs_cache_room(struct statfs_cache *cache,
+                           uint32_t policy,
+                           uint64_t wanted);

@@ -389,6 +389,12 @@ MUST_CHECK int fs_charge_write(struct fs_file *handle,
                                uint64_t size_max,
                                struct quota_charge *charge);
 
+/* Whether data for the holes in a range would fit now. Nothing is reserved.
+ * Additional error: -ENOSPC */
+MUST_CHECK int fs_check_room(struct fs_file *handle,
+                             uint64_t offset,
+                             uint64_t length);
+
 MUST_CHECK int fs_charge_copy(struct fs_file *source,
                               uint64_t source_offset,
                               struct fs_file *target,

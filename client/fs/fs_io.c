@@ -252,11 +252,9 @@ int fs_fallocate(const struct fs_caller *caller,
         return rc;
     }
     rc = how < 0 ? how : is_mirrored(file) ? -EROFS : 0;
-    if (rc == 0 && how != ALLOCATE_PUNCH) {
-        struct quota_charge charge = { 0 };
-
-        rc = fs_charge_write(file, offset, length, UINT64_MAX, &charge);
-        quota_charge_end(&charge);
+    if (rc == 0 && how != ALLOCATE_PUNCH &&
+        !call_step_is_inherited(file->client->session, STEP_ALLOCATE)) {
+        rc = fs_check_room(file, offset, length);
     }
     if (rc == 0) {
         rc = fs_drop_privileges(caller, file->inode, !fs_is_privileged(caller));

@@ -305,3 +305,28 @@ int fs_statfs(struct client *client, uint64_t ino, struct statvfs *ret_stat)
 
     return rc != 0 ? rc : quotas_limit_statfs(client->quotas, ino, ret_stat);
 }
+
+int fs_check_room(struct fs_file *handle, uint64_t offset, uint64_t length)
+{
+    struct client *client = handle->client;
+    uint64_t ino = inode_number(handle->inode);
+    struct quota_charge charge = { 0 };
+    Gabion__Attr attr;
+    uint64_t room;
+    int rc = fs_charge_write(handle, offset, length, UINT64_MAX, &charge);
+
+    quota_charge_end(&charge);
+    if (rc != 0) {
+        return rc;
+    }
+    room = statfs_cache_room(&client->statfs, last_known_policy(client, ino),
+                             length);
+    if (length <= room) {
+        return 0;
+    }
+    rc = fs_stale_if_missing(fs_attr_pending(client, ino, &attr));
+    if (rc == 0 && offset < attr.size) {
+        rc = file_count_holes(handle->file, offset, length, &length);
+    }
+    return rc == 0 && length > room ? -ENOSPC : rc;
+}

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "cluster/calls/cluster_client.h"
+#include "cluster/map/cluster_space.h"
 #include "cluster/map/link_faults.h"
 #include "common/feature.h"
 #include "common/hash_table.h"
@@ -65,6 +66,7 @@ size_t fuse_add_direntry(fuse_req_t req,
 
 __typeof__(cluster_client_new) __wrap_cluster_client_new;
 __typeof__(cluster_client_get_map) __wrap_cluster_client_get_map;
+__typeof__(cluster_space_query) __wrap_cluster_space_query;
 __typeof__(rpc_client_free) __wrap_rpc_client_free;
 __typeof__(link_faults_get) __wrap_link_faults_get;
 __typeof__(block_client_new) __wrap_block_client_new;
@@ -117,6 +119,16 @@ int __wrap_cluster_client_get_map(struct rpc_client *rpc,
     assert(rc == 0);
     *ret_map = map;
     return 0;
+}
+
+int __wrap_cluster_space_query(struct rpc_client *rpc,
+                               const struct cluster_map *map,
+                               struct cluster_space *space)
+{
+    (void)rpc;
+    (void)map;
+    (void)space;
+    return -EHOSTUNREACH;
 }
 
 void __wrap_rpc_client_free(struct rpc_client *rpc)
