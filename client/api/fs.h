@@ -45,6 +45,8 @@ struct client;  /* a connection to a cluster, with its session and caches */
 struct fs_file; /* an open regular file */
 struct fs_dir;  /* an open directory */
 
+#define FS_UNKNOWN_ID UINT32_MAX /* of a user or group without any rights */
+
 /* The user on whose behalf a call is made. Borrowed during the call. */
 struct fs_caller {
     struct client *client;
@@ -53,8 +55,11 @@ struct fs_caller {
     pid_t pid; /* identifies the caller for "gabion.policy.refusal" */
     mode_t umask;
     /* Writes and truncation leave set-user-ID and set-group-ID alone, as for a
-     * process with CAP_FSETID. */
+     * process with CAP_FSETID. If `uid` is unknown, so does setting an ACL. */
     bool keeps_setid;
+    /* Tries to replace FS_UNKNOWN_ID in `uid` and `gid`. It is slow, so it is
+     * called only if the result depends on them. May be NULL. */
+    struct fs_caller (*identify)(struct fs_caller caller);
     /* Whether the user has this supplementary group. NULL: it has none. */
     bool (*is_in_group)(void *context, gid_t gid);
     /* Called with `context` by a background thread before it retries a lock for
@@ -305,10 +310,15 @@ MUST_CHECK int fs_fsyncdir(struct fs_dir *dir);
 
 /* ------------------------------------------------------------------- files */
 
+/* A flag of fs_open(): the file runs as a program until it is closed. This is
+ * Linux's __FMODE_EXEC. */
+#define FS_OPEN_EXEC 040
+
 /* Open a regular file. It has at least the data that any client had closed
  * before (close-to-open consistency). Of the `flags` of open(2), the access
  * mode, O_TRUNC, O_SYNC and O_DSYNC apply.
- * Errors: -EISDIR; -EINVAL any other type of file */
+ * Errors: -EISDIR; -EINVAL any other type of file; -ETXTBSY it is to be
+ * written, and another client runs it */
 MUST_CHECK int fs_open(const struct fs_caller *caller,
                        uint64_t ino,
                        int flags,
@@ -319,7 +329,9 @@ struct fs_created {
     struct fs_file *file;
 };
 
-/* Create and open a regular file. Errors: -EEXIST, even without O_EXCL */
+/* Create and open a regular file. If `name` is NULL, the file has none until
+ * fs_link(), as with O_TMPFILE. Errors: -EEXIST, even without O_EXCL;
+ * -EOPNOTSUPP no name, below feature level 5 */
 MUST_CHECK int fs_create(const struct fs_caller *caller,
                          uint64_t parent,
                          const char *name,
@@ -336,7 +348,8 @@ MUST_CHECK int fs_write(const struct fs_caller *caller,
                         size_t size);
 
 /* fallocate(2), with its FALLOC_FL_* `mode`. Space is not reserved.
- * Errors: -EOPNOTSUPP any mode but allocating, punching a hole or zeroing */
+ * Errors: -EOPNOTSUPP any mode but allocating, punching a hole or zeroing;
+ * -ENOSPC, -EDQUOT data for the holes in the range would not fit now */
 MUST_CHECK int fs_fallocate(const struct fs_caller *caller,
                             struct fs_file *file,
                             int mode,

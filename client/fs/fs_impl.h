@@ -74,6 +74,9 @@ static inline int fs_stale_unless_directory(const struct client *client,
 
 /* ----------------------------------------------------------- fs_front_end.c */
 
+/* The caller with its IDs, if the front end can find them. */
+struct fs_caller fs_identify(const struct fs_caller *caller);
+
 /* Whether the caller is the superuser, or a member of the group. */
 bool fs_is_privileged(const struct fs_caller *caller);
 bool fs_is_in_group(const struct fs_caller *caller, gid_t gid);
@@ -299,6 +302,13 @@ MUST_CHECK int fs_xattr_get(struct client *client,
  * those of its siblings. Errors: those of fs_attr_get() */
 MUST_CHECK int fs_xattr_prefetch(struct client *client, struct inode *inode);
 
+/* ------------------------------------------------------------- fs_program.c */
+
+/* Call before a file is opened for writing, or truncated by its name. The front
+ * end checks its own programs. Errors: -ETXTBSY it runs as a program on another
+ * client */
+MUST_CHECK int fs_check_not_running(struct client *client, struct inode *inode);
+
 /* ---------------------------------------------------------- fs_privileges.c */
 
 /* Clear these bits of the inode's mode. */
@@ -313,6 +323,11 @@ MUST_CHECK int fs_clear_mode(struct client *client,
 MUST_CHECK int fs_drop_privileges(const struct fs_caller *caller,
                                   struct inode *inode,
                                   bool setid);
+
+/* fs_drop_privileges() for a call that has no fs_caller.keeps_setid. Only the
+ * superuser keeps the set-ID bits. */
+MUST_CHECK int fs_drop_privileges_by_user(const struct fs_caller *caller,
+                                          struct inode *inode);
 
 /* Remove the file capabilities, if any. That is never deferred, so that no data
  * precedes it. */
@@ -433,7 +448,8 @@ void fs_end_arrival(struct client *client,
 
 /* Create the inode and name. The caller fills in the parent, mode, device and
  * link target of `body`. On success it owns a reference to `*ret_inode`, which
- * for a regular file it releases with inode_close(). */
+ * for a regular file it releases with inode_close(). A draft has the name "".
+ */
 MUST_CHECK int fs_create_inode(const struct fs_caller *caller,
                                Gabion__Create *body,
                                const char *name,

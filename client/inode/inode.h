@@ -82,6 +82,7 @@ struct inode_info {
     bool was_opened;       /* so the kernel may have pages of it */
     bool may_open_orphan;  /* inode_orphaned() has not released it */
     bool is_unlinked_here; /* this mount has removed its last name */
+    bool is_draft;         /* see inode_begin_draft() */
     bool is_wal_index; /* it is named NAME-shm: see client/fs/fs_database.c */
     bool was_written;  /* this mount has committed data to it */
     uint32_t n_open;   /* handles */
@@ -442,3 +443,10 @@ bool inode_orphaned(struct inode_table *table, uint64_t ino);
  * read. Unless other mounts may know the file, file_store_discard() is then
  * called once the kernel has forgotten it. */
 bool inode_discard_on_forget(struct inode_table *table, uint64_t ino);
+
+/* This mount has created the file without a name. No other mount can reach it,
+ * so its pending data is discarded once the kernel has forgotten it. */
+void inode_begin_draft(struct inode *inode);
+
+/* Call before the file may get a name. Returns whether it was such a draft. */
+bool inode_end_draft(struct inode *inode);
