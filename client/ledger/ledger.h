@@ -37,6 +37,7 @@ enum ledger_table {
     LEDGER_PLACES = 20,   /* inode, hash of the place */
     LEDGER_DAMAGE = 21,
     LEDGER_SNAPSHOT_NODES = 24, /* id */
+    LEDGER_ECHO = 26,
 };
 
 struct ledger_key {
