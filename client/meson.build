@@ -13,6 +13,7 @@ subdir('quota')
 subdir('fs')
 subdir('whole')
 subdir('snapshot')
+subdir('feed')
 subdir('bulk')
 subdir('handover')
 

@@ -2,8 +2,8 @@ protoc_c = find_program('protoc-c')
 
 generated = []
 schemas = []
-foreach p : ['annotation', 'block', 'carried', 'changes', 'cluster', 'handover', 'metadata', 'raft',
-             'snapshot', 'usage']
+foreach p : ['annotation', 'block', 'carried', 'changes', 'cluster', 'feed', 'handover', 'metadata',
+             'raft', 'snapshot', 'usage']
   schemas += files(p + '.proto')
   generated += custom_target(p + '.pb-c',
     input: p + '.proto',

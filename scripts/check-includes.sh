@@ -10,13 +10,13 @@ bad=0
 # Each program builds on the shared folders and on no other program.
 shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc+common/rpc/express,rpc/path} proto
     cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot,health})
-library=(client/{annotation,ledger,api,meta,cluster,data,file,inode,name,lease,lock,quota,fs,whole,snapshot,bulk,handover})
+library=(client/{annotation,ledger,api,meta,cluster,data,file,inode,name,lease,lock,quota,fs,whole,snapshot,feed,bulk,handover})
 mount=(fusefs/ops fusefs)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)
 node=(storaged/{state,sql,access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}
     storaged/meta/db+storaged/meta/snapshot/rows+storaged/meta/usage/rows
-    storaged/meta/{trash/rows,slots,apply,query,check,shard,session,txn,trash,jobs,usage,planner,snapshot,service}
+    storaged/meta/{trash/rows,slots,apply,query,check,shard,session,txn,trash,jobs,usage,feed,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 commands=(cli cli/{output,admin})
 tool=(ctl/{util,host,tree,tree/trash,status,fsck,dashboard,notify} ctl ctl/server)

@@ -9,6 +9,7 @@
 #include "cluster/calls/routes.h"
 #include "common/clock.h"
 
+#include "client/feed/feed_impl.h"
 #include "client/fs/client.h"
 #include "client/meta/meta_client_internal.h"
 
@@ -64,6 +65,20 @@ void light_client_close(struct light_client *light)
 {
     meta_client_free(light->meta);
     cluster_map_unref(light->newer);
+}
+
+int light_client_open_feed(struct light_client *light,
+                           const struct feed_config *config,
+                           struct feed **ret_feed,
+                           struct errmsg *msg)
+{
+    int rc = prepare(light);
+
+    if (rc != 0) {
+        errmsg_set(msg, "%s", err_text(rc));
+        return rc;
+    }
+    return feed_open(light->meta, NULL, config, ret_feed, msg);
 }
 
 bool light_client_follows(struct light_client *light, int rc)

@@ -82,6 +82,7 @@ struct file_write {
     struct file_set set;            /* except mtime and ctime */
     struct file_basis basis;
     bool is_encrypted; /* inline data must be encrypted */
+    bool is_open;      /* as in FileWrite */
 };
 
 /* The last write to a file by any client. */

@@ -161,6 +161,20 @@ void file_set_policy(struct file *file, uint32_t policy)
     file->policy = policy;
 }
 
+void file_add_writer(struct file *file)
+{
+    LOCK_GUARD(&file->lock);
+    file->n_writers++;
+}
+
+bool file_remove_writer(struct file *file)
+{
+    LOCK_GUARD(&file->lock);
+    assert(file->n_writers > 0);
+    return --file->n_writers == 0 &&
+           (file->active.map.bytes > 0 || file->active.sets_size);
+}
+
 void file_expect_stream(struct file *file, uint64_t size)
 {
     file->is_stream = size >= LARGE_STRIPE_MAX;

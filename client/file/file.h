@@ -43,6 +43,9 @@ struct file_store_config {
     /* Whether the calling thread should fail a read with -EINTR although
      * objio_must_retry() would retry it. May be NULL. */
     bool (*is_interrupted)(void);
+    /* Called, under locks, when a file has data to write back. May be NULL. */
+    void (*dirtied)(void *context);
+    void *context; /* borrowed */
 } REBUILT;
 
 struct file_store;
@@ -197,6 +200,12 @@ void file_set_policy(struct file *file, uint32_t policy);
 /* Announce about `size` bytes of sequential writes. If they fill a stripe of
  * larger blocks, and memory allows, their objects get those blocks. */
 void file_expect_stream(struct file *file, uint64_t size);
+
+/* Count the handles that have changed the file. A commit that is taken while
+ * there are none counts as a close in the feed of changes. The second function
+ * returns whether such a commit is going to follow. */
+void file_add_writer(struct file *file);
+bool file_remove_writer(struct file *file);
 
 /* Whether the flush error `rc` would also affect other files of the shard:
  * -ETIMEDOUT, -EHOSTUNREACH or -EINTR. */

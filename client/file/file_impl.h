@@ -64,6 +64,7 @@ struct file {
     bool is_gone CACHED;          /* the shard does not have the inode */
     bool is_fenced TRANSIENT;     /* see file_is_fenced() */
     unsigned n_changes TRANSIENT; /* see file_begin_change() */
+    unsigned n_writers REBUILT;   /* see file_add_writer() */
     /* Data was discarded; reported once; 0: none. */
     int lost_error SAVED_AS(has_loss);
     /* Data is not stored yet; reported once; or 0. */

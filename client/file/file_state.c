@@ -331,6 +331,7 @@ void file_take(struct flush_item *item, enum flush_how how, enum log_wait *wait)
     file_order_restart_timer(&file->order);
     choose_basis_locked(how, item);
     item->is_inline = choose_inline_locked(how, file);
+    item->is_open = file->n_writers > 0;
     item->is_promised = file->flushing.promised > 0;
     item->is_pinned = file->flushing.is_pinned;
     item->destroys = file_view_is_destroyed_by(&file->view, &file->flushing);

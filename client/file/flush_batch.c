@@ -268,6 +268,7 @@ static void add_write(const struct flush *flush,
         .mtime_ns = pending->mtime_ns,
         .set = pending->set,
         .basis = item->basis,
+        .is_open = item->is_open,
         .is_encrypted = policy_is_encrypted(file_policy(item->file)),
     };
     commit->is_promised = commit->is_promised || item->is_promised;

@@ -27,6 +27,7 @@ struct flush_item {
     bool is_pinned;   /* it is in memory, so it can go inline */
     bool is_inline;   /* the bytes travel in the commit */
     bool destroys;    /* it removes or overwrites committed data */
+    bool is_open;     /* see file_add_writer() */
     bool is_dropped;  /* the file is removed, and its data was not stored */
     struct file_basis basis;
 

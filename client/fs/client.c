@@ -325,6 +325,12 @@ static size_t list_near(void *names,
     return name_cache_near(names, ino, NAME_NEAR_DATA, max, ret_inos);
 }
 
+/* file_store_config.dirtied */
+static void dirtied(void *announcer)
+{
+    announcer_note_change(announcer);
+}
+
 static int open_files(struct client *client)
 {
     struct file_store_config config = {
@@ -337,6 +343,8 @@ static int open_files(struct client *client)
         .cache_size = client->config.cache_size,
         .writeback_ms = client->config.writeback_ms,
         .is_interrupted = client->is_interrupted,
+        .dirtied = dirtied,
+        .context = &client->announcer,
     };
     int rc;
 
@@ -530,6 +538,10 @@ static int connect_all(struct client *client, struct errmsg *msg)
     if (rc == 0) {
         rc = open_read_times(client);
     }
+    if (rc == 0 && !client->config.whole_files_only) {
+        rc = announcer_start(&client->announcer, client->session,
+                             client->leases);
+    }
     if (rc == 0) {
         rc = worker_start(&client->drainer, "drain", drain, client, 0);
     }
@@ -685,6 +697,7 @@ static int finish(struct client *client, bool awaits_writeback)
     if (client->meta != NULL) {
         meta_client_stop_retrying(client->meta);
     }
+    announcer_stop(&client->announcer, rc == 0);
     if (awaits_writeback) {
         file_store_stop(client->files);
     }

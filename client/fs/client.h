@@ -27,6 +27,7 @@
 #include "client/inode/inode_name.h"
 #include "client/inode/lease_renewer.h"
 #include "client/inode/mapped_files.h"
+#include "client/lease/announcer.h"
 #include "client/lease/leases.h"
 #include "client/ledger/saved.h"
 #include "client/lock/file_locks.h"
@@ -82,6 +83,7 @@ struct client {
     struct fs_appends *appends;
     struct atime_writer *atimes REBUILT; /* NULL: no access times are set */
     struct leases *leases; /* NULL if nothing is buffered under leases */
+    struct announcer announcer HINT;
     uint64_t root REBUILT; /* inode number of the mounted directory */
     struct inode *root_inode REBUILT; /* counted: `root` is never looked up */
     unsigned root_depth CACHED;       /* depth of `root` in the filesystem */

@@ -184,6 +184,7 @@ static void deferred(void *context, size_t n_queued)
     struct client *client = context;
 
     leases_op_deferred(client->leases, n_queued);
+    announcer_note_change(&client->announcer);
 }
 
 /* Whether another client has taken away a file that this mount had written

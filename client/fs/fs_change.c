@@ -42,6 +42,7 @@ static int begin_change(struct client *client,
 
 int fs_change_begin_open(struct fs_file *handle, bool is_writeback)
 {
+    fs_note_writer(handle);
     return begin_change(handle->client, inode_number(handle->inode),
                         handle->file, handle, is_writeback);
 }
@@ -57,6 +58,9 @@ int fs_change_begin(struct client *client,
     if (rc != 0) {
         file_put(file);
         return rc;
+    }
+    if (handle != NULL) {
+        fs_note_writer(handle);
     }
     *ret_file = file;
     return 0;

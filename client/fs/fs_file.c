@@ -97,6 +97,7 @@ static int prepare_handle(const struct fs_caller *caller,
         return 0;
     }
     handle->has_changed = true;
+    fs_note_writer(handle);
     rc = fs_drop_privileges(caller, handle->inode, !caller->keeps_setid);
     return rc != 0 ? rc
                    : fs_truncate_data(handle->client, handle->inode,
@@ -172,6 +173,7 @@ int fs_create(const struct fs_caller *caller,
     rc = fs_new_handle(caller->client, inode, flags & ~O_TRUNC, &handle);
     if (rc == 0) {
         handle->is_new = true;
+        fs_note_writer(handle);
         handle->has_changed =
             true; /* it is owned, or others use its directory */
         file_set_policy(handle->file, attr.policy);

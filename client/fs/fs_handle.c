@@ -34,8 +34,19 @@ int fs_new_handle(struct client *client,
     return 0;
 }
 
+void fs_note_writer(struct fs_file *handle)
+{
+    if (fs_is_writable(handle) && !atomic_exchange(&handle->is_writer, true)) {
+        file_add_writer(handle->file);
+    }
+}
+
 void fs_free_handle(struct fs_file *handle)
 {
+    if (handle->is_writer && !file_remove_writer(handle->file)) {
+        announcer_note_close(&handle->client->announcer,
+                             inode_number(handle->inode));
+    }
     if (handle->is_broken) {
         inode_pages_count_broken(handle->inode, -1);
     }

@@ -17,6 +17,7 @@ struct fs_file {
     uint64_t error_seq;                      /* for leases_sync() */
     uint64_t file_losses SAVED_AS(has_loss); /* for file_check_losses() */
     _Atomic bool has_loss; /* of an earlier process, for its next fsync */
+    _Atomic bool is_writer REBUILT;             /* see fs_note_writer() */
     _Atomic bool is_broken SAVED_AS(is_broken); /* see fs_break_handle() */
     _Atomic bool is_unchecked REBUILT; /* inherited, and its file may be gone */
     struct file_lock_holder locks;
@@ -172,6 +173,10 @@ MUST_CHECK int fs_new_handle(struct client *client,
                              int flags,
                              struct fs_file **ret_handle);
 void fs_free_handle(struct fs_file *handle);
+
+/* The file is changed through the handle, so the feed is to report its close.
+ */
+void fs_note_writer(struct fs_file *handle);
 
 /* A crash has lost the handle's data, locks or file: all calls fail. */
 void fs_break_handle(struct fs_file *handle);

@@ -172,6 +172,7 @@ int fs_save(struct client *client,
     assert(saved->session == NULL && saved->n_handle == 0);
     rc = rc != 0 ? rc : fs_sync(client);
     if (rc == 0) {
+        announcer_flush(&client->announcer);
         rc = has_pending_data(client)
                  ? -EAGAIN
                  : session_save(client->session, arena, saved);
@@ -248,6 +249,7 @@ static int load_file(struct client *client,
         fs_break_handle(file);
     }
     file->has_cache = true;
+    fs_note_writer(file); /* it may have been one */
     file->bypasses_cache = saved->bypasses_cache;
     file->was_synced = saved->was_synced;
     file_set_policy(file->file, inode_name_origin(file->inode).policy);

@@ -119,6 +119,7 @@ static Gabion__FileWrite *encode_write(struct space *space,
     to->ino = from->ino;
     to->end = from->end;
     to->sets_size = from->sets_size;
+    to->is_open = from->is_open;
     to->mtime_ns = from->mtime_ns;
     to->ctime_ns = from->set.ctime_ns;
     to->is_late = from->basis.is_late;

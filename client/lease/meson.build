@@ -1,4 +1,5 @@
 client_sources += files(
+  'announcer.c',
   'lease_ahead.c',
   'lease_attrs.c',
   'lease_changes.c',

@@ -1,10 +1,11 @@
 /* How a request of the client library reaches the leader of its shard.
  *
  * meta_call_run() fixes the deadline, and calls run_round() for each attempt.
- * start() takes the presumed leader from the cache that all threads share
- * (shard_routes.h), and sends the request. The thread waits on its own RPC
- * queue. conclude() records in the cache that the node has replied as the
- * leader. The caller gets the reply, or the error that the reply reports.
+ * meta_call_start() takes the presumed leader from the cache that all threads
+ * share (shard_routes.h), and sends the request. The thread waits on its own
+ * RPC queue. meta_call_conclude() records in the cache that the node has
+ * replied as the leader. The caller gets the reply, or the error that the reply
+ * reports.
  *
  * What can go wrong:
  *
@@ -81,10 +82,8 @@ static bool is_transient(int rc)
            rc == -EAGAIN;
 }
 
-/* Take the result of the finished RPC, and update the leader cache. Returns
- * whether the target is not the leader, and another can be tried at once. */
-static bool conclude(struct shard_routes *routes,
-                     struct meta_scatter_call *shot)
+bool meta_call_conclude(struct shard_routes *routes,
+                        struct meta_scatter_call *shot)
 {
     const char *detail = "";
     int error =
@@ -116,10 +115,10 @@ static bool conclude(struct shard_routes *routes,
     return at_once;
 }
 
-static void start(struct meta_caller *caller,
-                  struct rpc_queue *queue,
-                  struct meta_scatter_call *shot,
-                  int64_t deadline_ms)
+void meta_call_start(struct meta_caller *caller,
+                     struct rpc_queue *queue,
+                     struct meta_scatter_call *shot,
+                     int64_t deadline_ms)
 {
     assert(!shot->is_done && shot->reply == NULL);
     assert(shot->call.request->descriptor == shot->call.method->request_type);
@@ -133,7 +132,7 @@ static void start(struct meta_caller *caller,
 }
 
 /* Make one attempt at each call that is not done, of which there must be one.
- * Returns whether conclude() was true for any. */
+ * Returns whether meta_call_conclude() was true for any. */
 static bool run_round(struct meta_caller *caller,
                       struct rpc_queue *queue,
                       struct meta_scatter_call *shots,
@@ -148,7 +147,7 @@ static bool run_round(struct meta_caller *caller,
     assert(patience_ms >= META_PATIENCE_MS && patience_ms <= ATTEMPT_MS);
     for (size_t i = 0; i < n; i++) {
         if (!shots[i].is_done) {
-            start(caller, queue, &shots[i], deadline_ms);
+            meta_call_start(caller, queue, &shots[i], deadline_ms);
             n_started++;
         }
     }
@@ -168,7 +167,8 @@ static bool run_round(struct meta_caller *caller,
         }
     }
     for (size_t i = 0; i < n; i++) {
-        at_once |= !shots[i].is_done && conclude(caller->routes, &shots[i]);
+        at_once |=
+            !shots[i].is_done && meta_call_conclude(caller->routes, &shots[i]);
     }
     if (shots->rc == 0) {
         int64_t ms = 1 + clock_mono_ms() - shots->target.picked_ms;

@@ -59,6 +59,17 @@ struct meta_scatter_call {
     bool is_done;               /* private */
 };
 
+/* Begin one attempt at the presumed leader, without waiting for it. */
+void meta_call_start(struct meta_caller *caller,
+                     struct rpc_queue *queue,
+                     struct meta_scatter_call *shot,
+                     int64_t deadline_ms);
+
+/* Take the result of the finished RPC, and update the leader cache. Returns
+ * whether the target is not the leader, and another can be tried at once. */
+bool meta_call_conclude(struct shard_routes *routes,
+                        struct meta_scatter_call *shot);
+
 /* Call several shards concurrently, until all have replied or `deadline_ms` is
  * reached. An unresponsive shard does not delay the calls to the others. */
 void meta_call_scatter(struct meta_caller *caller,

@@ -136,6 +136,10 @@ bool session_is_current(struct session *session, uint64_t number);
 /* Whether the shards keep removed files, whose data must then be committed. */
 bool session_has_trash(struct session *session);
 
+/* Whether a shard was recording its changes at its last reply. Takes no lock.
+ */
+bool session_has_feed(const struct session *session);
+
 /* Whether the session has been evicted. If so, session_config.lost is called
  * once with its own number, and all requests fail with -EIO. Does not block. */
 bool session_is_evicted(const struct session *session);

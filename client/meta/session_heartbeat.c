@@ -176,6 +176,7 @@ static void set_next_beat(struct session *session,
         shard->alive_until_ms = session_valid_until(shard, sent_ms);
         shard->feature_level = beat->reply->feature_level;
         session_take_grant_locked(shard, beat->reply->grant);
+        session_note_feed_locked(session, shard, beat->reply->has_feed);
         session->has_trash = beat->request.shard == 0
                                  ? beat->reply->has_trash
                                  : session->has_trash || beat->reply->has_trash;
@@ -194,6 +195,19 @@ static void set_next_beat(struct session *session,
 uint32_t session_n_writers(struct session *session, uint32_t shard)
 {
     return session->shards[shard].n_writers;
+}
+
+void session_note_feed_locked(struct session *session,
+                              struct session_shard *shard,
+                              bool has_feed)
+{
+    session->n_feeds = session->n_feeds + has_feed - shard->has_feed;
+    shard->has_feed = has_feed;
+}
+
+bool session_has_feed(const struct session *session)
+{
+    return session->n_feeds > 0;
 }
 
 bool session_has_trash(struct session *session)

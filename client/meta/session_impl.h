@@ -67,6 +67,7 @@ struct session_shard {
     struct ino_range prefetched CACHED; /* used after `numbers` */
     bool is_refilling TRANSIENT;        /* a thread is fetching a range */
     bool wants_refill TRANSIENT;        /* the worker should fetch a range */
+    bool has_feed CACHED;               /* as in SubmitReply */
     bool is_at_rest HINT;   /* as of the last heartbeat: see session_config */
     int64_t expiry_ms;      /* the shard's session timeout */
     int64_t alive_until_ms; /* the session cannot expire earlier */
@@ -177,15 +178,16 @@ struct session {
     _Atomic uint64_t number;   /* of the session */
     _Atomic uint64_t previous; /* the session that was lost last; 0: none */
     _Atomic bool is_evicted CACHED;
-    uint64_t serial;             /* of the last object id allocated */
-    _Atomic bool has_trash;      /* see session_has_trash() */
-    bool is_frozen REBUILT;      /* see session_handover.h */
-    bool is_renewing TRANSIENT;  /* a thread is opening a new session */
-    int renewal_rc TRANSIENT;    /* result of the last renewal */
-    _Atomic uint64_t n_lost;     /* see session_n_lost() */
-    uint64_t last_order REBUILT; /* see session_last_deferred() */
-    uint64_t writer;             /* Op.writer */
-    uint64_t promised REBUILT;   /* the sum over the shards */
+    uint64_t serial;                 /* of the last object id allocated */
+    _Atomic bool has_trash;          /* see session_has_trash() */
+    _Atomic uint32_t n_feeds CACHED; /* shards with `has_feed` */
+    bool is_frozen REBUILT;          /* see session_handover.h */
+    bool is_renewing TRANSIENT;      /* a thread is opening a new session */
+    int renewal_rc TRANSIENT;        /* result of the last renewal */
+    _Atomic uint64_t n_lost;         /* see session_n_lost() */
+    uint64_t last_order REBUILT;     /* see session_last_deferred() */
+    uint64_t writer;                 /* Op.writer */
+    uint64_t promised REBUILT;       /* the sum over the shards */
     _Atomic uint64_t n_data_losses;
     int protect_rc; /* see session_check_destroy() */
     int64_t protect_until_ms;
@@ -542,3 +544,7 @@ void session_record_op_locked(struct session *session,
                               struct deferred *deferred);
 void session_erase_op_locked(struct session *session,
                              const struct deferred *deferred);
+
+void session_note_feed_locked(struct session *session,
+                              struct session_shard *shard,
+                              bool has_feed);

@@ -33,9 +33,13 @@ int session_call(struct session *session,
     submission->wants_grant = session->config.wants_grants;
     rc = meta_client_submit(session->config.meta, submission, ret_reply);
     if (rc == 0 || rc == -ENOSPC) {
+        struct session_shard *shard = &session->shards[submission->shard];
+
         LOCK_GUARD(&session->lock);
-        session_take_grant_locked(&session->shards[submission->shard],
-                                  rc == 0 ? (*ret_reply)->grant : 0);
+        session_take_grant_locked(shard, rc == 0 ? (*ret_reply)->grant : 0);
+        if (rc == 0) {
+            session_note_feed_locked(session, shard, (*ret_reply)->has_feed);
+        }
     }
     return rc;
 }

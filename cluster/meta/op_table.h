@@ -134,6 +134,10 @@ ROW(NOTE_READS, note_reads, apply_note_reads, TRAITS(0), \
     VALIDATE(validate_reads(body, msg)), SPACE(0), AFTER(NULL), HISTORY(0), LOCKS(0), \
     INODES(body->n_ino, body->ino[i]), REALM(true), HOME(0), SLOTS(0), PERMISSION(OP_FOR_WRITERS), \
     CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, EREMOTEIO)) \
+ROW(NOTE_CLOSES, note_closes, apply_note_closes, TRAITS(0), LEVEL(FEATURE_LEVEL_COHERENCE), \
+    VALIDATE(validate_closes(body, msg)), SPACE(0), AFTER(NULL), HISTORY(0), LOCKS(0), \
+    INODES(body->n_ino, body->ino[i]), REALM(true), HOME(0), SLOTS(0), PERMISSION(OP_FOR_WRITERS), \
+    CONFINE(0), REPLAY(REPEAT_HARMLESS, EXCUSE_NONE, true, 0)) \
 \
 /* Whole files */ \
 ROW(CREATE_DRAFT, create_draft, apply_create_draft, TRAITS(OP_UNCACHED), \
@@ -230,7 +234,7 @@ ROW(MOVE_EXTENTS, move_extents, apply_move_extents, TRAITS(OP_BY_LEADER | OP_FRE
 ROW(SETTLE_FILES, settle_files, apply_settle_files, TRAITS(OP_BY_LEADER), LEVEL(0), \
     VALIDATE(validate_settle_files(body, msg)), SPACE(0), AFTER(NULL)) \
 \
-/* Snapshots, holds, retention, trash and usage */ \
+/* Snapshots, holds, retention, trash, usage and the feed */ \
 ROW(CHANGE_HISTORY, change_history, apply_change_history, \
     TRAITS(OP_BY_LEADER | OP_ORPHANS | OP_FREES), LEVEL(FEATURE_LEVEL_HISTORY), \
     VALIDATE(validate_change_history(body, msg)), \
@@ -245,6 +249,8 @@ ROW(CHANGE_TRASH, change_trash, apply_change_trash, TRAITS(OP_BY_LEADER | OP_ORP
     LEVEL(FEATURE_LEVEL_TRASH), VALIDATE(0), SPACE(0), AFTER(NULL)) \
 ROW(CHANGE_USAGE, change_usage, apply_change_usage, TRAITS(OP_BY_LEADER), \
     LEVEL(FEATURE_LEVEL_USAGE), VALIDATE(0), SPACE(0), AFTER(NULL)) \
+ROW(CHANGE_FEED, change_feed, apply_change_feed, TRAITS(OP_BY_LEADER), \
+    LEVEL(FEATURE_LEVEL_COHERENCE), VALIDATE(0), SPACE(0), AFTER(NULL)) \
 \
 /* The cluster map and the database itself */ \
 ROW(SET_MAP, set_map, apply_set_map, TRAITS(OP_BY_LEADER), LEVEL(0), \

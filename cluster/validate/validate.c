@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "cluster/meta/byte_set.h"
+#include "cluster/meta/feed_record.h"
 #include "cluster/meta/op_table.h"
 #include "cluster/validate/validate_internal.h"
 #include "common/crypto/inline_cipher.h"
@@ -538,6 +539,14 @@ static int validate_reads(const Gabion__NoteReads *op, struct errmsg *msg)
     int rc = REQUIRE(op->n_ino <= NOTE_READS_MAX && op->n_atime_ns == op->n_ino,
                      msg, "invalid atime update: %zu inodes, %zu times",
                      op->n_ino, op->n_atime_ns);
+
+    return rc != 0 ? rc : validate_inodes(op->ino, op->n_ino, msg);
+}
+
+static int validate_closes(const Gabion__NoteCloses *op, struct errmsg *msg)
+{
+    int rc = REQUIRE(op->n_ino <= FEED_INODES_MAX, msg,
+                     "too many closed files: %zu", op->n_ino);
 
     return rc != 0 ? rc : validate_inodes(op->ino, op->n_ino, msg);
 }

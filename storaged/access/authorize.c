@@ -11,6 +11,7 @@
 #include "cluster/meta/root_only.h"
 #include "cluster/meta/session_number.h"
 #include "common/op_flags.h"
+#include "proto/feed.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "proto/snapshot.pb-c.h"
 #include "storaged/access/authorize_usage.h"
@@ -432,6 +433,37 @@ static int check_list_snapshots(const struct authorizer *authorizer,
                                     ? FILESYSTEM_ROOT
                                     : authorizer->confines->root;
     return check_ino(authorizer, request.list->confined_to, why);
+}
+
+/* Set the realm in a request of the feed. */
+static int confine_feed(const struct authorizer *authorizer,
+                        const uint32_t *field,
+                        struct errmsg *why)
+{
+    union {
+        const uint32_t *field;
+        uint32_t *realm;
+    } request = { field };
+
+    if (is_unconfined(authorizer)) {
+        return 0;
+    }
+    *request.realm = ino_realm(authorizer->confines->root);
+    return check_ino(authorizer, authorizer->confines->root, why);
+}
+
+static int check_read_feed(const struct authorizer *authorizer,
+                           const Gabion__ReadFeedRequest *request,
+                           struct errmsg *why)
+{
+    return confine_feed(authorizer, &request->realm, why);
+}
+
+static int check_feed_names(const struct authorizer *authorizer,
+                            const Gabion__ReadFeedNamesRequest *request,
+                            struct errmsg *why)
+{
+    return confine_feed(authorizer, &request->realm, why);
 }
 
 static int check_find_lock(const struct authorizer *authorizer,

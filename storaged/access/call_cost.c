@@ -4,6 +4,7 @@
 
 #include "cluster/meta/op.h"
 #include "proto/block.pb-c.h"
+#include "proto/feed.pb-c.h"
 #include "proto/metadata.pb-c.h"
 #include "proto/services.pb-c.h"
 #include "proto/snapshot.pb-c.h"

@@ -431,6 +431,9 @@ static bool is_body(const Gabion__Op *op)
         return op->note_reads->n_ino <= 4096 &&
                op->note_reads->n_atime_ns == op->note_reads->n_ino &&
                are_inos(op->note_reads->ino, op->note_reads->n_ino);
+    case GABION__OP__BODY_NOTE_CLOSES:
+        return op->note_closes->n_ino <= 4096 &&
+               are_inos(op->note_closes->ino, op->note_closes->n_ino);
     case GABION__OP__BODY_LOCK_FILE:
         return is_ino(op->lock_file->ino) && op->lock_file->type <= 2 &&
                op->lock_file->last <= INT64_MAX &&

@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include "common/array.h"
+#include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/apply/apply_slots.h"
 #include "storaged/meta/db/meta_hold.h"
@@ -51,10 +52,10 @@ int apply_add_attr(struct apply *apply, const struct meta_inode *inode)
     static const struct meta_inode gone = { .ino = 0 };
     Gabion__OpResult *result = apply->result;
     uint64_t writer = 0;
-    int rc = 0;
+    int rc = inode != NULL ? apply_feed_inode(apply, inode) : 0;
 
-    if (ARRAY_GROW(&result->attr, result->n_attr) != 0) {
-        return -ENOMEM;
+    if (rc != 0 || ARRAY_GROW(&result->attr, result->n_attr) != 0) {
+        return rc != 0 ? rc : -ENOMEM;
     }
     if (inode == NULL || meta_lock_below(apply->db, inode->ino, NULL)) {
         inode = &gone;
@@ -238,9 +239,12 @@ static int check_level(const struct apply *apply)
 static int run_handler(struct apply *apply, int (*handler)(struct apply *apply))
 {
     struct meta_db *db = apply->db;
+    int rc = apply_feed_begin(apply);
     int64_t before = sqlite3_total_changes64(db->writer.handle);
-    int rc = check_level(apply);
 
+    if (rc == 0) {
+        rc = check_level(apply);
+    }
     if (rc == 0) {
         rc = handler(apply);
     }
@@ -588,6 +592,9 @@ int apply_entry(struct meta_db *db,
     }
     if (rc == 0) {
         rc = meta_inode_end_merge(db);
+    }
+    if (rc == 0) {
+        rc = meta_feed_flush(db, 1);
     }
     if (rc != 0) {
         meta_inode_abort_merge(db);

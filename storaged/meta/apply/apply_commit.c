@@ -30,6 +30,7 @@
 
 #include "common/crypto/inline_cipher.h"
 #include "common/op_flags.h"
+#include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/apply/apply_file.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
@@ -311,6 +312,7 @@ static int write_data(struct apply *apply,
      * sender can be trusted here. */
     if (!is_move(file)) {
         apply_mark_write(apply, inode);
+        apply_feed_mark(apply, inode, file->is_open ? 0 : RECORD_IS_CLOSED);
     }
     if (rc != 0 || !(is_void || keeps_content(apply, file))) {
         return rc;

@@ -28,6 +28,8 @@ struct apply {
     Gabion__OpResult *result; /* borrowed: being filled */
     bool is_done;             /* its handler has run, and succeeded */
     bool is_trial;            /* steps are being checked: write no row */
+    bool is_renaming;         /* for the feed: RECORD_IS_RENAMED */
+    uint64_t tie;             /* FeedRecord.tie */
 
     Gabion__Op *const *rest; /* borrowed: the batch from `op` on */
     size_t n_rest;
@@ -47,7 +49,8 @@ bool apply_is_fatal(int rc);
 /* Append the inode's attributes to the result. A message with ino 0 is appended
  * instead for a deleted inode (NULL), and for a directory with a name that a
  * transaction is about to change or may already have changed, since its row in
- * this database may be outdated. Errors: -ENOMEM */
+ * this database may be outdated. This also calls apply_feed_inode().
+ * Errors: -ENOMEM; those of SQLite */
 MUST_CHECK int apply_add_attr(struct apply *apply,
                               const struct meta_inode *inode);
 

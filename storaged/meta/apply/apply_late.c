@@ -15,6 +15,7 @@
 #include <sys/stat.h>
 
 #include "common/late_write.h"
+#include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/db/meta_migrate.h"
 
@@ -47,6 +48,7 @@ static void set_mark(const struct apply *apply,
 
 void apply_mark_write(const struct apply *apply, struct meta_inode *inode)
 {
+    apply_feed_mark(apply, inode, RECORD_HAS_DATA);
     set_mark(apply, &inode->last_write, inode->data_version);
 }
 
@@ -64,6 +66,7 @@ bool apply_is_removed_by_other(const struct apply *apply,
 
 void apply_mark_set(const struct apply *apply, struct meta_inode *inode)
 {
+    apply_feed_mark(apply, inode, RECORD_HAS_ATTR);
     if (is_removed_late(inode)) {
         inode->last_set.version++;
     } else {

@@ -35,6 +35,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
@@ -436,6 +437,18 @@ static int do_step(struct work *work, const Gabion__TxnStep *step)
                : rc;
 }
 
+static int do_recorded_step(struct work *work, const Gabion__TxnStep *step)
+{
+    const struct work_inode *inode;
+    int rc;
+
+    apply_feed_begin_step(work->apply, &work->id, step);
+    rc = do_step(work, step);
+    inode = rc == 0 && !work->apply->is_trial ? find(work, step->ino) : NULL;
+    return inode != NULL ? apply_feed_end_step(work->apply, step, &inode->inode)
+                         : rc;
+}
+
 /* ------------------------------------------------------------------ parts */
 
 struct meta_part_id part_id(const Gabion__TxnPrepare *prepare)
@@ -517,7 +530,7 @@ static int go_through_op(struct work *work,
         work->inodes[i].is_changed = false;
     }
     for (size_t i = first; rc == 0 && i < end; i++) {
-        rc = do_step(work, work->prepare->step[i]);
+        rc = do_recorded_step(work, work->prepare->step[i]);
     }
     for (size_t i = 0; !is_trial && rc == 0 && i < work->n; i++) {
         rc = write_inode(work->apply, &work->inodes[i]);

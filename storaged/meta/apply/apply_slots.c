@@ -40,6 +40,7 @@
 #include <string.h>
 
 #include "cluster/meta/ino.h"
+#include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/slots/slot_rows.h"
 #include "storaged/meta/slots/slot_tables.h"
 #include "storaged/meta/snapshot/rows/history_list.h"
@@ -270,8 +271,9 @@ static int import_chunk(const struct step *step)
     const Gabion__SlotChunk *chunk = step->op->chunk;
     struct meta_counters *counters = &step->apply->db->counters;
     bool has_history = chunk->is_last && chunk->epoch > 0;
-    int rc = has_history && meta_db_feature_level(step->apply->db) <
-                                FEATURE_LEVEL_HISTORY
+    uint32_t level = meta_db_feature_level(step->apply->db);
+    int rc = (has_history && level < FEATURE_LEVEL_HISTORY) ||
+                     (chunk->feed != NULL && level < FEATURE_LEVEL_COHERENCE)
                  ? -EAGAIN
                  : slot_rows_import(step->apply->db, &step->slots, chunk);
 
@@ -280,6 +282,9 @@ static int import_chunk(const struct step *step)
     }
     if (rc == 0 && chunk->is_last && !chunk->has_exact_parents) {
         rc = parents_restart_pass(step->apply->db);
+    }
+    if (rc == 0) {
+        rc = apply_feed_adopt(step->apply, step->op->move->from, chunk);
     }
     if (rc == 0 && chunk->has_trash) {
         rc = trash_turn(step->apply->db, true);

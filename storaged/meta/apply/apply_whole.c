@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <sys/stat.h>
 
+#include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/apply/apply_part.h"
 #include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/apply/whole_steps.h"
@@ -110,6 +111,7 @@ int apply_annotate(struct apply *apply, const Gabion__Annotate *op)
     }
     if (!op->keeps_ctime || op->set != NULL) {
         inode.ctime_ns = apply->op->now_ns;
+        apply_feed_mark(apply, &inode, RECORD_HAS_ATTR);
     }
     rc = meta_inode_put(apply->db, &inode);
     return rc != 0 ? rc : apply_add_attr(apply, &inode);

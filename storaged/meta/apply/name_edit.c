@@ -6,6 +6,7 @@
 
 #include "cluster/meta/property_table.h"
 #include "cluster/validate/validate.h"
+#include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
 
@@ -33,6 +34,7 @@ int name_edit_set_entry(const struct apply *apply,
                         uint32_t mode)
 {
     struct meta_dentry entry = *old;
+    int rc;
 
     assert(meta_inode_is_directory(directory) && old->ino != ino);
     if (old->ino != 0) {
@@ -45,8 +47,9 @@ int name_edit_set_entry(const struct apply *apply,
     }
     directory->mtime_ns = apply->op->now_ns;
     directory->ctime_ns = apply->op->now_ns;
-    if (apply->is_trial) {
-        return 0;
+    rc = apply_feed_entry(apply, old, ino, mode);
+    if (rc != 0 || apply->is_trial) {
+        return rc;
     }
     if (ino == 0) {
         return meta_dentry_delete(apply->db, old);

@@ -74,6 +74,8 @@ void whole_steps_of_publish(Gabion__Publish *op,
         step->name = op->from_name;
         step->old_ino = op->ino;
         step->mismatch = EIDRM;
+        step->is_renamed = true;
+        ret_steps->steps[0].is_renamed = true;
     }
     /* This step reports a failed condition only after its own checks, so that a
      * repeated op gets EEXIST even if the name has changed again. */

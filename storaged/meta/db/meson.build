@@ -5,6 +5,7 @@ storaged_sources += files(
   'meta_dentry.c',
   'meta_extent.c',
   'meta_extra.c',
+  'meta_feed.c',
   'meta_hold.c',
   'meta_inline.c',
   'meta_inode.c',

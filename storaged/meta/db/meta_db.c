@@ -231,6 +231,9 @@ int meta_db_load(struct meta_db *db)
         rc = load_trash(db);
     }
     if (rc == 0) {
+        rc = meta_feed_load(db);
+    }
+    if (rc == 0) {
         rc = meta_locks_load(db);
     }
     if (rc == 0) {
@@ -462,6 +465,7 @@ void meta_db_close(struct meta_db *db)
     meta_object_tally_close(&db->tally);
     recent_objects_close(&db->recent);
     name_log_close(&db->names);
+    meta_feed_close(&db->feed);
     result_table_discard(&db->results);
     (void)pthread_mutex_destroy(&db->sync_lock);
     (void)pthread_mutex_destroy(&db->writer_lock);

@@ -87,6 +87,7 @@
 
 #include "cluster/meta/ino.h"
 #include "storaged/meta/db/meta_db.h"
+#include "storaged/meta/db/meta_feed.h"
 #include "storaged/meta/db/meta_lock.h"
 #include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/db/meta_object.h"
@@ -394,6 +395,7 @@ struct meta_db {
     Gabion__SlotPhase move_phase;
     uint64_t moved; /* SlotState.moved */
     struct history history;
+    struct meta_feed feed;
     sqlite3_stmt *dated[META_STATEMENTS]; /* borrowed: see meta_schema_date() */
     struct meta_locks locks;
     atomic_bool has_trash; /* the table `meta` has the key "trash" */

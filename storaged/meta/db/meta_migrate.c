@@ -98,7 +98,7 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
     [FEATURE_LEVEL_COHERENCE] =
         /* No existing object has a class, so this needs no space now. */
     "CREATE INDEX object_class ON object(k, m, serial & 3)"
-    " WHERE " OBJECT_IS_MARKED_SQL ";"
+    " WHERE " OBJECT_IS_MARKED_SQL ";" META_FEED_SCHEMA
     "UPDATE meta SET value = 14 WHERE key = 'format';",
 };
 

@@ -148,7 +148,8 @@ int meta_leap(struct meta_db *db, uint64_t by, uint64_t seed)
     if (db->id.shard == 0) {
         counters->next_session = ids.session;
     }
-    return skip_epochs(db);
+    rc = meta_feed_end(db);
+    return rc != 0 ? rc : skip_epochs(db);
 }
 
 static int restart_counters(struct meta_counters *counters,
@@ -236,6 +237,9 @@ int meta_restore(struct meta_db *db,
     rc = restart_counters(&db->counters, restore, highest);
     if (rc == 0) {
         rc = skip_epochs(db);
+    }
+    if (rc == 0) {
+        rc = meta_feed_end(db);
     }
     if (rc == 0) {
         rc = put_kept_until(db, restore->kept_until_ns);

@@ -5,6 +5,7 @@
 #include <sys/param.h>
 
 #include "common/array.h"
+#include "proto/wire.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/slots/slot_export.h"
 #include "storaged/meta/slots/slot_tables.h"
@@ -47,6 +48,26 @@ static int add_history(struct meta_reader *reader, Gabion__SlotChunk *chunk)
                                      &chunk->n_snapshot);
 }
 
+static int add_feed(struct meta_reader *reader, Gabion__SlotChunk *chunk)
+{
+    struct meta_feed_state state;
+    int rc = meta_feed_read_state(&reader->sql, &state);
+
+    if (rc != 0 || state.epoch == 0) {
+        return rc;
+    }
+    chunk->feed = wire_new(&gabion__change_feed__descriptor);
+    if (chunk->feed == NULL) {
+        return -ENOMEM;
+    }
+    chunk->feed->epoch = state.epoch;
+    chunk->feed->until_ms = state.until_ms;
+    chunk->feed->size_max = state.size_max;
+    chunk->feed->n_reuses = state.n_reuses;
+    chunk->feed_offset = state.end;
+    return 0;
+}
+
 /* Make the chunk the last one, unless a transaction may still change the
  * frozen slots. */
 static int end_chunks(struct meta_reader *reader,
@@ -76,6 +97,9 @@ static int end_chunks(struct meta_reader *reader,
     }
     if (rc == 0) {
         rc = add_history(reader, chunk);
+    }
+    if (rc == 0) {
+        rc = add_feed(reader, chunk);
     }
     return rc != 0 ? rc : meta_read_expired(reader, add_expired, chunk);
 }

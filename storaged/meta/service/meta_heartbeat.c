@@ -5,6 +5,7 @@
 
 #include "cluster/validate/validate.h"
 #include "common/coarse_set.h"
+#include "storaged/meta/feed/feed_service.h"
 #include "storaged/meta/service/meta_mounts.h"
 #include "storaged/meta/shard/meta_reply.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
@@ -106,6 +107,7 @@ static int run_as_leader(const struct meta_heartbeat_target *target,
         reply->expiry_ms = (uint32_t)target->expiry_ms;
         reply->n_writers = sessions_count_writers(target->sessions, session);
         reply->has_trash = has_trash(target->shard);
+        reply->has_feed = feed_service_is_on(target->shard);
         reply->feature_level = shard_feature_level(target->shard);
         reply->grant = meta_admission_grant(target->admission, session,
                                             heartbeat->request->wants_grant);

@@ -186,6 +186,11 @@ static void serve_trash(struct meta_service *service, struct rpc_request *rpc)
     hold_service_serve_trash(service->shard, rpc);
 }
 
+static void serve_feed(struct meta_service *service, struct rpc_request *rpc)
+{
+    feed_service_serve(service->feed, rpc);
+}
+
 static void serve_hold(struct meta_service *service, struct rpc_request *rpc)
 {
     hold_service_serve(service->shard, rpc);

@@ -77,6 +77,7 @@ static void after_move_slots(struct meta_service *service, const Gabion__Op *op)
 {
     coding_search_restart(service->codings);
     if (serves(service)) {
+        feed_service_wake(service->feed);
         meta_moves_applied(service->shard, service->sessions,
                            service->lease_service, op->move_slots);
     }
@@ -110,6 +111,7 @@ static void applied(void *context, const Gabion__Batch *batch)
 
     lease_service_applied(service->lease_service, batch);
     usage_service_wake(service->usage, batch);
+    feed_service_applied(service->feed);
     for (size_t i = 0; i < batch->n_op; i++) {
         after_cb after = after_of(batch->op[i]);
 
@@ -219,6 +221,7 @@ static void begin_step(struct pool_task *task)
     snapshotter_wake(service->snapshotter);
     healer_wake(service->healer);
     usage_service_wake(service->usage, NULL);
+    feed_service_wake(service->feed);
     rewriter_wake(service->rewriter);
     coding_search_restart(service->codings);
 }
@@ -233,6 +236,7 @@ static void led(void *context, bool leads, uint64_t term)
     meta_submit_lead(service->submit, false);
     lease_service_lead(service->lease_service, false);
     meta_pause_end(service->pause);
+    feed_service_wake(service->feed);
     if (!leads) {
         sessions_clear(service->sessions);
     } else {
@@ -273,6 +277,7 @@ static int jobs_new(struct meta_service *service,
     service->codings = shard_job_new(jobs, &coding_search_job);
     service->checker = shard_job_new(jobs, &checker_job);
     service->usage = shard_job_new(jobs, &usage_service_job);
+    service->feed = shard_job_new(jobs, &feed_service_job);
     service->compare = shard_job_new(jobs, &replica_compare_job);
     if (shard_number(service->shard) == 0) {
         service->planner = shard_job_new(jobs, &planner_job);

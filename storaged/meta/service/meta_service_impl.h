@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 
+#include "storaged/meta/feed/feed_service.h"
 #include "storaged/meta/jobs/coding_search.h"
 #include "storaged/meta/jobs/garbage.h"
 #include "storaged/meta/jobs/healer.h"
@@ -45,6 +46,7 @@ struct meta_service {
     struct rewriter *rewriter;
     struct coding_search *codings;
     struct usage_service *usage;
+    struct feed_service *feed;
     struct checker *checker;
     struct replica_compare *compare;
     struct planner *planner;         /* NULL except on shard 0 */

@@ -13,6 +13,7 @@
 #include "storaged/access/mirror_guard.h"
 #include "storaged/meta/apply/apply.h"
 #include "storaged/meta/db/meta_migrate.h"
+#include "storaged/meta/feed/feed_service.h"
 #include "storaged/meta/jobs/retention_expiry.h"
 #include "storaged/meta/session/lease_rules.h"
 #include "storaged/meta/session/session_limits.h"
@@ -205,6 +206,7 @@ static void reply_results(struct submission *submission,
     gabion__submit_reply__init(&reply);
     reply.n_result = n;
     reply.result = results;
+    reply.has_feed = feed_service_is_on(submission->submit->config.shard);
     if (submission->wants_grant) {
         reply.grant =
             meta_admission_grant(submission->submit->config.admission,

@@ -451,6 +451,10 @@ void txn_step_inherit(Gabion__TxnStep *step, const Gabion__Op *op)
         step->seen = op->seen;
         step->n_seen = op->n_seen;
     }
+    if (step->kind == TXN_STEP_NAME &&
+        op->body_case == GABION__OP__BODY_RENAME) {
+        step->is_renamed = true;
+    }
     if (step->kind == TXN_STEP_DROP &&
         op->body_case == GABION__OP__BODY_UNLINK) {
         step->series_ns = op->unlink->series_ns;

@@ -1,0 +1,171 @@
+/* Turns the records of an op into events. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "client/feed/feed_impl.h"
+
+static int visit(struct feed_visitor *visitor, const struct feed_event *event)
+{
+    if (event->kind != FEED_GAP || !visitor->has_gap) {
+        visitor->rc = visitor->visit(visitor->context, event);
+    }
+    visitor->has_gap = event->kind == FEED_GAP;
+    return visitor->rc;
+}
+
+static struct feed_name name_of(const Gabion__FeedRecord *record,
+                                const char *path)
+{
+    const char *slash = strrchr(path, '/');
+
+    return (struct feed_name){ .parent = path[0] != '\0' ? record->parent : 0,
+                               .name = slash != NULL ? slash + 1 : path,
+                               .path = path };
+}
+
+static struct feed_event event_of(const struct feed *feed,
+                                  struct feed_source source,
+                                  const char *path)
+{
+    const Gabion__FeedRecord *record = source.record;
+
+    return (struct feed_event){
+        .type = record->type,
+        .ino = record->ino,
+        .at = name_of(record, path),
+        .is_published = (record->flags & RECORD_IS_PUBLISHED) != 0,
+        .size = record->size,
+        .annotation = record->annotation.data,
+        .annotation_size = record->annotation.len,
+        .time_ns = record->time_ns,
+        .client = record->client,
+        .host = feed_host(feed, record->client),
+        .position = record->next,
+        .shard = source.shard,
+    };
+}
+
+static struct feed_event event_of_entry(const struct feed *feed,
+                                        struct feed_source source,
+                                        const char *path)
+{
+    const Gabion__FeedRecord *record = source.record;
+    struct feed_event event = event_of(feed, source, path);
+
+    event.is_moved = (record->flags & RECORD_IS_RENAMED) != 0;
+    if (record->ino == 0) {
+        event.kind = FEED_DELETE;
+        event.ino = record->old_ino;
+        event.type = record->old_type;
+    } else {
+        event.kind = FEED_CREATE;
+        event.replaced = record->old_ino;
+        event.replaced_type = record->old_type;
+        event.is_complete = (record->flags & RECORD_IS_NEW) == 0;
+    }
+    return event;
+}
+
+/* Of two entries, one that is removed comes first. */
+static int visit_entries(const struct feed *feed,
+                         const struct feed_source entries[2],
+                         char *const paths[2],
+                         struct feed_visitor *visitor)
+{
+    struct feed_event event;
+    int rc = 0;
+
+    if (paths[0] != NULL && paths[1] != NULL && entries[0].record->ino == 0) {
+        event = event_of_entry(feed, entries[1], paths[1]);
+        event.kind = FEED_MOVE;
+        event.from = name_of(entries[0].record, paths[0]);
+        event.is_moved = false;
+        event.is_complete = false;
+        return visit(visitor, &event);
+    }
+    for (size_t i = 0; rc == 0 && i < 2; i++) {
+        if (paths[i] != NULL) {
+            event = event_of_entry(feed, entries[i], paths[i]);
+            rc = visit(visitor, &event);
+        }
+    }
+    return rc;
+}
+
+static int emit_entries(struct feed *feed,
+                        const struct feed_source *sources,
+                        size_t n,
+                        struct feed_visitor *visitor)
+{
+    struct feed_source entries[2];
+    char *paths[2] = { NULL, NULL };
+    bool is_wanted = false;
+    size_t n_entries = 0;
+    int rc = 0;
+
+    for (size_t i = 0; i < n && n_entries < 2; i++) {
+        if (sources[i].record->kind != GABION__RECORD_KIND__RECORD_ENTRY) {
+            continue;
+        }
+        is_wanted = is_wanted || feed_wants(feed, sources[i].record);
+        entries[n_entries++] = sources[i];
+        if (sources[i].record->ino == 0) {
+            entries[n_entries - 1] = entries[0];
+            entries[0] = sources[i];
+        }
+    }
+    for (size_t i = 0; is_wanted && rc == 0 && i < n_entries; i++) {
+        rc = feed_paths_find(feed, entries[i], &paths[i]);
+    }
+    if (is_wanted && rc == 0) {
+        rc = visit_entries(feed, entries, paths, visitor);
+    }
+    free(paths[0]);
+    free(paths[1]);
+    return rc;
+}
+
+static int emit_inode(struct feed *feed,
+                      struct feed_source source,
+                      struct feed_visitor *visitor)
+{
+    static const struct {
+        uint32_t flag;
+        enum feed_kind kind;
+    } kinds[] = { { RECORD_HAS_DATA, FEED_MODIFY },
+                  { RECORD_HAS_ATTR, FEED_ATTRIB },
+                  { RECORD_IS_CLOSED, FEED_CLOSE_WRITE } };
+    char *path = NULL;
+    int rc = feed_wants(feed, source.record)
+                 ? feed_paths_find(feed, source, &path)
+                 : 0;
+
+    for (size_t i = 0;
+         rc == 0 && path != NULL && i < sizeof kinds / sizeof *kinds; i++) {
+        if ((source.record->flags & kinds[i].flag) != 0) {
+            struct feed_event event = event_of(feed, source, path);
+
+            event.kind = kinds[i].kind;
+            rc = visit(visitor, &event);
+        }
+    }
+    free(path);
+    return rc;
+}
+
+int feed_emit(struct feed *feed,
+              const struct feed_source *sources,
+              size_t n,
+              struct feed_visitor *visitor)
+{
+    static const struct feed_event gap = { .kind = FEED_GAP };
+    int rc = -ERANGE;
+
+    if (n > 0) {
+        rc = sources->record->kind == GABION__RECORD_KIND__RECORD_INODE
+                 ? emit_inode(feed, *sources, visitor)
+                 : emit_entries(feed, sources, n, visitor);
+    }
+    return rc == -ERANGE && visitor->rc == 0 ? visit(visitor, &gap) : rc;
+}

@@ -1,0 +1,417 @@
+/* The names of inodes as of the records that have been passed.
+ *
+ * A cached name is the one that the inode loses next, or its present one. It is
+ * dropped when the record of that loss is passed. For a file with hard links it
+ * is the *implied* name, the only one that its records lack. */
+#include <sys/stat.h>
+
+#include "common/clock.h"
+#include "common/container.h"
+#include "common/sorted.h"
+#include "proto/stubs.pb-c.h"
+#include "proto/wire.h"
+
+#include "client/feed/feed_impl.h"
+#include "client/meta/session.h"
+
+#define NAMES_MAX 131072u
+#define CALL_MS   3000
+
+/* How long a name serves that the inode is known to have lost. */
+#define PAST_MS 1000
+
+struct known_name {
+    struct hash_link link;
+    uint64_t parent;  /* 0: the inode is outside what the client may see */
+    int64_t until_ms; /* 0: no limit */
+    char text[];
+} CACHED;
+
+struct question {
+    Gabion__FeedName name;
+    uint32_t shard; /* to ask next */
+    uint32_t rank;  /* 0: the answer is needed now */
+    bool is_done;
+};
+
+DEFINE_ORDER(by_inode, struct question, q, q->name.ino, q->rank);
+
+/* ------------------------------------------------------------------- cache */
+
+static struct known_name *find(const struct feed *feed, uint64_t ino)
+{
+    return HASH_ENTRY(hash_table_find(&feed->names, hash_u64(ino)),
+                      struct known_name, link);
+}
+
+static void forget(struct feed *feed, uint64_t ino)
+{
+    struct known_name *known = find(feed, ino);
+
+    if (known != NULL) {
+        hash_table_remove(&feed->names, &known->link);
+        free(known);
+    }
+}
+
+/* Errors: -ENOMEM */
+static int learn(struct feed *feed,
+                 uint64_t ino,
+                 uint64_t parent,
+                 const ProtobufCBinaryData *name,
+                 int64_t until_ms)
+{
+    struct known_name *known = calloc(1, sizeof *known + name->len + 1);
+
+    forget(feed, ino);
+    if (known == NULL) {
+        return -ENOMEM;
+    }
+    known->parent = parent;
+    known->until_ms = until_ms;
+    if (name->len > 0) {
+        memcpy(known->text, name->data, name->len);
+    }
+    hash_table_insert(&feed->names, &known->link, hash_u64(ino));
+    return 0;
+}
+
+void feed_paths_clear(struct feed *feed)
+{
+    HASH_TABLE_FOR_EACH (link, &feed->names) {
+        free(HASH_ENTRY(link, struct known_name, link));
+    }
+    hash_table_close(&feed->names);
+}
+
+void feed_paths_pass(struct feed *feed,
+                     const struct feed_source *sources,
+                     size_t n)
+{
+    uint64_t lost[2] = { 0, 0 };
+
+    if (feed->names.n_entries > NAMES_MAX) {
+        feed_paths_clear(feed);
+    }
+    for (size_t i = 0; i < n; i++) {
+        const Gabion__FeedRecord *record = sources[i].record;
+        const struct known_name *known = find(feed, record->old_ino);
+
+        if (known != NULL && known->parent == record->parent &&
+            wire_is_text(&record->name, known->text)) {
+            forget(feed, record->old_ino);
+            lost[lost[0] != 0] = record->old_ino;
+        }
+    }
+    for (size_t i = 0; i < n; i++) {
+        const Gabion__FeedRecord *record = sources[i].record;
+
+        if (record->kind == GABION__RECORD_KIND__RECORD_ENTRY &&
+            record->ino != 0 &&
+            (S_ISDIR(record->type) || (record->flags & RECORD_IS_NEW) != 0 ||
+             record->ino == lost[0] || record->ino == lost[1])) {
+            (void)learn(feed, record->ino, record->parent, &record->name, 0);
+        }
+    }
+}
+
+/* ------------------------------------------------------------------- walks */
+
+bool feed_wants(const struct feed *feed, const Gabion__FeedRecord *record)
+{
+    const struct feed_config *config = &feed->config;
+
+    if (config->skips_own && feed->session != NULL &&
+        (record->client == session_writer(feed->session) ||
+         record->client == session_number(feed->session))) {
+        return false;
+    }
+    return config->is_wanted == NULL ||
+           (record->ino != 0 &&
+            config->is_wanted(config->context, record->parent, record->ino)) ||
+           (record->old_ino != 0 &&
+            config->is_wanted(config->context, record->parent,
+                              record->old_ino));
+}
+
+static bool is_usable(const struct feed *feed, const struct known_name *known)
+{
+    return known != NULL &&
+           (known->until_ms == 0 || feed->polled_ms < known->until_ms);
+}
+
+/* Check that the cache has the record's path.
+ * Errors: -ENOENT it lacks the answer to `*ret_question`; -EXDEV the path is
+ * not below the root; -ELOOP */
+static int walk(const struct feed *feed,
+                struct feed_source source,
+                struct question *ret_question)
+{
+    const Gabion__FeedRecord *record = source.record;
+    const struct known_name *known;
+    size_t depth = 0;
+
+    *ret_question = (struct question){ .name = GABION__FEED_NAME__INIT,
+                                       .shard = source.shard };
+    for (uint64_t ino = record->parent; ino != feed->config.root;
+         ino = known->parent) {
+        if (ino == 0 || ino == FILESYSTEM_ROOT) {
+            return -EXDEV;
+        }
+        known = find(feed, ino);
+        if (!is_usable(feed, known)) {
+            ret_question->name.ino = ino;
+            ret_question->shard =
+                depth > 0 ? meta_client_shard(feed->meta, ino) : source.shard;
+            return -ENOENT;
+        }
+        if (depth++ > feed->names.n_entries) {
+            return -ELOOP;
+        }
+    }
+    known = find(feed, record->ino);
+    if (record->name.len > 0 ||
+        (is_usable(feed, known) && known->parent == record->parent)) {
+        return 0;
+    }
+    ret_question->name.ino = record->ino;
+    ret_question->name.parent = record->parent;
+    return -ENOENT;
+}
+
+/* walk() must have succeeded. NULL when out of memory. */
+static char *join_path(const struct feed *feed,
+                       const Gabion__FeedRecord *record)
+{
+    const uint64_t root = feed->config.root;
+    ProtobufCBinaryData name = record->name.len > 0
+                                   ? record->name
+                                   : wire_text(find(feed, record->ino)->text);
+    const struct known_name *known;
+    size_t at = 0;
+    char *path;
+
+    for (uint64_t ino = record->parent; ino != root; ino = known->parent) {
+        known = find(feed, ino);
+        at += strlen(known->text) + 1;
+    }
+    path = calloc(1, at + name.len + 1);
+    if (path == NULL) {
+        return NULL;
+    }
+    memcpy(&path[at], name.data, name.len);
+    for (uint64_t ino = record->parent; ino != root; ino = known->parent) {
+        known = find(feed, ino);
+        name = wire_text(known->text);
+        path[--at] = '/';
+        at -= name.len;
+        memcpy(&path[at], name.data, name.len);
+    }
+    return path;
+}
+
+/* --------------------------------------------------------------- questions */
+
+/* The caller frees `*ret_reply`, also after an error. Errors: -EAGAIN */
+static int call_shard(struct feed *feed,
+                      const Gabion__ReadFeedNamesRequest *request,
+                      Gabion__ReadFeedNamesReply **ret_reply)
+{
+    struct meta_call call = { .shard = request->shard,
+                              RPC_CALL(rpc_meta_read_feed_names, request),
+                              .deadline_ms = clock_mono_ms() + CALL_MS };
+    ProtobufCMessage *message = NULL;
+    bool is_sound = meta_call_run(&feed->meta->caller, &call, &message) == 0;
+    Gabion__ReadFeedNamesReply *reply = *ret_reply = (void *)message;
+
+    is_sound = is_sound && reply->n_name == request->n_name;
+    for (size_t i = 0; is_sound && i < reply->n_name; i++) {
+        const Gabion__FeedName *asked = request->name[i];
+        const Gabion__FeedName *name = reply->name[i];
+
+        is_sound =
+            name->ino == asked->ino &&
+            (asked->parent == 0 || name->parent == asked->parent) &&
+            (name->name.len == 0 || validate_name(&name->name, NULL) == 0);
+    }
+    return is_sound ? 0 : -EAGAIN;
+}
+
+static bool is_answer(const Gabion__FeedName *name)
+{
+    return name->name.len > 0 || name->is_top;
+}
+
+/* Returns whether the reply has brought the question any further. */
+static bool advance(const struct feed *feed,
+                    struct question *question,
+                    const Gabion__FeedName *name)
+{
+    const struct question before = *question;
+
+    question->is_done = is_answer(name) || name->is_unknown;
+    question->name.is_unknown = name->is_unknown;
+    question->name.parent = name->parent;
+    question->name.below = name->below;
+    question->shard = meta_client_shard(
+        feed->meta, name->parent != 0 ? name->parent : name->ino);
+    return question->is_done || question->shard != before.shard ||
+           name->below != before.name.below;
+}
+
+/* Put all questions to the shard that are for it. Errors: -EAGAIN, -ENOMEM */
+static int ask_shard(struct feed *feed,
+                     uint32_t shard,
+                     struct question *questions,
+                     size_t n)
+{
+    Gabion__FeedName *asked[FEED_INODES_MAX];
+    Gabion__ReadFeedNamesRequest request =
+        READ_FEED_NAMES_REQUEST(.cluster = feed->meta->cluster, .shard = shard,
+                                .offset = feed->shards[shard].passed.offset,
+                                .name = asked);
+    Gabion__ReadFeedNamesReply *reply;
+    bool has_advanced = false;
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        if (!questions[i].is_done && questions[i].shard == shard) {
+            asked[request.n_name++] = &questions[i].name;
+        }
+    }
+    rc = call_shard(feed, &request, &reply);
+    for (size_t i = 0; rc == 0 && i < request.n_name; i++) {
+        const Gabion__FeedName *name = reply->name[i];
+
+        has_advanced |=
+            advance(feed, CONTAINER_OF(asked[i], struct question, name), name);
+        if (is_answer(name)) {
+            rc = learn(feed, name->ino, name->parent, &name->name, 0);
+        }
+    }
+    gabion__read_feed_names_reply__free_unpacked(reply, NULL);
+    return rc == 0 && !has_advanced ? -EAGAIN : rc;
+}
+
+/* The inode has lost its name in a record that was passed too early, or that a
+ * former shard of the inode has. Errors: -ERANGE, -EAGAIN, -ENOMEM */
+static int look_back(struct feed *feed,
+                     struct question question,
+                     uint32_t first)
+{
+    Gabion__FeedName *asked = &question.name;
+    int rc = -ERANGE;
+
+    for (uint32_t i = 0; rc == -ERANGE && i < feed->n_shards; i++) {
+        const Gabion__ReadFeedNamesRequest request =
+            READ_FEED_NAMES_REQUEST(.cluster = feed->meta->cluster,
+                                    .shard = (first + i) % feed->n_shards,
+                                    .name = &asked, .n_name = 1,
+                                    .looks_back = true);
+        Gabion__ReadFeedNamesReply *reply;
+
+        rc = call_shard(feed, &request, &reply);
+        if (rc == 0) {
+            const Gabion__FeedName *name = reply->name[0];
+
+            rc = is_answer(name) ? learn(feed, name->ino, name->parent,
+                                         &name->name, clock_mono_ms() + PAST_MS)
+                                 : -ERANGE;
+        }
+        gabion__read_feed_names_reply__free_unpacked(reply, NULL);
+    }
+    return rc;
+}
+
+/* Add what the shard's other records will need to the one question. Returns the
+ * number of all, which are then sorted. */
+static size_t add_questions(const struct feed *feed,
+                            uint32_t number,
+                            struct question questions[FEED_INODES_MAX])
+{
+    const struct feed_shard *shard = &feed->shards[number];
+    uint32_t n = 1;
+
+    for (size_t i = shard->first; i < shard->end && n < FEED_INODES_MAX; i++) {
+        const struct feed_source source = { shard->items[i].record, number };
+
+        if (source.record != NULL &&
+            source.record->kind != GABION__RECORD_KIND__RECORD_LINK &&
+            source.record->ino != feed->config.root &&
+            walk(feed, source, &questions[n]) == -ENOENT &&
+            find(feed, questions[n].name.ino) == NULL &&
+            feed_wants(feed, source.record)) {
+            questions[n].rank = n;
+            n++;
+        }
+    }
+    SORT(questions, n, by_inode);
+    for (size_t i = 1; i < n; i++) {
+        questions[i].is_done =
+            questions[i].name.ino == questions[i - 1].name.ino;
+    }
+    return n;
+}
+
+static int answer(struct feed *feed, uint32_t shard, struct question question)
+{
+    struct question *questions = malloc(FEED_INODES_MAX * sizeof *questions);
+    const struct question *needed = questions;
+    size_t n;
+    int rc = 0;
+
+    if (questions == NULL) {
+        return -ENOMEM;
+    }
+    questions[0] = question;
+    n = add_questions(feed, shard, questions);
+    while (needed->rank != 0) {
+        needed++;
+    }
+    while (rc == 0 && !needed->is_done) {
+        rc = ask_shard(feed, needed->shard, questions, n);
+    }
+    if (rc == 0 && needed->name.is_unknown) {
+        rc = look_back(feed, question, needed->shard);
+    }
+    free(questions);
+    return rc;
+}
+
+static bool is_of_root(const struct feed *feed,
+                       const Gabion__FeedRecord *record)
+{
+    if (record->kind == GABION__RECORD_KIND__RECORD_INODE) {
+        return record->ino == feed->config.root;
+    }
+    return record->old_ino == feed->config.root &&
+           (record->flags & RECORD_IS_RENAMED) == 0;
+}
+
+int feed_paths_find(struct feed *feed,
+                    struct feed_source source,
+                    char **ret_path)
+{
+    struct question question;
+    int rc;
+
+    *ret_path = NULL;
+    if (is_of_root(feed, source.record)) {
+        *ret_path = strdup("");
+        return *ret_path != NULL ? 0 : -ENOMEM;
+    }
+    if (source.record->parent == 0) {
+        return -ERANGE;
+    }
+    while ((rc = walk(feed, source, &question)) == -ENOENT) {
+        rc = answer(feed, source.shard, question);
+        if (rc != 0) {
+            return rc;
+        }
+    }
+    if (rc != 0) { /* moves of directories out of order can form a loop */
+        return rc == -EXDEV ? 0 : -ERANGE;
+    }
+    *ret_path = join_path(feed, source.record);
+    return *ret_path != NULL ? 0 : -ENOMEM;
+}

@@ -1,0 +1,8 @@
+client_sources += files(
+  'feed.c',
+  'feed_cursor.c',
+  'feed_event.c',
+  'feed_merge.c',
+  'feed_paths.c',
+  'feed_shard.c',
+)

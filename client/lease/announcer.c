@@ -1,0 +1,154 @@
+#include "client/lease/announcer.h"
+
+#include <errno.h>
+#include <sys/param.h>
+
+#include "cluster/meta/feed_record.h"
+#include "common/array.h"
+#include "common/clock.h"
+#include "common/sorted.h"
+#include "common/thread/lock_guard.h"
+
+/* The period of write-backs, as a multiple of their duration, and its limits.
+ */
+#define PERIOD_FACTOR 10
+#define PERIOD_MS_MIN 20
+#define PERIOD_MS_MAX 400
+
+static bool is_needed(const struct announcer *announcer)
+{
+    struct session *session = announcer->session;
+
+    return session != NULL && session_has_feed(session);
+}
+
+void announcer_note_change(struct announcer *announcer)
+{
+    if (is_needed(announcer)) {
+        worker_wake_in(&announcer->worker, PERIOD_MS_MIN);
+    }
+}
+
+void announcer_note_close(struct announcer *announcer, uint64_t ino)
+{
+    if (!is_needed(announcer)) {
+        return;
+    }
+    LOCK_GUARD(&announcer->lock);
+    if (ARRAY_GROW(&announcer->closed, announcer->n_closed) == 0) {
+        announcer->closed[announcer->n_closed++] = ino;
+    }
+    worker_wake_in(&announcer->worker, PERIOD_MS_MIN);
+}
+
+/* Returns the number of distinct inodes, which the caller frees. They are
+ * ascending, and so in the order of their slots. */
+static size_t take_closed(struct announcer *announcer, uint64_t **ret_inos)
+{
+    LOCK_GUARD(&announcer->lock);
+    uint64_t *inos = announcer->closed;
+    size_t n = 0;
+
+    SORT(inos, announcer->n_closed, by_u64);
+    for (size_t i = 0; i < announcer->n_closed; i++) {
+        if (n == 0 || inos[n - 1] != inos[i]) {
+            inos[n++] = inos[i];
+        }
+    }
+    announcer->closed = NULL;
+    announcer->n_closed = 0;
+    *ret_inos = inos;
+    return n;
+}
+
+/* The number of the first inodes that go in one op. They have one slot, so no
+ * move of slots divides them. */
+static size_t count_run(const uint64_t *inos, size_t n)
+{
+    size_t length = 1;
+
+    while (length < MIN(n, FEED_INODES_MAX) &&
+           ino_slot(inos[length]) == ino_slot(inos[0])) {
+        length++;
+    }
+    return length;
+}
+
+static int send_closes(struct session *session, uint64_t *inos, size_t n)
+{
+    Gabion__NoteCloses body = GABION__NOTE_CLOSES__INIT;
+    Gabion__Op op = session_op(&body.base);
+    struct session_result result;
+    int rc;
+
+    body.ino = inos;
+    body.n_ino = n;
+    rc = session_submit(session, inos[0], &op, &result);
+    session_result_clear(&result);
+    return rc;
+}
+
+void announcer_flush(struct announcer *announcer)
+{
+    uint64_t *inos = NULL;
+    size_t n;
+    int rc;
+
+    if (!is_needed(announcer)) {
+        return;
+    }
+    n = take_closed(announcer, &inos);
+    rc = leases_flush(announcer->leases); /* a close follows its data */
+    for (size_t i = 0, length; i < n; i += length) {
+        length = count_run(&inos[i], n - i);
+        if (!file_error_is_transient(rc)) {
+            rc = send_closes(announcer->session, &inos[i], length);
+        }
+        for (size_t j = 0; file_error_is_transient(rc) && j < length; j++) {
+            announcer_note_close(announcer, inos[i + j]);
+        }
+    }
+    free(inos);
+}
+
+/* A worker_step. */
+static int64_t announce(void *context)
+{
+    struct announcer *announcer = context;
+    int64_t start_ms = clock_mono_ms();
+    int64_t now_ms;
+
+    if (start_ms < announcer->due_ms) {
+        return announcer->due_ms - start_ms;
+    }
+    announcer_flush(announcer);
+    now_ms = clock_mono_ms();
+    announcer->due_ms =
+        start_ms + MIN(PERIOD_FACTOR * (now_ms - start_ms), PERIOD_MS_MAX);
+    return WORKER_NO_TIMER;
+}
+
+int announcer_start(struct announcer *announcer,
+                    struct session *session,
+                    struct leases *leases)
+{
+    (void)pthread_mutex_init(&announcer->lock, NULL);
+    announcer->leases = leases;
+    announcer->session = session;
+    return worker_start(&announcer->worker, "announcer", announce, announcer,
+                        PERIOD_MS_MIN);
+}
+
+void announcer_stop(struct announcer *announcer, bool may_flush)
+{
+    if (announcer->session == NULL) {
+        return;
+    }
+    worker_stop(&announcer->worker);
+    if (may_flush) {
+        announcer_flush(announcer);
+    }
+    announcer->session = NULL;
+    free(announcer->closed);
+    (void)pthread_mutex_destroy(&announcer->lock);
+}

@@ -1,0 +1,275 @@
+#include "storaged/meta/apply/apply_feed.h"
+
+#include "cluster/validate/validate.h"
+#include "common/mix64.h"
+#include "common/op_flags.h"
+#include "proto/wire.h"
+
+/* A log entry gets another row after this many records. */
+#define ROW_RECORDS 256u
+
+#define LINKS_RECORDED_MAX      32
+#define ANNOTATION_RECORDED_MAX 1024u
+
+static bool is_recording(const struct apply *apply)
+{
+    return apply->db->feed.state.epoch != 0 && !apply->is_trial;
+}
+
+int apply_feed_begin(struct apply *apply)
+{
+    struct meta_feed *feed = &apply->db->feed;
+    int rc = meta_feed_flush(apply->db, ROW_RECORDS);
+
+    feed->marked_ino = 0;
+    apply->tie =
+        1 + feed->state.end + (feed->row != NULL ? feed->row->n_record : 0);
+    apply->is_renaming = apply->op->body_case == GABION__OP__BODY_RENAME;
+    return rc;
+}
+
+int apply_change_feed(struct apply *apply, const Gabion__ChangeFeed *op)
+{
+    return meta_feed_change(apply->db, op);
+}
+
+int apply_feed_adopt(const struct apply *apply,
+                     uint32_t source,
+                     const Gabion__SlotChunk *last)
+{
+    Gabion__FeedRecord *record = NULL;
+    int rc;
+
+    if (last->feed == NULL || last->feed->epoch == 0) {
+        return 0;
+    }
+    rc = meta_feed_change(apply->db, last->feed);
+    rc = rc != 0 ? rc : meta_feed_add(apply->db, apply->op, &record);
+    if (rc != 0) {
+        return rc;
+    }
+    record->kind = GABION__RECORD_KIND__RECORD_SLOTS;
+    record->source = source;
+    record->source_position = wire_new(&gabion__feed_position__descriptor);
+    if (record->source_position == NULL) {
+        return -ENOMEM;
+    }
+    record->source_position->epoch = last->feed->epoch;
+    record->source_position->offset = last->feed_offset;
+    return 0;
+}
+
+/* ------------------------------------------------------------------- names */
+
+static bool is_in_transaction(const struct apply *apply)
+{
+    return (apply->tie & RECORD_TIE_IS_SHARED) != 0;
+}
+
+int apply_feed_entry(const struct apply *apply,
+                     const struct meta_dentry *old,
+                     uint64_t ino,
+                     uint32_t mode)
+{
+    Gabion__FeedRecord *record = NULL;
+    int rc =
+        is_recording(apply) ? meta_feed_add(apply->db, apply->op, &record) : 0;
+
+    if (rc != 0 || record == NULL) {
+        return rc;
+    }
+    record->parent = old->parent;
+    record->ino = ino;
+    record->type = ino != 0 ? mode & S_IFMT : 0;
+    record->old_ino = old->ino;
+    record->old_type = old->ino != 0 ? old->type : 0;
+    if (apply->is_renaming) {
+        record->flags = RECORD_IS_RENAMED;
+    } else if (apply->op->body_case == GABION__OP__BODY_CREATE ||
+               S_ISDIR(record->type)) {
+        record->flags = RECORD_IS_NEW;
+    }
+    if (apply->is_renaming || is_in_transaction(apply)) {
+        record->tie = apply->tie;
+    }
+    return wire_copy(&record->name, old->name.data, old->name.len);
+}
+
+void apply_feed_begin_step(struct apply *apply,
+                           const struct meta_part_id *part,
+                           const Gabion__TxnStep *step)
+{
+    apply->is_renaming = step->is_renamed;
+    if (part->number != 0) {
+        apply->tie = RECORD_TIE_IS_SHARED |
+                     mix64(mix64(part->number) +
+                           ((uint64_t)part->coordinator << 32 | step->op));
+    }
+}
+
+/* Complete the record of the file's new entry, if that is in this part. The
+ * record of its old entry may have come between. */
+static int describe_published(const struct apply *apply,
+                              const Gabion__Publish *op,
+                              const struct meta_inode *inode)
+{
+    const Gabion__FeedRow *row = apply->db->feed.row;
+    const Gabion__FileProperties *properties = op->properties;
+
+    for (size_t i = 1; row != NULL && i <= 2 && i <= row->n_record; i++) {
+        Gabion__FeedRecord *record = row->record[row->n_record - i];
+
+        if (record->kind != GABION__RECORD_KIND__RECORD_ENTRY ||
+            (record->flags & RECORD_IS_PUBLISHED) != 0 ||
+            record->ino != op->ino || record->parent != op->parent ||
+            !wire_equals(&record->name, &op->name)) {
+            continue;
+        }
+        record->flags |= RECORD_IS_PUBLISHED;
+        record->size = inode->size;
+        return properties != NULL &&
+                       properties->annotation.len <= ANNOTATION_RECORDED_MAX
+                   ? wire_copy(&record->annotation, properties->annotation.data,
+                               properties->annotation.len)
+                   : 0;
+    }
+    return 0;
+}
+
+static int add_link(const struct apply *apply,
+                    uint64_t ino,
+                    uint64_t lost_parent,
+                    const ProtobufCBinaryData *lost_name)
+{
+    Gabion__FeedRecord *record = NULL;
+    int rc = is_in_transaction(apply)
+                 ? meta_feed_add(apply->db, apply->op, &record)
+                 : 0;
+
+    if (rc != 0 || record == NULL) {
+        return rc;
+    }
+    record->kind = GABION__RECORD_KIND__RECORD_LINK;
+    record->tie = apply->tie;
+    if (lost_parent == 0) {
+        record->ino = ino;
+        return 0;
+    }
+    record->old_ino = ino;
+    record->parent = lost_parent;
+    return wire_copy(&record->name, lost_name->data, lost_name->len);
+}
+
+int apply_feed_end_step(const struct apply *apply,
+                        const Gabion__TxnStep *step,
+                        const struct meta_inode *inode)
+{
+    int rc;
+
+    if (!is_recording(apply) || step->kind == TXN_STEP_NAME ||
+        step->kind == TXN_STEP_READ) {
+        return 0;
+    }
+    if (step->kind != TXN_STEP_PUBLISH) {
+        return add_link(apply, inode->ino, step->lost_parent, &step->lost_name);
+    }
+    rc = describe_published(apply, step->publish, inode);
+    return rc != 0 ? rc
+                   : add_link(apply, inode->ino, step->publish->from_parent,
+                              &step->publish->from_name);
+}
+
+/* ------------------------------------------------------------------ inodes */
+
+static bool only_truncates(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_SET_ATTR &&
+           (op->set_attr->valid & ~SET_ATTR_MTIME) == SET_ATTR_SIZE;
+}
+
+void apply_feed_mark(const struct apply *apply,
+                     const struct meta_inode *inode,
+                     uint32_t flags)
+{
+    struct meta_feed *feed = &apply->db->feed;
+
+    if (!is_recording(apply) || inode->nlink == 0 || apply->op->session == 0) {
+        return;
+    }
+    if (feed->marked_ino != inode->ino) {
+        feed->marked_ino = inode->ino;
+        feed->marks = 0;
+    }
+    feed->marks |= only_truncates(apply->op) ? RECORD_HAS_DATA : flags;
+}
+
+/* `link` is a row with a parent and a name, or NULL for the implied name. */
+static int add_change(const struct apply *apply,
+                      const struct meta_inode *inode,
+                      sqlite3_stmt *link)
+{
+    Gabion__FeedRecord *record = NULL;
+    int rc = meta_feed_add(apply->db, apply->op, &record);
+
+    if (rc != 0) {
+        return rc;
+    }
+    record->kind = GABION__RECORD_KIND__RECORD_INODE;
+    record->ino = inode->ino;
+    record->type = inode->mode & S_IFMT;
+    record->flags = apply->db->feed.marks;
+    record->size = inode->size;
+    if (apply->op->body_case == GABION__OP__BODY_COMMIT_WRITES &&
+        inode->ctime_ns < record->time_ns) {
+        record->time_ns = inode->ctime_ns; /* that of the write */
+    }
+    record->parent = link != NULL ? meta_sql_u64(link, 0) : inode->parent;
+    return link != NULL ? wire_copy(&record->name, sqlite3_column_blob(link, 1),
+                                    (size_t)sqlite3_column_bytes(link, 1))
+                        : 0;
+}
+
+int apply_feed_inode(const struct apply *apply, const struct meta_inode *inode)
+{
+    const uint32_t form =
+        inode->flags & (META_INODE_COUNTED | META_INODE_IMPLIED);
+    bool is_implied = S_ISDIR(inode->mode) || form != META_INODE_COUNTED;
+    sqlite3_stmt *links = NULL;
+    int rc;
+
+    if (inode->ino == 0 || inode->ino != apply->db->feed.marked_ino) {
+        return 0;
+    }
+    apply->db->feed.marked_ino = 0;
+    rc = is_implied ? add_change(apply, inode, NULL) : 0;
+    if (rc == 0 && !S_ISDIR(inode->mode) && (inode->nlink > 1 || !is_implied)) {
+        rc = meta_sql_query(&apply->db->writer,
+                            "SELECT parent, name FROM link WHERE ino = ? ORDER "
+                            "BY entry LIMIT ?",
+                            SQL_VALUES(inode->ino, LINKS_RECORDED_MAX), &links);
+        SQL_FOR_ROWS (links, &rc) {
+            rc = add_change(apply, inode, links);
+        }
+    }
+    return rc != 0 ? rc : meta_feed_flush(apply->db, ROW_RECORDS);
+}
+
+int apply_note_closes(struct apply *apply, const Gabion__NoteCloses *op)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < op->n_ino; i++) {
+        rc = meta_slots_check(&apply->db->slots, op->ino[i]);
+    }
+    for (size_t i = 0; rc == 0 && i < op->n_ino; i++) {
+        struct meta_inode inode;
+
+        rc = meta_inode_get(apply->db, op->ino[i], &inode);
+        if (rc == 0 && S_ISREG(inode.mode)) {
+            apply_feed_mark(apply, &inode, RECORD_IS_CLOSED);
+            rc = apply_feed_inode(apply, &inode);
+        }
+        rc = rc == -ENOENT ? 0 : rc;
+    }
+    return rc;
+}

@@ -1,0 +1,217 @@
+/* A listener and its events, on real nodes. */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+#include "tests/lib/whole_clients.h"
+#include "tests/run_suite.h"
+
+#include "client/api/feed.h"
+
+static struct feed *feed;
+static char events[4096];
+static int refusal; /* of the next event */
+
+static int note(void *context, const struct feed_event *event)
+{
+    static const char *const kinds[] = { "create", "delete", "move", "modify",
+                                         "attrib", "close",  "gap" };
+    size_t length = strlen(events);
+    bool is_move = event->kind == FEED_MOVE;
+
+    (void)context;
+    if (refusal == 0) {
+        (void)snprintf(events + length, sizeof events - length, "%s %s%s%s;",
+                       event->is_published ? "put" : kinds[event->kind],
+                       is_move ? event->from.path : "", is_move ? " " : "",
+                       event->kind != FEED_GAP ? event->at.path : "");
+    }
+    return refusal;
+}
+
+static int read_some(int64_t since_ms)
+{
+    ck_assert_msg(clock_mono_ms() - since_ms < NODE_WORLD_PATIENCE_MS, "%s",
+                  events);
+    return feed_read(feed, clock_mono_ms() + 100, note, NULL);
+}
+
+/* The listener is `two`. */
+static void listen_to(uint64_t root, const char *cursor)
+{
+    const struct feed_config config = {
+        .root = root, .cursor = cursor, .keep_s = 3600, .skips_own = true
+    };
+
+    OK(fs_open_feed(two, &config, &feed, NULL));
+    for (int64_t since_ms = clock_mono_ms(); !feed_is_started(feed);) {
+        OK(read_some(since_ms));
+    }
+}
+
+static void stop_listening(void)
+{
+    feed_close(feed);
+    feed = NULL;
+    events[0] = '\0';
+}
+
+static void expect(const char *expected)
+{
+    for (int64_t since_ms = clock_mono_ms();
+         strlen(events) < strlen(expected);) {
+        OK(read_some(since_ms));
+    }
+    ck_assert_str_eq(events, expected);
+    events[0] = '\0';
+}
+
+static void set_mode(uint64_t ino)
+{
+    struct fs_attr attr;
+
+    OK(fs_setattr(&mounted, ino,
+                  &(struct fs_setattr){ .valid = FS_SET_MODE, .mode = 0700 },
+                  &attr));
+}
+
+START_TEST(a_close_is_reported_only_when_it_happens)
+{
+    struct fs_created made;
+
+    listen_to(dir, NULL);
+    OK(fs_create(&mounted, dir, "log", 0644, O_WRONLY, &made));
+    expect("create log;");
+    OK(fs_write(&mounted, made.file, 0, "line", 4));
+    expect("modify log;");
+    set_mode(made.entry.ino);
+    expect("attrib log;");
+    OK(fs_close(made.file, NULL, NULL));
+    expect("close log;");
+    mount_write(made.entry.ino, 1, 4, 100);
+    expect("modify log;close log;");
+    OK(fs_rename(&mounted, dir, "log", dir, "old", 0));
+    OK(fs_unlink(mounted.client, dir, "old"));
+    set_mode(dir);
+    expect("move log old;delete old;attrib ;");
+    fs_forget(mounted.client, made.entry.ino, 1);
+}
+END_TEST
+
+START_TEST(only_the_changes_of_others_below_the_root_count)
+{
+    uint64_t root = make_dir("root", 1);
+    const struct fs_name inside = { root, "in" };
+
+    listen_to(root, NULL);
+    (void)put(at("out"), 1, 10);
+    OK(fs_rename(&mounted, dir, "out", root, "in", 0));
+    expect("create in;");
+    OK(fs_whole_remove(two, inside, ANY, NULL));
+    (void)put(inside, 1, 10);
+    OK(fs_rename(&mounted, root, "in", dir, "out", 0));
+    expect("put in;delete in;");
+    OK(fs_rmdir(mounted.client, dir, "root"));
+    expect("delete ;");
+}
+END_TEST
+
+START_TEST(paths_are_those_of_the_time_of_the_change)
+{
+    uint64_t far = make_dir("far", 1);
+    uint64_t near = make_dir("near", 0);
+    uint64_t file = put((struct fs_name){ far, "a" }, 1, 10).ino;
+    char *cursor;
+
+    listen_to(dir, NULL);
+    cursor = feed_cursor(feed);
+    stop_listening();
+    set_mode(file);
+    OK(fs_rename(&mounted, dir, "far", dir, "moved", 0));
+    OK(fs_rename(&mounted, far, "a", near, "b", 0));
+    set_mode(file);
+    OK(fs_unlink(mounted.client, near, "b"));
+    OK(fs_rmdir(mounted.client, dir, "moved"));
+    OK(fs_rmdir(mounted.client, dir, "near"));
+    OK(fs_sync(mounted.client));
+    for (uint32_t node = 1; node <= 3; node++) {
+        node_world_stop(&world, node);
+        node_world_start(&world, node);
+    }
+    node_world_settle(&world);
+    listen_to(dir, cursor);
+    free(cursor);
+    expect("attrib far/a;move far moved;move moved/a near/b;attrib near/b;"
+           "delete near/b;delete moved;delete near;");
+}
+END_TEST
+
+START_TEST(a_change_is_reported_for_each_hard_link)
+{
+    uint64_t file = put(at("first"), 1, 10).ino;
+    struct fs_entry entry;
+
+    listen_to(dir, NULL);
+    OK(fs_link(mounted.client, file, dir, "second", &entry));
+    set_mode(file);
+    expect("create second;attrib first;attrib second;");
+    OK(fs_unlink(mounted.client, dir, "first"));
+    set_mode(file);
+    expect("delete first;attrib second;");
+    fs_forget(mounted.client, file, 1);
+}
+END_TEST
+
+START_TEST(a_refused_event_comes_again)
+{
+    int64_t since_ms = clock_mono_ms();
+    int rc;
+
+    listen_to(dir, NULL);
+    (void)put(at("file"), 1, 10);
+    refusal = -EAGAIN;
+    do {
+        rc = read_some(since_ms);
+    } while (rc == 0);
+    refusal = 0;
+    FAILS(rc, EAGAIN);
+    expect("put file;");
+}
+END_TEST
+
+START_TEST(a_cursor_without_positions_gives_a_gap)
+{
+    struct feed_config config = { .root = dir };
+    struct feed *refused = NULL;
+    char *cursor;
+
+    OK(fs_open_feed(two, &config, &feed, NULL));
+    config.cursor = cursor = feed_cursor(feed);
+    stop_listening();
+    listen_to(dir, cursor);
+    cursor[4] = cursor[4] == '0' ? '1' : '0';
+    FAILS(fs_open_feed(two, &config, &refused, NULL), EINVAL);
+    free(cursor);
+    for (int64_t since_ms = clock_mono_ms(); !feed_is_drained(feed);) {
+        OK(read_some(since_ms));
+    }
+    ck_assert_mem_eq(events, "gap ;", 5);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("feed");
+    TCase *tcase = add_whole_case(suite);
+
+    tcase_add_checked_fixture(tcase, NULL, stop_listening);
+    tcase_add_test(tcase, a_close_is_reported_only_when_it_happens);
+    tcase_add_test(tcase, only_the_changes_of_others_below_the_root_count);
+    tcase_add_test(tcase, a_change_is_reported_for_each_hard_link);
+    tcase_add_test(tcase, a_refused_event_comes_again);
+    tcase_add_test(tcase, a_cursor_without_positions_gives_a_gap);
+    tcase_add_test(tcase, paths_are_those_of_the_time_of_the_change);
+    return run_suite(suite);
+}

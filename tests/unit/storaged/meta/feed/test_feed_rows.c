@@ -1,0 +1,179 @@
+/* What a shard records, keeps and shows of its changes. */
+#include <stdio.h>
+
+#include <check.h>
+
+#include "cluster/meta/ino.h"
+#include "common/feature.h"
+#include "proto/wire.h"
+#include "storaged/meta/feed/feed_read.h"
+#include "tests/lib/meta_fixture.h"
+#include "tests/run_suite.h"
+
+#define EPOCH      7u
+#define REALM      3u
+#define TABLE_SIZE 100000u
+
+static struct meta_fixture f;
+static struct cluster_map map;
+static Gabion__ReadFeedReply *page;
+
+static void change_feed(uint64_t epoch, uint64_t n_reuses)
+{
+    Gabion__ChangeFeed op = GABION__CHANGE_FEED__INIT;
+
+    op.epoch = epoch;
+    op.size_max = TABLE_SIZE;
+    op.n_reuses = n_reuses;
+    ck_assert_int_eq(
+        meta_fixture_apply_own(&f, GABION__OP__BODY_CHANGE_FEED, &op)->error,
+        0);
+}
+
+static void set_up(void)
+{
+    meta_fixture_open(&f);
+    meta_fixture_migrate(&f, FEATURE_LEVEL_MAX);
+    change_feed(EPOCH, 0);
+    map.n_reuses[REALM] = 0;
+}
+
+static void tear_down(void)
+{
+    gabion__read_feed_reply__free_unpacked(page, NULL);
+    page = NULL;
+    meta_fixture_check_and_close(&f);
+}
+
+static void read_page(uint32_t realm, uint64_t offset)
+{
+    const struct feed_scope scope = { &map, realm };
+    Gabion__FeedPosition from = GABION__FEED_POSITION__INIT;
+
+    from.epoch = EPOCH;
+    from.offset = offset;
+    gabion__read_feed_reply__free_unpacked(page, NULL);
+    page = wire_new(&gabion__read_feed_reply__descriptor);
+    ck_assert_int_eq(feed_read_page(f.reader, &scope, &from, page), 0);
+}
+
+static bool learns_name(uint32_t realm, uint64_t ino)
+{
+    const struct feed_scope scope = { &map, realm };
+    Gabion__ReadFeedNamesRequest request =
+        GABION__READ_FEED_NAMES_REQUEST__INIT;
+    Gabion__FeedName question = GABION__FEED_NAME__INIT;
+    Gabion__FeedName *questions[] = { &question };
+    Gabion__ReadFeedNamesReply *reply =
+        wire_new(&gabion__read_feed_names_reply__descriptor);
+    bool learns;
+
+    question.ino = ino;
+    request.name = questions;
+    request.n_name = 1;
+    ck_assert_int_eq(feed_read_names(f.reader, &scope, &request, reply), 0);
+    learns = reply->name[0]->name.len > 0;
+    gabion__read_feed_names_reply__free_unpacked(reply, NULL);
+    return learns;
+}
+
+START_TEST(nothing_is_stored_without_a_recording)
+{
+    (void)meta_fixture_file(&f, FILESYSTEM_ROOT, "recorded");
+    change_feed(0, 0);
+    (void)meta_fixture_file(&f, FILESYSTEM_ROOT, "missed");
+    ck_assert_int_eq(meta_fixture_query(&f, "SELECT count(*) FROM feed"), 0);
+    change_feed(EPOCH + 1, 0);
+    read_page(0, 0);
+    ck_assert(page->has_gap);
+}
+END_TEST
+
+START_TEST(a_position_within_a_row_survives_a_restart)
+{
+    (void)meta_fixture_file(&f, FILESYSTEM_ROOT, "a");
+    ck_assert_int_eq(meta_fixture_unlink(&f, FILESYSTEM_ROOT, "b", false),
+                     ENOENT);
+    ck_assert_int_eq(
+        meta_fixture_rename(&f, FILESYSTEM_ROOT, "a", FILESYSTEM_ROOT, "b", 0),
+        0);
+    read_page(0, 0);
+    ck_assert_uint_eq(page->n_record, 3);
+    meta_fixture_reopen(&f);
+    (void)meta_fixture_file(&f, FILESYSTEM_ROOT, "c");
+    read_page(0, page->record[1]->next);
+    ck_assert_uint_eq(page->n_record, 2);
+    ck_assert(wire_is_text(&page->record[0]->name, "b"));
+    ck_assert(wire_is_text(&page->record[1]->name, "c"));
+}
+END_TEST
+
+START_TEST(old_records_make_way_and_leave_a_gap)
+{
+    int64_t size;
+
+    for (unsigned i = 0; i < 1000; i++) {
+        char name[256];
+
+        (void)snprintf(name, sizeof name, "%0255u", i);
+        (void)meta_fixture_file(&f, FILESYSTEM_ROOT, name);
+    }
+    size = meta_fixture_query(&f, "SELECT sum(length(records)) FROM feed");
+    ck_assert(size >= TABLE_SIZE && size / 2 < TABLE_SIZE);
+    read_page(0, 0);
+    ck_assert(page->has_gap);
+    read_page(0, page->next->offset - (uint64_t)size);
+    ck_assert(!page->has_gap && page->has_more);
+}
+END_TEST
+
+START_TEST(a_recovery_ends_the_recording)
+{
+    Gabion__Leap leap = GABION__LEAP__INIT;
+
+    leap.by = 1000;
+    (void)meta_fixture_apply_own(&f, GABION__OP__BODY_LEAP, &leap);
+    change_feed(EPOCH + 1, 0);
+    read_page(0, 0);
+    ck_assert(page->has_gap);
+}
+END_TEST
+
+START_TEST(a_confined_client_sees_only_its_own_volume)
+{
+    uint64_t outside = meta_fixture_directory(&f, FILESYSTEM_ROOT, "outside");
+    uint64_t volume;
+    uint64_t inside;
+
+    f.next_ino = ino_in_realm(f.next_ino, REALM);
+    volume = meta_fixture_directory(&f, outside, "volume");
+    inside = meta_fixture_directory(&f, volume, "inside");
+    ck_assert_int_eq(meta_fixture_unlink(&f, volume, "inside", true), 0);
+    read_page(REALM, 0);
+    ck_assert_uint_eq(page->n_record, 2);
+    ck_assert_uint_eq(page->n_client, 0);
+    ck_assert(learns_name(REALM, inside) && learns_name(0, volume));
+    ck_assert(!learns_name(REALM, volume) && !learns_name(REALM, outside));
+
+    map.n_reuses[REALM] = 1; /* the number goes to another volume */
+    change_feed(EPOCH, 1);
+    read_page(REALM, 0);
+    ck_assert(page->has_gap && page->n_record == 0);
+    ck_assert(!learns_name(REALM, inside));
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("feed_rows");
+    TCase *tcase = tcase_create("rows");
+
+    tcase_add_checked_fixture(tcase, set_up, tear_down);
+    tcase_add_test(tcase, nothing_is_stored_without_a_recording);
+    tcase_add_test(tcase, a_position_within_a_row_survives_a_restart);
+    tcase_add_test(tcase, old_records_make_way_and_leave_a_gap);
+    tcase_add_test(tcase, a_recovery_ends_the_recording);
+    tcase_add_test(tcase, a_confined_client_sees_only_its_own_volume);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
