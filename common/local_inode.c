@@ -3,14 +3,17 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/fs.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
 #include "common/acl.h"
+#include "common/file_flags.h"
 #include "common/timespec.h"
 
 void local_inode_note_failure(struct local_inode *inode,
@@ -100,4 +103,19 @@ int local_inode_finish(struct local_inode *inode, struct errmsg *msg)
         errmsg_set(msg, "%s", inode->why.text);
     }
     return inode->rc;
+}
+
+int local_inode_add_flags(int fd, uint32_t flags)
+{
+    unsigned present = 0;
+
+    flags &= geteuid() == 0 ? FILE_FLAGS_ALL : ~FILE_FLAGS_PROTECTING;
+    if (flags == 0) {
+        return 0;
+    }
+    if (ioctl(fd, FS_IOC_GETFLAGS, &present) != 0) {
+        return errno == ENOTTY ? -EOPNOTSUPP : -errno;
+    }
+    flags |= present;
+    return ioctl(fd, FS_IOC_SETFLAGS, &flags) == 0 ? 0 : -errno;
 }

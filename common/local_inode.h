@@ -52,3 +52,8 @@ void local_inode_note_failure(struct local_inode *inode,
  * and privileged xattrs. Errors: the first failure, described in `msg`, which
  * may be NULL */
 int local_inode_finish(struct local_inode *inode, struct errmsg *msg);
+
+/* Add flags of common/file_flags.h to an open file or directory. A user other
+ * than root sets only those that need no privilege. Errors: those of ioctl(2)
+ */
+int local_inode_add_flags(int fd, uint32_t flags);

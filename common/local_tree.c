@@ -9,7 +9,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "common/array.h"
+
 #define DIRECTORY_FLAGS (O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
+
+struct local_flags {
+    char *path; /* owned */
+    uint32_t flags;
+};
 
 /* Of a system call: its value, or a negative errno. */
 static int result(int value)
@@ -23,13 +30,23 @@ static const char *name_of(const char *path)
     return strrchr(path, '/') + 1;
 }
 
-void local_tree_close(struct local_tree *tree)
+static void leave(struct local_tree *tree)
 {
     if (tree->entered != NULL) {
         (void)close(tree->dir);
         free(tree->entered);
         tree->entered = NULL;
     }
+}
+
+void local_tree_close(struct local_tree *tree)
+{
+    leave(tree);
+    while (tree->n_deferred > 0) {
+        free(tree->deferred[--tree->n_deferred].path);
+    }
+    free(tree->deferred);
+    tree->deferred = NULL;
 }
 
 /* Enter a child of the last directory: the first `length` bytes of `path`. */
@@ -50,7 +67,7 @@ static int descend(struct local_tree *tree, const char *path, size_t length)
         free(child);
         return dir;
     }
-    local_tree_close(tree);
+    leave(tree);
     tree->entered = child;
     tree->dir = dir;
     return dir;
@@ -65,7 +82,7 @@ static int enter(struct local_tree *tree, const char *path, size_t length)
 
     if (done == 0 || done > length || memcmp(tree->entered, path, done) != 0 ||
         (done < length && path[done] != '/')) {
-        local_tree_close(tree);
+        leave(tree);
         done = 0;
         dir = tree->root;
     }
@@ -158,6 +175,51 @@ int local_tree_find(struct local_tree *tree,
         inode->name = name_of(path);
     }
     return inode->fd < 0 ? inode->fd : 0;
+}
+
+int local_tree_defer_flags(struct local_tree *tree,
+                           const char *path,
+                           uint32_t flags)
+{
+    char *copy;
+
+    if (flags == 0) {
+        return 0;
+    }
+    if (ARRAY_GROW(&tree->deferred, tree->n_deferred) != 0 ||
+        (copy = strdup(path)) == NULL) {
+        return -ENOMEM;
+    }
+    tree->deferred[tree->n_deferred++] = (struct local_flags){ copy, flags };
+    return 0;
+}
+
+static int set_flags(struct local_tree *tree, const struct local_flags *wanted)
+{
+    int fd = enter_parent(tree, wanted->path);
+    int rc;
+
+    if (fd >= 0) {
+        fd = result(openat(fd, name_of(wanted->path),
+                           O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC));
+    }
+    if (fd < 0) {
+        return fd == -ENOENT ? 0 : fd;
+    }
+    rc = local_inode_add_flags(fd, wanted->flags);
+    (void)close(fd);
+    return rc;
+}
+
+size_t local_tree_set_flags(struct local_tree *tree)
+{
+    size_t n_refused = 0;
+
+    for (size_t i = 0; i < tree->n_deferred; i++) {
+        n_refused += set_flags(tree, &tree->deferred[i]) != 0;
+    }
+    local_tree_close(tree);
+    return n_refused;
 }
 
 int local_tree_move(int dir,

@@ -16,6 +16,8 @@ struct local_tree {
     int root;      /* borrowed */
     char *entered; /* owned: the path of the last directory used, or NULL */
     int dir;       /* owned with `entered` */
+    struct local_flags *deferred; /* owned */
+    size_t n_deferred;
 };
 
 void local_tree_close(struct local_tree *tree);
@@ -52,6 +54,16 @@ MUST_CHECK int local_tree_rename(struct local_tree *tree,
 MUST_CHECK int local_tree_find(struct local_tree *tree,
                                const char *path,
                                struct local_inode *inode);
+
+/* Note the flags (common/file_flags.h) for a file or directory below the root.
+ * They may forbid its further names and entries, so they are set last. */
+MUST_CHECK int local_tree_defer_flags(struct local_tree *tree,
+                                      const char *path,
+                                      uint32_t flags);
+
+/* Set the deferred flags of the paths that still exist. Returns the number of
+ * those that have refused them. */
+size_t local_tree_set_flags(struct local_tree *tree);
 
 /* For the place of a root: as renameat(2), but it fails with -EEXIST instead of
  * replacing a name. */

@@ -378,6 +378,7 @@ int mount_open_channel(struct mount *mount)
     mount->ops.ledger = mount->ledger;
     alias_set_ledger(mount->ledger);
     channel->wants_syncfs = mount->options->syncfs != SYNCFS_NO;
+    channel->serves_statx = mount->options->btime;
     channel->allows_idmap = mount->options->allow_idmap;
     channel->refuses_changes = mount->succession->origin->is_by_descriptor &&
                                (mount->options->client.read_only ||

@@ -224,6 +224,9 @@ static const struct setting mount_rows[] = {
         "keep the mount, and start a new client process if one crashes"),
     SETTING_WORD("auto_unmount", auto_unmount, true,
         "remove the mount if its client dies and no other takes over"),
+    SETTING_WORD("btime", btime, true,
+        "report birth times to statx(2), which slows the tree walks of "
+        "programs that ask for them; from Linux 6.6 on"),
     SETTING_WORD("stable_device", stable_device, true,
         "keep the same device number at every mount, as nfs-ganesha needs; "
         "only for root"),

@@ -52,6 +52,7 @@ struct options {
     bool allow_other; /* other users may access the mount */
     bool nonempty;    /* mount over a directory with entries */
     bool stable_device;
+    bool btime;
     bool allow_idmap;
     bool auto_unmount;
     bool respawn; /* start a new client after a crash */

@@ -357,6 +357,7 @@ static int run_conversion(const struct command_run *run,
     work->call.rpc = run->cluster.rpc;
     rc = command_connect(run, false, &work->client);
     if (rc == 0) {
+        bulk_ignore_flags(work->client); /* the copies get the same flags */
         /* All but sealing and copying must work on a full cluster. */
         bulk_set_undo(work->client, true);
         rc = tree_path_resolve(run->cluster.rpc, run->cluster.map,

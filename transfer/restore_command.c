@@ -6,6 +6,7 @@
 
 #include "cli/output/json.h"
 #include "cli/output/size_text.h"
+#include "common/file_flags.h"
 #include "common/terminal/path_print.h"
 
 #include "client/api/snapshot_find.h"
@@ -233,6 +234,22 @@ static int restore(struct restoration *work)
     return 0;
 }
 
+/* An append-only directory would keep the copy under its temporary name. */
+static int check_parent(const struct restoration *work)
+{
+    struct snapshot_inode parent = { .attr.ino = work->target.directory };
+    int rc = snapshot_find_attr(work->run->meta, &parent);
+
+    if (rc != 0 || file_flags_protect(parent.attr.file_flags)) {
+        errmsg_set(
+            work->run->msg, "cannot create %s: %s", work->target.path,
+            rc != 0 ? diff_error_text(rc)
+                    : "its directory is immutable or append-only (see lsattr)");
+        return rc != 0 ? rc : -EPERM;
+    }
+    return 0;
+}
+
 /* The target must be missing from an existing directory, or be an empty one. */
 static int check_target(const struct restoration *work)
 {
@@ -250,7 +267,7 @@ static int check_target(const struct restoration *work)
                        "filesystem",
                        (int)(slash - target->path), target->path);
         }
-        return slash != NULL ? -ENOENT : 0;
+        return slash != NULL ? -ENOENT : check_parent(work);
     }
     rc = snapshot_find_attr(work->run->meta, &live);
     if (rc != 0) {

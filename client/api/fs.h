@@ -71,8 +71,10 @@ struct fs_caller {
 
 /* An inode's attributes, including this client's uncommitted changes. */
 struct fs_attr {
-    struct stat stat; /* st_ino is for applications: use fs_entry.ino here */
-    int64_t cache_ms; /* how long the front end may cache them */
+    struct stat stat;    /* st_ino is for applications: use fs_entry.ino here */
+    int64_t cache_ms;    /* how long the front end may cache them */
+    int64_t birth_ns;    /* 0: unknown */
+    uint32_t file_flags; /* see common/file_flags.h */
 };
 
 /* A name's inode, with a reference to it. */
@@ -245,6 +247,15 @@ MUST_CHECK int fs_setattr(const struct fs_caller *caller,
                           uint64_t ino,
                           const struct fs_setattr *set,
                           struct fs_attr *ret_attr);
+
+/* Replace the flags of chattr(1) of a regular file or directory. Changes that
+ * clients have buffered are committed before the inode becomes protected.
+ * Errors: -EOPNOTSUPP an unknown flag, or a feature level below 5; -EPERM the
+ * change needs root, or the inode stays immutable; -EBUSY a mount of release
+ * 0.4.0 keeps writing to the file */
+MUST_CHECK int fs_set_flags(const struct fs_caller *caller,
+                            uint64_t ino,
+                            uint32_t flags);
 
 /* The system calls for extended attributes, including POSIX ACLs and the
  * storage policy "gabion.policy". If `size` is 0, the last two only return the

@@ -1,5 +1,6 @@
 #include "client/bulk/bulk.h"
 
+#include "common/feature.h"
 #include "proto/stubs.pb-c.h"
 #include "proto/wire.h"
 
@@ -25,6 +26,12 @@ bool bulk_has_level(const struct client *client, uint32_t feature_level)
 void bulk_set_undo(struct client *client, bool is_undo)
 {
     client->meta->is_undo = is_undo;
+}
+
+void bulk_ignore_flags(struct client *client)
+{
+    client->meta->ignores_flags =
+        bulk_has_level(client, FEATURE_LEVEL_COHERENCE);
 }
 
 void bulk_set_stamp(struct client *client, uint32_t stamp)

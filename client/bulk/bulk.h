@@ -30,6 +30,9 @@ bool bulk_has_level(const struct client *client, uint32_t feature_level);
 /* Whether the following changes undo others, which a full cluster allows. */
 void bulk_set_undo(struct client *client, bool is_undo);
 
+/* Exempt all further changes from the immutable and append-only flags. */
+void bulk_ignore_flags(struct client *client);
+
 /* Mark the following changes (cluster/snapshot/op_stamp.h). 0: no mark. */
 void bulk_set_stamp(struct client *client, uint32_t stamp);
 

@@ -4,6 +4,7 @@
 
 #include "cluster/meta/ino.h"
 #include "common/feature.h"
+#include "common/file_flags.h"
 #include "common/op_flags.h"
 #include "proto/wire.h"
 
@@ -35,6 +36,7 @@ static Gabion__SetAttr encode_attr(uint64_t ino, const struct bulk_attr *attr)
     body.uid = attr->uid;
     body.gid = attr->gid;
     body.size = attr->size;
+    body.birth_ns = attr->birth_ns;
     body.atime_ns = body.mtime_ns = attr->time_ns;
     body.policy = (attr->valid & BULK_SET_POLICY) != 0 ? attr->policy : 0;
     return body;
@@ -44,6 +46,16 @@ int bulk_set_attr(struct op_queue *queue, uint64_t ino, struct bulk_attr attr)
 {
     Gabion__SetAttr body = encode_attr(ino, &attr);
 
+    return add(queue, ino, &body.base, 0);
+}
+
+int bulk_set_flags(struct op_queue *queue, uint64_t ino, uint32_t file_flags)
+{
+    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
+
+    body.ino = ino;
+    body.flags_mask = FILE_FLAGS_ALL;
+    body.file_flags = file_flags;
     return add(queue, ino, &body.base, 0);
 }
 

@@ -24,12 +24,18 @@ struct bulk_attr {
     uint32_t gid;
     uint32_t policy;
     uint64_t size;
-    int64_t time_ns; /* the atime and the mtime */
+    int64_t time_ns;  /* the atime and the mtime */
+    int64_t birth_ns; /* 0: unchanged */
 };
 
 MUST_CHECK int bulk_set_attr(struct op_queue *queue,
                              uint64_t ino,
                              struct bulk_attr attr);
+/* Replace the flags of common/file_flags.h. Needs feature level 5. */
+MUST_CHECK int bulk_set_flags(struct op_queue *queue,
+                              uint64_t ino,
+                              uint32_t file_flags);
+
 MUST_CHECK int bulk_set_xattr(struct op_queue *queue,
                               uint64_t ino,
                               ProtobufCBinaryData name,

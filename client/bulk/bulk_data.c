@@ -67,6 +67,7 @@ bool bulk_file_defer_attr(struct file *file, const struct bulk_attr *attr)
                                   .uid = attr->uid,
                                   .gid = attr->gid,
                                   .atime_ns = attr->time_ns,
+                                  .birth_ns = attr->birth_ns,
                                   .mtime_ns = attr->time_ns };
 
     /* In a commit, the mtime 0 means no change. */

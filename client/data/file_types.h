@@ -44,7 +44,8 @@ struct file_set {
     uint32_t gid;
     int64_t atime_ns;
     int64_t mtime_ns SAVED_AS(mtime_ns);
-    int64_t ctime_ns; /* time of the last setattr or write; or 0 */
+    int64_t ctime_ns;           /* time of the last setattr or write; or 0 */
+    int64_t birth_ns TRANSIENT; /* as in SetAttr; mounts never set it */
 };
 
 /* Extents per page of a layout: for a random access, and for a page that

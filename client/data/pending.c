@@ -263,6 +263,7 @@ static void take_set(struct file_set *set,
     set->gid = (valid & SET_ATTR_GID) != 0 ? from->gid : set->gid;
     set->atime_ns =
         (valid & SET_ATTR_ATIME) != 0 ? from->atime_ns : set->atime_ns;
+    set->birth_ns = set->birth_ns != 0 ? set->birth_ns : from->birth_ns;
 }
 
 static void raise_ctime(struct pending *pending,

@@ -196,10 +196,13 @@ static int write_under_lock(const struct fs_file *handle,
     if (rc != 0) {
         return rc;
     }
-    lock->holder.is_idle = false;
-    rc = lock->holder.is_lost ? -EIO
-                              : file_write(lock->file, 0, size, data, true);
-    lock->holder.is_idle = true;
+    rc = fs_check_write_flags(handle, &write, true);
+    if (rc == 0) {
+        lock->holder.is_idle = false;
+        rc = lock->holder.is_lost ? -EIO
+                                  : file_write(lock->file, 0, size, data, true);
+        lock->holder.is_idle = true;
+    }
     leases_end_write(handle->client->leases, &write);
     return rc != 0 ? rc : fs_commit_unleased(handle, &write);
 }

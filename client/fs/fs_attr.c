@@ -196,6 +196,8 @@ void fs_fill_attr(const struct client *client,
     file_put(file);
     inode_pages_export_size(inode, &latest);
     fs_fill_stat(&latest, &ret_attr->stat);
+    ret_attr->birth_ns = latest.birth_ns;
+    ret_attr->file_flags = latest.file_flags;
     ret_attr->stat.st_ino = fs_st_ino(client, latest.ino);
 }
 

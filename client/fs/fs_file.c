@@ -34,6 +34,16 @@ static int fetch_attr(const struct fs_file *handle,
     return rc;
 }
 
+/* The flags of chattr(1) that forbid an open with these flags. */
+static uint32_t forbidding_flags(int flags)
+{
+    if ((flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY) {
+        return 0;
+    }
+    return (flags & (O_APPEND | O_TRUNC)) == O_APPEND ? FILE_FLAG_IMMUTABLE
+                                                      : FILE_FLAGS_PROTECTING;
+}
+
 /* Get the current attributes. An inode without a name can be opened only while
  * this client holds it, because otherwise the shard may free it. A heartbeat
  * can release it before the recall of its cached name and attributes arrives.
@@ -53,6 +63,9 @@ static int revalidate(const struct fs_file *handle, Gabion__Attr *ret_attr)
     }
     if (!S_ISREG(ret_attr->mode)) {
         return S_ISDIR(ret_attr->mode) ? -EISDIR : -EINVAL;
+    }
+    if ((ret_attr->file_flags & forbidding_flags(handle->flags)) != 0) {
+        return -EPERM;
     }
     if (ret_attr->is_sealed && ret_attr->nlink > 0 && fs_is_writable(handle)) {
         return -EROFS;

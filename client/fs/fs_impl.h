@@ -5,6 +5,8 @@
 #include <errno.h>
 #include <fcntl.h>
 
+#include "common/file_flags.h"
+
 #include "client/api/call_step.h"
 #include "client/fs/client.h"
 #include "client/lock/lock_scope.h"
@@ -284,6 +286,21 @@ MUST_CHECK int fs_allocate_data(const struct fs_file *handle,
  * Errors: those of file_flush() */
 MUST_CHECK int fs_commit_unleased(const struct fs_file *handle,
                                   const struct leased_write *write);
+
+/* --------------------------------------------------------------- fs_flags.c */
+
+/* Refuse a change early if the inode is known to have one of these FILE_FLAG_*.
+ * A flag that another client has just set is left to the shard.
+ * Errors: -EPERM; those of fs_attr_get() */
+MUST_CHECK int fs_check_flags(struct client *client,
+                              uint64_t ino,
+                              uint32_t forbidden);
+
+/* Call after leases_begin_write(), before the data is buffered.
+ * Errors: -EPERM; those of fs_attr_get() */
+MUST_CHECK int fs_check_write_flags(const struct fs_file *handle,
+                                    const struct leased_write *write,
+                                    bool is_append);
 
 /* --------------------------------------------------------- fs_xattr_fetch.c */
 

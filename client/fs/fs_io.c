@@ -102,6 +102,7 @@ static int write_at(const struct fs_caller *caller,
         return rc;
     }
     rc = file_drop_overtaken(handle->file, false);
+    rc = rc != 0 ? rc : fs_check_write_flags(handle, &write, false);
     rc = rc != 0 ? rc : drop_privileges(caller, handle, io);
     if (rc == 0) {
         rc = file_write(handle->file, io->offset, io->size, data, false);
@@ -252,6 +253,11 @@ int fs_fallocate(const struct fs_caller *caller,
         return rc;
     }
     rc = how < 0 ? how : is_mirrored(file) ? -EROFS : 0;
+    if (rc == 0) {
+        rc = fs_check_flags(file->client, inode_number(file->inode),
+                            how > ALLOCATE_EXTEND ? FILE_FLAGS_PROTECTING
+                                                  : FILE_FLAG_IMMUTABLE);
+    }
     if (rc == 0 && how != ALLOCATE_PUNCH &&
         !call_step_is_inherited(file->client->session, STEP_ALLOCATE)) {
         rc = fs_check_room(file, offset, length);
@@ -332,6 +338,7 @@ int fs_copy_range(const struct fs_caller *caller,
     if (rc == 0) {
         /* file_clone() must know whether it replaces data. */
         rc = fs_attr_get(target->client, target->inode, &attr);
+        rc = rc == 0 && file_flags_protect(attr.file_flags) ? -EPERM : rc;
     }
     if (rc == 0) {
         rc = fs_drop_privileges(caller, target->inode,
@@ -343,7 +350,10 @@ int fs_copy_range(const struct fs_caller *caller,
     if (rc == 0) {
         /* A recall must not wait for the source, which may be leased too. */
         leases_end_write(target->client->leases, &write);
-        rc = copy_once(source, source_offset, target, target_offset, length);
+        rc = fs_check_write_flags(target, &write, false);
+        rc = rc != 0 ? rc
+                     : copy_once(source, source_offset, target, target_offset,
+                                 length);
         if (rc == 0 && *length > 0) {
             file_note_writer(target->file, caller->pid);
         }

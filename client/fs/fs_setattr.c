@@ -254,6 +254,18 @@ int fs_chmod(const struct fs_caller *caller, struct inode *inode, mode_t mode)
     return set_metadata(caller, inode, &set, &attr);
 }
 
+/* An append-only inode can still be touched. */
+static uint32_t forbidding_flags(unsigned valid)
+{
+    unsigned others = FS_SET_MODE | FS_SET_UID | FS_SET_GID | FS_SET_SIZE;
+
+    if ((valid & (OP_BITS | NOW_BITS | FS_SET_SIZE)) == 0) {
+        return 0;
+    }
+    return (valid & (NOW_BITS | others)) == NOW_BITS ? FILE_FLAG_IMMUTABLE
+                                                     : FILE_FLAGS_PROTECTING;
+}
+
 int fs_setattr(const struct fs_caller *caller,
                uint64_t ino,
                const struct fs_setattr *set,
@@ -271,7 +283,10 @@ int fs_setattr(const struct fs_caller *caller,
     }
     rc = meta_client_is_mirrored(client->meta, ino)
              ? -EROFS
-             : fs_charge_chown(client, ino, set, &charge);
+             : fs_check_flags(client, ino, forbidding_flags(set->valid));
+    if (rc == 0) {
+        rc = fs_charge_chown(client, ino, set, &charge);
+    }
     if (rc == 0) {
         rc = fs_change_begin(client, ino, set->file, &file);
     }

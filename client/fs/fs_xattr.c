@@ -191,6 +191,21 @@ static int set_xattr(const struct fs_caller *caller,
     return change(caller, ino, name, &op);
 }
 
+/* Only root can still change the policy of a protected inode. */
+static int begin_change(const struct fs_caller *caller,
+                        uint64_t ino,
+                        const char *name,
+                        struct file **ret_file)
+{
+    struct client *client = caller->client;
+    int rc = fs_is_policy_xattr(name) && fs_is_privileged(caller) &&
+                     !client->is_squashed
+                 ? 0
+                 : fs_check_flags(client, ino, FILE_FLAGS_PROTECTING);
+
+    return rc != 0 ? rc : fs_change_begin(client, ino, NULL, ret_file);
+}
+
 int fs_setxattr(const struct fs_caller *caller,
                 uint64_t ino,
                 const char *name,
@@ -199,7 +214,7 @@ int fs_setxattr(const struct fs_caller *caller,
                 int flags)
 {
     struct file *file;
-    int rc = fs_change_begin(caller->client, ino, NULL, &file);
+    int rc = begin_change(caller, ino, name, &file);
 
     if (rc != 0) {
         return rc;
@@ -219,7 +234,7 @@ int fs_removexattr(const struct fs_caller *caller,
     Gabion__RemoveXattr body = GABION__REMOVE_XATTR__INIT;
     Gabion__Op op = session_op(&body.base);
     struct file *file;
-    int rc = fs_change_begin(caller->client, ino, NULL, &file);
+    int rc = begin_change(caller, ino, name, &file);
 
     if (rc != 0) {
         return rc;

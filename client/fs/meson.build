@@ -4,6 +4,7 @@ client_sources += files(
   'fs_attr.c',
   'fs_handle.c',
   'fs_change.c',
+  'fs_flags.c',
   'fs_xattr_fetch.c',
   'fs_privileges.c',
   'fs_mapping.c',

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "common/clock.h"
+#include "common/file_flags.h"
 #include "common/log.h"
 #include "common/object/policy.h"
 #include "common/thread/worker.h"
@@ -224,8 +225,14 @@ static uint32_t policy_of_file(struct inode *inode)
 
 bool atime_writer_record(struct atime_writer *times, struct inode *inode)
 {
-    return times != NULL &&
-           !(times->config.no_directories && S_ISDIR(inode_info(inode).mode)) &&
+    struct inode_info info;
+
+    if (times == NULL) {
+        return false;
+    }
+    info = inode_info(inode);
+    return (info.file_flags & FILE_FLAG_NOATIME) == 0 &&
+           !(times->config.no_directories && S_ISDIR(info.mode)) &&
            record(times, inode, policy_of_file(inode));
 }
 

@@ -106,6 +106,7 @@ Gabion__SetAttr file_meta_encode_set(uint64_t ino, const struct file_set *set)
     to.uid = set->uid;
     to.gid = set->gid;
     to.atime_ns = set->atime_ns;
+    to.birth_ns = set->birth_ns;
     return to;
 }
 

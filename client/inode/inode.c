@@ -221,6 +221,7 @@ static struct inode_info describe_locked(const struct inode *inode)
         .data_version = inode->attr.data_version,
         .attr_version = inode->attr.attr_version,
         .mode = inode->attr.mode,
+        .file_flags = inode->attr.file_flags,
         .n_links = inode->attr.nlink,
         .has_xattrs = inode->attr.has_xattrs,
         .is_owned = inode_is_owned_locked(inode),

@@ -72,6 +72,7 @@ struct inode_info {
     uint64_t data_version;
     uint64_t attr_version;
     uint32_t mode;
+    uint32_t file_flags;
     uint32_t n_links;
     bool has_xattrs;
     bool may_be_replaced;

@@ -6,6 +6,7 @@
 
 #include "common/clock.h"
 #include "common/feature.h"
+#include "common/file_flags.h"
 #include "common/op_flags.h"
 
 #include "client/lease/leases_internal.h"
@@ -48,12 +49,28 @@ static int link_locked(struct leases *leases,
 
 /* ---------------------------------------------------------------- removing */
 
-/* Whether other mounts may be able to access the inode by another name. */
-static bool is_seen_elsewhere(const struct leases *leases, uint64_t ino)
+/* Whether no other client can have changed the inode's last known flags. */
+static bool knows_flags(const struct leases *leases, uint64_t ino)
+{
+    struct inode *inode = inode_find(leases->config.inodes, ino);
+    bool is_covered = inode != NULL && inode_cover(inode) == INODE_COVERED;
+
+    inode_put(inode);
+    return is_covered ||
+           session_feature_level(leases->config.session,
+                                 meta_client_shard(leases->config.meta, ino)) <
+               FEATURE_LEVEL_COHERENCE;
+}
+
+/* Whether only the shard can take a name from the file: other mounts may be
+ * able to access it by another name, or it may be protected. */
+static bool needs_shard(const struct leases *leases, uint64_t ino)
 {
     struct inode_info info = inode_info_of(leases->config.inodes, ino);
 
-    return !info.is_owned && info.n_links != 1;
+    return !info.is_owned &&
+           (info.n_links != 1 || file_flags_protect(info.file_flags) ||
+            (S_ISREG(info.mode) && !knows_flags(leases, ino)));
 }
 
 /* Errors: -ENOTDIR, -EISDIR, -ENOTEMPTY, -ERR_NEEDS_SHARD */
@@ -70,7 +87,7 @@ static int check_victim(const struct leases *leases,
         return -ERR_NEEDS_SHARD;
     }
     if (!is_directory) {
-        return is_seen_elsewhere(leases, victim->ino) ? -ERR_NEEDS_SHARD : 0;
+        return needs_shard(leases, victim->ino) ? -ERR_NEEDS_SHARD : 0;
     }
     return name_cache_check_empty(leases->config.names, victim->ino);
 }
@@ -146,7 +163,7 @@ static bool may_move(const struct leases *leases,
     return S_ISDIR(moved->type)
                ? rename->parent == rename->new_parent &&
                      name_cache_is_leased(leases->config.names, moved->ino)
-               : !is_seen_elsewhere(leases, moved->ino);
+               : !needs_shard(leases, moved->ino);
 }
 
 /* Only a shard that holds all the inodes can check the data version. Across
@@ -159,7 +176,7 @@ static bool may_replace(const struct leases *leases,
     bool may = ends->moved.ino == rename->ino &&
                ends->victim.ino != rename->ino && !S_ISDIR(ends->moved.type) &&
                !S_ISDIR(ends->victim.type) &&
-               !is_seen_elsewhere(leases, ends->victim.ino);
+               !needs_shard(leases, ends->victim.ino);
 
     if (may && !lease_is_in_one_shard(leases, ends->inos, ends->n_inos)) {
         may = session_last_deferred_on(leases->config.session, rename->ino,

@@ -89,6 +89,9 @@ int lease_create(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
         return rc;
     }
     initial_attr(body, &parent, op.now_ns, ret_attr);
+    if (!leases_cover_writes(leases, body->ino)) { /* below feature level 5 */
+        ret_attr->birth_ns = 0;
+    }
     rc = name_cache_put(leases->config.names, body->parent, name, what);
     if (rc == 0 && S_ISDIR(body->mode)) {
         rc = name_cache_lease(leases->config.names, body->ino, 0, 0);

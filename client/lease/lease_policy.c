@@ -7,6 +7,7 @@
 
 #include "common/clock.h"
 #include "common/feature.h"
+#include "common/file_flags.h"
 #include "common/hash_table.h"
 #include "common/thread/backoff.h"
 
@@ -227,6 +228,10 @@ static bool take_directory(struct leases *leases,
     bool is_new = !leases_has(leases, directory);
     bool is_taken;
 
+    if (file_flags_protect(
+            inode_info_of(leases->config.inodes, directory).file_flags)) {
+        return false; /* the shard would refuse the lease */
+    }
     if (!is_in_walk(leases)) {
         (void)lease_ahead_add_credit(leases, LEASE_DIRECTORY, CREDIT_RESET);
     }
@@ -312,6 +317,9 @@ bool leases_acquire_inode(struct leases *leases, uint64_t ino)
         (void)lease_ahead_add_credit(leases, LEASE_FILE, CREDIT_RESET);
     }
     info = inode_info_of(leases->config.inodes, ino);
+    if (file_flags_protect(info.file_flags)) {
+        return false; /* the shard would refuse the lease */
+    }
     if (!info.is_owned && S_ISDIR(info.mode)) {
         return run_length > RUN_TREE && ino != leases->config.root &&
                !lease_is_contended(leases, ino) &&

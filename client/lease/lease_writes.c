@@ -86,6 +86,7 @@ int leases_begin_write(struct leases *leases, struct leased_write *write)
             break; /* the lease may expire at any moment */
         }
     }
+    write->is_refused = rc == -EBUSY;
     return file_error_is_transient(rc) ? rc : 0;
 }
 

@@ -142,7 +142,7 @@ bool leases_acquire_inode(struct leases *leases, uint64_t ino);
 
 /* ------------------------------------------------------------------ writes */
 
-/* A write in progress. The caller sets all members but `cover`. */
+/* A write in progress. The caller sets the members before `cover`. */
 struct leased_write {
     struct inode *inode;   /* borrowed */
     struct byte_set bytes; /* one range */
@@ -154,6 +154,7 @@ struct leased_write {
         WRITE_OWNED,
         WRITE_IN_RANGE
     } cover;
+    bool is_refused; /* the shard has refused a lease */
 };
 
 /* Call before buffering a write, with no lock held. Waits for a lease on its

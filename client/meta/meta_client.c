@@ -725,6 +725,9 @@ int meta_client_submit(struct meta_client *client,
     int rc;
 
     op_stamp_apply(&request, client->stamp);
+    for (size_t i = 0; client->ignores_flags && i < request.n_op; i++) {
+        request.op[i]->ignores_flags = true;
+    }
     submission->attempts = 0;
     do {
         struct meta_call attempt = call;

@@ -14,6 +14,7 @@ struct meta_client {
     void *fetch_context REBUILT; /* borrowed */
     _Atomic bool is_mirror REBUILT;
     _Atomic bool is_undo REBUILT;
+    _Atomic bool ignores_flags REBUILT; /* as in Op */
     _Atomic bool stays_full HINT;    /* an undo has waited for space in vain */
     _Atomic unsigned n_resumed HINT; /* submissions that a wait has saved */
     _Atomic int64_t space_wait_end_ms HINT; /* of the latest wait; 0: none */

@@ -374,6 +374,8 @@ static int fill_attr(struct client *client,
                      struct fs_attr *ret_attr)
 {
     fs_fill_stat(&inode->attr, &ret_attr->stat);
+    ret_attr->birth_ns = inode->attr.birth_ns;
+    ret_attr->file_flags = inode->attr.file_flags;
     ret_attr->stat.st_ino =
         snapshot_st_ino(client, inode->snapshot, inode->attr.ino);
     ret_attr->cache_ms = SNAPSHOT_CACHE_MS;

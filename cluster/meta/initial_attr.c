@@ -2,6 +2,8 @@
 
 #include <sys/stat.h>
 
+#include "common/file_flags.h"
+
 void initial_attr(const Gabion__Create *body,
                   const Gabion__Attr *parent,
                   int64_t now_ns,
@@ -16,6 +18,7 @@ void initial_attr(const Gabion__Create *body,
     ret_attr->atime_ns = now_ns;
     ret_attr->mtime_ns = now_ns;
     ret_attr->ctime_ns = now_ns;
+    ret_attr->birth_ns = now_ns;
     ret_attr->data_version = 1;
     ret_attr->policy = parent->policy;
     if (body->presets != NULL && body->presets->sets_policy) {
@@ -23,6 +26,9 @@ void initial_attr(const Gabion__Create *body,
     }
     if (S_ISCHR(body->mode) || S_ISBLK(body->mode)) {
         ret_attr->rdev = body->rdev;
+    }
+    if (S_ISREG(body->mode) || S_ISDIR(body->mode)) {
+        ret_attr->file_flags = parent->file_flags & FILE_FLAGS_INHERITED;
     }
     if (S_ISLNK(body->mode)) {
         ret_attr->mode = S_IFLNK | 0777u;

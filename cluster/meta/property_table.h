@@ -43,6 +43,9 @@ enum property_rule {
 #define PROPERTY_TABLE(ROW) \
 /*                                           prune   rename   link     trash    restore   rollback  send      promote */ \
 ROW(PERMISSIONS,   "owner, mode and xattrs", REFUSE, KEEP,    KEEP,    KEEP,    COPY,     COPY,     COPY,     KEEP) \
+ROW(PROTECTION,    "flags i and a",          REFUSE, REFUSE,  REFUSE,  REFUSE,  COPY,     STRONGER, COPY,     KEEP) \
+ROW(OTHER_FLAGS,   "flags d and A",          DROP,   KEEP,    KEEP,    KEEP,    COPY,     COPY,     COPY,     KEEP) \
+ROW(BIRTH,         "birth time",             DROP,   KEEP,    KEEP,    KEEP,    COPY,     COPY,     COPY,     KEEP) \
 ROW(POLICY,        "storage policy",         REFUSE, KEEP,    KEEP,    KEEP,    COPY,     STRONGER, DROP,     KEEP) \
 ROW(TIERS,         "cold policy",            REFUSE, KEEP,    KEEP,    KEEP,    COPY,     STRONGER, DROP,     KEEP) \
 ROW(ENCRYPTION,    "encryption",             REFUSE, KEEP,    KEEP,    KEEP,    STRONGER, STRONGER, STRONGER, KEEP) \

@@ -12,6 +12,7 @@
 #include "cluster/meta/op_table.h"
 #include "cluster/validate/validate_internal.h"
 #include "common/crypto/inline_cipher.h"
+#include "common/file_flags.h"
 #include "common/object/ec.h"
 #include "common/object/policy.h"
 #include "proto/wire.h"
@@ -377,6 +378,11 @@ int validate_set_attr(const Gabion__SetAttr *op, struct errmsg *msg)
     if (rc == 0) {
         rc = REQUIRE((op->valid & ~SET_ATTR_ALL) == 0, msg,
                      "unknown attribute mask %#" PRIx32, op->valid);
+    }
+    if (rc == 0 && op->flags_mask != 0) {
+        rc = REQUIRE(op->valid == 0 && (op->flags_mask & ~FILE_FLAGS_ALL) == 0,
+                     msg, "invalid change of the flags %#" PRIx32,
+                     op->flags_mask);
     }
     if (rc == 0) {
         rc = REQUIRE((op->valid & SET_ATTR_MODE) == 0 || op->mode <= 07777, msg,

@@ -60,6 +60,8 @@ _Static_assert(INFLIGHT_LOCK_WAIT_SIZE ==
 static const char *const names[] = {
     [FUSE_LOOKUP] = "lookup",
     [FUSE_GETATTR] = "getattr",
+    [CHANNEL_STATX] = "statx",
+    [FUSE_IOCTL] = "ioctl",
     [FUSE_SETATTR] = "setattr",
     [FUSE_READLINK] = "readlink",
     [FUSE_SYMLINK] = "symlink",
@@ -390,6 +392,9 @@ ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
         parse_init(channel, buf, (size_t)n, header->unique);
     }
     begin_request(channel, header);
+    if (channel_is_statx() && channel->serves_statx) {
+        ((struct fuse_in_header *)buf)->opcode = FUSE_GETATTR;
+    }
     must_kill_suidgid =
         channel->kills_priv && wants_kill(header->opcode, buf, (size_t)n);
     return channel_is_syncfs() ? translate_syncfs(buf, size) : n;
@@ -494,6 +499,11 @@ uint64_t channel_unique(void)
 bool channel_must_kill_suidgid(void)
 {
     return must_kill_suidgid;
+}
+
+bool channel_is_statx(void)
+{
+    return serving.opcode == CHANNEL_STATX;
 }
 
 bool channel_is_syncfs(void)

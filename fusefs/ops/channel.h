@@ -20,6 +20,9 @@
 /* FUSE_HAS_SYNCFS of protocol 7.47 (bit 44), as a bit of `flags2`. */
 #define CHANNEL_HAS_SYNCFS (1u << 12)
 
+/* The opcode FUSE_STATX of Linux 6.6. */
+#define CHANNEL_STATX 52
+
 struct fuse_in_header;
 struct inflight;
 struct intake;
@@ -37,6 +40,7 @@ struct channel {
     bool wants_syncfs REBUILT;    /* accept FUSE_HAS_SYNCFS; set before INIT */
     bool has_syncfs REBUILT;      /* it was negotiated */
     bool allows_idmap REBUILT;    /* INIT clears it if the kernel lacks that */
+    bool serves_statx REBUILT;    /* otherwise libfuse replies with ENOSYS */
     /* Called once, when the kernel has received the INIT reply and the mount is
      * usable. May be NULL. */
     void (*ready)(void *context);
@@ -98,6 +102,10 @@ uint64_t channel_unique(void);
  * open) requires the filesystem to clear set-user-ID, set-group-ID (if the
  * group may execute) and security.capability. */
 bool channel_must_kill_suidgid(void);
+
+/* Whether the request that the calling thread read last is a STATX. libfuse
+ * receives it as a GETATTR, whose arguments are the start of its own. */
+bool channel_is_statx(void);
 
 /* Whether the request that the calling thread read last is a SYNCFS. libfuse
  * receives it as an FSYNCDIR without a handle. */

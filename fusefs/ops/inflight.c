@@ -8,6 +8,7 @@
 #include "common/clock.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/worker.h"
+#include "fusefs/ops/channel.h"
 
 #include "client/ledger/handover_marks.h"
 
@@ -50,6 +51,7 @@ static bool is_read_only(uint32_t opcode)
     switch (opcode) {
     case FUSE_LOOKUP:
     case FUSE_GETATTR:
+    case CHANNEL_STATX:
     case FUSE_READLINK:
     case FUSE_READ:
     case FUSE_STATFS:

@@ -10,9 +10,11 @@ fusefs_sources += files(
   'ops_dir.c',
   'ops_file.c',
   'ops_handover.c',
+  'ops_ioctl.c',
   'ops_lock.c',
   'ops_name.c',
   'ops_snapshot.c',
   'ops_xattr.c',
+  'statx.c',
   'syncfs.c',
 )

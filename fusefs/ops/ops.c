@@ -276,7 +276,10 @@ static void want(struct fuse_conn_info *conn, unsigned capability)
 
 static void ops_init(void *userdata, struct fuse_conn_info *conn)
 {
-    (void)userdata;
+    struct ops_context *context = userdata;
+
+    context->checks_chattr = conn->proto_minor >= 34; /* Linux 5.14 */
+    want(conn, FUSE_CAP_IOCTL_DIR);
     want(conn, FUSE_CAP_ASYNC_READ);
     want(conn, FUSE_CAP_ATOMIC_O_TRUNC);
     want(conn, FUSE_CAP_DONT_MASK);
@@ -343,6 +346,7 @@ const struct fuse_lowlevel_ops ops_table = {
     .setlk = ops_setlk,
     .flock = ops_flock,
     .fallocate = ops_fallocate,
+    .ioctl = ops_ioctl,
     .lseek = ops_lseek,
     .copy_file_range = ops_copy_file_range,
 };

@@ -23,6 +23,7 @@ struct ops_context {
     struct client *client;                /* borrowed */
     struct fuse_session *session REBUILT; /* borrowed: for notifications */
     struct channel channel;
+    bool checks_chattr REBUILT; /* the kernel checks who may change flags */
     _Atomic uint64_t n_losses_reported; /* of ops_n_losses(), by syncfs(2) */
     /* An earlier process had a loss that no syncfs(2) has reported. */
     bool has_inherited_loss SAVED_AS(has_unreported_loss);
@@ -167,6 +168,14 @@ OPS_TYPE(rename) ops_rename;
 OPS_TYPE(getattr) ops_getattr;
 OPS_TYPE(setattr) ops_setattr;
 OPS_TYPE(statfs) ops_statfs;
+
+/* statx.c: fs_attr_cb for a STATX request. The kernel does not cache the reply
+ * for an alias. */
+fs_attr_cb ops_reply_statx;
+fs_attr_cb ops_reply_alias_statx;
+
+/* ops_ioctl.c */
+OPS_TYPE(ioctl) ops_ioctl;
 
 /* ops_xattr.c */
 OPS_TYPE(setxattr) ops_setxattr;

@@ -40,8 +40,11 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     fs_attr_cb *reply = alias_is(node) ? reply_alias_attr : reply_attr;
     struct fs_attr attr;
 
+    if (channel_is_statx()) {
+        reply = alias_is(node) ? ops_reply_alias_statx : ops_reply_statx;
+    }
     if (fs_is_snapshot(ino)) {
-        reply_attr(req, fs_snapshot_getattr(client, ino, &attr), &attr);
+        reply(req, fs_snapshot_getattr(client, ino, &attr), &attr);
         return;
     }
     if (fi == NULL) {

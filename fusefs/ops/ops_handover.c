@@ -19,6 +19,7 @@ static bool has_unknown_handle(const struct fuse_in_header *header)
 
     switch (header->opcode) {
     case FUSE_GETATTR:
+    case CHANNEL_STATX:
         return (getattr->getattr_flags & FUSE_GETATTR_FH) != 0 &&
                !handles_has(getattr->fh);
     case FUSE_READ:

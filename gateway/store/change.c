@@ -169,7 +169,8 @@ enum s3_error change_fail(struct s3_request *request, const char *key, int rc)
     }
     if (rc == -EPERM) {
         return s3_fail(request, S3_ACCESS_DENIED,
-                       "The version is protected by object lock.");
+                       "The version is protected by object lock, or by chattr "
+                       "+i or +a on its file or directory.");
     }
     if (rc == -ENOTDIR) {
         return s3_fail(

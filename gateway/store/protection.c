@@ -262,6 +262,9 @@ static int check_property(struct client *client,
     case PROPERTY_SCHEDULE:
     case PROPERTY_RETENTION: /* only files have these two */
     case PROPERTY_LEGAL_HOLD:
+    case PROPERTY_PROTECTION: /* the shard refuses the removal */
+    case PROPERTY_OTHER_FLAGS:
+    case PROPERTY_BIRTH:
     case PROPERTIES:
         break;
     }

@@ -491,8 +491,9 @@ static int cover(struct change *change,
         return rc;
     }
     rc = change_remove_current(change);
-    if (store_is_conflict(rc)) {
-        /* A mount has replaced the file, which no longer hides the marker. */
+    if (store_is_conflict(rc) || rc == -EPERM) {
+        /* A mount has replaced the file, which no longer hides the marker, or
+         * has protected it. */
         (void)remove_entry(change, position);
     }
     return rc;

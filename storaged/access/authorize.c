@@ -10,6 +10,7 @@
 #include "cluster/meta/op_table.h"
 #include "cluster/meta/root_only.h"
 #include "cluster/meta/session_number.h"
+#include "common/file_flags.h"
 #include "common/op_flags.h"
 #include "proto/feed.pb-c.h"
 #include "proto/services.pb-c.h"
@@ -145,6 +146,10 @@ static void squash_attr(const struct authorizer *authorizer,
     }
     if ((set->valid & SET_ATTR_MODE) != 0) {
         set->mode = squash_mode(authorizer, set->mode);
+    }
+    if (authorizer->confines->squash != GABION__SQUASH__SQUASH_NONE) {
+        set->flags_mask &= ~FILE_FLAGS_PROTECTING;
+        set->birth_ns = 0;
     }
 }
 
@@ -304,6 +309,9 @@ static int check_submit(const struct authorizer *authorizer,
         const Gabion__Op *op = request->op[i];
         bool is_first = op->body_case == GABION__OP__BODY_OPEN_SESSION;
 
+        if (authorizer->confines->squash != GABION__SQUASH__SQUASH_NONE) {
+            request->op[i]->ignores_flags = false;
+        }
         /* Shard 0 assigns the session number, and ignores the request's. */
         rc = is_first && request->shard == 0
                  ? 0

@@ -355,7 +355,7 @@ static void print_summary(const struct extract *extract)
     if (copy->n_without_attrs > 0) {
         (void)fprintf(extract->report,
                       "%" PRIu64
-                      " files lack their owner, mode, times or extended "
+                      " files lack their owner, mode, times, flags or extended "
                       "attributes:\nthe filesystem of %s rejected them\n",
                       copy->n_without_attrs, extract->options->to);
     }
@@ -402,6 +402,7 @@ static void clean_up(struct extract *extract)
         if (extract->copy.times[1].tv_sec != 0) {
             (void)futimens(extract->copy.to, extract->copy.times);
         }
+        (void)local_inode_add_flags(extract->copy.to, extract->copy.root_flags);
         (void)close(extract->copy.to);
     }
 }

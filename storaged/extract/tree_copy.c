@@ -125,7 +125,9 @@ static int set_attributes(struct tree_copy *copy,
     }
     (void)local_inode_finish(&inode, NULL);
     copy->n_without_attrs += inode.is_incomplete;
-    return 0;
+    return *path != '\0'
+               ? local_tree_defer_flags(&copy->target, path, attr->file_flags)
+               : 0;
 }
 
 /* --------------------------------------------------------------------- files
@@ -552,6 +554,7 @@ static int copy_all_lost(struct tree_copy *copy)
             rc = copy_lost_of(copy, copy->shards->shards[i].reader);
         }
     }
+    copy->n_without_attrs += local_tree_set_flags(&copy->target);
     if (is_new) { /* unless there is something in it */
         (void)local_tree_remove(&copy->target, LOST_FOUND, AT_REMOVEDIR);
     }
@@ -584,6 +587,8 @@ static int copy_root(struct tree_copy *copy)
         rc = copy_names(copy, top, "");
     }
     if (rc == 0) {
+        copy->root_flags = reply->attr->file_flags;
+        copy->n_without_attrs += local_tree_set_flags(&copy->target);
         rc = set_attributes(copy, "", reply->attr, -1);
     }
     gabion__attr_reply__free_unpacked(reply, NULL);

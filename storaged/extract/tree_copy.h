@@ -38,12 +38,13 @@ struct tree_copy {
     bool *found;              /* owned: which paths of `only` exist */
     /* of the root, for futimens(3) after the last change in `to` */
     struct timespec times[2];
+    uint32_t root_flags;    /* to be set after those */
     struct hash_table seen; /* owned: directories and hard-linked files */
     uint64_t n_directories, n_files;
     uint64_t bytes;        /* copied */
     uint64_t n_incomplete; /* files with some data missing */
     uint64_t n_missing;    /* names that are missing entirely */
-    /* names whose owner, mode, times or extended attributes the target
+    /* names whose owner, mode, times, flags or extended attributes the target
      * rejected */
     uint64_t n_without_attrs;
 };

@@ -23,7 +23,7 @@ mount_tests = {
   },
   'extended': {
     'applications': 30, 'backup': 35, 'backup_holds': 40, 'certificates': 30, 'clock_certificates': 40,
-    'clocks': 40, 'cold': 10, 'compressed': 35, 'controller': 30, 'cross_shard': 30, 'dashboard': 40,
+    'chattr': 25, 'clocks': 40, 'cold': 10, 'compressed': 35, 'controller': 30, 'cross_shard': 30, 'dashboard': 40,
     'disks': 30, 'domains': 25, 'encrypted': 35, 'everyday': 30, 'everyday_inodes': 30, 'extract': 10,
     'failover': 40, 'fstab': 60, 'grow': 40, 'heal': 35, 'health': 20,
     'damage_readers': 25, 'interrupted': 25, 'isolated': 40, 'join': 20,
@@ -65,6 +65,8 @@ foreach release : ['0.4.0', '0.3.0', '0.2', '0.1']
     suite: 'upgrade', priority: 100, timeout: 3600)
 endforeach
 test('upgrade_mirror', files('upgrade_mirror.sh'), args: [meson.project_build_root()],
+  suite: 'upgrade', timeout: 3600)
+test('upgrade_attributes', files('upgrade_attributes.sh'), args: [meson.project_build_root()],
   suite: 'upgrade', timeout: 3600)
 test('upgrade_growth', files('upgrade_growth.sh'), args: [meson.project_build_root()],
   suite: 'upgrade', priority: 90, timeout: 3600)

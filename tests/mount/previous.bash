@@ -1,7 +1,7 @@
 # Sourced after lib.sh by the tests of upgrades, with the number or commit of an earlier
 # release as its argument. Sets $old to the build folder of that release, which is
 # built from git unless GABION_PREVIOUS_BUILD names a build to use instead.
-# Its gateway is built only if $needs_old_gateway is set.
+# Its gateway is built only if $needs_old_gateway is set, and gabion-transfer with $needs_old_transfer.
 #
 # shellcheck shell=bash disable=SC2154
 
@@ -28,6 +28,7 @@ build_previous() {
         PATH=${PATH//"$work/bin:"/} meson setup "$source/build" "$source" --buildtype=plain -Dtests=false >/dev/null
     local targets=(storaged/gabion-storaged fusefs/gabion-fusefs ctl/gabion)
     [ -z "${needs_old_gateway:-}" ] || targets+=(gateway/gabion-s3)
+    [ -z "${needs_old_transfer:-}" ] || targets+=(transfer/gabion-transfer)
     ninja -C "$source/build" --quiet "${targets[@]}"
     local rc=$?
     exec 201>&-

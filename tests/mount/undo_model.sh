@@ -22,7 +22,7 @@ start_site() {
     await_new_cluster "$work/$1"
     mkdir -p "$2" "$2.reader"
     "$1" mount "$2" >/dev/null
-    "$1" mount "$2.reader" >/dev/null
+    "$1" mount "$2.reader" btime >/dev/null
 }
 
 start_site cluster "$mnt"

@@ -25,7 +25,8 @@ SECOND = os.environ["GABION_SECOND_CLUSTER"]
 INHERITED = ["PERMISSIONS", "POLICY", "TIERS", "ENCRYPTION"]
 PREFIXES = INHERITED + ["QUOTA", "TRASH_RULE", "SCHEDULE", "VOLUME"]
 LOCKS = ["RETENTION", "LEGAL_HOLD"]
-UNLOCKED = [row for row in TABLE if row not in LOCKS + ["MIRROR"]]
+OF_INODES = ["PROTECTION", "OTHER_FLAGS", "BIRTH"]
+UNLOCKED = [row for row in TABLE if row not in LOCKS + OF_INODES + ["MIRROR"]]
 
 
 def error_of(call, *arguments):
@@ -36,7 +37,13 @@ def error_of(call, *arguments):
     return 0
 
 
+def first_word(*command):
+    return subprocess.run(command, capture_output=True, text=True).stdout.partition(" ")[0]
+
+
 class Properties(s3test.TestCase):
+    birth = None
+
     def path(self, name=""):
         return s3test.MOUNTED_BUCKETS / self.bucket / name
 
@@ -54,6 +61,9 @@ class Properties(s3test.TestCase):
         s3, name = self.s3, name or row
         return {
             "PERMISSIONS": lambda: self.path(name).stat().st_mode & 0o777 == 0o750,
+            "PROTECTION": lambda: "i" in first_word("lsattr", self.path(name)),
+            "OTHER_FLAGS": lambda: "d" in first_word("lsattr", self.path(name)),
+            "BIRTH": lambda: first_word("stat", "-c%.9W", self.path(name)) == self.birth,
             "POLICY": lambda: b"copies:3" in os.getxattr(self.path(name), "gabion.policy"),
             "TIERS": lambda: b" then " in os.getxattr(self.path(name), "gabion.policy"),
             "ENCRYPTION": lambda: b"encrypted" in os.getxattr(self.path(name), "gabion.policy"),
@@ -161,6 +171,41 @@ class Properties(s3test.TestCase):
         gabion("trash", "restore", self.path())
         self.check_rows(UNLOCKED, "trash", "KEEP", "CONFINE")
 
+    def chattr(self, change, name):
+        subprocess.check_call(["chattr", change, self.path(name)])
+
+    def walk_inodes(self):
+        for row in OF_INODES:
+            self.put(row, b"1")
+            self.put(f"{row}.dir/sub/key")
+        self.birth = first_word("stat", "-c%.9W", self.path("BIRTH"))
+        for name in "OTHER_FLAGS", "OTHER_FLAGS.dir":
+            self.chattr("+d", name)
+        gabion("snapshot", "create", self.path(), "unprotected")
+        for name in "PROTECTION", "PROTECTION.dir":
+            self.chattr("+i", name)
+        self.check_refusals("PROTECTION", "PROTECTION", errno.EPERM)
+        for call, key in ((self.s3.put_object, "PROTECTION"), (self.s3.delete_object, "PROTECTION"),
+                          (self.s3.put_object, "PROTECTION.dir/key")):
+            with self.assertRaisesRegex(botocore.exceptions.ClientError, "AccessDenied.*chattr"):
+                call(Bucket=self.bucket, Key=key)
+        for row in OF_INODES[1:]:
+            for operation, call, names in (("rename", os.rename, (row, "new")),
+                                           ("link", os.link, ("new", row))):
+                call(*map(self.path, names))
+                self.check(row, operation, self.has(row, names[1]), "KEEP")
+            self.path("new").unlink()
+            self.path(row).unlink()
+            gabion("trash", "restore", self.path(row))
+            self.check_rows([row], "trash", "KEEP")
+            self.path(row).unlink()
+        gabion("snapshot", "rollback", f"{self.path()}@unprotected")
+        self.check_rows(OF_INODES[:1], "rollback", "STRONGER")
+        self.check_rows(OF_INODES[1:], "rollback", "COPY")
+        for row in OF_INODES:
+            self.s3.delete_object(Bucket=self.bucket, Key=f"{row}.dir/sub/key")
+            self.check(row, "prune", self.path(f"{row}.dir").exists(), "REFUSE")
+
     def walk_locks(self):
         until = datetime.datetime.now(datetime.timezone.utc) + datetime.timedelta(days=1)
         locks = [dict(ObjectLockMode="GOVERNANCE", ObjectLockRetainUntilDate=until),
@@ -219,7 +264,7 @@ class Properties(s3test.TestCase):
         self.check("MIRROR", "rollback", b"read-only mirror" in rollback.stderr, "REFUSE")
         self.walk_copies(f"{self.path()}@full", ["MIRROR"], "second")
         self.bucket = "mirrored"
-        self.check_rows(UNLOCKED + LOCKS, "send", "COPY", "STRONGER")
+        self.check_rows(UNLOCKED + LOCKS + OF_INODES, "send", "COPY", "STRONGER")
         self.set_rules()
         before = {row: self.has(row) for row in TABLE}
         gabion("mirror", "promote", self.path())
@@ -238,9 +283,10 @@ class Properties(s3test.TestCase):
         self.walk_rename()
         self.walk_trash()
         self.walk_prune()
+        self.walk_inodes()
         self.walk_locks()
         version = f"{self.path()}@full"
-        self.walk_copies(version, UNLOCKED + LOCKS, "first")
+        self.walk_copies(version, UNLOCKED + LOCKS + OF_INODES, "first")
         self.walk_mirror(version)
         self.assertEqual(len(self.walked), len(TABLE) * len(OPERATIONS))
 

@@ -4,7 +4,7 @@
 . "$(dirname "$0")/../mount/lib.sh" "$@"
 # shellcheck source=tests/mount/second_cluster.sh
 . "$here/second_cluster.sh"
-N_NODES=3 N_SHARDS=2
+N_NODES=3 N_SHARDS=2 MOUNT_OPTIONS=btime
 
 (umask 077 && echo "1 $(openssl rand -hex 32)" >"$work/data.key")
 up_and_mount --set-node "keys=$work/data.key"

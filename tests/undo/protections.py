@@ -3,6 +3,8 @@ import datetime
 import json
 import os
 
+from undo.sites import run
+
 BUCKET = {"Bucket": "docs"}
 
 
@@ -34,6 +36,40 @@ class Policy:
             if not path.is_symlink():
                 policy = os.getxattr(path, "gabion.policy").decode()
                 assert self.flag in policy, f"{path} has the policy {policy}"
+
+
+class Birth:
+    """A file that no user changes."""
+
+    is_sent = True
+
+    def __init__(self, path):
+        self.path, self.time = path, None
+
+    def read(self, site):
+        return run("stat", "-c", "%.9W", site.reader / self.path)
+
+    def add(self, site):
+        (site.mount / self.path).parent.mkdir()
+        (site.mount / self.path).write_bytes(b"evidence")
+        self.time = self.read(site)
+
+    def check(self, site):
+        assert self.read(site) == self.time, f"{self.path} has another birth time"
+
+
+class Flag:
+    is_sent = True
+
+    def __init__(self, path, letter):
+        self.path, self.letter = path, letter
+
+    def add(self, site):
+        run("chattr", f"+{self.letter}", site.mount / self.path)
+
+    def check(self, site):
+        said = run("lsattr", "-d", site.reader / self.path)
+        assert self.letter in said.split()[0], said
 
 
 class BucketSetting:
@@ -93,6 +129,7 @@ def initial():
         Listed("/data", "volume create {}", "volume list"),
         Listed("/data/ann", "volume create {}", "volume list"),
         Listed("/data", "trash set {} --keep 1d", "trash list --rules"),
+        Birth("data/kept/file"),
         BucketSetting("bucket_versioning", VersioningConfiguration={"Status": "Enabled"}),
         BucketSetting("bucket_lifecycle_configuration", LifecycleConfiguration={"Rules": [
             {"Status": "Enabled", "Filter": {"Prefix": "locked/"},
@@ -107,6 +144,8 @@ def later():
     return [
         Policy("data/ann", "encrypted", is_sent=True),
         Policy("data/bob", "zstd", is_sent=False),
+        Flag("data/kept", "a"),
+        Flag("data/kept/file", "i"),
         Listed("/data/ann", "quota set {} --bytes 1G", "quota list"),
         Listed("/data/bob/files", "quota set {} --files 9999", "quota list"),
         Listed("/data/bob", "trash set {} --keep 2d", "trash list --rules"),

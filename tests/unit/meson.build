@@ -239,6 +239,8 @@ unit_tests = {
     'lib/whole_fixture.c'],
   'storaged/meta/apply/test_apply_whole_txn.c': ['lib/meta_commit.c', 'lib/meta_fixture.c',
     'lib/whole_fixture.c'],
+  'storaged/meta/apply/test_apply_flags.c': ['lib/apply_world.c', 'lib/meta_commit.c',
+    'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_xattr.c': ['lib/apply_world.c', 'lib/meta_commit.c',
     'lib/meta_fixture.c'],
   'storaged/meta/db/test_meta_copy.c': ['lib/copy_liar.c', 'lib/meta_fixture.c'],

@@ -9,6 +9,7 @@
 #include "cluster/meta/trash_series.h"
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/file_flags.h"
 #include "common/mix64.h"
 #include "common/object/policy.h"
 #include "common/sorted.h"
@@ -54,6 +55,13 @@ struct protections apply_protections(const struct apply *apply,
     };
 }
 
+/* A receiver is exempt: see bulk_ignore_flags(). */
+bool apply_is_protected(const struct apply *apply, const Gabion__Attr *live)
+{
+    return file_flags_protect(live->file_flags) &&
+           apply->config->operation != PROPERTY_AT_SEND;
+}
+
 void apply_count_kept(struct apply *apply, const struct protections *merge)
 {
     LOCK_GUARD(&apply->lock);
@@ -91,7 +99,7 @@ int apply_failed(void *context, const void *subject, int rc)
     char *path;
 
     if (rc != -EPERM && rc != -ENOENT && rc != -EEXIST && rc != -ENOTEMPTY &&
-        rc != -EXDEV && rc != -EUCLEAN && rc != -EIDRM) {
+        rc != -EXDEV && rc != -EUCLEAN && rc != -EIDRM && rc != -EBUSY) {
         return rc;
     }
     path = tree_name_path(subject, apply->config->path);
@@ -322,6 +330,49 @@ static int run_plan(struct plan *plan)
     return rc;
 }
 
+int apply_add_flags(const struct apply *apply,
+                    struct op_queue *queue,
+                    const struct diff_inode *inode)
+{
+    if (!inode->needs_flags) {
+        return 0;
+    }
+    queue->subject = tree_find(apply->goal, inode->ino)->names;
+    return bulk_set_flags(
+        queue, inode->is_new || inode->is_rebuilt ? inode->copy : inode->ino,
+        inode->file_flags);
+}
+
+/* Set the flags, and publish the root. Its own flags may forbid that rename,
+ * except in a conversion, which is exempt. The two phases have one step for
+ * each inode that can need flags. */
+static int finish(const struct plan *plan, const struct diff_inode *root)
+{
+    const struct diff_inode *last =
+        plan->apply->config->makes_volume ? NULL : root;
+    struct op_queue queue = { .client = plan->apply->config->client,
+                              .failed = apply_failed,
+                              .context = plan->apply };
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && i < plan->n_steps; i++) {
+        const struct apply_step *step = &plan->steps[i];
+
+        if (step->inode != last &&
+            (step->phase == PHASE_DRAFTS || step->phase == PHASE_INODES)) {
+            rc = apply_add_flags(plan->apply, &queue, step->inode);
+        }
+    }
+    rc = op_queue_finish(&queue, rc);
+    if (rc == 0 && plan->apply->has_temporary_root) {
+        rc = apply_publish_root(plan->apply);
+    }
+    if (rc == 0 && last != NULL) {
+        rc = apply_add_flags(plan->apply, &queue, last);
+    }
+    return op_queue_finish(&queue, rc);
+}
+
 int apply_diff(const struct apply_config *config,
                struct apply_totals *ret_totals)
 {
@@ -357,8 +408,8 @@ int apply_diff(const struct apply_config *config,
     if (rc == 0) {
         rc = run_plan(&plan);
     }
-    if (rc == 0 && apply.has_temporary_root) {
-        rc = apply_publish_root(&apply);
+    if (rc == 0) {
+        rc = finish(&plan, root);
     }
     free(plan.steps);
     *ret_totals = apply.totals;

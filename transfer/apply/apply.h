@@ -55,9 +55,10 @@ struct apply_totals {
     uint64_t n_buckets; /* that have got the settings of the goal */
 };
 
-/* A change that a shard refuses, because a file is retained or another client
- * has interfered, is a *problem*. It is printed, and the work continues.
- * Errors: -EXDEV a rollback has changed nothing, and needs diff_keep_nothing();
- * -ESTALE a snapshot has been deleted; those of op_queue.h */
+/* A change that a shard refuses, because a file is retained or protected, or
+ * another client has interfered, is a *problem*. It is printed, and the work
+ * continues. Errors: -EXDEV a rollback has changed nothing, and needs
+ * diff_keep_nothing(); -ESTALE a snapshot has been deleted; those of op_queue.h
+ */
 MUST_CHECK int apply_diff(const struct apply_config *config,
                           struct apply_totals *ret_totals);

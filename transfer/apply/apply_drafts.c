@@ -99,6 +99,8 @@ static int create(struct batch *batch, size_t i)
     if (rc == 0) {
         draft->file = (struct apply_file){ draft->hold.ino, wanted->policy };
         draft->inode->copy = draft->hold.ino;
+        draft->inode->file_flags = (uint8_t)wanted->file_flags;
+        draft->inode->needs_flags = wanted->file_flags != 0;
     }
     for (size_t j = 0; rc == 0 && j < wanted->n_xattrs; j++) {
         rc = bulk_set_xattr(&batch->contents, draft->hold.ino,

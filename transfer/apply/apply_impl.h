@@ -60,6 +60,15 @@ uint64_t apply_target(const struct apply *apply, uint64_t ino);
 /* An op_queue_failed_cb for a `struct apply`, whose subject is a tree_name. */
 MUST_CHECK int apply_failed(void *context, const void *subject, int rc);
 
+/* Whether the flags of chattr(1) forbid this run to change a live inode. */
+bool apply_is_protected(const struct apply *apply, const Gabion__Attr *live);
+
+/* Queue the op that gives the inode its flags, if it `needs_flags`. They may
+ * forbid all other steps, so this comes last. */
+MUST_CHECK int apply_add_flags(const struct apply *apply,
+                               struct op_queue *queue,
+                               const struct diff_inode *inode);
+
 /* The merge for an inode of the goal. `present` is as in struct protections. */
 struct protections apply_protections(const struct apply *apply,
                                      uint64_t ino,

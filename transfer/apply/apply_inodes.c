@@ -107,6 +107,26 @@ static bool has_properties(struct chunk *chunk,
     return has;
 }
 
+/* Report a protected inode that differs. The entries of a directory, which give
+ * it its mtime, are reported by their own steps. */
+static int update_protected(struct chunk *chunk,
+                            size_t i,
+                            struct stream_inode wanted)
+{
+    const struct diff_inode *inode = chunk->steps[i].inode;
+    const Gabion__InodeInfo *live = chunk->live.infos[i];
+
+    if (S_ISDIR(inode->type)) {
+        wanted.mtime_ns = live->attr->mtime_ns;
+    }
+    if ((inode->has_other_data && !inode->is_new) ||
+        !has_properties(chunk, i, &wanted)) {
+        return apply_failed(chunk->apply, chunk->queue->subject, -EPERM);
+    }
+    return properties_set_annotation(chunk->queue, live, wanted.annotation,
+                                     S_ISDIR(inode->type));
+}
+
 static int update(struct chunk *chunk,
                   size_t i,
                   const struct stream_inode *wanted)
@@ -122,6 +142,11 @@ static int update(struct chunk *chunk,
     };
     int rc = 0;
 
+    chunk->steps[i].inode->file_flags = (uint8_t)wanted->file_flags;
+    chunk->steps[i].inode->needs_flags = wanted->file_flags != live->file_flags;
+    if (apply_is_protected(chunk->apply, live)) {
+        return update_protected(chunk, i, *wanted);
+    }
     if (S_ISREG(inode->type) &&
         (live->is_retained || (inode->is_retained && !inode->is_new))) {
         return update_retained(chunk, i, wanted);

@@ -327,7 +327,8 @@ static int add_copy(struct apply *apply,
     step.phase = PHASE_DRAFTS;
     queue->subject = step.name->in[DIFF_GOAL];
     if (S_ISREG(twin.type)) {
-        return apply_drafts(apply, queue, &step, 1);
+        rc = apply_drafts(apply, queue, &step, 1);
+        return rc != 0 ? rc : apply_add_flags(apply, queue, &twin);
     }
     if (step.name->occupant != NULL) {
         rc = add_unlink(apply, queue, step.name->occupant->inode, place);

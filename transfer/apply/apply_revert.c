@@ -135,7 +135,7 @@ static int conclude(struct reversal *work, size_t i)
     return work->must_repeat[i] ? repeat(work, i) : 0;
 }
 
-/* PHASE_INODES reports the files that are missing or retained. */
+/* PHASE_INODES reports the files that are missing, retained or protected. */
 int apply_revert(struct apply *apply, const struct apply_step *steps, size_t n)
 {
     struct reversal work = {
@@ -163,7 +163,10 @@ int apply_revert(struct apply *apply, const struct apply_step *steps, size_t n)
     for (size_t i = 0; rc == 0 && i < n; i++) {
         if (work.goal.infos[i]->error == 0 && work.live.infos[i]->error == 0) {
             steps[i].inode->is_retained = work.live.infos[i]->attr->is_retained;
-            rc = steps[i].inode->is_retained ? 0 : revert(&work, i);
+            rc = steps[i].inode->is_retained ||
+                         apply_is_protected(apply, work.live.infos[i]->attr)
+                     ? 0
+                     : revert(&work, i);
         }
     }
     rc = op_queue_finish(&work.queue, rc);

@@ -17,7 +17,9 @@ struct stream_inode properties_of_attr(const Gabion__Attr *attr)
                                   .gid = attr->gid,
                                   .policy = attr->policy,
                                   .size = S_ISREG(attr->mode) ? attr->size : 0,
-                                  .mtime_ns = attr->mtime_ns };
+                                  .mtime_ns = attr->mtime_ns,
+                                  .birth_ns = attr->birth_ns,
+                                  .file_flags = attr->file_flags };
 }
 
 /* Replace borrowed bytes with a copy, or after a failure with NULL. */

@@ -42,8 +42,8 @@ struct properties_target {
     bool manages_retention; /* as in Op, for the annotation */
 };
 
-/* Queue the ops that set all properties but the size and the policy. A retained
- * file also keeps its xattrs. */
+/* Queue the ops that set all properties but the size, the policy and the flags.
+ * A retained file also keeps its xattrs. */
 MUST_CHECK int properties_apply(struct op_queue *queue,
                                 const struct properties_target *target,
                                 const struct stream_inode *wanted);
@@ -54,7 +54,8 @@ MUST_CHECK int properties_set_annotation(struct op_queue *queue,
                                          ProtobufCBinaryData annotation,
                                          bool manages_retention);
 
-/* Queue one op. `valid` is as in struct bulk_attr. */
+/* Queue one op. `valid` is as in struct bulk_attr. The birth time is set with
+ * the mtime. */
 MUST_CHECK int properties_set_attr(struct op_queue *queue,
                                    uint64_t ino,
                                    const struct stream_inode *wanted,

@@ -26,13 +26,16 @@ int properties_set_attr(struct op_queue *queue,
                         const struct stream_inode *wanted,
                         uint32_t valid)
 {
-    const struct bulk_attr attr = { .valid = valid,
-                                    .mode = wanted->mode,
-                                    .uid = wanted->uid,
-                                    .gid = wanted->gid,
-                                    .policy = wanted->policy,
-                                    .size = wanted->size,
-                                    .time_ns = wanted->mtime_ns };
+    const struct bulk_attr attr = {
+        .valid = valid,
+        .mode = wanted->mode,
+        .uid = wanted->uid,
+        .gid = wanted->gid,
+        .policy = wanted->policy,
+        .size = wanted->size,
+        .time_ns = wanted->mtime_ns,
+        .birth_ns = (valid & FS_SET_MTIME) != 0 ? wanted->birth_ns : 0,
+    };
 
     return bulk_set_attr(queue, ino, attr);
 }

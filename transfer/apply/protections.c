@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "cluster/meta/ino.h"
+#include "common/file_flags.h"
 #include "common/memory/arena.h"
 #include "common/object/policy.h"
 #include "proto/annotation.pb-c.h"
@@ -16,6 +17,10 @@
 
 PROPERTY_ASSERT(PERMISSIONS, RESTORE, COPY);
 PROPERTY_ASSERT(PERMISSIONS, ROLLBACK, COPY);
+PROPERTY_ASSERT(OTHER_FLAGS, RESTORE, COPY);
+PROPERTY_ASSERT(OTHER_FLAGS, ROLLBACK, COPY);
+PROPERTY_ASSERT(BIRTH, RESTORE, COPY);
+PROPERTY_ASSERT(BIRTH, ROLLBACK, COPY);
 
 /* Whether the present value stays. `is_weaker` compares it with the snapshot's.
  */
@@ -376,6 +381,19 @@ static int merge_annotation(struct protections *merge,
                : 0;
 }
 
+/* A protected inode cannot be replaced, so it passes no flags to another. */
+static void merge_flags(struct protections *merge, struct stream_inode *wanted)
+{
+    if (merge->present != NULL && merge->is_in_place &&
+        stays(merge, PROPERTY_PROTECTION, false)) {
+        uint32_t added = merge->present->attr->file_flags &
+                         FILE_FLAGS_PROTECTING & ~wanted->file_flags;
+
+        wanted->file_flags |= added;
+        merge->is_kept[PROPERTY_PROTECTION] = added != 0;
+    }
+}
+
 int protections_merge(struct protections *merge, struct properties *wanted)
 {
     struct arena arena = { 0 };
@@ -383,6 +401,7 @@ int protections_merge(struct protections *merge, struct properties *wanted)
 
     wanted->inode.policy =
         protections_merge_policy(merge, wanted->inode.policy);
+    merge_flags(merge, &wanted->inode);
     rc = merge_annotation(merge, &arena, wanted);
     arena_close(&arena);
     return rc;

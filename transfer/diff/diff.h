@@ -34,6 +34,8 @@ struct diff_inode {
     bool is_anchored;  /* the live file is retained, and has an anchor */
     bool is_rebuilt;   /* it is kept, but a copy takes over its names */
     uint8_t replaced;  /* the Gabion__Replaced that a gone directory gets */
+    bool needs_flags;  /* the live inode has yet to get `file_flags` */
+    uint8_t file_flags;
 };
 
 /* A name that is added, removed or, for a kept inode, changed. */

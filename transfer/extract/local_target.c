@@ -44,6 +44,7 @@ struct local_target {
     char temporary[PATH_MAX + 32]; /* the root; "": that is `path` */
     struct local_tree tree;        /* its root is owned */
     bool is_file;
+    uint32_t top_flags; /* of what gets `path`, and must be renamed first */
     const struct stream_plan *plan; /* borrowed */
     struct local_node *nodes;       /* owned */
     struct arena paths;             /* of the current node */
@@ -263,10 +264,19 @@ static int set_attributes(struct local_target *local, uint32_t index)
     int rc = local_tree_find(&local->tree, path_of(local, index, 0), &inode);
 
     if (rc == 0 && node->has_properties && !node->is_left_out) {
+        uint32_t flags =
+            S_ISREG(inode.mode) || S_ISDIR(inode.mode) ? wanted->file_flags : 0;
+
         local_inode_begin(&inode);
         set_xattrs(&inode, wanted);
         if (local_inode_finish(&inode, &why) != 0) {
             note_problem(local, index, why.text);
+        }
+        if (index == 0 || local->is_file) {
+            local->top_flags |= flags;
+        } else {
+            rc = local_tree_defer_flags(&local->tree, path_of(local, index, 0),
+                                        flags);
         }
     }
     properties_clear(&node->properties);
@@ -373,6 +383,10 @@ static int finish_directories(struct local_target *local)
     int rc = 0;
 
     for (uint32_t i = (uint32_t)local->plan->n_nodes; rc == 0 && i-- > 0;) {
+        if (i == 0 && local_tree_set_flags(&local->tree) > 0) {
+            note_problem(local, 0,
+                         "cannot set the flags of chattr on some files");
+        }
         if (S_ISDIR(local->plan->nodes[i].type)) {
             rc = conclude(local, i, set_attributes(local, i));
         }
@@ -402,6 +416,26 @@ static int publish(struct local_target *local)
     return rc == -EINVAL ? 0 : rc;
 }
 
+/* The inode is opened before its rename, while no other user can replace it. */
+static int publish_with_flags(struct local_target *local)
+{
+    int file = local->is_file && local->top_flags != 0
+                   ? openat(local->tree.root, MERGED_FILE_NAME,
+                            O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
+                   : -1;
+    int rc = publish(local);
+
+    if (rc == 0 &&
+        local_inode_add_flags(local->is_file ? file : local->tree.root,
+                              local->top_flags) != 0) {
+        note_problem(local, 0, "cannot set the flags of chattr");
+    }
+    if (file >= 0) {
+        (void)close(file);
+    }
+    return rc;
+}
+
 static int fill_root(struct local_target *local, struct extraction *extraction)
 {
     struct stream_record record = { .kind = STREAM_INODE };
@@ -420,7 +454,7 @@ static int fill_root(struct local_target *local, struct extraction *extraction)
         rc = finish_directories(local);
     }
     if (rc == 0) {
-        rc = conclude(local, 0, publish(local));
+        rc = conclude(local, 0, publish_with_flags(local));
     }
     if (rc != 0 && rmdir(local->temporary) != 0) {
         extract_note_remains(*local->temporary != '\0' ? local->temporary

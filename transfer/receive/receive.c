@@ -68,6 +68,7 @@ static int take_over(struct receiver *receiver)
     const struct receive_config *config = receiver->config;
     int rc = lock_directory(receiver);
 
+    bulk_ignore_flags(config->client);
     if (!receive_is_exclusive(receiver) &&
         bulk_has_level(config->client, FEATURE_LEVEL_COHERENCE)) {
         receiver->writer = bulk_writer(config->client);
@@ -276,6 +277,9 @@ static int read_plan(struct receiver *receiver, struct records *records)
     const Gabion__Snapshot *base = receiver->base;
     int rc = stream_reader_plan(records->reader, &receiver->feed.plan);
 
+    if (rc == 0 && receiver->feed.plan->has_many_xattrs) {
+        rc = receive_check_many_xattrs(receiver);
+    }
     if (rc == 0 && base != NULL && base->origin == 0 && base->has_locks) {
         rc = stream_reader_next(records->reader, &records->first);
         records->has_first = rc == 0;
@@ -346,6 +350,7 @@ int receive_records(const struct receive_config *config,
     struct receiver receiver = new_receiver(config, ret_totals, msg);
     int rc;
 
+    bulk_ignore_flags(config->client);
     receiver.feed = *feed;
     rc = check_encryption(&receiver);
     if (rc == 0) {

@@ -227,6 +227,9 @@ int receive_properties(const struct receiver *receiver,
     if (rc == 0 && (!entry->is_refused || target.is_new)) {
         rc = properties_apply(queue, &target, wanted);
     }
+    if (rc == 0 && entry->sets_flags) {
+        rc = bulk_set_flags(queue, target.ino, wanted->file_flags);
+    }
     return rc != 0 ? rc : put_lock(receiver, queue, entry, live);
 }
 

@@ -72,6 +72,7 @@ static int note(struct search *search,
         .uid = attr->uid,
         .gid = attr->gid,
         .policy = attr->policy,
+        .has_flags = attr->file_flags != 0,
         .is_retained = attr->is_retained || attr->loose_pin != 0,
         .has_extras = attr->has_xattrs || info->annotation.len > 0,
     };

@@ -21,6 +21,7 @@ struct receive_inode {
     bool is_retained; /* it was retained or pinned when it was found */
     bool is_fresh;    /* as this receiver has created it */
     bool has_extras;  /* it may have xattrs or an annotation */
+    bool has_flags;   /* it may have flags of chattr(1) */
     bool has_acl;     /* a directory: it has a default ACL */
 };
 
@@ -54,6 +55,7 @@ struct receiver {
     struct receive_tally tally;    /* stored with the token */
     struct receive_writes earlier; /* before this receiver began */
     bool can_encrypt;
+    bool has_dropped_flags; /* and has warned of that */
     /* The base is this cluster's own, and the sender has received its locks. */
     bool yields_locks;
 };
@@ -211,6 +213,9 @@ MUST_CHECK int receive_replace(struct receiver *receiver,
 
 /* ------------------------------------------------------ receive_contents.c */
 
+/* Check that the cluster takes more than 256 xattrs. Errors: -EOPNOTSUPP */
+MUST_CHECK int receive_check_many_xattrs(const struct receiver *receiver);
+
 /* Apply the feed's records. If there is a token, skip those before it, and
  * advance it now and then. */
 MUST_CHECK int receive_contents(struct receiver *receiver);
@@ -223,6 +228,7 @@ struct receive_entry {
     bool is_pending;   /* `properties` have yet to be set */
     bool is_refused;   /* a lock of this cluster keeps the file's data */
     bool must_inspect; /* see properties_target.live */
+    bool sets_flags;   /* with `properties` */
     struct file *file; /* counted, or NULL */
     struct properties properties;
 };

@@ -124,6 +124,7 @@ static void note_new(struct receiver *receiver,
         .policy = receiver->inodes[known].policy,
         .is_lost = made->is_reused && S_ISLNK(made->type),
         .is_fresh = !made->is_reused,
+        .has_flags = made->is_reused || receiver->inodes[known].has_flags,
         .has_extras = made->is_reused || receiver->inodes[known].has_acl,
         .has_acl = receiver->inodes[known].has_acl,
     };
@@ -142,9 +143,11 @@ static int note_adopted(struct receiver *receiver,
     }
     rc = bulk_get_attr(bulk_meta(receiver->config->client), made->copy, &attr);
     if (rc == 0) {
-        receiver->inodes[node] = (struct receive_inode){
-            .ino = attr.ino, .policy = attr.policy, .has_acl = attr.has_xattrs
-        };
+        receiver->inodes[node] =
+            (struct receive_inode){ .ino = attr.ino,
+                                    .policy = attr.policy,
+                                    .has_flags = attr.file_flags != 0,
+                                    .has_acl = attr.has_xattrs };
     }
     return rc;
 }

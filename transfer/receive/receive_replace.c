@@ -167,6 +167,7 @@ static int replace(struct receiver *receiver, uint32_t node, uint32_t type)
     *live = (struct receive_inode){ .ino = work.ino,
                                     .policy = attr.policy,
                                     .has_extras = true,
+                                    .has_flags = true,
                                     .is_lost = !S_ISREG(type) };
     return rc;
 }

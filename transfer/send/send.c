@@ -1,5 +1,5 @@
-/* The header is written before the snapshots are compared, so that the receiver
- * can check its directory meanwhile. */
+/* The header follows the survey, because a stream has the lowest version that
+ * holds its contents. Older releases can then read most streams. */
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
@@ -14,6 +14,9 @@
 /* A stream has attributes, xattrs and whole annotations. Of a storage policy,
  * the receiver applies only the encryption. */
 PROPERTY_ASSERT(PERMISSIONS, SEND, COPY);
+PROPERTY_ASSERT(PROTECTION, SEND, COPY);
+PROPERTY_ASSERT(OTHER_FLAGS, SEND, COPY);
+PROPERTY_ASSERT(BIRTH, SEND, COPY);
 PROPERTY_ASSERT(BUCKET_OWNER, SEND, COPY);
 PROPERTY_ASSERT(BUCKET_POLICY, SEND, COPY);
 PROPERTY_ASSERT(VERSIONING, SEND, COPY);
@@ -66,7 +69,7 @@ static struct stream_header make_header(const struct sender *sender)
     return header;
 }
 
-static int write_header(struct sender *sender)
+static int take_token(struct sender *sender)
 {
     const struct send_config *config = sender->config;
     struct stream_header header = make_header(sender);
@@ -77,9 +80,29 @@ static int write_header(struct sender *sender)
             return refuse_token(sender);
         }
         sender->start = config->resume->next;
-        header.start = sender->start;
     }
-    return stream_writer_header(sender->writer, &header);
+    return 0;
+}
+
+/* A continued stream has its header already. */
+static int write_header(struct sender *sender)
+{
+    struct stream_header header = make_header(sender);
+
+    if (sender->needs_version_3) {
+        header.version = STREAM_VERSION_FLAGS;
+    }
+    if (sender->config->mark == NULL) {
+        sender->version = header.version;
+        header.start = sender->start;
+        return stream_writer_header(sender->writer, &header);
+    }
+    if (header.version != sender->version) {
+        errmsg_set(sender->msg, "the unfinished stream is of an older release, "
+                                "and cannot hold all attributes");
+        return -ESTALE;
+    }
+    return 0;
 }
 
 static int find_start(struct sender *sender)
@@ -125,7 +148,7 @@ static int check_plan(struct sender *sender)
 static int write_stream(struct sender *sender)
 {
     bool is_continued = sender->config->mark != NULL;
-    int rc = is_continued ? 0 : write_header(sender);
+    int rc = take_token(sender);
 
     if (rc == 0) {
         rc = send_plan(sender);
@@ -135,6 +158,9 @@ static int write_stream(struct sender *sender)
     }
     if (rc == 0) {
         rc = send_survey(sender);
+    }
+    if (rc == 0) {
+        rc = write_header(sender);
     }
     if (rc == 0) {
         rc = check_plan(sender);
@@ -174,7 +200,7 @@ int send_stream(const struct send_config *config,
         return rc;
     }
     sender.version = bulk_has_level(config->client, SEND_LEVEL_VERSION_2)
-                         ? STREAM_VERSION
+                         ? STREAM_VERSION_LOSSES
                          : 1;
     rc = write_stream(&sender);
     if (rc != 0 && msg->text[0] == '\0') {

@@ -36,7 +36,8 @@ struct sender {
     size_t n_inodes;
     struct stream_position start;
     struct meter meter;
-    bool is_near; /* the survey has seen a short round trip */
+    bool needs_version_3; /* set by send_survey() */
+    bool is_near;         /* the survey has seen a short round trip */
 };
 
 /* send_plan.c: compare the snapshots, and make the nodes and names. */

@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "cluster/meta/ino.h"
+#include "cluster/meta/xattr_limits.h"
 #include "common/array.h"
 #include "common/clock.h"
 #include "common/object/policy.h"
@@ -74,6 +75,16 @@ static int note_attr_locked(struct survey *survey,
     return rc;
 }
 
+/* In a stream, the birth time counts as an xattr. */
+static void note_version_locked(struct sender *sender,
+                                const Gabion__InodeInfo *info)
+{
+    sender->plan.has_many_xattrs |= info->n_xattrs > XATTRS_LEGACY_MAX;
+    sender->needs_version_3 |=
+        info->attr->file_flags != 0 ||
+        info->n_xattrs + (info->attr->birth_ns != 0) > XATTRS_LEGACY_MAX;
+}
+
 static int read_attrs(void *context, size_t first, size_t n)
 {
     struct survey *survey = context;
@@ -97,6 +108,9 @@ static int read_attrs(void *context, size_t first, size_t n)
 
         rc = info->error != 0 ? -info->error
                               : note_attr_locked(survey, nodes[i], info->attr);
+        if (rc == 0) {
+            note_version_locked(survey->sender, info);
+        }
     }
     survey->sender->is_near |=
         inspection.n > 0 && clock_mono_ms() - start_ms < NEAR_MS;

@@ -2,7 +2,18 @@
  * this folder. */
 #pragma once
 
+#include "transfer/stream/stream_token.h"
 #include "transfer/stream/stream_writer.h"
+
+/* The birth time precedes the xattrs as one with this name, because readers of
+ * all releases drop the names of tokens. */
+#define RECORD_BIRTH_XATTR STREAM_TOKEN_XATTR "-birth"
+
+/* The flags of chattr(1) share a number with the permissions. */
+#define RECORD_FILE_FLAGS_SHIFT 16
+
+#define RECORD_PLAN_HAS_ENCRYPTED   1u
+#define RECORD_PLAN_HAS_MANY_XATTRS 2u
 
 /* The values are stored. */
 enum record_tag {

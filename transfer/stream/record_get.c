@@ -1,10 +1,13 @@
 /* Decodes untrusted records. */
+#include <endian.h>
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cluster/meta/name_order.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "cluster/validate/validate.h"
+#include "common/file_flags.h"
 #include "proto/wire.h"
 
 #include "transfer/stream/frame.h"
@@ -163,6 +166,7 @@ int record_get_plan(struct record_input *input,
                     bool *ret_is_complete)
 {
     uint64_t tag = get_number(input, UINT64_MAX);
+    uint32_t flags;
 
     *ret_is_complete = tag == RECORD_PLAN_END;
     if (tag == RECORD_NODE) {
@@ -175,30 +179,59 @@ int record_get_plan(struct record_input *input,
                   "a record is unknown or out of order");
     plan->numbering = get_number(input, UINT64_MAX);
     plan->data_size = get_number(input, INT64_MAX);
-    plan->has_encrypted_files = get_number(input, 1) != 0;
+    flags =
+        get_u32(input, RECORD_PLAN_HAS_ENCRYPTED | RECORD_PLAN_HAS_MANY_XATTRS);
+    plan->has_encrypted_files = (flags & RECORD_PLAN_HAS_ENCRYPTED) != 0;
+    plan->has_many_xattrs = (flags & RECORD_PLAN_HAS_MANY_XATTRS) != 0;
     return 0;
 }
 
 /* ---------------------------------------------------------------- contents */
 
+static void get_xattrs(struct record_input *input,
+                       struct stream_xattr *xattrs,
+                       struct stream_inode *inode)
+{
+    const ProtobufCBinaryData birth_name = wire_text(RECORD_BIRTH_XATTR);
+    uint64_t birth = 0;
+
+    inode->xattrs = xattrs;
+    for (size_t n = get_number(input, STREAM_XATTRS_MAX + 1); n > 0; n--) {
+        struct stream_xattr xattr = { .name =
+                                          get_text(input, NAME_LENGTH_MAX) };
+
+        xattr.value = get_bytes(input, XATTR_VALUE_MAX);
+        (void)require(input, xattr.name.len > 0, "an xattr has no name");
+        if (xattr.value.len == sizeof birth &&
+            name_order_compare(&xattr.name, &birth_name) == 0) {
+            memcpy(&birth, xattr.value.data, sizeof birth);
+        } else if (require(input, inode->n_xattrs < STREAM_XATTRS_MAX,
+                           "a size or number exceeds its limit")) {
+            xattrs[inode->n_xattrs++] = xattr;
+        }
+    }
+    inode->birth_ns = (int64_t)le64toh(birth);
+}
+
 static void get_inode(struct record_input *input,
                       struct stream_xattr *xattrs,
                       struct stream_inode *ret_inode)
 {
-    ret_inode->mode = get_u32(input, ALLPERMS);
+    uint32_t mode = get_u32(input, UINT32_MAX);
+
+    (void)require(
+        input,
+        (mode & ~(ALLPERMS | FILE_FLAGS_ALL << RECORD_FILE_FLAGS_SHIFT)) == 0,
+        "a size or number exceeds its limit");
+    ret_inode->mode = mode & ALLPERMS;
+    ret_inode->file_flags = mode >> RECORD_FILE_FLAGS_SHIFT;
     ret_inode->uid = get_u32(input, UINT32_MAX);
     ret_inode->gid = get_u32(input, UINT32_MAX);
     ret_inode->policy = get_u32(input, UINT32_MAX);
     ret_inode->size = get_number(input, INT64_MAX);
     ret_inode->mtime_ns = (int64_t)get_number(input, UINT64_MAX);
     ret_inode->annotation = get_bytes(input, ANNOTATION_SIZE_MAX);
-    ret_inode->n_xattrs = get_number(input, STREAM_XATTRS_MAX);
-    ret_inode->xattrs = xattrs;
-    for (size_t i = 0; i < ret_inode->n_xattrs; i++) {
-        xattrs[i].name = get_text(input, NAME_LENGTH_MAX);
-        xattrs[i].value = get_bytes(input, XATTR_VALUE_MAX);
-        (void)require(input, xattrs[i].name.len > 0, "an xattr has no name");
-    }
+    get_xattrs(input, xattrs, ret_inode);
 }
 
 void record_get_contents(struct record_input *input,

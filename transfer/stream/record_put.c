@@ -1,5 +1,6 @@
 /* Encodes records. */
 #include <assert.h>
+#include <endian.h>
 #include <string.h>
 
 #include "cluster/snapshot/snapshot_client.h"
@@ -105,20 +106,29 @@ void record_put_plan_end(struct stream_frame *frame,
     put_number(frame, RECORD_PLAN_END);
     put_number(frame, plan->numbering);
     put_number(frame, plan->data_size);
-    put_number(frame, plan->has_encrypted_files);
+    put_number(frame,
+               (plan->has_encrypted_files ? RECORD_PLAN_HAS_ENCRYPTED : 0u) |
+                   (plan->has_many_xattrs ? RECORD_PLAN_HAS_MANY_XATTRS : 0u));
 }
 
 static void put_inode(struct stream_frame *frame,
                       const struct stream_inode *inode)
 {
-    put_number(frame, inode->mode);
+    const uint64_t birth = htole64((uint64_t)inode->birth_ns);
+
+    put_number(frame,
+               inode->mode | inode->file_flags << RECORD_FILE_FLAGS_SHIFT);
     put_number(frame, inode->uid);
     put_number(frame, inode->gid);
     put_number(frame, inode->policy);
     put_number(frame, inode->size);
     put_number(frame, (uint64_t)inode->mtime_ns);
     put_bytes(frame, inode->annotation);
-    put_number(frame, inode->n_xattrs);
+    put_number(frame, inode->n_xattrs + (birth != 0));
+    if (birth != 0) {
+        put_bytes(frame, wire_text(RECORD_BIRTH_XATTR));
+        put_bytes(frame, wire_bytes(&birth, sizeof birth));
+    }
     for (size_t i = 0; i < inode->n_xattrs; i++) {
         put_bytes(frame, inode->xattrs[i].name);
         put_bytes(frame, inode->xattrs[i].value);

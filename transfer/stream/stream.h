@@ -19,10 +19,14 @@
 
 #include "common/err.h"
 
-#define STREAM_VERSION 2u
+#define STREAM_VERSION 3u
 
 /* Adds STREAM_LOST, whole nodes, the spare, and the places of frames. */
 #define STREAM_VERSION_LOSSES 2u
+
+/* Adds the flags of chattr(1), and more than 256 xattrs. Only a stream that
+ * needs one of them has this version. */
+#define STREAM_VERSION_FLAGS 3u
 
 #define STREAM_NAMES_MAX   (UINT32_C(1) << 30)
 #define STREAM_DEPTH_MAX   4096u /* of a directory; the root has 0 */
@@ -95,6 +99,7 @@ struct stream_plan {
     uint64_t numbering; /* equal in plans whose nodes are the same inodes */
     uint64_t data_size; /* of the file data from the header's `start` on */
     bool has_encrypted_files;
+    bool has_many_xattrs; /* a node has more than feature level 4 allows */
     struct stream_texts *texts; /* private */
 };
 
@@ -111,6 +116,8 @@ struct stream_inode {
     uint32_t policy; /* at the sender (common/object/policy.h) */
     uint64_t size;   /* a regular file is cut or extended to this first */
     int64_t mtime_ns;
+    int64_t birth_ns;                  /* 0: unknown */
+    uint32_t file_flags;               /* see common/file_flags.h */
     const struct stream_xattr *xattrs; /* all, including ACLs */
     size_t n_xattrs;
     /* As portable_clone() returns it for STREAM_CONTENT_VERSION. */

@@ -15,6 +15,7 @@
 
 #include "common/array.h"
 #include "storaged/meta/apply/apply_feed.h"
+#include "storaged/meta/apply/apply_flags.h"
 #include "storaged/meta/apply/apply_internal.h"
 #include "storaged/meta/apply/apply_slots.h"
 #include "storaged/meta/db/meta_hold.h"
@@ -85,6 +86,8 @@ struct meta_inode apply_inode_of_attr(const Gabion__Attr *attr)
         .atime_ns = attr->atime_ns,
         .mtime_ns = attr->mtime_ns,
         .ctime_ns = attr->ctime_ns,
+        .birth_ns = attr->birth_ns,
+        .file_flags = attr->file_flags,
         .data_version = attr->data_version,
         .n_xattrs = attr->has_xattrs ? 1 : 0,
         .has_annotation = attr->has_annotation,
@@ -139,6 +142,9 @@ int apply_get_mutable(struct apply *apply,
     if (rc == 0 && apply->op->body_case == GABION__OP__BODY_CLONE &&
         apply_is_removed_by_other(apply, ret_inode)) {
         return -ENOENT;
+    }
+    if (rc == 0) {
+        rc = apply_flags_check_op(apply->op, ret_inode);
     }
     return rc == 0 && meta_inode_is_retained_file(ret_inode) ? -EPERM : rc;
 }

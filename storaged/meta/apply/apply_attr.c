@@ -6,6 +6,7 @@
 #include "common/object/policy.h"
 #include "common/op_flags.h"
 #include "storaged/meta/apply/apply_file.h"
+#include "storaged/meta/apply/apply_flags.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_rewrite.h"
 #include "storaged/meta/usage/rows/parents.h"
@@ -64,9 +65,9 @@ int apply_set_plain(struct apply *apply,
                     const Gabion__SetAttr *op,
                     struct meta_inode *inode)
 {
-    int rc = 0;
+    int rc = meta_inode_set_birth(apply->db, inode, op->birth_ns);
 
-    if ((op->valid & SET_ATTR_MODE) != 0) {
+    if (rc == 0 && (op->valid & SET_ATTR_MODE) != 0) {
         rc = set_mode(apply, inode, op->mode);
     }
     if ((op->valid & SET_ATTR_UID) != 0) {
@@ -119,6 +120,9 @@ int apply_set_attr(struct apply *apply, const Gabion__SetAttr *op)
     struct meta_inode inode;
     int rc;
 
+    if (op->flags_mask != 0) {
+        return apply_flags_set(apply, op);
+    }
     if (op->counts_in != 0) {
         return count_in(apply, op);
     }

@@ -18,7 +18,8 @@
  *   later.
  * - The file has been freed. It is skipped, and has inode 0 in the result.
  * - The shard has refused an object, whose blocks may be deleted by now
- *   (apply_refuse.c), or the file is retained or sealed. The op gets ESTALE.
+ *   (apply_refuse.c), or the file is retained, sealed or protected. The op gets
+ *   ESTALE.
  * - The commit is late, and another client has written the file since. The op
  *   gets EUCLEAN, or ESTALE if it is from an old mount (apply_late.c).
  * - A mount repeats the commit in a new session, after its data was overwritten
@@ -32,6 +33,7 @@
 #include "common/op_flags.h"
 #include "storaged/meta/apply/apply_feed.h"
 #include "storaged/meta/apply/apply_file.h"
+#include "storaged/meta/apply/apply_flags.h"
 #include "storaged/meta/db/meta_cut.h"
 #include "storaged/meta/db/meta_extra.h"
 
@@ -141,6 +143,9 @@ static int check_file(struct apply *apply,
         return -ESTALE;
     }
     rc = apply_check_late_write(apply, file, &inode);
+    if (rc == 0) {
+        rc = apply_flags_check_write(apply->op, file, &inode);
+    }
     if (rc == 0 && file->end > inode.size) {
         rc = apply_check_no_appends(apply, inode.ino);
     }
@@ -322,7 +327,7 @@ static int write_data(struct apply *apply,
 }
 
 /* Set the attributes that travel with the data. `set` may stand for the mtime
- * alone. */
+ * alone. An append-only file takes the data without it. */
 static int set_with_data(struct apply *apply,
                          const Gabion__FileWrite *file,
                          struct meta_inode *inode)
@@ -331,7 +336,9 @@ static int set_with_data(struct apply *apply,
     if (file->mtime_ns != 0) {
         inode->mtime_ns = file->mtime_ns;
     }
-    return file->set != NULL ? apply_set_plain(apply, file->set, inode) : 0;
+    return file->set != NULL && apply_flags_check_op(apply->op, inode) == 0
+               ? apply_set_plain(apply, file->set, inode)
+               : 0;
 }
 
 /* Backup programs skip a file whose ctime and size are the same. So new bytes

@@ -107,7 +107,7 @@ bool apply_seal_bars_step(const struct meta_inode *inode,
                           const Gabion__TxnStep *step);
 
 /* As apply_get_inode(), to change its bytes, attributes, xattrs or link count.
- * Errors: also -EPERM it is a retained file */
+ * Errors: also -EPERM it is a retained file, or its flags forbid the op */
 MUST_CHECK int apply_get_mutable(struct apply *apply,
                                  uint64_t ino,
                                  struct meta_inode *ret_inode);

@@ -44,7 +44,9 @@ static int check_free(const struct apply *apply,
                    op->is_wanted ||
                    (inode->ino == META_ROOT_INO &&
                     meta_db_feature_level(apply->db) < FEATURE_LEVEL_GRANTS) ||
-                   meta_inode_is_retained(inode) || meta_inode_is_sealed(inode)
+                   meta_inode_is_retained(inode) ||
+                   meta_inode_is_sealed(inode) ||
+                   file_flags_protect(inode->file_flags)
                ? -EBUSY
                : 0;
 }

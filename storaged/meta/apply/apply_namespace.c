@@ -35,6 +35,7 @@
 
 #include "cluster/meta/initial_attr.h"
 #include "common/op_flags.h"
+#include "storaged/meta/apply/apply_flags.h"
 #include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/db/meta_extra.h"
 
@@ -173,8 +174,10 @@ struct meta_inode apply_new_inode(const struct apply *apply,
     above.mode = parent->mode;
     above.gid = parent->gid;
     above.policy = parent->policy;
+    above.file_flags = parent->file_flags;
     initial_attr(op, &above, apply->op->now_ns, &attr);
     inode = apply_inode_of_attr(&attr);
+    inode.birth_ns = meta_inode_birth(apply->db, inode.birth_ns);
     if (meta_inode_is_directory(&inode)) {
         inode.next_cookie = 1;
         inode.lease = op->lease ? apply->op->session : 0;
@@ -244,7 +247,10 @@ int apply_create(struct apply *apply, const Gabion__Create *op)
     if (dentry.ino != 0) {
         return create_existing(apply, op, &parent, &dentry);
     }
-    rc = check_create(apply, op);
+    rc = apply_flags_check_entry(apply->op, &parent, 0);
+    if (rc == 0) {
+        rc = check_create(apply, op);
+    }
     return rc != 0 ? rc : create_new(apply, op, &parent, &dentry);
 }
 
@@ -272,7 +278,10 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
     if (dentry.ino != 0) {
         return dentry.ino == op->ino ? done_before(apply, op->ino) : -EEXIST;
     }
-    rc = name_edit_check_link(apply, &inode, &op->restores);
+    rc = apply_flags_check_entry(apply->op, &parent, 0);
+    if (rc == 0) {
+        rc = name_edit_check_link(apply, &inode, &op->restores);
+    }
     if (rc == 0) {
         rc = name_edit_link(apply, &inode, name_of(&dentry), &op->restores,
                             true);
@@ -286,7 +295,7 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
 /* ---------------------------------------------------------------- unlink */
 
 /* Read a dentry's inode, which must exist. Errors: -ERR_CROSS_SHARD it is in
- * another shard; -EPERM it is a retained file */
+ * another shard; -EPERM it is retained or protected */
 static int get_target(struct apply *apply,
                       const struct meta_dentry *dentry,
                       struct meta_inode *ret_inode)
@@ -338,6 +347,9 @@ int apply_unlink(struct apply *apply, const Gabion__Unlink *op)
     }
     if (rc == 0) {
         rc = check_meant(&dentry, op->ino);
+    }
+    if (rc == 0) {
+        rc = apply_flags_check_entry(apply->op, &parent, dentry.ino);
     }
     if (rc == 0) {
         rc = get_target(apply, &dentry, &victim);
@@ -463,6 +475,13 @@ static int check_rename(struct apply *apply,
         return -ENOENT;
     }
     rc = name_edit_check_move(&from->inode);
+    if (rc == 0) {
+        rc = apply_flags_check_entry(apply->op, from->directory,
+                                     from->dentry.ino);
+    }
+    if (rc == 0) {
+        rc = apply_flags_check_entry(apply->op, to->directory, to->dentry.ino);
+    }
     if (rc == 0 && flags == RENAME_FLAG_EXCHANGE) {
         rc = name_edit_check_move(&to->inode);
     }

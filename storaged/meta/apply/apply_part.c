@@ -36,6 +36,7 @@
 #include <sys/stat.h>
 
 #include "storaged/meta/apply/apply_feed.h"
+#include "storaged/meta/apply/apply_flags.h"
 #include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
@@ -206,7 +207,8 @@ static int do_name(struct work *work, const Gabion__TxnStep *step)
         return -(int)step->refuse;
     }
     directory->is_changed = true;
-    return set_entry(apply, step, &dentry, &directory->inode);
+    rc = apply_flags_check_step(step, &directory->inode);
+    return rc != 0 ? rc : set_entry(apply, step, &dentry, &directory->inode);
 }
 
 static int do_insert(struct work *work, const Gabion__TxnStep *step)
@@ -225,6 +227,8 @@ static int do_insert(struct work *work, const Gabion__TxnStep *step)
     inode->inode.n_xattrs = (uint32_t)(step->inode->access_acl.len > 0) +
                             (uint32_t)(step->inode->default_acl.len > 0);
     inode->inode.next_cookie = 1;
+    inode->inode.birth_ns =
+        meta_inode_birth(work->apply->db, inode->inode.birth_ns);
     inode->inserted = step->inode;
     inode->is_changed = true;
     return meta_inode_is_directory(&inode->inode)
@@ -260,6 +264,9 @@ static int do_link(struct work *work, const Gabion__TxnStep *step)
     if (rc == 0) {
         rc = check_link(work->apply, step, inode);
     }
+    if (rc == 0) {
+        rc = apply_flags_check_step(step, &inode->inode);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -277,6 +284,9 @@ static int check_drop(struct apply *apply,
     assert(apply->is_trial && inode->inode.nlink > 0);
     if (step->condition != NULL) {
         rc = apply_check_condition(apply, &inode->inode, step->condition);
+    }
+    if (rc == 0) {
+        rc = apply_flags_check_step(step, &inode->inode);
     }
     if (rc == 0 && inode->is_changed && S_ISDIR(inode->inode.mode)) {
         rc = -ENOTEMPTY; /* an entry that leaves with this op still counts */
@@ -315,6 +325,9 @@ static int do_move(struct work *work, const Gabion__TxnStep *step)
 
     if (rc == 0) {
         rc = name_edit_check_move(&inode->inode);
+    }
+    if (rc == 0) {
+        rc = apply_flags_check_step(step, &inode->inode);
     }
     if (rc != 0) {
         return rc;
@@ -367,6 +380,9 @@ static int do_publish(struct work *work, const Gabion__TxnStep *step)
 
     if (rc == 0 && work->apply->is_trial) {
         rc = apply_publish_check(work->apply, op, &file->inode);
+    }
+    if (rc == 0) {
+        rc = apply_flags_check_step(step, &file->inode);
     }
     if (rc != 0 || step->refuse != 0) {
         return rc != 0 ? rc : -(int)step->refuse;

@@ -141,7 +141,9 @@ static int check_leasable(struct apply *apply,
     }
     return op->is_wanted || holder != apply->op->session ||
                    (inode->lease != 0 && inode->lease != META_LEASE_RANGES) ||
-                   meta_inode_is_retained(inode) || meta_inode_is_sealed(inode)
+                   meta_inode_is_retained(inode) ||
+                   meta_inode_is_sealed(inode) ||
+                   (inode->file_flags & FILE_FLAG_IMMUTABLE) != 0
                ? -EBUSY
                : 0;
 }
@@ -150,7 +152,9 @@ int apply_take_range(struct apply *apply,
                      const Gabion__TakeLease *op,
                      struct meta_inode *inode)
 {
-    struct byte_set bytes = byte_set_decode(op->bytes);
+    struct byte_set bytes = file_flags_protect(inode->file_flags)
+                                ? BYTE_SET_ALL /* F4 */
+                                : byte_set_decode(op->bytes);
     int rc;
 
     if (inode->lease == apply->op->session) { /* that covers all bytes */

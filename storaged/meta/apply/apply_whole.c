@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "storaged/meta/apply/apply_feed.h"
+#include "storaged/meta/apply/apply_flags.h"
 #include "storaged/meta/apply/apply_part.h"
 #include "storaged/meta/apply/name_edit.h"
 #include "storaged/meta/apply/whole_steps.h"
@@ -99,7 +100,10 @@ int apply_annotate(struct apply *apply, const Gabion__Annotate *op)
     if (meta_inode_is_retained(&inode) && !apply->op->manages_retention) {
         return -EPERM;
     }
-    rc = meta_extra_check_annotation(apply->db, op->ino, &op->expected);
+    rc = apply_flags_check_op(apply->op, &inode);
+    if (rc == 0) {
+        rc = meta_extra_check_annotation(apply->db, op->ino, &op->expected);
+    }
     if (rc == 0) {
         rc = meta_extra_annotate(apply->db, &inode, &op->annotation);
     }
@@ -215,6 +219,8 @@ struct meta_inode apply_new_file(const struct apply *apply,
                                 .atime_ns = apply->op->now_ns,
                                 .mtime_ns = apply->op->now_ns,
                                 .ctime_ns = apply->op->now_ns,
+                                .birth_ns = meta_inode_birth(apply->db,
+                                                             apply->op->now_ns),
                                 .data_version = FIRST_VERSION,
                                 .policy = policy };
 }

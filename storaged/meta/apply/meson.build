@@ -5,6 +5,7 @@ storaged_sources += files(
   'apply_feed.c',
   'apply_file.c',
   'apply_file_lock.c',
+  'apply_flags.c',
   'apply_intent.c',
   'apply_late.c',
   'apply_lease.c',

@@ -138,6 +138,9 @@ int name_edit_unlink(const struct apply *apply,
     } else {
         inode->nlink--;
     }
+    if (inode->nlink == 0) { /* or it could not return from the trash */
+        inode->file_flags &= ~FILE_FLAGS_PROTECTING;
+    }
     apply_mark_removal(apply, inode, is_late);
     if (apply->is_trial) {
         return 0;

@@ -110,6 +110,9 @@ static uint32_t level_of_clone(const Gabion__Clone *op)
 
 static uint32_t level_of_set_attr(const Gabion__SetAttr *op)
 {
+    if (op->flags_mask != 0) {
+        return FEATURE_LEVEL_COHERENCE;
+    }
     if ((op->valid & SET_ATTR_POLICY) != 0 &&
         policy_needs_classes(op->policy)) {
         return FEATURE_LEVEL_CLASSES;

@@ -129,6 +129,9 @@ void whole_steps_set_rights(struct whole_steps *steps, const Gabion__Op *op)
     Gabion__TxnStep *last = &steps->steps[steps->n - 1];
 
     assert(steps->steps[0].kind == TXN_STEP_NAME);
+    for (size_t i = 0; i < steps->n; i++) {
+        steps->steps[i].ignores_flags = op->ignores_flags;
+    }
     if (op->manages_retention && last->kind == TXN_STEP_DROP) {
         last->parent = steps->steps[0].ino;
     }

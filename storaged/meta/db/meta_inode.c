@@ -9,6 +9,8 @@
 
 #define ALL_COLUMNS (META_INODE_N_COLUMNS + META_INODE_N_MARK_COLUMNS)
 
+#define FILE_FLAGS_SHIFT 16
+
 static struct meta_inode *merged_slot(struct meta_db *db, size_t index)
 {
     return &db->inodes[META_INODE_CACHE_SIZE + index];
@@ -45,15 +47,16 @@ void meta_inode_from_row(struct sqlite3_stmt *row,
                          int first,
                          struct meta_inode *ret_inode)
 {
-    int n = MIN(sqlite3_column_count(row) - first, ALL_COLUMNS);
-    int64_t c[ALL_COLUMNS] = { 0 };
+    int n = MIN(sqlite3_column_count(row) - first, META_INODE_BIRTH_COLUMN + 1);
+    int64_t c[META_INODE_BIRTH_COLUMN + 1] = { 0 };
 
     for (int i = 0; i < n; i++) {
         c[i] = sqlite3_column_int64(row, first + i);
     }
     *ret_inode = (struct meta_inode){
         .ino = (uint64_t)c[0],
-        .mode = (uint32_t)c[1],
+        .mode = (uint16_t)c[1],
+        .file_flags = (uint32_t)c[1] >> FILE_FLAGS_SHIFT,
         .flags = (uint32_t)(c[1] >> 32),
         .nlink = (uint32_t)c[2],
         .uid = (uint32_t)c[3],
@@ -64,6 +67,7 @@ void meta_inode_from_row(struct sqlite3_stmt *row,
         .atime_ns = c[8],
         .mtime_ns = c[9],
         .ctime_ns = c[10],
+        .birth_ns = c[META_INODE_BIRTH_COLUMN],
         .data_version = (uint64_t)c[11],
         .n_xattrs = (uint32_t)c[12],
         .xattr_usage = (uint32_t)(c[12] >> 32),
@@ -86,7 +90,8 @@ static int run_with_inode(struct meta_db *db,
     return meta_db_run(
         db, which,
         (int64_t[]){ (int64_t)inode->ino,
-                     (int64_t)inode->flags << 32 | inode->mode,
+                     (int64_t)inode->flags << 32 |
+                         inode->file_flags << FILE_FLAGS_SHIFT | inode->mode,
                      inode->nlink,
                      inode->uid,
                      inode->gid,
@@ -242,10 +247,21 @@ int meta_inode_put_parent(struct meta_db *db, const struct meta_inode *inode)
                                                 inode->flags));
 }
 
+int64_t meta_inode_birth(const struct meta_db *db, int64_t birth_ns)
+{
+    return meta_db_feature_level(db) >= FEATURE_LEVEL_COHERENCE ? birth_ns : 0;
+}
+
 int meta_inode_insert(struct meta_db *db, const struct meta_inode *inode)
 {
-    int rc = run_with_inode(db, META_INODE_INSERT, inode, META_INODE_N_COLUMNS);
+    int rc;
 
+    assert(inode->birth_ns == meta_inode_birth(db, inode->birth_ns));
+    if (meta_db_feature_level(db) >= FEATURE_LEVEL_COHERENCE) {
+        (void)sqlite3_bind_int64(meta_db_statement(db, META_INODE_INSERT),
+                                 META_INODE_N_COLUMNS + 1, inode->birth_ns);
+    }
+    rc = run_with_inode(db, META_INODE_INSERT, inode, META_INODE_N_COLUMNS);
     if (rc != 0) {
         return rc;
     }
@@ -262,6 +278,24 @@ static int keep(struct meta_db *db, uint64_t ino)
 {
     return history_keep(&db->history, HISTORY_INODE,
                         &(struct history_key){ .ino = ino });
+}
+
+int meta_inode_set_birth(struct meta_db *db,
+                         struct meta_inode *inode,
+                         int64_t birth_ns)
+{
+    int rc;
+
+    if (meta_inode_birth(db, birth_ns) == 0 || birth_ns == inode->birth_ns) {
+        return 0;
+    }
+    inode->birth_ns = birth_ns;
+    rc = keep(db, inode->ino);
+    return rc != 0
+               ? rc
+               : meta_sql_change(&db->writer,
+                                 "UPDATE inode SET birth = ?2 WHERE ino = ?1",
+                                 SQL_VALUES(inode->ino, birth_ns));
 }
 
 static int write_row(struct meta_db *db, const struct meta_inode *inode)
@@ -436,6 +470,8 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     attr->atime_ns = inode->atime_ns;
     attr->mtime_ns = inode->mtime_ns;
     attr->ctime_ns = inode->ctime_ns;
+    attr->birth_ns = inode->birth_ns;
+    attr->file_flags = inode->file_flags;
     attr->data_version = inode->data_version;
     attr->attr_version = inode->last_set.version;
     attr->has_xattrs = inode->n_xattrs > 0;
@@ -444,7 +480,9 @@ Gabion__Attr *meta_inode_attr(const struct meta_inode *inode)
     attr->parent = meta_inode_is_directory(inode) ? inode->parent : 0;
     attr->policy = inode->policy;
     attr->loose_pin = meta_inode_loose_pin(inode);
-    attr->is_sealed = meta_inode_is_sealed(inode);
+    attr->is_sealed = meta_inode_is_sealed(inode) ||
+                      (S_ISREG(inode->mode) &&
+                       (inode->file_flags & FILE_FLAG_IMMUTABLE) != 0);
     attr->replaced = (Gabion__Replaced)((inode->flags & META_INODE_REPLACED) >>
                                         META_INODE_REPLACED_SHIFT);
     attr->is_retained = meta_inode_is_retained(inode) && attr->loose_pin == 0;

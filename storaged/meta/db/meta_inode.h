@@ -9,6 +9,7 @@
 #include <sys/stat.h>
 
 #include "common/err.h"
+#include "common/file_flags.h"
 #include "proto/metadata.pb-c.h"
 
 struct meta_db;
@@ -22,6 +23,10 @@ struct sqlite3_stmt;
     "lease"
 #define META_INODE_N_COLUMNS      18
 #define META_INODE_N_MARK_COLUMNS 6
+
+/* After the marks come `born` and, from FEATURE_LEVEL_COHERENCE on, `birth`. */
+#define META_INODE_BIRTH_COLUMN \
+    (META_INODE_N_COLUMNS + META_INODE_N_MARK_COLUMNS + 1)
 
 /* The last change of one kind that a client has made to an inode; all 0 if none
  * is recorded. See storaged/meta/apply/apply_late.c. */
@@ -83,6 +88,7 @@ struct meta_inode {
     int64_t atime_ns;
     int64_t mtime_ns;
     int64_t ctime_ns;
+    int64_t birth_ns;      /* 0: unknown */
     uint64_t data_version; /* grows with each change of the data */
     uint32_t n_xattrs;     /* rows of xattr, ACLs included */
     uint32_t xattr_usage;  /* see Attr; above the 32 bits of that column */
@@ -98,7 +104,8 @@ struct meta_inode {
     /* Policy (common/object/policy.h) for new data and for inodes created in
      * this directory; 0: the cluster's default. */
     uint32_t policy;
-    uint32_t flags; /* META_INODE_* */
+    uint32_t flags;      /* META_INODE_* */
+    uint32_t file_flags; /* FILE_FLAG_*; bits 16 to 31 of the column `mode` */
     /* Not a column: meta_inode_get() derives it from inode_extra, from
      * FEATURE_LEVEL_SHARED_OBJECTS on. */
     bool has_annotation;
@@ -119,13 +126,22 @@ MUST_CHECK int meta_inode_get(struct meta_db *db,
 MUST_CHECK int meta_inode_insert(struct meta_db *db,
                                  const struct meta_inode *inode);
 
-/* Write all fields except the lease, which meta_inode_lease() changes. */
+/* Write all fields except the birth time and the lease, which
+ * meta_inode_lease() changes. */
 MUST_CHECK int meta_inode_put(struct meta_db *db,
                               const struct meta_inode *inode);
 MUST_CHECK int meta_inode_lease(struct meta_db *db,
                                 struct meta_inode *inode,
                                 uint64_t session);
 MUST_CHECK int meta_inode_delete(struct meta_db *db, uint64_t ino);
+
+/* Change the birth time, if the level has one. The caller writes the inode. */
+MUST_CHECK int meta_inode_set_birth(struct meta_db *db,
+                                    struct meta_inode *inode,
+                                    int64_t birth_ns);
+
+/* What a new inode records of its birth time: 0 if the level has none. */
+int64_t meta_inode_birth(const struct meta_db *db, int64_t birth_ns);
 
 /* Write an inode of which only the atime has changed. Snapshots ignore that. */
 MUST_CHECK int meta_inode_put_atime(struct meta_db *db,

@@ -99,6 +99,8 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
         /* No existing object has a class, so this needs no space now. */
     "CREATE INDEX object_class ON object(k, m, serial & 3)"
     " WHERE " OBJECT_IS_MARKED_SQL ";" META_FEED_SCHEMA
+    "ALTER TABLE inode ADD COLUMN birth;"
+    "ALTER TABLE old_inode ADD COLUMN birth;"
     "UPDATE meta SET value = 14 WHERE key = 'format';",
 };
 
@@ -205,6 +207,7 @@ int meta_migrate_load_level(struct meta_db *db)
     }
     if (rc == 0) {
         atomic_store(&db->feature_level, level);
+        db->history.has_births = level >= FEATURE_LEVEL_COHERENCE;
     }
     return rc;
 }
@@ -235,6 +238,9 @@ int meta_migrate(struct meta_db *db, uint32_t feature_level)
     if (rc == 0) {
         meta_inode_cache_clear(db); /* `has_annotation` depends on the level */
         rc = meta_migrate_load_level(db);
+    }
+    if (rc == 0) {
+        rc = meta_schema_date(db);
     }
     if (rc == 0 && feature_level >= FEATURE_LEVEL_WHOLE_FILES) {
         rc = meta_inline_upgrade(db);

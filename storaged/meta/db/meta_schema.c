@@ -504,16 +504,32 @@ static const char *const dated_texts[META_STATEMENTS] = {
 };
 /* NOLINTEND(bugprone-suspicious-missing-comma) */
 
+/* The text that replaces a statement's own at this level and epoch, or NULL. */
+static const char *dated_text(const struct meta_db *db,
+                              size_t statement,
+                              int64_t epoch)
+{
+    if (statement == META_INODE_INSERT &&
+        meta_db_feature_level(db) >= FEATURE_LEVEL_COHERENCE) {
+        return "INSERT OR IGNORE INTO inode(" META_INODE_COLUMNS
+               ", birth, born)"
+               " VALUES (?1,?2,?3,?4,?5,?6,?7,?8,?9,?10,?11,?12,?13,?14,?15,"
+               "?16,?17,?18,?19,?30)";
+    }
+    return epoch > 0 ? dated_texts[statement] : NULL;
+}
+
 int meta_schema_date(struct meta_db *db)
 {
     int64_t epoch = (int64_t)meta_db_epoch(db);
     int rc = 0;
 
     memset(db->dated, 0, sizeof db->dated);
-    for (size_t i = 0; rc == 0 && epoch > 0 && i < META_STATEMENTS; i++) {
-        if (dated_texts[i] != NULL) {
-            rc = meta_sql_query(&db->writer, dated_texts[i], NULL, 0,
-                                &db->dated[i]);
+    for (size_t i = 0; rc == 0 && i < META_STATEMENTS; i++) {
+        const char *text = dated_text(db, i, epoch);
+
+        if (text != NULL) {
+            rc = meta_sql_query(&db->writer, text, NULL, 0, &db->dated[i]);
         }
         if (sqlite3_bind_parameter_count(db->dated[i]) ==
             META_EPOCH_PARAMETER) {

@@ -112,6 +112,7 @@ struct meta_reader {
     uint64_t snapshot;                       /* 0: the live rows are read */
     uint64_t realms[OBJECT_REALMS_MAX / 64]; /* a bit for each that it covers */
     sqlite3_stmt *views[READ_STATEMENTS];    /* borrowed from `sql`, or NULL */
+    uint32_t views_level;                    /* that they are prepared for */
 };
 
 /* The parameter of the `views` that has the snapshot. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "storaged/meta/db/meta_migrate.h"
 #include "storaged/meta/query/meta_read_internal.h"
 #include "storaged/meta/snapshot/rows/history_report.h"
 
@@ -60,23 +61,32 @@
     " coalesce((SELECT offset FROM " table " t WHERE ino = ?1 AND " is_seen \
     " AND offset BETWEEN ?2 - (64 << 20) AND ?2 ORDER BY offset DESC), ?2)"
 
+/* The queries that return these columns of inodes. */
+#define INODE_VIEWS(columns) \
+    [READ_INODE] = \
+        "SELECT " columns " FROM (SELECT 1)" JOIN_INODE("?1") \
+        " WHERE " INODE(nlink) " > 0", \
+    [READ_INFO] = \
+        "SELECT " EXTRA_COLUMNS "," columns " FROM (SELECT 1)" \
+        JOIN_INODE("?1") JOIN_EXTRA("?1") " WHERE " INODE(nlink) " > 0", \
+    [READ_DIR_PLUS] = LISTING("," columns, JOIN_INODE("t.ino")), \
+    [READ_BY_NAME] = \
+        ROWS(EXTRA_COLUMNS ", t.name, t.ino, t.type," columns, "dentry", \
+             JOIN_INODE("t.ino") JOIN_EXTRA("t.ino"), \
+             "t.parent = ?1 AND t.name >= ?2") " ORDER BY 3"
+
+/* These take precedence from FEATURE_LEVEL_COHERENCE on. */
+static const char *const birth_texts[READ_STATEMENTS] = {
+    INODE_VIEWS(INODE_COLUMNS ", 0, 0, 0," INODE(birth)),
+};
+
 static const char *const view_texts[READ_STATEMENTS] = {
-    [READ_INODE] =
-        "SELECT " INODE_COLUMNS " FROM (SELECT 1)" JOIN_INODE("?1")
-        " WHERE " INODE(nlink) " > 0",
-    [READ_INFO] =
-        "SELECT " EXTRA_COLUMNS "," INODE_COLUMNS " FROM (SELECT 1)"
-        JOIN_INODE("?1") JOIN_EXTRA("?1") " WHERE " INODE(nlink) " > 0",
+    INODE_VIEWS(INODE_COLUMNS),
     [READ_NEXT_EXTRA] =
         "SELECT ?1, coalesce(length(x.annotation), length(y.annotation))"
         " FROM (SELECT 1)" JOIN_EXTRA("?1"),
     [READ_ENTRY] = ROWS("ino, type", "dentry", "", "parent = ?1 AND name = ?2"),
     [READ_DIR] = LISTING("", ""),
-    [READ_DIR_PLUS] = LISTING("," INODE_COLUMNS, JOIN_INODE("t.ino")),
-    [READ_BY_NAME] =
-        ROWS(EXTRA_COLUMNS ", t.name, t.ino, t.type," INODE_COLUMNS, "dentry",
-             JOIN_INODE("t.ino") JOIN_EXTRA("t.ino"),
-             "t.parent = ?1 AND t.name >= ?2") " ORDER BY 3",
     [READ_ALL_NAMES] =
         ROWS("parent, name, ino", "dentry", "", "(parent, name) > (?1, ?2)")
         " ORDER BY 1, 2",
@@ -97,13 +107,25 @@ _Static_assert(OBJECT_SIZE_MAX == 64 << 20, "EXTENTS() has this number");
 
 static int prepare_views(struct meta_reader *reader)
 {
+    uint32_t level = reader->views_level;
     int rc = meta_reader_prepare_holds(reader);
 
-    for (size_t i = 0; rc == 0 && i < READ_STATEMENTS; i++) {
-        if (view_texts[i] != NULL && reader->views[i] == NULL) {
-            rc = meta_sql_query(&reader->sql, view_texts[i], NULL, 0,
-                                &reader->views[i]);
+    if (rc == 0 && level < FEATURE_LEVEL_COHERENCE) {
+        rc = meta_migrate_read_level(&reader->sql, &level);
+    }
+    for (size_t i = 0;
+         rc == 0 && level != reader->views_level && i < READ_STATEMENTS; i++) {
+        const char *text =
+            level >= FEATURE_LEVEL_COHERENCE && birth_texts[i] != NULL
+                ? birth_texts[i]
+                : view_texts[i];
+
+        if (text != NULL) {
+            rc = meta_sql_query(&reader->sql, text, NULL, 0, &reader->views[i]);
         }
+    }
+    if (rc == 0) {
+        reader->views_level = level;
     }
     return rc == -EOPNOTSUPP ? -ESTALE : rc;
 }

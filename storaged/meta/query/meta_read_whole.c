@@ -149,6 +149,7 @@ static int inspect_inode(struct meta_reader *reader,
         rc = meta_reader_check_lease(reader, &inode, session);
         rc = rc != 0 ? rc : set_complete(info, &inode, row, 0);
         rc = rc != 0 ? rc : meta_read_retention(reader, &inode, info);
+        info->n_xattrs = inode.n_xattrs;
     }
     (void)sqlite3_reset(row);
     if (query->writer != 0) {

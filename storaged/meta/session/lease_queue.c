@@ -390,6 +390,10 @@ void lease_queue_decide(struct lease_queue *queue,
         if (op->body_case == GABION__OP__BODY_TAKE_LEASE) {
             op->take_lease->is_wanted =
                 is_wanted_locked(queue, op->take_lease, session);
+        } else if (op->body_case == GABION__OP__BODY_SET_ATTR &&
+                   op->set_attr->flags_mask != 0) {
+            op->set_attr->has_announced_writer = has_other_writer(
+                use_locked(queue, op->set_attr->ino, false), session);
         }
     }
     unlock(queue);

@@ -164,6 +164,18 @@ static size_t n_counted(const Gabion__SlotRow *row)
     }
 }
 
+/* The columns of an inode's row at feature levels 3 and 4, which lack `birth`.
+ * 0 for any other row. */
+static size_t n_without_birth(const Gabion__SlotRow *row)
+{
+    static const size_t n_columns[SLOT_TABLES] = {
+        [SLOT_TABLE_INODE] = META_INODE_BIRTH_COLUMN,
+        [SLOT_TABLE_OLD_INODE] = 18,
+    };
+
+    return row->is_removal ? 0 : n_columns[row->table];
+}
+
 /* Whether the row lacks the columns that a feature level has added: `born` and
  * change marks, or `series_ns`. Its source has not migrated yet. */
 static bool is_of_lower_level(const Gabion__SlotRow *row)
@@ -188,7 +200,9 @@ static int check_row(struct slot_tables *tables,
                      const struct slot_set *slots,
                      const Gabion__SlotRow *row)
 {
+    size_t n = strlen(row->types);
     sqlite3_stmt *statement = NULL;
+    size_t n_wanted;
     int rc;
 
     if (row->table >= SLOT_TABLES || strspn(row->types, "i") < n_counted(row) ||
@@ -199,15 +213,16 @@ static int check_row(struct slot_tables *tables,
     rc = slot_tables_get(tables, row->table,
                          row->is_removal ? SLOT_DELETE : SLOT_INSERT,
                          &statement);
-    if (rc == 0 && row->table == SLOT_TABLE_TRASH &&
-        strlen(row->types) > (size_t)sqlite3_bind_parameter_count(statement)) {
-        return -EAGAIN;
+    n_wanted = (size_t)sqlite3_bind_parameter_count(statement);
+    if (rc != 0 || n == n_wanted) {
+        return rc;
     }
-    return rc == 0 && !is_of_lower_level(row) &&
-                   strlen(row->types) !=
-                       (size_t)sqlite3_bind_parameter_count(statement)
-               ? -EINVAL
-               : rc;
+    if (n > n_wanted) {
+        return row->table == SLOT_TABLE_TRASH || n == n_without_birth(row) + 1
+                   ? -EAGAIN
+                   : -EINVAL;
+    }
+    return is_of_lower_level(row) || n == n_without_birth(row) ? 0 : -EINVAL;
 }
 
 /* Add another shard's object to the tally, unless it is live here. Errors:

@@ -22,7 +22,7 @@
 #define EXTRA(snapshot, column, none) \
     "coalesce((" SEEN_ROWS(snapshot, column, "inode_extra", "ino = ?3") ")," none ")"
 #define INODE(snapshot) \
-    "(" SEEN_ROWS(snapshot, "mode & 0xffff AS mode, nlink, uid, gid, size," \
+    "(" SEEN_ROWS(snapshot, "mode & 0xffffffff AS mode, nlink, uid, gid, size," \
                   " mtime, policy, n_xattrs, data_version, next_cookie", \
                   "inode", "ino = ?3") ")"
 

@@ -446,6 +446,7 @@ static enum txn_need plan_op(const Gabion__Op *op,
 
 void txn_step_inherit(Gabion__TxnStep *step, const Gabion__Op *op)
 {
+    step->ignores_flags = op->ignores_flags;
     if (op->is_late) {
         step->writer = op->writer;
         step->seen = op->seen;

@@ -133,7 +133,7 @@ START_TEST(frames_must_be_in_order_and_of_one_stream)
            other.size);
     expect_refusal(NULL, "another stream");
     memory.bytes[FRAME_MAGIC_SIZE]++;
-    expect_refusal(NULL, "newer format version 3");
+    expect_refusal(NULL, "newer format version 4");
 }
 END_TEST
 

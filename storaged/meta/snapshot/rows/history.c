@@ -117,7 +117,10 @@ int history_keep(struct history *history,
     if (newest == 0 || (table == HISTORY_INODE && *copied == key->ino)) {
         return rc;
     }
-    rc = meta_sql_query(history->sql, history_tables[table].keep,
+    rc = meta_sql_query(history->sql,
+                        table == HISTORY_INODE && history->has_births
+                            ? history_keep_with_birth
+                            : history_tables[table].keep,
                         SQL_VALUES(history->epoch, newest, key->ino), &copy);
     if (rc != 0) {
         return rc;

@@ -38,6 +38,7 @@ struct history {
     struct meta_sql *sql; /* borrowed: the writer */
     _Atomic uint64_t epoch;
     atomic_bool has_snapshots;
+    bool has_births; /* inodes have the column `birth` */
     /* Recent results of history_is_seen(). */
     struct history_bound {
         uint32_t realm;

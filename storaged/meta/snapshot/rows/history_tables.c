@@ -144,6 +144,9 @@ const struct history_sql history_tables[HISTORY_TABLES] = {
     },
 };
 
+const char history_keep_with_birth[] =
+    KEEP("inode", "ino, " INODE_COLUMNS ", birth", "ino = ?3 AND nlink > 0");
+
 const char history_schema[] =
     "CREATE TABLE history(id INTEGER PRIMARY KEY, epoch, size);"
     "INSERT INTO history VALUES (1, 0, 0);"

@@ -48,6 +48,9 @@ struct history_sql {
 
 extern const struct history_sql history_tables[HISTORY_TABLES];
 
+/* Replaces `keep` of HISTORY_INODE from feature level 5. */
+extern const char history_keep_with_birth[];
+
 /* Creates the remaining tables. Runs after those above. */
 extern const char history_schema[];
 

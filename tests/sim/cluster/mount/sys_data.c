@@ -1,6 +1,7 @@
 /* The system calls for the data of files, through the page cache. */
 #include <errno.h>
 #include <inttypes.h>
+#include <linux/fs.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -344,6 +345,33 @@ int sys_fsync(struct program *program, int fd)
         program->result = sync_file(program, fd);
     }
     return syscall_end(program, "fsync @%d", fd);
+}
+
+static int set_flags(struct program *program, int fd, uint32_t flags)
+{
+    struct fuse_ioctl_in in = { .cmd = FS_IOC_SETFLAGS,
+                                .in_size = sizeof flags };
+    struct fuse_ioctl_out out;
+    struct request request = { .in = { PART(in), PART(flags) },
+                               .out = PART(out) };
+    struct open_file *file;
+    int rc = get_file(program, fd, O_ACCMODE, &file);
+
+    if (rc < 0) {
+        return rc;
+    }
+    in.fh = file->opened.fh;
+    syscall_lock(program, file->knode, NULL);
+    rc = syscall_request(program, file->knode, FUSE_IOCTL, &request);
+    return rc < 0 ? rc : 0;
+}
+
+int sys_set_flags(struct program *program, int fd, uint32_t flags)
+{
+    while (syscall_tries(program, SYSTEM_CALL_OTHER)) {
+        program->result = set_flags(program, fd, flags);
+    }
+    return syscall_end(program, "chattr @%d %#x", fd, flags);
 }
 
 /* ------------------------------------------------------------------- ranges */

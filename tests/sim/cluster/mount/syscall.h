@@ -127,6 +127,7 @@ int sys_pwrite(struct program *program,
                size_t size,
                uint64_t offset);
 
+int sys_set_flags(struct program *program, int fd, uint32_t flags); /* chattr */
 int sys_fallocate(struct program *program,
                   int fd,
                   int mode,

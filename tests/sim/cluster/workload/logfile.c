@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "common/file_flags.h"
 #include "tests/sim/cluster/workload/data.h"
 #include "tests/sim/cluster/workload/stamp.h"
 #include "tests/sim/cluster/workload/tree.h"
@@ -22,6 +23,7 @@ static struct line lines[LINES_MAX];
 static unsigned n_lines;
 static size_t total_size;
 static int64_t line_size_max;
+static bool changes_flags;
 
 void logfile_create(struct actor *actor)
 {
@@ -29,6 +31,7 @@ void logfile_create(struct actor *actor)
 
     logfile = tree_add_file(actor, &directory, "logfile");
     line_size_max = choose_scale("work.line_size", 100, 30000);
+    changes_flags = choose("work.chattr", 0, 3) == 3;
 }
 
 static void append_line(struct actor *actor)
@@ -55,6 +58,21 @@ static void append_line(struct actor *actor)
     free(bytes);
 }
 
+/* No append may be refused or lost because of this. The call itself fails with
+ * EBUSY while a lease stays with data that cannot be stored. */
+static void change_flags(struct actor *actor)
+{
+    uint32_t flags = actor_one_in(actor, 3) ? 0 : FILE_FLAG_APPEND;
+    struct call *call = actor_begin(actor, "chattr %#x the logfile", flags);
+    int rc = sys_set_flags(actor->program, actor->log.fd, flags);
+
+    if (rc == -EBUSY) {
+        call_end(call, CALL_REFUSED);
+    } else {
+        (void)actor_end(actor, call, &actor->log, rc);
+    }
+}
+
 void logfile_append(struct actor *actor)
 {
     if (actor->log.inode == NULL &&
@@ -64,6 +82,9 @@ void logfile_append(struct actor *actor)
     do {
         append_line(actor);
     } while (actor_one_in(actor, 2));
+    if (changes_flags && actor_one_in(actor, 4)) {
+        change_flags(actor);
+    }
     if (actor_one_in(actor, 5)) {
         (void)handle_sync(actor, &actor->log);
     }

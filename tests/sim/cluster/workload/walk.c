@@ -1,5 +1,7 @@
 #include "tests/sim/cluster/workload/walk.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -148,6 +150,19 @@ void walk_tree(struct actor *actor, const char *root)
     free(tallies);
 }
 
+static int remove_protected(struct program *program, const char *path)
+{
+    int fd = sys_open(program, path, O_RDONLY, 0);
+    int rc;
+
+    if (fd < 0) {
+        return fd;
+    }
+    rc = sys_set_flags(program, fd, 0);
+    (void)sys_close(program, fd);
+    return rc != 0 ? rc : sys_unlink(program, path);
+}
+
 int walk_remove(struct program *program, const char *path)
 {
     struct sys_entry *entries;
@@ -162,6 +177,7 @@ int walk_remove(struct program *program, const char *path)
             rc = rc != 0 ? rc : sys_rmdir(program, child);
         } else {
             rc = sys_unlink(program, child);
+            rc = rc == -EPERM ? remove_protected(program, child) : rc;
         }
         free(child);
     }

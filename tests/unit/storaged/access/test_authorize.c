@@ -7,6 +7,7 @@
 
 #include "cluster/meta/ino.h"
 #include "cluster/meta/session_number.h"
+#include "common/file_flags.h"
 #include "proto/usage.pb-c.h"
 #include "storaged/access/authorize.h"
 #include "tests/lib/method_of.h"
@@ -445,6 +446,25 @@ START_TEST(squashed_clients_give_programs_no_capabilities)
 }
 END_TEST
 
+START_TEST(squashed_clients_neither_change_nor_ignore_protection)
+{
+    for (int squash = GABION__SQUASH__SQUASH_NONE;
+         squash <= GABION__SQUASH__SQUASH_ALL; squash++) {
+        bool is_root = squash == GABION__SQUASH__SQUASH_NONE;
+
+        confines.squash = (Gabion__Squash)squash;
+        valid_op_init(&f, GABION__OP__BODY_SET_ATTR);
+        move_to(A);
+        f.op.ignores_flags = true;
+        f.set_attr.valid = 0;
+        f.set_attr.flags_mask = FILE_FLAGS_ALL;
+        ck_assert_int_eq(submit(""), 0);
+        ck_assert_int_eq(f.op.ignores_flags, is_root);
+        ck_assert_int_eq(file_flags_protect(f.set_attr.flags_mask), is_root);
+    }
+}
+END_TEST
+
 START_TEST(without_a_directory_there_is_nothing_or_all)
 {
     static char everywhere[] = "";
@@ -685,6 +705,7 @@ int main(void)
     tcase_add_loop_test(tc, squashed_clients_make_no_devices, 0,
                         sizeof nodes / sizeof *nodes);
     tcase_add_test(tc, squashed_clients_give_programs_no_capabilities);
+    tcase_add_test(tc, squashed_clients_neither_change_nor_ignore_protection);
     tcase_add_test(tc, without_a_directory_there_is_nothing_or_all);
     tcase_add_loop_test(tc, whole_files_are_changed_only_below_and_by_writers,
                         GABION__OP__BODY_CREATE_DRAFT,

@@ -374,6 +374,25 @@ START_TEST(a_source_of_level_3_hands_its_trash_to_a_newer_target)
 }
 END_TEST
 
+START_TEST(a_source_of_level_4_hands_over_inodes_without_birth_times)
+{
+    uint64_t expected;
+
+    meta_fixture_close(first);
+    meta_fixture_open(first);
+    meta_fixture_migrate(first, FEATURE_LEVEL_REVOCATION);
+    first->next_ino = ino_make(SLOT, first->next_ino);
+    directory = meta_fixture_directory(first, META_ROOT_INO, "directory");
+    ck_assert_int_eq(meta_fixture_history(first, HISTORY_OP(BEGIN_EPOCH), 1),
+                     0);
+    (void)meta_fixture_file(first, directory, "later");
+    expected = digest_slot(first, 1);
+    move(0, 1);
+    ck_assert_uint_eq(digest_slot(&shards[1], 1), expected);
+    ck_assert_int_eq(meta_fixture_attr(&shards[1], directory).birth_ns, 0);
+}
+END_TEST
+
 START_TEST(malformed_steps_change_nothing)
 {
     Gabion__SlotTransfer transfer = GABION__SLOT_TRANSFER__INIT;
@@ -431,6 +450,8 @@ int main(void)
     tcase_add_test(tcase, a_source_of_level_2_hands_its_rows_to_a_newer_target);
     tcase_add_test(tcase,
                    a_source_of_level_3_hands_its_trash_to_a_newer_target);
+    tcase_add_test(tcase,
+                   a_source_of_level_4_hands_over_inodes_without_birth_times);
     tcase_add_loop_test(tcase, malformed_steps_change_nothing, 0, 3);
     tcase_add_test(tcase, a_removed_directory_has_no_parent_in_its_new_shard);
     suite_add_tcase(suite, tcase);
