@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <iconv.h>
 #include <stdint.h>
 #include <stdlib.h>
 #include <string.h>
@@ -53,35 +52,52 @@ static int read_bytes(int fd, struct text_file *file)
     return -EFBIG;
 }
 
+/* Returns the end of the character at `to`. */
+static char *put_utf8(char *to, uint32_t code)
+{
+    static const uint8_t leads[] = { 0x00, 0xc0, 0xe0, 0xf0 };
+    unsigned n_more = (code >= 0x80) + (code >= 0x800) + (code >= 0x10000);
+
+    *to++ = (char)(leads[n_more] | code >> 6 * n_more);
+    while (n_more-- > 0) {
+        *to++ = (char)(0x80u | (code >> 6 * n_more & 0x3fu));
+    }
+    return to;
+}
+
 /* Convert UTF-16 with a byte order mark, as Windows programs may save it, to
- * UTF-8. Other text is left alone. Errors: -EILSEQ, -ENOMEM */
+ * UTF-8. Other text is left alone. iconv(3) would need a module of glibc that
+ * the container image lacks. Errors: -EILSEQ, -ENOMEM */
 static int decode_utf16(struct text_file *file)
 {
-    size_t room = 2 * file->size;
-    size_t n_left = file->size;
-    char *from = file->text;
-    iconv_t converter;
+    const uint8_t *from = (const uint8_t *)file->text;
+    bool is_little_endian = strncmp(file->text, "\xff\xfe", 2) == 0;
+    bool is_valid = file->size % 2 == 0;
+    uint32_t base = 0; /* after a high surrogate: its part of the character */
     char *converted;
     char *to;
-    int rc = -ENOMEM;
 
-    if (n_left < 2 || (memcmp(from, "\xff\xfe", 2) != 0 &&
-                       memcmp(from, "\xfe\xff", 2) != 0)) {
+    if (!is_little_endian && strncmp(file->text, "\xfe\xff", 2) != 0) {
         return 0;
     }
-    converter = iconv_open("UTF-8", "UTF-16");
-    if ((intptr_t)converter == -1) {
-        return -EILSEQ;
+    to = converted = calloc(1, 2 * file->size + 1);
+    if (converted == NULL) {
+        return -ENOMEM;
     }
-    to = converted = calloc(1, room + 1);
-    if (converted != NULL) {
-        rc = iconv(converter, &from, &n_left, &to, &room) == (size_t)-1
-                 ? -EILSEQ
-                 : 0;
-        replace_text(file, converted, (size_t)(to - converted));
+    for (size_t i = 2; is_valid && i < file->size; i += 2) {
+        uint32_t unit =
+            from[i + is_little_endian] * 256u + from[i + !is_little_endian];
+
+        is_valid = (base != 0) == ((unit & 0xfc00u) == 0xdc00u);
+        if ((unit & 0xfc00u) == 0xd800u) {
+            base = 0x10000u + (unit & 0x3ffu) * 0x400u;
+        } else {
+            to = put_utf8(to, base != 0 ? base + (unit & 0x3ffu) : unit);
+            base = 0;
+        }
     }
-    (void)iconv_close(converter);
-    return rc;
+    replace_text(file, converted, (size_t)(to - converted));
+    return is_valid && base == 0 ? 0 : -EILSEQ;
 }
 
 /* Any line may begin with a byte order mark, because files get concatenated. A

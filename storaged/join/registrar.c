@@ -30,8 +30,6 @@
 #define REFUSALS_PERIOD_MS 1000
 #define JOINS_MAX          64u /* that wait; their callers are not authenticated */
 
-/* Enough for the most nodes with the longest names. */
-
 struct registrar {
     struct authority *authority; /* owned */
     char *conf;                  /* owned: the text of cluster.conf */

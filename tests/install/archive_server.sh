@@ -78,7 +78,8 @@ until status=$(run gabion status); do
     [ $SECONDS -lt $end ] || fail "the cluster is not healthy: $status"
     sleep 0.5
 done
-run gabion fsck || fail "fsck"
+(umask 077 && iconv -t UTF-16 "$root/srv/1/config/admin.pem" >"$root/tmp/windows.pem")
+run gabion fsck --identity /tmp/windows.pem || fail "fsck"
 check_tree
 stop_server
 

@@ -146,13 +146,31 @@ START_TEST(a_long_file_is_read_whole)
 }
 END_TEST
 
+START_TEST(utf16_keeps_characters_of_every_length)
+{
+    const char *path =
+        save("wide", &styles[0], "\xfe\xff\x04\x16\x20\xac\xd8\x3d\xdd\x11");
+    struct text_file file;
+
+    ck_assert_int_eq(text_file_read(path, &file), 0);
+    ck_assert_str_eq(file.text, "\u0416\u20ac\U0001f511");
+    text_file_close(&file);
+}
+END_TEST
+
 START_TEST(endless_and_undecodable_files_are_refused)
 {
+    static const char *const invalid[] = { "\xff\xfex", "\xfe\xff\xd8\x3d",
+                                           "\xfe\xff\xdd\x11",
+                                           "\xfe\xff\xd8\x3d\x20\xac" };
     struct text_file file;
 
     ck_assert_int_eq(text_file_read("/dev/zero", &file), -EFBIG);
-    ck_assert_int_eq(
-        text_file_read(save("odd", &styles[0], "\xff\xfex"), &file), -EILSEQ);
+    for (int i = 0; i < N(invalid); i++) {
+        ck_assert_int_eq(
+            text_file_read(save("odd", &styles[0], invalid[i]), &file),
+            -EILSEQ);
+    }
 }
 END_TEST
 
@@ -170,6 +188,7 @@ int main(void)
                         N(styles));
     tcase_add_loop_test(tcase, an_edit_changes_only_its_line, 0, N(styles));
     tcase_add_loop_test(tcase, a_long_file_is_read_whole, 0, N(styles));
+    tcase_add_test(tcase, utf16_keeps_characters_of_every_length);
     tcase_add_test(tcase, endless_and_undecodable_files_are_refused);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
