@@ -8,6 +8,7 @@
 #   image               archive_server.sh in the OCI image, and its entry point
 #   podman              archive_podman.sh
 #   drill1, drill2...   archive_drill.sh with that many disks
+#   upgrade1...         the same, with a cluster that release 0.4.0 has created
 #   installer           archive_installer.sh
 #   arm64               a node and a mount under QEMU
 #   client              the archive of the client alone mounts the other one's server
@@ -32,9 +33,21 @@ fail() {
     exit 1
 }
 
-# package OPTION...: the cases run side by side, and share the downloads in the build folder.
-package() {
-    [ "$out" != "$work/out" ] || flock "$build/archive.lock" "$top/scripts/package" --archive --quick "$@" "$out"
+# Make the archive and the image of $machine, unless another case has made them from the same files.
+package_once() {
+    local shared=$build/archive/made-$machine inputs
+    inputs=$(find "$top"/{*.md,docs,packaging,scripts/package} "$build"/{ctl,fusefs,gateway,storaged,transfer} \
+        -type f -printf '%p %T@\n' | sha256sum)
+    mkdir -p "$build/archive"
+    (
+        flock 9
+        if ! grep -qsxF "$inputs" "$shared/inputs"; then
+            rm -rf "$shared"
+            "$top/scripts/package" --archive --quick --build "$build" --arch "$machine" "$shared"
+            echo "$inputs" >"$shared/inputs"
+        fi
+        cp -r "$shared" "$out"
+    ) 9>"$shared.lock"
 }
 
 # unpack PRODUCT: into /opt/PRODUCT
@@ -73,7 +86,7 @@ check_notices() {
 }
 
 on_debian() {
-    make_debian "$1" "$root"
+    make_debian "$1" "$root" "$build"
     unpack gabion
     check_notices
     isolated "$here/archive_server.sh" "$root" /opt/gabion
@@ -133,8 +146,8 @@ under_qemu() {
 }
 
 with_client() {
-    package --client
-    make_debian bookworm "$root"
+    [ "$out" != "$work/out" ] || "$top/scripts/package" --archive --quick --client "$out"
+    make_debian bookworm "$root" "$build"
     unpack gabion
     unpack gabion-client
     ! grep -E 'bin/gabion-(storaged|s3)|lib(raft|sqlite)' "$root/opt/gabion-client/FILES" ||
@@ -150,13 +163,20 @@ if [ "$2" = glibc ] && ! command -v micromamba >/dev/null; then
     exit 77
 fi
 [ "$2" != arm64 ] || machine=aarch64
-package --build "$build" --arch "$machine"
+[ "$out" != "$work/out" ] || package_once
 case $2 in
 bookworm | trixie) on_debian "$2" ;;
 glibc) on_old_glibc ;;
 image) in_image ;;
 podman) unshare --mount "${offline[@]}" "$here/archive_podman.sh" "$out"/*-"$machine.oci.tar" "$work" ;;
 drill[1-9]) "$here/archive_drill.sh" "$out"/gabion-[0-9]*-"$machine.tar.gz" "${2#drill}" ;;
+upgrade[1-9])
+    needs_old_gateway=1
+    # shellcheck source=tests/mount/previous.bash
+    . "$top/tests/mount/previous.bash" 0.4.0
+    [ "$old" != "$build" ] || fail "this test needs the history of the repository"
+    "$here/archive_drill.sh" "$out"/gabion-[0-9]*-"$machine.tar.gz" "${2#upgrade}" "$old"
+    ;;
 installer) "$here/archive_installer.sh" "$out"/gabion-[0-9]*-"$machine.tar.gz" ;;
 arm64) under_qemu ;;
 client) with_client ;;

@@ -2,9 +2,9 @@
 # Part of archive.sh: the life of a server under systemd, on emulated hard disks. Its owner uses only
 # the commands of the manual and those that Gabion prints, and never loses a saved file.
 #
-#   archive_drill.sh ARCHIVE NUMBER-OF-DISKS
+#   archive_drill.sh ARCHIVE NUMBER-OF-DISKS [OLD-BUILD]
 #
-# With GABION_PREVIOUS_BUILD, a build of release 0.4.0 creates the cluster.
+# OLD-BUILD is a build of release 0.4.0, which then creates the cluster.
 # shellcheck source=tests/install/over_usr.sh
 . "$(dirname "$0")/over_usr.sh"
 set -eu -o pipefail
@@ -15,7 +15,7 @@ work=$(mktemp -d /var/tmp/gabion-test.XXXXXX)
 # shellcheck source=tests/install/machine_disks.sh
 . "$top/tests/install/machine_disks.sh"
 mount -t tmpfs -o mode=755 tmpfs "$work"
-n_disks=$2
+n_disks=$2 old=${3:-}
 mapfile -t disks < <(seq "$n_disks")
 
 step() {
@@ -185,12 +185,13 @@ install_again() {
     printf 'before\nafter\n' >"$work/model/$1"
     run "exec 3>/mnt/gabion/files/$1; echo before >&3; /srv/archive/install; echo after >&3; sync /mnt/gabion/files/$1"
     run "test /proc/$(server_pid)/exe -ef /usr/local/bin/gabion"
+    await_clients /usr/local/bin/gabion-fusefs
 }
 
 # That release does not notify systemd, and keeps its keys only on the disks.
 start_previous_release() {
     local override=$root/etc/systemd/system/gabion-server.service.d/previous.conf
-    cp "$GABION_PREVIOUS_BUILD"/{ctl/gabion,storaged/gabion-storaged,gateway/gabion-s3,fusefs/gabion-fusefs} "$root/usr/local/bin"
+    cp "$old"/{ctl/gabion,storaged/gabion-storaged,gateway/gabion-s3,fusefs/gabion-fusefs} "$root/usr/local/bin"
     printf '[Service]\nType=exec\n' >"$override"
     start_server
     wait_inside journalctl --unit gabion-server --grep 'Gabion is ready' || fail "the previous release does not start"
@@ -240,7 +241,7 @@ tar -xf "$1" -C "$work/archive" --strip-components=1
 step "installation"
 new_machine first
 run /srv/archive/install
-if [ -n "${GABION_PREVIOUS_BUILD:-}" ]; then
+if [ -n "$old" ]; then
     start_previous_release
 else
     start_server

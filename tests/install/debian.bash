@@ -2,10 +2,22 @@
 #
 # shellcheck shell=bash disable=SC2154
 
-# make_debian RELEASE ROOT
+# make_debian RELEASE ROOT [BUILD-FOLDER]: the tests of that build share one download for a day.
 make_debian() {
     # procps and iproute2 are part of a normal installation.
-    mmdebstrap --quiet --variant=minbase --include=procps,iproute2 --dpkgopt=force-unsafe-io "$1" "$2" || return
+    local bootstrap=(mmdebstrap --quiet --variant=minbase '--include=procps,iproute2' --dpkgopt=force-unsafe-io "$1")
+    local shared=${3:-}/debian-$1
+    if [ $# -lt 3 ]; then
+        "${bootstrap[@]}" "$2"
+    else
+        (
+            flock 9
+            if [ -z "$(find "$shared.tar" -mtime 0 2>/dev/null)" ]; then
+                "${bootstrap[@]}" "$shared.new.tar" && mv "$shared.new.tar" "$shared.tar" || exit
+            fi
+            mkdir "$2" && tar -xf "$shared.tar" --numeric-owner -C "$2"
+        ) 9>"$shared.lock"
+    fi || return
     printf '#!/bin/sh\nexit 101\n' >"$2/usr/sbin/policy-rc.d" # packages start no servers
     chmod +x "$2/usr/sbin/policy-rc.d"
 }

@@ -83,6 +83,13 @@ wait_inside() {
     done
 }
 
+# await_clients PROGRAM: until it serves all mounts, of which there is at least one
+await_clients() {
+    # shellcheck disable=SC2016 # it is the inner shell that expands this
+    wait_inside sh -ec 'pids=$(pgrep -x gabion-fusefs); for pid in $pids; do test /proc/$pid/exe -ef "$0"; done' "$1" ||
+        fail "a mount is not served by the new $1"
+}
+
 # manual_commands PAGE HEADING N [SED-SCRIPT]: print the Nth block of commands of that section
 manual_commands() {
     awk -v heading="$2" -v n="$3" '

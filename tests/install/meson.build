@@ -1,16 +1,19 @@
-test('packages', files('packages.sh'), suite: 'packages', timeout: 2400)
+# The tests that compile start first.
+test('packages', files('packages.sh'), args: [meson.project_build_root()],
+  suite: 'packages', priority: 3, timeout: 3600)
 test('boot', files('boot.sh'), args: [meson.project_build_root()], suite: 'packages', timeout: 600)
 test('drill', files('drill.sh'), args: [meson.project_build_root()], suite: 'packages', timeout: 900)
-foreach release : ['bookworm', 'trixie']
-  test('readme_' + release, files('readme.sh'), args: ['--debian', release], suite: 'packages', timeout: 1800)
+foreach release : ['trixie', 'bookworm']
+  test('readme_' + release, files('readme.sh'), args: [meson.project_build_root(), release],
+    suite: 'packages', priority: 2, timeout: 3600)
 endforeach
-foreach name : ['bookworm', 'trixie', 'glibc', 'image', 'podman', 'installer', 'arm64', 'client',
-    'drill1', 'drill2', 'drill3', 'drill6']
+foreach name : ['arm64', 'client', 'upgrade3', 'drill6', 'drill2', 'drill1',
+    'installer', 'glibc', 'podman', 'image', 'bookworm', 'trixie']
   test('archive_' + name, files('archive.sh'), args: [meson.project_build_root(), name],
-    suite: 'packages', timeout: 1800)
+    suite: 'packages', priority: name in ['arm64', 'client'] ? 1 : 0, timeout: 3600)
 endforeach
-test('readme', files('readme.sh'), args: [meson.project_build_root()], suite: 'install', timeout: 180)
-test('installed', files('installed.sh'), args: [meson.project_build_root()], suite: 'install', timeout: 120)
+test('readme', files('readme.sh'), args: [meson.project_build_root()], suite: 'install', priority: 30, timeout: 180)
+test('installed', files('installed.sh'), args: [meson.project_build_root()], suite: 'install', priority: 10, timeout: 120)
 test('setup', files('setup.sh'), suite: 'install', timeout: 120)
 # Its 17 nodes need two cores.
 test('hosts', files('hosts.sh'), args: [meson.project_build_root()],

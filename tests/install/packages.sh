@@ -3,13 +3,16 @@
 # and lead to a cluster of six nodes and a mount, and both survive a shutdown. Then
 # clusters that run from the packages of earlier releases are upgraded.
 #
-#   packages.sh [DIR]    DIR has packages that scripts/package has already built, and
-#                        DIR/RELEASE may have those of an earlier release
+#   packages.sh BUILD-FOLDER [DIR]    DIR has packages that scripts/package has already built.
+#                                     Those of the last run are in BUILD-FOLDER/packages.
 #
 # EARLIER_PACKAGES limits the releases to upgrade from.
 # Needs the network, for Debian's packages.
 set -eu -o pipefail
 top=$(cd "$(dirname "$0")/../.." && pwd)
+build=$(realpath "${1:?usage: packages.sh BUILD-FOLDER [DIR]}")
+packages=$(realpath "${2:-$build/packages}")
+read -ra releases <<<"${EARLIER_PACKAGES:-0.4.0 0.3.0 0.2}"
 work=$(mktemp -d /var/tmp/gabion-test.XXXXXX)
 root=$work/root
 # shellcheck source=tests/install/machine.sh
@@ -30,34 +33,44 @@ purge() {
     inside env DEBIAN_FRONTEND=noninteractive apt-get purge -qq "$1" >"$work/said" 2>&1 || fail "purging $1"
 }
 
-if [ $# -gt 0 ]; then
-    cp -r "$1/." "$work/packages"
-else
-    echo "building"
-    "$top/scripts/package" "$work/packages" >"$work/said" 2>&1 || fail "the packages do not build"
-fi
-lintian --fail-on error,warning "$work"/packages/*.changes >"$work/said" 2>&1 || fail "lintian complains"
+# package_earlier RELEASE: into $work/RELEASE, by its own rules, but from the build that all tests of upgrades share
+package_earlier() {
+    local source=$work/$1/source GABION_PREVIOUS_BUILD=
+    # shellcheck source=tests/mount/previous.bash
+    . "$top/tests/mount/previous.bash" "$1"
+    [ "$old" != "$build" ] || fail "this test needs the history of the repository"
+    mkdir -p "$source"
+    cp -r "$old/../packaging/debian" "$source"
+    sed -i 's,dh_auto_configure --,meson configure "$(OLD)" --prefix=/usr,' "$source/debian/rules"
+    printf '%s\n' override_dh_auto_build: \
+        'override_dh_auto_install: ; meson install -C "$(OLD)" --destdir "$(CURDIR)/debian/tmp"' >>"$source/debian/rules"
+    flock "${old%/build}.lock" env -C "$source" OLD="$old" DEB_BUILD_OPTIONS='noopt nostrip' DPKG_DEB_COMPRESSOR_LEVEL=1 \
+        debian/rules binary >"$work/said" 2>&1 || fail "the packages of $1 do not build"
+}
 
-declare -A earlier=([0.2]=f6ad5198 [0.3.0]=0b74f580)
+if [ $# -lt 2 ]; then
+    echo "building"
+    rm -rf "$packages"
+    "$top/scripts/package" "$work/packages" >"$work/said" 2>&1 || fail "the packages do not build"
+    mv "$work/packages" "$packages"
+fi
+lintian --fail-on error,warning "$packages"/*.changes >"$work/said" 2>&1 || fail "lintian complains"
+
 hooks=()
-for release in ${EARLIER_PACKAGES:-${!earlier[@]}}; do
+for release in "${releases[@]}"; do
     echo "building $release"
-    git clone --quiet --no-checkout "$top" "$work/source-$release"
-    git -C "$work/source-$release" checkout --quiet "${earlier[$release]}"
-    [ -d "$work/packages/$release" ] ||
-        DEB_BUILD_OPTIONS=noopt "$work/source-$release/scripts/package" "$work/packages/$release" >"$work/said" 2>&1 ||
-        fail "the packages of $release do not build"
+    package_earlier "$release"
     hooks+=("mkdir \"\$1/srv/$release\""
-        "copy-in $(echo "$work/packages/$release"/gabion-{common,client,server}_*.deb) /srv/$release"
+        "copy-in $(echo "$work/$release"/gabion-{common,client,server}_*.deb) /srv/$release"
         "chroot \"\$1\" sh -c 'apt-get install -qq --download-only --install-recommends /srv/$release/*.deb'")
 done
 
 echo "a bare Debian"
 # The packages' dependencies are downloaded now, because the container has no network.
 commands "echo 'deb " >"$work/backports"
-mmdebstrap --quiet --variant=minbase --include=systemd-sysv,iproute2,procps --skip=cleanup/apt \
+mmdebstrap --quiet --variant=minbase --include=systemd-sysv,iproute2,procps --skip=cleanup/apt --dpkgopt=force-unsafe-io \
     --aptopt='Acquire::Check-Valid-Until "false"' --aptopt='APT::Get::Assume-Yes "true"' \
-    --customize-hook="copy-in $(echo "$work"/packages/gabion-{common,client,server,s3}_*.deb) /srv" \
+    --customize-hook="copy-in $(echo "$packages"/gabion-{common,client,server,s3}_*.deb) /srv" \
     --customize-hook="copy-in $work/backports /srv" --customize-hook='chroot "$1" sh -eu /srv/backports' \
     --customize-hook='chroot "$1" sh -c "apt-get install -qq --download-only --install-recommends /srv/gabion-*.deb"' \
     "${hooks[@]/#/--customize-hook=}" bookworm "$root" >"$work/said" 2>&1 || {
@@ -185,8 +198,58 @@ purge gabion-server
 ! inside pgrep gabion || fail "the server runs without its package"
 power_off 120
 
-newest_level=$(sed -n 's/^newest_level=//p' "$top/tests/mount/previous.bash")
-for release in ${EARLIER_PACKAGES:-${!earlier[@]}}; do
+install_new='apt-get install --reinstall -qq /srv/gabion-common_*.deb /srv/gabion-server_*.deb /srv/gabion-client_*.deb'
+
+await_level() {
+    wait_inside journalctl --unit=gabion-storaged@1 --grep="feature level raised level=$newest_level" ||
+        fail "the node of $release has not reached feature level $newest_level"
+}
+
+upgrade_under_old_mount() {
+    inside sh -euc "$install_new
+        cp -r /srv/earlier /mnt/gabion/after
+        umount /mnt/gabion" >"$work/said" 2>&1 || fail "upgrading under a mount of $release"
+    grep -q '/mnt/gabion: .* mount it again' "$work/said" || fail "the upgrade does not ask for a remount"
+    await_level
+}
+
+# On each of two mounts, a program holds a lock and writes all the time. systemd has made the second mount.
+upgrade_mounts_in_use() {
+    local name
+    cat >"$root/srv/writer" <<'WRITER'
+exec 7>"/mnt/$1/$1.log" 8>"/srv/$1.log"
+flock 7
+until [ -e /srv/stop ]; do
+    line=$(date +%s%N)
+    echo "$line" >&7
+    echo "$line" >&8
+    sleep 0.05
+done
+sync "/mnt/$1/$1.log"
+touch "/srv/$1.done"
+WRITER
+    echo 'host1:/ /mnt/second gabion identity=/etc/gabion/admin.pem,_netdev,nofail,respawn,retry=infinity 0 0' >>"$root/etc/fstab"
+    inside sh -euc 'systemctl daemon-reload; systemctl start /mnt/second' >"$work/said" 2>&1 || fail "a second mount"
+    for name in gabion second; do
+        inside systemd-run --quiet --working-directory=/mnt/$name sh -eu /srv/writer $name
+        wait_inside test -s /srv/$name.log || fail "the writer on /mnt/$name does not start"
+    done
+    inside sh -euc "$install_new" >"$work/said" 2>&1 || fail "upgrading under mounts of $release"
+    await_clients /usr/bin/gabion-fusefs
+    await_level
+    inside sh -euxc 'flock -n -E 0 /mnt/gabion/second.log false
+        flock -n -E 0 /mnt/second/gabion.log false
+        cp -r /srv/earlier /mnt/gabion/after
+        touch /srv/stop' >"$work/said" 2>&1 || fail "using the upgraded mounts"
+    wait_inside ls /srv/{gabion,second}.done || fail "a writer has met an error"
+    inside cmp /srv/second.log /mnt/gabion/second.log && inside cmp /srv/gabion.log /mnt/second/gabion.log ||
+        fail "an upgraded mount has lost data"
+    for name in gabion second; do
+        wait_inside umount /mnt/$name || fail "/mnt/$name stays busy"
+    done
+}
+
+for release in "${releases[@]}"; do
     echo "an upgrade from $release"
     rm -rf --one-file-system "$root"
     cp -a "$work/bare" "$root"
@@ -199,12 +262,10 @@ for release in ${EARLIER_PACKAGES:-${!earlier[@]}}; do
         timeout 60 sh -c "until mount -t gabion host1:/ /mnt/gabion -o identity=/etc/gabion/admin.pem; do sleep 0.5; done"
         cp -r /srv/earlier /mnt/gabion/before
         sync /mnt/gabion/before/*' >"$work/said" 2>&1 || fail "a cluster of $release"
-    inside sh -euc 'apt-get install --reinstall -qq /srv/gabion-common_*.deb /srv/gabion-server_*.deb /srv/gabion-client_*.deb
-        cp -r /srv/earlier /mnt/gabion/after
-        umount /mnt/gabion' >"$work/said" 2>&1 || fail "upgrading under a mount of $release"
-    grep -q '/mnt/gabion: .* mount it again' "$work/said" || fail "the upgrade does not ask for a remount"
-    wait_inside journalctl --unit=gabion-storaged@1 --grep="feature level raised level=$newest_level" ||
-        fail "the node of $release has not reached feature level $newest_level"
+    case $release in
+    0.2 | 0.3.0) upgrade_under_old_mount ;;
+    *) upgrade_mounts_in_use ;;
+    esac
     inside sh -euc 'timeout 60 sh -c "until gabion snapshot create / upgraded; do sleep 0.5; done"
         mount -t gabion host1:/ /mnt/gabion -o identity=/etc/gabion/admin.pem
         diff -r /srv/earlier /mnt/gabion/before

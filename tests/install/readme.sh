@@ -1,13 +1,14 @@
 #!/bin/bash
 # The commands of the README work as written, in a copy of the tree.
 #
-#   readme.sh BUILD-FOLDER        with programs that are already built
-#   readme.sh --debian RELEASE    on a minimal Debian, which installs and builds everything and then
-#                                 runs the basic mount test; needs the network
+#   readme.sh BUILD-FOLDER            with programs that are already built
+#   readme.sh BUILD-FOLDER RELEASE    on that minimal Debian, which installs and builds everything and
+#                                     then runs the basic mount test; needs the network
 set -eu -o pipefail
 top=$(cd "$(dirname "$0")/../.." && pwd)
 # shellcheck source=tests/install/debian.bash
 . "$top/tests/install/debian.bash"
+build=$(realpath "${1:?usage: readme.sh BUILD-FOLDER [RELEASE]}")
 work=$(mktemp -d /var/tmp/gabion-test.XXXXXX)
 trap 'rm -rf --one-file-system "$work"' EXIT
 
@@ -64,7 +65,7 @@ with_build() {
     git -C "$top" ls-files -z | tar -C "$top" -c --null -T - | tar -C "$work/gabion" -x
     write_commands "$work/gabion"
     mkdir "$work/gabion/build" "$work/mnt"
-    ln -s "$(realpath "$1")"/{storaged,fusefs,ctl,gateway} "$work/gabion/build/"
+    ln -s "$build"/{storaged,fusefs,ctl,gateway} "$work/gabion/build/"
     printf '#!/bin/sh\n' >"$work/gabion/scripts/build"
     sed -i "s,/mnt/,$work/mnt/,g" "$work/gabion/commands"
     isolated env -C "$work/gabion" bash -eux commands >"$work/said" ||
@@ -74,18 +75,21 @@ with_build() {
 }
 
 on_debian() {
-    local root=$work/root
-    make_debian "$1" "$root" || fail "cannot make a Debian $1"
+    local root=$work/root flags=()
+    # All other tests use what this machine's compiler has optimized.
+    ! grep -qx "VERSION_CODENAME=$1" /etc/os-release || flags=(CFLAGS=-O0)
+    make_debian "$1" "$root" "$build" || fail "cannot make a Debian $1"
     copy_tree "$root/srv/gabion"
     write_commands "$root/srv/gabion"
     # The first step of scripts/quickstart, and the only one that needs the network.
     in_debian "$root" scripts/setup build || fail "scripts/setup failed on Debian $1"
-    in_debian "$root" "${offline[@]}" bash -euxc '. ./commands; tests/mount/basic.sh build' ||
+    in_debian "$root" "${flags[@]}" "${offline[@]}" bash -euxc '. ./commands; tests/mount/basic.sh build' ||
         fail "a command failed on Debian $1"
     echo "passed on Debian $(cat "$root/etc/debian_version")"
 }
 
-case ${1:?usage: readme.sh BUILD-FOLDER | --debian RELEASE} in
---debian) on_debian "$2" ;;
-*) with_build "$1" ;;
-esac
+if [ $# -gt 1 ]; then
+    on_debian "$2"
+else
+    with_build
+fi
