@@ -2,7 +2,9 @@ check = dependency('check', version: '>= 0.15')
 check = declare_dependency(dependencies: check, link_args: '-Wl,--wrap=_mark_point',
   link_with: static_library('run_suite', 'run_suite.c', dependencies: check, include_directories: root))
 # With the default linker, the 300 test programs would take a third of the build's time.
-fast_linker = declare_dependency(link_args: cc.get_supported_link_arguments('-fuse-ld=mold'))
+# Ninja keeps all processors busy, so threads would only add work.
+fast_linker = declare_dependency(
+  link_args: cc.has_link_argument('-fuse-ld=mold') ? ['-fuse-ld=mold', '-Wl,--no-threads'] : [])
 everything = [storaged, fusefs, gateway, transfer, client, ctl, cluster, common, grpc, isal, jerasure, fast_linker]
 
 # For scripts/test, which loads the machine fully: hence the longer time limits.

@@ -4,6 +4,9 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#define MARKS_EXACT 10000u
+#define MARK_PERIOD 1000u
+
 /* The linker's --wrap sends all calls of _mark_point() to mark_in_main(). */
 void mark_in_check(const char *file, int line) __asm__("__real__mark_point");
 void mark_in_main(const char *file, int line) __asm__("__wrap__mark_point");
@@ -19,9 +22,17 @@ static void count_fork(void)
 /* Each assertion that holds records its position in a file. With CK_FORK=no,
  * Check replaces that file after a fixture's set-up, without regard to threads
  * that the fixture has started. They must therefore not write to it. Nor must
- * a test's child: if it is killed, half a record may stay, and Check exits. */
+ * a test's child: if it is killed, half a record may stay, and Check exits.
+ *
+ * A record costs three system calls, and serves only to locate a crash or a
+ * timeout. So a test with very many assertions records only some of them. */
 void mark_in_main(const char *file, int line)
 {
+    static _Thread_local unsigned n_marks;
+
+    if (++n_marks > MARKS_EXACT && n_marks % MARK_PERIOD != 0) {
+        return;
+    }
     if (n_forks <= 0 && gettid() == getpid()) {
         mark_in_check(file, line);
     }

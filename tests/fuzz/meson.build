@@ -42,6 +42,8 @@ fuzz_targets = {
 
 # Time is best spent where a wrong access shows.
 fuzz_seconds = get_option('b_sanitize') == 'none' ? '1' : '3'
+# For one second, optimizing a target would take longer than running it.
+fuzz_options = fuzz_seconds == '1' ? ['optimization=g'] : []
 
 foreach t, more : fuzz_targets
   link_args = []
@@ -52,6 +54,6 @@ foreach t, more : fuzz_targets
   # Arguments: seed, seconds.
   test('fuzz_' + t, executable('fuzz_' + t, ['fuzz_' + t + '.c', more],
                                link_with: fuzz_shared, dependencies: [everything, libfuzzer],
-                               link_args: link_args),
+                               link_args: link_args, override_options: fuzz_options),
     args: ['1', fuzz_seconds], suite: 'fuzz', timeout: 180)
 endforeach

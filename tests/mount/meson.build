@@ -36,11 +36,13 @@ mount_tests = {
     'backup_jobs': 15, 'respawn': 60, 'respawn_damage': 30, 'way_back': 25, 'older_logs': 25, 'nines': 25,
   },
 }
+# `scripts/test` leaves these to `extended`, unless it is given the suite `mount`.
+slow_mount_tests = ['quotas', 'server', 'server_pair', 'snapshot_commands', 'tiers', 'trash', 'volume_convert']
 foreach suite, tests : mount_tests
   foreach name, seconds : tests
     test(name, files(name + '.sh'), args: [meson.project_build_root()],
-      depends: [fail_disk, skew_clock, read_register, trespass, expire_identity, hdd], suite: suite,
-      priority: seconds, timeout: 600)
+      depends: [fail_disk, skew_clock, read_register, trespass, expire_identity, hdd],
+      suite: name in slow_mount_tests ? [suite, 'slow'] : suite, priority: seconds, timeout: 600)
   endforeach
 endforeach
 

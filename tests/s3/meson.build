@@ -3,13 +3,13 @@ test('s3', files('run.sh'), args: [meson.project_build_root()],
   env: {'GABION_SESSION_NICE': '-3'}, suite: 's3', priority: 120, timeout: 1200)
 
 test('s3_dev_cluster', files('dev_cluster.sh'), args: [meson.project_build_root()],
-  suite: 's3', timeout: 600)
+  suite: 's3', priority: 15, timeout: 600)
 
 test('s3_properties', files('properties.sh'), args: [meson.project_build_root()],
-  depends: lift_retention, suite: ['s3', 'slow'], timeout: 600)
+  depends: lift_retention, suite: ['s3', 'slow'], priority: 40, timeout: 600)
 
 test('s3_failback', files('failback.sh'), args: [meson.project_build_root()],
-  suite: ['s3', 'slow'], timeout: 600)
+  suite: ['s3', 'slow'], priority: 40, timeout: 600)
 
 test('s3_upgrade', files('upgrade.sh'), args: [meson.project_build_root()],
   suite: 'upgrade', timeout: 1200)

@@ -243,6 +243,7 @@ unit_tests = {
     'lib/meta_fixture.c'],
   'storaged/meta/apply/test_apply_xattr.c': ['lib/apply_world.c', 'lib/meta_commit.c',
     'lib/meta_fixture.c'],
+  'storaged/meta/db/test_recent_objects.c': [],
   'storaged/meta/db/test_meta_copy.c': ['lib/copy_liar.c', 'lib/meta_fixture.c'],
   'storaged/meta/db/test_meta_db.c': ['lib/meta_fixture.c'],
   'storaged/meta/db/test_meta_hold.c': ['lib/meta_commit.c', 'lib/meta_fixture.c',
@@ -462,9 +463,12 @@ durations = {
   'metadata_faults': 40, 'shard_repair': 40, 'meta_rewriter': 40, 'lease': 35, 'mount_tools': 35, 'node': 30,
   'replica_divergence': 30, 'objio': 30, 'raft_sim': 30, 'meta_healer': 25,
   'apply_file_lock': 25, 'block_recovery': 25, 'access': 25, 'metadata': 25, 'leader_balance': 25,
+  'block_scale': 25, 'rpc_link': 40, 'packer': 35, 'fs_idle': 35, 'meta_sessions': 30, 'meta_garbage': 25,
+  'apply_slots': 20, 'whole_data': 20, 'objio_write': 20, 'meta_service': 20, 'formation': 20, 'lifetime': 20,
+  'mount_order': 10, 'mount_progress': 10, 'mount_turns': 10, 'usage_sim': 10, 'raft_node': 15, 'balancer': 15,
 }
 
-# These take half of the time under the sanitizers, so `scripts/test --sanitize --quick` omits them.
+# These take half of the time. `scripts/test` leaves them to `extended`, and `--sanitize --quick` omits them.
 slow = ['apply_slots', 'block_scale', 'data_repair', 'failure_domain', 'fs_idle', 'lease', 'lifetime', 'membership',
         'meta_healer', 'meta_rewriter', 'metadata_faults', 'mount_fencing', 'mount_progress', 'mount_promises',
         'mount_replay', 'mount_tools', 'mount_turns', 'objio', 'packer', 'placement_change', 'raft_sim',
@@ -479,7 +483,8 @@ optimized = ['block_recovery', 'ec', 'extent_map', 'file_flush', 'file_model', '
 database_folders = ['storaged/backup', 'storaged/meta/apply', 'storaged/meta/changes', 'storaged/meta/db',
                     'storaged/meta/history', 'storaged/meta/query', 'storaged/meta/trash', 'storaged/sql']
 database_tests = ['block_store', 'catalog', 'crossings', 'db_files', 'raft_log', 'shard_store']
-not_repeated = ['apply_file_lock', 'apply_model', 'apply_releases', 'apply_slots', 'history_model', 'redo_log']
+not_repeated = ['apply_file_lock', 'apply_model', 'apply_releases', 'apply_slots', 'history_model', 'redo_log',
+                'recent_objects']
 
 foreach source, shared : unit_tests
   t = fs.stem(source).substring(5) # without test_
@@ -521,4 +526,4 @@ test('call_order', find_program('call_order.sh'), suite: 'unit',
   args: [client_lib, meson.project_source_root() / 'client/fs'])
 
 test('handover_state', files('client/test_handover_state.py'), suite: ['unit', 'slow'],
-  args: meson.project_build_root(), depends: generated, timeout: 300)
+  args: meson.project_build_root(), depends: generated, priority: 15, timeout: 300)

@@ -11,7 +11,6 @@
 #include "common/thread/lock_guard.h"
 #include "proto/block.pb-c.h"
 #include "proto/services.pb-c.h"
-#include "storaged/meta/db/recent_objects.h"
 #include "storaged/meta/jobs/instance_poll.h"
 #include "tests/lib/service_fixture.h"
 #include "tests/run_suite.h"
@@ -664,30 +663,6 @@ START_TEST(a_crash_has_only_the_objects_checked_that_it_can_have_lost)
 }
 END_TEST
 
-START_TEST(the_recent_objects_are_listed_completely_or_not_at_all)
-{
-    struct recent_objects recent;
-    struct object_id *ids;
-    int64_t begin_ms;
-    size_t n;
-
-    recent_objects_init(&recent);
-    begin_ms = recent.complete_ms;
-    ck_assert_int_eq(recent_objects_list(&recent, begin_ms - 1, &ids, &n),
-                     -ERANGE);
-    for (uint64_t serial = RECENT_OBJECTS_MAX; serial > 0; serial--) {
-        recent_objects_add(&recent, &(struct object_id){ 1, serial });
-    }
-    ck_assert_int_eq(recent_objects_list(&recent, begin_ms, &ids, &n), 0);
-    ck_assert_uint_eq(n, RECENT_OBJECTS_MAX);
-    ck_assert_uint_eq(ids[0].serial, 1);
-    free(ids);
-    recent_objects_add(&recent, &(struct object_id){ 2, 1 });
-    ck_assert_int_eq(recent_objects_list(&recent, begin_ms, &ids, &n), -ERANGE);
-    recent_objects_close(&recent);
-}
-END_TEST
-
 /* Refresh until node 1 is reported with `instance`. */
 static void await_polled(struct instance_poll *poll, uint64_t instance)
 {
@@ -790,8 +765,6 @@ int main(void)
     tcase_add_loop_test(
         tcase, a_crash_has_only_the_objects_checked_that_it_can_have_lost, 0,
         sizeof crashes / sizeof *crashes);
-    tcase_add_test(tcase,
-                   the_recent_objects_are_listed_completely_or_not_at_all);
     tcase_add_test(tcase, callers_share_one_poll_that_follows_the_node);
     tcase_add_test(tcase, a_former_leader_leaves_no_poll_in_flight);
     tcase_add_test(tcase, a_round_does_not_follow_a_writer);
