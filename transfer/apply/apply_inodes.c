@@ -107,6 +107,20 @@ static bool has_properties(struct chunk *chunk,
     return has;
 }
 
+/* Compares the portable forms, which omit what setting it would only renew. */
+static bool has_annotation(struct chunk *chunk,
+                           size_t i,
+                           const struct stream_inode *wanted)
+{
+    struct properties present = { 0 };
+    bool has =
+        properties_read(&chunk->live_reader, i, &present) == 0 &&
+        name_order_compare(&present.inode.annotation, &wanted->annotation) == 0;
+
+    properties_clear(&present);
+    return has;
+}
+
 /* Report a protected inode that differs. The entries of a directory, which give
  * it its mtime, are reported by their own steps. */
 static int update_protected(struct chunk *chunk,
@@ -123,8 +137,11 @@ static int update_protected(struct chunk *chunk,
         !has_properties(chunk, i, &wanted)) {
         return apply_failed(chunk->apply, chunk->queue->subject, -EPERM);
     }
-    return properties_set_annotation(chunk->queue, live, wanted.annotation,
-                                     S_ISDIR(inode->type));
+    return has_annotation(chunk, i, &wanted)
+               ? 0
+               : properties_set_annotation(chunk->queue, live,
+                                           wanted.annotation,
+                                           S_ISDIR(inode->type));
 }
 
 static int update(struct chunk *chunk,
