@@ -1,5 +1,6 @@
 common_sources += files(
   'authority.c',
+  'ca_bundle.c',
   'certificate.c',
   'expiry.c',
   'https_pair.c',

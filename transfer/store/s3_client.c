@@ -13,6 +13,7 @@
 #include "common/crypto/digest.h"
 #include "common/encoding.h"
 #include "common/thread/backoff.h"
+#include "common/tls/ca_bundle.h"
 
 #include "transfer/store/s3_access.h"
 #include "transfer/store/s3_document.h"
@@ -262,27 +263,14 @@ static int on_progress(void *context,
     return client->is_interrupted != NULL && client->is_interrupted();
 }
 
-/* The file of trusted authorities; NULL: libcurl's default. That default is a
- * path of the distribution that built libcurl, which need not be this one. */
+/* The file of trusted authorities; NULL: libcurl's default. */
 static const char *find_ca_file(const struct s3_client *client)
 {
-    static const char *const bundles[] = {
-        "/etc/pki/tls/certs/ca-bundle.crt", /* Red Hat */
-        "/etc/pki/ca-trust/extracted/pem/tls-ca-bundle.pem",
-        "/etc/ssl/ca-bundle.pem", /* SUSE */
-    };
     const char *chosen = client->access.values[S3_SETTING_CA_FILE];
-    const char *built_in = curl_version_info(CURLVERSION_NOW)->cainfo;
 
-    if (chosen != NULL || built_in == NULL || access(built_in, F_OK) == 0) {
-        return chosen;
-    }
-    for (size_t i = 0; i < sizeof bundles / sizeof *bundles; i++) {
-        if (access(bundles[i], F_OK) == 0) {
-            return bundles[i];
-        }
-    }
-    return NULL;
+    return chosen != NULL
+               ? chosen
+               : ca_bundle_find(curl_version_info(CURLVERSION_NOW)->cainfo);
 }
 
 static CURLcode perform(struct exchange *exchange, const char *url)
