@@ -139,3 +139,9 @@ size_t feed_n_unreachable(const struct feed *feed);
  * "_", which the caller frees. Within `visit`, it is the place before that
  * change. NULL when out of memory. */
 MUST_CHECK char *feed_cursor(const struct feed *feed);
+
+/* Within `visit`: whether the event is known to precede a cursor of any feed.
+ * False for a cursor of another recording, or a damaged one. */
+bool feed_is_before(const struct feed *feed,
+                    const struct feed_event *event,
+                    const char *cursor);

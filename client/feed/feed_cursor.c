@@ -83,3 +83,18 @@ int feed_cursor_load(struct feed *feed, const char *text, struct errmsg *msg)
     gabion__feed_cursor__free_unpacked(cursor, NULL);
     return rc;
 }
+
+bool feed_is_before(const struct feed *feed,
+                    const struct feed_event *event,
+                    const char *cursor)
+{
+    const struct feed_item *item = feed_shard_head(&feed->shards[event->shard]);
+    Gabion__FeedCursor *other = decode(cursor);
+    bool is_before = item != NULL && other != NULL &&
+                     event->shard < other->n_position &&
+                     other->position[event->shard]->epoch == item->epoch &&
+                     other->position[event->shard]->offset >= event->position;
+
+    gabion__feed_cursor__free_unpacked(other, NULL);
+    return is_before;
+}
