@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <netdb.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -84,18 +83,6 @@ static void add_pair(struct text *line, const char *key, const char *value)
     }
 }
 
-static void add_peer(struct text *line, const struct sockaddr *peer)
-{
-    socklen_t size = peer->sa_family == AF_INET6 ? sizeof(struct sockaddr_in6)
-                                                 : sizeof(struct sockaddr_in);
-    char host[NI_MAXHOST];
-
-    if (getnameinfo(peer, size, host, sizeof host, NULL, 0, NI_NUMERICHOST) ==
-        0) {
-        text_printf(line, " client=%s", host);
-    }
-}
-
 static const char *operation_name(const struct s3_request *request)
 {
     const char *name = request->operation == S3_OP_UNKNOWN
@@ -121,7 +108,7 @@ void access_log_write(struct access_log *log,
     text_add(&line,
              date_format_iso_ms(request->arena, request->time_ns / 1000000));
     add_pair(&line, "request", request->id);
-    add_peer(&line, http->peer);
+    text_printf(&line, " client=%s", s3_client_address(request));
     add_pair(&line, "user", request->user != NULL ? request->user->name : "-");
     add_pair(&line, "method", http->method);
     add_pair(&line, "operation", operation_name(request));

@@ -7,6 +7,7 @@
 
 #include "client/api/fs_whole.h"
 #include "gateway/auth/users.h"
+#include "gateway/events/notifier.h"
 #include "gateway/lifecycle/lifecycle.h"
 #include "gateway/memory.h"
 #include "gateway/multipart/expiry.h"
@@ -83,6 +84,10 @@ int backend_new(const struct gateway_options *options,
         rc = lifecycle_start(backend->store, options->lifecycle_day_ms,
                              &backend->lifecycle);
     }
+    if (rc == 0) {
+        rc = notifier_start(backend->store, backend->users, options->region,
+                            &options->webhooks, &backend->notifier);
+    }
     if (rc != 0) {
         goto fail;
     }
@@ -99,6 +104,7 @@ fail:
 void backend_free(struct backend *backend)
 {
     if (backend != NULL) {
+        notifier_stop(backend->notifier);
         lifecycle_stop(backend->lifecycle);
         upload_expiry_stop(backend->expiry);
         store_free(backend->store);

@@ -16,6 +16,7 @@ struct backend {
     struct store *store;
     struct upload_expiry *expiry;
     struct lifecycle *lifecycle;
+    struct notifier *notifier;
     struct client_load *load; /* of the S3 requests */
 };
 

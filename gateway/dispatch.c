@@ -7,6 +7,7 @@
 #include "gateway/auth/auth.h"
 #include "gateway/auth/users.h"
 #include "gateway/bucket/handlers.h"
+#include "gateway/events/handlers.h"
 #include "gateway/http/connection.h"
 #include "gateway/lifecycle/handlers.h"
 #include "gateway/lock/handlers.h"
@@ -34,6 +35,8 @@ static s3_handler *const handlers[S3_OP_COUNT] = {
         handle_get_object_lock_configuration,
     [S3_OP_PUT_OBJECT_LOCK_CONFIGURATION] =
         handle_put_object_lock_configuration,
+    [S3_OP_GET_BUCKET_NOTIFICATION] = handle_get_bucket_notification,
+    [S3_OP_PUT_BUCKET_NOTIFICATION] = handle_put_bucket_notification,
     [S3_OP_GET_BUCKET_LIFECYCLE] = handle_get_bucket_lifecycle,
     [S3_OP_PUT_BUCKET_LIFECYCLE] = handle_put_bucket_lifecycle,
     [S3_OP_DELETE_BUCKET_LIFECYCLE] = handle_delete_bucket_lifecycle,

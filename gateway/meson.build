@@ -18,9 +18,10 @@ subdir('object')
 subdir('bucket')
 subdir('multipart')
 subdir('lifecycle')
+subdir('events')
 
 gateway_lib = static_library('gateway', gateway_sources,
-  dependencies: [client, expat, jansson, microhttpd, openssl])
+  dependencies: [client, curl, expat, jansson, microhttpd, openssl])
 gateway = declare_dependency(link_with: gateway_lib,
   dependencies: [client, jansson])
 gateway_program = executable('gabion-s3', 'main.c', dependencies: gateway,

@@ -156,6 +156,9 @@ static const struct setting rows[] = {
 static const struct setting_table settings =
     SETTING_TABLE("s3", SETTING_STYLE_OPTION, rows);
 
+_Static_assert(offsetof(struct gateway_options, webhooks) == 0,
+               "both tables have the same target");
+
 /* ------------------------------------------------------------- command line */
 
 /* What command_line_next() returns for --config, and for the first key. */
@@ -244,7 +247,7 @@ static int complete(struct gateway_options *options, struct errmsg *msg)
                    options->memory >> 20, connections_max,
                    options->max_connections);
     } else {
-        return 0;
+        return webhooks_check(&options->webhooks, msg);
     }
     return -EINVAL;
 }
@@ -254,7 +257,8 @@ int gateway_options_parse(struct gateway_options *options,
                           char *const *argv,
                           struct errmsg *msg)
 {
-    const struct config_format format = { .tables = { &settings } };
+    const struct config_format format = { .tables = { &settings,
+                                                      &webhook_settings } };
     struct arguments arguments = { 0 };
     int rc;
 
@@ -284,6 +288,7 @@ void gateway_options_clear(struct gateway_options *options)
 {
     mount_source_free_seeds(options->seeds, options->n_seeds);
     setting_close(&settings, options);
+    webhooks_close(&options->webhooks);
     *options = (struct gateway_options){ 0 };
 }
 
@@ -302,6 +307,12 @@ void gateway_print_usage(FILE *file)
 "  --config FILE            read options from the section [s3] of FILE\n"
 "  -h, --help               print this help\n"
 "  -V, --version            print the version\n"
+"\n"
+"Each section [webhook NAME] of FILE defines a target of event notifications,\n"
+"which buckets name as arn:gabion:sqs:::NAME:\n"
+"\n", file);
+    setting_print_help(&webhook_settings, file);
+    (void)fputs(
 "\n"
 "Exit status: 0 stopped by a signal; 1 usage or configuration error;\n"
 "2 cannot start.\n", file);

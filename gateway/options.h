@@ -10,8 +10,11 @@
 #include "common/err.h"
 #include "common/log.h"
 
+#include "gateway/events/webhook.h"
+
 /* Strings are owned, and NULL if they are not set and have no default. */
 struct gateway_options {
+    struct webhooks webhooks;
     char **seeds; /* owned: the nodes, as "host:port" */
     size_t n_seeds;
     const char *identity; /* an absolute path */

@@ -15,6 +15,7 @@
 #include "client/api/fs.h"
 #include "gateway/access_log.h"
 #include "gateway/dispatch.h"
+#include "gateway/events/notifier.h"
 #include "gateway/http/server.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/protocol/route.h"
@@ -135,6 +136,7 @@ static enum s3_error serve_s3(struct service *service,
     request->users = backend->users;
     request->store = backend->store;
     request->lifecycle = backend->lifecycle;
+    request->notifier = backend->notifier;
     return dispatch(request, options, &service->connections, &service->memory);
 }
 
@@ -198,6 +200,7 @@ static void write_metrics(void *context, FILE *page)
                  http_server_count_connections(service->server));
     request_metrics_write(&service->metrics, page);
     if (backend != NULL) {
+        notifier_write_metrics(backend->notifier, page);
         fs_write_metrics(backend->client, page);
     }
 }

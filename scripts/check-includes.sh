@@ -12,7 +12,7 @@ shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc+
     cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot,health})
 library=(client/{annotation,ledger,api,meta,cluster,data,file,inode,name,lease,lock,quota,fs,whole,snapshot,feed,bulk,handover})
 mount=(fusefs/ops fusefs)
-gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle} gateway)
+gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle,events} gateway)
 node=(storaged/{state,sql,access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}
     storaged/meta/db+storaged/meta/snapshot/rows+storaged/meta/usage/rows
@@ -88,11 +88,11 @@ home '(jerasure|gf_complete|reed_sol|galois)' '^common/object/ec\.c'
 home 'openssl' '^(common/(tls|crypto)/|tests/)'
 home 'isa-l' '^(common/(checksum|object/ec)\.c|tests/sim/)'
 home 'zstd' '^(common/object/compression|cluster/map/map_delta|transfer/stream/frame)\.c'
-home 'jansson' '^(cli|ctl|gateway/(auth|access)|tests)/'
+home 'jansson' '^(cli|ctl|gateway/(auth|access|events)|tests)/'
 home 'microhttpd' '^(common/metrics_http\.c|(tests/unit/)?gateway/http/|ctl/dashboard/web_server\.c)'
 home 'gnutls' '^gateway/http/exchange\.c'
 home 'expat' '^(gateway/protocol/xml_reader|transfer/store/s3_document)\.c'
-home 'curl' '^transfer/store/s3_client\.c'
+home 'curl' '^(gateway/events/webhook_client|transfer/store/s3_client)\.c'
 home 'systemd' '^(storaged/(journal|notify)\.c|tests/sim/)'
 home 'fuse' '^(fusefs/|tests/bench/(hdd|limit))'
 home 'sqlite3' '^(storaged/block/block_index|storaged/(sql|meta)/|storaged/raft/log/raft_log|tests/)'

@@ -58,6 +58,7 @@ ROW(BUCKET_OWNER,  "bucket owner and ACL",   REFUSE, KEEP,    NONE,    KEEP,    
 ROW(BUCKET_POLICY, "bucket policy",          REFUSE, KEEP,    NONE,    KEEP,    COPY,     KEEP,     COPY,     KEEP) \
 ROW(VERSIONING,    "versioning",             REFUSE, KEEP,    NONE,    KEEP,    COPY,     STRONGER, COPY,     KEEP) \
 ROW(LIFECYCLE,     "lifecycle rules",        REFUSE, KEEP,    NONE,    KEEP,    COPY,     STRONGER, COPY,     KEEP) \
+ROW(NOTIFICATIONS, "event notifications",    REFUSE, KEEP,    NONE,    KEEP,    COPY,     KEEP,     COPY,     KEEP) \
 ROW(OBJECT_LOCK,   "object lock settings",   REFUSE, KEEP,    NONE,    KEEP,    COPY,     STRONGER, COPY,     KEEP) \
 ROW(OBJECT_ACL,    "object ACL",             REFUSE, KEEP,    KEEP,    KEEP,    COPY,     STRONGER, COPY,     KEEP) \
 ROW(RETENTION,     "retention period",       NONE,   REFUSE,  REFUSE,  REFUSE,  DROP,     KEEP,     COPY,     KEEP) \

@@ -31,6 +31,10 @@ static const struct action actions[S3_OP_COUNT] = {
         READS("GetBucketObjectLockConfiguration", BUCKET, NONE),
     [S3_OP_PUT_OBJECT_LOCK_CONFIGURATION] =
         CHANGES("PutBucketObjectLockConfiguration", BUCKET, NONE),
+    [S3_OP_GET_BUCKET_NOTIFICATION] =
+        READS("GetBucketNotification", BUCKET, NONE),
+    [S3_OP_PUT_BUCKET_NOTIFICATION] =
+        CHANGES("PutBucketNotification", BUCKET, NONE),
     [S3_OP_GET_BUCKET_LIFECYCLE] =
         READS("GetLifecycleConfiguration", BUCKET, NONE),
     [S3_OP_PUT_BUCKET_LIFECYCLE] =
@@ -124,7 +128,6 @@ static const char *const unimplemented[] = {
     "s3:GetAccelerateConfiguration",
     "s3:GetAnalyticsConfiguration",
     "s3:GetBucketLogging",
-    "s3:GetBucketNotification",
     "s3:GetBucketRequestPayment",
     "s3:GetBucketWebsite",
     "s3:GetIntelligentTieringConfiguration",
@@ -138,7 +141,6 @@ static const char *const unimplemented[] = {
     "s3:PutAccelerateConfiguration",
     "s3:PutAnalyticsConfiguration",
     "s3:PutBucketLogging",
-    "s3:PutBucketNotification",
     "s3:PutBucketRequestPayment",
     "s3:PutBucketWebsite",
     "s3:PutIntelligentTieringConfiguration",

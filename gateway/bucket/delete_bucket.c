@@ -21,10 +21,10 @@
 #include "gateway/http/text.h"
 #include "gateway/protocol/reply.h"
 #include "gateway/store/history.h"
+#include "gateway/store/intent.h"
 #include "gateway/store/protection.h"
 
 #define UPLOADS_KEY STORE_RESERVED_NAME "/" UPLOAD_DIRS_NAME "/"
-#define HISTORY_KEY STORE_RESERVED_NAME "/" HISTORY_DIRECTORY "/"
 
 #define ATTEMPTS_MAX 3u
 
@@ -48,10 +48,13 @@ static int stat_removable(struct client *client,
 }
 
 /* A walk omits very long paths, so it cannot show that a directory with a long
- * path is empty. The history's paths are longer than the keys in them. */
+ * path is empty. The paths of the history and of intents are longer than the
+ * keys in them. */
 static bool is_too_long(const char *key)
 {
-    return strlen(key) > S3_KEY_SIZE_MAX && !text_starts_with(key, HISTORY_KEY);
+    return strlen(key) > S3_KEY_SIZE_MAX &&
+           !text_starts_with(key, HISTORY_KEY) &&
+           !text_starts_with(key, INTENT_KEY);
 }
 
 /* Errors: -ENOTEMPTY `*ret_key` is the first entry that prevents the deletion.

@@ -7,8 +7,6 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cluster/map/cluster_map.h"
-#include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/log.h"
 
@@ -156,17 +154,8 @@ static enum s3_error lock_and_work(struct lifecycle *lifecycle,
     return error;
 }
 
-/* A mirror receives the deletions of its source. */
-static bool is_mirrored(const struct pass *pass)
-{
-    struct cluster_map *map = fs_whole_map(pass->store->client);
-    bool is = cluster_map_is_mirrored(map, ino_realm(pass->bucket->info.ino));
-
-    cluster_map_unref(map);
-    return is;
-}
-
-/* Without an agreed time, the bucket is left for a later round. */
+/* Without an agreed time, the bucket is left for a later round. A mirror
+ * receives the deletions of its source. */
 static void visit_bucket(struct lifecycle *lifecycle, const char *name)
 {
     struct pass pass = { .store = lifecycle->store,
@@ -181,7 +170,7 @@ static void visit_bucket(struct lifecycle *lifecycle, const char *name)
         unpin_bucket(&lifecycle->unpin, pass.bucket);
     }
     if (error == S3_OK && pass.bucket->settings->lifecycle != NULL &&
-        !is_mirrored(&pass) &&
+        !store_is_mirrored(pass.store, pass.bucket->info.ino) &&
         fs_agreed_time(pass.store->client, &now_ns) == 0) {
         pass.now_s = now_ns / NS_PER_S;
         error =

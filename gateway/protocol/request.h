@@ -39,6 +39,7 @@ struct s3_request {
     struct users *users;         /* see gateway/auth/ */
     struct store *store;         /* see gateway/store/ */
     struct lifecycle *lifecycle; /* see gateway/lifecycle/ */
+    struct notifier *notifier;   /* see gateway/events/ */
 
     /* Set by routing. */
     enum s3_operation operation;
@@ -94,6 +95,9 @@ typedef enum s3_error s3_handler(struct s3_request *request);
 /* The value of the first header called `name`, which must be in lower case, or
  * NULL. */
 const char *s3_header(const struct s3_request *request, const char *name);
+
+/* The IP address of the client, in the arena. */
+char *s3_client_address(const struct s3_request *request);
 
 /* The value of a query parameter, or NULL. */
 const char *s3_param(const struct s3_request *request, const char *name);

@@ -37,6 +37,8 @@ static const struct route bucket_routes[] = {
     { "POST", "delete", S3_OP_DELETE_OBJECTS },
     { "GET", "list-type", S3_OP_LIST_OBJECTS_V2 },
     { "GET", "location", S3_OP_GET_BUCKET_LOCATION },
+    { "GET", "notification", S3_OP_GET_BUCKET_NOTIFICATION },
+    { "PUT", "notification", S3_OP_PUT_BUCKET_NOTIFICATION },
     { "GET", "ownershipControls", S3_OP_GET_BUCKET_OWNERSHIP_CONTROLS },
     { "PUT", "ownershipControls", S3_OP_PUT_BUCKET_OWNERSHIP_CONTROLS },
     { "DELETE", "ownershipControls", S3_OP_DELETE_BUCKET_OWNERSHIP_CONTROLS },

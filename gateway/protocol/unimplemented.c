@@ -19,7 +19,6 @@ static const struct {
     { "metadataConfiguration", "BucketMetadataConfiguration", false },
     { "metadataTable", "BucketMetadataTableConfiguration", false },
     { "metrics", "BucketMetricsConfiguration", true },
-    { "notification", "BucketNotificationConfiguration", false },
     { "replication", "BucketReplication", false },
     { "requestPayment", "BucketRequestPayment", false },
     { "website", "BucketWebsite", false },

@@ -241,6 +241,54 @@ static const struct element lifecycle[] = {
     { 0 },
 };
 
+static const struct element filter_rule[] = {
+    { "Name", ONCE, NULL },
+    { "Value", ONCE, NULL },
+    { 0 },
+};
+
+static const struct element filter_rules[] = {
+    { "FilterRule", MANY, filter_rule },
+    { 0 },
+};
+
+static const struct element key_filter[] = {
+    { "S3Key", ONCE, filter_rules },
+    { 0 },
+};
+
+static const struct element queue_rule[] = {
+    { "Id", ONCE, NULL },
+    { "Queue", ONCE, NULL },
+    { "Event", MANY, NULL },
+    { "Filter", ONCE, key_filter },
+    { 0 },
+};
+
+static const struct element topic_rule[] = {
+    { "Id", ONCE, NULL },
+    { "Topic", ONCE, NULL },
+    { "Event", MANY, NULL },
+    { "Filter", ONCE, key_filter },
+    { 0 },
+};
+
+static const struct element function_rule[] = {
+    { "Id", ONCE, NULL },
+    { "CloudFunction", ONCE, NULL },
+    { "Event", MANY, NULL },
+    { "Filter", ONCE, key_filter },
+    { 0 },
+};
+
+static const struct element notification[] = {
+    { "QueueConfiguration", MANY, queue_rule },
+    { "TopicConfiguration", MANY, topic_rule },
+    { "CloudFunctionConfiguration", MANY, function_rule },
+    { "EventBridgeConfiguration", ONCE, unchecked },
+    { 0 },
+};
+
 static const struct element documents[] = {
     { "AccessControlPolicy", ONCE, acl },
     { "CORSConfiguration", ONCE, cors },
@@ -249,6 +297,7 @@ static const struct element documents[] = {
     { "Delete", ONCE, deletion },
     { "LegalHold", ONCE, legal_hold },
     { "LifecycleConfiguration", ONCE, lifecycle },
+    { "NotificationConfiguration", ONCE, notification },
     { "ObjectLockConfiguration", ONCE, object_lock },
     { "OwnershipControls", ONCE, ownership },
     { "PublicAccessBlockConfiguration", ONCE, public_access },

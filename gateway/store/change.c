@@ -1,5 +1,6 @@
 #include "gateway/store/change.h"
 
+#include "gateway/store/intent.h"
 #include "gateway/store/key.h"
 
 /* By default, rclone deletes last, and not at all after an error. */
@@ -84,6 +85,10 @@ int change_set_folder(struct change *change, Gabion__S3__Object *record)
                                                 info->annotation, &annotation)
                             : -ENOENT;
 
+    if (rc == 0) {
+        rc = intent_begin(change, (struct intent){ .is_put = record != NULL,
+                                                   .ino = info->ino });
+    }
     if (rc != 0) {
         return rc;
     }
@@ -149,6 +154,7 @@ static int make_attempts(struct change *change,
         }
         if (rc == 0) {
             rc = attempt(change, context);
+            intent_end(change, rc);
         }
         if (rc == -EISDIR) {
             rc = clear_path(change);
@@ -188,9 +194,12 @@ enum s3_error change_run(struct s3_request *request,
                          change_attempt_cb *attempt,
                          void *context)
 {
-    int rc = make_attempts(change, attempt, context);
-    bool is_unreachable = rc == -ETIMEDOUT || rc == -EHOSTUNREACH;
+    bool is_unreachable;
+    int rc;
 
+    change->cause = intent_cause(request);
+    rc = make_attempts(change, attempt, context);
+    is_unreachable = rc == -ETIMEDOUT || rc == -EHOSTUNREACH;
     fs_whole_unlock(change->mutex);
     change->mutex = NULL;
     if ((rc != 0 || (change->is_deletion && !change->has_siblings)) &&

@@ -28,6 +28,9 @@ struct change {
     bool has_siblings;  /* set by a deletion that leaves its directory in use */
     bool names_version; /* needs the history even without versioning */
 
+    /* Set by change_run(): see intent_cause(). */
+    Gabion__S3__Cause *cause;
+
     /* Set before each attempt. */
     Gabion__S3__Bucket__Versioning versioning;
     struct fs_mutex *mutex; /* owned; held if the change uses the history */
@@ -36,6 +39,13 @@ struct change {
     /* Set by change_look(). */
     struct object occupant; /* of the key's path; `info.ino` is 0 if none */
     const struct object *current; /* `occupant` if that is an object, or NULL */
+
+    /* Set by intent_begin(). */
+    struct {
+        uint64_t ino;  /* 0: the attempt has none */
+        uint64_t root; /* the directory of the intents */
+        const char *path;
+    } intent;
 
     enum s3_error refusal; /* the reason for CHANGE_REFUSED */
 };

@@ -24,6 +24,7 @@
 
 /* The directory of the index, for bucket_find_reserved(). */
 #define HISTORY_DIRECTORY "versions"
+#define HISTORY_KEY       STORE_RESERVED_NAME "/" HISTORY_DIRECTORY "/"
 
 struct history_entry {
     char key[S3_KEY_SIZE_MAX + 1];

@@ -88,3 +88,22 @@ bool history_name_parse(const char *code,
     history_name_code(ret_key, *ret_position, canonical);
     return length > 0 && strcmp(code, canonical) == 0;
 }
+
+bool history_name_parse_path(const char *path,
+                             size_t length,
+                             char ret_key[S3_KEY_SIZE_MAX + 1],
+                             uint64_t *ret_position)
+{
+    char code[HISTORY_NAME_SIZE] = "";
+    char *end = code;
+
+    if (length >= sizeof code) {
+        return false;
+    }
+    for (size_t i = 0; i < length; i++) {
+        if (path[i] != '/') {
+            *end++ = path[i];
+        }
+    }
+    return history_name_parse(code, ret_key, ret_position);
+}

@@ -55,3 +55,9 @@ size_t history_name_first_length(const char *code);
 bool history_name_parse(const char *code,
                         char ret_key[S3_KEY_SIZE_MAX + 1],
                         uint64_t *ret_position);
+
+/* As history_name_parse(), for the first `length` bytes of a path. */
+bool history_name_parse_path(const char *path,
+                             size_t length,
+                             char ret_key[S3_KEY_SIZE_MAX + 1],
+                             uint64_t *ret_position);

@@ -7,6 +7,7 @@ gateway_sources += files(
   'delete.c',
   'history.c',
   'history_name.c',
+  'intent.c',
   'key.c',
   'object.c',
   'prefix_load.c',

@@ -251,6 +251,7 @@ static int check_property(struct client *client,
     case PROPERTY_BUCKET_POLICY:
     case PROPERTY_VERSIONING:
     case PROPERTY_LIFECYCLE:
+    case PROPERTY_NOTIFICATIONS:
     case PROPERTY_OBJECT_LOCK:
         has_own = annotation->bucket != NULL;
         break;

@@ -276,6 +276,7 @@ static int publish(struct change *change,
         return rc;
     }
     put->record->key_hash = key_hash(put->key);
+    put->record->cause = change->cause;
     annotation->object = put->record;
     properties.annotation = annotation_encode(&change->arena, annotation);
     rc = fs_draft_publish(put->draft, name, condition, &properties, &info);

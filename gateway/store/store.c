@@ -4,6 +4,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "cluster/map/cluster_map.h"
+#include "cluster/meta/ino.h"
+
 #include "gateway/store/key.h"
 #include "gateway/store/prefix_load.h"
 #include "gateway/store/tree.h"
@@ -79,6 +82,15 @@ int store_make_root(const struct store *store, uint64_t *ret_ino)
     }
     fs_info_clear(&root);
     return rc;
+}
+
+bool store_is_mirrored(const struct store *store, uint64_t ino)
+{
+    struct cluster_map *map = fs_whole_map(store->client);
+    bool is = cluster_map_is_mirrored(map, ino_realm(ino));
+
+    cluster_map_unref(map);
+    return is;
 }
 
 bool store_is_conflict(int rc)

@@ -5,6 +5,8 @@
  *     ROOT/BUCKET/a/                    the key "a/", if it was PUT
  *     ROOT/BUCKET/.gabion-s3/versions/  other versions: see history.h
  *     ROOT/BUCKET/.gabion-s3/uploads/   multipart uploads
+ *     ROOT/BUCKET/.gabion-s3/intents/   changes in progress: see intent.h
+ *     ROOT/.gabion-s3/webhooks/         see gateway/events/progress.h
  *
  * The store keeps only hints, and checks no permissions. Its functions are
  * thread-safe. Those that take a request allocate from its arena, and may
@@ -47,6 +49,9 @@ MUST_CHECK int store_find_root(const struct store *store, uint64_t *ret_ino);
 /* Find the directory of the buckets, and create it if it does not exist.
  * Errors: -ENOTDIR */
 MUST_CHECK int store_make_root(const struct store *store, uint64_t *ret_ino);
+
+/* Whether the inode is in the read-only target of a mirror. Makes no RPC. */
+bool store_is_mirrored(const struct store *store, uint64_t ino);
 
 /* Whether an error of client/api/fs_whole.h means that another client has
  * changed or removed what the call relied on, so that another attempt makes

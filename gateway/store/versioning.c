@@ -7,6 +7,7 @@
 #include "client/annotation/record.h"
 #include "gateway/store/history.h"
 #include "gateway/store/history_name.h"
+#include "gateway/store/intent.h"
 #include "gateway/store/key.h"
 #include "gateway/store/protection.h"
 #include "gateway/store/retention.h"
@@ -469,6 +470,12 @@ static int create_marker(struct change *change,
     annotation->object->acl->owner = owner;
     annotation->object->version = version;
     annotation->object->is_delete_marker = true;
+    annotation->object->cause = change->cause;
+    if (change->cause != NULL) {
+        change->cause->type = GABION__S3__EVENT_TYPE__DELETE_MARKER;
+        change->cause->covered_ino =
+            change->current != NULL ? change->current->info.ino : 0;
+    }
     properties.annotation = annotation_encode(&change->arena, annotation);
     return publish(change->store->client, NULL, place.name,
                    (struct fs_condition){ .kind = FS_IF_ABSENT }, &properties);
@@ -540,6 +547,21 @@ static int remove_version(const struct change *change,
     return rc != 0 ? rc : remove_entry(change, entry->position);
 }
 
+/* Precedes the visible step of a removal. `next` becomes the latest version,
+ * unless it is NULL. */
+static int begin_removal(struct change *change,
+                         const struct object *removed,
+                         const struct history_entry *next)
+{
+    const struct intent intent = {
+        .version = removed->version,
+        .ino = removed->info.ino,
+        .next_ino = next != NULL ? next->object.info.ino : 0,
+    };
+
+    return intent_begin(change, intent);
+}
+
 /* Remove the current version, whose entry is `entry` or NULL. */
 static int remove_current(struct change *change,
                           const struct history_entry *entry)
@@ -554,6 +576,9 @@ static int remove_current(struct change *change,
     if (rc == 0) {
         rc = history_next(open_history(change), &next);
     }
+    if (rc == 0) {
+        rc = begin_removal(change, change->current, next);
+    }
     if (rc != 0) {
         return rc;
     }
@@ -566,15 +591,18 @@ static int remove_current(struct change *change,
  */
 static int uncover(struct change *change,
                    struct history_cursor *history,
-                   uint64_t position)
+                   const struct history_entry *marker)
 {
     const struct history_entry *next;
     int rc = history_next(history, &next);
 
+    if (rc == 0) {
+        rc = begin_removal(change, &marker->object, next);
+    }
     if (rc == 0 && next != NULL && !next->object.is_delete_marker) {
         rc = restore(change, next);
     }
-    return rc != 0 ? rc : remove_entry(change, position);
+    return rc != 0 ? rc : remove_entry(change, marker->position);
 }
 
 int versioning_remove(struct change *change,
@@ -609,9 +637,10 @@ int versioning_remove(struct change *change,
     ret_result->is_delete_marker = entry->object.is_delete_marker;
     if (current == NULL && entry->object.is_delete_marker && newest != NULL &&
         newest->position == entry->position) {
-        return uncover(change, history, entry->position);
+        return uncover(change, history, newest);
     }
-    return remove_version(change, entry);
+    rc = begin_removal(change, &entry->object, NULL);
+    return rc != 0 ? rc : remove_version(change, entry);
 }
 
 /* ------------------------------------------------------------------- locks */

@@ -11,5 +11,8 @@ test('s3_properties', files('properties.sh'), args: [meson.project_build_root()]
 test('s3_failback', files('failback.sh'), args: [meson.project_build_root()],
   suite: ['s3', 'slow'], priority: 40, timeout: 600)
 
+test('s3_event_failover', files('event_failover.sh'), args: [meson.project_build_root()],
+  suite: 'extended', timeout: 600)
+
 test('s3_upgrade', files('upgrade.sh'), args: [meson.project_build_root()],
   suite: 'upgrade', timeout: 1200)

@@ -12,6 +12,7 @@ import subprocess
 import botocore.exceptions
 
 import s3test
+import webhooks
 from s3test import gabion
 
 TOP = pathlib.Path(__file__).parents[2]
@@ -41,7 +42,7 @@ def first_word(*command):
     return subprocess.run(command, capture_output=True, text=True).stdout.partition(" ")[0]
 
 
-class Properties(s3test.TestCase):
+class Properties(webhooks.TestCase):
     birth = None
 
     def path(self, name=""):
@@ -77,6 +78,7 @@ class Properties(s3test.TestCase):
             "BUCKET_POLICY": lambda: self.shows("Deny", s3.get_bucket_policy),
             "VERSIONING": lambda: self.shows("Enabled", s3.get_bucket_versioning),
             "LIFECYCLE": lambda: self.shows("tmp/", s3.get_bucket_lifecycle_configuration),
+            "NOTIFICATIONS": lambda: self.shows("never/", s3.get_bucket_notification_configuration),
             "OBJECT_LOCK": lambda: self.shows("Enabled", s3.get_object_lock_configuration),
             "OBJECT_ACL": lambda: not self.shows("AllUsers", s3.get_object_acl, Key=name)
             and self.shows("AuthenticatedUsers", s3.get_object_acl, Key=name),
@@ -124,6 +126,9 @@ class Properties(s3test.TestCase):
              "Resource": f"arn:aws:s3:::{self.bucket}/secret"}]}))
         self.enable_versioning()
         self.set_lifecycle()
+        hook = self.webhook()
+        with self.gateway(hook) as gateway:
+            self.configure(gateway, hook.rule(prefix="never/"))
         s3.put_object_lock_configuration(**bucket,
                                          ObjectLockConfiguration={"ObjectLockEnabled": "Enabled"})
 

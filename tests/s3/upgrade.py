@@ -1,4 +1,4 @@
-"""The two phases of upgrade.sh, which share the file GABION_S3_STATE."""
+"""The phases of upgrade.sh, which share the file GABION_S3_STATE."""
 import json
 import os
 import pathlib
@@ -44,6 +44,19 @@ class Before(Phase):
         STATE.write_text(json.dumps([s3test.main_user(), sample_bucket.describe(self)]))
         (self.directory / "linked").write_bytes(b"mount")
         self.delete("linked", VersionId=self.put("linked")["VersionId"])
+
+
+class During(Phase):
+    def setUp(self):
+        self.connect(s3test.main_user())
+        self.bucket = self.new_bucket()
+
+    def test_notifications_are_refused(self):
+        rule = {"QueueArn": "arn:gabion:sqs:::hook", "Events": ["s3:ObjectCreated:*"]}
+        with self.assertFails(501, "NotImplemented") as caught:
+            self.s3.put_bucket_notification_configuration(
+                Bucket=self.bucket, NotificationConfiguration={"QueueConfigurations": [rule]})
+        self.assertIn("need feature level 5", str(caught.exception))
 
 
 class After(Phase):

@@ -18,6 +18,7 @@ wait_until 120 shards_have_level 2 || fail "the old feature level does not rise"
 build=$old wait_healthy "the old release"
 build=$old cluster mount "$mnt" >/dev/null
 GABION_BUILD=$old python3 -B "$top/tests/s3/upgrade.py" Before || fail "the old release"
+GABION_BUILD=$build python3 -B "$top/tests/s3/upgrade.py" During || fail "a new gateway on old nodes"
 build=$old cluster down
 up_and_mount
 wait_until 120 shards_have_level $newest_level || fail "the shards are not migrated"

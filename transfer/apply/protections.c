@@ -98,6 +98,9 @@ static void copy_settings(enum property property,
     case PROPERTY_LIFECYCLE:
         to->lifecycle = from->lifecycle;
         break;
+    case PROPERTY_NOTIFICATIONS:
+        to->notification = from->notification;
+        break;
     case PROPERTY_OBJECT_LOCK:
         to->object_lock = from->object_lock;
         break;

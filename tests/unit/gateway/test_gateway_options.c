@@ -92,6 +92,38 @@ START_TEST(a_mistake_is_explained)
 }
 END_TEST
 
+#define HOOK "[webhook a]\nurl = http://127.0.0.1/sesame\n"
+
+static const struct {
+    const char *text;
+    const char *complaint;
+} bad_webhooks[] = {
+    { HOOK "[webhook b]\nquiet = 1s\n", "[webhook b] has no url" },
+    { "[webhook a]\nurl = file:///sesame\n", "not a URL" },
+    { "[webhook a]\nurl = http://127.0.0.1:sesame\n", "not a URL" },
+    { "[webhook ../a]\nquiet = 1s\n", "letters, digits" },
+    { HOOK "token_file = /dev/null\n", "one word" },
+    { HOOK "ca_file = /missing\n", "cannot read /missing" },
+    { HOOK "keep = 8d\n", "keep: " },
+};
+
+START_TEST(a_bad_webhook_is_explained_without_its_url)
+{
+    const char *text = bad_webhooks[_i].text;
+    char path[] = "/tmp/gabion-s3-conf.XXXXXX";
+    int fd = mkstemp(path);
+    int rc;
+
+    ck_assert_int_eq(fd_write_all(fd, text, strlen(text)), 0);
+    rc = parse(arena_printf(&arena, "--cluster a --config %s", path));
+    (void)close(fd);
+    (void)unlink(path);
+    ck_assert_int_eq(rc, -EINVAL);
+    ck_assert_msg(strstr(msg.text, bad_webhooks[_i].complaint), "%s", msg.text);
+    ck_assert_ptr_null(strstr(msg.text, "sesame"));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("gateway_options");
@@ -102,6 +134,8 @@ int main(void)
     tcase_add_test(tcase, the_defaults_are_private_and_bounded);
     tcase_add_test(tcase, arguments_override_the_file);
     tcase_add_loop_test(tcase, a_mistake_is_explained, 0, COUNT(mistakes));
+    tcase_add_loop_test(tcase, a_bad_webhook_is_explained_without_its_url, 0,
+                        COUNT(bad_webhooks));
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
 }

@@ -699,3 +699,10 @@ int fs_whole_make_cold(struct client *client,
 
     return fs_whole_annotate(client, info->ino, &change);
 }
+
+/* No change of an object depends on the map. */
+struct cluster_map *fs_whole_map(struct client *client)
+{
+    (void)client;
+    abort();
+}

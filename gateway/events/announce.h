@@ -1,0 +1,24 @@
+/* The events for inodes and trees as they are now. Private to gateway/events/.
+ * Paths begin with the bucket. Errors are those of delivery.h. */
+#pragma once
+
+#include "gateway/events/delivery.h"
+
+/* Report the creation of the object at `path`, if `info` is one. */
+MUST_CHECK int announce_object(struct delivery *delivery,
+                               const char *path,
+                               const struct fs_info *info);
+
+/* Report a deletion without a version. */
+MUST_CHECK int announce_deletion(struct delivery *delivery, const char *path);
+
+/* Report each object in and below a directory as deleted from below `old_path`,
+ * and as created below `path`. Either may be NULL. */
+MUST_CHECK int announce_tree(struct delivery *delivery,
+                             uint64_t directory,
+                             const char *old_path,
+                             const char *path);
+
+/* Make up for a gap: report the current objects of all subscribers that have
+ * changed or moved since about `delivery->complete_ns`. */
+MUST_CHECK int announce_changed(struct delivery *delivery);

@@ -1,0 +1,7 @@
+/* The operations on the notification rules of a bucket. */
+#pragma once
+
+#include "gateway/protocol/request.h"
+
+s3_handler handle_get_bucket_notification;
+s3_handler handle_put_bucket_notification;

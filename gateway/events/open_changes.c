@@ -1,0 +1,95 @@
+#include "gateway/events/open_changes.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+
+void open_changes_init(struct open_changes *set)
+{
+    *set = (struct open_changes){ 0 };
+    TAILQ_INIT(&set->by_age);
+}
+
+void open_changes_close(struct open_changes *set)
+{
+    HASH_TABLE_FOR_EACH (link, &set->table) {
+        open_changes_remove(set, HASH_ENTRY(link, struct open_change, link));
+    }
+    assert(set->size == 0);
+    hash_table_close(&set->table);
+}
+
+int open_changes_add(struct open_changes *set,
+                     const Gabion__S3__OpenChange *change)
+{
+    size_t size = gabion__s3__open_change__get_packed_size(change);
+    struct open_change *copy = calloc(1, sizeof *copy);
+    uint8_t *bytes = malloc(size + 1);
+
+    if (copy != NULL && bytes != NULL) {
+        copy->stored = gabion__s3__open_change__unpack(
+            NULL, gabion__s3__open_change__pack(change, bytes), bytes);
+    }
+    free(bytes);
+    if (copy == NULL || copy->stored == NULL) {
+        free(copy);
+        return -ENOMEM;
+    }
+    open_changes_remove(
+        set, open_changes_find(set, change->kind, change->path, change->ino));
+    copy->added_ms = clock_mono_ms();
+    hash_table_insert(
+        &set->table, &copy->link,
+        hash_buffer(change->kind, change->path.data, change->path.len));
+    TAILQ_INSERT_TAIL(&set->by_age, copy, by_age);
+    set->size += size;
+    return 0;
+}
+
+struct open_change *open_changes_find(const struct open_changes *set,
+                                      Gabion__S3__OpenChange__Kind kind,
+                                      ProtobufCBinaryData path,
+                                      uint64_t ino)
+{
+    uint64_t hash = hash_buffer(kind, path.data, path.len);
+
+    HASH_TABLE_FOR_EACH_MATCH (link, &set->table, hash) {
+        struct open_change *found = HASH_ENTRY(link, struct open_change, link);
+        const Gabion__S3__OpenChange *stored = found->stored;
+
+        if (stored->kind == kind && (ino == 0 || stored->ino == ino) &&
+            stored->path.len == path.len &&
+            memcmp(stored->path.data, path.data, path.len) == 0) {
+            return found;
+        }
+    }
+    return NULL;
+}
+
+void open_changes_remove(struct open_changes *set, struct open_change *change)
+{
+    if (change != NULL) {
+        set->size -= gabion__s3__open_change__get_packed_size(change->stored);
+        hash_table_remove(&set->table, &change->link);
+        TAILQ_REMOVE(&set->by_age, change, by_age);
+        gabion__s3__open_change__free_unpacked(change->stored, NULL);
+        free(change);
+    }
+}
+
+void open_changes_list(const struct open_changes *set,
+                       struct arena *arena,
+                       Gabion__S3__Progress *progress)
+{
+    const struct open_change *change;
+
+    progress->n_open = 0;
+    progress->open =
+        ARENA_NEW(arena, Gabion__S3__OpenChange *, set->table.n_entries);
+    TAILQ_FOREACH (change, &set->by_age, by_age) {
+        progress->open[progress->n_open++] = change->stored;
+    }
+}

@@ -1,0 +1,564 @@
+#include "gateway/events/translate.h"
+
+#include <string.h>
+
+#include "common/clock.h"
+#include "proto/wire.h"
+
+#include "gateway/events/announce.h"
+#include "gateway/http/text.h"
+#include "gateway/store/history.h"
+#include "gateway/store/history_name.h"
+#include "gateway/store/intent.h"
+#include "gateway/store/key.h"
+#include "gateway/store/tree.h"
+
+#define MARKER_SEARCH_MAX 4u /* entries of a key's history */
+#define MOVES_MAX         8u /* that a key is traced back through */
+
+/* The handling of one change. Pointers are borrowed. */
+struct step {
+    struct delivery *delivery;
+    const struct store *store;
+    const struct feed_event *change; /* NULL for an overdue open change */
+    struct arena arena;
+};
+
+/* ------------------------------------------------------------------ basics */
+
+/* Get the inode that is at a path now. If there is none, the result is zeroed.
+ */
+static int look_up(struct step *step,
+                   const char *path,
+                   struct fs_info *ret_info)
+{
+    struct tree tree = { .client = step->store->client };
+    int rc = store_find_root(step->store, &tree.root);
+
+    *ret_info = (struct fs_info){ 0 };
+    if (rc == 0) {
+        rc = tree_lookup(tree, path, ret_info);
+    }
+    annotation_adopt(&step->arena, ret_info);
+    return rc == -ENOENT || rc == -ENOTDIR ? 0 : rc;
+}
+
+/* Get the changed file as it was published, or else as it is now.
+ * Errors: -ENOENT it is gone */
+static int describe_file(struct step *step, struct fs_info *ret_info)
+{
+    const struct feed_event *change = step->change;
+    int rc;
+
+    if (change->is_published && change->annotation_size > 0) {
+        *ret_info = (struct fs_info){
+            .ino = change->ino,
+            .content_version = FS_CONTENT_PUBLISHED,
+            .size = change->size,
+            .mode = S_IFREG,
+            .annotation = { change->annotation, change->annotation_size },
+        };
+        return 0;
+    }
+    rc = fs_whole_stat(step->store->client, change->ino, ret_info);
+    annotation_adopt(&step->arena, ret_info);
+    return rc;
+}
+
+/* The path of another key in the bucket of the change. */
+static const char *path_of_key(struct step *step, const char *key)
+{
+    const char *path = step->change->at.path;
+
+    return arena_printf(&step->arena, "%.*s/%s", (int)strcspn(path, "/"), path,
+                        key);
+}
+
+static Gabion__S3__OpenChange new_open(const struct step *step,
+                                       Gabion__S3__OpenChange__Kind kind,
+                                       const char *path)
+{
+    Gabion__S3__OpenChange open = GABION__S3__OPEN_CHANGE__INIT;
+
+    open.kind = kind;
+    open.path = wire_text(path);
+    open.ino = step->change->ino;
+    open.time_ns = step->change->time_ns;
+    return open;
+}
+
+static struct open_change *find_open(const struct step *step,
+                                     Gabion__S3__OpenChange__Kind kind,
+                                     const char *path,
+                                     uint64_t ino)
+{
+    return open_changes_find(&step->delivery->open, kind, wire_text(path), ino);
+}
+
+/* Remove an open change, or NULL, unless `rc` is an error. Returns `rc`. */
+static int end_open(const struct step *step, struct open_change *open, int rc)
+{
+    if (rc == 0) {
+        open_changes_remove(&step->delivery->open, open);
+    }
+    return rc;
+}
+
+/* Report a creation whose object is gone again. */
+static int send_vanished(const struct step *step,
+                         const char *path,
+                         uint64_t size)
+{
+    const struct object_event event = { .type = GABION__S3__EVENT_TYPE__PUT,
+                                        .path = path,
+                                        .size = size };
+
+    return delivery_send(step->delivery, &event);
+}
+
+/* ---------------------------------------------------------- delete markers */
+
+static int send_marker(const struct step *step,
+                       const char *path,
+                       uint64_t version,
+                       const Gabion__S3__Cause *cause)
+{
+    char version_id[OBJECT_VERSION_ID_SIZE];
+    const struct object_event event = {
+        .type = GABION__S3__EVENT_TYPE__DELETE_MARKER,
+        .path = path,
+        .version_id = version_id,
+        .cause = cause,
+    };
+
+    object_format_version(version, version_id);
+    return delivery_send(step->delivery, &event);
+}
+
+/* A new delete marker takes effect when the file that it covers is removed. */
+static int on_new_entry(struct step *step, const char *path)
+{
+    Gabion__S3__Annotation *annotation;
+    const Gabion__S3__Object *record;
+    Gabion__S3__OpenChange open;
+    struct fs_info info;
+    int rc = delivery_find_key(step->delivery, path) != NULL
+                 ? describe_file(step, &info)
+                 : -ENOENT;
+
+    if (rc != 0 ||
+        annotation_decode(&step->arena, info.annotation, &annotation) != 0) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    record = annotation->object;
+    if (record == NULL || !record->is_delete_marker ||
+        record->original_ino !=
+            0) { /* a copy of an old marker deletes nothing */
+        return 0;
+    }
+    if (record->cause == NULL || record->cause->covered_ino == 0) {
+        return send_marker(step, path, record->version, record->cause);
+    }
+    open = new_open(step, OPEN_MARKER, path);
+    open.ino = record->cause->covered_ino;
+    open.next_ino = info.ino;
+    open.version = record->version;
+    open.cause = record->cause;
+    return open_changes_add(&step->delivery->open, &open);
+}
+
+/* A deletion that fails removes its delete marker again. */
+static int on_history_entry(struct step *step, const char *entry_path)
+{
+    char key[S3_KEY_SIZE_MAX + 1];
+    struct open_change *marker;
+    uint64_t position;
+
+    if (!history_name_parse_path(entry_path, strlen(entry_path), key,
+                                 &position)) {
+        return 0;
+    }
+    if (step->change->kind == FEED_CREATE) {
+        return on_new_entry(step, path_of_key(step, key));
+    }
+    marker = find_open(step, OPEN_MARKER, path_of_key(step, key), 0);
+    return marker != NULL && marker->stored->next_ino == step->change->ino
+               ? end_open(step, marker, 0)
+               : 0;
+}
+
+/* Report that a file has left its key in a bucket with versions. The feed may
+ * show that before the delete marker, if that is in another shard. */
+static int send_marker_or_deletion(struct step *step,
+                                   const struct bucket *bucket,
+                                   const char *path,
+                                   uint64_t ino)
+{
+    struct history_cursor *history = history_open_key(
+        &step->arena, step->store, bucket, subscribers_key(path));
+
+    for (unsigned i = 0; i < MARKER_SEARCH_MAX; i++) {
+        const struct history_entry *entry;
+        int rc = history_next(history, &entry);
+
+        if (rc != 0) {
+            return rc;
+        }
+        if (entry != NULL && entry->covered_id == ino) {
+            return send_marker(step, path, entry->object.version, NULL);
+        }
+    }
+    return announce_deletion(step->delivery, path);
+}
+
+/* ----------------------------------------------------------------- intents */
+
+/* Find out whether the version or folder of an intent exists. */
+static int check_exists(struct step *step,
+                        const struct bucket *bucket,
+                        const struct object_event *event,
+                        uint64_t ino,
+                        bool *ret_exists)
+{
+    struct s3_request request = delivery_request(step->delivery, &step->arena);
+    const struct object_name name = { .bucket = bucket,
+                                      .key = subscribers_key(event->path),
+                                      .version_id = event->version_id };
+    struct object object;
+    enum s3_error error = object_stat(&request, name, &object);
+
+    /* Only the null version can have a successor with the same id. */
+    *ret_exists = object.info.ino == ino || object.version != 0;
+    return error == S3_SERVICE_UNAVAILABLE ? -EHOSTUNREACH : 0;
+}
+
+static int send_folder(struct step *step, const char *path, bool is_certain)
+{
+    struct object object;
+    struct fs_info info;
+    int rc = look_up(step, path, &info);
+
+    if (rc == 0 && object_describe(&info, &object) == OBJECT_FOLDER) {
+        return announce_object(step->delivery, path, &info);
+    }
+    return rc == 0 && is_certain ? send_vanished(step, path, 0) : rc;
+}
+
+static int send_intent(struct step *step,
+                       const char *path,
+                       const Gabion__S3__OpenChange *open,
+                       bool is_certain)
+{
+    const struct bucket *bucket = delivery_find_key(step->delivery, path);
+    char version_id[OBJECT_VERSION_ID_SIZE];
+    const struct object_event event = {
+        .type = GABION__S3__EVENT_TYPE__DELETE,
+        .path = path,
+        .version_id = key_is_folder(path) ? NULL : version_id,
+    };
+    bool exists = false;
+    int rc = 0;
+
+    if (bucket == NULL || open->cause == NULL) {
+        return 0;
+    }
+    if (open->cause->type == GABION__S3__EVENT_TYPE__PUT) {
+        return send_folder(step, path, is_certain);
+    }
+    object_format_version(open->version, version_id);
+    if (!is_certain) {
+        rc = check_exists(step, bucket, &event, open->ino, &exists);
+    }
+    return rc != 0 || exists ? rc : delivery_send(step->delivery, &event);
+}
+
+static int on_intent(struct step *step, const char *intent_path)
+{
+    char key[S3_KEY_SIZE_MAX + 1];
+    struct open_change *earlier;
+    Gabion__S3__OpenChange open;
+    Gabion__S3__Cause cause;
+    struct intent intent;
+    const char *path;
+    int rc = 0;
+
+    if (!intent_parse(intent_path, key, &intent)) {
+        return 0;
+    }
+    path = path_of_key(step, key);
+    earlier = find_open(step, OPEN_INTENT, path, intent.ino);
+    if (earlier != NULL) {
+        rc = send_intent(step, path, earlier->stored,
+                         step->change->kind == FEED_DELETE);
+    }
+    if (rc != 0 || step->change->kind != FEED_CREATE) {
+        return end_open(step, earlier, rc);
+    }
+    gabion__s3__cause__init(&cause);
+    cause.type = intent.is_put ? GABION__S3__EVENT_TYPE__PUT
+                               : GABION__S3__EVENT_TYPE__DELETE;
+    open = new_open(step, OPEN_INTENT, path);
+    open.ino = intent.ino;
+    open.next_ino = intent.next_ino;
+    open.version = intent.version;
+    open.cause = &cause;
+    return open_changes_add(&step->delivery->open, &open);
+}
+
+/* Whether an older version returns to its key, because a newer one is removed.
+ */
+static bool is_uncovered(const struct step *step)
+{
+    const struct feed_event *change = step->change;
+    const struct open_change *open =
+        find_open(step, OPEN_INTENT, change->at.path, 0);
+
+    return change->kind == FEED_CREATE && open != NULL &&
+           open->stored->next_ino == change->ino &&
+           change->time_ns >= open->stored->time_ns;
+}
+
+/* ------------------------------------------------------------------- files */
+
+static int on_written(struct step *step)
+{
+    const char *path = step->change->at.path;
+    const Gabion__S3__OpenChange open = new_open(step, OPEN_WRITE, path);
+
+    return delivery_find_key(step->delivery, path) != NULL
+               ? open_changes_add(&step->delivery->open, &open)
+               : 0;
+}
+
+static int on_complete(struct step *step)
+{
+    const char *path = step->change->at.path;
+    struct fs_info info;
+    int rc;
+
+    if (delivery_find_key(step->delivery, path) == NULL || is_uncovered(step)) {
+        return 0;
+    }
+    rc = describe_file(step, &info);
+    if (rc == 0) {
+        rc = announce_object(step->delivery, path, &info);
+    } else if (rc == -ENOENT) {
+        rc = send_vanished(step, path, step->change->size);
+    }
+    return end_open(step, find_open(step, OPEN_WRITE, path, 0), rc);
+}
+
+/* If a directory above `path` has moved, and was read only after this change,
+ * return the path before that move. Otherwise return NULL. */
+static const char *find_former_path(struct step *step, const char *path)
+{
+    for (const char *slash = strchr(path, '/'); slash != NULL;
+         slash = strchr(slash + 1, '/')) {
+        const struct open_change *move =
+            open_changes_find(&step->delivery->open, OPEN_MOVE,
+                              wire_bytes(path, (size_t)(slash - path)), 0);
+
+        if (move != NULL && step->change->time_ns <= move->stored->time_ns) {
+            return arena_printf(
+                &step->arena, "%.*s%s", (int)move->stored->old_path.len,
+                (const char *)move->stored->old_path.data, slash);
+        }
+    }
+    return NULL;
+}
+
+/* The scan of a moved directory misses what has left it since the move. Report
+ * the deletion of the keys that the changed inode had before such moves. */
+static int send_former_keys(struct step *step, const char *path)
+{
+    int rc = 0;
+
+    for (unsigned i = 0; rc == 0 && i < MOVES_MAX &&
+                         (path = find_former_path(step, path)) != NULL;
+         i++) {
+        struct fs_info info;
+
+        rc = look_up(step, path, &info);
+        if (rc == 0 && info.ino == 0) {
+            rc = S_ISDIR(step->change->type)
+                     ? announce_tree(step->delivery, step->change->ino, path,
+                                     NULL)
+                     : announce_deletion(step->delivery, path);
+        }
+    }
+    return rc;
+}
+
+static int on_removed(struct step *step, const char *path, uint64_t ino)
+{
+    struct open_change *marker = find_open(step, OPEN_MARKER, path, ino);
+    int rc = send_former_keys(step, path);
+    const struct bucket *bucket = delivery_find_key(step->delivery, path);
+
+    if (rc != 0 || bucket == NULL ||
+        (marker == NULL && find_open(step, OPEN_INTENT, path, ino) != NULL)) {
+        return rc;
+    }
+    if (marker != NULL) {
+        rc = send_marker(step, path, marker->stored->version,
+                         marker->stored->cause);
+    } else if (bucket_has_versions(bucket)) {
+        rc = send_marker_or_deletion(step, bucket, path, ino);
+    } else {
+        rc = announce_deletion(step->delivery, path);
+    }
+    rc = end_open(step, marker, rc);
+    return end_open(step, find_open(step, OPEN_WRITE, path, ino), rc);
+}
+
+static int on_file(struct step *step)
+{
+    const struct feed_event *change = step->change;
+    int rc;
+
+    switch (change->kind) {
+    case FEED_CREATE:
+        return change->is_complete ? on_complete(step) : on_written(step);
+    case FEED_MODIFY:
+        return on_written(step);
+    case FEED_CLOSE_WRITE:
+        return on_complete(step);
+    case FEED_MOVE:
+        rc = on_removed(step, change->from.path, change->ino);
+        return rc != 0 ? rc : on_complete(step);
+    case FEED_DELETE:
+        return on_removed(step, change->at.path, change->ino);
+    default:
+        return 0;
+    }
+}
+
+/* ------------------------------------------------------------- directories */
+
+/* Either path is NULL if it is outside the buckets. */
+static int on_moved_directory(struct step *step,
+                              const char *old_path,
+                              const char *path)
+{
+    struct delivery *delivery = step->delivery;
+    Gabion__S3__OpenChange open;
+    int rc = old_path != NULL ? send_former_keys(step, old_path) : 0;
+
+    if (rc == 0) {
+        rc = announce_tree(delivery, step->change->ino, old_path, path);
+    }
+    if (rc != 0 || old_path == NULL || path == NULL ||
+        delivery_find_bucket(delivery, old_path) == NULL) {
+        return rc;
+    }
+    open = new_open(step, OPEN_MOVE, path);
+    open.old_path = wire_text(old_path);
+    open.time_ns = clock_real_ns();
+    return open_changes_add(&delivery->open, &open);
+}
+
+/* If the path is that of a bucket, which `old_ino` has left, read it again. */
+static int follow_bucket(struct step *step, const char *path, uint64_t old_ino)
+{
+    if (path == NULL || path[0] == '\0' || strchr(path, '/') != NULL) {
+        return 0;
+    }
+    subscribers_forget(&step->delivery->subscribers, path, old_ino);
+    return subscribers_load(&step->delivery->subscribers, path);
+}
+
+static int on_directory(struct step *step)
+{
+    const struct feed_event *change = step->change;
+    const char *path = change->at.path;
+    const char *old_path = change->kind == FEED_MOVE ? change->from.path : NULL;
+    int rc;
+
+    if (change->kind == FEED_DELETE) {
+        old_path = path;
+        path = NULL;
+    }
+    rc = follow_bucket(step, path, change->replaced);
+    if (rc == 0 && (change->kind == FEED_MOVE || change->is_moved ||
+                    (change->kind == FEED_CREATE && change->is_complete))) {
+        rc = on_moved_directory(step, old_path, path);
+    }
+    return rc != 0 ? rc : follow_bucket(step, old_path, change->ino);
+}
+
+/* ------------------------------------------------------------ entry points */
+
+static int on_change(struct step *step)
+{
+    const struct feed_event *change = step->change;
+    const char *key = subscribers_key(change->at.path);
+    int rc = 0;
+
+    if (text_starts_with(key, INTENT_KEY) && S_ISDIR(change->type) &&
+        delivery_find_bucket(step->delivery, change->at.path) != NULL) {
+        return on_intent(step, key + strlen(INTENT_KEY));
+    }
+    if (text_starts_with(key, HISTORY_KEY) && S_ISREG(change->type) &&
+        (change->kind == FEED_CREATE || change->kind == FEED_DELETE)) {
+        return on_history_entry(step, key + strlen(HISTORY_KEY));
+    }
+    if (change->replaced != 0 && S_ISDIR(change->replaced_type)) {
+        rc = announce_tree(step->delivery, change->replaced, change->at.path,
+                           NULL);
+    } else if (change->replaced != 0 && S_ISREG(change->replaced_type) &&
+               !S_ISREG(change->type)) {
+        rc = announce_deletion(step->delivery, change->at.path);
+    }
+    if (rc == 0 && S_ISDIR(change->type)) {
+        return on_directory(step);
+    }
+    return rc == 0 && S_ISREG(change->type) ? on_file(step) : rc;
+}
+
+int translate_change(struct delivery *delivery)
+{
+    struct step step = { .delivery = delivery,
+                         .store = delivery->courier->store,
+                         .change = delivery->change };
+    int rc = on_change(&step);
+
+    arena_close(&step.arena);
+    return rc;
+}
+
+static int on_overdue(struct step *step, const Gabion__S3__OpenChange *open)
+{
+    const char *path =
+        arena_copy(&step->arena, open->path.data, open->path.len);
+    struct fs_info info;
+    int rc;
+
+    if (open->kind == OPEN_MOVE ||
+        delivery_find_key(step->delivery, path) == NULL) {
+        return 0;
+    }
+    if (open->kind == OPEN_INTENT) {
+        return send_intent(step, path, open, false);
+    }
+    rc = look_up(step, path, &info);
+    if (rc != 0) {
+        return rc;
+    }
+    if (open->kind == OPEN_WRITE) {
+        return announce_object(step->delivery, path, &info);
+    }
+    return info.ino == 0 ? send_marker(step, path, open->version, open->cause)
+                         : 0;
+}
+
+int translate_overdue(struct delivery *delivery, struct open_change *open)
+{
+    struct step step = { .delivery = delivery,
+                         .store = delivery->courier->store };
+    int rc = end_open(&step, open, on_overdue(&step, open->stored));
+
+    assert(delivery->change == NULL);
+    delivery->is_dirty = true;
+    arena_close(&step.arena);
+    return rc;
+}

@@ -1,0 +1,16 @@
+/* From changes of names and inodes to the events of S3; docs/design/s3.md has
+ * the table. Private to gateway/events/. Errors are those of delivery.h.
+ *
+ * The progress may be saved during any request, so an open change is removed
+ * only after its event has been sent. */
+#pragma once
+
+#include "gateway/events/delivery.h"
+
+/* Send the events of `delivery->change`, which is no gap. */
+MUST_CHECK int translate_change(struct delivery *delivery);
+
+/* End an open change whose end the feed has not shown. Its event is sent if the
+ * present state confirms it. */
+MUST_CHECK int translate_overdue(struct delivery *delivery,
+                                 struct open_change *open);

@@ -1,0 +1,139 @@
+#include "gateway/events/webhook_client.h"
+
+#include <curl/curl.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <strings.h>
+
+#include "common/memory/arena.h"
+#include "common/tls/ca_bundle.h"
+
+#include "gateway/events/webhook.h"
+
+struct webhook_client {
+    CURL *curl;                 /* owned */
+    struct curl_slist *headers; /* owned */
+};
+
+bool webhook_client_accepts(const char *url)
+{
+    CURLU *parsed = curl_url();
+    bool is_valid = (strncasecmp(url, "http://", 7) == 0 ||
+                     strncasecmp(url, "https://", 8) == 0) &&
+                    curl_url_set(parsed, CURLUPART_URL, url, 0) == CURLUE_OK;
+
+    curl_url_cleanup(parsed);
+    return is_valid;
+}
+
+static size_t discard(const char *data, size_t size, size_t n, void *context)
+{
+    (void)data;
+    (void)context;
+    return size * n;
+}
+
+static int on_progress(void *worker,
+                       curl_off_t to_receive,
+                       curl_off_t received,
+                       curl_off_t to_send,
+                       curl_off_t sent)
+{
+    (void)to_receive;
+    (void)received;
+    (void)to_send;
+    (void)sent;
+    return worker_is_stopping(worker);
+}
+
+static bool set_headers(struct webhook_client *client, const char *token)
+{
+    struct arena arena = { 0 };
+    bool is_set;
+
+    client->headers = curl_slist_append(NULL, "Content-Type: application/json");
+    is_set = client->headers != NULL &&
+             (token == NULL ||
+              curl_slist_append(client->headers,
+                                arena_printf(&arena, "Authorization: Bearer %s",
+                                             token)) != NULL);
+    arena_close(&arena);
+    (void)curl_easy_setopt(client->curl, CURLOPT_HTTPHEADER, client->headers);
+    return is_set;
+}
+
+static bool set_options(CURL *curl,
+                        const struct webhook *webhook,
+                        struct worker *worker)
+{
+    const char *ca_file = webhook->ca_file;
+
+    if (ca_file != NULL) {
+        (void)curl_easy_setopt(curl, CURLOPT_CAPATH, NULL);
+    } else {
+        ca_file = ca_bundle_find(curl_version_info(CURLVERSION_NOW)->cainfo);
+    }
+    (void)curl_easy_setopt(curl, CURLOPT_NOSIGNAL, 1L);
+    (void)curl_easy_setopt(curl, CURLOPT_TIMEOUT_MS, (long)webhook->timeout_ms);
+    (void)curl_easy_setopt(curl, CURLOPT_WRITEFUNCTION, discard);
+    (void)curl_easy_setopt(curl, CURLOPT_XFERINFOFUNCTION, on_progress);
+    (void)curl_easy_setopt(curl, CURLOPT_XFERINFODATA, worker);
+    (void)curl_easy_setopt(curl, CURLOPT_NOPROGRESS, 0L);
+    return curl_easy_setopt(curl, CURLOPT_URL, webhook->url) == CURLE_OK &&
+           curl_easy_setopt(curl, CURLOPT_PROXY, "") == CURLE_OK &&
+           curl_easy_setopt(curl, CURLOPT_USERAGENT, "gabion") == CURLE_OK &&
+           (ca_file == NULL ||
+            curl_easy_setopt(curl, CURLOPT_CAINFO, ca_file) == CURLE_OK);
+}
+
+int webhook_client_new(const struct webhook *webhook,
+                       struct worker *worker,
+                       struct webhook_client **ret_client)
+{
+    struct webhook_client *client = calloc(1, sizeof *client);
+
+    if (client == NULL || curl_global_init(CURL_GLOBAL_DEFAULT) != CURLE_OK) {
+        free(client);
+        return -ENOMEM;
+    }
+    client->curl = curl_easy_init();
+    if (client->curl == NULL || !set_headers(client, webhook->token) ||
+        !set_options(client->curl, webhook, worker)) {
+        webhook_client_free(client);
+        return -ENOMEM;
+    }
+    *ret_client = client;
+    return 0;
+}
+
+void webhook_client_free(struct webhook_client *client)
+{
+    if (client != NULL) {
+        curl_easy_cleanup(client->curl);
+        curl_slist_free_all(client->headers);
+        curl_global_cleanup();
+        free(client);
+    }
+}
+
+int webhook_client_post(struct webhook_client *client,
+                        const char *json,
+                        struct errmsg *msg)
+{
+    CURLcode result;
+    long status = 0;
+
+    (void)curl_easy_setopt(client->curl, CURLOPT_POSTFIELDS, json);
+    result = curl_easy_perform(client->curl);
+    (void)curl_easy_getinfo(client->curl, CURLINFO_RESPONSE_CODE, &status);
+    if (status / 100 == 2) {
+        return 0;
+    }
+    if (result != CURLE_OK) {
+        errmsg_set(msg, "%s", curl_easy_strerror(result));
+    } else {
+        errmsg_set(msg, "status %ld%s", status,
+                   status / 100 == 3 ? "; redirects are not followed" : "");
+    }
+    return -EIO;
+}

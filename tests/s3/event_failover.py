@@ -1,0 +1,50 @@
+"""Events while each node is killed in turn, and then the gateway that delivers them.
+event_failover.sh runs it."""
+import os
+import pathlib
+
+import s3test
+import webhooks
+from webhooks import metric
+
+DEV_CLUSTER = pathlib.Path(__file__).parents[2] / "scripts/dev-cluster"
+
+
+def cluster(*arguments):
+    s3test.run(DEV_CLUSTER, "--build", s3test.BUILD, "--dir", os.environ["GABION_S3_DISKS"],
+               *arguments)
+
+
+class Failover(webhooks.TestCase):
+    def change(self, prefix):
+        for key in (f"{prefix}/{number}" for number in range(10)):
+            self.wanted.append(f"Put {key} {self.put(key)['VersionId']}")
+            self.wanted.append(f"DeleteMarkerCreated {key} {self.delete(key)}")
+
+    def test_no_event_is_lost(self):
+        hook, self.wanted = self.webhook(), []
+        first = self.gateway(hook)
+        self.enable_versioning()
+        self.configure(first, hook.rule())
+        self.change("start")
+        hook.wait_for(*self.wanted)
+        with self.gateway(hook) as second:
+            self.change("both")
+            hook.wait_for(*self.wanted)
+            self.assertEqual(hook.events(), self.wanted)
+            for node in 1, 2, 3:
+                hook.status = 500 if node > 1 else 200
+                cluster("kill", node)
+                self.change(node)
+                cluster("start", node)
+            self.assertEqual(metric(first, "event_gaps_total", hook), 0)
+            first.process.kill()
+            first.process.wait()
+            hook.status = 200
+            hook.wait_for(*self.wanted)
+            self.assertEqual(set(hook.events()), set(self.wanted))
+            self.assertEqual(metric(second, "event_gaps_total", hook), 0)
+
+
+if __name__ == "__main__":
+    s3test.main()

@@ -1,0 +1,280 @@
+"""Event notifications: their rules, their messages, and their delivery."""
+import datetime
+import os
+import re
+import shutil
+import ssl
+
+import s3test
+import webhooks
+from s3test import wait_until
+from webhooks import metric
+
+
+class Events(webhooks.TestCase):
+    def setUp(self):
+        super().setUp()
+        self.hook = self.webhook(buckets="other, test-*")
+        self.server = self.enterContext(self.gateway(self.hook))
+        self.configure(self.server, self.hook.rule() | {"Id": "all"})
+
+    def expect(self, *events, last="end"):
+        """Exactly these events have occurred since the last call. Returns their records."""
+        last = s3test.unique(last) + ".jpg"
+        self.hook.wait_for(*events)
+        final = f"Put {last} {self.put(last).get('VersionId', '')}".removesuffix("null").strip()
+        self.hook.wait_for(final)
+        self.assertEqual(set(self.hook.events()), {*events, final})
+        records, self.hook.records = self.hook.records, []
+        return records
+
+    def rules(self):
+        reply = self.second.get_bucket_notification_configuration(Bucket=self.bucket)
+        del reply["ResponseMetadata"]
+        return reply
+
+    def test_rules_are_stored_checked_and_removed(self):
+        hook = self.hook
+        queue = hook.rule(prefix="<a>&", Suffix=".é") | {"Id": '"1"'}
+        others = {f"{form}Configurations": [{"Id": form, f"{form}Arn": hook.arn,
+                                             "Events": ["s3:ObjectCreated:Copy"]}]
+                  for form in ("Topic", "LambdaFunction")}
+        self.configure(self.server, queue, **others)
+        for arn in hook.settings["url"], "arn:gabion:sqs:::unknown":
+            with self.assertFails(400, "InvalidArgument"):
+                self.configure(self.server, queue | {"QueueArn": arn})
+        for method in "GET", "PUT":
+            self.assertError(s3test.request(method, f"/{self.bucket}?notification",
+                                            user=s3test.other_user()), 403, "AccessDenied")
+        self.assertEqual(self.rules(), {"QueueConfigurations": [queue], **others})
+        self.assertNotIn(".gabion-s3", str(self.s3.list_buckets()))
+
+        wait_until(lambda: metric(self.server, "events_delivering", hook), "the feed is read")
+        self.configure(self.server)
+        self.assertEqual(self.rules(), {})
+        wait_until(lambda: not metric(self.server, "events_delivering", hook), "nothing runs")
+        self.put("unwatched")
+        self.configure(self.server, queue | {"Filter": {}})
+        self.expect()
+
+        self.bucket = s3test.unique("foreign")
+        self.s3.create_bucket(Bucket=self.bucket)
+        with self.assertFails(400, "InvalidArgument"):
+            self.configure(self.server, queue)
+
+    def test_a_record_has_the_format_of_amazon(self):
+        key = 'a/red "é"+\n.jpg'
+        reply = self.put(key, b"12345")
+        self.delete(key)
+        created, *_, deleted = [record for record in self.expect(f"Put {key}", f"Delete {key}")
+                                if record["s3"]["object"]["key"].startswith("a/")]
+        self.assertLess(*(record["s3"]["object"].pop("sequencer") for record in (created, deleted)))
+        time = datetime.datetime.strptime(created.pop("eventTime"), "%Y-%m-%dT%H:%M:%S.%f%z")
+        self.assertLess(abs(datetime.datetime.now(time.tzinfo) - time).total_seconds(), 600)
+        del created["responseElements"]["x-amz-id-2"]
+        self.assertEqual(deleted["s3"]["object"], {"key": "a/red+%22%C3%A9%22%2B%0A.jpg"})
+        self.assertEqual(created, {
+            "eventVersion": "2.1", "eventSource": "aws:s3", "awsRegion": "us-east-1",
+            "eventName": "ObjectCreated:Put", "userIdentity": {"principalId": self.user.name},
+            "requestParameters": {"sourceIPAddress": "127.0.0.1"},
+            "responseElements": {"x-amz-request-id": reply["ResponseMetadata"]["RequestId"]},
+            "s3": {"s3SchemaVersion": "1.0", "configurationId": "all",
+                   "bucket": {"name": self.bucket, "arn": f"arn:aws:s3:::{self.bucket}",
+                              "ownerIdentity": {"principalId": self.user.name}},
+                   "object": deleted["s3"]["object"] | {"size": 5, "eTag": reply["ETag"][1:-1]}}})
+
+    def test_each_operation_has_its_event(self):
+        self.put("large", bytes(2 * s3test.MIB), Metadata={"long": "x" * 1500})
+        self.put_parts("parts", [b"1"])
+        self.s3.copy_object(Bucket=self.bucket, Key="copy", CopySource=f"{self.bucket}/parts")
+        form = self.s3.generate_presigned_post(self.bucket, "form")
+        fields = [word for pair in form["fields"].items() for word in ("-F", "=".join(pair))]
+        s3test.run("curl", "-fsS", *fields, "-F", f"file=@{__file__}", form["url"])
+        self.put("folder/")
+        self.expect("Put large", "CompleteMultipartUpload parts", "Copy copy", "Post form",
+                    "Put folder/")
+        self.s3.put_object_acl(Bucket=self.bucket, Key="large", ACL="public-read")
+        with self.assertFails(400):
+            self.put("damaged", b"1", ContentMD5="A" * 22 + "==")
+        self.s3.delete_objects(Bucket=self.bucket, Delete={
+            "Objects": [{"Key": key} for key in ("copy", "form", "missing", "folder/")]})
+        self.expect("Delete copy", "Delete form", "Delete folder/")
+
+        self.configure(self.server, self.hook.rule(["s3:ObjectCreated:Put"], prefix="in",
+                                                   suffix=".jpg"))
+        for key in "in.jpg", "in.png", "out.jpg":
+            self.put(key)
+            self.delete(key)
+        self.expect("Put in.jpg", last="in")
+
+    def test_versions_and_delete_markers(self):
+        key = "k" * 250
+        self.put(key)
+        self.expect(f"Put {key}")
+        self.enable_versioning()
+        first, second = (self.put(key)["VersionId"] for _ in range(2))
+        markers = [self.delete(key), self.delete(key)]
+        self.expect(f"Put {key} {first}", f"Put {key} {second}",
+                    *(f"DeleteMarkerCreated {key} {marker}" for marker in markers))
+        versions = [*markers, first, second, "null"]
+        for version in versions:
+            self.delete(key, VersionId=version)
+        self.expect(*(f"Delete {key} {version}" for version in versions))
+        self.assertEqual(os.listdir(self.directory / ".gabion-s3/intents"), [])
+
+        (self.directory / "file").write_bytes(b"1")
+        self.expect("Put file " + self.s3.head_object(Bucket=self.bucket, Key="file")["VersionId"])
+        (self.directory / "file").unlink()
+        self.s3.put_bucket_versioning(Bucket=self.bucket,
+                                      VersioningConfiguration={"Status": "Suspended"})
+        self.put("a")
+        self.delete("a")
+        self.expect("Delete file", "Put a", "DeleteMarkerCreated a null")
+
+    def test_a_refused_deletion_has_no_event(self):
+        self.bucket = self.new_bucket(ObjectLockEnabledForBucket=True)
+        self.configure(self.server, self.hook.rule())
+        held = self.put("a", ObjectLockLegalHoldStatus="ON")["VersionId"]
+        newer = self.put("a")["VersionId"]
+        with self.assertFails(403):
+            self.delete("a", VersionId=held)
+        self.expect(f"Put a {held}", f"Put a {newer}")
+
+    def test_changes_on_a_mount(self):
+        top = self.directory
+        (top / "a/b").mkdir(parents=True)
+        with open(top / "a/b/file", "wb", buffering=0) as file:
+            file.write(b"1")
+            os.fsync(file.fileno())
+            (top / "symlink").symlink_to("a")
+            (top / os.fsdecode(b"\xff")).write_bytes(b"1")
+            self.expect()
+            file.write(b"2")
+        described = self.expect("Put a/b/file")[0]["s3"]["object"]
+        self.assertEqual((described["size"], f'"{described["eTag"]}"'),
+                         (2, self.s3.head_object(Bucket=self.bucket, Key="a/b/file")["ETag"]))
+        (top / "a/empty").touch()
+        os.link(top / "a/b/file", top / "link")
+        self.expect("Put a/empty", "Put link")
+        (top / "link").rename(top / "moved")
+        (top / "a").rename(top / "c")
+        self.expect("Delete link", "Put moved", "Delete a/b/file", "Put c/b/file",
+                    "Delete a/empty", "Put c/empty")
+        outside = (top / "c").rename(s3test.MOUNTED_BUCKETS.parent / self.bucket)
+        (top / "symlink").rename(top / "moved")
+        self.expect("Delete c/b/file", "Delete c/empty", "Delete moved")
+        outside.rename(top / "d")
+        self.expect("Put d/b/file", "Put d/empty")
+
+    def test_waiting_events_outlast_their_files_and_their_bucket(self):
+        self.hook.status = 503
+        self.put("a/key")
+        wait_until(lambda: self.hook.requests, "the first attempt")
+        (self.directory / "a").rename(self.directory / "b")
+        shutil.rmtree(self.directory / "b")
+        self.s3.delete_bucket(Bucket=self.bucket)
+        self.s3.create_bucket(Bucket=self.bucket)
+        self.put("before")
+        self.configure(self.server, self.hook.rule())
+        self.put("after")
+        self.configure(self.server, self.hook.rule())
+        self.hook.status = 200
+        self.expect("Put a/key", "Delete a/key", "Delete b/key", "Put after")
+
+
+def crc32c(data):
+    crc = 0xffffffff
+    for byte in data:
+        crc ^= byte
+        for _ in range(8):
+            crc = crc >> 1 ^ (crc & 1) * 0x82f63b78
+    return (crc ^ 0xffffffff).to_bytes(4, "little")
+
+
+class Delivery(webhooks.TestCase):
+    def progress(self, hook):
+        """The arguments of getxattr for the stored progress."""
+        path = s3test.MOUNTED_BUCKETS / ".gabion-s3/webhooks" / hook.name
+        return path, *os.listxattr(path)
+
+    def test_failing_webhooks_hold_up_nothing_else(self):
+        token = self.temporary_directory() / "token"
+        token.write_text("sesame\r\n")
+        good, hung, slow, moved = hooks = [
+            self.webhook(), self.webhook(), self.webhook(timeout="1s"),
+            self.webhook(token_file=token)]
+        hung.status, slow.status, moved.status = None, None, 307
+        with self.gateway(*hooks) as gateway:
+            self.configure(gateway, *(hook.rule() for hook in hooks))
+            self.put("a")
+            wait_until(lambda: hung.requests and slow.requests[1:] and moved.requests[1:],
+                       "the requests are repeated")
+            self.put("b")
+            for hook in good, slow, moved:
+                hook.status = 200
+                hook.wait_for("Put a", "Put b")
+            self.assertEqual({(path, headers["Authorization"]) for path, headers in moved.requests},
+                             {("/events?key=sesame", "Bearer sesame")})
+            self.assertGreater(metric(gateway, "event_failures_total", moved), 0)
+            self.assertIn("redirects are not followed", gateway.log())
+            self.assertNotIn("sesame", gateway.log())
+
+    def test_https_needs_a_trusted_certificate(self):
+        certificate, key = (self.temporary_directory() / "pem" for _ in range(2))
+        s3test.run("openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt",
+                   "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=test", "-addext",
+                   "subjectAltName=IP:127.0.0.1", "-out", certificate, "-keyout", key)
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(certificate, key)
+        trusted, unknown = self.webhook(tls=tls, ca_file=certificate), self.webhook(tls=tls)
+        with self.gateway(trusted, unknown) as gateway:
+            self.configure(gateway, trusted.rule(), unknown.rule())
+            self.put("a")
+            trusted.wait_for("Put a")
+            wait_until(lambda: re.search(f"{unknown.name}.*cert", gateway.log()), "the refusal")
+            self.assertEqual(unknown.requests, [])
+
+    def test_a_successor_sends_what_a_killed_gateway_has_not(self):
+        hook = self.webhook()
+        first = self.gateway(hook)
+        self.configure(first, hook.rule())
+        file = self.enterContext(open(self.directory / "still-open", "wb", buffering=0))
+        file.write(b"1")
+        os.fsync(file.fileno())
+        self.put("sent")
+        hook.wait_for("Put sent")
+        hook.status = None
+        wait_until(lambda: b"still-open" in os.getxattr(*self.progress(hook)), "a save")
+        n_requests = len(hook.requests)
+        self.put("in-flight")
+        wait_until(lambda: hook.requests[n_requests:], "the request")
+        first.process.kill()
+        first.process.wait()
+        self.delete("sent")
+        hook.status, hook.settings["quiet"] = 200, "1s"
+        with self.gateway(hook) as second:
+            hook.wait_for("Put in-flight", "Delete sent", "Put still-open")
+            self.assertEqual(metric(second, "event_gaps_total", hook), 0)
+
+    def test_a_gap_is_reported_and_new_objects_are_found(self):
+        lost, damaged = hooks = self.webhook(), self.webhook()
+        with self.gateway(*hooks) as gateway:
+            self.configure(gateway, lost.rule(), damaged.rule())
+        self.put_parts("a/b", [b"1"])
+        for hook in hooks:
+            value = os.getxattr(*self.progress(hook))
+            text = re.search(rb"09(?:[0-9a-f]{2}){20,}", value)[0]
+            cursor = bytearray.fromhex(text.decode())
+            cursor[12] ^= 1  # the epoch of shard 0: see FeedCursor
+            if hook is lost:
+                cursor[-4:] = crc32c(cursor[:-4])
+            os.setxattr(*self.progress(hook), value.replace(text, cursor.hex().encode()))
+        with self.gateway(*hooks) as gateway:
+            for hook in hooks:
+                hook.wait_for("CompleteMultipartUpload a/b")
+                wait_until(lambda: metric(gateway, "event_gaps_total", hook), "the gap counts")
+                self.assertRegex(gateway.log(), f"has a gap.*{hook.name}")
+
+
+if __name__ == "__main__":
+    s3test.main()
