@@ -1,4 +1,5 @@
-/* Starts the small processes that clean up after a client that has died. */
+/* Starts the small processes that do what a client cannot do itself, such as
+ * cleaning up after its death. */
 #pragma once
 
 #include <sys/types.h>

@@ -11,6 +11,7 @@
 #include "common/log.h"
 #include "fusefs/auto_unmount.h"
 #include "fusefs/daemon.h"
+#include "fusefs/echo/echo_call.h"
 #include "fusefs/guard.h"
 #include "fusefs/mount.h"
 #include "fusefs/mountpoint.h"
@@ -137,6 +138,10 @@ static int find_mountpoint(const struct options *options,
         errmsg_set(msg, "allow_idmap does not work with a mount by descriptor");
         rc = -EINVAL;
     }
+    if (rc == 0 && origin->is_by_descriptor && options->inotify) {
+        errmsg_set(msg, "inotify does not work with a mount by descriptor");
+        rc = -EINVAL;
+    }
     if (rc == 0 && !origin->is_by_descriptor) {
         rc = mountpoint_check(options->mountpoint, options->nonempty, &path,
                               msg);
@@ -195,6 +200,9 @@ int main(int argc, char **argv)
 
     if (argc == 1 && strcmp(argv[0], GUARD_NAME) == 0) {
         guard_run();
+    }
+    if (argc == 1 && strcmp(argv[0], ECHO_NAME) == 0) {
+        echo_call_run();
     }
     if (argc == 1 && strcmp(argv[0], AUTO_UNMOUNT_NAME) == 0) {
         auto_unmount_run();

@@ -17,6 +17,7 @@ fusefs_sources = files(
   'upgrade.c',
   'upgrade_command.c',
 )
+subdir('echo')
 subdir('ops')
 
 fusefs_lib = static_library('fusefs', fusefs_sources,

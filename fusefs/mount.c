@@ -67,6 +67,19 @@ static void log_fuse(enum fuse_log_level level,
     log_debug("libfuse: %s", line);
 }
 
+static bool is_read_only(const struct mount *mount)
+{
+    return mount->options->client.read_only ||
+           fs_is_read_only(mount->ops.client);
+}
+
+static bool has_inotify(const struct mount *mount)
+{
+    return mount->options->inotify &&
+           !mount->succession->origin->is_by_descriptor &&
+           !fs_is_snapshot(fs_root(mount->ops.client));
+}
+
 /* `blk` is NULL for a plain mount. */
 static int add_options(const struct mount *mount,
                        const struct fuseblk *blk,
@@ -93,8 +106,7 @@ static int add_options(const struct mount *mount,
     if (ok && options->allow_other) {
         ok = fuse_opt_add_opt(list, "allow_other") == 0;
     }
-    if (ok &&
-        (options->client.read_only || fs_is_read_only(mount->ops.client))) {
+    if (ok && is_read_only(mount) && !has_inotify(mount)) {
         ok = fuse_opt_add_opt(list, "ro") == 0;
     }
     if (ok && options->mount_flags[0] != '\0') {
@@ -368,6 +380,14 @@ void mount_start_guard(struct mount *mount)
     }
 }
 
+/* ops_context.expect_unmount */
+static void expect_unmount(void *context)
+{
+    const struct mount *mount = context;
+
+    echo_yield(mount->echo);
+}
+
 int mount_open_channel(struct mount *mount)
 {
     struct channel *channel = &mount->ops.channel;
@@ -375,14 +395,15 @@ int mount_open_channel(struct mount *mount)
     int rc = mount->ops.session != NULL ? 0 : new_session(mount, NULL);
 
     mount->ops.upgrade = upgrade_serve;
+    mount->ops.expect_unmount = expect_unmount;
     mount->ops.ledger = mount->ledger;
     alias_set_ledger(mount->ledger);
     channel->wants_syncfs = mount->options->syncfs != SYNCFS_NO;
     channel->serves_statx = mount->options->btime;
     channel->allows_idmap = mount->options->allow_idmap;
-    channel->refuses_changes = mount->succession->origin->is_by_descriptor &&
-                               (mount->options->client.read_only ||
-                                fs_is_read_only(mount->ops.client));
+    channel->refuses_changes =
+        mount->succession->origin->refuses_changes ||
+        (mount->succession->origin->is_by_descriptor && is_read_only(mount));
     channel->ready = ready;
     channel->context = mount;
     (void)fcntl(device, F_SETFL, 0); /* blocking */
@@ -410,14 +431,23 @@ static int mount_on_directory(struct mount *mount)
                  "unmounted on a signal mountpoint=%s",
                  mount->mountpoint);
     }
+    /* The kernel would refuse the echo on a read-only filesystem. */
+    mount->succession->origin->refuses_changes =
+        is_read_only(mount) && has_inotify(mount);
+    if (mount->succession->origin->refuses_changes && mount->own.id != 0) {
+        mountpoint_set_read_only(mount->mountpoint);
+    }
     auto_unmount_watch(&mount->own);
     return 0;
 }
 
 static int attach(struct mount *mount, struct errmsg *msg)
 {
-    int rc;
+    int rc = echo_listen(mount->echo, msg);
 
+    if (rc != 0) {
+        return rc;
+    }
     fs_record_session(mount->ops.client);
     (void)pthread_mutex_lock(&mount->lock);
     rc = mount->succession->origin->is_by_descriptor
@@ -455,6 +485,8 @@ static void remove_own(struct mount *mount)
 
 static void detach(struct mount *mount)
 {
+    echo_free(mount->echo);
+    mount->echo = NULL;
     if (mount->ops.session != NULL) {
         fs_cache_detach(mount->ops.client);
         guard_stop(mount->guard);
@@ -618,6 +650,11 @@ static int begin(struct mount *mount, struct errmsg *msg)
     if (rc != 0) {
         return rc;
     }
+    rc = echo_new(&mount->ops, has_inotify(mount), &mount->echo);
+    if (rc != 0) {
+        errmsg_set(msg, "out of memory");
+        return rc;
+    }
     if (mount->options->stable_device) {
         fs_describe_origin(mount->ops.client, mount->succession->origin);
         fs_snapshot_keep_ids(mount->ops.client, stable_number(mount));
@@ -670,6 +707,7 @@ int mount_run(const struct options *options,
         return fail(&mount, &msg);
     }
     start_metrics(&mount);
+    echo_start(mount.echo, &mount.own);
     rc = serve(&mount);
     mount_signals_stop(&mount);
     stop_metrics(&mount);

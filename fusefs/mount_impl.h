@@ -4,6 +4,7 @@
 #include <pthread.h>
 
 #include "common/metrics_http.h"
+#include "fusefs/echo/echo.h"
 #include "fusefs/mount.h"
 #include "fusefs/mountpoint.h"
 #include "fusefs/ops/ops.h"
@@ -14,7 +15,8 @@ struct mount {
     const char *version REBUILT;           /* borrowed */
     struct daemon *daemon REBUILT;         /* borrowed */
     struct ops_context ops;
-    struct mountpoint_line own REBUILT;   /* this mount in the mount table */
+    struct echo *echo;                  /* owned; NULL until it is connected */
+    struct mountpoint_line own REBUILT; /* this mount in the mount table */
     struct metrics_http *metrics REBUILT; /* owned; NULL if disabled */
     pid_t guard REBUILT;                  /* 0: none */
     pthread_t main_thread;

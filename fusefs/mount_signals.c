@@ -136,6 +136,7 @@ static void *wait_for_signals(void *context)
         return NULL; /* the loop ends by itself */
     }
     log_info("unmounting on a signal signal=%s", sigabbrev_np(signal));
+    echo_yield(mount->echo);
     if (!mount->succession->origin->is_by_descriptor &&
         !unmount(mount, false)) {
         unmount_busy(mount);

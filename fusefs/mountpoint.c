@@ -78,7 +78,7 @@ static bool is_reachable(const struct mountpoint_line *mount)
            root.stx_dev_minor == mount->device_minor;
 }
 
-int mountpoint_locate(struct mountpoint_line *mount)
+int mountpoint_update(struct mountpoint_line *mount)
 {
     FILE *file = fopen("/proc/self/mountinfo", "re");
     struct mountpoint_line parsed;
@@ -103,10 +103,25 @@ int mountpoint_locate(struct mountpoint_line *mount)
     }
     free(line);
     (void)fclose(file);
-    if (!is_attached || !is_reachable(mount)) {
+    if (!is_attached) {
         return -ENOENT;
     }
     return has_children ? -EBUSY : 0;
+}
+
+int mountpoint_locate(struct mountpoint_line *mount)
+{
+    int rc = mountpoint_update(mount);
+
+    return (rc == 0 || rc == -EBUSY) && !is_reachable(mount) ? -ENOENT : rc;
+}
+
+void mountpoint_set_read_only(const char *path)
+{
+    struct mount_attr attr = { .attr_set = MOUNT_ATTR_RDONLY };
+
+    (void)mount_setattr(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, &attr,
+                        sizeof attr);
 }
 
 /* ------------------------------------------------------------------- checks */

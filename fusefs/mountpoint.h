@@ -61,6 +61,14 @@ MUST_CHECK int mountpoint_find(const char *path,
  *         those of fopen(3) */
 MUST_CHECK int mountpoint_locate(struct mountpoint_line *mount);
 
+/* As mountpoint_locate(), but a hidden mount is no error. It reads only the
+ * mount table, so it never makes the mount busy. */
+MUST_CHECK int mountpoint_update(struct mountpoint_line *mount);
+
+/* Make the mount read-only, but not its filesystem. Has no effect without the
+ * required privilege. */
+void mountpoint_set_read_only(const char *path);
+
 /* Set the kernel's read-ahead to `kib` KiB for the filesystem mounted at
  * `path`; FUSE itself cannot request more than the default. Has no effect
  * without the required privilege. Does not access the mount. */

@@ -227,6 +227,8 @@ static const struct setting mount_rows[] = {
     SETTING_WORD("btime", btime, true,
         "report birth times to statx(2), which slows the tree walks of "
         "programs that ask for them; from Linux 6.6 on"),
+    SETTING_WORD("inotify", inotify, true,
+        "raise inotify events also for the changes of other mounts and of S3"),
     SETTING_WORD("stable_device", stable_device, true,
         "keep the same device number at every mount, as nfs-ganesha needs; "
         "only for root"),

@@ -55,6 +55,7 @@ struct options {
     bool btime;
     bool allow_idmap;
     bool auto_unmount;
+    bool inotify;
     bool respawn; /* start a new client after a crash */
     bool fake;    /* check everything, mount nothing (mount -f) */
     bool sloppy;  /* ignore unknown options (mount -s) */

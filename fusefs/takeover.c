@@ -207,6 +207,7 @@ static void take_from_peer(struct mount *mount, struct errmsg *msg)
         ops_load(&mount->ops, saved, &mount->inherited, msg) != 0) {
         give_up(mount, msg);
     }
+    echo_load(mount->echo, saved->echo);
     record_command(mount, saved->upgrade->unique);
     (void)pthread_mutex_lock(&mount->lock); /* a signal must now unmount */
     await_next_step(mount);
@@ -251,6 +252,7 @@ static void take_from_crashed(struct mount *mount, struct errmsg *msg)
             mount->ops.session); /* or it logs each failed write */
     }
     crash_prepare_load(mount);
+    echo_load(mount->echo, saved->echo);
     if (saved->session != NULL) {
         fs_stand_by(client);
     }

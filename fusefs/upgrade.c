@@ -149,6 +149,7 @@ static int save(struct upgrade *upgrade)
     ops_set_deadline(0);
     if (rc == 0) {
         upgrade->n_inodes = saved.n_inode;
+        saved.echo = echo_save(upgrade->mount->echo, &arena);
         saved.upgrade = SAVED_NEW(&arena, saved_upgrade);
         saved.upgrade->unique = channel_unique();
         saved.upgrade->version = arena_strdup(&arena, upgrade->mount->version);
@@ -183,8 +184,14 @@ static int pause_and_save(struct upgrade *upgrade)
     struct mount *mount = upgrade->mount;
     int64_t deadline_ms = clock_mono_ms() + mount->options->client.timeout_ms;
     int64_t quiet_ms = QUIET_MS_MIN;
-    int rc;
+    int rc = echo_stop(mount->echo);
 
+    if (rc != 0) {
+        errmsg_set(&upgrade->why,
+                   "the process for inotify is waiting for another call on the "
+                   "mount; see 'gabion status'");
+        return rc;
+    }
     do {
         ops_set_deadline(deadline_ms);
         rc = fs_prepare_save(mount->ops.client);
@@ -252,6 +259,7 @@ static void roll_back(struct upgrade *upgrade)
 
     fs_thaw(ops->client);
     intake_resume(ops->channel.intake);
+    echo_start(upgrade->mount->echo, &upgrade->mount->own);
     if (upgrade->pid > 0) {
         (void)kill(-upgrade->pid, SIGKILL);
         (void)kill(upgrade->pid, SIGKILL);

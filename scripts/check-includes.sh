@@ -11,7 +11,7 @@ bad=0
 shared=(common common/{memory,config,text,terminal,thread,tls,crypto,object,rpc+common/rpc/express,rpc/path} proto
     cluster/meta+cluster/map+cluster/validate cluster/{calls,identity,time,trash,usage,snapshot,health})
 library=(client/{annotation,ledger,api,meta,cluster,data,file,inode,name,lease,lock,quota,fs,whole,snapshot,feed,bulk,handover})
-mount=(fusefs/ops fusefs)
+mount=(fusefs/ops fusefs+fusefs/echo)
 gateway=(gateway/{http,protocol,auth,store,access,lock,object,bucket,multipart,lifecycle,events} gateway)
 node=(storaged/{state,sql,access,block/segment,block,block/service}
     storaged/{raft/log,raft,raft/rpc,membership,scrub}

@@ -478,6 +478,9 @@ int fs_remove(struct client *client,
     }
     rc = call_step_end(
         rc != 0 ? rc : remove_name(client, pid, parent, name, is_directory));
+    if (rc == 0) {
+        inode_name_drop(client->inodes, parent, name);
+    }
     quotas_note_nameless(client->quotas, ino);
     quota_charge_end(&kept);
     return rc;

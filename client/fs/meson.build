@@ -24,6 +24,7 @@ client_sources += files(
   'fs_io.c',
   'fs_cache.c',
   'fs_cache_name.c',
+  'fs_known.c',
   'client_session.c',
   'client_metrics.c',
   'client.c',

@@ -125,6 +125,7 @@ void inode_table_free(struct inode_table *table)
     (void)pthread_mutex_destroy(&table->prune_lock);
     (void)pthread_mutex_destroy(&table->lock);
     hash_table_close(&table->inodes);
+    hash_table_close(&table->names);
     free(table);
 }
 
@@ -186,6 +187,7 @@ void inode_release_and_unlock(struct inode *inode, struct file *file)
         assert(inode->n_owned_uses == 0);
         last = inode_take_file_locked(inode);
         hash_table_remove(&table->inodes, &inode->link);
+        inode_name_unindex_locked(inode);
         leave_trace_locked(inode);
     }
     (void)pthread_mutex_unlock(&table->lock);
@@ -299,6 +301,12 @@ bool inode_attr(struct inode *inode, Gabion__Attr *ret_attr)
     }
     *ret_attr = inode->attr;
     return true;
+}
+
+Gabion__Attr inode_last_attr(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    return inode->attr;
 }
 
 bool inode_needs_attr(struct inode_table *table, uint64_t ino)

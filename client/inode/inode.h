@@ -100,6 +100,11 @@ struct inode_info {
 struct inode_info inode_info(struct inode *inode);
 struct inode_info inode_info_of(struct inode_table *table, uint64_t ino);
 
+/* List all inodes. The caller frees `*ret_inos`. Errors: -ENOMEM */
+MUST_CHECK int inode_table_copy_numbers(struct inode_table *table,
+                                        uint64_t **ret_inos,
+                                        size_t *ret_n);
+
 /* Increment the kernel's lookup count; decrement it by `n` on FORGET. */
 void inode_lookup_add(struct inode *inode);
 void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n);
@@ -118,6 +123,9 @@ void inode_table_expect_lookups(struct inode_table *table);
 /* Get the cached attributes if they are fresh. Returns false if the caller must
  * query the shard. */
 bool inode_attr(struct inode *inode, Gabion__Attr *ret_attr);
+
+/* The last known attributes, however old; zeros if there are none. */
+Gabion__Attr inode_last_attr(struct inode *inode);
 
 /* Whether the attributes are not fresh, and a reply with them could be cached.
  * The inode need not be in the table. */

@@ -45,6 +45,7 @@ static void save_locked(const struct inode *inode,
     saved->found_in = inode->found_in;
     if (inode->name.text != NULL) {
         saved->name = arena_strdup(arena, inode->name.text);
+        saved->has_lost_name = inode_name_is_lost_locked(inode);
     }
     if (inode->name.used_until_ms != 0) {
         saved->name_used_ms = (inode->name.used_until_ms - now_ms) | 1;
@@ -140,7 +141,8 @@ int inode_load(struct inode_table *table, const Gabion__SavedInode *saved)
     }
     /* A later entry, for an open file, may have an older name. */
     if (saved->name[0] != '\0' && inode_info(inode).name_hash == 0) {
-        inode_name_set(inode, saved->found_in, saved->name);
+        inode_name_restore(inode, saved->found_in, saved->name,
+                           saved->has_lost_name);
     }
     (void)pthread_mutex_lock(&table->lock);
     load_locked(inode, saved);

@@ -55,6 +55,7 @@ struct inode_pages {
 struct inode_name {
     char *text SAVED_AS(name); /* owned, or NULL */
     uint64_t hash REBUILT;
+    struct hash_link link; /* in the index of names, if is_indexed */
     /* The directory whose lease covers the name in use. For names in several
      * directories it is the inode itself, whose ctime a rename changes. */
     uint64_t covered_by CACHED;
@@ -63,6 +64,7 @@ struct inode_name {
     int64_t inherited_ms REBUILT; /* see inode_inherited_move_ms() */
     bool is_exclusive CACHED;     /* the kind of that lease */
     bool is_moving;               /* see inode_name_set_moving() */
+    bool is_indexed SAVED_AS(has_lost_name);
     bool is_wal_index REBUILT;
     uint32_t database REBUILT; /* hash of NAME in NAME-shm and NAME-wal, or 0 */
 };
@@ -163,6 +165,8 @@ struct inode_table {
     struct hash_table inodes SAVED_AS(inode); /* owned, by number */
     TAILQ_HEAD(, inode) idle CACHED; /* with an unused file, oldest first */
     size_t n_idle CACHED;
+    struct hash_table names REBUILT;    /* borrowed inodes, by their name */
+    bool indexes_names REBUILT;         /* set before other threads use names */
     TAILQ_HEAD(, inode) recent REBUILT; /* by their last lookup, oldest first */
     size_t n_recent REBUILT;
     size_t recent_max REBUILT;
@@ -220,6 +224,18 @@ bool inode_prune_from_kernel(struct inode_table *table,
 
 /* inode_name.c --------------------------------------------------------------
  */
+
+/* Remove the inode from the index of names, if it is in it. */
+void inode_name_unindex_locked(struct inode *inode);
+
+/* Whether its name has been dropped, or given to another inode. */
+bool inode_name_is_lost_locked(const struct inode *inode);
+
+/* inode_name_set(), for a name from an earlier process. */
+void inode_name_restore(struct inode *inode,
+                        uint64_t parent,
+                        const char *name,
+                        bool is_lost);
 
 /* As inode_name_use(), for calls that begin up to `until_ms`. */
 void inode_name_use_locked(struct inode *inode,

@@ -5,6 +5,8 @@
  * Above the limit, a lookup therefore asks the kernel to forget the inodes that
  * were looked up longest ago. That has no effect on an inode in use, and on
  * kernels before Linux 6.18. */
+#include <errno.h>
+#include <stdlib.h>
 #include <sys/param.h>
 #include <sys/stat.h>
 
@@ -28,6 +30,22 @@ bool inode_prune_from_kernel(struct inode_table *table,
 {
     LOCK_GUARD(&table->prune_lock);
     return table->prune != NULL && table->prune(table->kernel, inos, n) == 0;
+}
+
+int inode_table_copy_numbers(struct inode_table *table,
+                             uint64_t **ret_inos,
+                             size_t *ret_n)
+{
+    LOCK_GUARD(&table->lock);
+    *ret_inos = calloc(table->inodes.n_entries + 1, sizeof **ret_inos);
+    *ret_n = 0;
+    if (*ret_inos == NULL) {
+        return -ENOMEM;
+    }
+    HASH_TABLE_FOR_EACH (link, &table->inodes) {
+        (*ret_inos)[(*ret_n)++] = HASH_ENTRY(link, struct inode, link)->ino;
+    }
+    return 0;
 }
 
 void inode_table_limit_lookups(struct inode_table *table, size_t n_inodes)
@@ -82,6 +100,7 @@ void inode_update_ledger_locked(const struct inode *inode)
     if (inode->name.text != NULL) {
         saved.found_in = inode->found_in;
         saved.name = inode->name.text;
+        saved.has_lost_name = inode_name_is_lost_locked(inode);
     }
     if (inode->name.is_moving || inode->was_written || inode->generation > 0) {
         gabion__saved_content__init(&content);

@@ -16,14 +16,85 @@ uint64_t inode_name_hash(uint64_t parent, const char *name)
     return hash_buffer(parent, name, strlen(name)) | 1u;
 }
 
-static void set_locked(struct inode *inode, uint64_t parent, const char *name)
+void inode_name_start_index(struct inode_table *table)
+{
+    LOCK_GUARD(&table->lock);
+    table->indexes_names = true;
+}
+
+static struct inode *find_locked(struct inode_table *table,
+                                 uint64_t parent,
+                                 const char *name)
+{
+    HASH_TABLE_FOR_EACH_MATCH (link, &table->names,
+                               inode_name_hash(parent, name) >> 1) {
+        struct inode *inode = HASH_ENTRY(link, struct inode, name.link);
+
+        if (inode->found_in == parent && strcmp(inode->name.text, name) == 0) {
+            return inode;
+        }
+    }
+    return NULL;
+}
+
+uint64_t inode_name_find(struct inode_table *table,
+                         uint64_t parent,
+                         const char *name)
+{
+    LOCK_GUARD(&table->lock);
+    const struct inode *inode = find_locked(table, parent, name);
+
+    return inode != NULL ? inode->ino : 0;
+}
+
+void inode_name_unindex_locked(struct inode *inode)
+{
+    if (inode->name.is_indexed) {
+        inode->name.is_indexed = false;
+        hash_table_remove(&inode->table->names, &inode->name.link);
+    }
+}
+
+bool inode_name_is_lost_locked(const struct inode *inode)
+{
+    return inode->table->indexes_names && !inode->name.is_indexed;
+}
+
+static void drop_locked(struct inode_table *table,
+                        uint64_t parent,
+                        const char *name)
+{
+    struct inode *inode = find_locked(table, parent, name);
+
+    if (inode != NULL) {
+        inode_name_unindex_locked(inode);
+        inode_update_ledger_locked(inode);
+    }
+}
+
+void inode_name_drop(struct inode_table *table,
+                     uint64_t parent,
+                     const char *name)
+{
+    if (table->indexes_names) {
+        LOCK_GUARD(&table->lock);
+        drop_locked(table, parent, name);
+    }
+}
+
+static void set_locked(struct inode *inode,
+                       uint64_t parent,
+                       const char *name,
+                       bool is_lost)
 {
     size_t length = strlen(name);
     size_t stem =
         length > WAL_SUFFIX_LENGTH ? length - WAL_SUFFIX_LENGTH : length;
     bool is_index = strcmp(name + stem, "-shm") == 0;
     uint64_t old_hash = inode->name.hash;
+    bool was_indexed = inode->name.is_indexed;
 
+    inode_name_unindex_locked(inode);
     if (inode->name.text == NULL || strcmp(inode->name.text, name) != 0) {
         free(inode->name.text);
         inode->name.text = strndup(name, NAME_MAX);
@@ -34,7 +105,13 @@ static void set_locked(struct inode *inode, uint64_t parent, const char *name)
         inode->name.is_wal_index = is_index;
         inode->name.database = (uint32_t)hash_buffer(parent, name, stem) | 1u;
     }
-    if (inode->name.hash != old_hash) {
+    if (inode->table->indexes_names && !is_lost && inode->name.text != NULL) {
+        drop_locked(inode->table, parent, name);
+        hash_table_insert(&inode->table->names, &inode->name.link,
+                          inode->name.hash >> 1);
+        inode->name.is_indexed = true;
+    }
+    if (inode->name.hash != old_hash || inode->name.is_indexed != was_indexed) {
         inode_update_ledger_locked(inode);
     }
 }
@@ -42,7 +119,16 @@ static void set_locked(struct inode *inode, uint64_t parent, const char *name)
 void inode_name_set(struct inode *inode, uint64_t parent, const char *name)
 {
     LOCK_GUARD(&inode->table->lock);
-    set_locked(inode, parent, name);
+    set_locked(inode, parent, name, false);
+}
+
+void inode_name_restore(struct inode *inode,
+                        uint64_t parent,
+                        const char *name,
+                        bool is_lost)
+{
+    LOCK_GUARD(&inode->table->lock);
+    set_locked(inode, parent, name, is_lost);
 }
 
 struct file_origin inode_name_origin(struct inode *inode)
@@ -84,7 +170,7 @@ void inode_name_move(struct inode_table *table,
     struct inode *inode = inode_find_locked(table, ino);
 
     if (inode != NULL) {
-        set_locked(inode, parent, name);
+        set_locked(inode, parent, name, false);
         cover_locked(inode, parent, table->clock);
     }
 }

@@ -9,7 +9,20 @@ uint64_t inode_name_hash(uint64_t parent, const char *name);
 /* Record the name that the kernel is about to get for the inode. */
 void inode_name_set(struct inode *inode, uint64_t parent, const char *name);
 
-/* That name, if any, and the last known owner and policy. */
+/* Keep an index of those names from now on, for the next two functions. */
+void inode_name_start_index(struct inode_table *table);
+
+/* The inode that the kernel last got under the name, or 0. */
+uint64_t inode_name_find(struct inode_table *table,
+                         uint64_t parent,
+                         const char *name);
+
+/* Record that the kernel drops its entry of the name. */
+void inode_name_drop(struct inode_table *table,
+                     uint64_t parent,
+                     const char *name);
+
+/* The inode's name, if any, and the last known owner and policy. */
 struct file_origin inode_name_origin(struct inode *inode);
 
 /* file_set_origin() with that name, for the inode's file. */

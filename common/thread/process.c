@@ -1,9 +1,14 @@
 #include "common/thread/process.h"
 
+#include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "common/array.h"
+
+/* Its place in /proc/PID/stat, counted from the command name. */
+#define START_TIME_FIELD 20
 
 /* /proc may belong to another pid namespace, where ids mean other threads. */
 static bool is_proc_ours(void)
@@ -39,6 +44,30 @@ bool process_is_gone(pid_t thread)
 
     (void)snprintf(path, sizeof path, "/proc/%d", thread);
     return thread != 0 && access(path, F_OK) != 0 && is_proc_ours();
+}
+
+int process_start_time(pid_t process, uint64_t *ret_ticks)
+{
+    FILE *file = process_open(process, "stat");
+    char text[512] = "";
+    const char *field;
+
+    if (file != NULL) {
+        text[fread(text, 1, sizeof text - 1, file)] = '\0';
+        (void)fclose(file);
+    }
+    field = strrchr(text, ')');
+    if (field != NULL && strncmp(field, ") Z", strlen(") Z")) == 0) {
+        return -ESRCH;
+    }
+    for (int i = 0; field != NULL && i < START_TIME_FIELD; i++) {
+        field = strchr(field + 1, ' ');
+    }
+    if (field == NULL) {
+        return -ENOENT;
+    }
+    *ret_ticks = strtoull(field, NULL, 10);
+    return 0;
 }
 
 /* A line has: addresses, permissions, offset, device, inode number, path. */

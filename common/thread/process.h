@@ -16,6 +16,10 @@ bool process_is_same(pid_t a, pid_t b);
 /* Whether the thread has exited, or /proc hides it from this user. */
 bool process_is_gone(pid_t thread);
 
+/* Get the time at which the process began, which tells it from a later one with
+ * its id. Errors: -ESRCH it is a zombie; -ENOENT it is gone or not visible */
+int process_start_time(pid_t process, uint64_t *ret_ticks);
+
 /* The files of a process's shared mappings. */
 struct process_maps {
     uint64_t *numbers; /* owned: their st_ino, on any filesystem */

@@ -15,6 +15,7 @@
 
 #include "common/clock.h"
 #include "common/metrics.h"
+#include "fusefs/ops/echo_reply.h"
 #include "fusefs/ops/inflight.h"
 #include "fusefs/ops/intake.h"
 
@@ -329,7 +330,7 @@ static bool is_change(const struct fuse_in_header *header, size_t size)
 /* Enter the request in the table. Returns whether libfuse is to serve it. */
 static bool track(const struct channel *channel,
                   int fd,
-                  const struct fuse_in_header *header,
+                  struct fuse_in_header *header,
                   size_t size)
 {
     struct inflight_request request = {
@@ -350,6 +351,10 @@ static bool track(const struct channel *channel,
                             NULL);
         }
         return true; /* they get no reply */
+    }
+    if (echo_reply_intercept(header)) {
+        intake_end(channel->intake, header->unique);
+        return false;
     }
     if (header->opcode == FUSE_SETLKW) {
         memcpy(request.lock_wait, header, MIN(size, sizeof request.lock_wait));
@@ -384,7 +389,7 @@ ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
     do {
         n = intake_read(channel->intake, fd, buf, size);
     } while (n >= (ssize_t)sizeof *header &&
-             !track(channel, fd, header, (size_t)n));
+             !track(channel, fd, buf, (size_t)n));
     if (n < (ssize_t)sizeof *header) {
         return n;
     }

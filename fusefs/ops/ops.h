@@ -30,6 +30,8 @@ struct ops_context {
     /* Serve and reply to the request of upgrade_request.h, with
      * channel.context. */
     void (*upgrade)(void *context, fuse_req_t req);
+    /* umount(8) is about to unmount. It gets channel.context too. */
+    void (*expect_unmount)(void *context);
     struct ledger *ledger REBUILT; /* borrowed; may be NULL */
     struct errmsg damage;          /* why a crash has lost changes; or empty */
     /* That crash may have left requests without a reply. */

@@ -2,6 +2,7 @@
 #include <errno.h>
 
 #include "fusefs/ops/caller.h"
+#include "fusefs/ops/echo_reply.h"
 #include "fusefs/ops/ops.h"
 
 _Static_assert(FS_SET_MODE == FUSE_SET_ATTR_MODE &&
@@ -45,6 +46,9 @@ void ops_getattr(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     }
     if (fs_is_snapshot(ino)) {
         reply(req, fs_snapshot_getattr(client, ino, &attr), &attr);
+        return;
+    }
+    if (echo_reply_serve(req, ino)) {
         return;
     }
     if (fi == NULL) {
@@ -130,6 +134,9 @@ void ops_statfs(fuse_req_t req, fuse_ino_t node)
                  ? -EOPNOTSUPP
                  : fs_statfs(client, fs_is_snapshot(ino) ? 0 : ino, &stat);
 
+    if (rc == -EOPNOTSUPP) {
+        ops_context(req)->expect_unmount(ops_context(req)->channel.context);
+    }
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;

@@ -64,6 +64,7 @@ static void flush_for_unmount(fuse_req_t req,
     if (fs_syncfs(client, &text) == 0) {
         struct stat namespace = { 0 };
 
+        ops_context(req)->expect_unmount(ops_context(req)->channel.context);
         (void)stat("/proc/self/ns/pid", &namespace);
         errmsg_set(&text, FLUSH_REPLY_FORMAT, (int)getpid(),
                    (unsigned long long)namespace.st_ino);

@@ -134,6 +134,22 @@ class GabionTls(Gabion):
                            self.build / "ctl/gabion", "status", "--cluster", self.address)
 
 
+class GabionInotify(Gabion):
+    """As Gabion, with a second mount on which `inotifywait -r` watches all directories."""
+
+    def start(self) -> None:
+        super().start()
+        listener = self.directory / "listener"
+        self.cluster("mount", listener, "inotify")
+        self.watcher = subprocess.Popen(["inotifywait", "-mrq", listener],
+                                        stdout=subprocess.DEVNULL)
+
+    def stop(self) -> None:
+        self.watcher.terminate()
+        self.watcher.wait()
+        super().stop()
+
+
 class Gluster(System):
     """A dispersed 4+2 volume on six bricks, with default options."""
 

@@ -136,6 +136,7 @@ unit_tests = {
   'fusefs/test_mountpoint.c': [],
   'fusefs/test_options.c': [],
   'fusefs/ops/test_channel.c': [],
+  'fusefs/ops/test_echo_reply.c': [],
   'fusefs/ops/test_inflight.c': [],
   'cluster/test_agreed_time.c': ['lib/host_dirs.c'],
   'cluster/test_block_client.c': [],

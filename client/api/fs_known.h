@@ -1,0 +1,61 @@
+/* The inodes and names that a front end's cache has. An inode is *known* while
+ * it is referenced. Only the name under which it was last returned is recorded,
+ * however old that is. No call here needs the cluster, except
+ * fs_known_resolve(). Thread-safe. */
+#pragma once
+
+#include "client/api/fs.h"
+
+struct fs_known {
+    uint64_t parent; /* 0: it has had no name */
+    char name[NAME_MAX + 1];
+    bool has_name; /* that name has not been dropped or given to another */
+    bool is_open;
+    bool was_opened; /* so the cache may have pages of it */
+    bool has_stat;   /* otherwise only the type and number are valid */
+    uint32_t generation;
+    struct stat stat; /* the last known attributes, without pending changes */
+};
+
+/* Enable fs_known_at() and `has_name`, before any inode is known. */
+void fs_known_index_names(struct client *client);
+
+/* Returns whether the inode is known. `ret_known` may be NULL. */
+bool fs_known_get(struct client *client,
+                  uint64_t ino,
+                  struct fs_known *ret_known);
+
+/* The known inode that has this name, or 0. */
+uint64_t fs_known_at(struct client *client, uint64_t parent, const char *name);
+
+/* List the known inodes, and perhaps others. The caller frees `*ret_inos`.
+ * Errors: -ENOMEM */
+MUST_CHECK int fs_known_list(struct client *client,
+                             uint64_t **ret_inos,
+                             size_t *ret_n);
+
+/* Add a reference, as a lookup does. Returns false if the inode is unknown. */
+bool fs_known_ref(struct client *client, uint64_t ino);
+
+/* Record that the cache gives the inode this name, or that it drops a name. */
+void fs_known_set_name(struct client *client,
+                       uint64_t ino,
+                       uint64_t parent,
+                       const char *name);
+void fs_known_drop_name(struct client *client,
+                        uint64_t parent,
+                        const char *name);
+
+/* Record whether the cache may have the directory in another parent. */
+void fs_known_set_moving(struct client *client, uint64_t ino, bool is_moving);
+
+/* Another client has changed the inode at this time. Invalidate what is cached
+ * from before, because the recall of its lease may still be in flight. */
+void fs_known_expire(struct client *client, uint64_t ino, int64_t changed_ns);
+
+/* Get the inode that has the name now, or 0, and record nothing.
+ * Errors: those of fs_lookup() */
+MUST_CHECK int fs_known_resolve(struct client *client,
+                                uint64_t parent,
+                                const char *name,
+                                uint64_t *ret_ino);

@@ -1,0 +1,63 @@
+/* Raises the inotify events of one change, without disturbing the entries that
+ * programs use. Not thread-safe. The tree must be attached. */
+#pragma once
+
+#include "fusefs/echo/echo_tree.h"
+
+#include "client/api/feed.h"
+
+#define ECHO_POSTPONED_MAX 256u
+#define ECHO_NEW_MAX       64u
+
+/* The texts are borrowed, and the paths may be NULL. */
+struct echo_change {
+    unsigned events;
+    bool is_moved;
+    mode_t type;
+    uint64_t ino;
+    uint64_t replaced;     /* by ECHO_ARRIVE, or 0 */
+    struct feed_name from; /* for ECHO_LEAVE; otherwise zero */
+    struct feed_name at;   /* for the other events; otherwise zero */
+} TRANSIENT;
+
+/* An ECHO_ARRIVE that waits until its entry is no longer in use. */
+struct echo_arrival {
+    uint64_t parent;
+    char name[NAME_MAX + 1] SAVED_AS(name);
+    uint64_t ino;
+    mode_t type;
+    bool is_moved;
+    int64_t due_ms HINT; /* of the next attempt; clock_mono_ms() */
+    int64_t pause_ms HINT;
+};
+
+struct echo_changes {
+    struct echo_tree tree;
+    struct echo_arrival postponed[ECHO_POSTPONED_MAX] SAVED_AS(arrival);
+    size_t n_postponed SAVED_AS(arrival);
+    /* New directories by hash, and when watchers should have noticed each. */
+    uint64_t new_inos[ECHO_NEW_MAX] HINT;
+    int64_t new_until_ms[ECHO_NEW_MAX] HINT;
+    int64_t paused_until_ms HINT; /* when all pauses have been made up for */
+};
+
+/* Errors: any, if events may be missing */
+MUST_CHECK int echo_change_raise(struct echo_changes *changes,
+                                 const struct echo_change *change);
+
+/* Whether watchers may still be adding a watch to the directory. */
+bool echo_change_is_new(const struct echo_changes *changes, uint64_t directory);
+
+/* Whether the change may concern a watcher. This may pause for the watchers of
+ * a new directory. The tree need not be attached. */
+bool echo_change_is_wanted(struct echo_changes *changes,
+                           const struct echo_change *change);
+
+/* Return a postponed arrival that can be raised now, or NULL. The tree need not
+ * be attached. */
+const struct echo_arrival *echo_change_find_due(struct echo_changes *changes);
+
+/* Remove that arrival, and raise it if its name still exists.
+ * Errors: as echo_change_raise() */
+MUST_CHECK int echo_change_raise_due(struct echo_changes *changes,
+                                     struct echo_arrival arrival);

@@ -1,0 +1,213 @@
+#include "fusefs/echo/echo_tree.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "common/mix64.h"
+#include "fusefs/mountpoint.h"
+
+/* Names of different ages can form a cycle. */
+#define DEPTH_MAX 4096u
+
+static const struct echo_script no_names = { .is_visit = false };
+
+struct echo_spare echo_tree_spare(const struct echo_tree *tree, uint64_t ino)
+{
+    struct echo_spare spare;
+
+    (void)snprintf(spare.name, sizeof spare.name, ".gabion-%016" PRIx64,
+                   mix64(ino ^ tree->salt));
+    return spare;
+}
+
+bool echo_tree_is_mounted(struct echo_tree *tree)
+{
+    return mountpoint_update(&tree->mount) != -ENOENT;
+}
+
+static void release_from(struct echo_tree *tree, int first)
+{
+    struct echo_call call = { .verb = ECHO_RELEASE, .slots = { first } };
+
+    (void)echo_process_call(&tree->process, &call, &no_names);
+    memset(tree->slots + first, 0,
+           (size_t)(ECHO_SLOTS - first) * sizeof *tree->slots);
+    tree->last_slot = 0;
+}
+
+void echo_tree_detach(struct echo_tree *tree)
+{
+    if (tree->slots[0] != 0) {
+        release_from(tree, 0);
+    }
+}
+
+void echo_tree_release(struct echo_tree *tree)
+{
+    if (tree->last_slot != 0) {
+        release_from(tree, 1);
+    }
+}
+
+int echo_tree_attach(struct echo_tree *tree)
+{
+    struct echo_call call = { .verb = ECHO_ATTACH, .device = tree->use.device };
+    int rc;
+
+    if (!echo_tree_is_mounted(tree)) {
+        return -ENOENT;
+    }
+    (void)snprintf(call.path, sizeof call.path, "%s", tree->mount.path);
+    rc = echo_process_call(&tree->process, &call, &no_names);
+    if (rc < 0) {
+        release_from(tree, 0);
+        return rc == -EXDEV ? -ENOENT : rc;
+    }
+    tree->is_copy = rc == 1;
+    tree->slots[0] = fs_root(tree->client);
+    return 0;
+}
+
+int echo_tree_call(struct echo_tree *tree,
+                   enum echo_verb verb,
+                   int slot,
+                   struct echo_name name,
+                   unsigned events)
+{
+    struct echo_call call = { .verb = verb,
+                              .events = events,
+                              .slots = { slot } };
+
+    assert(tree->slots[0] == fs_root(tree->client)); /* E2 */
+    return echo_process_call(&tree->process, &call,
+                             &(struct echo_script){ .names = { name } });
+}
+
+/* The last "." confirms to the client that a directory has been moved. */
+void echo_tree_visit(struct echo_tree *tree, const char *path)
+{
+    const char *end = path != NULL ? strrchr(path, '/') : NULL;
+    struct echo_call call = { .verb = ECHO_VISIT };
+
+    if (end != NULL && snprintf(call.path, sizeof call.path, "%.*s/.",
+                                (int)(end - path), path) < PATH_MAX) {
+        (void)echo_process_call(&tree->process, &call,
+                                &(struct echo_script){ .is_visit = true });
+    }
+}
+
+/* ------------------------------------------------------------------ walking */
+
+static int find_slot(const struct echo_tree *tree, uint64_t directory)
+{
+    for (int slot = 0; slot < ECHO_SLOTS && directory != 0; slot++) {
+        if (tree->slots[slot] == directory) {
+            return slot;
+        }
+    }
+    return -ENOENT;
+}
+
+/* The parent must have a slot. */
+static int enter(struct echo_tree *tree, struct echo_name name, int kept)
+{
+    struct echo_call call = { .verb = ECHO_ENTER,
+                              .slots = { find_slot(tree, name.parent) } };
+    int rc;
+
+    assert(call.slots[0] >= 0);
+    do {
+        tree->last_slot = tree->last_slot % (ECHO_SLOTS - 1) + 1;
+    } while (tree->last_slot == kept);
+    call.slots[1] = tree->last_slot;
+    rc = echo_process_call(&tree->process, &call,
+                           &(struct echo_script){ .names = { name } });
+    tree->slots[tree->last_slot] = rc == 0 ? name.ino : 0;
+    return rc == 0 ? tree->last_slot : rc;
+}
+
+static int reach_hidden(struct echo_tree *tree, int kept)
+{
+    const struct echo_spare spare = echo_tree_spare(tree, ECHO_HIDDEN);
+    const struct echo_name name = { .parent = tree->slots[0],
+                                    .name = spare.name,
+                                    .ino = ECHO_HIDDEN };
+    int slot = find_slot(tree, ECHO_HIDDEN);
+
+    return slot >= 0 ? slot : enter(tree, name, kept);
+}
+
+static int enter_in_hidden(struct echo_tree *tree,
+                           uint64_t ino,
+                           const struct fs_known *known,
+                           int kept)
+{
+    const struct echo_spare spare = echo_tree_spare(tree, ino);
+    const struct echo_name name = { .parent = ECHO_HIDDEN,
+                                    .name = spare.name,
+                                    .ino = ino,
+                                    .moves_from = known };
+    int rc = echo_use_is_inhabited(&tree->use, ino) ? -EBUSY
+                                                    : reach_hidden(tree, kept);
+
+    return rc < 0 ? rc : enter(tree, name, kept);
+}
+
+/* Go up to the highest directory that has no slot, as far as names lead.
+ * Returns whether its parent has a slot. */
+static bool climb(const struct echo_tree *tree,
+                  uint64_t *ino,
+                  struct fs_known *known)
+{
+    struct fs_known parent;
+
+    for (unsigned i = 0; i < DEPTH_MAX && known->has_name; i++) {
+        if (find_slot(tree, known->parent) >= 0) {
+            return true;
+        }
+        if (!fs_known_get(tree->client, known->parent, &parent)) {
+            break;
+        }
+        *ino = known->parent;
+        *known = parent;
+    }
+    return false;
+}
+
+/* A watch keeps an inode in the kernel, but not its entry or its parent. */
+int echo_tree_reach(struct echo_tree *tree,
+                    uint64_t directory,
+                    const char *path,
+                    int kept)
+{
+    int rc = 0;
+
+    if (directory == ECHO_HIDDEN) {
+        return reach_hidden(tree, kept);
+    }
+    for (unsigned i = 0; i < DEPTH_MAX && rc >= 0; i++) {
+        int slot = find_slot(tree, directory);
+        uint64_t ino = directory;
+        struct fs_known known;
+
+        if (slot >= 0 || !fs_known_get(tree->client, ino, &known)) {
+            return slot;
+        }
+        if (climb(tree, &ino, &known)) {
+            rc = enter(tree,
+                       (struct echo_name){ .parent = known.parent,
+                                           .name = known.name,
+                                           .ino = ino },
+                       kept);
+        } else if (path != NULL) {
+            echo_tree_visit(tree, path);
+            path = NULL;
+        } else {
+            rc = enter_in_hidden(tree, ino, &known, kept);
+        }
+    }
+    return rc < 0 ? rc : -EBUSY;
+}

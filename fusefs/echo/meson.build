@@ -1,0 +1,9 @@
+fusefs_sources += files(
+  'echo.c',
+  'echo_call.c',
+  'echo_change.c',
+  'echo_process.c',
+  'echo_rescan.c',
+  'echo_tree.c',
+  'echo_use.c',
+)

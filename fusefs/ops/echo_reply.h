@@ -1,0 +1,65 @@
+/* Replies to the requests of the process that raises inotify events, without
+ * applying them (docs/design/inotify.md). The state belongs to the process.
+ * Thread-safe. */
+#pragma once
+
+#include "fusefs/ops/ops.h"
+
+#include "client/api/fs_known.h"
+
+/* The node ids of the *phantoms*, which exist only in the kernel. They look
+ * like aliases that have ended, so a FORGET of one has no effect. */
+#define ECHO_FILE      UINT64_MAX
+#define ECHO_DIRECTORY (UINT64_MAX - 1)
+#define ECHO_HIDDEN    (UINT64_MAX - 2) /* a directory that no program watches */
+
+/* The kernel checks no permissions for an xattr with this prefix. */
+#define ECHO_XATTR "system.gabion.echo"
+
+/* The reply to an unexpected request. After any other error of a lookup, the
+ * kernel drops its entry and detaches the mounts below that. */
+#define ECHO_REFUSED ENOMEM
+
+/* The result of one lookup. It is refused if the kernel has the name for
+ * another inode than `ino` or `displaces`. */
+struct echo_name {
+    uint64_t parent;  /* 0: there is no such lookup */
+    const char *name; /* borrowed */
+    uint64_t ino;     /* a known inode, a phantom, or 0 for ENOENT */
+    uint64_t displaces;
+    /* Borrowed: the kernel may move the directory `ino` here, if that still has
+     * this name. NULL: it must be here already. */
+    const struct fs_known *moves_from;
+    bool is_exact; /* get the present attributes even for a directory */
+};
+
+/* The replies during one system call. */
+struct echo_script {
+    struct echo_name names[2]; /* the second is the target of a rename */
+    bool is_visit;             /* instead, serve lookups as for any program */
+} TRANSIENT;
+
+/* Call before the first request is read. `ops` is borrowed. */
+void echo_reply_init(struct ops_context *ops);
+
+/* Apply no request of this process; 0: there is none. Unless `started` is 0, it
+ * is not a child, and its id counts only with this process_start_time(). */
+void echo_reply_set_caller(pid_t pid, uint64_t started);
+
+/* Whether the process from echo_reply_set_caller() may still make requests. */
+bool echo_reply_has_caller(void);
+
+/* Follow the script, which is borrowed until the end. That returns whether a
+ * request of the caller has come. */
+void echo_reply_begin(const struct echo_script *script);
+bool echo_reply_end(void);
+
+/* Whether the kernel has the inode at this moment. */
+bool echo_reply_probe(uint64_t ino);
+
+/* For the channel. Returns true if the request has its reply. A request that
+ * needs the cluster becomes a GETATTR, for echo_reply_serve(). */
+bool echo_reply_intercept(struct fuse_in_header *header);
+
+/* If this GETATTR is such a request, serve it and return true. */
+bool echo_reply_serve(fuse_req_t req, uint64_t ino);

@@ -1,0 +1,407 @@
+"""Changes on one mount, and their events on another that has the option inotify.
+
+    inotify.py WRITER LISTENER PID-FILE PROGRAM CASE...
+"""
+import collections
+import contextlib
+import ctypes
+import os
+import random
+import shutil
+import signal
+import subprocess
+import sys
+import tempfile
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from forms import sized
+from watcher import PATIENCE_S, Watcher
+
+writer, listener, pid_file, program = map(Path, sys.argv[1:5])
+libc = ctypes.CDLL(None, use_errno=True)
+
+
+def run(*command):
+    subprocess.run(command, check=True, stdout=subprocess.DEVNULL)
+
+
+def wait_until(condition):
+    deadline = time.monotonic() + PATIENCE_S
+    while not (result := condition()):
+        assert time.monotonic() < deadline
+        time.sleep(0.01)
+    return result
+
+
+def client():
+    return int(wait_until(pid_file.read_text))
+
+
+def echo_process():
+    return int(wait_until(lambda: subprocess.run(
+        ["pgrep", "-P", str(client()), "-r", "RSDT", "gabion-inotify"],
+        stdout=subprocess.PIPE).stdout))
+
+
+@contextlib.contextmanager
+def stopped(pid):
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        os.kill(pid, signal.SIGCONT)
+
+
+def settle():
+    """Wait until the changes so far have been echoed. The test has them in one shard."""
+    with Watcher(listener, "marks") as watcher:
+        run("sync", writer)
+        name = Path(tempfile.mkdtemp(dir=writer / "marks")).name
+        watcher.wait(f"CREATE,ISDIR marks/{name}")
+
+
+def watch(directory, *names):
+    settle()
+    return Watcher(directory, *names)
+
+
+def written(name):
+    return f"CREATE {name}", f"MODIFY {name}", f"CLOSE_WRITE {name}"
+
+
+def is_watched(watcher, path):
+    return subprocess.run(["grep", "-rqs", f" ino:{path.stat().st_ino:x} ",
+                           f"/proc/{watcher.process.pid}/fdinfo"]).returncode == 0
+
+
+def name_of(file):
+    return os.readlink(f"/proc/self/fd/{file.fileno()}")
+
+
+def kinds(there, here):
+    (there / "in").mkdir()
+    with watch(here / "in") as watcher:
+        os.chdir(there / "in")
+        Path("a").write_text("one")
+        watcher.expect(*written("a"))
+        assert (here / "in/a").read_text() == "one"
+        os.chmod("a", 0o444)
+        watcher.expect("ATTRIB a")
+        os.setxattr("a", "user.x", b"1")
+        watcher.expect("ATTRIB a")
+        os.mkdir("d")
+        watcher.expect("CREATE,ISDIR d")
+        wait_until(lambda: is_watched(watcher, here / "in/d"))
+        os.rename("a", "d/b")
+        watcher.expect("MOVED_FROM a", "MOVED_TO d/b")
+        os.rename("d", "e")
+        watcher.expect("MOVED_FROM,ISDIR d", "MOVED_TO,ISDIR e", "MOVE_SELF e/")
+        os.chmod("e", 0o775)
+        watcher.expect("ATTRIB,ISDIR e", "ATTRIB,ISDIR e/")
+        os.rename("e/b", "../out")
+        watcher.expect("MOVED_FROM e/b")
+        os.rename("../out", "c")
+        watcher.expect("MOVED_TO c")
+        os.symlink("c", "link")
+        os.mkfifo("fifo")
+        watcher.expect("CREATE link", "CREATE fifo")
+        os.unlink("c")
+        watcher.expect("DELETE c")
+        os.rmdir("e")
+        watcher.wait("DELETE,ISDIR e")
+        watcher.wait("DELETE_SELF e/")
+    assert sorted(os.listdir(here / "in")) == ["fifo", "link"]
+
+
+def own_changes(there, here):
+    with watch(here) as watcher:
+        os.mkfifo(here / "own")
+        os.mkfifo(there / "other")
+        watcher.expect("CREATE own", "CREATE other")
+
+
+def one_file(there, here):
+    for name in "file", "config", "new":
+        (there / name).write_text("1")
+    with watch(here, "file", "config") as watcher:
+        with open(here / "file") as reader, open(there / "file", "ab", 0) as log:
+            log.write(b"2")
+            watcher.expect("MODIFY file")
+            assert reader.read() == "12"
+            os.rename(there / "file", there / "moved")
+            watcher.expect("MOVE_SELF file")
+            assert name_of(reader) == str(here / "moved")
+        watcher.expect("CLOSE_WRITE file")
+        os.link(there / "moved", there / "second")
+        os.unlink(there / "moved")
+        settle()
+        assert (here / "second").stat().st_nlink == 1
+        os.rename(there / "new", there / "config")
+        assert "DELETE_SELF file" not in watcher.take("ATTRIB config", "DELETE_SELF config")
+        os.unlink(there / "second")
+        watcher.take("ATTRIB file", "DELETE_SELF file")
+
+
+def forgotten_parents(there, here):
+    """A watch does not keep the directories above it in the kernel."""
+    def shrink_cache():
+        run("env", "LIBMOUNT_FORCE_MOUNT2=always", "mount", "-i", "-o", "remount", listener)
+
+    (there / "a/b/c").mkdir(parents=True)
+    with watch(here / "a/b/c") as watcher:
+        shrink_cache()
+        os.mkfifo(there / "a/b/c/fifo")
+        watcher.expect("CREATE fifo")
+        settle()
+        with stopped(echo_process()):
+            shrink_cache()
+            shutil.rmtree(there / "a")
+            run("sync", there)
+        watcher.expect("DELETE fifo", "DELETE_SELF ")
+
+
+def behind(there, here):
+    """Programs use new names before the echo has come to them."""
+    with watch(here, "") as watcher:
+        with stopped(echo_process()):
+            for name in "working", "holder":
+                (there / name).mkdir()
+                run("sync", there)
+                (there / name).rmdir()
+                (there / name / "below").mkdir(parents=True)
+            (there / "holder/below/victim").touch()
+            (there / "open").write_text("data")
+            run("sync", there)
+            (there / "holder/below/victim").unlink()
+            run("mount", "-t", "tmpfs", "tmpfs", here / "holder/below")
+            (here / "holder/below/victim").touch()
+            os.chdir(here / "working")
+            file = open(here / "open")
+        deadline = time.monotonic() + PATIENCE_S
+        while "CLOSE_WRITE open" not in watcher.times:
+            assert (os.getcwd(), name_of(file)) == (str(here / "working"), str(here / "open"))
+            assert time.monotonic() < deadline
+        settle()
+        assert (os.getcwd(), name_of(file)) == (str(here / "working"), str(here / "open"))
+        watcher.take("CREATE,ISDIR holder", "DELETE,ISDIR holder", "CREATE,ISDIR holder")
+        Path("not-dead").touch()
+        os.rename(there / "holder", there / "moved")
+        watcher.take("MOVED_TO,ISDIR moved")
+        assert (here / "moved/below/victim").exists()
+        run("umount", here / "moved/below")
+        run(program, "--upgrade", listener)
+        assert file.read() == "data"
+        file.close()
+        os.chdir("/")
+        watcher.wait("CREATE open")
+        watcher.wait("CREATE,ISDIR working")
+
+
+def covered(there, here):
+    (there / "victim").touch()
+    with watch(here) as watcher:
+        run("mount", "-t", "tmpfs", "tmpfs", listener)
+        here.mkdir()
+        (here / "victim").touch()
+        os.kill(echo_process(), signal.SIGKILL)
+        (there / "victim").unlink()
+        wait_until(lambda: "hidden by another" in pid_file.with_name("log").read_text())
+        assert os.listdir(here) == ["victim"]
+        run("umount", listener)
+        watcher.expect("DELETE victim")
+
+
+def check_rescan(there, here, interruption):
+    for name in "changed", "removed":
+        (there / name).touch()
+    with watch(here) as watcher, open(here / "removed"):
+        with interruption:
+            (there / "removed").unlink()
+            (there / "changed").write_text("new")
+            (there / "added").mkdir()
+            run("sync", there / "changed", there)
+        for event in "DELETE removed", "ATTRIB,ISDIR ", "CLOSE_WRITE changed", "CREATE,ISDIR added":
+            watcher.wait(event)
+
+
+def refused(there, here):
+    @contextlib.contextmanager
+    def read_only():
+        remount = ["env", "LIBMOUNT_FORCE_MOUNT2=always", "mount", "-i", listener, "-o"]
+        run(*remount, "remount,ro")
+        yield
+        wait_until(lambda: "missed an event" in pid_file.with_name("log").read_text())
+        run(*remount, "remount,rw")
+
+    check_rescan(there, here, read_only())
+
+
+def gap(there, here):
+    @contextlib.contextmanager
+    def absence():
+        with stopped(client()):
+            time.sleep(100)  # the shards record for a minute after their last reply
+            yield
+
+    check_rescan(there, here, absence())
+
+
+def upload(there, here):
+    key = f"{os.environ['AWS_ENDPOINT_URL']}/{writer.name}/{there.name}/object"
+    curl = ["curl", "-fsS", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3", key, "-u",
+            "{AWS_ACCESS_KEY_ID}:{AWS_SECRET_ACCESS_KEY}".format_map(os.environ),
+            "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-X"]
+    there.chmod(0o777)
+    with watch(here) as watcher:
+        for text in "first", "x" * 100000:
+            run(*curl, "PUT", "-H", "Content-Type: text/plain", "--data-binary", text)
+            watcher.take(*written("object"))
+            assert (here / "object").read_text() == text
+        run(*curl, "DELETE")
+        watcher.take("DELETE object")
+
+
+@contextlib.contextmanager
+def load(there, at_least=0):
+    """Each name is removed and created again, so an echo that is applied leaves a trace."""
+    names = []
+    is_over = threading.Event()
+
+    def write():
+        while not is_over.is_set() or len(names) < at_least:
+            path = there / str(len(names))
+            os.mkfifo(path)
+            path.unlink()
+            path.write_text(path.name)
+            names.append(path.name)
+            is_over.wait(0.005)
+
+    with ThreadPoolExecutor() as pool:
+        done = pool.submit(write)
+        try:
+            yield names
+        finally:
+            is_over.set()
+        done.result()
+
+
+def check_files(there, names):
+    assert sorted(os.listdir(there), key=int) == names
+    assert all((there / name).read_text() == name for name in names)
+
+
+def await_progress(watcher, names):
+    watcher.wait(f"CLOSE_WRITE {len(names) + 10}")
+
+
+def upgrade(there, here):
+    """No event is lost or repeated. The long form has 100,000."""
+    with watch(here) as watcher:
+        with load(there, sized(300, 20000)) as names:
+            for _ in range(2):
+                await_progress(watcher, names)
+                run(program, "--upgrade", listener)
+        for name in names:
+            watcher.wait(f"CLOSE_WRITE {name}")
+        found = collections.Counter(watcher.events)
+    wanted = collections.Counter(
+        event for name in names for event in (f"CREATE {name}", f"DELETE {name}", *written(name)))
+    assert found == wanted, (list(found - wanted)[:20], list(wanted - found)[:20])
+    check_files(there, names)
+
+
+def stop_during_call():
+    """Stop the client while the echo's process waits for it."""
+    pid, call = client(), Path(f"/proc/{echo_process()}/wchan")
+
+    def attempt():
+        os.kill(pid, signal.SIGSTOP)
+        time.sleep(0.005)
+        return "request" in call.read_text() or os.kill(pid, signal.SIGCONT)
+
+    wait_until(attempt)
+    return pid
+
+
+def crash(there, here):
+    with watch(here) as watcher:
+        with load(there) as names:
+            for _ in range(sized(3, 30)):
+                await_progress(watcher, names)
+                os.kill(stop_during_call(), signal.SIGKILL)
+        for name in names:
+            for event in f"DELETE {name}", *written(name):
+                watcher.wait(event)
+    settle()
+    check_files(there, names)
+
+
+def churn(there, here):
+    """Both mounts change and read a few names, and always agree with a local directory."""
+    def outcome(action, root, paths):
+        try:
+            return action(*(root / path for path in paths))
+        except OSError as error:
+            return error.errno
+
+    def describe(path, _):
+        if path.is_dir():
+            return sorted(os.listdir(path))
+        return path.read_text(), path.stat().st_nlink
+
+    actions = [os.rename, os.rename, os.link, describe, describe, lambda a, _: a.mkdir(),
+               lambda a, _: a.rmdir(), lambda a, _: a.unlink(), lambda a, b: a.write_text(b.name)]
+    chance = random.Random(os.environ.get("SEED", 1))
+    with tempfile.TemporaryDirectory() as model, watch(here):
+        for step in range(sized(1000, 10000)):
+            action, root = chance.choice(actions), chance.choice([there, here])
+            paths = ["/".join(chance.choices("abc", k=chance.randint(1, 2))) for _ in range(2)]
+            found, wanted = outcome(action, root, paths), outcome(action, Path(model), paths)
+            assert found == wanted, (step, actions.index(action), root, paths, found, wanted)
+        settle()
+        run("diff", "-r", model, here)
+
+
+def has_ended(pid):
+    try:
+        return "State:\tZ" in Path(f"/proc/{pid}/status").read_text()
+    except OSError:
+        return True
+
+
+def end_under_load(there, here, end):
+    with watch(here) as watcher, load(there) as names:
+        await_progress(watcher, names)
+        pids = client(), echo_process()
+        end()
+        wait_until(lambda: all(map(has_ended, pids)))
+    check_files(there, names)
+
+
+def unmount(there, here):
+    """By the system call alone, of which the client gets no notice."""
+    def end():
+        assert libc.umount2(bytes(listener), 0) == 0, os.strerror(ctypes.get_errno())
+
+    end_under_load(there, here, end)
+
+
+def terminate(there, here):
+    end_under_load(there, here, lambda: os.kill(client(), signal.SIGTERM))
+
+
+def kill(there, here):
+    end_under_load(there, here, lambda: os.kill(stop_during_call(), signal.SIGKILL))
+    run("umount", "-i", listener)
+
+
+(writer / "marks").mkdir(exist_ok=True)
+for case in sys.argv[5:]:
+    print(case, flush=True)
+    directory = Path(tempfile.mkdtemp(prefix=case, dir=writer))
+    directory.chmod(0o755)
+    globals()[case](directory, listener / directory.name)
+    os.chdir("/")
