@@ -540,7 +540,7 @@ static int connect_all(struct client *client, struct errmsg *msg)
     }
     if (rc == 0 && !client->config.whole_files_only) {
         rc = announcer_start(&client->announcer, client->session,
-                             client->leases);
+                             client->leases, client->files);
     }
     if (rc == 0) {
         rc = worker_start(&client->drainer, "drain", drain, client, 0);

@@ -15,6 +15,9 @@
 #define PERIOD_MS_MIN 20
 #define PERIOD_MS_MAX 400
 
+/* The shortest period for open files, whose stripes a commit cuts short. */
+#define OPEN_PERIOD_MS 100
+
 static bool is_needed(const struct announcer *announcer)
 {
     struct session *session = announcer->session;
@@ -116,24 +119,34 @@ static int64_t announce(void *context)
 {
     struct announcer *announcer = context;
     int64_t start_ms = clock_mono_ms();
+    bool includes_open = start_ms >= announcer->open_due_ms;
     int64_t now_ms;
 
     if (start_ms < announcer->due_ms) {
         return announcer->due_ms - start_ms;
     }
     announcer_flush(announcer);
+    if (includes_open && is_needed(announcer)) {
+        int rc = file_store_commit(announcer->files, UINT32_MAX);
+
+        (void)rc; /* the files' own write-back retries */
+        announcer->open_due_ms = start_ms + OPEN_PERIOD_MS;
+    }
     now_ms = clock_mono_ms();
     announcer->due_ms =
         start_ms + MIN(PERIOD_FACTOR * (now_ms - start_ms), PERIOD_MS_MAX);
-    return WORKER_NO_TIMER;
+    return includes_open ? WORKER_NO_TIMER
+                         : MAX(announcer->open_due_ms - now_ms, 1);
 }
 
 int announcer_start(struct announcer *announcer,
                     struct session *session,
-                    struct leases *leases)
+                    struct leases *leases,
+                    struct file_store *files)
 {
     (void)pthread_mutex_init(&announcer->lock, NULL);
     announcer->leases = leases;
+    announcer->files = files;
     announcer->session = session;
     return worker_start(&announcer->worker, "announcer", announce, announcer,
                         PERIOD_MS_MIN);

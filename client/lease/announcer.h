@@ -11,8 +11,10 @@
 struct announcer {
     struct leases *leases;           /* borrowed; may be NULL */
     struct session *_Atomic session; /* borrowed; NULL: not started */
+    struct file_store *files;        /* borrowed */
     struct worker worker;
-    int64_t due_ms; /* the worker's: of the next write-back */
+    int64_t due_ms;      /* the worker's: of the next write-back */
+    int64_t open_due_ms; /* of the next one that includes open files */
 
     pthread_mutex_t lock; /* guards all below */
     uint64_t *closed;     /* owned: inodes */
@@ -22,7 +24,8 @@ struct announcer {
 /* Errors: -EAGAIN no thread */
 MUST_CHECK int announcer_start(struct announcer *announcer,
                                struct session *session,
-                               struct leases *leases);
+                               struct leases *leases,
+                               struct file_store *files);
 
 /* Ignore all later calls. No file may be closed meanwhile. */
 void announcer_stop(struct announcer *announcer, bool may_flush);
