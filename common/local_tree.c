@@ -190,7 +190,8 @@ int local_tree_defer_flags(struct local_tree *tree,
         (copy = strdup(path)) == NULL) {
         return -ENOMEM;
     }
-    tree->deferred[tree->n_deferred++] = (struct local_flags){ copy, flags };
+    tree->deferred[tree->n_deferred].path = copy;
+    tree->deferred[tree->n_deferred++].flags = flags;
     return 0;
 }
 
