@@ -178,7 +178,7 @@ int fs_cache_create(const struct fs_caller *caller,
 
     for (unsigned i = 0; i < CREATES_MAX && rc == -EAGAIN; i++) {
         rc = fs_create(caller, parent, name, mode, flags, ret_created);
-        if (rc != -EEXIST || (flags & O_EXCL) != 0) {
+        if (rc != -EEXIST || (flags & O_EXCL) != 0 || name == NULL) {
             return rc;
         }
         rc = lose_create(caller, parent, name, flags, ret_created);

@@ -179,7 +179,9 @@ int fs_create(const struct fs_caller *caller,
 
     body.parent = parent;
     body.mode = S_IFREG | (mode & 07777u);
-    rc = fs_create_inode(caller, &body, name, &inode, &attr);
+    body.is_draft = name == NULL;
+    rc = fs_create_inode(caller, &body, body.is_draft ? "" : name, &inode,
+                         &attr);
     if (rc != 0) {
         return rc;
     }
@@ -220,6 +222,9 @@ static int flush_on_close(const struct fs_file *handle, bool has_locks)
     if (session_is_evicted(handle->client->session)) {
         rc = file_flush(handle->file);
         return rc != 0 ? rc : -EIO; /* earlier changes may be lost */
+    }
+    if (inode_info(handle->inode).is_draft) {
+        return 0; /* fs_link() commits the data, if it is ever needed */
     }
     inode_name_set_origin(handle->inode, handle->file);
     rc = inode_info(handle->inode).is_owned ? file_close(handle->file)

@@ -43,7 +43,8 @@ void fs_note_writer(struct fs_file *handle)
 
 void fs_free_handle(struct fs_file *handle)
 {
-    if (handle->is_writer && !file_remove_writer(handle->file)) {
+    if (handle->is_writer && !file_remove_writer(handle->file) &&
+        !inode_info(handle->inode).is_draft) {
         announcer_note_close(&handle->client->announcer,
                              inode_number(handle->inode));
     }

@@ -15,6 +15,9 @@
 
 PROPERTY_ASSERT(VOLUME, LINK, CONFINE);
 
+/* Stands for a draft's name where the client records an inode's directory. */
+#define DRAFT_NAME "#tmpfile"
+
 /* ------------------------------------------------------------ cached names */
 
 void fs_note_name(struct client *client,
@@ -114,6 +117,69 @@ static void put_new(struct inode *inode, uint32_t mode)
     }
 }
 
+static int check_draft_level(struct client *client)
+{
+    return session_feature_level(client->session, 0) >=
+                       FEATURE_LEVEL_COHERENCE ||
+                   map_watch_has_level(client->watch, FEATURE_LEVEL_COHERENCE)
+               ? 0
+               : -EOPNOTSUPP;
+}
+
+static int create_draft(struct client *client,
+                        Gabion__Op *op,
+                        struct inode *inode,
+                        Gabion__Attr *ret_attr)
+{
+    const Gabion__Create *body = op->create;
+    struct fs_submission submission = {
+        .op = op, .effects = { { .ino = body->parent }, { .ino = body->ino } }
+    };
+    const Gabion__Attr *attr;
+    int rc;
+
+    (void)leases_acquire_early(client->leases, body->parent);
+    rc = leases_apply(client->leases, *op, ret_attr);
+    if (rc != -ERR_NEEDS_SHARD) {
+        return rc;
+    }
+    rc = leases_flush(client->leases);
+    rc = rc != 0 ? rc : fs_submit(client, &submission);
+    if (rc != 0) {
+        return rc;
+    }
+    attr = session_result_attr(&submission.result, body->ino);
+    if (attr != NULL) {
+        *ret_attr = *attr;
+    } else { /* the reply was lost with the session */
+        rc = fs_attr_fetch(client, inode, ret_attr);
+    }
+    session_result_clear(&submission.result);
+    leases_note_change(client->leases, body->parent);
+    return rc;
+}
+
+static int create_named(struct client *client,
+                        Gabion__Op *op,
+                        const char *name,
+                        struct inode *inode,
+                        Gabion__Attr *ret_attr)
+{
+    const Gabion__Create *body = op->create;
+    int rc = leases_prepare(client->leases, body->parent, name);
+
+    if (rc == 0) {
+        rc = leases_apply(client->leases, *op, ret_attr);
+    }
+    if (rc == -ERR_NEEDS_SHARD) {
+        rc = submit_name(client, op, body->parent, name, inode, ret_attr);
+        if (rc == 0 && S_ISDIR(body->mode)) {
+            leases_note_new(client->leases, body->ino);
+        }
+    }
+    return rc;
+}
+
 static int create_inode(const struct fs_caller *caller,
                         Gabion__Create *body,
                         const char *name,
@@ -123,7 +189,7 @@ static int create_inode(const struct fs_caller *caller,
     struct client *client = caller->client;
     Gabion__Op op = session_op(&body->base);
     struct quota_charge charge = { 0 };
-    int rc = fs_check_name(name);
+    int rc = body->is_draft ? check_draft_level(client) : fs_check_name(name);
 
     if (rc == 0) {
         rc = session_new_ino(client->session, choose_slot(client, body, name),
@@ -145,16 +211,9 @@ static int create_inode(const struct fs_caller *caller,
     body->exclusive = true;
     rc = fs_charge_create(client, body, &charge);
     if (rc == 0) {
-        rc = leases_prepare(client->leases, body->parent, name);
-    }
-    if (rc == 0) {
-        rc = leases_apply(client->leases, op, ret_attr);
-    }
-    if (rc == -ERR_NEEDS_SHARD) {
-        rc = submit_name(client, &op, body->parent, name, *ret_inode, ret_attr);
-        if (rc == 0 && S_ISDIR(body->mode)) {
-            leases_note_new(client->leases, body->ino);
-        }
+        rc = body->is_draft
+                 ? create_draft(client, &op, *ret_inode, ret_attr)
+                 : create_named(client, &op, name, *ret_inode, ret_attr);
     }
     quota_charge_end(&charge);
     if (rc != 0) {
@@ -200,6 +259,11 @@ int fs_create_inode(const struct fs_caller *caller,
         if (rc == 0) {
             inode_name_set(*ret_inode, body->parent, name);
         }
+    }
+    if (rc == 0 && body->is_draft) {
+        inode_name_set(*ret_inode, body->parent, DRAFT_NAME);
+        inode_begin_draft(*ret_inode);
+        quotas_note_nameless(caller->client->quotas, ret_attr->ino);
     }
     call_step_set(STEP_NONE);
     return rc;
@@ -278,6 +342,110 @@ int fs_readlink(struct client *client,
     return rc;
 }
 
+/* ----------------------------------------------------------------- linking */
+
+static int submit_link(struct client *client,
+                       Gabion__Op *op,
+                       struct inode *inode,
+                       Gabion__Attr *ret_attr)
+{
+    const Gabion__Link *body = op->link;
+    int rc = leases_expose(client->leases, body->ino, body->parent);
+
+    if (rc == 0) {
+        rc = fs_commit_deferred_attr(inode);
+    }
+    return rc != 0
+               ? rc
+               : submit_name(client, op, body->parent,
+                             (const char *)body->name.data, inode, ret_attr);
+}
+
+static int link_named(struct client *client,
+                      Gabion__Op *op,
+                      struct inode *inode,
+                      Gabion__Attr *ret_attr)
+{
+    int rc = leases_prepare(client->leases, op->link->parent,
+                            (const char *)op->link->name.data);
+
+    if (rc == 0) {
+        (void)leases_acquire_inode(client->leases, op->link->ino);
+        rc = leases_apply(client->leases, *op, ret_attr);
+    }
+    return rc == -ERR_NEEDS_SHARD ? submit_link(client, op, inode, ret_attr)
+                                  : rc;
+}
+
+/* Only the draft's shard can check its data version. A draft that the shard
+ * already has would be freed during a long outage, so its name cannot be
+ * promised (W1). */
+static bool may_defer_link(struct client *client, const Gabion__Link *body)
+{
+    return meta_client_shard(client->meta, body->parent) ==
+               meta_client_shard(client->meta, body->ino) &&
+           session_last_deferred_on(client->session, body->ino, UINT64_MAX) !=
+               0;
+}
+
+/* The shard's totals take the file over from this client's reports. Its room
+ * stays reserved in between. */
+static void note_first_name(struct client *client,
+                            const Gabion__Link *body,
+                            struct inode *inode)
+{
+    struct quota_charge kept = { 0 };
+    int rc = quotas_keep_if_open(client->quotas, body->ino, &kept);
+
+    (void)rc; /* the name exists, so the call has succeeded */
+    quota_charge_end(&kept);
+    quotas_note_move(client->quotas, body->ino);
+    inode_name_set(inode, body->parent, (const char *)body->name.data);
+}
+
+/* The name must never appear without the data, as in a rename over a file. The
+ * shard refuses a file that has lost its names. */
+static int link_draft(struct client *client,
+                      Gabion__Op *op,
+                      struct inode *inode,
+                      Gabion__Attr *ret_attr)
+{
+    Gabion__Link *body = op->link;
+    bool defers = inode_end_draft(inode);
+    uint64_t version = 0;
+    struct file *file;
+    int rc =
+        check_draft_level(client) == 0 ? inode_open(inode, &file) : -ENOENT;
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = leases_prepare(client->leases, body->parent,
+                        (const char *)body->name.data);
+    defers = defers && rc == 0 && may_defer_link(client, body);
+    if (!defers && (rc == 0 || rc == -ERR_NEEDS_SHARD)) {
+        rc = leases_flush_inode(client->leases, body->ino);
+    }
+    if (rc == 0) {
+        rc = defers ? file_prepare_replace(file, &version)
+                    : file_sync_to_replace(file);
+    }
+    body->draft_version = version != 0 ? version : 1;
+    if (rc == 0) {
+        rc = defers && may_defer_link(client, body)
+                 ? leases_apply(client->leases, *op, ret_attr)
+                 : -ERR_NEEDS_SHARD;
+    }
+    if (rc == -ERR_NEEDS_SHARD) {
+        rc = submit_link(client, op, inode, ret_attr);
+    }
+    if (rc == 0) {
+        note_first_name(client, body, inode);
+    }
+    inode_close(inode);
+    return rc == -EUCLEAN ? -EIO : rc;
+}
+
 static int add_link(struct client *client,
                     uint64_t ino,
                     uint64_t parent,
@@ -286,7 +454,7 @@ static int add_link(struct client *client,
 {
     Gabion__Link body = GABION__LINK__INIT;
     Gabion__Op op = session_op(&body.base);
-    Gabion__Attr attr;
+    Gabion__Attr attr = GABION__ATTR__INIT;
     struct quota_arrival arrival = { 0 };
     struct inode *inode;
     int rc = fs_check_name(name);
@@ -308,19 +476,12 @@ static int add_link(struct client *client,
     body.ino = ino;
     body.parent = parent;
     body.name = wire_text(name);
-    rc = leases_prepare(client->leases, parent, name);
+    /* After a crash, the number of links is unknown. */
+    rc = inode_info(inode).n_links == 0 ? fs_attr_get(client, inode, &attr) : 0;
     if (rc == 0) {
-        (void)leases_acquire_inode(client->leases, ino);
-        rc = leases_apply(client->leases, op, &attr);
-    }
-    if (rc == -ERR_NEEDS_SHARD) {
-        rc = leases_expose(client->leases, ino, parent);
-        if (rc == 0) {
-            rc = fs_commit_deferred_attr(inode);
-        }
-        if (rc == 0) {
-            rc = submit_name(client, &op, parent, name, inode, &attr);
-        }
+        rc = attr.nlink == 0 && S_ISREG(attr.mode)
+                 ? link_draft(client, &op, inode, &attr)
+                 : link_named(client, &op, inode, &attr);
     }
     fs_end_arrival(client, &arrival, rc);
     if (rc == 0) {

@@ -218,7 +218,9 @@ int fs_charge_link(struct client *client,
         return rc;
     }
     rc = fs_attr_pending(client, ino, &attr);
-    return rc != 0 ? rc : charge_arrival(client, &attr, parent, true, arrival);
+    return rc != 0
+               ? rc
+               : charge_arrival(client, &attr, parent, attr.nlink > 0, arrival);
 }
 
 int fs_charge_rename(struct client *client,

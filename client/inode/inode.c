@@ -233,6 +233,7 @@ static struct inode_info describe_locked(const struct inode *inode)
         .was_opened = inode->pages.was_opened,
         .may_open_orphan = inode->link_state != LINK_RELEASED,
         .is_unlinked_here = inode_is_unlinked_here_locked(inode),
+        .is_draft = inode->link_state == LINK_DRAFT,
         .was_written = inode->was_written,
         .may_be_replaced =
             inode->attr.replaced != GABION__REPLACED__REPLACED_NOT,
@@ -271,7 +272,8 @@ void inode_forget(struct inode_table *table, uint64_t ino, uint64_t n)
         return;
     }
     inode_lookups_drop_locked(inode, n);
-    must_discard = inode->link_state == LINK_DISCARDABLE &&
+    must_discard = (inode->link_state == LINK_DISCARDABLE ||
+                    inode->link_state == LINK_DRAFT) &&
                    !inode_is_referenced_locked(inode);
     inode_release_and_unlock(inode, NULL);
     if (must_discard) {
@@ -373,10 +375,8 @@ bool inode_cache_attr(struct inode *inode,
     }
     inode_set_attr_locked(inode, attr);
     inode->attr_stamp = request_stamp;
-    if (attr->nlink > 0 && inode_is_unlinked_here_locked(inode)) {
-        state_move(&inode_link_machine, &inode->link_state, LINK_NAMED);
-        inode->generation += S_ISDIR(attr->mode) && inode->lookups > 0;
-        inode_update_ledger_locked(inode);
+    if (attr->nlink > 0) {
+        inode_note_named_locked(inode, request_stamp);
     }
     return true;
 }

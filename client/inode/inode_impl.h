@@ -172,6 +172,7 @@ struct inode_table {
     size_t recent_max REBUILT;
     uint64_t n_unconfirmed HINT; /* orphans so far: see inode_orphan.c */
     inode_stamp clock REBUILT;
+    inode_stamp released CACHED; /* when an orphan was last released */
     struct inode_trace traces[INODE_HISTORY_SLOTS] TRANSIENT;
     struct inode_term terms[SHARDS_MAX] CACHED; /* by shard */
     uint64_t own_epoch REBUILT;                 /* of owned inodes, from 1 */
@@ -249,8 +250,11 @@ void inode_name_use_locked(struct inode *inode,
 /* See struct inode_info. NULL is allowed. */
 bool inode_is_referenced_locked(const struct inode *inode);
 
-/* Whether this mount has removed the last name, and has not released the inode.
- */
+/* A request with this stamp has found that the inode has a name. */
+void inode_note_named_locked(struct inode *inode, inode_stamp request_stamp);
+
+/* Whether this mount has removed the last name or created the inode without
+ * one, and has not released it. */
 bool inode_is_unlinked_here_locked(const struct inode *inode);
 
 /* inode_own.c ---------------------------------------------------------------

@@ -26,7 +26,22 @@ bool inode_is_referenced_locked(const struct inode *inode)
 bool inode_is_unlinked_here_locked(const struct inode *inode)
 {
     return inode->link_state == LINK_UNLINKED_HERE ||
-           inode->link_state == LINK_DISCARDABLE;
+           inode->link_state == LINK_DISCARDABLE ||
+           inode->link_state == LINK_DRAFT;
+}
+
+/* Every mount sees a draft as an orphan, and may release it before it gets its
+ * name. */
+void inode_note_named_locked(struct inode *inode, inode_stamp request_stamp)
+{
+    if (inode_is_unlinked_here_locked(inode)) {
+        state_move(&inode_link_machine, &inode->link_state, LINK_NAMED);
+        inode->generation += S_ISDIR(inode->attr.mode) && inode->lookups > 0;
+        inode_update_ledger_locked(inode);
+    } else if (inode->link_state == LINK_RELEASED &&
+               request_stamp > inode->table->released) {
+        state_move(&inode_link_machine, &inode->link_state, LINK_NAMED);
+    }
 }
 
 /* When the table grows meanwhile, no inode moves to an earlier bucket. */
@@ -61,6 +76,9 @@ static bool hold_unconfirmed_locked(struct inode *inode)
 
 static bool must_hold_locked(struct inode *inode, bool is_pruned)
 {
+    if (inode != NULL && inode->n_deferred > 0) {
+        return true; /* that op may give a name to a draft */
+    }
     if (!inode_is_referenced_locked(inode)) {
         return false;
     }
@@ -85,6 +103,7 @@ bool inode_orphaned(struct inode_table *table, uint64_t ino)
 
     if (!is_held) {
         inode_trace_locked(table, ino)->released_ino = ino;
+        table->released = ++table->clock;
     }
     if (!is_held && inode != NULL) {
         state_move(&inode_link_machine, &inode->link_state, LINK_RELEASED);
@@ -107,4 +126,23 @@ bool inode_discard_on_forget(struct inode_table *table, uint64_t ino)
         state_move(&inode_link_machine, &inode->link_state, LINK_DISCARDABLE);
     }
     return is_referenced;
+}
+
+void inode_begin_draft(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    if (inode->link_state == LINK_NAMED) {
+        state_move(&inode_link_machine, &inode->link_state, LINK_DRAFT);
+    }
+}
+
+bool inode_end_draft(struct inode *inode)
+{
+    LOCK_GUARD(&inode->table->lock);
+    bool was_draft = inode->link_state == LINK_DRAFT;
+
+    if (was_draft) {
+        state_move(&inode_link_machine, &inode->link_state, LINK_NAMED);
+    }
+    return was_draft;
 }

@@ -25,14 +25,15 @@ const struct state_machine inode_own_machine = {
 
 const struct state_machine inode_link_machine = {
     "inode_link",
-    { [LINK_NAMED] = { "named", TO(LINK_UNLINKED_HERE) | TO(LINK_DISCARDABLE) |
-                                    TO(LINK_RELEASED) },
+    { [LINK_NAMED] = { "named", TO(LINK_DRAFT) | TO(LINK_UNLINKED_HERE) |
+                                    TO(LINK_DISCARDABLE) | TO(LINK_RELEASED) },
       [LINK_UNLINKED_HERE] = { "unlinked_here", TO(LINK_NAMED) |
                                                     TO(LINK_DISCARDABLE) |
                                                     TO(LINK_RELEASED) },
       [LINK_DISCARDABLE] = { "discardable",
                              TO(LINK_NAMED) | TO(LINK_RELEASED) },
-      [LINK_RELEASED] = { "released", TO(LINK_RELEASED) } }
+      [LINK_DRAFT] = { "draft", TO(LINK_NAMED) | TO(LINK_RELEASED) },
+      [LINK_RELEASED] = { "released", TO(LINK_NAMED) | TO(LINK_RELEASED) } }
 };
 
 const struct state_machine inode_file_machine = {

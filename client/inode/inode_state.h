@@ -25,6 +25,7 @@ enum inode_link_state {
     LINK_NAMED,         /* as far as this mount knows */
     LINK_UNLINKED_HERE, /* this mount has removed its last name */
     LINK_DISCARDABLE,   /* also, see inode_discard_on_forget() */
+    LINK_DRAFT,         /* see inode_begin_draft() */
     LINK_RELEASED       /* see inode_orphaned() */
 };
 

@@ -28,7 +28,8 @@ static int link_locked(struct leases *leases,
         return rc == 0 ? -EEXIST : rc;
     }
     rc = lease_own_attr(leases, ino, ret_attr);
-    if (rc != 0 || S_ISDIR(ret_attr->mode) || ret_attr->nlink == 0 ||
+    if (rc != 0 || S_ISDIR(ret_attr->mode) ||
+        (ret_attr->nlink == 0 && op.link->draft_version == 0) ||
         ret_attr->nlink >= LINKS_MAX) {
         return -ERR_NEEDS_SHARD;
     }

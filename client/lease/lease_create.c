@@ -68,7 +68,38 @@ static int own_inode(const struct leases *leases,
     return 0;
 }
 
-int lease_create(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
+static int create_draft(struct leases *leases,
+                        Gabion__Op op,
+                        Gabion__Attr *ret_attr)
+{
+    const Gabion__Create *body = op.create;
+    struct default_acl acl;
+    Gabion__Attr parent;
+    int rc;
+
+    if (!name_cache_is_leased(leases->config.names, body->parent) ||
+        !leases_cover_writes(leases, body->parent) ||
+        lease_own_attr(leases, body->parent, &parent) != 0 ||
+        get_default_acl(leases, body->parent, &acl) != 0) {
+        return -ERR_NEEDS_SHARD;
+    }
+    initial_attr(body, &parent, op.now_ns, ret_attr);
+    rc = own_inode(leases, body, &acl, ret_attr);
+    if (rc == 0) {
+        rc = lease_defer(leases, &op, (uint64_t[]){ body->parent, body->ino },
+                         2);
+    }
+    if (rc != 0) {
+        (void)inode_disown(leases->config.inodes, body->ino);
+        return rc;
+    }
+    (void)lease_table_use(leases->table, body->parent, true);
+    return 0;
+}
+
+static int create_named(struct leases *leases,
+                        Gabion__Op op,
+                        Gabion__Attr *ret_attr)
 {
     const Gabion__Create *body = op.create;
     const char *name = (char *)body->name.data;
@@ -120,6 +151,12 @@ int lease_create(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
     }
     lease_count_entry(leases, body->parent, body->mode, 1, op.now_ns);
     return 0;
+}
+
+int lease_create(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
+{
+    return op.create->is_draft ? create_draft(leases, op, ret_attr)
+                               : create_named(leases, op, ret_attr);
 }
 
 /* Cache the default ACL of an owned directory. After a failure the shard

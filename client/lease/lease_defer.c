@@ -120,7 +120,7 @@ static void predict_cookie(const struct leases *leases,
     const uint8_t *name;
     uint64_t parent;
 
-    if (op->body_case == GABION__OP__BODY_CREATE) {
+    if (op->body_case == GABION__OP__BODY_CREATE && !op->create->is_draft) {
         parent = op->create->parent;
         name = op->create->name.data;
     } else if (op->body_case == GABION__OP__BODY_LINK) {

@@ -16,8 +16,8 @@ struct nameless_file {
     struct nameless_file *next; /* in that survey */
 } CACHED;
 
-/* Whether the file would count here without a name. A draft has never had a
- * name, and its writer charges it. */
+/* Whether the file would count here without a name. A gateway's draft has no
+ * directory, and its writer charges it. */
 static bool may_count(struct quotas *quotas,
                       uint64_t ino,
                       struct inode_info *ret_info)

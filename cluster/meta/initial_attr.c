@@ -12,7 +12,7 @@ void initial_attr(const Gabion__Create *body,
     gabion__attr__init(ret_attr);
     ret_attr->ino = body->ino;
     ret_attr->mode = body->mode & (S_IFMT | 07777u);
-    ret_attr->nlink = 1;
+    ret_attr->nlink = body->is_draft ? 0 : 1;
     ret_attr->uid = body->uid;
     ret_attr->gid = body->gid;
     ret_attr->atime_ns = now_ns;

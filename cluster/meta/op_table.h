@@ -37,7 +37,8 @@
 
 /* clang-format off */
 #define OP_NAME_ROWS(ROW) \
-ROW(CREATE, create, apply_create, TRAITS(OP_MERGES), LEVEL(whole_files_if(body->presets != NULL)), \
+ROW(CREATE, create, apply_create, TRAITS(OP_MERGES), \
+    LEVEL(body->is_draft ? FEATURE_LEVEL_COHERENCE : whole_files_if(body->presets != NULL)), \
     VALIDATE(validate_create(body, msg)), SPACE(room_for_create(body)), AFTER(NULL), HISTORY(0), \
     LOCKS(body->lease ? 1 : 0), INODES(1, body->parent), \
     REALM(is_same_realm(body->ino, body->parent) || S_ISDIR(body->mode)), HOME(body->parent), \
@@ -47,7 +48,7 @@ ROW(CREATE, create, apply_create, TRAITS(OP_MERGES), LEVEL(whole_files_if(body->
     ENTRY(&body->name, body->ino), REMOTE(S_ISDIR(body->mode) && is_in_other_shard(map, body->ino)), \
     PLAN(plan_create(body, map, peeks, ret_plan))) \
 ROW(LINK, link, apply_link, TRAITS(OP_MERGES), \
-    LEVEL(body->restores.len > 0 ? FEATURE_LEVEL_TRASH : 0), VALIDATE(validate_link(body, msg)), \
+    LEVEL(level_of_link(body)), VALIDATE(validate_link(body, msg)), \
     SPACE(body->restores.len > 0 ? 0 /* it replaces an entry of the trash */ : OP_BYTES), \
     AFTER(NULL), HISTORY(body->restores.len > 0 ? KEEPS_ALWAYS : 0), LOCKS(0), \
     INODES(2, i == 0 ? body->ino : body->parent), REALM(links_in_realm(body)), HOME(body->parent), \

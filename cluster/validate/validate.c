@@ -323,7 +323,14 @@ int validate_create(const Gabion__Create *op, struct errmsg *msg)
 {
     bool is_link = S_ISLNK(op->mode);
     bool is_device = S_ISCHR(op->mode) || S_ISBLK(op->mode);
-    int rc = validate_entry(op->parent, &op->name, msg);
+    int rc =
+        op->is_draft
+            ? REQUIRE(
+                  validate_is_inode(op->parent) && S_ISREG(op->mode) &&
+                      op->name.len == 0,
+                  msg,
+                  "a draft must be a regular file with a directory and no name")
+            : validate_entry(op->parent, &op->name, msg);
 
     if (rc == 0) {
         rc = validate_inode(op->ino, msg);

@@ -27,6 +27,9 @@
 
 #define NOTIFY_RESEND 7 /* FUSE_NOTIFY_RESEND of Linux 6.9 */
 
+/* FUSE_TMPFILE of Linux 6.1, which has the arguments and reply of CREATE. */
+#define OPCODE_TMPFILE 51
+
 /* An INTERRUPT has the number of its request with this bit. */
 #define INTERRUPT_BIT 1u
 
@@ -93,6 +96,7 @@ static const char *const names[] = {
     [FUSE_SETLK] = "setlk",
     [FUSE_SETLKW] = "setlkw",
     [FUSE_CREATE] = "create",
+    [OPCODE_TMPFILE] = "tmpfile",
     [FUSE_FALLOCATE] = "fallocate",
     [FUSE_LSEEK] = "lseek",
     [FUSE_COPY_FILE_RANGE] = "copy_file_range",
@@ -318,6 +322,7 @@ static bool is_change(const struct fuse_in_header *header, size_t size)
     case FUSE_SETXATTR:
     case FUSE_REMOVEXATTR:
     case FUSE_CREATE:
+    case OPCODE_TMPFILE:
     case FUSE_WRITE:
     case FUSE_FALLOCATE:
     case FUSE_COPY_FILE_RANGE:
@@ -383,7 +388,7 @@ static ssize_t translate_syncfs(struct fuse_in_header *header, size_t capacity)
 
 ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
 {
-    const struct fuse_in_header *header = buf;
+    struct fuse_in_header *header = buf;
     ssize_t n;
 
     do {
@@ -398,7 +403,10 @@ ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
     }
     begin_request(channel, header);
     if (channel_is_statx() && channel->serves_statx) {
-        ((struct fuse_in_header *)buf)->opcode = FUSE_GETATTR;
+        header->opcode = FUSE_GETATTR;
+    }
+    if (channel_is_tmpfile()) {
+        header->opcode = FUSE_CREATE;
     }
     must_kill_suidgid =
         channel->kills_priv && wants_kill(header->opcode, buf, (size_t)n);
@@ -509,6 +517,11 @@ bool channel_must_kill_suidgid(void)
 bool channel_is_statx(void)
 {
     return serving.opcode == CHANNEL_STATX;
+}
+
+bool channel_is_tmpfile(void)
+{
+    return serving.opcode == OPCODE_TMPFILE;
 }
 
 bool channel_is_syncfs(void)

@@ -107,6 +107,10 @@ bool channel_must_kill_suidgid(void);
  * receives it as a GETATTR, whose arguments are the start of its own. */
 bool channel_is_statx(void);
 
+/* Whether the request that the calling thread read last is a TMPFILE. libfuse
+ * receives it as a CREATE. */
+bool channel_is_tmpfile(void);
+
 /* Whether the request that the calling thread read last is a SYNCFS. libfuse
  * receives it as an FSYNCDIR without a handle. */
 bool channel_is_syncfs(void);

@@ -74,7 +74,8 @@ void ops_create(fuse_req_t req,
     int rc = ops_is_snapshot(req, parent)
                  ? -EROFS
                  : fs_cache_create(&caller, ops_ino(caller.client, parent),
-                                   name, mode, fi->flags, &created);
+                                   channel_is_tmpfile() ? NULL : name, mode,
+                                   fi->flags, &created);
 
     if (rc != 0) {
         ops_reply_error(req, rc);

@@ -212,7 +212,9 @@ static int create_new(struct apply *apply,
         meta_db_feature_level(apply->db) >= FEATURE_LEVEL_WHOLE_FILES) {
         inode.parent = parent->ino;
     }
-    rc = parents_add(apply->db, &inode, parent->ino, &op->name);
+    if (!op->is_draft) {
+        rc = parents_add(apply->db, &inode, parent->ino, &op->name);
+    }
     if (rc == 0) {
         rc = meta_inode_insert(apply->db, &inode);
     }
@@ -222,6 +224,10 @@ static int create_new(struct apply *apply,
     apply_acl_close(&acl);
     if (rc == -EEXIST) {
         return done_before(apply, op->ino);
+    }
+    if (rc == 0 && op->is_draft) {
+        rc = name_edit_begin_draft(apply, &inode);
+        return rc != 0 ? rc : add_attrs(apply, &inode, parent);
     }
     if (rc == 0 && S_ISLNK(inode.mode)) {
         rc = insert_symlink(apply->db, op);
@@ -235,10 +241,10 @@ static int create_new(struct apply *apply,
 int apply_create(struct apply *apply, const Gabion__Create *op)
 {
     struct meta_inode parent;
-    struct meta_dentry dentry;
+    struct meta_dentry dentry = { .ino = 0 };
     int rc = apply_get_directory(apply, op->parent, &parent);
 
-    if (rc == 0) {
+    if (rc == 0 && !op->is_draft) {
         rc = get_entry(apply, &parent, &op->name, &dentry);
     }
     if (rc != 0) {
@@ -278,6 +284,9 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
     if (dentry.ino != 0) {
         return dentry.ino == op->ino ? done_before(apply, op->ino) : -EEXIST;
     }
+    if (inode.data_version < op->draft_version) {
+        return -EUCLEAN;
+    }
     rc = apply_flags_check_entry(apply->op, &parent, 0);
     if (rc == 0) {
         rc = name_edit_check_link(apply, &inode, &op->restores);
@@ -285,6 +294,9 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
     if (rc == 0) {
         rc = name_edit_link(apply, &inode, name_of(&dentry), &op->restores,
                             true);
+    }
+    if (rc == 0) {
+        rc = name_edit_end_draft(apply, &inode);
     }
     if (rc == 0) {
         rc = meta_inode_put(apply->db, &inode);

@@ -271,8 +271,9 @@ static int do_link(struct work *work, const Gabion__TxnStep *step)
         return rc;
     }
     inode->is_changed = true;
-    return name_edit_link(work->apply, &inode->inode, gained, &step->restores,
-                          true);
+    rc = name_edit_link(work->apply, &inode->inode, gained, &step->restores,
+                        true);
+    return rc != 0 ? rc : name_edit_end_draft(work->apply, &inode->inode);
 }
 
 static int check_drop(struct apply *apply,

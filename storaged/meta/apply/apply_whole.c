@@ -15,8 +15,6 @@
 int apply_create_draft(struct apply *apply, const Gabion__CreateDraft *op)
 {
     struct meta_inode inode = apply_new_file(apply, op->ino, op->policy);
-    const struct meta_extra extra = { .content_version = inode.data_version,
-                                      .draft = META_DRAFT_OPEN };
     int rc;
 
     if (!apply_is_reserved(apply->db, op->ino)) {
@@ -27,10 +25,7 @@ int apply_create_draft(struct apply *apply, const Gabion__CreateDraft *op)
     }
     rc = meta_inode_insert(apply->db, &inode);
     if (rc == 0) {
-        rc = meta_inode_make_orphan(apply->db, &inode);
-    }
-    if (rc == 0) {
-        rc = meta_extra_put(apply->db, &inode, &extra);
+        rc = name_edit_begin_draft(apply, &inode);
     }
     return rc != 0 ? rc : apply_add_attr(apply, &inode);
 }
@@ -332,14 +327,8 @@ static int write_new(struct apply *apply,
 
 static int write_draft(struct apply *apply, struct meta_inode *inode)
 {
-    static const struct meta_extra published = { FIRST_VERSION, META_DRAFT_NO };
-    int rc =
-        meta_db_run(apply->db, META_ORPHAN_DELETE, SQL_VALUES(inode->orphan));
+    int rc = name_edit_end_draft(apply, inode);
 
-    inode->orphan = 0;
-    if (rc == 0) {
-        rc = meta_extra_put(apply->db, inode, &published);
-    }
     return rc != 0 ? rc : meta_inode_put(apply->db, inode);
 }
 

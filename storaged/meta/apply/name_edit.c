@@ -7,6 +7,7 @@
 #include "cluster/meta/property_table.h"
 #include "cluster/validate/validate.h"
 #include "storaged/meta/apply/apply_feed.h"
+#include "storaged/meta/db/meta_extra.h"
 #include "storaged/meta/db/meta_retention.h"
 #include "storaged/meta/trash/rows/trash_rows.h"
 
@@ -63,6 +64,46 @@ int name_edit_set_entry(const struct apply *apply,
     return meta_dentry_insert(apply->db, &entry);
 }
 
+int name_edit_begin_draft(const struct apply *apply, struct meta_inode *inode)
+{
+    const struct meta_extra extra = { inode->data_version, META_DRAFT_OPEN };
+    int rc = meta_inode_make_orphan(apply->db, inode);
+
+    assert(inode->nlink == 0 && !apply->is_trial);
+    return rc != 0 ? rc : meta_extra_put(apply->db, inode, &extra);
+}
+
+int name_edit_end_draft(const struct apply *apply, struct meta_inode *inode)
+{
+    static const struct meta_extra published = { .content_version = 1,
+                                                 .draft = META_DRAFT_NO };
+    uint64_t orphan = inode->orphan;
+    int rc;
+
+    inode->orphan = 0;
+    if (orphan == 0 || apply->is_trial) {
+        return 0;
+    }
+    rc = meta_db_run(apply->db, META_ORPHAN_DELETE, SQL_VALUES(orphan));
+    return rc != 0 ? rc : meta_extra_put(apply->db, inode, &published);
+}
+
+/* In a trial, only `orphan` shows that an earlier op has ended the draft.
+ * Errors: -ENOENT the inode is not a draft that Link may name */
+static int check_nameless(const struct apply *apply,
+                          const struct meta_inode *inode)
+{
+    struct meta_extra extra;
+    int rc;
+
+    if (inode->orphan == 0 ||
+        meta_db_feature_level(apply->db) < FEATURE_LEVEL_COHERENCE) {
+        return -ENOENT;
+    }
+    rc = meta_extra_get(apply->db, inode, &extra);
+    return rc == 0 && extra.draft != META_DRAFT_OPEN ? -ENOENT : rc;
+}
+
 int name_edit_check_link(const struct apply *apply,
                          const struct meta_inode *inode,
                          const ProtobufCBinaryData *restores)
@@ -74,7 +115,7 @@ int name_edit_check_link(const struct apply *apply,
         return -EPERM;
     }
     if (inode->nlink == 0) {
-        return -ENOENT;
+        return check_nameless(apply, inode);
     }
     return inode->nlink < LINKS_MAX ? 0 : -EMLINK;
 }

@@ -28,6 +28,16 @@ MUST_CHECK int name_edit_set_entry(const struct apply *apply,
                                    uint64_t ino,
                                    uint32_t mode);
 
+/* Make a new file, which has been inserted without a name, a draft. This writes
+ * the inode. */
+MUST_CHECK int name_edit_begin_draft(const struct apply *apply,
+                                     struct meta_inode *inode);
+
+/* Call after name_edit_link(). If the file was a draft, it stops being an
+ * orphan. */
+MUST_CHECK int name_edit_end_draft(const struct apply *apply,
+                                   struct meta_inode *inode);
+
 /* Check that the inode may get another name. `restores` is as in Link, and may
  * be NULL. Errors: -EPERM, -ENOENT, -EMLINK */
 MUST_CHECK int name_edit_check_link(const struct apply *apply,

@@ -75,6 +75,14 @@ static uint32_t whole_files_if(bool is_needed)
     return is_needed ? FEATURE_LEVEL_WHOLE_FILES : FEATURE_LEVEL_BASE;
 }
 
+static uint32_t level_of_link(const Gabion__Link *op)
+{
+    if (op->draft_version != 0) {
+        return FEATURE_LEVEL_COHERENCE;
+    }
+    return op->restores.len > 0 ? FEATURE_LEVEL_TRASH : FEATURE_LEVEL_BASE;
+}
+
 /* `op` may be NULL. */
 static bool has_extended_key(const Gabion__CommitWrites *op)
 {

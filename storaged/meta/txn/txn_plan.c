@@ -172,7 +172,8 @@ static enum txn_need plan_link(const Gabion__Link *op,
     if (!peeks->there.is_known) {
         return peek_at(peek, op->ino, NULL);
     }
-    if (!peeks->there.exists || peeks->there.nlink == 0) {
+    if (!peeks->there.exists ||
+        (peeks->there.nlink == 0 && op->draft_version == 0)) {
         return refuse(plan, ENOENT);
     }
     step = add_name(plan, map,
