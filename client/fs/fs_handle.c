@@ -5,6 +5,7 @@
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_name.h"
 #include "client/inode/inode_pages.h"
+#include "client/inode/inode_program.h"
 
 #define LOG_PERIOD_MS 5000
 
@@ -24,6 +25,12 @@ int fs_new_handle(struct client *client,
     handle->flags = flags;
     handle->error_seq = leases_error_seq(client->leases);
     rc = inode_open(inode, &handle->file);
+    if (rc == 0 && (flags & FS_OPEN_EXEC) != 0) {
+        rc = inode_program_begin(inode);
+        if (rc != 0) {
+            inode_close(inode);
+        }
+    }
     if (rc != 0) {
         free(handle);
         return rc;
@@ -50,6 +57,9 @@ void fs_free_handle(struct fs_file *handle)
     }
     if (handle->is_broken) {
         inode_pages_count_broken(handle->inode, -1);
+    }
+    if ((handle->flags & FS_OPEN_EXEC) != 0) {
+        inode_program_end(handle->inode);
     }
     lock_scope_close(&handle->scope);
     inode_close(handle->inode);

@@ -34,8 +34,12 @@ static int truncate_file(const struct fs_caller *caller,
                          const struct fs_setattr *set)
 {
     struct file *file;
-    int rc = fs_drop_privileges(caller, inode, !caller->keeps_setid);
+    int rc =
+        set->file == NULL ? fs_check_not_running(caller->client, inode) : 0;
 
+    if (rc == 0) {
+        rc = fs_drop_privileges(caller, inode, !caller->keeps_setid);
+    }
     if (rc == 0) {
         rc = inode_open(inode, &file);
     }

@@ -6,6 +6,7 @@ client_sources += files(
   'fs_change.c',
   'fs_flags.c',
   'fs_xattr_fetch.c',
+  'fs_program.c',
   'fs_privileges.c',
   'fs_mapping.c',
   'fs_dir.c',

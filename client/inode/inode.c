@@ -126,6 +126,7 @@ void inode_table_free(struct inode_table *table)
     (void)pthread_mutex_destroy(&table->lock);
     hash_table_close(&table->inodes);
     hash_table_close(&table->names);
+    free(table->programs);
     free(table);
 }
 

@@ -85,13 +85,20 @@ struct inode_trace {
     uint64_t released_ino; /* the latest that inode_orphaned() has released */
 } TRANSIENT;
 
+/* See inode_program.h. */
+struct inode_program {
+    uint64_t ino REBUILT;
+    size_t n_handles REBUILT;
+};
+
 /* The shared leases from one shard. */
 struct inode_term {
-    inode_stamp recalled;  /* when all of them were last recalled */
-    int64_t until_ms;      /* clock_boot_ms() */
-    size_t n_draining;     /* the shard's inodes in OWN_DRAINING */
-    int64_t used_ms;       /* see inode_table_use_term(); clock_boot_ms() */
-    struct worker *waiter; /* borrowed: see inode_table_suspend_term() */
+    inode_stamp recalled;    /* when all of them were last recalled */
+    int64_t until_ms;        /* clock_boot_ms() */
+    inode_stamp no_programs; /* see inode_program_note_none() */
+    size_t n_draining;       /* the shard's inodes in OWN_DRAINING */
+    int64_t used_ms;         /* see inode_table_use_term(); clock_boot_ms() */
+    struct worker *waiter;   /* borrowed: see inode_table_suspend_term() */
 } CACHED;
 
 /* Guarded by the table's lock, except `table` and `ino`, which never change. */
@@ -135,6 +142,7 @@ struct inode {
     state_id kernel_state REBUILT;  /* enum inode_kernel_state */
     uint8_t draining_shard TRANSIENT; /* whose n_draining counts it */
     bool was_written;                 /* see struct inode_info */
+    bool may_run_elsewhere CACHED;    /* if owned: see inode_program.h */
     bool has_all_xattrs CACHED; /* `xattrs` is complete: see inode_xattr.c */
     bool is_read_unsaved TRANSIENT; /* read_ns has not been taken yet */
     int64_t read_ns TRANSIENT;      /* see atime_writer.c */
@@ -170,6 +178,8 @@ struct inode_table {
     TAILQ_HEAD(, inode) recent REBUILT; /* by their last lookup, oldest first */
     size_t n_recent REBUILT;
     size_t recent_max REBUILT;
+    struct inode_program *programs REBUILT; /* owned */
+    size_t n_programs REBUILT;
     uint64_t n_unconfirmed HINT; /* orphans so far: see inode_orphan.c */
     inode_stamp clock REBUILT;
     inode_stamp released CACHED; /* when an orphan was last released */

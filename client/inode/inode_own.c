@@ -35,6 +35,7 @@ void inode_own(struct inode *inode,
     inode->touched = ++inode->table->clock;
     inode->own_epoch = inode->table->own_epoch;
     inode->owned = inode->touched;
+    inode->may_run_elsewhere = has_file_lease;
     end_draining_locked(inode); /* the new lease covers those changes */
     state_move(&inode_own_machine, &inode->own_state,
                has_file_lease ? OWN_BY_FILE_LEASE : OWN_BY_DIRECTORY);

@@ -12,6 +12,8 @@
 #include "common/thread/worker.h"
 #include "proto/stubs.pb-c.h"
 
+#include "client/inode/inode_program.h"
+
 /* How long a shard holds a renewal request, which must be shorter than the RPC
  * timeout for an unresponsive node; and the delay after a failure. */
 #define AWAIT_MS 700
@@ -109,6 +111,7 @@ static int64_t renew_locked(struct watch *watch)
     int64_t sent_ms = clock_boot_ms();
     Gabion__RenewSharesReply *reply;
     int64_t delay_ms = 0;
+    uint64_t programs[RUNNING_PROGRAMS_MAX];
     Gabion__RenewSharesRequest request =
         RENEW_SHARES_REQUEST(.shard = watch->shard, .session = watch->session,
                              .acked = watch->acked, .is_channel = true,
@@ -119,6 +122,9 @@ static int64_t renew_locked(struct watch *watch)
     int rc;
 
     (void)pthread_mutex_unlock(&renewer->lock);
+    request.program = programs;
+    request.n_program =
+        inode_program_list(renewer->config.inodes, watch->shard, programs);
     rc = meta_client_renew_leases(renewer->config.meta, &request, &reply);
     (void)pthread_mutex_lock(&renewer->lock);
     if (rc != 0) {

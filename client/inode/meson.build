@@ -12,6 +12,7 @@ client_sources += files(
   'inode_orphan.c',
   'inode_own.c',
   'inode_pages.c',
+  'inode_program.c',
   'inode_state.c',
   'inode_xattr.c',
   'layout_cache.c',

@@ -5,9 +5,6 @@
 
 #include "fusefs/ops/ops.h"
 
-/* The kernel's __FMODE_EXEC, which execve(2) adds to the flags of its OPEN. */
-#define OPEN_FOR_EXEC 040
-
 bool ops_is_snapshot(fuse_req_t req, fuse_ino_t node)
 {
     return fs_is_snapshot(ops_ino(ops_context(req)->client, node));
@@ -35,7 +32,7 @@ void ops_snapshot_open(fuse_req_t req,
     struct file *file = NULL;
     int rc = (fi->flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY ? 0 : -EROFS;
 
-    if (rc == 0 && (fi->flags & OPEN_FOR_EXEC) != 0) {
+    if (rc == 0 && (fi->flags & FS_OPEN_EXEC) != 0) {
         const struct fs_caller user = ops_identify(*caller);
 
         rc = fs_snapshot_check_exec(&user, id);

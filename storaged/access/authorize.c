@@ -519,7 +519,11 @@ static int check_renew_shares(const struct authorizer *authorizer,
                               const Gabion__RenewSharesRequest *request,
                               struct errmsg *why)
 {
-    return check_session(authorizer, request->session, why);
+    int rc = check_session(authorizer, request->session, why);
+
+    return rc != 0 ? rc
+                   : check_inos(authorizer, request->program,
+                                request->n_program, why);
 }
 
 /* ------------------------------------------------------------------- blocks */

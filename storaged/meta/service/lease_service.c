@@ -9,6 +9,7 @@
 #include "common/container.h"
 #include "common/thread/lock_guard.h"
 #include "storaged/meta/service/lease_service_impl.h"
+#include "storaged/meta/session/running_programs.h"
 #include "storaged/meta/shard/meta_reply.h"
 
 /* How often held requests are checked for timeouts. */
@@ -34,15 +35,36 @@ struct renewal {
 
 /* ------------------------------------------------------------ shared leases */
 
+/* The request, if it is a session's query for running programs; or NULL. */
+static const Gabion__GetAttrRequest *program_query(
+    const struct rpc_request *rpc)
+{
+    const ProtobufCMessage *message = rpc_request_message(rpc);
+    const Gabion__GetAttrRequest *request = (const void *)message;
+
+    return message->descriptor == &gabion__get_attr_request__descriptor &&
+                   request->finds_programs && request->session != 0
+               ? request
+               : NULL;
+}
+
 /* `rc`: of shared_leases_check() */
-static void send_reply(struct rpc_request *rpc,
+static void send_reply(const struct lease_service *service,
+                       struct rpc_request *rpc,
                        const ProtobufCMessage *reply,
                        int rc)
 {
-    if (rc == 0) {
-        rpc_reply(rpc, reply, NULL, 0, 0);
-    } else {
+    const Gabion__GetAttrRequest *query = program_query(rpc);
+
+    if (rc != 0) {
         recall_channel_refuse(rpc, rc);
+    } else if (query != NULL) {
+        Gabion__AttrReply completed = *(const Gabion__AttrReply *)reply;
+
+        running_programs_find(service->source.shared_leases, query, &completed);
+        rpc_reply(rpc, &completed.base, NULL, 0, 0);
+    } else {
+        rpc_reply(rpc, reply, NULL, 0, 0);
     }
 }
 
@@ -54,7 +76,7 @@ static void try_reply_locked(struct lease_service *service,
                                  &held->ticket);
 
     if (rc != -EAGAIN) {
-        send_reply(held->rpc, held->reply, rc);
+        send_reply(service, held->rpc, held->reply, rc);
         protobuf_c_message_free_unpacked(held->reply, NULL);
         LIST_REMOVE(held, link);
         free(held);
@@ -105,10 +127,10 @@ static void tick(struct txn_timer *timer)
     keep_ticking_locked(service);
 }
 
-void lease_service_reply(struct lease_service *service,
-                         uint64_t session,
-                         struct rpc_request *rpc,
-                         const ProtobufCMessage *reply)
+static void reply_after_waits(struct lease_service *service,
+                              uint64_t session,
+                              struct rpc_request *rpc,
+                              const ProtobufCMessage *reply)
 {
     uint64_t ticket = 0;
     int rc = session != 0 ? shared_leases_check(service->source.shared_leases,
@@ -119,7 +141,7 @@ void lease_service_reply(struct lease_service *service,
 
     if (copy == NULL) {
         free(held);
-        send_reply(rpc, reply, rc);
+        send_reply(service, rpc, reply, rc);
         return;
     }
     *held = (struct held_reply){
@@ -129,6 +151,20 @@ void lease_service_reply(struct lease_service *service,
     LIST_INSERT_HEAD(&service->replies, held, link);
     try_reply_locked(service, held);
     keep_ticking_locked(service);
+}
+
+void lease_service_reply(struct lease_service *service,
+                         uint64_t session,
+                         struct rpc_request *rpc,
+                         const ProtobufCMessage *reply)
+{
+    const Gabion__GetAttrRequest *query = program_query(rpc);
+
+    if (query != NULL) {
+        running_programs_poll(service->source.shared_leases, query);
+        flush(service);
+    }
+    reply_after_waits(service, session, rpc, reply);
 }
 
 /* A deposed leader must not renew leases, because its successor waits for only
@@ -158,6 +194,7 @@ void lease_service_renew(struct lease_service *service, struct rpc_request *rpc)
         (const Gabion__RenewSharesRequest *)rpc_request_message(rpc);
     struct renewal *renewal = malloc(sizeof *renewal);
 
+    running_programs_report(service->source.shared_leases, request);
     shared_leases_acknowledge(service->source.shared_leases, request->session,
                               request->acked);
     flush(service);

@@ -5,6 +5,7 @@ storaged_sources += files(
   'lease_waits.c',
   'mapped_uses.c',
   'recall_waits.c',
+  'running_programs.c',
   'session_limits.c',
   'session_loader.c',
   'sessions.c',

@@ -409,9 +409,11 @@ static void make_file(const char *path, const char *text)
                        strlen(text)));
 }
 
+/* The file stays without execute bits, with which a writer queries the shard.
+ */
 static void lease(size_t mount, const char *path)
 {
-    for (mode_t mode = 0600; mode < 0604; mode++) {
+    for (mode_t mode = 0600; mode <= 0606; mode += 2) {
         OK(mount_sim_chmod(mounts[mount], path, mode));
     }
     ck_assert(inode_info_of(callers[mount].client->inodes, find(mount, path))
