@@ -134,7 +134,8 @@ static int find_mountpoint(const struct options *options,
 
     origin->is_by_descriptor = succession->fds[SUCCESSION_DEVICE] >= 0;
     /* The thread ids of such a mount may be those of another pid namespace. */
-    if (rc == 0 && origin->is_by_descriptor && options->allow_idmap) {
+    if (rc == 0 && origin->is_by_descriptor &&
+        options->allow_idmap == OPTION_YES) {
         errmsg_set(msg, "allow_idmap does not work with a mount by descriptor");
         rc = -EINVAL;
     }

@@ -5,6 +5,7 @@ fusefs_sources = files(
   'daemon.c',
   'fuseblk.c',
   'guard.c',
+  'idmap.c',
   'mount.c',
   'mount_signals.c',
   'mountpoint.c',

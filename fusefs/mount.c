@@ -20,6 +20,7 @@
 #include "fusefs/auto_unmount.h"
 #include "fusefs/fuseblk.h"
 #include "fusefs/guard.h"
+#include "fusefs/idmap.h"
 #include "fusefs/mount_impl.h"
 #include "fusefs/ops/alias.h"
 #include "fusefs/ops/inflight.h"
@@ -194,7 +195,8 @@ static void ready(void *context)
         log_warn("this mount cannot outlive its process error=\"%s\"",
                  err_text(rc));
     }
-    if (mount->options->allow_idmap && !mount->ops.channel.allows_idmap) {
+    if (mount->options->allow_idmap == OPTION_YES &&
+        !mount->ops.channel.allows_idmap) {
         log_warn("allow_idmap has no effect, it needs Linux 6.12 or later");
     }
     mountpoint_set_readahead(mount->mountpoint, READAHEAD_KIB);
@@ -315,7 +317,7 @@ static bool prepare_fuseblk(const struct mount *mount, struct fuseblk *blk)
     struct errmsg why = { "" };
     bool is_needed = false;
     int rc =
-        options->syncfs == SYNCFS_YES ? fuseblk_is_needed(&is_needed, &why) : 0;
+        options->syncfs == OPTION_YES ? fuseblk_is_needed(&is_needed, &why) : 0;
 
     if (rc == 0 && is_needed) {
         rc = fuseblk_init(blk, 0, options->source, options->subdir, &why);
@@ -398,9 +400,10 @@ int mount_open_channel(struct mount *mount)
     mount->ops.expect_unmount = expect_unmount;
     mount->ops.ledger = mount->ledger;
     alias_set_ledger(mount->ledger);
-    channel->wants_syncfs = mount->options->syncfs != SYNCFS_NO;
+    channel->wants_syncfs = mount->options->syncfs != OPTION_NO;
+    channel->allows_idmap = !mount->succession->origin->is_by_descriptor &&
+                            idmap_is_wanted(mount->options);
     channel->serves_statx = mount->options->btime;
-    channel->allows_idmap = mount->options->allow_idmap;
     channel->refuses_changes =
         mount->succession->origin->refuses_changes ||
         (mount->succession->origin->is_by_descriptor && is_read_only(mount));

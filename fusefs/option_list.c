@@ -109,23 +109,23 @@ static const struct setting_type placement = {
     .parse = parse_placement,
 };
 
-static int parse_syncfs(const char *text, uint64_t *ret_value)
+static int parse_mode(const char *text, uint64_t *ret_value)
 {
     bool is_on;
 
     if (config_parse_bool(text, &is_on) == 0) {
-        *ret_value = is_on ? SYNCFS_YES : SYNCFS_NO;
+        *ret_value = is_on ? OPTION_YES : OPTION_NO;
         return 0;
     }
-    *ret_value = SYNCFS_AUTO;
+    *ret_value = OPTION_AUTO;
     return config_is_word(text, "auto") ? 0 : -EINVAL;
 }
 
-static const struct setting_type syncfs_mode = {
+static const struct setting_type yes_no_auto = {
     .syntax = "yes|no|auto",
     .noun = "mode",
     .hint = "; use yes, no or auto",
-    .parse = parse_syncfs,
+    .parse = parse_mode,
     .is_flag = true,
 };
 
@@ -176,9 +176,12 @@ static const struct setting conf_rows[] = {
     SETTING_CHOICE("leases", client.leases, setting_bool, "yes",
         "apply changes locally in directories and files that no other mount "
         "uses; they are durable after a second, or by fsync"),
-    SETTING_CHOICE("syncfs", syncfs, syncfs_mode, "auto",
+    SETTING_CHOICE("syncfs", syncfs, yes_no_auto, "auto",
         "whether sync(1) saves this mount: 'auto' if that keeps its type, "
         "'yes' also as fuseblk.gabion, which needs root and Linux 6.18"),
+    SETTING_CHOICE("allow_idmap", allow_idmap, yes_no_auto, "auto",
+        "allow ID-mapped bind mounts for containers, from Linux 6.12 on: "
+        "'auto' if root mounts outside a container and not on an NFS server"),
     SETTING_CHOICE("dir_placement", client.dir_placement, placement, "auto",
         "shard of a new directory: its parent's unless that is much larger or "
         "busier than the others; 'spread' always spreads the top three levels"),
@@ -232,9 +235,6 @@ static const struct setting mount_rows[] = {
     SETTING_WORD("stable_device", stable_device, true,
         "keep the same device number at every mount, as nfs-ganesha needs; "
         "only for root"),
-    SETTING_WORD("allow_idmap", allow_idmap, true,
-        "allow ID-mapped bind mounts, as containers with user namespaces "
-        "need; from Linux 6.12 on"),
     SETTING_WORD("sync", client.sync_data, true,
         "make every write and namespace change durable before it returns"),
     SETTING_WORD("dirsync", client.leases, false,

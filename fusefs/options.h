@@ -20,11 +20,10 @@
 
 #define OPTIONS_DEFAULT_CONF "/etc/gabion/client.conf"
 
-/* Whether sync(2) and syncfs(2) reach the mount. */
-enum option_syncfs {
-    SYNCFS_AUTO, /* if the kernel offers that to a plain FUSE mount */
-    SYNCFS_YES,  /* also if it takes a mount of type fuseblk */
-    SYNCFS_NO,
+enum option_mode {
+    OPTION_AUTO,
+    OPTION_YES,
+    OPTION_NO,
 };
 
 struct options {
@@ -46,14 +45,14 @@ struct options {
 
     int64_t retry_ms; /* how long to retry mounting; INT64_MAX: no limit */
     enum log_level log_level;
-    enum option_syncfs syncfs;
+    enum option_mode syncfs; /* OPTION_YES: even as a mount of type fuseblk */
+    enum option_mode allow_idmap; /* see fusefs/idmap.h */
 
     bool foreground;  /* -f */
     bool allow_other; /* other users may access the mount */
     bool nonempty;    /* mount over a directory with entries */
     bool stable_device;
     bool btime;
-    bool allow_idmap;
     bool auto_unmount;
     bool inotify;
     bool respawn; /* start a new client after a crash */

@@ -30,13 +30,21 @@ bool fs_wait_is_cancelled(const void *context, bool is_over)
            client->is_interrupted();
 }
 
+struct fs_caller fs_identify(const struct fs_caller *caller)
+{
+    return caller->uid == FS_UNKNOWN_ID && caller->identify != NULL
+               ? caller->identify(*caller)
+               : *caller;
+}
+
 bool fs_is_privileged(const struct fs_caller *caller)
 {
-    return caller->uid == 0;
+    return fs_identify(caller).uid == 0;
 }
 
 bool fs_is_in_group(const struct fs_caller *caller, gid_t gid)
 {
-    return caller->gid == gid || (caller->is_in_group != NULL &&
-                                  caller->is_in_group(caller->context, gid));
+    return fs_identify(caller).gid == gid ||
+           (caller->is_in_group != NULL &&
+            caller->is_in_group(caller->context, gid));
 }

@@ -263,7 +263,7 @@ int fs_fallocate(const struct fs_caller *caller,
         rc = fs_check_room(file, offset, length);
     }
     if (rc == 0) {
-        rc = fs_drop_privileges(caller, file->inode, !fs_is_privileged(caller));
+        rc = fs_drop_privileges_by_user(caller, file->inode);
     }
     if (rc == 0 && how != 0) {
         rc = fs_allocate_data(file, offset, length, (unsigned)how);
@@ -341,8 +341,7 @@ int fs_copy_range(const struct fs_caller *caller,
         rc = rc == 0 && file_flags_protect(attr.file_flags) ? -EPERM : rc;
     }
     if (rc == 0) {
-        rc = fs_drop_privileges(caller, target->inode,
-                                !fs_is_privileged(caller));
+        rc = fs_drop_privileges_by_user(caller, target->inode);
     }
     if (rc == 0) {
         rc = leases_begin_write(target->client->leases, &write);

@@ -51,7 +51,7 @@ static int set_policy(const struct fs_caller *caller,
     uint32_t policy;
     int rc;
 
-    if (!fs_is_privileged(caller) && caller->uid != owner) {
+    if (!fs_is_privileged(caller) && fs_identify(caller).uid != owner) {
         return -EPERM;
     }
     rc = policies_find(&client->policies, text, &policy, &msg);

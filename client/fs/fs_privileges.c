@@ -99,3 +99,14 @@ int fs_drop_privileges(const struct fs_caller *caller,
     }
     return attr.has_xattrs ? fs_remove_capability(client, inode) : 0;
 }
+
+/* The caller is not identified if the file is known to have no set-ID bits. */
+int fs_drop_privileges_by_user(const struct fs_caller *caller,
+                               struct inode *inode)
+{
+    bool is_plain = inode_cover(inode) == INODE_COVERED &&
+                    (inode_info(inode).mode & (S_ISUID | S_ISGID)) == 0;
+
+    return fs_drop_privileges(
+        caller, inode, is_plain ? caller->uid != 0 : !fs_is_privileged(caller));
+}

@@ -60,8 +60,10 @@ static int drop_sgid_for_acl(const struct fs_caller *caller,
     Gabion__Attr attr;
     int rc = fs_attr_get(caller->client, inode, &attr);
 
-    if (rc != 0 || (attr.mode & S_ISGID) == 0 || fs_is_privileged(caller) ||
-        fs_is_in_group(caller, attr.gid)) {
+    if (rc != 0 || (attr.mode & S_ISGID) == 0 ||
+        (caller->uid == FS_UNKNOWN_ID
+             ? caller->keeps_setid
+             : fs_is_privileged(caller) || fs_is_in_group(caller, attr.gid))) {
         return rc;
     }
     return fs_clear_mode(caller->client, inode, S_ISGID);

@@ -3,6 +3,7 @@
  * The superuser sees all attributes as they were, so its copies are exact. In a
  * mounted snapshot, the mount's options decide. */
 #include <stdlib.h>
+#include <string.h>
 
 #include "common/acl.h"
 
@@ -16,33 +17,77 @@ static bool is_in_group(const void *caller, uint32_t gid)
     return fs_is_in_group(caller, gid);
 }
 
-/* With snapshot 0, the directory is a live one. Errors: -EACCES */
+/* Read the access ACL, which is empty if there is none. With snapshot 0, the
+ * directory is a live one. The caller frees `ret_acl->data`, also after an
+ * error. */
+static int read_acl(const struct fs_caller *caller,
+                    const struct snapshot_inode *directory,
+                    struct xattr_output *ret_acl)
+{
+    struct xattr_output acl = { caller, malloc(XATTR_SIZE_MAX), XATTR_SIZE_MAX,
+                                0 };
+    int rc = acl.data != NULL ? -ENODATA : -ENOMEM;
+
+    if (acl.data != NULL && directory->attr.has_xattrs) {
+        rc = directory->snapshot != 0
+                 ? snapshot_file_xattr(&acl, ACL_XATTR_ACCESS, directory)
+                 : fs_getxattr(caller, directory->attr.ino, ACL_XATTR_ACCESS,
+                               acl.data, acl.size, &acl.length);
+    }
+    if (rc == 0) {
+        rc = acl.length <= acl.size ? acl_check((uint8_t *)acl.data, acl.length)
+                                    : -E2BIG;
+    }
+    *ret_acl = acl;
+    return rc == -ENODATA ? 0 : rc;
+}
+
+/* Errors: -EACCES */
 static int check_search(const struct fs_caller *caller,
                         const struct snapshot_inode *directory)
 {
     const Gabion__Attr *attr = &directory->attr;
     const struct acl_request request = { caller->uid, is_in_group, caller,
                                          attr->uid,   attr->gid,   attr->mode };
-    struct xattr_output acl = { caller, malloc(XATTR_SIZE_MAX), XATTR_SIZE_MAX,
-                                0 };
-    int rc = acl.data != NULL ? -ENODATA : -ENOMEM;
+    struct xattr_output acl;
+    int rc = read_acl(caller, directory, &acl);
 
-    if (acl.data != NULL && attr->has_xattrs) {
-        rc = directory->snapshot != 0
-                 ? snapshot_file_xattr(&acl, ACL_XATTR_ACCESS, directory)
-                 : fs_getxattr(caller, attr->ino, ACL_XATTR_ACCESS, acl.data,
-                               acl.size, &acl.length);
-    }
-    if (rc == 0) {
-        rc = acl.length <= acl.size ? acl_check((uint8_t *)acl.data, acl.length)
-                                    : -E2BIG;
-    }
-    if (rc == 0 || rc == -ENODATA) {
-        rc = acl_allows_search((uint8_t *)acl.data, acl.length, &request)
-                 ? 0
-                 : -EACCES;
+    if (rc == 0 &&
+        !acl_allows_search((uint8_t *)acl.data, acl.length, &request)) {
+        rc = -EACCES;
     }
     free(acl.data);
+    return rc;
+}
+
+static bool has_same_mode_and_owner(const Gabion__Attr *a,
+                                    const Gabion__Attr *b)
+{
+    return a->mode == b->mode && a->uid == b->uid && a->gid == b->gid;
+}
+
+/* As check_ancestor(), for every possible user: the directory was open to all,
+ * or its permissions have not changed. */
+static int check_ancestor_for_all(const struct fs_caller *caller,
+                                  const struct snapshot_inode *old,
+                                  const struct snapshot_inode *live)
+{
+    const uint32_t all = S_IXUSR | S_IXGRP | S_IXOTH;
+    struct xattr_output before;
+    struct xattr_output now = { .data = NULL };
+    int rc = read_acl(caller, old, &before);
+
+    if (rc == 0 && (before.length > 0 || (old->attr.mode & all) != all)) {
+        rc = has_same_mode_and_owner(&old->attr, &live->attr)
+                 ? read_acl(caller, live, &now)
+                 : -EACCES;
+        if (rc == 0 && (now.length != before.length ||
+                        memcmp(now.data, before.data, now.length) != 0)) {
+            rc = -EACCES;
+        }
+    }
+    free(before.data);
+    free(now.data);
     return rc;
 }
 
@@ -55,8 +100,7 @@ static int check_ancestor(const struct fs_caller *caller,
 {
     int rc = check_search(caller, old);
 
-    if (rc != -EACCES || live->attr.mode != old->attr.mode ||
-        live->attr.uid != old->attr.uid || live->attr.gid != old->attr.gid) {
+    if (rc != -EACCES || !has_same_mode_and_owner(&old->attr, &live->attr)) {
         return rc;
     }
     rc = check_search(caller, live);
@@ -92,10 +136,6 @@ int snapshot_access_check_path(const struct fs_caller *caller,
     if (fs_is_privileged(caller) || node->top == client->root) {
         return 0;
     }
-    /* An unknown user may be one who had fewer rights than "others". */
-    if (caller->uid == (uid_t)-1) {
-        return -EACCES;
-    }
     rc = fs_attr_pending(client, node->top, &live.attr);
     for (unsigned i = 0; rc == 0 && old.attr.ino != client->root &&
                          old.attr.ino != FILESYSTEM_ROOT;
@@ -109,7 +149,9 @@ int snapshot_access_check_path(const struct fs_caller *caller,
             rc = i < DEPTH_MAX ? climb(client, &old) : -ELOOP;
         }
         if (rc == 0) {
-            rc = check_ancestor(caller, &old, &live);
+            rc = caller->uid == FS_UNKNOWN_ID
+                     ? check_ancestor_for_all(caller, &old, &live)
+                     : check_ancestor(caller, &old, &live);
         }
     }
     /* If the old path is unknown, only the owner is likely to have had access.
@@ -140,7 +182,7 @@ int fs_snapshot_check_exec(const struct fs_caller *caller, uint64_t id)
         caller->client->config.snapshot != NULL) {
         return rc;
     }
-    if (((attr->mode & S_ISUID) != 0 && attr->uid != caller->uid) ||
+    if (((attr->mode & S_ISUID) != 0 && attr->uid != fs_identify(caller).uid) ||
         ((attr->mode & sets_group) == sets_group &&
          !fs_is_in_group(caller, attr->gid))) {
         return -EACCES;

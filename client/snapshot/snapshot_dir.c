@@ -129,32 +129,45 @@ static int find_child(struct client *client,
                : rc;
 }
 
-/* Look up the directory that lists snapshots, or a name in it. The front end
- * may cache neither: a real entry hides the first at once, and the second
- * depends on the user. */
-static int find_entrance(const struct fs_caller *caller,
-                         uint64_t parent,
-                         const char *name,
-                         struct snapshot_node *node)
+static struct snapshot_recent *recent_slot(const struct fs_caller *caller,
+                                           uint64_t parent,
+                                           const char *name)
+{
+    uint64_t hash = hash_buffer(parent + caller->uid, name, strlen(name));
+
+    return &caller->client->snapshots->recent[hash % SNAPSHOT_RECENT_SIZE];
+}
+
+/* Whether fetch_entrance() has just succeeded for this user. */
+static bool find_recent(const struct fs_caller *caller,
+                        uint64_t parent,
+                        const char *name,
+                        struct snapshot_node *ret_node)
+{
+    const struct snapshot_recent *recent = recent_slot(caller, parent, name);
+    LOCK_GUARD(&caller->client->snapshots->lock);
+    bool is_found = clock_mono_ms() < recent->until_ms &&
+                    recent->parent == parent && recent->uid == caller->uid &&
+                    recent->gid == caller->gid &&
+                    strcmp(recent->name, name) == 0;
+
+    if (is_found) {
+        *ret_node = recent->node;
+    }
+    return is_found;
+}
+
+static int fetch_entrance(const struct fs_caller *caller,
+                          uint64_t parent,
+                          const char *name,
+                          struct snapshot_node *node)
 {
     struct fs_snapshots *all = caller->client->snapshots;
-    struct snapshot_recent *slot =
-        &all->recent[hash_buffer(parent + caller->uid, name, strlen(name)) %
-                     SNAPSHOT_RECENT_SIZE];
-    struct snapshot_recent recent;
+    struct snapshot_recent *slot = recent_slot(caller, parent, name);
     int64_t began_ms = clock_mono_ms();
     int64_t cache_ms = SNAPDIR_CACHE_MS;
     int rc;
 
-    (void)pthread_mutex_lock(&all->lock);
-    recent = *slot;
-    (void)pthread_mutex_unlock(&all->lock);
-    if (began_ms < recent.until_ms && recent.parent == parent &&
-        recent.uid == caller->uid && recent.gid == caller->gid &&
-        strcmp(recent.name, name) == 0) {
-        *node = recent.node;
-        return 0;
-    }
     if (fs_is_snapshot(parent)) {
         rc = find_snapshot(caller->client, name, node);
         rc = rc != 0 ? rc : snapshot_access_check_path(caller, node);
@@ -175,6 +188,36 @@ static int find_entrance(const struct fs_caller *caller,
         memcpy(slot->name, name, strnlen(name, NAME_LENGTH_MAX));
     }
     return rc;
+}
+
+/* Look up the directory that lists snapshots, or a name in it. The front end
+ * may cache neither: a real entry hides the first at once, and the second
+ * depends on the user. Most are open to all users, and their repeated lookups
+ * need not identify the caller. */
+static int find_entrance(const struct fs_caller *caller,
+                         uint64_t parent,
+                         const char *name,
+                         struct snapshot_node *node)
+{
+    const struct snapshot_node directory = *node;
+    struct fs_caller given = *caller;
+    struct fs_caller user;
+    int rc;
+
+    given.identify = NULL;
+    if (find_recent(&given, parent, name, node)) {
+        return 0;
+    }
+    user = fs_identify(caller);
+    if (find_recent(&user, parent, name, node)) {
+        return 0;
+    }
+    rc = fetch_entrance(&given, parent, name, node);
+    if (rc != -EACCES || user.uid == given.uid) {
+        return rc;
+    }
+    *node = directory;
+    return fetch_entrance(&user, parent, name, node);
 }
 
 /* Go from a directory in a snapshot to its parent in the mount. */

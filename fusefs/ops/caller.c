@@ -1,5 +1,6 @@
 #include "fusefs/ops/caller.h"
 
+#include <fcntl.h>
 #include <signal.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -143,26 +144,6 @@ enum caller_state caller_state(uint32_t tid)
                                                      : CALLER_EXITING;
 }
 
-/* The threads of nfsd and io_uring borrow the IDs of others. access(2) uses the
- * real IDs, which in a set-ID program have fewer rights. */
-bool caller_ids(uint32_t tid, uint32_t *ret_uid, uint32_t *ret_gid)
-{
-    struct status status;
-
-    if (!read_status(tid, &status) || !status.has_memory ||
-        (read_flags(tid, FLAG_IO_WORKER) & FLAG_IO_WORKER) != 0) {
-        return false;
-    }
-    if (status.uids[ID_REAL] != 0 &&
-        (status.uids[ID_REAL] != status.uids[ID_FILES] ||
-         status.gids[ID_REAL] != status.gids[ID_FILES])) {
-        return false;
-    }
-    *ret_uid = status.uids[ID_FILES];
-    *ret_gid = status.gids[ID_FILES];
-    return true;
-}
-
 static enum system_call_kind classify(long number)
 {
     switch (number) {
@@ -193,31 +174,36 @@ static enum system_call_kind classify(long number)
     }
 }
 
+struct call {
+    char text[256];
+    long number;
+    uint64_t arguments[CALL_ARGUMENTS];
+};
+
 /* Threads of the kernel and of io_uring have no stack pointer, and programs
  * with one of 32 bits may number their calls differently. */
-static struct system_call parse_call(const char *text)
+static bool parse_call(struct call *call)
 {
     char *end;
-    long number = strtol(text, &end, 10);
-    uint64_t stack = 0;
 
-    for (int i = 0; i <= CALL_ARGUMENTS; i++) {
-        stack = strtoull(end, &end, 16);
+    call->number = strtol(call->text, &end, 10);
+    for (int i = 0; i < CALL_ARGUMENTS; i++) {
+        call->arguments[i] = strtoull(end, &end, 16);
     }
-    if (stack <= UINT32_MAX) {
-        return (struct system_call){ .kind = SYSTEM_CALL_UNKNOWN };
-    }
-    return (struct system_call){ classify(number),
-                                 hash_buffer(0, text, strlen(text)) };
+    return strtoull(end, NULL, 16) > UINT32_MAX;
 }
 
-struct system_call caller_system_call(uint32_t tid)
+/* Returns whether the thread's system call is known. */
+static bool read_call(uint32_t tid, struct call *ret_call)
 {
     FILE *file = process_open((pid_t)tid, "syscall");
-    char text[256] = "";
+    char *text = ret_call->text;
 
-    for (int i = 0; file != NULL && i < SLEEP_POLLS; i++) {
-        ssize_t n = pread(fileno(file), text, sizeof text - 1, 0);
+    if (file == NULL) {
+        return false;
+    }
+    for (int i = 0; i < SLEEP_POLLS; i++) {
+        ssize_t n = pread(fileno(file), text, sizeof ret_call->text - 1, 0);
 
         text[n > 0 ? n : 0] = '\0';
         if (!has_key(text, "running")) {
@@ -225,10 +211,59 @@ struct system_call caller_system_call(uint32_t tid)
         }
         (void)nanosleep(&(struct timespec){ .tv_nsec = SLEEP_POLL_NS }, NULL);
     }
-    if (file != NULL) {
-        (void)fclose(file);
+    (void)fclose(file);
+    return parse_call(ret_call);
+}
+
+struct system_call caller_system_call(uint32_t tid)
+{
+    struct call call = { .number = 0 };
+
+    if (!read_call(tid, &call)) {
+        return (struct system_call){ .kind = SYSTEM_CALL_UNKNOWN };
     }
-    return parse_call(text);
+    return (struct system_call){ classify(call.number),
+                                 hash_buffer(0, call.text, strlen(call.text)) };
+}
+
+static bool uses_real_ids(const struct call *call)
+{
+    switch (call->number) {
+#ifdef SYS_access
+    case SYS_access:
+#endif
+    case SYS_faccessat:
+        return true;
+    case SYS_faccessat2:
+        return (call->arguments[3] & AT_EACCESS) == 0;
+    default:
+        return false;
+    }
+}
+
+/* The threads of nfsd and io_uring borrow the IDs of others. access(2) uses the
+ * real IDs, which in a set-ID program have fewer rights. */
+bool caller_ids(uint32_t tid, uint32_t *ret_uid, uint32_t *ret_gid)
+{
+    struct status status;
+    struct call call = { .number = 0 };
+    int kind = ID_FILES;
+
+    if (!read_status(tid, &status) || !status.has_memory ||
+        (read_flags(tid, FLAG_IO_WORKER) & FLAG_IO_WORKER) != 0) {
+        return false;
+    }
+    if (status.uids[ID_REAL] != status.uids[ID_FILES] ||
+        status.gids[ID_REAL] != status.gids[ID_FILES]) {
+        if (read_call(tid, &call)) {
+            kind = uses_real_ids(&call) ? ID_REAL : ID_FILES;
+        } else if (status.uids[ID_REAL] != 0) {
+            return false;
+        }
+    }
+    *ret_uid = status.uids[kind];
+    *ret_gid = status.gids[kind];
+    return true;
 }
 
 bool caller_is_umount(uint32_t tid)

@@ -376,6 +376,28 @@ static bool track(const struct channel *channel,
     return rc == 0;
 }
 
+/* FUSE_SETXATTR_EXT is negotiated together with ALLOWS_IDMAP, perhaps by an
+ * earlier process. So exactly the requests without IDs have the long form. */
+static bool is_long_setxattr(const struct fuse_in_header *header, size_t size)
+{
+    return header->opcode == FUSE_SETXATTR && header->uid == UINT32_MAX &&
+           argument(header, size, sizeof(struct fuse_setxattr_in)) != NULL;
+}
+
+/* Take the kernel's decision on set-group-ID, and give the request the form
+ * that libfuse knows. Returns its length. */
+static ssize_t shorten_setxattr(struct fuse_in_header *header, size_t size)
+{
+    struct fuse_setxattr_in *in = (void *)(header + 1);
+    size_t rest = size - sizeof *header - sizeof *in;
+
+    must_kill_suidgid = (in->setxattr_flags & FUSE_SETXATTR_ACL_KILL_SGID) != 0;
+    memmove((uint8_t *)in + FUSE_COMPAT_SETXATTR_IN_SIZE, in + 1, rest);
+    header->len =
+        (uint32_t)(sizeof *header + FUSE_COMPAT_SETXATTR_IN_SIZE + rest);
+    return header->len;
+}
+
 /* Rewrite a SYNCFS as a request that libfuse knows. Returns its length. */
 static ssize_t translate_syncfs(struct fuse_in_header *header, size_t capacity)
 {
@@ -408,6 +430,9 @@ ssize_t channel_read(struct channel *channel, int fd, void *buf, size_t size)
     if (channel_is_tmpfile()) {
         header->opcode = FUSE_CREATE;
     }
+    if (is_long_setxattr(header, (size_t)n)) {
+        return shorten_setxattr(header, (size_t)n);
+    }
     must_kill_suidgid =
         channel->kills_priv && wants_kill(header->opcode, buf, (size_t)n);
     return channel_is_syncfs() ? translate_syncfs(buf, size) : n;
@@ -439,7 +464,7 @@ static void add_capabilities(const struct channel *channel,
         init->flags2 |= MAPS_DIRECT;
     }
     if (channel->allows_idmap) {
-        init->flags |= FUSE_INIT_EXT;
+        init->flags |= FUSE_INIT_EXT | FUSE_SETXATTR_EXT;
         init->flags2 |= ALLOWS_IDMAP;
     }
     if (channel->has_syncfs) {

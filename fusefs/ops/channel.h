@@ -3,11 +3,12 @@
  * libfuse 3.14 does not expose some features that this filesystem needs: the
  * INIT capability FUSE_HANDLE_KILLPRIV_V2, without which the kernel requests
  * security.capability before every write; the related per-request flags;
- * the capabilities FUSE_DIRECT_IO_ALLOW_MMAP, FUSE_ALLOW_IDMAP and
- * FUSE_HAS_SYNCFS; and the request SYNCFS. So this module reads requests and
- * writes replies (fuse_session_custom_io), and counts them. They pass
- * unchanged, except for those flags in the INIT reply and for SYNCFS. INTERRUPT
- * requests go to fusefs/ops/inflight.h instead of libfuse. */
+ * the capabilities FUSE_DIRECT_IO_ALLOW_MMAP, FUSE_ALLOW_IDMAP,
+ * FUSE_SETXATTR_EXT and FUSE_HAS_SYNCFS; and the requests SYNCFS, STATX and
+ * TMPFILE. So this module reads requests and writes replies
+ * (fuse_session_custom_io), and counts them. It adds those flags to the INIT
+ * reply, and gives those requests a form that libfuse knows. INTERRUPT requests
+ * go to fusefs/ops/inflight.h instead of libfuse. */
 #pragma once
 
 #include <stdbool.h>
@@ -100,7 +101,8 @@ uint64_t channel_unique(void);
 
 /* Whether the request that the calling thread read last (a write, truncation or
  * open) requires the filesystem to clear set-user-ID, set-group-ID (if the
- * group may execute) and security.capability. */
+ * group may execute) and security.capability. For an ACL from a caller without
+ * IDs: whether it clears set-group-ID. */
 bool channel_must_kill_suidgid(void);
 
 /* Whether the request that the calling thread read last is a STATX. libfuse

@@ -79,7 +79,7 @@ bool ops_is_interrupted(void)
 
 struct fs_caller ops_identify(struct fs_caller caller)
 {
-    if (caller.uid == (uid_t)-1) {
+    if (caller.uid == FS_UNKNOWN_ID) {
         (void)caller_ids((uint32_t)caller.pid, &caller.uid, &caller.gid);
     }
     return caller;
@@ -89,7 +89,6 @@ struct fs_caller ops_identify(struct fs_caller caller)
  * PID namespace. */
 static bool is_in_group(void *req, gid_t gid)
 {
-    struct fuse_ctx ids = *fuse_req_ctx(req);
     gid_t groups[GROUPS_MAX];
     int n = fuse_req_getgroups(req, GROUPS_MAX, groups);
 
@@ -98,8 +97,7 @@ static bool is_in_group(void *req, gid_t gid)
             return true;
         }
     }
-    return ids.gid == (gid_t)-1 &&
-           caller_ids((uint32_t)ids.pid, &ids.uid, &ids.gid) && ids.gid == gid;
+    return false;
 }
 
 /* fs_caller.bind_thread */
@@ -128,6 +126,7 @@ struct fs_caller ops_begin_caller(fuse_req_t req)
                                .pid = ctx->pid,
                                .umask = ctx->umask,
                                .keeps_setid = !channel_must_kill_suidgid(),
+                               .identify = ops_identify,
                                .is_in_group = is_in_group,
                                .bind_thread = bind_thread,
                                .context = req };

@@ -71,14 +71,9 @@ struct setattr_request {
 static void serve_setattr(const void *argument)
 {
     const struct setattr_request *request = argument;
-    struct fs_caller caller = ops_begin_caller(request->req);
+    const struct fs_caller caller = ops_begin_caller(request->req);
     struct fs_attr attr;
-    int rc;
-
-    if ((request->set.valid & (FS_SET_UID | FS_SET_GID)) != 0) {
-        caller = ops_identify(caller);
-    }
-    rc = fs_setattr(&caller, request->ino, &request->set, &attr);
+    int rc = fs_setattr(&caller, request->ino, &request->set, &attr);
 
     /* Older kernels accept the attributes in this reply even if they have been
      * invalidated in the meantime, so they must not be cached. */

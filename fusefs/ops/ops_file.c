@@ -231,7 +231,7 @@ void ops_fallocate(fuse_req_t req,
                    off_t length,
                    struct fuse_file_info *fi)
 {
-    const struct fs_caller caller = ops_identify(ops_begin_caller(req));
+    const struct fs_caller caller = ops_begin_caller(req);
 
     (void)node;
     ops_reply_error(req, fs_fallocate(&caller, ops_handle(fi), mode,
@@ -270,7 +270,7 @@ void ops_copy_file_range(fuse_req_t req,
                          size_t length,
                          int flags)
 {
-    const struct fs_caller caller = ops_identify(ops_begin_caller(req));
+    const struct fs_caller caller = ops_begin_caller(req);
     uint64_t copied = length < COPY_MAX ? length : COPY_MAX;
     int rc = -EINVAL;
 

@@ -76,9 +76,7 @@ void ops_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
         entry.cache_ms = 0;
     }
     if (rc == -ENOENT && (fs_is_snapshot(ino) || fs_is_snapdir(client, name))) {
-        const struct fs_caller user = ops_identify(caller);
-
-        rc = fs_snapshot_lookup(&user, ino, name, &entry);
+        rc = fs_snapshot_lookup(&caller, ino, name, &entry);
     }
     if (rc == -ENOENT && entry.cache_ms != 0) {
         const struct fuse_entry_param negative = { .entry_timeout = ops_seconds(

@@ -33,9 +33,7 @@ void ops_snapshot_open(fuse_req_t req,
     int rc = (fi->flags & (O_ACCMODE | O_TRUNC)) == O_RDONLY ? 0 : -EROFS;
 
     if (rc == 0 && (fi->flags & FS_OPEN_EXEC) != 0) {
-        const struct fs_caller user = ops_identify(*caller);
-
-        rc = fs_snapshot_check_exec(&user, id);
+        rc = fs_snapshot_check_exec(caller, id);
     }
     if (rc == 0) {
         rc = fs_snapshot_open(caller->client, id, &file);

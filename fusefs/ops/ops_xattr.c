@@ -8,8 +8,20 @@
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/upgrade_request.h"
 
-/* Of the names whose values the client library shows only to root. */
-#define ROOT_PREFIX "trusted.gabion."
+#define ROOT_PREFIX "trusted."
+
+/* The kernel passes on a name with ROOT_PREFIX only for a caller with
+ * CAP_SYS_ADMIN, which /proc cannot show for overlayfs or io_uring. */
+static struct fs_caller begin_with_name(fuse_req_t req, const char *name)
+{
+    struct fs_caller caller = ops_begin_caller(req);
+
+    if (caller.uid == FS_UNKNOWN_ID &&
+        strncmp(name, ROOT_PREFIX, strlen(ROOT_PREFIX)) == 0) {
+        caller.uid = 0;
+    }
+    return caller;
+}
 
 void ops_setxattr(fuse_req_t req,
                   fuse_ino_t node,
@@ -18,7 +30,7 @@ void ops_setxattr(fuse_req_t req,
                   size_t size,
                   int flags)
 {
-    const struct fs_caller caller = ops_identify(ops_begin_caller(req));
+    const struct fs_caller caller = begin_with_name(req, name);
     uint64_t ino = ops_ino(caller.client, node);
 
     ops_reply_error(req, fs_is_snapshot(ino) ? -EROFS
@@ -28,7 +40,7 @@ void ops_setxattr(fuse_req_t req,
 
 void ops_removexattr(fuse_req_t req, fuse_ino_t node, const char *name)
 {
-    const struct fs_caller caller = ops_identify(ops_begin_caller(req));
+    const struct fs_caller caller = ops_begin_caller(req);
     uint64_t ino = ops_ino(caller.client, node);
 
     ops_reply_error(
@@ -91,7 +103,7 @@ void ops_getxattr(fuse_req_t req,
                   const char *name,
                   size_t size)
 {
-    struct fs_caller caller = ops_begin_caller(req);
+    const struct fs_caller caller = begin_with_name(req, name);
     uint64_t ino = ops_ino(caller.client, node);
     char value[XATTR_SIZE_MAX];
     size_t length = 0;
@@ -105,9 +117,6 @@ void ops_getxattr(fuse_req_t req,
         flush_for_unmount(req, caller.client, size);
         return;
     }
-    if (strncmp(name, ROOT_PREFIX, strlen(ROOT_PREFIX)) == 0) {
-        caller = ops_identify(caller);
-    }
     rc = fs_is_snapshot(ino)
              ? fs_snapshot_getxattr(&caller, ino, name, value, &length)
              : fs_getxattr(&caller, ino, name, value,
@@ -117,7 +126,7 @@ void ops_getxattr(fuse_req_t req,
 
 void ops_listxattr(fuse_req_t req, fuse_ino_t node, size_t size)
 {
-    const struct fs_caller caller = ops_identify(ops_begin_caller(req));
+    const struct fs_caller caller = ops_begin_caller(req);
     uint64_t ino = ops_ino(caller.client, node);
     char list[XATTR_LIST_MAX];
     size_t length = 0;

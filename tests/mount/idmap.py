@@ -73,7 +73,7 @@ os.setxattr("file", "trusted.a", b"1")
 for user in 0, 1000, 1001:
     print("the checks of user", user, flush=True)
     is_root, is_stranger = user == 0, user == 1001
-    for real in user, 0:  # a file server changes only its effective IDs
+    for real in user, 0, 1001:  # a file server or set-ID program changes only its effective IDs
         assert may(user, lambda: "trusted.a" in os.listxattr("file"), real) == is_root
         assert may(user, lambda: os.listdir(closed), real) != is_stranger
     assert may(user, lambda: checked(libc.getxattr(mount.encode(), UPGRADE, None, 0))) == is_root
@@ -100,3 +100,11 @@ for path, make in {
     assert owner(f"{mount}/{name}/{path}") == (5, 5), path
 assert not may(SHIFT, lambda: "trusted.a" in os.listxattr("moved"))
 assert not may(SHIFT, lambda: os.setxattr("moved", "gabion.policy", b"copies:1"))
+
+print("an ACL clears set-group-ID unless the mapped caller is in the group", flush=True)
+acl = struct.pack("<I" + "HHi" * 3, 2, 0x01, 7, -1, 0x04, 5, -1, 0x20, 0, -1)
+for group, mode in (5, 0o2750), (6, 0o750):
+    os.chown("directory", -1, SHIFT + group)
+    os.chmod("directory", 0o2777)
+    assert may(SHIFT + 5, lambda: os.setxattr("directory", "system.posix_acl_access", acl))
+    assert os.stat("directory").st_mode & 0o7777 == mode

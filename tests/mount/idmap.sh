@@ -1,5 +1,5 @@
 #!/bin/bash
-# The option allow_idmap, also after the mount has passed to another process; see idmap.py.
+# ID-mapped mounts, also after the mount has passed to another process; see idmap.py.
 if ! printf '6.12\n%s\n' "$(uname -r)" | sort -CV || ! unshare --user true; then
     echo "skipped: this needs Linux 6.12 and user namespaces"
     exit 77
@@ -7,22 +7,49 @@ fi
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/lib.sh" "$@"
 N_NODES=1 N_SHARDS=1
-MOUNT_OPTIONS=allow_idmap
+if [ "$(stat -Lc %i /proc/self/ns/pid)" != $((0xeffffffc)) ] || grep -qs '^/' /etc/exports; then
+    MOUNT_OPTIONS=allow_idmap # it is not the default here
+fi
 
 umask 022
 up_and_mount
-mkdir -p "$mnt/closed/inner"
+mkdir -p "$mnt"/{closed,same,acl}/inner
+chmod 700 "$mnt/same"
+setfacl -m u:1001:- "$mnt/acl"
 chgrp 1001 "$mnt/closed"
 chmod 705 "$mnt/closed"
 install -m 4755 /bin/true "$mnt/setuid"
 gabion snapshot create / old >/dev/null
 chmod 755 "$mnt/closed"
+setfacl -m u:1001:rx "$mnt/acl"
 
 python3 "$here/idmap.py" "$mnt" first
 "$build/fusefs/gabion-fusefs" --upgrade "$mnt"
 python3 "$here/idmap.py" "$mnt" second
 
 cluster umount "$mnt"
+
+# mount_blind OPTIONS: the client cannot see its callers
+mount_blind() {
+    unshare --pid --fork --kill-child "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$mnt" -f -o "syncfs=no,$1" &
+    loads=($!)
+    wait_until 60 test -d "$mnt/same" || fail "no mount with $1"
+}
+
+echo "an unknown caller enters the snapshots that any user could"
+mount_blind allow_idmap
+ls "$mnt/same/inner/.snapshots/old"
+expect_error "Permission denied" ls "$mnt/closed/inner/.snapshots/old"
+expect_error "Permission denied" ls "$mnt/acl/inner/.snapshots/old"
+umount -i "$mnt"
+end_loads
+
+echo "by default, such a client gets the IDs from the kernel"
+mount_blind rw
+ls "$mnt/closed/inner/.snapshots/old"
+umount -i "$mnt"
+end_loads
+
 exec 3<>/dev/fuse
 mount -i -t fuse.gabion -o fd=3,rootmode=40000,user_id=0,group_id=0 gabion "$mnt"
 expect_error "by descriptor" "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" /dev/fd/3 -o allow_idmap

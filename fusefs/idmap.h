@@ -1,0 +1,10 @@
+/* Decides whether a mount allows ID-mapped bind mounts. The kernel then omits
+ * the caller's IDs from most requests, so the default is to allow them only
+ * where /proc identifies the callers (fusefs/ops/caller.h). */
+#pragma once
+
+#include <stdbool.h>
+
+struct options;
+
+bool idmap_is_wanted(const struct options *options);
