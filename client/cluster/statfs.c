@@ -20,6 +20,12 @@
  * an unresponsive node delays few calls. */
 #define CREDIT_QUERIES 30
 
+/* A range of at most this share of a credit can use it for this much longer.
+ * Programs that allocate each small file would otherwise query all nodes every
+ * second. */
+#define SMALL_SHARE 1024u
+#define SMALL_MS    30000
+
 /* The number of free inodes that statfs(2) reports. */
 #define INODES_FREE (UINT64_C(1) << 40)
 
@@ -219,6 +225,24 @@ DEFINE_ORDER(by_most_available,
              node,
              DESCENDING(node->available));
 
+/* Keep the `n` nodes with the most room, and those that share their filesystems
+ * and so become full together with them. */
+static void keep_emptiest(struct cluster_space *space, size_t n)
+{
+    size_t n_kept = n;
+
+    SORT(space->nodes, space->n, by_most_available);
+    for (size_t i = n; i < space->n; i++) {
+        for (size_t j = 0; j < n && space->nodes[i].is_known; j++) {
+            if (space->nodes[j].filesystem == space->nodes[i].filesystem) {
+                space->nodes[n_kept++] = space->nodes[i];
+                break;
+            }
+        }
+    }
+    space->n = n_kept;
+}
+
 /* Writes leave out full nodes, and go on while enough others have room. */
 static uint64_t room_of_tier(const struct cluster_space *all,
                              const struct cluster_map *map,
@@ -234,9 +258,8 @@ static uint64_t room_of_tier(const struct cluster_space *all,
         space.n >= n_needed) {
         coding.m = MIN(coding.m, (uint32_t)space.n - coding.k);
         cluster_space_sum(&space, &coding, &whole.total, &whole.available);
-        SORT(space.nodes, space.n, by_most_available);
-        space.n = n_needed;
-        coding.m = n_needed - coding.k;
+        keep_emptiest(&space, n_needed);
+        coding.m = MIN(coding.m, (uint32_t)space.n - coding.k);
         cluster_space_sum(&space, &coding, &degraded.total,
                           &degraded.available);
     }
@@ -275,8 +298,12 @@ uint64_t statfs_cache_room(struct statfs_cache *cache,
 
     LOCK_GUARD(&cache->lock);
     room = credit->size;
-    if (credit->policy != policy || began_ms >= credit->until_ms ||
-        room < wanted) {
+    if (credit->policy != policy || room < wanted ||
+        began_ms >=
+            credit->until_ms + (wanted <= room / SMALL_SHARE ? SMALL_MS : 0)) {
+        if (credit->policy == policy) { /* other threads do not query too */
+            credit->until_ms = began_ms + FRESH_MS;
+        }
         (void)pthread_mutex_unlock(&cache->lock);
         room = query_room(cache, policy);
         (void)pthread_mutex_lock(&cache->lock);
@@ -285,6 +312,6 @@ uint64_t statfs_cache_room(struct statfs_cache *cache,
             began_ms + FRESH_MS +
             CREDIT_QUERIES * MIN(clock_mono_ms() - began_ms, FRESH_MS);
     }
-    credit->size = room - MIN(room, wanted);
+    credit->size = wanted <= room ? room - wanted : room;
     return room;
 }

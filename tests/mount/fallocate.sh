@@ -14,6 +14,11 @@ is_refused() {
     ! fallocate "$@" 2>/dev/null
 }
 
+echo "nodes on one filesystem become full together"
+up_and_mount
+expect_error "No space left" fallocate -l $(($(df --output=avail -B1 "$mnt" | tail -1) * 7 / 5)) "$mnt/file"
+cluster down --wipe
+
 cluster init --set-node reserve=64M
 for id in $(node_ids); do
     mount -t tmpfs -o size=128m gabion-test "$work/cluster/node$id/data"
