@@ -33,6 +33,7 @@ mount_tests = {
     'redundancy': 30, 'rename_claims': 20, 'send': 25, 'send_random': 30, 'settings': 25, 'shards': 30,
     'shares': 20, 'snapshot_database': 20, 'snapshot_restore': 20, 'stored_backup': 25, 'trash_full': 20,
     'trouble': 20, 'undo_model': 90, 'damaged_backup': 30, 'snapshot_storage': 40, 'handover_outage': 30,
+    'open_files': 30,
     'backup_jobs': 15, 'respawn': 60, 'respawn_damage': 30, 'way_back': 25, 'older_logs': 25, 'nines': 25,
   },
 }

@@ -290,6 +290,58 @@ START_TEST(a_replacement_with_deferred_attributes_is_deferred)
 }
 END_TEST
 
+/* O_TMPFILE, write(2), linkat(2) as "new" and close(2). The kernel then forgets
+ * the file. */
+static void link_draft(char version)
+{
+    static uint8_t data[LARGE];
+    const struct fs_caller caller = { .client = client_of(writer) };
+    struct fs_created made;
+    uint64_t directory;
+
+    memset(data, version, size);
+    ck_assert_int_eq(mount_sim_find(writer, "/d", &directory), 0);
+    ck_assert_int_eq(fs_create(&caller, directory, NULL, 0600, O_WRONLY, &made),
+                     0);
+    ck_assert_int_eq(fs_write(&caller, made.file, 0, data, size), 0);
+    ck_assert_int_eq(
+        fs_link(caller.client, made.entry.ino, directory, "new", &made.entry),
+        0);
+    ck_assert_int_eq(fs_close(made.file, NULL, NULL), 0);
+    fs_forget(caller.client, made.entry.ino, 2);
+    ck_assert_uint_eq(n_messages, 0);
+    ck_assert(inode_orphaned(caller.client->inodes, made.entry.ino));
+}
+
+START_TEST(a_draft_gets_no_name_without_its_data)
+{
+    struct stat stat;
+
+    begin(sizes[_i]);
+    link_draft('1');
+    spoils_commits = true;
+    ck_assert_int_eq(sync_writer(), -EIO);
+    spoils_commits = false;
+    ck_assert_int_eq(mount_sim_stat(other, "/d/new", &stat), -ENOENT);
+    ck_assert_int_eq(mount_sim_stat(writer, "new", &stat), -ENOENT);
+    end();
+}
+END_TEST
+
+START_TEST(a_linked_draft_survives_a_lost_session)
+{
+    begin(sizes[_i % 2]);
+    link_draft('1');
+    set_fault(_i / 2 ? CALLS_SIM_LOSE_RESULTS : CALLS_SIM_PARTITION);
+    thread_sim_sleep_ms(2000);
+    expire_session();
+    set_fault(CALLS_SIM_NONE);
+    ck_assert_int_eq(sync_writer(), 0);
+    check(other, "/d/new", '1');
+    end();
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("mount_replace");
@@ -312,6 +364,8 @@ int main(void)
     tcase_add_test(tcase, a_replay_does_not_bring_back_a_file_without_its_data);
     tcase_add_loop_test(
         tcase, a_replacement_with_deferred_attributes_is_deferred, 0, 2);
+    tcase_add_loop_test(tcase, a_draft_gets_no_name_without_its_data, 0, 2);
+    tcase_add_loop_test(tcase, a_linked_draft_survives_a_lost_session, 0, 4);
     tcase_set_timeout(tcase, 300);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);

@@ -102,6 +102,59 @@ START_TEST(links_and_removals_change_the_link_count)
 }
 END_TEST
 
+START_TEST(only_a_draft_gets_a_first_name)
+{
+    struct fs_created made;
+    struct fs_entry entry;
+    uint64_t ino;
+
+    (void)begin(_i);
+    OK(fs_create(&a, dir, NULL, 0600, O_RDWR, &made));
+    ino = made.entry.ino;
+    ck_assert_uint_eq(made.entry.attr.stat.st_nlink, 0);
+    OK(fs_write(&a, made.file, 0, "text", 4));
+    ck_assert(!inode_orphaned(b.client->inodes, ino));
+    OK(fs_link(a.client, ino, dir, "f", &entry));
+    ck_assert_uint_eq(entry.attr.stat.st_nlink, 1);
+    OK(fs_lookup(b.client, dir, "f", &entry));
+    ck_assert(inode_info_of(b.client->inodes, ino).may_open_orphan);
+    expect_file(&b, "f", "text");
+    OK(fs_unlink(a.client, dir, "f"));
+    FAILS(fs_link(a.client, ino, dir, "f", &entry), ENOENT);
+    OK(fs_close(made.file, NULL, NULL));
+}
+END_TEST
+
+START_TEST(a_running_program_is_not_written)
+{
+    const struct fs_setattr empty = { .valid = FS_SET_SIZE };
+    const struct fs_setattr executable = { .valid = FS_SET_MODE, .mode = 0755 };
+    struct fs_file *programs[2];
+    struct fs_entry entry;
+    struct fs_file *file;
+    struct fs_attr attr;
+    uint64_t ino;
+
+    (void)begin(_i);
+    ino = make_file("f", "text");
+    OK(fs_setattr(&a, ino, &executable, &attr));
+    programs[0] = open_file(&a, ino, FS_OPEN_EXEC);
+    programs[1] = open_file(&a, ino, FS_OPEN_EXEC);
+    OK(fs_lookup(b.client, dir, "f", &entry));
+    FAILS(fs_open(&b, ino, O_WRONLY | O_TRUNC, &file), ETXTBSY);
+    OK(fs_close(programs[0], NULL, NULL));
+    for (int i = 0; i < 4; i++) { /* this takes the file's lease */
+        OK(fs_setattr(&b, ino, &executable, &attr));
+    }
+    FAILS(fs_setattr(&b, ino, &empty, &attr), ETXTBSY);
+    fs_forget(b.client, ino, 1);
+    FAILS(fs_setattr(&b, ino, &empty, &attr), ETXTBSY);
+    expect_text(programs[1], "text");
+    OK(fs_close(programs[1], NULL, NULL));
+    OK(fs_setattr(&b, ino, &empty, &attr));
+}
+END_TEST
+
 START_TEST(an_open_file_outlives_its_name)
 {
     struct fs_entry entry;
@@ -447,6 +500,8 @@ int main(void)
         created_names_are_seen_by_another_client,
         invalid_names_and_types_are_refused,
         links_and_removals_change_the_link_count,
+        only_a_draft_gets_a_first_name,
+        a_running_program_is_not_written,
         an_open_file_outlives_its_name,
         a_file_is_held_while_it_is_created,
         a_lost_create_finds_the_file_that_was_in_its_way,

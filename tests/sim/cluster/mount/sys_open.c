@@ -9,6 +9,11 @@
 
 #define KERNEL_O_LARGEFILE 0100000
 
+static bool is_tmpfile(int flags)
+{
+    return (flags & O_TMPFILE) == O_TMPFILE;
+}
+
 static int create_file(struct program *program,
                        struct place *place,
                        mode_t mode,
@@ -22,7 +27,9 @@ static int create_file(struct program *program,
     } out;
     struct request request = { .in = { PART(in), TEXT(place->name) },
                                .out = PART(out) };
-    int rc = syscall_request(program, place->parent, FUSE_CREATE, &request);
+    int rc = syscall_request(
+        program, place->parent,
+        is_tmpfile(file->flags) ? FUSE_TMPFILE : FUSE_CREATE, &request);
 
     if (rc == -EEXIST) {
         dentry_invalidate(place->parent, place->name);
@@ -33,6 +40,11 @@ static int create_file(struct program *program,
     request.attr_version = UINT64_MAX; /* Linux always takes these attributes */
     walk_note_change(place->parent);
     file->opened = out.opened;
+    if (is_tmpfile(file->flags)) {
+        place->knode = syscall_hold(
+            program, knode_enter(program->kernel, &request, &out.entry));
+        return 0;
+    }
     return walk_enter(program, place, &request, &out.entry);
 }
 
@@ -97,7 +109,11 @@ int open_file_init(struct program *program,
     int rc;
 
     *ret_file = (struct open_file){ .flags = flags | KERNEL_O_LARGEFILE };
-    if ((flags & O_CREAT) != 0) {
+    if (is_tmpfile(flags)) {
+        place = (struct place){ .name = "/" };
+        rc = walk_path(program, path, &place.parent);
+        rc = rc < 0 ? rc : create_file(program, &place, mode, ret_file);
+    } else if ((flags & O_CREAT) != 0) {
         rc = walk_parent(program, path, &place);
         rc = rc < 0 ? rc : open_or_create(program, &place, mode, ret_file);
     } else {
@@ -144,7 +160,8 @@ int sys_open(struct program *program, const char *path, int flags, mode_t mode)
     }
     return syscall_end(
         program, "open %s %s%s%s%s%s%s%s node=%#" PRIx64, path,
-        modes[flags & O_ACCMODE], word_if(flags, O_CREAT, "|CREAT"),
+        modes[flags & O_ACCMODE],
+        is_tmpfile(flags) ? "|TMPFILE" : word_if(flags, O_CREAT, "|CREAT"),
         word_if(flags, O_EXCL, "|EXCL"), word_if(flags, O_TRUNC, "|TRUNC"),
         word_if(flags, O_APPEND, "|APPEND"), word_if(flags, O_SYNC, "|SYNC"),
         word_if(flags, O_DIRECT, "|DIRECT"),

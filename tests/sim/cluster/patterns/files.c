@@ -1,6 +1,8 @@
 /* Patterns that use one file again and again. */
 #include "tests/sim/cluster/patterns/job.h"
 
+#include "client/api/fs.h"
+
 #define N_STEPS   200u
 #define N_LONG    600u /* steps during which write-back runs several times */
 #define N_SYNCS   40u
@@ -108,6 +110,51 @@ static void use_temporary(struct job *job)
     }
 }
 
+/* tmpfile(3) */
+static void use_nameless(struct job *job)
+{
+    for (unsigned i = 0; i < N_STEPS; i++) {
+        int fd = CALL(job, open, job->directory, O_TMPFILE | O_RDWR, 0600);
+        char line[LINE_SIZE];
+
+        job_write(job, fd, sizeof line, 0);
+        CALL(job, pread, fd, line, sizeof line, 0);
+        CALL(job, close, fd);
+    }
+}
+
+/* As systemd replaces a file. */
+static void replace_by_link(struct job *job)
+{
+    for (unsigned i = 0; i < N_STEPS; i++) {
+        int fd = CALL(job, open, job->directory, O_TMPFILE | O_WRONLY, 0600);
+        char path[16];
+
+        (void)snprintf(path, sizeof path, "@%d", fd);
+        job_write(job, fd, LINE_SIZE, 0);
+        CALL(job, link, path, job_path(job, "new"));
+        CALL(job, rename, job_path(job, "new"), job_path(job, "file"), 0);
+        CALL(job, close, fd);
+    }
+}
+
+static void make_program(struct job *job)
+{
+    make_file(job);
+    CALL(job, chmod, job_path(job, "file"), 0755);
+}
+
+static void overwrite_and_run(struct job *job)
+{
+    for (unsigned i = 0; i < N_STEPS; i++) {
+        int fd;
+
+        job_put(job, job_path(job, "file"), O_TRUNC, LINE_SIZE);
+        fd = CALL(job, open, job_path(job, "file"), FS_OPEN_EXEC, 0);
+        CALL(job, close, fd);
+    }
+}
+
 static void touch(struct job *job)
 {
     for (unsigned i = 0; i < N_STEPS; i++) {
@@ -147,6 +194,12 @@ const struct pattern file_patterns[] = {
       { [COLD] = {  40,  16 } } },
     { "temporary", make_file, use_temporary,
       { {  10,  10 }, {  20,  20 }, {  20,  20 } } },
+    { "tmpfile", make_file, use_nameless,
+      { {  10,  10 }, {  20,  20 }, {  20,  20 } } },
+    { "tmpfile-link", make_file, replace_by_link,
+      { {  10,  10 }, {  25,  20 }, {  25,  20 } } },
+    { "overwrite-run", make_program, overwrite_and_run,
+      { {   5,   5 }, {  25,  25 }, {  25,  25 } } },
     { "touch", make_file, touch,
       { {   5,   5 }, {  15,  15 }, {  10,  15 } } },
     { "search", make_file, search,

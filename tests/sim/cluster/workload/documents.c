@@ -80,13 +80,76 @@ static void write_and_rename(struct actor *actor,
     }
 }
 
+/* Give the file its first name. To the model, this one call also writes the
+ * data, so no failure may separate the two. */
+static bool link_whole(struct actor *actor,
+                       struct handle *file,
+                       const struct place *place,
+                       uint32_t stamp)
+{
+    struct inode *inode = file->inode;
+    struct call *call =
+        actor_begin(actor, "link #%u %s", inode->tag, place->cell->name);
+    struct version *version = cell_set(place->cell, call, inode->tag);
+    int rc;
+
+    inode->creation = call;
+    (void)cell_set(&inode->records[0], call, stamp);
+    rc = sys_link(actor->program, file->path, place->path);
+    if (rc == -EEXIST ? !names_end(actor, call, place, rc)
+                      : !actor_end(actor, call, file, rc)) {
+        return false;
+    }
+    cell_replace(version, values_of(0));
+    return true;
+}
+
+static void write_and_link(struct actor *actor,
+                           const struct place *place,
+                           size_t size,
+                           bool is_exclusive)
+{
+    struct place first = is_exclusive ? *place : tree_private_place(&directory);
+    struct inode *inode = inode_new(S_IFREG, &actor->rng);
+    struct call *call = actor_begin(actor, "tmpfile #%u", inode->tag);
+    uint32_t stamp = stamp_new(size);
+    char *bytes = sim_alloc(size);
+    struct handle file;
+    int rc;
+
+    inode->creation = call;
+    stamp_fill(stamp, bytes);
+    program_set_group(actor->program, inode->tag);
+    rc = sys_open(actor->program,
+                  actor_one_in(actor, 3) ? drafts.path : directory.path,
+                  O_TMPFILE | O_WRONLY, INITIAL_MODE);
+    handle_init(&file, call, rc, O_WRONLY);
+    file.inode = inode;
+    rc = rc < 0 ? rc : sys_pwrite(actor->program, file.fd, bytes, size, 0);
+    free(bytes);
+    if (actor_end(actor, call, &file, rc) && (size_t)rc == size &&
+        !actor_one_in(actor, 4) && link_whole(actor, &file, &first, stamp) &&
+        !is_exclusive && !names_rename(actor, &first, place, 0)) {
+        (void)names_remove(actor, &first, false);
+    }
+    if (file.fd >= 0) {
+        (void)handle_close(actor, &file);
+    }
+}
+
 void documents_put(struct actor *actor)
 {
     struct place place = place_of(actor_pick(actor, N_DOCUMENTS));
     size_t size = (size_t)rng_scale(&actor->rng, 256, (int64_t)size_max);
+    bool is_exclusive = actor_one_in(actor, 6);
 
-    (actor->program != NULL ? write_and_rename : put_whole)(
-        actor, &place, size, actor_one_in(actor, 6));
+    if (actor->program == NULL) {
+        put_whole(actor, &place, size, is_exclusive);
+    } else if (actor_one_in(actor, 3)) {
+        write_and_link(actor, &place, size, is_exclusive);
+    } else {
+        write_and_rename(actor, &place, size, is_exclusive);
+    }
 }
 
 static int read_whole(struct actor *actor, const char *path, char *ret_bytes)
