@@ -385,6 +385,9 @@ static int commit_file(struct apply *apply,
     if (rc != 0) {
         return rc;
     }
+    if (file->set != NULL && file->set->valid == 0) {
+        apply_feed_merge_mtime(apply);
+    }
     if (file == op->file[0]) {
         apply_report_last_write(apply, &inode);
     }

@@ -187,6 +187,15 @@ static bool only_truncates(const Gabion__Op *op)
            (op->set_attr->valid & ~SET_ATTR_MTIME) == SET_ATTR_SIZE;
 }
 
+void apply_feed_merge_mtime(const struct apply *apply)
+{
+    struct meta_feed *feed = &apply->db->feed;
+
+    if ((feed->marks & RECORD_HAS_DATA) != 0) {
+        feed->marks &= ~RECORD_HAS_ATTR;
+    }
+}
+
 void apply_feed_mark(const struct apply *apply,
                      const struct meta_inode *inode,
                      uint32_t flags)

@@ -36,3 +36,7 @@ MUST_CHECK int apply_feed_inode(const struct apply *apply,
 MUST_CHECK int apply_feed_adopt(const struct apply *apply,
                                 uint32_t source,
                                 const Gabion__SlotChunk *last);
+
+/* Of the marked inode's attributes, only the mtime was set, as by a truncation.
+ * That is a part of its change of data, if it has one. */
+void apply_feed_merge_mtime(const struct apply *apply);
