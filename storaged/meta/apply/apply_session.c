@@ -166,6 +166,25 @@ static int add_session_once(struct apply *apply,
     return rc != 0 ? rc : meta_session_rows_put_nonce(apply->db, id, op->nonce);
 }
 
+/* The feed of changes names the host. */
+static int set_host(struct meta_db *db, uint64_t id, const char *host)
+{
+    sqlite3_stmt *update = NULL;
+    int rc;
+
+    if (meta_db_feature_level(db) < FEATURE_LEVEL_COHERENCE) {
+        return 0;
+    }
+    rc = meta_sql_query(&db->writer,
+                        "UPDATE session SET host = ?2 WHERE id = ?1",
+                        SQL_VALUES(id), &update);
+    if (rc != 0) {
+        return rc;
+    }
+    meta_sql_bind_bytes(update, 2, host, strlen(host));
+    return meta_sql_run(update);
+}
+
 /* A session without any result has been adopted, and its mount attaches now. */
 int apply_open_session(struct apply *apply, const Gabion__OpenSession *op)
 {
@@ -176,7 +195,7 @@ int apply_open_session(struct apply *apply, const Gabion__OpenSession *op)
             : session_number_from(db->counters.next_session, op->client);
     const struct meta_session *session = meta_db_session(db, id);
     int rc = session != NULL && session->highest == 0
-                 ? 0
+                 ? set_host(db, id, op->host)
                  : add_session_once(apply, id, op);
 
     if (rc == 0) {
