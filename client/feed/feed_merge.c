@@ -133,6 +133,42 @@ static bool has_all_entries(const struct feed_source *sources, size_t n)
     return n_halves >= 2;
 }
 
+static bool has_link(const struct feed *feed, uint64_t tie, uint64_t ino)
+{
+    for (uint32_t i = 0; i < feed->n_shards; i++) {
+        const struct feed_shard *shard = &feed->shards[i];
+
+        for (size_t j = shard->first; j < shard->end; j++) {
+            const Gabion__FeedRecord *record = shard->items[j].record;
+
+            if (record != NULL && record->tie == tie &&
+                record->kind == GABION__RECORD_KIND__RECORD_LINK &&
+                (record->old_ino == ino || record->ino == ino)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+/* An inode's last changes under a name must precede the loss of that name. Only
+ * the record in the inode's shard shows which these are. */
+static bool has_all_links(const struct feed *feed,
+                          const struct feed_source *sources,
+                          size_t n)
+{
+    for (size_t i = 0; i < n; i++) {
+        const Gabion__FeedRecord *record = sources[i].record;
+
+        if (record->kind == GABION__RECORD_KIND__RECORD_ENTRY &&
+            record->old_ino != 0 &&
+            !has_link(feed, record->tie, record->old_ino)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 static bool awaits_shards(const struct feed *feed, const struct feed_item *item)
 {
     for (uint32_t i = 0; i < feed->n_shards; i++) {
@@ -173,9 +209,9 @@ int feed_merge_next(struct feed *feed, struct feed_visitor *visitor)
     tie = tie_of(head);
     n = list_op(feed, number, sources);
     if (awaits_shards(feed, head) ||
-        (is_shared(tie) && !has_all_entries(sources, n) &&
-         hash_table_find(&feed->ties, tie) == NULL &&
-         feed->polled_ms < head->received_ms + TIE_MS)) {
+        (is_shared(tie) && hash_table_find(&feed->ties, tie) == NULL &&
+         feed->polled_ms < head->received_ms + TIE_MS &&
+         !(has_all_entries(sources, n) && has_all_links(feed, sources, n)))) {
         return -ENODATA;
     }
     rc = feed_emit(feed, sources, n, visitor);
