@@ -20,6 +20,9 @@
 /* How long a name serves that the inode is known to have lost. */
 #define PAST_MS 1000
 
+/* For the names of all hard links that one change has records of. */
+#define LINKS_SIZE 8192u
+
 struct known_name {
     struct hash_link link;
     uint64_t parent;  /* 0: the inode is outside what the client may see */
@@ -302,6 +305,7 @@ static int look_back(struct feed *feed,
     Gabion__FeedName *asked = &question.name;
     int rc = -ERANGE;
 
+    asked->name.len = 0;
     for (uint32_t i = 0; rc == -ERANGE && i < feed->n_shards; i++) {
         const Gabion__ReadFeedNamesRequest request =
             READ_FEED_NAMES_REQUEST(.cluster = feed->meta->cluster,
@@ -388,11 +392,47 @@ static bool is_of_root(const struct feed *feed,
            (record->flags & RECORD_IS_RENAMED) == 0;
 }
 
+/* The records after one without a name have the file's other names. List those
+ * in the same directory, for FeedName.name, and return the list's size. An
+ * answer for an earlier position may have put one of them in the cache. */
+static size_t exclude_links(struct feed *feed,
+                            struct feed_source source,
+                            uint8_t ret_list[LINKS_SIZE])
+{
+    const struct feed_shard *shard = &feed->shards[source.shard];
+    const Gabion__FeedRecord *record = source.record;
+    size_t size = 0;
+
+    for (size_t i = shard->first + 1; record->name.len == 0 && i < shard->end;
+         i++) {
+        const Gabion__FeedRecord *link = shard->items[i].record;
+        const struct known_name *known = find(feed, record->ino);
+
+        if (link == NULL || link->kind != record->kind ||
+            link->ino != record->ino || link->name.len == 0 ||
+            size + link->name.len >= LINKS_SIZE) {
+            break;
+        }
+        if (link->parent != record->parent) {
+            continue;
+        }
+        if (known != NULL && wire_is_text(&link->name, known->text)) {
+            forget(feed, record->ino);
+        }
+        memcpy(&ret_list[size], link->name.data, link->name.len);
+        size += link->name.len;
+        ret_list[size++] = '/';
+    }
+    return size;
+}
+
 int feed_paths_find(struct feed *feed,
                     struct feed_source source,
                     char **ret_path)
 {
+    uint8_t links[LINKS_SIZE];
     struct question question;
+    size_t links_size;
     int rc;
 
     *ret_path = NULL;
@@ -403,7 +443,11 @@ int feed_paths_find(struct feed *feed,
     if (source.record->parent == 0) {
         return -ERANGE;
     }
+    links_size = exclude_links(feed, source, links);
     while ((rc = walk(feed, source, &question)) == -ENOENT) {
+        if (question.name.parent != 0) {
+            question.name.name = (ProtobufCBinaryData){ links_size, links };
+        }
         rc = answer(feed, source.shard, question);
         if (rc != 0) {
             return rc;

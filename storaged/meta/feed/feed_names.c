@@ -1,8 +1,12 @@
 /* Finds the names that inodes had at a position of the feed: the next name that
- * each has lost since, or else its present one. */
+ * each has lost since, or else its present one. Of a file with hard links, only
+ * the implied name is meant. The question lists its other names at that
+ * position, and the feed shows those that it has gained since. */
 #include <endian.h>
+#include <sys/param.h>
 
 #include "cluster/meta/feed_record.h"
+#include "common/hash_table.h"
 #include "common/sorted.h"
 #include "proto/wire.h"
 #include "storaged/meta/feed/feed_read.h"
@@ -11,8 +15,19 @@
 /* The directory entries that one request scans. */
 #define SCANNED_MAX 262144u
 
-/* The byte before FeedRecord.old_ino in its encoding: field 6, of 64 bits. */
+/* The bytes before these fields of 64 bits in an encoded FeedRecord. */
+#define INO_TAG     (4 << 3 | 1)
 #define OLD_INO_TAG (6 << 3 | 1)
+
+#define OTHERS_MAX 256u
+
+/* The names of a file in one directory that are not its implied one. */
+struct others {
+    uint64_t *hashes; /* owned */
+    size_t n;
+    ProtobufCBinaryData first_gained; /* owned; may be empty */
+    bool are_incomplete; /* they may lack one that a RECORD_LINK names */
+};
 
 struct search {
     struct meta_reader *reader;
@@ -20,6 +35,7 @@ struct search {
     Gabion__ReadFeedNamesReply *reply;
     struct meta_feed_state state;
     size_t n_scanned;
+    struct others *others;          /* owned: for each of `inos` */
     uint64_t inos[FEED_INODES_MAX]; /* those of the reply, ascending */
 };
 
@@ -47,17 +63,100 @@ static void set_parent(const struct search *search,
     name->parent = name->is_top ? 0 : parent;
 }
 
+/* -------------------------------------------------------------- hard links */
+
+static struct others *others_of(const struct search *search, uint64_t ino)
+{
+    const uint64_t *found =
+        SEARCH(search->inos, search->reply->n_name, by_u64, ino);
+
+    return &search->others[found - search->inos];
+}
+
+static int add_other(struct others *others, const void *name, size_t size)
+{
+    int rc = ARRAY_GROW(&others->hashes, others->n);
+
+    if (rc == 0 && others->n < OTHERS_MAX) {
+        others->hashes[others->n++] = hash_buffer(0, name, size);
+    }
+    return rc;
+}
+
+/* Returns whether the name was among them. */
+static bool remove_other(struct others *others, const void *name, size_t size)
+{
+    const uint64_t hash = hash_buffer(0, name, size);
+
+    for (size_t i = 0; i < others->n; i++) {
+        if (others->hashes[i] == hash) {
+            others->hashes[i] = others->hashes[--others->n];
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_hidden(const struct search *search,
+                      const Gabion__FeedRecord *record,
+                      uint64_t offset)
+{
+    return offset < search->state.reused &&
+           feed_scope_is_reused(search->scope, record->parent);
+}
+
+static int take_gain(const struct search *search,
+                     const Gabion__FeedRecord *record)
+{
+    const bool is_link = record->kind == GABION__RECORD_KIND__RECORD_LINK;
+    const ProtobufCBinaryData *text = &record->name;
+    Gabion__FeedName *name = find_open(
+        search, is_link && record->ino == 0 ? record->old_ino : record->ino);
+    struct others *others;
+    int rc;
+
+    if (name == NULL || name->parent == 0) {
+        return 0;
+    }
+    others = others_of(search, name->ino);
+    others->are_incomplete |= is_link;
+    if (record->kind != GABION__RECORD_KIND__RECORD_ENTRY ||
+        record->parent != name->parent) {
+        return 0;
+    }
+    if ((record->flags & RECORD_IS_NEW) != 0 || S_ISDIR(record->type)) {
+        return wire_copy(&name->name, text->data, text->len);
+    }
+    rc = add_other(others, text->data, text->len);
+    return rc != 0 || others->first_gained.len > 0
+               ? rc
+               : wire_copy(&others->first_gained, text->data, text->len);
+}
+
+/* A shard that has both records of the loss goes by that of the entry. */
+static bool loses_other(const struct search *search,
+                        const Gabion__FeedRecord *record)
+{
+    struct others *others = others_of(search, record->old_ino);
+
+    if (record->kind == GABION__RECORD_KIND__RECORD_LINK) {
+        return others->n > 0 || others->are_incomplete;
+    }
+    others->are_incomplete = true;
+    return remove_other(others, record->name.data, record->name.len);
+}
+
 /* -------------------------------------------------------------- lost names */
 
 /* A test that saves decoding most rows. */
-static bool may_have_loss(const struct search *search,
-                          const uint8_t *bytes,
-                          size_t size)
+static bool may_have_answer(const struct search *search,
+                            const uint8_t *bytes,
+                            size_t size)
 {
     uint64_t ino;
 
     for (size_t i = 0; i + sizeof ino < size; i++) {
-        if (bytes[i] == OLD_INO_TAG) {
+        if (bytes[i] == OLD_INO_TAG || bytes[i] == INO_TAG) {
             memcpy(&ino, &bytes[i + 1], sizeof ino);
             if (find_open(search, le64toh(ino)) != NULL) {
                 return true;
@@ -68,14 +167,12 @@ static bool may_have_loss(const struct search *search,
 }
 
 static int take_loss(const struct search *search,
-                     const Gabion__FeedRecord *record,
-                     uint64_t offset)
+                     const Gabion__FeedRecord *record)
 {
     Gabion__FeedName *name = find_open(search, record->old_ino);
 
     if (name == NULL || (name->parent != 0 && name->parent != record->parent) ||
-        (offset < search->state.reused &&
-         feed_scope_is_reused(search->scope, record->parent))) {
+        loses_other(search, record)) {
         return 0;
     }
     set_parent(search, name, record->parent);
@@ -94,7 +191,7 @@ static int search_row(const struct search *search,
     Gabion__FeedRow *row;
     int rc = 0;
 
-    if (!may_have_loss(search, bytes, size)) {
+    if (!may_have_answer(search, bytes, size)) {
         return 0;
     }
     row = gabion__feed_row__unpack(NULL, size, bytes);
@@ -104,8 +201,13 @@ static int search_row(const struct search *search,
     for (size_t i = 0; rc == 0 && i < row->n_record; i++) {
         size_t at = request->looks_back ? row->n_record - 1 - i : i;
 
-        if (start + at >= request->offset) {
-            rc = take_loss(search, row->record[at], start + at);
+        if (start + at < request->offset ||
+            is_hidden(search, row->record[at], start + at)) {
+            continue;
+        }
+        rc = take_loss(search, row->record[at]);
+        if (rc == 0 && !request->looks_back) {
+            rc = take_gain(search, row->record[at]);
         }
     }
     gabion__feed_row__free_unpacked(row, NULL);
@@ -137,8 +239,14 @@ static int give_up(const struct search *search,
                    Gabion__FeedName *name,
                    uint64_t missing_in)
 {
-    int rc = meta_reader_check_inode(search->reader, missing_in);
+    const ProtobufCBinaryData *gained =
+        &others_of(search, name->ino)->first_gained;
+    int rc;
 
+    if (gained->len > 0) { /* the position precedes the file's arrival */
+        return wire_copy(&name->name, gained->data, gained->len);
+    }
+    rc = meta_reader_check_inode(search->reader, missing_in);
     name->is_unknown = rc == 0;
     return rc == -EINPROGRESS ? 0 : rc;
 }
@@ -163,8 +271,7 @@ static bool is_sibling(const Gabion__FeedName *name,
            name->below == other->below;
 }
 
-/* The records of further hard links have their names, so those are not meant.
- */
+/* A question lists only as many hard links as a change has records. */
 static int take_entry(const struct search *search,
                       Gabion__FeedName *name,
                       sqlite3_stmt *entry)
@@ -205,7 +312,10 @@ static int search_directory(struct search *search, size_t first)
 
         below = meta_sql_u64(rows, 0);
         search->n_scanned++;
-        if (is_sibling(name, &model)) {
+        if (is_sibling(name, &model) &&
+            !remove_other(others_of(search, name->ino),
+                          sqlite3_column_blob(rows, 2),
+                          (size_t)sqlite3_column_bytes(rows, 2))) {
             rc = take_entry(search, name, rows);
             n_open -= !is_open(name);
         }
@@ -264,6 +374,20 @@ static int fill_names(struct meta_reader *reader,
     return rc != 0 || request->looks_back ? rc : search_tree(search);
 }
 
+/* Each name in `list` ends with a slash. */
+static int add_others(struct others *others, const ProtobufCBinaryData *list)
+{
+    int rc = 0;
+
+    for (size_t i = 0, start = 0; rc == 0 && i < list->len; i++) {
+        if (list->data[i] == '/') {
+            rc = add_other(others, &list->data[start], i - start);
+            start = i + 1;
+        }
+    }
+    return rc;
+}
+
 static int add_question(struct search *search, const Gabion__FeedName *question)
 {
     size_t i = search->reply->n_name;
@@ -284,7 +408,7 @@ static int add_question(struct search *search, const Gabion__FeedName *question)
     } else if (question->parent != 0) {
         set_parent(search, name, question->parent);
     }
-    return 0;
+    return add_others(&search->others[i], &question->name);
 }
 
 int feed_read_names(struct meta_reader *reader,
@@ -295,10 +419,21 @@ int feed_read_names(struct meta_reader *reader,
     struct search search = { .reader = reader, .scope = scope, .reply = reply };
     int rc = 0;
 
+    search.others = calloc(MIN(request->n_name, FEED_INODES_MAX) + 1,
+                           sizeof *search.others);
+    if (search.others == NULL) {
+        return -ENOMEM;
+    }
     for (size_t i = 0; rc == 0 && i < request->n_name; i++) {
         rc = add_question(&search, request->name[i]);
     }
-    return rc != 0
-               ? rc
-               : meta_reader_run(reader, fill_names, NULL, request, &search);
+    if (rc == 0) {
+        rc = meta_reader_run(reader, fill_names, NULL, request, &search);
+    }
+    for (size_t i = 0; i < reply->n_name; i++) {
+        free(search.others[i].hashes);
+        free(search.others[i].first_gained.data);
+    }
+    free(search.others);
+    return rc;
 }
