@@ -17,7 +17,7 @@
     GROUP(disk) GROUP(client) GROUP(s3) GROUP(identity) GROUP(policy) GROUP(tier) \
     HEADING("Directory trees") \
     GROUP(snapshot) GROUP(volume) GROUP(send) GROUP(receive) GROUP(verify) \
-    GROUP(mirror) \
+    GROUP(mirror) GROUP(watch) \
     HEADING("Maintenance") \
     GROUP(fsck) GROUP(scrub) GROUP(repair) GROUP(rebalance) GROUP(trash) \
     GROUP(backup) \

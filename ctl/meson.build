@@ -28,6 +28,7 @@ subdir('status')
 subdir('fsck')
 subdir('dashboard')
 subdir('notify')
+subdir('watch')
 subdir('server')
 
 ctl_lib = static_library('ctl', ctl_sources, dependencies: [cli, jansson, microhttpd])

@@ -19,7 +19,7 @@ node=(storaged/{state,sql,access,block/segment,block,block/service}
     storaged/meta/{trash/rows,slots,apply,query,check,shard,session,txn,trash,jobs,usage,feed,planner,snapshot,service}
     storaged/{join,replicas,health,extract,backup} storaged)
 commands=(cli cli/{output,admin})
-tool=(ctl/{util,host,tree,tree/trash,status,fsck,dashboard,notify} ctl ctl/server)
+tool=(ctl/{util,host,tree,tree/trash,status,fsck,dashboard,notify,watch} ctl ctl/server)
 transfer=(transfer/{stream,diff,apply,convert,carry,send,receive,store,archive,extract,mirror} transfer)
 
 sources() {

@@ -11,6 +11,7 @@
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
 #include "common/config.h"
+#include "common/text/path.h"
 #include "proto/wire.h"
 
 #include "client/bulk/light_client.h"
@@ -18,16 +19,20 @@
 #define SOURCE_MS  1000 /* to identify the cluster of a mount */
 #define NAME_FOUND 1    /* ends a listing */
 
-int tree_path_descend(struct light_client *light,
-                      const char *path,
-                      struct tree_path *ret_found)
+/* The first `top_length` bytes of `path` lead to the directory `top`. */
+static int descend_from(struct light_client *light,
+                        uint64_t top,
+                        size_t top_length,
+                        const char *path,
+                        struct tree_path *ret_found)
 {
-    char *name = ret_found->path + 1;
+    char *name = ret_found->path + top_length + (path[top_length] == '/');
     int rc = 0;
 
-    *ret_found = (struct tree_path){ .ino = FILESYSTEM_ROOT,
+    *ret_found = (struct tree_path){ .ino = top,
                                      .type = S_IFDIR,
-                                     .directory = FILESYSTEM_ROOT };
+                                     .directory = top,
+                                     .directory_length = top_length };
     (void)snprintf(ret_found->path, sizeof ret_found->path, "%s", path);
     while (rc == 0 && ret_found->ino != 0 && *name != '\0') {
         size_t n = strcspn(name, "/");
@@ -51,6 +56,38 @@ int tree_path_descend(struct light_client *light,
         name += n + (name[n] == '/');
     }
     return rc;
+}
+
+int tree_path_descend(struct light_client *light,
+                      const char *path,
+                      struct tree_path *ret_found)
+{
+    return descend_from(light, FILESYSTEM_ROOT, 0, path, ret_found);
+}
+
+/* A confined client cannot look up the ancestors of its directory. */
+static int descend_as(struct light_client *light,
+                      const struct role *role,
+                      const char *path,
+                      struct tree_path *ret_found)
+{
+    const struct cluster_client_entry *client =
+        role != NULL && role->kind == ROLE_CLIENT
+            ? cluster_map_client(light->map, role->id)
+            : NULL;
+    const struct cluster_restrictions *own =
+        client != NULL ? &client->confines : NULL;
+
+    if (own == NULL || own->number == 0 || own->path[0] == '\0') {
+        return tree_path_descend(light, path, ret_found);
+    }
+    if (!path_is_within(path, own->path)) {
+        errmsg_set(light->msg,
+                   "this client is confined to %s, and cannot read %s",
+                   own->path, path);
+        return -EACCES;
+    }
+    return descend_from(light, own->root, strlen(own->path), path, ret_found);
 }
 
 /* Whether the nodes in the source of a mount belong to another cluster. */
@@ -97,12 +134,22 @@ int tree_path_find(struct rpc_client *rpc,
                    struct tree_path *ret_path,
                    struct errmsg *msg)
 {
+    return tree_path_find_as(NULL, rpc, map, operand, ret_path, msg);
+}
+
+int tree_path_find_as(const struct role *role,
+                      struct rpc_client *rpc,
+                      const struct cluster_map *map,
+                      const char *operand,
+                      struct tree_path *ret_path,
+                      struct errmsg *msg)
+{
     struct light_client light = { .rpc = rpc, .map = map, .msg = msg };
     struct local_path local;
     int rc = local_path_translate(operand, &local, msg);
 
     if (rc == 0) {
-        rc = tree_path_descend(&light, local.path, ret_path);
+        rc = descend_as(&light, role, local.path, ret_path);
     }
     if (rc == 0 && local.hosts[0] != '\0' &&
         (is_other_cluster(&light, local.hosts) ||

@@ -37,6 +37,15 @@ MUST_CHECK int tree_path_find(struct rpc_client *rpc,
                               struct tree_path *ret_path,
                               struct errmsg *msg);
 
+/* Like tree_path_find(), for a caller that may be a confined client. `role` is
+ * NULL without TLS. Errors: also -EACCES the path is outside its directory */
+MUST_CHECK int tree_path_find_as(const struct role *role,
+                                 struct rpc_client *rpc,
+                                 const struct cluster_map *map,
+                                 const char *operand,
+                                 struct tree_path *ret_path,
+                                 struct errmsg *msg);
+
 /* Like tree_path_find(), for a normalized path from the filesystem's root. */
 MUST_CHECK int tree_path_descend(struct light_client *light,
                                  const char *path,

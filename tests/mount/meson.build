@@ -25,7 +25,7 @@ mount_tests = {
     'applications': 30, 'backup': 35, 'backup_holds': 40, 'certificates': 30, 'clock_certificates': 40,
     'chattr': 25, 'clocks': 40, 'cold': 10, 'compressed': 35, 'controller': 30, 'cross_shard': 30, 'dashboard': 40,
     'disks': 30, 'domains': 25, 'encrypted': 35, 'everyday': 30, 'everyday_inodes': 30, 'extract': 10,
-    'failover': 40, 'fstab': 60, 'grow': 40, 'heal': 35, 'health': 20,
+    'failover': 40, 'fstab': 60, 'grow': 40, 'heal': 35, 'health': 20, 'watch': 40,
     'damage_readers': 25, 'interrupted': 25, 'isolated': 40, 'join': 20, 'inotify': 40, 'inotify_programs': 20,
     'many_xattrs': 15, 'large_directory': 10, 'large_file': 10, 'links': 70, 'lock_turns': 20, 'mirror': 35, 'mirror_faults': 15,
     'monitoring': 10, 'moved_files': 70, 'node_memory': 20, 'outage': 55, 'packed': 35, 'policy': 20,

@@ -1,0 +1,347 @@
+#include "ctl/watch/watch.h"
+
+#include <errno.h>
+#include <signal.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "cli/admin/tree_path.h"
+#include "cli/local_path.h"
+#include "common/clock.h"
+#include "common/feature.h"
+#include "common/text/path.h"
+#include "common/tls/identity.h"
+#include "ctl/watch/watch_cursor.h"
+#include "ctl/watch/watch_output.h"
+
+#include "client/bulk/light_client.h"
+
+#define STEP_MS 200 /* until a signal or a closed pipe is noticed */
+
+/* Between two updates of the cursor file, with and without new lines. */
+#define SAVE_MS      1000
+#define IDLE_SAVE_MS 10000
+
+/* How long --once waits for shards that the feed calls unreachable. */
+#define FAILOVER_MS 10000
+
+struct watch {
+    const struct tree_call *call;        /* borrowed */
+    const struct watch_options *options; /* borrowed */
+    struct errmsg *msg;                  /* borrowed */
+    struct light_client light;
+    struct feed *feed; /* owned */
+    struct identity_stamp identity;
+
+    struct tree_path path;
+    uint64_t root;
+    const char *name; /* borrowed: of the one file in `root`, or NULL */
+    bool is_gone;     /* `path` no longer leads to `root` */
+
+    struct watch_cursor cursor;
+    int64_t saved_ms;
+    bool has_printed; /* since then */
+
+    int64_t change_ns; /* the time of the latest event */
+
+    bool is_ready;
+    size_t n_unreachable;
+    int64_t reachable_ms; /* when that was last 0 */
+};
+
+static _Atomic bool is_signaled;
+
+static void note_signal(int number)
+{
+    (void)number;
+    is_signaled = true;
+}
+
+/* A signal interrupts a write to a full pipe. A second one ends the process. */
+static void catch_signals(void)
+{
+    const struct sigaction action = { .sa_handler = note_signal,
+                                      .sa_flags = (int)SA_RESETHAND };
+
+    (void)sigaction(SIGINT, &action, NULL);
+    (void)sigaction(SIGTERM, &action, NULL);
+    (void)signal(SIGPIPE, SIG_IGN);
+}
+
+/* ------------------------------------------------------------------ events */
+
+/* feed_config.is_wanted, for one file. */
+static bool is_in_root(void *context, uint64_t parent, uint64_t ino)
+{
+    const struct watch *watch = context;
+
+    return parent == watch->root || ino == watch->root;
+}
+
+static bool is_selected(const struct watch *watch,
+                        const struct feed_event *event)
+{
+    return (watch->options->kinds >> event->kind & 1) != 0 &&
+           (watch->name == NULL || event->kind == FEED_GAP ||
+            strcmp(event->at.path, watch->name) == 0 ||
+            (event->kind == FEED_MOVE &&
+             strcmp(event->from.path, watch->name) == 0));
+}
+
+/* A feed_event_cb. */
+static int print_event(void *context, const struct feed_event *event)
+{
+    struct watch *watch = context;
+
+    /* No cursor points between the events of one change. */
+    if (is_signaled && event->time_ns != watch->change_ns) {
+        return -EINTR;
+    }
+    watch->change_ns = event->time_ns;
+    watch->is_gone |= event->kind == FEED_DELETE && !event->is_moved &&
+                      event->ino == watch->root;
+    if (!is_selected(watch, event)) {
+        return 0;
+    }
+    watch->has_printed = true;
+    return watch_output_event(watch->call, event, watch->msg);
+}
+
+/* ---------------------------------------------------------------- starting */
+
+static int find_path(struct watch *watch)
+{
+    const struct tree_call *call = watch->call;
+    struct identity *identity = NULL;
+    int rc = call->identity != NULL
+                 ? identity_load_changed(call->identity, &watch->identity,
+                                         &identity, watch->msg)
+                 : 0;
+
+    if (rc == 0) {
+        rc = tree_path_find_as(
+            identity != NULL ? identity_role(identity) : NULL, call->rpc,
+            call->map, call->operands[0], &watch->path, watch->msg);
+    }
+    identity_unref(identity);
+    return rc;
+}
+
+static int open_cursor(struct watch *watch)
+{
+    const char *file = watch->options->cursor_file;
+    struct local_path local;
+
+    if (local_path_translate(file, &local, NULL) == 0 &&
+        local.hosts[0] != '\0' &&
+        path_is_within(local.path, watch->path.path)) {
+        errmsg_set(watch->msg,
+                   "put the cursor file outside %s, or each of its updates "
+                   "would be a change",
+                   watch->path.path);
+        return -EINVAL;
+    }
+    return watch_cursor_open(file, &watch->cursor, watch->msg);
+}
+
+/* If the path is gone, the cursor still leads to its last changes. */
+static int choose_root(struct watch *watch)
+{
+    const struct tree_path *path = &watch->path;
+    const struct watch_cursor *cursor = &watch->cursor;
+    const char *last = strrchr(path->path, '/');
+    bool is_file = path->ino != 0 ? path->type != S_IFDIR : cursor->is_of_file;
+
+    if (path->ino == 0 && cursor->line == NULL) {
+        errmsg_set(watch->msg, "%s does not exist in the Gabion filesystem",
+                   path->path);
+        return -ENOENT;
+    }
+    watch->is_gone =
+        is_file ? last != path->path + path->directory_length : path->ino == 0;
+    watch->root = watch->is_gone ? cursor->root : path->directory;
+    watch->name = is_file ? last + 1 : NULL;
+    return 0;
+}
+
+static int open_feed(struct watch *watch)
+{
+    const struct watch_cursor *cursor = &watch->cursor;
+    const struct feed_config config = {
+        .root = watch->root,
+        .cursor = cursor->position,
+        .keep_s = watch->options->keep_s,
+        .is_wanted = watch->name != NULL ? is_in_root : NULL,
+        .context = watch,
+    };
+    struct errmsg why = { "" };
+    int rc = light_client_open_feed(&watch->light, &config, &watch->feed, &why);
+
+    if (rc == -EINVAL) {
+        return watch_cursor_refuse(cursor, why.text, watch->msg);
+    }
+    /* Another directory has taken the place of the one that was watched. */
+    if (rc == 0 && cursor->line != NULL && cursor->root != watch->root) {
+        rc = print_event(watch, &(struct feed_event){ .kind = FEED_GAP });
+    }
+    return rc;
+}
+
+/* --------------------------------------------------------------- following */
+
+static int store_cursor(struct watch *watch, const char *line)
+{
+    int rc = watch->options->prints_cursors
+                 ? watch_output_cursor(watch->call, line, watch->msg)
+                 : 0;
+
+    if (rc == 0) {
+        rc = watch_output_sync(watch->call, watch->msg);
+    }
+    return rc != 0 ? rc : watch_cursor_store(&watch->cursor, line, watch->msg);
+}
+
+static int save_cursor(struct watch *watch)
+{
+    const char *old = watch->cursor.line;
+    char *position;
+    char *line;
+    int rc = -ENOMEM;
+
+    if (watch->cursor.path == NULL || !feed_is_started(watch->feed)) {
+        return 0;
+    }
+    position = feed_cursor(watch->feed);
+    line = position != NULL
+               ? watch_cursor_format(watch->name != NULL, watch->root, position)
+               : NULL;
+    if (line != NULL) {
+        rc = old != NULL && strcmp(old, line) == 0 ? 0
+                                                   : store_cursor(watch, line);
+    }
+    watch->saved_ms = clock_mono_ms();
+    watch->has_printed = false;
+    free(line);
+    free(position);
+    return rc;
+}
+
+/* The command may outlast a certificate, whose file a mount renews. */
+static void reload_identity(struct watch *watch)
+{
+    const struct tree_call *call = watch->call;
+    struct identity *identity = NULL;
+
+    if (call->identity != NULL &&
+        identity_load_changed(call->identity, &watch->identity, &identity,
+                              NULL) == 0) {
+        (void)rpc_client_set_identity(call->rpc, identity);
+    }
+    identity_unref(identity);
+}
+
+static bool ends_at_present(const struct watch *watch)
+{
+    return watch->options->is_once || watch->is_gone;
+}
+
+/* "Ready" follows the first cursor, so that it also holds after a crash. */
+static int report_state(struct watch *watch)
+{
+    size_t n_unreachable = feed_n_unreachable(watch->feed);
+    int rc = 0;
+
+    if (!watch->is_ready && feed_is_started(watch->feed)) {
+        watch->is_ready = true;
+        rc = save_cursor(watch);
+        if (rc == 0 && !ends_at_present(watch)) {
+            rc = watch_output_ready(watch->call, watch->msg);
+        }
+    }
+    if (rc == 0 && n_unreachable != watch->n_unreachable) {
+        watch->n_unreachable = n_unreachable;
+        rc = watch_output_unreachable(watch->call, n_unreachable, watch->msg);
+    }
+    if (n_unreachable == 0) {
+        watch->reachable_ms = clock_mono_ms();
+    } else if (rc == 0 && ends_at_present(watch) &&
+               clock_mono_ms() - watch->reachable_ms > FAILOVER_MS) {
+        errmsg_set(
+            watch->msg,
+            "a shard is unreachable, so its changes are left for the next run");
+        rc = -EHOSTUNREACH;
+    }
+    return rc;
+}
+
+static int read_feed(struct watch *watch)
+{
+    int rc =
+        feed_read(watch->feed, clock_mono_ms() + STEP_MS, print_event, watch);
+
+    if (rc == -EOPNOTSUPP) {
+        errmsg_set(
+            watch->msg,
+            "this command needs feature level %u: upgrade all nodes first",
+            FEATURE_LEVEL_COHERENCE);
+    } else if (rc == -ESTALE) {
+        errmsg_set(watch->msg, "the nodes now belong to another cluster");
+    } else if (rc != 0 && rc != -EIO) {
+        errmsg_set(watch->msg, "cannot read the changes of %s: %s",
+                   watch->path.path, err_text(rc));
+    }
+    return rc == 0 && watch_output_is_closed(watch->call) ? -EPIPE : rc;
+}
+
+static int follow(struct watch *watch)
+{
+    int rc;
+
+    watch->reachable_ms = clock_mono_ms();
+    do {
+        reload_identity(watch);
+        rc = read_feed(watch);
+        rc = rc != 0 ? rc : report_state(watch);
+        if (rc == 0 && clock_mono_ms() - watch->saved_ms >=
+                           (watch->has_printed ? SAVE_MS : IDLE_SAVE_MS)) {
+            rc = save_cursor(watch);
+        }
+    } while (rc == 0 && !is_signaled &&
+             !(ends_at_present(watch) && feed_is_drained(watch->feed)));
+
+    /* After a failure of the output, its last lines may not have been read. */
+    if (rc == 0 || rc == -EINTR || rc == -EHOSTUNREACH) {
+        int saved = save_cursor(watch);
+
+        rc = saved != 0 ? saved : rc;
+    }
+    if (rc == 0 && watch->is_gone) {
+        errmsg_set(watch->msg, "%s no longer exists", watch->path.path);
+        rc = -ENOENT;
+    }
+    return rc;
+}
+
+int watch_run(const struct tree_call *call,
+              const struct watch_options *options,
+              struct errmsg *msg)
+{
+    struct watch watch = { .call = call,
+                           .options = options,
+                           .msg = msg,
+                           .light = { .rpc = call->rpc, .map = call->map } };
+    int rc = find_path(&watch);
+
+    if (rc == 0 && options->cursor_file != NULL) {
+        rc = open_cursor(&watch);
+    }
+    catch_signals();
+    rc = rc != 0 ? rc : choose_root(&watch);
+    rc = rc != 0 ? rc : open_feed(&watch);
+    rc = rc != 0 ? rc : follow(&watch);
+    feed_close(watch.feed);
+    light_client_close(&watch.light);
+    watch_cursor_close(&watch.cursor);
+    return rc == -EINTR || rc == -EPIPE ? 0 : rc;
+}
