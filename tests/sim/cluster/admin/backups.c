@@ -71,7 +71,7 @@ static void restore_on(const struct sim_node *node)
     free(conf);
 }
 
-void backups_restore(void)
+bool backups_restore(void)
 {
     struct rng rng = rng_named("restore", 0);
     const struct sim_node *chosen = cluster_pick(&rng);
@@ -79,7 +79,7 @@ void backups_restore(void)
 
     /* A cluster with lost files could not show that it has recovered. */
     if (gabion_run(SETTLE_NS, "status")->status != 0) {
-        return;
+        return false;
     }
     require(start(chosen->machine, chosen, "--keep=3600"));
     event = event_begin(EVENT_DAMAGE, NULL);
@@ -101,4 +101,5 @@ void backups_restore(void)
     require(gabion_start("fsck"));
     backups_release();
     report_count("admin.restore");
+    return true;
 }

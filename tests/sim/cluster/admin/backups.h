@@ -10,5 +10,6 @@ bool backups_attempt(struct rng *rng);
 void backups_release(void);
 
 /* While nothing is mounted and there are no faults: take a backup, delete the
- * metadata of all nodes, and restore it. No file may change by that. */
-void backups_restore(void);
+ * metadata of all nodes, and restore it. No file may change by that. Returns
+ * whether that was possible. */
+bool backups_restore(void);

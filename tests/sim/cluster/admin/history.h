@@ -23,6 +23,10 @@ enum event_kind {
     /* No fault: a command that changes nodes, shards, policies or settings. */
     EVENT_CHANGE = 1 << 12,
 
+    /* A listener is paused or cut off, which excuses nothing for the programs.
+     */
+    EVENT_LISTENER = 1 << 13,
+
     /* What can keep any mount from reaching a shard. */
     EVENT_OUTAGE = EVENT_NODE_DOWN | EVENT_NETWORK | EVENT_DISK_FULL |
                    EVENT_DISK_SLOW | EVENT_DISK_FAILING | EVENT_DAMAGE,

@@ -8,6 +8,7 @@
 #include "tests/sim/cluster/admin/service.h"
 #include "tests/sim/cluster/audit/audit.h"
 #include "tests/sim/cluster/features/features.h"
+#include "tests/sim/cluster/feed/listeners.h"
 #include "tests/sim/cluster/workload/work.h"
 
 /* Most waits within a phase have a shorter bound of their own. */
@@ -42,6 +43,7 @@ static void prepare(void)
     work_prepare();
     features_prepare();
     administrator_prepare();
+    listeners_prepare();
 }
 
 static void work_under_faults(void)
@@ -56,6 +58,7 @@ static void work_under_faults(void)
     features_start(end_ns);
     administrator_start();
     faults_start();
+    listeners_disturb();
     actions_await();
 }
 
@@ -66,6 +69,7 @@ static void recover(void)
     administrator_finish();
     work_finish();
     features_finish();
+    listeners_stop();
     audit_recovery();
 }
 
@@ -97,18 +101,21 @@ static void verify_and_remove(void)
         unmount(mounts_get(i));
     }
     tier_commands_await_cold();
-    if (choose_flag("admin.restore", 6)) {
-        backups_restore();
+    listeners_catch_up();
+    if (choose_flag("admin.restore", 6) && backups_restore()) {
+        listeners_expect_gap();
     }
     fresh = mount_new("fresh", MOUNT_PLAIN);
     await_mount(fresh);
     work_verify(fresh);
     features_verify(fresh);
+    listeners_verify(fresh);
 
     begin_phase("removal", 0);
     administrator_end_trash();
     work_remove(fresh);
     features_remove(fresh);
+    listeners_verify_removal(fresh);
     unmount(fresh);
     audit_emptiness();
     node_commands_remove(false);

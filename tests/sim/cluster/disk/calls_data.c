@@ -156,7 +156,8 @@ int sim_fsync(int fd)
 
 int sim_fdatasync(int fd)
 {
-    return sim_fsync(fd);
+    return fd == STDOUT_FILENO ? call_result("fdatasync", "", -EINVAL)
+                               : sim_fsync(fd);
 }
 
 /* It makes nothing durable, and any dirty page may reach the disk anyway. */

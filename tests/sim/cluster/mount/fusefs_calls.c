@@ -140,7 +140,9 @@ int fusefs_poll(struct pollfd *polled, int ms)
 {
     int64_t until_ns = now_ns() + ms * MILLISECOND;
 
-    if (fusefs_is_device(polled->fd)) {
+    if (polled->fd == STDOUT_FILENO) {
+        polled->revents = 0; /* its reader never leaves */
+    } else if (fusefs_is_device(polled->fd)) {
         polled->revents = poll_device(polled->events, until_ns);
     } else {
         polled->revents = poll_peer(until_ns);

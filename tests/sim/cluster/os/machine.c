@@ -18,9 +18,6 @@
 #define PER_SUBNET   250u
 #define MACHINES_MAX 8192u
 
-/* A run begins on 15 January 2027. */
-#define EPOCH_NS (1800000000 * SECOND)
-
 /* The monotonic clock when a machine is ready to start programs. */
 #define BOOT_NS (20 * SECOND)
 

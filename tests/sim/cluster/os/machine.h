@@ -5,6 +5,9 @@
 #include <stdint.h>
 #include <time.h>
 
+/* A run begins on 15 January 2027. */
+#define EPOCH_NS (1800000000 * SECOND)
+
 struct machine {
     char name[16];
     /* It begins with 127, because the product allows plain text only there. */

@@ -34,7 +34,7 @@ struct process {
     bool has_failed_sync;        /* with EIO */
     int status;                  /* once it has ended */
     unsigned n_pauses;           /* it runs while this is 0 */
-    char *output;                /* owned: standard output, once it has ended */
+    char *output;                /* owned: standard output, as far as flushed */
     char last_error[1024];       /* the last line on standard error */
     struct wait_queue changed;   /* woken when it is ready, pauses or ends */
     struct process_files *files; /* owned by disk/; NULL at first */

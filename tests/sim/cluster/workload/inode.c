@@ -34,9 +34,9 @@ static size_t pick_record_size(struct rng *rng)
 
 struct inode *inode_new(mode_t type, struct rng *rng)
 {
-    static const char *const names[N_ATTRIBUTES] = { "mode", "owner", "mtime",
-                                                     "first xattr",
-                                                     "second xattr" };
+    static const char *const names[N_ATTRIBUTES] = {
+        "mode", "owner", "mtime", "first xattr", "second xattr", "flags"
+    };
     struct inode **grown =
         reallocarray(inodes, ++n_inodes + 1, sizeof(struct inode *));
     struct inode *inode = sim_alloc(sizeof *inode);

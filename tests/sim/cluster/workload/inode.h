@@ -16,6 +16,7 @@ enum attribute {
     ATTRIBUTE_MTIME, /* seconds; 0: from a clock */
     ATTRIBUTE_XATTR, /* the stamp of the value; 0: none */
     ATTRIBUTE_OTHER_XATTR,
+    ATTRIBUTE_FLAGS, /* only as a cause of events */
     N_ATTRIBUTES,
 };
 

@@ -64,8 +64,11 @@ static void change_flags(struct actor *actor)
 {
     uint32_t flags = actor_one_in(actor, 3) ? 0 : FILE_FLAG_APPEND;
     struct call *call = actor_begin(actor, "chattr %#x the logfile", flags);
-    int rc = sys_set_flags(actor->program, actor->log.fd, flags);
+    struct cell *cell = &logfile.inode->attributes[ATTRIBUTE_FLAGS];
+    int rc;
 
+    cell_set(cell, call, flags)->is_optional = true;
+    rc = sys_set_flags(actor->program, actor->log.fd, flags);
     if (rc == -EBUSY) {
         call_end(call, CALL_REFUSED);
     } else {

@@ -1,0 +1,6 @@
+sim_sources += files(
+  'causes.c',
+  'listeners.c',
+  'notice.c',
+  'replay.c',
+)
