@@ -165,12 +165,12 @@ gabion watch /w/d2 --cursor "$work/old.cursor" --once | contains '^- - gap' || f
 
 echo "Stopped listeners and readers delay no writer"
 mkfifo "$work/full" "$work/closed"
-sleep 200 <"$work/closed" &
+{ exec sleep 200; } <"$work/closed" &
 reader=$!
 listen closed /w
 kill $reader
 await_exit closed 0
-sleep 200 <"$work/full" &
+{ exec sleep 200; } <"$work/full" &
 reader=$!
 listen full /w --cursor "$work/full.cursor"
 pause_processes "${pid[live]}"
