@@ -191,8 +191,8 @@ void apply_feed_merge_mtime(const struct apply *apply)
 {
     struct meta_feed *feed = &apply->db->feed;
 
-    if ((feed->marks & RECORD_HAS_DATA) != 0) {
-        feed->marks &= ~RECORD_HAS_ATTR;
+    if ((feed->marks & RECORD_HAS_ATTR) != 0) {
+        feed->marks = (feed->marks & ~RECORD_HAS_ATTR) | RECORD_HAS_DATA;
     }
 }
 

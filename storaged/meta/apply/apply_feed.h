@@ -38,5 +38,5 @@ MUST_CHECK int apply_feed_adopt(const struct apply *apply,
                                 const Gabion__SlotChunk *last);
 
 /* Of the marked inode's attributes, only the mtime was set, as by a truncation.
- * That is a part of its change of data, if it has one. */
+ * That counts as a change of data, as it does for inotify. */
 void apply_feed_merge_mtime(const struct apply *apply);
