@@ -384,9 +384,9 @@ int apply_release(struct apply *apply, struct meta_inode *inode)
     assert(inode->nlink == 0 && inode->orphan == 0);
     if (is_closed(apply)) {
         /* -ENOENT: no expired session is in its grace period. */
-        rc = rare_rows_may_exist(&db->rare, RARE_EXPIRED_SESSION)
-                 ? meta_db_integer(db, META_EXPIRED_ANY, NULL, 0, NULL)
-                 : -ENOENT;
+        rc = rare_rows_check(&db->rare, RARE_EXPIRED_SESSION);
+        rc =
+            rc != 0 ? rc : meta_db_integer(db, META_EXPIRED_ANY, NULL, 0, NULL);
     }
     if (rc == -ENOENT) {
         rc = apply_free_inode(apply, &freed, &budget, &done);

@@ -18,11 +18,11 @@ static int find(struct meta_db *db,
                 struct meta_cut *ret_cut)
 {
     sqlite3_stmt *row;
-    int rc;
+    int rc = has_cuts(db) && from < to ? rare_rows_check(&db->rare, RARE_CUT)
+                                       : -ENOENT;
 
-    if (!has_cuts(db) || from >= to ||
-        !rare_rows_may_exist(&db->rare, RARE_CUT)) {
-        return -ENOENT;
+    if (rc != 0) {
+        return rc;
     }
     row = meta_db_statement(db, META_CUT_NEXT);
     meta_sql_bind(row, SQL_VALUES(ino, from));

@@ -107,7 +107,10 @@ int meta_extra_abandon_draft(struct meta_db *db, uint64_t ino)
 
 int meta_extra_delete(struct meta_db *db, uint64_t ino)
 {
-    return has_table(db) && rare_rows_may_exist(&db->rare, RARE_EXTRA)
-               ? change(db, META_EXTRA_DELETE, SQL_VALUES(ino))
-               : 0;
+    int rc = has_table(db) ? rare_rows_check(&db->rare, RARE_EXTRA) : -ENOENT;
+
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc;
+    }
+    return change(db, META_EXTRA_DELETE, SQL_VALUES(ino));
 }

@@ -140,12 +140,16 @@ static int load(struct meta_db *db, uint64_t ino)
     struct meta_inode *slot = cache_slot(db, ino);
 
     if (slot->ino != ino) {
-        bool is_indicated = indicates_annotations(db) &&
-                            rare_rows_may_exist(&db->rare, RARE_EXTRA);
+        int rc = indicates_annotations(db)
+                     ? rare_rows_check(&db->rare, RARE_EXTRA)
+                     : -ENOENT;
+        bool is_indicated = rc == 0;
         sqlite3_stmt *statement = meta_db_statement(
             db, is_indicated ? META_INODE_GET_ANNOTATED : META_INODE_GET);
-        int rc;
 
+        if (rc != 0 && rc != -ENOENT) {
+            return rc;
+        }
         meta_sql_bind(statement, SQL_VALUES(ino));
         rc = meta_sql_row(statement);
         if (rc != 0) {

@@ -11,14 +11,16 @@ static const char *const queries[RARE_KINDS] = {
     [RARE_TRASH] = "SELECT 1 FROM trash",
 };
 
-/* If the query fails, the caller's own one reports the error. */
-bool rare_rows_may_exist(struct rare_rows *rows, enum rare_kind kind)
+int rare_rows_check(struct rare_rows *rows, enum rare_kind kind)
 {
     if (rows->sql != NULL && rows->presence[kind] == RARE_UNKNOWN) {
         int64_t unused;
         int rc = meta_sql_fetch(rows->sql, queries[kind], NULL, 0, &unused);
 
+        if (rc != 0 && rc != -ENOENT) {
+            return rc;
+        }
         rows->presence[kind] = rc == -ENOENT ? RARE_ABSENT : RARE_POSSIBLE;
     }
-    return rows->presence[kind] != RARE_ABSENT;
+    return rows->presence[kind] == RARE_ABSENT ? -ENOENT : 0;
 }

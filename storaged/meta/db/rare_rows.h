@@ -25,8 +25,10 @@ struct rare_rows {
     } presence[RARE_KINDS];
 };
 
-/* Returns false only if the shard has no such row. The table must exist. */
-bool rare_rows_may_exist(struct rare_rows *rows, enum rare_kind kind);
+/* Check whether the shard may have such a row. The table must exist.
+ * Errors: -ENOENT it has none; those of SQLite, which may have rolled back the
+ * transaction, so that no statement may follow */
+MUST_CHECK int rare_rows_check(struct rare_rows *rows, enum rare_kind kind);
 
 /* An op of the run must call this when it inserts such a row. */
 static inline void rare_rows_expect(struct rare_rows *rows, enum rare_kind kind)

@@ -91,9 +91,12 @@ int trash_take(struct meta_db *db, uint64_t ino, const ProtobufCBinaryData *key)
 /* If only the trash keeps the inode, see that one entry has its size. */
 static int assign_size(struct meta_db *db, const struct meta_inode *inode)
 {
-    if (!has_series(db) || inode->nlink > 0 || inode->allocated == 0 ||
-        !rare_rows_may_exist(&db->rare, RARE_TRASH)) {
-        return 0;
+    int rc = has_series(db) && inode->nlink == 0 && inode->allocated > 0
+                 ? rare_rows_check(&db->rare, RARE_TRASH)
+                 : -ENOENT;
+
+    if (rc != 0) {
+        return rc == -ENOENT ? 0 : rc;
     }
     return meta_sql_change(
         &db->writer,
@@ -169,9 +172,10 @@ int trash_note_move(struct meta_db *db,
 
 int trash_check_kept(struct meta_db *db, uint64_t ino)
 {
-    return has_tables(db) && rare_rows_may_exist(&db->rare, RARE_TRASH)
-               ? meta_db_integer(db, META_TRASH_ANY, SQL_VALUES(ino), NULL)
-               : -ENOENT;
+    int rc = has_tables(db) ? rare_rows_check(&db->rare, RARE_TRASH) : -ENOENT;
+
+    return rc != 0 ? rc
+                   : meta_db_integer(db, META_TRASH_ANY, SQL_VALUES(ino), NULL);
 }
 
 /* Errors: -ENOENT */

@@ -192,8 +192,9 @@ static int drop_from_file(struct meta_db *db,
     }
     /* The flag has kept all offers from being adopted. */
     inode->flags &= ~META_INODE_IMPLIED;
-    if (!rare_rows_may_exist(&db->rare, RARE_LINK_OFFER)) {
-        return choose_parent(db, inode);
+    rc = rare_rows_check(&db->rare, RARE_LINK_OFFER);
+    if (rc != 0) {
+        return rc == -ENOENT ? choose_parent(db, inode) : rc;
     }
     rc = is_implied ? usage_sql_run(&db->usage.sql, USAGE_OFFER_DELETE_ALL,
                                     USAGE_VALUES((int64_t)inode->ino))

@@ -10,6 +10,7 @@
 #include "common/clock.h"
 #include "storaged/meta/check/meta_digest.h"
 #include "storaged/meta/db/meta_db_internal.h"
+#include "storaged/meta/db/meta_inode.h"
 #include "storaged/sql/page_cache.h"
 #include "storaged/sql/page_vfs.h"
 #include "tests/lib/meta_fixture.h"
@@ -209,6 +210,29 @@ START_TEST(damage_fails_the_entry_and_not_the_op)
 }
 END_TEST
 
+static int interrupt_once(void *n_calls)
+{
+    return (*(int *)n_calls)++ == 0;
+}
+
+/* On a full disk, even a query can fail and make SQLite roll back. Each later
+ * statement would then be committed on its own. */
+START_TEST(a_failed_search_for_rare_rows_is_reported)
+{
+    struct meta_inode inode;
+    int n_calls = 0;
+
+    meta_fixture_migrate(&f, FEATURE_LEVEL_COHERENCE);
+    ck_assert_int_eq(meta_db_begin(f.db), 0);
+    meta_inode_begin_merge(f.db);
+    sqlite3_progress_handler(f.db->writer.handle, 1, interrupt_once, &n_calls);
+    ck_assert_int_eq(meta_inode_get(f.db, 12345, &inode), -EIO);
+    sqlite3_progress_handler(f.db->writer.handle, 0, NULL, NULL);
+    meta_inode_abort_merge(f.db);
+    meta_db_rollback(f.db);
+}
+END_TEST
+
 static void *apply_until_stopped(void *context)
 {
     while (!is_stopping) {
@@ -260,6 +284,7 @@ int main(void)
                         N_FLUSHERS);
     tcase_add_test(tcase, a_failed_flush_is_not_forgotten);
     tcase_add_test(tcase, damage_fails_the_entry_and_not_the_op);
+    tcase_add_test(tcase, a_failed_search_for_rare_rows_is_reported);
     tcase_add_test(tcase,
                    a_reader_beside_a_busy_writer_sees_all_that_has_ended);
     suite_add_tcase(suite, tcase);
