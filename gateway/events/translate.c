@@ -16,6 +16,10 @@
 #define MARKER_SEARCH_MAX 4u /* entries of a key's history */
 #define MOVES_MAX         8u /* that a key is traced back through */
 
+/* No removal is remembered beyond this size of the open changes, so that a
+ * mount's rm -r cannot keep the progress from being saved. */
+#define REMEMBERED_SIZE_MAX (64u << 10)
+
 /* The handling of one change. Pointers are borrowed. */
 struct step {
     struct delivery *delivery;
@@ -135,11 +139,28 @@ static int send_marker(const struct step *step,
     return delivery_send(step->delivery, &event);
 }
 
+/* An OPEN_MARKER has its delete marker in `next_ino`. Without one, it stands
+ * for a removal that has come first. */
+static bool has_marker(const Gabion__S3__OpenChange *open)
+{
+    return open->next_ino != 0;
+}
+
+static int remember_removal(const struct step *step, const char *path)
+{
+    const Gabion__S3__OpenChange open = new_open(step, OPEN_MARKER, path);
+
+    return step->delivery->open.size < REMEMBERED_SIZE_MAX
+               ? open_changes_add(&step->delivery->open, &open)
+               : 0;
+}
+
 /* A new delete marker takes effect when the file that it covers is removed. */
 static int on_new_entry(struct step *step, const char *path)
 {
     Gabion__S3__Annotation *annotation;
     const Gabion__S3__Object *record;
+    struct open_change *removal;
     Gabion__S3__OpenChange open;
     struct fs_info info;
     int rc = delivery_find_key(step->delivery, path) != NULL
@@ -159,6 +180,12 @@ static int on_new_entry(struct step *step, const char *path)
     if (record->cause == NULL || record->cause->covered_ino == 0) {
         return send_marker(step, path, record->version, record->cause);
     }
+    removal = find_open(step, OPEN_MARKER, path, record->cause->covered_ino);
+    if (removal != NULL && !has_marker(removal->stored)) {
+        return end_open(
+            step, removal,
+            send_marker(step, path, record->version, record->cause));
+    }
     open = new_open(step, OPEN_MARKER, path);
     open.ino = record->cause->covered_ino;
     open.next_ino = info.ino;
@@ -167,24 +194,33 @@ static int on_new_entry(struct step *step, const char *path)
     return open_changes_add(&step->delivery->open, &open);
 }
 
-/* A deletion that fails removes its delete marker again. */
+/* A deletion that fails removes its delete marker again, without an intent.
+ * With one, the marker has had its effect, and the key's shard is late. */
 static int on_history_entry(struct step *step, const char *entry_path)
 {
     char key[S3_KEY_SIZE_MAX + 1];
     struct open_change *marker;
     uint64_t position;
+    const char *path;
+    int rc = 0;
 
     if (!history_name_parse_path(entry_path, strlen(entry_path), key,
                                  &position)) {
         return 0;
     }
+    path = path_of_key(step, key);
     if (step->change->kind == FEED_CREATE) {
-        return on_new_entry(step, path_of_key(step, key));
+        return on_new_entry(step, path);
     }
-    marker = find_open(step, OPEN_MARKER, path_of_key(step, key), 0);
-    return marker != NULL && marker->stored->next_ino == step->change->ino
-               ? end_open(step, marker, 0)
-               : 0;
+    marker = find_open(step, OPEN_MARKER, path, 0);
+    if (marker == NULL || marker->stored->next_ino != step->change->ino) {
+        return 0;
+    }
+    if (find_open(step, OPEN_INTENT, path, step->change->ino) != NULL) {
+        rc = send_marker(step, path, marker->stored->version,
+                         marker->stored->cause);
+    }
+    return end_open(step, marker, rc);
 }
 
 /* Report that a file has left its key in a bucket with versions. The feed may
@@ -395,19 +431,21 @@ static int on_removed(struct step *step, const char *path, uint64_t ino)
     int rc = send_former_keys(step, path);
     const struct bucket *bucket = delivery_find_key(step->delivery, path);
 
-    if (rc != 0 || bucket == NULL ||
-        (marker == NULL && find_open(step, OPEN_INTENT, path, ino) != NULL)) {
+    if (rc != 0 || bucket == NULL) {
         return rc;
     }
-    if (marker != NULL) {
+    if (marker != NULL && has_marker(marker->stored)) {
         rc = send_marker(step, path, marker->stored->version,
                          marker->stored->cause);
+        rc = end_open(step, marker, rc);
+    } else if (find_open(step, OPEN_INTENT, path, ino) != NULL) {
+        return 0;
     } else if (bucket_has_versions(bucket)) {
         rc = send_marker_or_deletion(step, bucket, path, ino);
+        rc = rc != 0 ? rc : remember_removal(step, path);
     } else {
         rc = announce_deletion(step->delivery, path);
     }
-    rc = end_open(step, marker, rc);
     return end_open(step, find_open(step, OPEN_WRITE, path, ino), rc);
 }
 
@@ -534,6 +572,7 @@ static int on_overdue(struct step *step, const Gabion__S3__OpenChange *open)
     int rc;
 
     if (open->kind == OPEN_MOVE ||
+        (open->kind == OPEN_MARKER && !has_marker(open)) ||
         delivery_find_key(step->delivery, path) == NULL) {
         return 0;
     }

@@ -256,6 +256,18 @@ class Delivery(webhooks.TestCase):
             hook.wait_for("Put in-flight", "Delete sent", "Put still-open")
             self.assertEqual(metric(second, "event_gaps_total", hook), 0)
 
+    def test_a_copy_of_a_bucket_starts_an_unused_webhook(self):
+        hook = self.webhook()
+        with self.gateway(hook) as gateway:
+            self.configure(gateway, hook.rule())
+        s3test.run("cp", "-a", self.directory, f"{self.directory}-copy")
+        self.progress(hook)[0].rmdir()
+        self.bucket += "-copy"
+        self.put("a")
+        with self.gateway(hook):
+            hook.wait_for("Put a")
+        self.assertEqual(hook.records[0]["s3"]["bucket"]["name"], self.bucket)
+
     def test_a_gap_is_reported_and_new_objects_are_found(self):
         lost, damaged = hooks = self.webhook(), self.webhook()
         with self.gateway(*hooks) as gateway:
