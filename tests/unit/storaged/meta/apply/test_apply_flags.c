@@ -83,6 +83,21 @@ START_TEST(a_protected_file_refuses_changes)
 }
 END_TEST
 
+START_TEST(a_protected_file_accepts_an_empty_commit)
+{
+    struct meta_commit commit;
+
+    begin(FEATURE_LEVEL_COHERENCE);
+    GIVES(add_flag(file, protections[_i]), 0);
+    meta_commit_init(&commit, &f, 0);
+    meta_commit_add(&commit, file, NULL, 0, 0);
+    commit.files[0].mtime_ns = commit.files[0].ctime_ns = 0;
+    GIVES(meta_commit_run(&commit), 0);
+    commit.files[0].mtime_ns = 5;
+    GIVES(meta_commit_run(&commit), ESTALE);
+}
+END_TEST
+
 START_TEST(a_protected_directory_keeps_its_entries)
 {
     int adding = protections[_i] == FILE_FLAG_APPEND ? 0 : EPERM;
@@ -152,6 +167,7 @@ END_TEST
 static void add_tests(TCase *tcase)
 {
     tcase_add_loop_test(tcase, a_protected_file_refuses_changes, 0, 2);
+    tcase_add_loop_test(tcase, a_protected_file_accepts_an_empty_commit, 0, 2);
     tcase_add_loop_test(tcase, a_protected_directory_keeps_its_entries, 0, 2);
     tcase_add_loop_test(
         tcase, protection_waits_for_the_leases_of_the_file_and_its_directory, 0,
