@@ -335,6 +335,11 @@ static int allocate_data(const struct fs_file *handle,
     deadline_ms = meta_client_deadline_ms(handle->client->meta);
     do {
         rc = prepare_shard_cut(handle->client, handle->inode);
+        /* An append-only file would refuse pending data below its new end. */
+        if (rc == 0 &&
+            file_flags_protect(inode_info(handle->inode).file_flags)) {
+            rc = file_flush_keep_errors(handle->file);
+        }
         rc = rc != 0 ? rc : file_allocate(handle->file, offset, length, how);
     } while (must_repeat_cut(handle->client, deadline_ms, &rc));
     return rc;

@@ -119,6 +119,15 @@ class Flags(unittest.TestCase):
                 self.assertEqual(ioctl(here / how, GETFLAGS) & ~EXTENTS, flag)
                 self.assertEqual((there / how).read_bytes(), b"x" * size)
 
+    def test_fallocate_keeps_buffered_appends(self):
+        with open(TOPS[0] / "extended", "ab", buffering=0) as file:
+            set_flags(TOPS[1] / "extended", APPEND)
+            for number in range(5):
+                file.write(b"text")
+                os.posix_fallocate(file.fileno(), 6 * number, 6)
+            os.fsync(file.fileno())
+        self.assertEqual((TOPS[1] / "extended").read_bytes(), b"text\0\0" * 5)
+
     def test_a_mapping_is_saved_first(self):
         (TOPS[0] / "mapped").write_bytes(b"old")
         with open(TOPS[0] / "mapped", "r+b") as file, mmap.mmap(file.fileno(), 3) as pages:
