@@ -103,6 +103,16 @@ find "$data" ! -type l -exec chattr -ia {} +
 gabion snapshot rollback /data@one >/dev/null
 [ "$(state_of "$data")" = "$before" ] || fail "the rollback differs"
 
+echo "a rollback leaves no temporary name in an append-only directory"
+mkdir "$mnt/rotated"
+echo 1 >"$mnt/rotated/a"
+echo 22 >"$mnt/rotated/b"
+gabion snapshot create /rotated old >/dev/null
+(cd "$mnt/rotated" && mv a c && mv b a && mv c b && chattr +a .)
+! gabion snapshot rollback /rotated@old >"$work/said" 2>&1 || fail "the rollback reports no problem"
+grep -q "cannot change /rotated/a: Operation not permitted" "$work/said" || fail "$(cat "$work/said")"
+[ "$(ls -A "$mnt/rotated")" = $'a\nb' ] || fail "the rollback has left: $(ls -A "$mnt/rotated")"
+
 echo "the trash"
 mkdir "$mnt/bin"
 gabion trash set /bin --keep 1d >/dev/null

@@ -267,10 +267,26 @@ static int move_retained(const struct apply *apply,
                : add_unlink(apply, queue, name->inode, from);
 }
 
+/* An append-only directory would accept the link, and refuse its removal. */
+static int add_parked_link(struct apply *apply,
+                           struct op_queue *queue,
+                           uint64_t ino,
+                           struct fs_name parked)
+{
+    struct snapshot_inode live = { .attr.ino = parked.parent };
+    int rc = snapshot_find_attr(apply->goal->meta, &live);
+
+    if (rc == 0 && apply_is_protected(apply, &live.attr)) {
+        rc = -EPERM;
+    }
+    return rc != 0 ? apply_failed(apply, queue->subject, rc)
+                   : bulk_link(queue, ino, parked);
+}
+
 /* A name that is in the way is *parked* in its own directory, where its inode
  * stays in its realm and behind the same permissions. A displaced file also
  * keeps its place until the other file takes that. */
-static int change_name(const struct apply *apply,
+static int change_name(struct apply *apply,
                        struct op_queue *queue,
                        const struct apply_step *step)
 {
@@ -290,7 +306,7 @@ static int change_name(const struct apply *apply,
     if (step->phase != PHASE_DETACH) {
         place = step->name->is_replaced ? parked : place;
     } else if (step->name->is_displaced) {
-        return bulk_link(queue, step->inode->ino, parked);
+        return add_parked_link(apply, queue, step->inode->ino, parked);
     } else if (to != NULL || S_ISDIR(step->inode->type)) {
         return add_rename(queue, step->inode->ino, place, parked);
     }
