@@ -39,7 +39,7 @@ static bool try_pause(struct echo_changes *changes, int64_t duration_ms)
     int64_t until_ms =
         MAX(changes->paused_until_ms, now_ms) + duration_ms * PAUSE_SHARE;
 
-    if (duration_ms <= 0 || until_ms > now_ms + PAUSE_CREDIT_MS) {
+    if (until_ms > now_ms + PAUSE_CREDIT_MS) {
         return false;
     }
     changes->paused_until_ms = until_ms;
@@ -55,16 +55,27 @@ bool echo_change_is_new(const struct echo_changes *changes, uint64_t directory)
            clock_mono_ms() < changes->new_until_ms[index];
 }
 
+/* A watcher may list the directory before it adds its watch. */
+static void await_watchers(struct echo_changes *changes, uint64_t directory)
+{
+    int64_t *until_ms = &changes->new_until_ms[mix64(directory) % ECHO_NEW_MAX];
+    struct fs_known known;
+
+    while (echo_change_is_new(changes, directory) &&
+           try_pause(changes, CLOSE_MS)) {
+        if (fs_known_get(changes->tree.client, directory, &known) &&
+            known.is_open) {
+            *until_ms = MAX(*until_ms, clock_mono_ms() + CLOSE_MS);
+        }
+    }
+}
+
 bool echo_change_is_wanted(struct echo_changes *changes,
                            const struct echo_change *change)
 {
     struct client *client = changes->tree.client;
-    size_t index = mix64(change->at.parent) % ECHO_NEW_MAX;
 
-    if (echo_change_is_new(changes, change->at.parent)) {
-        (void)try_pause(changes,
-                        changes->new_until_ms[index] - clock_mono_ms());
-    }
+    await_watchers(changes, change->at.parent);
     return fs_known_get(client, change->at.parent, NULL) ||
            fs_known_get(client, change->from.parent, NULL) ||
            fs_known_get(client, change->ino, NULL) ||

@@ -116,6 +116,22 @@ def kinds(there, here):
     assert sorted(os.listdir(here / "in")) == ["fifo", "link"]
 
 
+def tree(there, here):
+    """It has more directories than the echo keeps open."""
+    paths = ["/".join([top] * depth) for top in "ab" for depth in range(1, 40)]
+    for path in paths:
+        (there / path).mkdir()
+        (there / path / "file").touch()
+    with watch(here) as watcher:
+        os.rename(there / paths[38] / "file", there / paths[-1] / "moved")
+        watcher.expect(f"MOVED_FROM {paths[38]}/file", f"MOVED_TO {paths[-1]}/moved")
+        (there / paths[38] / "file").touch()
+        run("rm", "-r", there / "a", there / "b")
+        for path in paths:
+            for event in f"DELETE {path}/file", f"DELETE,ISDIR {path}", f"DELETE_SELF {path}/":
+                watcher.wait(event)
+
+
 def own_changes(there, here):
     with watch(here) as watcher:
         os.mkfifo(here / "own")
@@ -217,7 +233,7 @@ def covered(there, here):
 def check_rescan(there, here, interruption):
     for name in "changed", "removed":
         (there / name).touch()
-    with watch(here) as watcher, open(here / "removed"):
+    with watch(here, "", "removed") as watcher:
         with interruption:
             (there / "removed").unlink()
             (there / "changed").write_text("new")

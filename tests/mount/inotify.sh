@@ -36,7 +36,7 @@ install -d -o nobody "$state" "$listener"
 cp "$build/fusefs/gabion-fusefs" "$work/program"
 
 listen respawn
-check kinds own_changes one_file upload forgotten_parents behind upgrade own_changes crash own_changes
+check kinds tree own_changes one_file upload forgotten_parents behind upgrade own_changes crash own_changes
 has_missed_nothing
 check covered churn unmount
 
