@@ -9,6 +9,8 @@
 #include "common/sorted.h"
 #include "common/thread/lock_guard.h"
 
+#include "client/meta/session_closes.h"
+
 /* The period of write-backs, as a multiple of their duration, and its limits.
  */
 #define PERIOD_FACTOR 10
@@ -32,16 +34,22 @@ void announcer_note_change(struct announcer *announcer)
     }
 }
 
-void announcer_note_close(struct announcer *announcer, uint64_t ino)
+static void add_closed(struct announcer *announcer,
+                       uint64_t ino,
+                       int64_t delay_ms)
 {
-    if (!is_needed(announcer)) {
-        return;
-    }
     LOCK_GUARD(&announcer->lock);
     if (ARRAY_GROW(&announcer->closed, announcer->n_closed) == 0) {
         announcer->closed[announcer->n_closed++] = ino;
     }
-    worker_wake_in(&announcer->worker, PERIOD_MS_MIN);
+    worker_wake_in(&announcer->worker, delay_ms);
+}
+
+void announcer_note_close(struct announcer *announcer, uint64_t ino)
+{
+    if (is_needed(announcer)) {
+        add_closed(announcer, ino, PERIOD_MS_MIN);
+    }
 }
 
 /* Returns the number of distinct inodes, which the caller frees. They are
@@ -77,38 +85,26 @@ static size_t count_run(const uint64_t *inos, size_t n)
     return length;
 }
 
-static int send_closes(struct session *session, uint64_t *inos, size_t n)
-{
-    Gabion__NoteCloses body = GABION__NOTE_CLOSES__INIT;
-    Gabion__Op op = session_op(&body.base);
-    struct session_result result;
-    int rc;
-
-    body.ino = inos;
-    body.n_ino = n;
-    rc = session_submit(session, inos[0], &op, &result);
-    session_result_clear(&result);
-    return rc;
-}
-
 void announcer_flush(struct announcer *announcer)
 {
     uint64_t *inos = NULL;
     size_t n;
-    int rc;
+    int flush_rc;
 
     if (!is_needed(announcer)) {
         return;
     }
     n = take_closed(announcer, &inos);
-    rc = leases_flush(announcer->leases); /* a close follows its data */
+    flush_rc = leases_flush(announcer->leases); /* a close follows its data */
     for (size_t i = 0, length; i < n; i += length) {
+        int rc = flush_rc;
+
         length = count_run(&inos[i], n - i);
         if (!file_error_is_transient(rc)) {
-            rc = send_closes(announcer->session, &inos[i], length);
+            rc = session_note_closes(announcer->session, &inos[i], length);
         }
         for (size_t j = 0; file_error_is_transient(rc) && j < length; j++) {
-            announcer_note_close(announcer, inos[i + j]);
+            add_closed(announcer, inos[i + j], PERIOD_MS_MAX);
         }
     }
     free(inos);
@@ -126,7 +122,8 @@ static int64_t announce(void *context)
         return announcer->due_ms - start_ms;
     }
     announcer_flush(announcer);
-    if (includes_open && is_needed(announcer)) {
+    if (includes_open && is_needed(announcer) &&
+        !session_has_unreachable_shard(announcer->session)) {
         int rc = file_store_commit(announcer->files, UINT32_MAX);
 
         (void)rc; /* the files' own write-back retries */

@@ -8,6 +8,7 @@ client_sources += files(
   'meta_scatter.c',
   'sequence_window.c',
   'session.c',
+  'session_closes.c',
   'session_defer.c',
   'session_divert.c',
   'session_evict.c',

@@ -58,5 +58,21 @@ done
 kill -9 "$pid"
 wait_until 60 has_restarted 3 || fail "the mount has not restarted again"
 ! grep "deferred_ops=[1-9]" "$work/cluster/mount.log" || fail "changes were deferred"
+
+echo "A close that cannot reach the feed of changes holds up no upgrade"
+gabion watch / --cursor "$work/cursor" --once
+{ exec 3>"$dir/empty" && touch "$work/opened" && exec sleep 600; } &
+writer=$!
+loads+=("$writer")
+wait_until 60 test -e "$work/opened" || fail "the writer has not begun"
+mkdir "$work/other"
+cluster mount "$work/other" >/dev/null
+cat "$work/other/${dir##*/}"/* >/dev/null # recalls the leases
+cluster umount "$work/other"
+cluster kill "$node"
+kill "$writer"
+wait "$writer" || true
+timeout 60 "$build/fusefs/gabion-fusefs" --upgrade "$mnt"
+cluster start "$node"
 cluster umount "$mnt"
 loads=()
