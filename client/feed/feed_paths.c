@@ -143,6 +143,19 @@ static bool is_usable(const struct feed *feed, const struct known_name *known)
            (known->until_ms == 0 || feed->polled_ms < known->until_ms);
 }
 
+/* If the next record of the inode's shard is an arrival of slots, the earlier
+ * names may be in the feed of their source. */
+static uint32_t first_to_ask(const struct feed *feed, uint64_t ino)
+{
+    const uint32_t owner = meta_client_shard(feed->meta, ino);
+    const struct feed_item *head = feed_shard_head(&feed->shards[owner]);
+
+    return head != NULL && head->record != NULL &&
+                   head->record->kind == GABION__RECORD_KIND__RECORD_SLOTS
+               ? head->record->source
+               : owner;
+}
+
 /* Check that the cache has the record's path.
  * Errors: -ENOENT it lacks the answer to `*ret_question`; -EXDEV the path is
  * not below the root; -ELOOP */
@@ -165,7 +178,7 @@ static int walk(const struct feed *feed,
         if (!is_usable(feed, known)) {
             ret_question->name.ino = ino;
             ret_question->shard =
-                depth > 0 ? meta_client_shard(feed->meta, ino) : source.shard;
+                depth > 0 ? first_to_ask(feed, ino) : source.shard;
             return -ENOENT;
         }
         if (depth++ > feed->names.n_entries) {
