@@ -192,6 +192,18 @@ static void remember_tie(struct feed *feed, uint64_t tie)
     hash_table_insert(&feed->ties, link, tie);
 }
 
+/* One scan covers all gaps that were known before it. */
+static void pop_gaps(struct feed *feed)
+{
+    for (uint32_t i = 0; i < feed->n_shards; i++) {
+        const struct feed_item *head = feed_shard_head(&feed->shards[i]);
+
+        if (head != NULL && head->record == NULL) {
+            feed_shard_pop(&feed->shards[i]);
+        }
+    }
+}
+
 int feed_merge_next(struct feed *feed, struct feed_visitor *visitor)
 {
     struct feed_source sources[OP_RECORDS_MAX];
@@ -223,7 +235,7 @@ int feed_merge_next(struct feed *feed, struct feed_visitor *visitor)
     }
     if (n == 0) {
         feed_paths_clear(feed);
-        feed_shard_pop(&feed->shards[number]);
+        pop_gaps(feed);
     }
     feed_paths_pass(feed, sources, n);
     for (size_t i = 0; i < n; i++) {
