@@ -132,6 +132,10 @@ bool feed_is_started(const struct feed *feed);
  * and each has replied. */
 bool feed_is_drained(const struct feed *feed);
 
+/* As feed_is_drained(), but changes after `time_ms` (clock_mono_ms()) may be
+ * left. While several shards are busy, a feed is never drained. */
+bool feed_has_reached(const struct feed *feed, int64_t time_ms);
+
 /* The number of shards that have failed to reply for five seconds. */
 size_t feed_n_unreachable(const struct feed *feed);
 

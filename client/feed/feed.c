@@ -164,3 +164,18 @@ bool feed_is_drained(const struct feed *feed)
     }
     return is_drained;
 }
+
+bool feed_has_reached(const struct feed *feed, int64_t time_ms)
+{
+    bool has_reached = feed->n_shards == meta_client_n_shards(feed->meta);
+
+    for (uint32_t i = 0; has_reached && i < feed->n_shards; i++) {
+        const struct feed_shard *shard = &feed->shards[i];
+        const struct feed_item *head = feed_shard_head(shard);
+
+        has_reached = head != NULL
+                          ? head->complete_ms >= time_ms
+                          : !shard->is_behind || shard->complete_ms >= time_ms;
+    }
+    return has_reached;
+}

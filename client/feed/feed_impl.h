@@ -19,6 +19,7 @@ struct feed_item {
     uint64_t epoch;             /* with `offset`, the position after it */
     uint64_t offset;
     int64_t received_ms;
+    int64_t complete_ms; /* that of its shard before this reply */
 };
 
 struct feed_shard {
@@ -32,6 +33,7 @@ struct feed_shard {
     struct meta_scatter_call poll;
     int64_t asked_ms;    /* the first attempt since the last reply; 0: none */
     int64_t answered_ms; /* when the last poll with a reply began */
+    int64_t complete_ms; /* when the last one began that fetched all */
     int64_t due_ms;      /* of the next poll */
     unsigned n_failures; /* since the last reply */
     bool is_polling;

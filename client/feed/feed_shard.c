@@ -133,13 +133,13 @@ static int enqueue(struct feed_shard *shard, Gabion__ReadFeedReply *reply)
     memmove(shard->items, &shard->items[shard->first],
             n * sizeof *shard->items);
     if (reply->has_gap) {
-        shard->items[n++] =
-            (struct feed_item){ NULL, next->epoch, next->offset, now_ms };
+        shard->items[n++] = (struct feed_item){ NULL, next->epoch, next->offset,
+                                                now_ms, shard->complete_ms };
     }
     for (size_t i = 0; !reply->has_gap && i < reply->n_record; i++) {
-        shard->items[n++] =
-            (struct feed_item){ reply->record[i], next->epoch,
-                                reply->record[i]->next, now_ms };
+        shard->items[n++] = (struct feed_item){ reply->record[i], next->epoch,
+                                                reply->record[i]->next, now_ms,
+                                                shard->complete_ms };
         reply->record[i] = NULL;
     }
     shard->first = 0;
@@ -230,6 +230,8 @@ static int take_reply(struct feed *feed,
     shard->n_failures = 0;
     shard->asked_ms = 0;
     shard->answered_ms = shard->poll.target.picked_ms;
+    shard->complete_ms =
+        reply->has_more ? shard->complete_ms : shard->answered_ms;
     shard->due_ms = reply->has_more ? 0 : shard->answered_ms + PERIOD_MS;
     feed->map_version = MAX(feed->map_version, reply->map_version);
     return 0;

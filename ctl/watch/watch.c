@@ -296,19 +296,24 @@ static int read_feed(struct watch *watch)
 
 static int follow(struct watch *watch)
 {
+    int64_t present_ms = clock_mono_ms();
     int rc;
 
-    watch->reachable_ms = clock_mono_ms();
+    watch->reachable_ms = present_ms;
     do {
+        const bool is_ending = ends_at_present(watch);
+
         reload_identity(watch);
         rc = read_feed(watch);
+        present_ms = is_ending ? present_ms : clock_mono_ms();
         rc = rc != 0 ? rc : report_state(watch);
         if (rc == 0 && clock_mono_ms() - watch->saved_ms >=
                            (watch->has_printed ? SAVE_MS : IDLE_SAVE_MS)) {
             rc = save_cursor(watch);
         }
-    } while (rc == 0 && !is_signaled &&
-             !(ends_at_present(watch) && feed_is_drained(watch->feed)));
+    } while (
+        rc == 0 && !is_signaled &&
+        !(ends_at_present(watch) && feed_has_reached(watch->feed, present_ms)));
 
     /* After a failure of the output, its last lines may not have been read. */
     if (rc == 0 || rc == -EINTR || rc == -EHOSTUNREACH) {

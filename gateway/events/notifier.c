@@ -49,13 +49,16 @@ static int on_event(void *context, const struct feed_event *change)
     return rc;
 }
 
+/* A busy feed counts as up to date if it lags by no more than this. */
+#define LAG_MS 500
+
 /* While the feed has more, that may include the end of an open change. */
 static int end_overdue(struct delivery *delivery)
 {
-    int64_t due_ms =
-        feed_is_drained(delivery->feed)
-            ? clock_mono_ms() - delivery->courier->webhook->quiet_ms
-            : INT64_MIN;
+    const int64_t now_ms = clock_mono_ms();
+    int64_t due_ms = feed_has_reached(delivery->feed, now_ms - LAG_MS)
+                         ? now_ms - delivery->courier->webhook->quiet_ms
+                         : INT64_MIN;
     struct open_change *oldest;
     int rc = 0;
 

@@ -177,6 +177,8 @@ START_TEST(a_refused_event_comes_again)
     } while (rc == 0);
     refusal = 0;
     FAILS(rc, EAGAIN);
+    ck_assert(!feed_is_drained(feed) && feed_has_reached(feed, since_ms));
+    ck_assert(!feed_has_reached(feed, clock_mono_ms() + 1));
     expect("put file;");
 }
 END_TEST
