@@ -296,7 +296,7 @@ int apply_link(struct apply *apply, const Gabion__Link *op)
                             true);
     }
     if (rc == 0) {
-        rc = name_edit_end_draft(apply, &inode);
+        rc = name_edit_end_draft(apply, &inode, false);
     }
     if (rc == 0) {
         rc = meta_inode_put(apply->db, &inode);

@@ -273,7 +273,8 @@ static int do_link(struct work *work, const Gabion__TxnStep *step)
     inode->is_changed = true;
     rc = name_edit_link(work->apply, &inode->inode, gained, &step->restores,
                         true);
-    return rc != 0 ? rc : name_edit_end_draft(work->apply, &inode->inode);
+    return rc != 0 ? rc
+                   : name_edit_end_draft(work->apply, &inode->inode, false);
 }
 
 static int check_drop(struct apply *apply,

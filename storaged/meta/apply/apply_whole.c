@@ -86,8 +86,12 @@ int apply_annotate(struct apply *apply, const Gabion__Annotate *op)
     struct meta_inode inode;
     int rc = apply_get_inode(apply, op->ino, &inode);
 
-    if (rc != 0 || inode.nlink == 0) {
-        return rc != 0 ? rc : -ENOENT;
+    /* A file from O_TMPFILE gets its xattrs before its name. */
+    if (rc == 0 && inode.nlink == 0) {
+        rc = inode.parent != 0 ? name_edit_check_draft(apply, &inode) : -ENOENT;
+    }
+    if (rc != 0) {
+        return rc;
     }
     if (meta_inode_is_sealed(&inode)) {
         return -EROFS;
@@ -327,7 +331,7 @@ static int write_new(struct apply *apply,
 
 static int write_draft(struct apply *apply, struct meta_inode *inode)
 {
-    int rc = name_edit_end_draft(apply, inode);
+    int rc = name_edit_end_draft(apply, inode, true);
 
     return rc != 0 ? rc : meta_inode_put(apply->db, inode);
 }

@@ -73,10 +73,11 @@ int name_edit_begin_draft(const struct apply *apply, struct meta_inode *inode)
     return rc != 0 ? rc : meta_extra_put(apply->db, inode, &extra);
 }
 
-int name_edit_end_draft(const struct apply *apply, struct meta_inode *inode)
+int name_edit_end_draft(const struct apply *apply,
+                        struct meta_inode *inode,
+                        bool resets_version)
 {
-    static const struct meta_extra published = { .content_version = 1,
-                                                 .draft = META_DRAFT_NO };
+    struct meta_extra extra = { .content_version = 1 };
     uint64_t orphan = inode->orphan;
     int rc;
 
@@ -85,12 +86,15 @@ int name_edit_end_draft(const struct apply *apply, struct meta_inode *inode)
         return 0;
     }
     rc = meta_db_run(apply->db, META_ORPHAN_DELETE, SQL_VALUES(orphan));
-    return rc != 0 ? rc : meta_extra_put(apply->db, inode, &published);
+    if (rc == 0 && !resets_version) {
+        rc = meta_extra_get(apply->db, inode, &extra);
+    }
+    extra.draft = META_DRAFT_NO;
+    return rc != 0 ? rc : meta_extra_put(apply->db, inode, &extra);
 }
 
-/* In a trial, only `orphan` shows that an earlier op has ended the draft.
- * Errors: -ENOENT the inode is not a draft that Link may name */
-static int check_nameless(const struct apply *apply,
+/* In a trial, only `orphan` shows that an earlier op has ended the draft. */
+int name_edit_check_draft(const struct apply *apply,
                           const struct meta_inode *inode)
 {
     struct meta_extra extra;
@@ -115,7 +119,7 @@ int name_edit_check_link(const struct apply *apply,
         return -EPERM;
     }
     if (inode->nlink == 0) {
-        return check_nameless(apply, inode);
+        return name_edit_check_draft(apply, inode);
     }
     return inode->nlink < LINKS_MAX ? 0 : -EMLINK;
 }

@@ -34,9 +34,14 @@ MUST_CHECK int name_edit_begin_draft(const struct apply *apply,
                                      struct meta_inode *inode);
 
 /* Call after name_edit_link(). If the file was a draft, it stops being an
- * orphan. */
+ * orphan. With `resets_version`, its content version becomes 1. */
 MUST_CHECK int name_edit_end_draft(const struct apply *apply,
-                                   struct meta_inode *inode);
+                                   struct meta_inode *inode,
+                                   bool resets_version);
+
+/* Errors: -ENOENT the inode is not a draft that Link may name */
+MUST_CHECK int name_edit_check_draft(const struct apply *apply,
+                                     const struct meta_inode *inode);
 
 /* Check that the inode may get another name. `restores` is as in Link, and may
  * be NULL. Errors: -EPERM, -ENOENT, -EMLINK */
