@@ -94,7 +94,9 @@ static int prepare_handle(const struct fs_caller *caller,
     Gabion__Attr attr;
     int rc = revalidate(handle, &attr);
 
-    if (rc == 0 && (handle->flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY) {
+    /* An empty file, such as a lock file, cannot be running. */
+    if (rc == 0 && attr.size > 0 &&
+        (handle->flags & (O_ACCMODE | O_TRUNC)) != O_RDONLY) {
         rc = fs_check_not_running(handle->client, handle->inode);
     }
     if (rc != 0) {
