@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <time.h>
 #include <unistd.h>
@@ -34,6 +35,11 @@
 #define SLEEP_POLL_NS  200000
 #define SLEEP_POLLS    4000
 
+/* Calls that older headers lack. All architectures use these numbers. */
+#define CALL_FCHMODAT2     452
+#define CALL_SETXATTRAT    463
+#define CALL_REMOVEXATTRAT 466
+
 /* The columns of the lines "Uid:" and "Gid:". */
 enum {
     ID_REAL,
@@ -48,6 +54,7 @@ struct status {
     uint64_t pending; /* signals for the thread or for its process */
     uint64_t handled; /* signals that are blocked, ignored or caught */
     bool has_memory;  /* false for the kernel's threads, and exiting ones */
+    bool has_capabilities;
     uint32_t uids[ID_KINDS], gids[ID_KINDS]; /* valid if `has_memory` */
 };
 
@@ -78,6 +85,8 @@ static void parse_line(const char *line, struct status *status)
         status->handled |= strtoull(value, NULL, 16);
     } else if (has_key(line, "VmSize:")) {
         status->has_memory = true;
+    } else if (has_key(line, "CapPrm:")) {
+        status->has_capabilities = strtoull(value, NULL, 16) != 0;
     } else if (has_key(line, "Uid:")) {
         parse_ids(value, status->uids);
     } else if (has_key(line, "Gid:")) {
@@ -241,8 +250,20 @@ static bool uses_real_ids(const struct call *call)
     }
 }
 
-/* The threads of nfsd and io_uring borrow the IDs of others. access(2) uses the
- * real IDs, which in a set-ID program have fewer rights. */
+static bool can_change_ids(const struct status *status)
+{
+    for (int i = 0; i < ID_KINDS; i++) {
+        if (status->uids[i] != status->uids[ID_FILES] ||
+            status->gids[i] != status->gids[ID_FILES]) {
+            return true;
+        }
+    }
+    return status->has_capabilities || status->uids[ID_FILES] == 0;
+}
+
+/* The threads of nfsd borrow the IDs of others. Those of io_uring show the IDs
+ * that their program had when they began. access(2) uses the real IDs, which in
+ * a set-ID program have fewer rights. */
 bool caller_ids(uint32_t tid, uint32_t *ret_uid, uint32_t *ret_gid)
 {
     struct status status;
@@ -250,7 +271,8 @@ bool caller_ids(uint32_t tid, uint32_t *ret_uid, uint32_t *ret_gid)
     int kind = ID_FILES;
 
     if (!read_status(tid, &status) || !status.has_memory ||
-        (read_flags(tid, FLAG_IO_WORKER) & FLAG_IO_WORKER) != 0) {
+        (can_change_ids(&status) &&
+         (read_flags(tid, FLAG_IO_WORKER) & FLAG_IO_WORKER) != 0)) {
         return false;
     }
     if (status.uids[ID_REAL] != status.uids[ID_FILES] ||
@@ -264,6 +286,72 @@ bool caller_ids(uint32_t tid, uint32_t *ret_uid, uint32_t *ret_gid)
     *ret_uid = status.uids[kind];
     *ret_gid = status.gids[kind];
     return true;
+}
+
+static bool can_cause_copy_up(long number)
+{
+    switch (number) {
+#ifdef SYS_open
+    case SYS_open:
+    case SYS_creat:
+    case SYS_chmod:
+    case SYS_chown:
+    case SYS_lchown:
+    case SYS_utimes:
+    case SYS_futimesat:
+    case SYS_unlink:
+    case SYS_rmdir:
+#endif
+#ifdef SYS_utime
+    case SYS_utime:
+#endif
+    case SYS_openat:
+    case SYS_openat2:
+    case SYS_truncate:
+    case SYS_fchmod:
+    case SYS_fchmodat:
+    case SYS_fchown:
+    case SYS_fchownat:
+    case SYS_utimensat:
+    case SYS_unlinkat:
+    case SYS_setxattr:
+    case SYS_lsetxattr:
+    case SYS_fsetxattr:
+    case SYS_removexattr:
+    case SYS_lremovexattr:
+    case SYS_fremovexattr:
+    case CALL_FCHMODAT2:
+    case CALL_SETXATTRAT:
+    case CALL_REMOVEXATTRAT:
+        return true;
+    default:
+        return classify(number) == SYSTEM_CALL_RENAME ||
+               classify(number) == SYSTEM_CALL_CREATE;
+    }
+}
+
+bool caller_is_copying_up(uint32_t tid)
+{
+    struct call call = { .number = 0 };
+
+    return read_call(tid, &call) && can_cause_copy_up(call.number);
+}
+
+bool caller_shares_user_namespace(uint32_t tid)
+{
+    FILE *file = process_open((pid_t)tid, "ns/user");
+    struct stat theirs;
+    struct stat own;
+    bool is_same;
+
+    if (file == NULL) {
+        return false;
+    }
+    is_same = fstat(fileno(file), &theirs) == 0 &&
+              stat("/proc/self/ns/user", &own) == 0 &&
+              theirs.st_ino == own.st_ino;
+    (void)fclose(file);
+    return is_same;
 }
 
 bool caller_is_umount(uint32_t tid)

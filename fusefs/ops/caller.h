@@ -29,5 +29,13 @@ system_call_probe caller_system_call;
  * does not make once it has begun to replace the program. */
 bool caller_ids(uint32_t tid, uint32_t *ret_uid, uint32_t *ret_gid);
 
+/* For a thread that waits for a LISTXATTR or IOCTL: whether its system call is
+ * known to change a file in another way. The request then comes from overlayfs,
+ * which is copying a file to its upper layer. */
+bool caller_is_copying_up(uint32_t tid);
+
+/* Whether the thread is known to be in this process's user namespace. */
+bool caller_shares_user_namespace(uint32_t tid);
+
 /* Whether the thread is visible and belongs to umount(8). */
 bool caller_is_umount(uint32_t tid);

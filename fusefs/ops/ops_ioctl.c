@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "common/file_flags.h"
+#include "fusefs/ops/caller.h"
 #include "fusefs/ops/ops.h"
 
 #include "client/api/fs_cache.h"
@@ -104,6 +105,10 @@ static void set_flags(const void *argument)
                  ? fs_set_flags(&caller, request->ino, request->flags)
                  : -EPERM;
 
+    /* overlayfs would refuse every change of a lower file with such flags. */
+    if (rc == -EOPNOTSUPP && caller_is_copying_up((uint32_t)caller.pid)) {
+        rc = 0;
+    }
     if (rc != 0) {
         ops_reply_error(request->req, rc);
     } else {

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fusefs/ops/caller.h"
 #include "fusefs/ops/flush_request.h"
 #include "fusefs/ops/ops.h"
 #include "fusefs/ops/upgrade_request.h"
@@ -124,9 +125,32 @@ void ops_getxattr(fuse_req_t req,
     reply_value(req, rc, value, length, size);
 }
 
+/* fs_caller.identify. overlayfs copies a file with the rights of the user who
+ * has mounted it. In another user namespace that need not be root, and the copy
+ * would fail on a name that it cannot read. */
+static struct fs_caller identify_lister(struct fs_caller caller)
+{
+    uint32_t thread = (uint32_t)caller.pid;
+
+    caller = ops_identify(caller);
+    if (caller.uid != 0 && caller_shares_user_namespace(thread) &&
+        caller_is_copying_up(thread)) {
+        caller.uid = 0;
+    }
+    return caller;
+}
+
+static struct fs_caller begin_listing(fuse_req_t req)
+{
+    struct fs_caller caller = ops_begin_caller(req);
+
+    caller.identify = identify_lister;
+    return caller;
+}
+
 void ops_listxattr(fuse_req_t req, fuse_ino_t node, size_t size)
 {
-    const struct fs_caller caller = ops_begin_caller(req);
+    const struct fs_caller caller = begin_listing(req);
     uint64_t ino = ops_ino(caller.client, node);
     char list[XATTR_LIST_MAX];
     size_t length = 0;

@@ -1,5 +1,7 @@
 """ID-mapped mounts, and the client's own checks of a caller. Usage: idmap.py MOUNTPOINT NEW-NAME"""
 import ctypes
+import errno
+import mmap
 import os
 import struct
 import subprocess
@@ -8,6 +10,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 OPEN_TREE, MOUNT_SETATTR = 428, 442
+IO_URING_SETUP, IO_URING_ENTER, IORING_OP_STATX, IORING_OFF_SQES = 425, 426, 21, 0x10000000
 AT_FDCWD, AT_EMPTY_PATH = -100, 0x1000
 OPEN_TREE_CLONE, MOUNT_ATTR_IDMAP, RENAME_WHITEOUT = 1, 0x100000, 4
 SHIFT = 100000
@@ -51,6 +54,26 @@ def may(user: int, call: Callable[[], object], real: int | None = None) -> bool:
         os.setresgid(0, 0, 0)
 
 
+def stat_by_ring(user: int, path: str) -> int:
+    """The errno of a statx by a thread of io_uring, or ENOSYS if the user gets no ring."""
+    if child := os.fork():
+        return os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+    os.setgid(user)
+    os.setuid(user)
+    params = (ctypes.c_uint32 * 30)()
+    ring = libc.syscall(IO_URING_SETUP, 1, params)
+    if ring < 0:
+        os._exit(errno.ENOSYS)
+    tail, completions = params[11], params[25]
+    queues, entries = mmap.mmap(ring, mmap.PAGESIZE), mmap.mmap(ring, 64, offset=IORING_OFF_SQES)
+    text, result = ctypes.create_string_buffer(path.encode()), ctypes.create_string_buffer(256)
+    struct.pack_into("BiQQ", entries, 0, IORING_OP_STATX, AT_FDCWD,
+                     ctypes.addressof(result), ctypes.addressof(text))
+    struct.pack_into("I", queues, tail, 1)
+    checked(libc.syscall(IO_URING_ENTER, ring, 1, 1, 1, None, None))
+    os._exit(-struct.unpack_from("Qi", queues, completions)[1])
+
+
 def owner(path: str) -> tuple[int, int]:
     return os.lstat(path).st_uid, os.lstat(path).st_gid
 
@@ -85,6 +108,8 @@ for user in 0, 1000, 1001:
     assert keeps_mode(user, 0o2666, lambda: os.truncate("file", 4)) != is_stranger
 assert keeps_mode(0, 0o2666, lambda: os.chown("file", 1000, 1000))
 assert not may(0, lambda: os.access(closed, os.R_OK), real=1001)
+assert stat_by_ring(1000, closed) in (0, errno.ENOSYS)
+assert stat_by_ring(1001, closed) in (errno.EACCES, errno.ENOSYS)
 
 print("a mapped mount", flush=True)
 os.fchdir(open_mapped())

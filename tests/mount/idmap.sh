@@ -1,5 +1,5 @@
 #!/bin/bash
-# ID-mapped mounts, also after the mount has passed to another process; see idmap.py.
+# ID-mapped mounts, also after the mount has passed to another process; see idmap.py and overlay.py.
 if ! printf '6.12\n%s\n' "$(uname -r)" | sort -CV || ! unshare --user true; then
     echo "skipped: this needs Linux 6.12 and user namespaces"
     exit 77
@@ -26,6 +26,8 @@ setfacl -m u:1001:rx "$mnt/acl"
 python3 "$here/idmap.py" "$mnt" first
 "$build/fusefs/gabion-fusefs" --upgrade "$mnt"
 python3 "$here/idmap.py" "$mnt" second
+python3 "$here/overlay.py" "$mnt" "$mnt"
+python3 "$here/overlay.py" /var/tmp "$mnt"
 
 cluster umount "$mnt"
 
