@@ -149,3 +149,6 @@ MUST_CHECK char *feed_cursor(const struct feed *feed);
 bool feed_is_before(const struct feed *feed,
                     const struct feed_event *event,
                     const char *cursor);
+
+/* Whether feed_is_before() is false for all events that are still to come. */
+bool feed_has_passed(const struct feed *feed, const char *cursor);

@@ -98,3 +98,19 @@ bool feed_is_before(const struct feed *feed,
     gabion__feed_cursor__free_unpacked(other, NULL);
     return is_before;
 }
+
+bool feed_has_passed(const struct feed *feed, const char *cursor)
+{
+    Gabion__FeedCursor *other = decode(cursor);
+    size_t n = other != NULL ? other->n_position : 0;
+    bool has_passed = true;
+
+    for (size_t i = 0; has_passed && i < n && i < SHARDS_MAX; i++) {
+        const Gabion__FeedPosition *passed = &feed->shards[i].passed;
+
+        has_passed = passed->epoch != other->position[i]->epoch ||
+                     passed->offset >= other->position[i]->offset;
+    }
+    gabion__feed_cursor__free_unpacked(other, NULL);
+    return has_passed;
+}

@@ -5,10 +5,13 @@
  * cursor before all later changes, and its gateway reads the rules again. */
 #include "cluster/map/cluster_map.h"
 #include "common/feature.h"
+#include "common/log.h"
 
 #include "gateway/access/access.h"
 #include "gateway/auth/payload.h"
+#include "gateway/bucket/handlers.h"
 #include "gateway/events/event_rules.h"
+#include "gateway/events/former_rules.h"
 #include "gateway/events/handlers.h"
 #include "gateway/events/notifier.h"
 #include "gateway/events/progress.h"
@@ -87,6 +90,32 @@ static enum s3_error find_starts(struct s3_request *request,
     return s3_fail_errno(request, rc);
 }
 
+/* The copies do no harm if the request then fails. */
+static enum s3_error store_former_rules(struct s3_request *request,
+                                        const struct bucket *bucket)
+{
+    const Gabion__S3__Notification *old = bucket->settings->notification;
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && old != NULL && i < old->n_starts; i++) {
+        rc =
+            former_rules_store(request->store, old->starts[i]->webhook, bucket);
+        if (rc == -ENOSPC) {
+            log_warn("no space for a bucket's former rules: its waiting events "
+                     "may be lost");
+            rc = 0;
+        }
+    }
+    return s3_fail_errno(request, rc);
+}
+
+enum s3_error handle_delete_bucket_with_events(struct s3_request *request)
+{
+    enum s3_error error = store_former_rules(request, request->bucket);
+
+    return error == S3_OK ? handle_delete_bucket(request) : error;
+}
+
 /* A webhook that stays keeps its start, and so the events that wait for it. */
 static enum s3_error set_rules(struct s3_request *request,
                                struct bucket *bucket,
@@ -96,6 +125,7 @@ static enum s3_error set_rules(struct s3_request *request,
     const Gabion__S3__Notification *old = bucket->settings->notification;
     Gabion__S3__Notification *stored =
         ARENA_NEW(request->arena, Gabion__S3__Notification, 1);
+    enum s3_error error = store_former_rules(request, bucket);
 
     *stored = replacement->wanted;
     stored->starts = ARENA_NEW(request->arena, Gabion__S3__NotificationStart *,
@@ -111,7 +141,7 @@ static enum s3_error set_rules(struct s3_request *request,
         replacement->old = *old;
     }
     bucket->settings->notification = stored->n_rules > 0 ? stored : NULL;
-    return S3_OK;
+    return error;
 }
 
 static enum s3_error note_rules(struct s3_request *request,

@@ -13,6 +13,7 @@
 #include "gateway/bucket/location.h"
 #include "gateway/events/event_rules.h"
 #include "gateway/protocol/date.h"
+#include "gateway/protocol/encoding.h"
 #include "gateway/store/key.h"
 
 #define SAVE_PERIOD_MS 1000
@@ -84,12 +85,26 @@ static int open_feed(struct delivery *delivery, const char *cursor)
     return rc;
 }
 
+static int load_rules(struct delivery *delivery)
+{
+    int rc = subscribers_load_all(&delivery->subscribers);
+
+    return rc != 0 ? rc : former_rules_load(&delivery->former);
+}
+
+static bool has_rules(const struct delivery *delivery)
+{
+    return delivery->subscribers.table.n_entries > 0 ||
+           delivery->former.table.n_entries > 0;
+}
+
 static int resume(struct delivery *delivery, const struct progress *progress)
 {
     const Gabion__S3__Progress *stored = progress->stored;
     int rc = stored->cursor[0] != '\0' ? 0 : DELIVERY_OVER;
 
     delivery->progress_ino = progress->info.ino;
+    delivery->former.directory = progress->info.ino;
     delivery->generation = stored->generation;
     delivery->stored_turn = stored->turn;
     delivery->sequencer = stored->sequencer;
@@ -113,6 +128,7 @@ int delivery_init(struct delivery *delivery, struct courier *courier)
     *delivery = (struct delivery){
         .courier = courier,
         .subscribers = { .store = courier->store, .webhook = courier->webhook },
+        .former = { .store = courier->store, .webhook = courier->webhook },
     };
     open_changes_init(&delivery->open);
     if (rc == 0 && getentropy(&delivery->turn, sizeof delivery->turn) != 0) {
@@ -123,7 +139,7 @@ int delivery_init(struct delivery *delivery, struct courier *courier)
     }
     arena_close(&arena);
     if (rc == 0) {
-        rc = subscribers_load_all(&delivery->subscribers);
+        rc = load_rules(delivery);
     }
     /* This stops a gateway that has lost the mutex without noticing. */
     return rc != 0 ? rc : delivery_save(delivery);
@@ -133,6 +149,7 @@ void delivery_close(struct delivery *delivery)
 {
     feed_close(delivery->feed);
     subscribers_close(&delivery->subscribers);
+    former_rules_close(&delivery->former);
     open_changes_close(&delivery->open);
 }
 
@@ -164,7 +181,7 @@ int delivery_check(struct delivery *delivery)
 
     if (rc == 0 && progress.stored->generation != delivery->generation) {
         delivery->generation = progress.stored->generation;
-        rc = subscribers_load_all(&delivery->subscribers);
+        rc = load_rules(delivery);
     }
     arena_close(&arena);
     return rc;
@@ -208,6 +225,7 @@ int delivery_save(struct delivery *delivery)
         delivery->stored_turn = delivery->turn;
         delivery->is_dirty = false;
         delivery->n_passed = 0;
+        former_rules_prune(&delivery->former, delivery->feed);
     }
     return rc == -ENOSPC ? 0 : rc; /* a full cluster still sends events */
 }
@@ -228,14 +246,14 @@ int delivery_end_if_unused(struct delivery *delivery)
     struct progress progress;
     int rc;
 
-    if (delivery->subscribers.table.n_entries > 0) {
+    if (has_rules(delivery)) {
         return 0;
     }
     rc = load_own(delivery, &arena, &progress);
     if (rc == 0) {
-        rc = subscribers_load_all(&delivery->subscribers);
+        rc = load_rules(delivery);
     }
-    if (rc == 0 && delivery->subscribers.table.n_entries == 0) {
+    if (rc == 0 && !has_rules(delivery)) {
         uint64_t generation = progress.stored->generation;
 
         gabion__s3__progress__init(progress.stored);
@@ -265,6 +283,10 @@ const struct bucket *delivery_find_bucket(const struct delivery *delivery,
     const struct subscriber *found =
         subscribers_find(&delivery->subscribers, path);
 
+    if (delivery->change != NULL) {
+        found = former_rules_choose(&delivery->former, delivery->feed,
+                                    delivery->change, path, found);
+    }
     if (found == NULL ||
         store_is_mirrored(delivery->courier->store, found->bucket.info.ino) ||
         (delivery->change != NULL &&
@@ -322,24 +344,31 @@ static int post(struct delivery *delivery,
     struct errmsg msg = { "out of memory" };
     uint64_t n_dropped;
     const char *json;
-    bool is_sent;
+    const char *path = url_encode_path(&arena, message.event->path);
+    int rc;
 
     message.bucket = bucket->name;
     message.owner = owner_name(&request, bucket, OWNER_OF_BUCKET);
     message.region = location_region(&request, bucket);
     json = message_format(&arena, &message);
-    is_sent =
-        json != NULL && webhook_client_post(courier->client, json, &msg) == 0;
-    arena_close(&arena);
-    count(delivery, is_sent ? COURIER_SENT : COURIER_FAILURES);
-    delivery->is_dirty |= is_sent;
-    if (!is_sent && !worker_is_stopping(&courier->worker) &&
+    rc = json != NULL ? webhook_client_post(courier->client, json, &msg) : -EIO;
+    count(delivery, rc == 0 ? COURIER_SENT : COURIER_FAILURES);
+    if (rc == -EBADMSG) {
+        count(delivery, COURIER_DROPPED);
+        log_warn("dropped an event webhook=%s event=%s object=%s error=\"%s\"",
+                 courier->webhook->name,
+                 event_rules_type_name(message.event->type), path, msg.text);
+        rc = 0;
+    }
+    delivery->is_dirty |= rc == 0;
+    if (rc != 0 && !worker_is_stopping(&courier->worker) &&
         log_limit_allow(&courier->warnings, WARN_PERIOD_MS, &n_dropped)) {
         log_warn("cannot deliver an event, will retry webhook=%s error=\"%s\" "
-                 "suppressed=%" PRIu64,
-                 courier->webhook->name, msg.text, n_dropped);
+                 "object=%s suppressed=%" PRIu64,
+                 courier->webhook->name, msg.text, path, n_dropped);
     }
-    return is_sent ? 0 : -EAGAIN;
+    arena_close(&arena);
+    return rc == 0 ? 0 : -EAGAIN;
 }
 
 /* Serve the rules from `*n_done` on. Errors: those of post() */
@@ -364,12 +393,47 @@ static int post_all(struct delivery *delivery,
     return rc;
 }
 
+/* A mount removes or renames a bucket without storing its former rules. Do that
+ * for it, because the waiting events may be left to another turn. */
+static int store_missing_buckets(struct delivery *delivery)
+{
+    struct subscribers *set = &delivery->subscribers;
+    struct fs_name name = { 0 };
+    int rc = store_find_root(set->store, &name.parent);
+
+    if (rc != 0) {
+        return rc;
+    }
+    HASH_TABLE_FOR_EACH (link, &set->table) {
+        const struct bucket *bucket =
+            &HASH_ENTRY(link, struct subscriber, link)->bucket;
+        struct fs_info info = { 0 };
+
+        name.name = bucket->name;
+        rc = fs_whole_lookup(set->store->client, name, &info);
+        if (rc == -ENOENT || (rc == 0 && info.ino != bucket->info.ino)) {
+            rc = former_rules_store(set->store, set->webhook->name, bucket);
+            if (rc == 0) {
+                subscribers_forget(set, bucket->name, bucket->info.ino);
+            }
+        }
+        fs_info_clear(&info);
+        if (rc != 0) {
+            break; /* the next retry of this turn still has the rules */
+        }
+    }
+    return 0;
+}
+
 static int wait_to_retry(struct delivery *delivery, int64_t failing_ms)
 {
     int64_t end_ms = clock_mono_ms() + MIN(failing_ms, RETRY_MS_MAX);
     int rc = failing_ms < FAILING_MS_MAX ? delivery_save_if_due(delivery)
                                          : DELIVERY_OVER;
 
+    if (rc == 0) {
+        rc = store_missing_buckets(delivery);
+    }
     if (rc != 0) {
         return rc;
     }

@@ -9,6 +9,7 @@
 #include "common/log.h"
 
 #include "client/api/feed.h"
+#include "gateway/events/former_rules.h"
 #include "gateway/events/message.h"
 #include "gateway/events/open_changes.h"
 #include "gateway/events/progress.h"
@@ -22,6 +23,7 @@
 enum courier_metric {
     COURIER_SENT,
     COURIER_FAILURES,
+    COURIER_DROPPED,
     COURIER_GAPS,
     COURIER_IS_DELIVERING,
     N_COURIER_METRICS
@@ -44,6 +46,7 @@ struct delivery {
     struct courier *courier; /* borrowed */
     struct feed *feed;       /* owned */
     struct subscribers subscribers;
+    struct former_rules former;
     struct open_changes open;
     /* Borrowed: the change that is being handled. NULL for the events of a scan
      * or of an overdue open change. */

@@ -5,3 +5,6 @@
 
 s3_handler handle_get_bucket_notification;
 s3_handler handle_put_bucket_notification;
+
+/* DeleteBucket, which keeps the rules for the events that still wait. */
+s3_handler handle_delete_bucket_with_events;

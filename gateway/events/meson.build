@@ -3,6 +3,7 @@ gateway_sources += files(
   'configuration.c',
   'delivery.c',
   'event_rules.c',
+  'former_rules.c',
   'message.c',
   'notifier.c',
   'open_changes.c',

@@ -113,6 +113,8 @@ static int deliver_some(struct delivery *delivery)
     if (rc == 0) {
         rc = advance_complete(delivery);
     }
+    delivery->is_dirty |=
+        rc == 0 && former_rules_has_ended(&delivery->former, delivery->feed);
     return rc != 0 ? rc : delivery_save_if_due(delivery);
 }
 
@@ -276,6 +278,8 @@ void notifier_write_metrics(const struct notifier *notifier, FILE *page)
                            "Events that the webhook has accepted" },
         [COURIER_FAILURES] = { "gabion_s3_event_failures_total", METRIC_COUNTER,
                                "Requests to the webhook that have failed" },
+        [COURIER_DROPPED] = { "gabion_s3_events_dropped_total", METRIC_COUNTER,
+                              "Events that got a status of drop_on" },
         [COURIER_GAPS] = { "gabion_s3_event_gaps_total", METRIC_COUNTER,
                            "Times at which events may have been lost" },
         [COURIER_IS_DELIVERING] = { "gabion_s3_events_delivering", METRIC_GAUGE,

@@ -485,6 +485,9 @@ static int on_moved_directory(struct step *step,
     if (rc == 0) {
         rc = announce_tree(delivery, step->change->ino, old_path, path);
     }
+    if (rc == 0 && path == NULL) {
+        rc = announce_departed(delivery, step->change->ino, old_path);
+    }
     if (rc != 0 || old_path == NULL || path == NULL ||
         delivery_find_bucket(delivery, old_path) == NULL) {
         return rc;
@@ -501,6 +504,7 @@ static int follow_bucket(struct step *step, const char *path, uint64_t old_ino)
     if (path == NULL || path[0] == '\0' || strchr(path, '/') != NULL) {
         return 0;
     }
+    former_rules_end(&step->delivery->former, path, old_ino);
     subscribers_forget(&step->delivery->subscribers, path, old_ino);
     return subscribers_load(&step->delivery->subscribers, path);
 }

@@ -82,6 +82,20 @@ static int set_url(const struct setting_input *input)
     return set_text(input);
 }
 
+static int set_statuses(const struct setting_input *input)
+{
+    for (const char *rest = input->text; *rest != '\0';
+         rest += strspn(rest, ", \t")) {
+        if (strspn(rest, "0123456789") != 3 || (*rest != '4' && *rest != '5')) {
+            errmsg_set(input->msg,
+                       "this is not a list of statuses from 400 to 599");
+            return -EINVAL;
+        }
+        rest += 3;
+    }
+    return set_text(input);
+}
+
 static int fail_to_read(const struct setting_input *input, int rc)
 {
     errmsg_set(input->msg, "cannot read %s: %s", input->text, err_text(rc));
@@ -135,6 +149,8 @@ static const struct setting rows[] = {
         "trust these PEM certificates instead of the system's"),
     SETTING_TEXT("buckets", buckets, set_text, "PATTERNS", "*",
         "the buckets that may use the webhook, separated by commas"),
+    SETTING_TEXT("drop_on", drop_on, set_statuses, "STATUSES", NULL,
+        "do not repeat a request that gets one of these HTTP statuses"),
     TIME("timeout", timeout_ms, 100, 600000, "10s",
         "repeat a request that has no response after this time"),
     TIME("quiet", quiet_ms, 100, 3600000, "30s",

@@ -15,6 +15,7 @@ struct webhook {
     char *token; /* the content of the token file */
     char *ca_file;
     char *buckets;
+    char *drop_on;
     int64_t timeout_ms;
     int64_t quiet_ms;
     int64_t keep_ms;

@@ -2,7 +2,9 @@
 
 #include <curl/curl.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <strings.h>
 
 #include "common/memory/arena.h"
@@ -13,6 +15,7 @@
 struct webhook_client {
     CURL *curl;                 /* owned */
     struct curl_slist *headers; /* owned */
+    const char *drop_on;        /* borrowed; may be NULL */
 };
 
 bool webhook_client_accepts(const char *url)
@@ -96,6 +99,7 @@ int webhook_client_new(const struct webhook *webhook,
         free(client);
         return -ENOMEM;
     }
+    client->drop_on = webhook->drop_on;
     client->curl = curl_easy_init();
     if (client->curl == NULL || !set_headers(client, webhook->token) ||
         !set_options(client->curl, webhook, worker)) {
@@ -122,6 +126,7 @@ int webhook_client_post(struct webhook_client *client,
 {
     CURLcode result;
     long status = 0;
+    char digits[24];
 
     (void)curl_easy_setopt(client->curl, CURLOPT_POSTFIELDS, json);
     result = curl_easy_perform(client->curl);
@@ -135,5 +140,8 @@ int webhook_client_post(struct webhook_client *client,
         errmsg_set(msg, "status %ld%s", status,
                    status / 100 == 3 ? "; redirects are not followed" : "");
     }
-    return -EIO;
+    (void)snprintf(digits, sizeof digits, "%03ld", status);
+    return client->drop_on != NULL && strstr(client->drop_on, digits) != NULL
+               ? -EBADMSG
+               : -EIO;
 }

@@ -22,7 +22,8 @@ void webhook_client_free(struct webhook_client *client); /* NULL is allowed */
 
 /* POST a JSON document, and ignore the body of the response.
  * Errors: -EIO there is no response with a status of 2xx. `msg` has the reason,
- *         without any text from the URL or the response. */
+ *         without any text from the URL or the response.
+ *         -EBADMSG likewise, and the status is in `drop_on` */
 MUST_CHECK int webhook_client_post(struct webhook_client *client,
                                    const char *json,
                                    struct errmsg *msg);

@@ -181,6 +181,15 @@ class Events(webhooks.TestCase):
         self.hook.status = 200
         self.expect("Put a/key", "Delete a/key", "Delete b/key", "Put after")
 
+    def test_lifecycle_rules_and_odd_keys(self):
+        keys = ["old/\x01\x7f\t\\%20&", "old/\U0001f600\u2028 x", "old/%"]
+        for key in keys:
+            self.put(key)
+        self.s3.put_bucket_lifecycle_configuration(Bucket=self.bucket, LifecycleConfiguration={
+            "Rules": [{"Status": "Enabled", "Filter": {"Prefix": "old/"},
+                       "Expiration": {"Date": "2020-01-01T00:00:00Z"}}]})
+        self.expect(*(f"{event} {key}" for key in keys for event in ("Put", "Delete")))
+
 
 def crc32c(data):
     crc = 0xffffffff
@@ -255,6 +264,49 @@ class Delivery(webhooks.TestCase):
         with self.gateway(hook) as second:
             hook.wait_for("Put in-flight", "Delete sent", "Put still-open")
             self.assertEqual(metric(second, "event_gaps_total", hook), 0)
+
+    def test_former_rules_apply_to_waiting_events(self):
+        hook = self.webhook()
+        hook.status = 503
+        with self.gateway(hook) as gateway:
+            self.configure(gateway, hook.rule())
+            self.put("mount")
+            wait_until(lambda: hook.requests, "the first attempt")
+            shutil.rmtree(self.directory)
+            wait_until(lambda: os.listdir(self.progress(hook)[0]), "the rules are copied")
+            self.s3.create_bucket(Bucket=self.bucket)
+            for number, rules in enumerate([[hook.rule(prefix="a")], [hook.rule(prefix="b")], []]):
+                self.configure(gateway, *rules)
+                self.put(f"a/{number}")
+                self.put(f"b/c/{number}")
+            self.configure(gateway, hook.rule())
+        shutil.rmtree((self.directory / "b").rename(s3test.MOUNTED_BUCKETS.parent / self.bucket))
+        for number in range(3):
+            self.delete(f"a/{number}")
+        self.s3.delete_bucket(Bucket=self.bucket)
+        hook.status = 200
+        wanted = {"Put mount", "Delete mount", "Put a/0", "Put b/c/1",
+                  *(f"Delete {top}/{number}" for top in ("a", "b/c") for number in range(3))}
+        with self.gateway(hook) as gateway:
+            hook.wait_for(*wanted)
+            wait_until(lambda: not metric(gateway, "events_delivering", hook), "nothing runs")
+        self.assertEqual(set(hook.events()), wanted)
+        self.assertEqual(os.listdir(self.progress(hook)[0]), [])
+
+    def test_only_the_chosen_statuses_drop_an_event(self):
+        hook = self.webhook(drop_on="400, 422")
+        hook.status = 404
+        with self.gateway(hook) as gateway:
+            self.configure(gateway, hook.rule())
+            self.put("bad\n")
+            wait_until(lambda: hook.requests[1:], "the request is repeated")
+            hook.status = 422
+            wait_until(lambda: metric(gateway, "events_dropped_total", hook), "it is dropped")
+            hook.status = 200
+            self.put("good")
+            hook.wait_for("Put good")
+            self.assertEqual(set(hook.events()), {"Put good"})
+            self.assertRegex(gateway.log(), f"dropped an event.*{self.bucket}/bad%0A")
 
     def test_a_copy_of_a_bucket_starts_an_unused_webhook(self):
         hook = self.webhook()

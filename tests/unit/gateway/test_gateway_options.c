@@ -103,6 +103,7 @@ static const struct {
     { "[webhook a]\nurl = http://127.0.0.1:sesame\n", "not a URL" },
     { "[webhook ../a]\nquiet = 1s\n", "letters, digits" },
     { HOOK "token_file = /dev/null\n", "one word" },
+    { HOOK "drop_on = 400, 4xx\n", "statuses" },
     { HOOK "ca_file = /missing\n", "cannot read /missing" },
     { HOOK "keep = 8d\n", "keep: " },
 };

@@ -1,0 +1,224 @@
+/* The name of a copy is "INODE-TIME-BUCKET". The time only makes it unique. */
+#include "gateway/events/former_rules.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "common/clock.h"
+
+#include "gateway/bucket/dir_scan.h"
+#include "gateway/events/event_rules.h"
+#include "gateway/events/progress.h"
+
+#define NAME_FORMAT   "%016" PRIx64 "-%016" PRIx64 "-%s"
+#define PREFIX_LENGTH 34u
+#define COPY_MODE     0755 /* its parent is private */
+
+struct copy {
+    struct subscriber rules; /* its arena has the next two as well */
+    const char *entry_name;
+    const Gabion__S3__Progress *end;
+    bool is_void; /* it applies to no further change, whatever its end */
+};
+
+static int make_copy(struct arena *arena,
+                     const struct store *store,
+                     const struct bucket *bucket,
+                     const struct progress *progress,
+                     char *cursor)
+{
+    Gabion__S3__Annotation *annotation = annotation_new(arena);
+    Gabion__S3__Progress *end = ARENA_NEW(arena, Gabion__S3__Progress, 1);
+    struct fs_properties properties = { .mode = COPY_MODE,
+                                        .uid = bucket->info.uid,
+                                        .gid = bucket->info.gid };
+    const struct fs_name name = {
+        progress->info.ino,
+        arena_printf(arena, NAME_FORMAT, bucket->info.ino,
+                     (uint64_t)clock_mono_ns(), bucket->name),
+    };
+    int rc;
+
+    gabion__s3__progress__init(end);
+    end->cursor = cursor;
+    end->generation = progress->stored->generation;
+    annotation->progress = end;
+    annotation->bucket = annotation_new_bucket(arena);
+    annotation->bucket->acl = bucket->settings->acl;
+    annotation->bucket->location = bucket->settings->location;
+    annotation->bucket->versioning = bucket->settings->versioning;
+    annotation->bucket->notification = bucket->settings->notification;
+    properties.annotation = annotation_encode(arena, annotation);
+    rc = fs_whole_mkdir(store->client, name, &properties, NULL, NULL);
+    return rc == -EDQUOT || rc == -ENAMETOOLONG ? -ENOSPC : rc;
+}
+
+int former_rules_store(const struct store *store,
+                       char *webhook,
+                       const struct bucket *bucket)
+{
+    const struct webhook named = { .name = webhook }; /* it may be undefined */
+    Gabion__S3__NotificationStart *now;
+    struct arena arena = { 0 };
+    struct progress progress;
+    int rc = progress_load(&arena, store, webhook, &progress);
+
+    if (rc == 0) {
+        rc = progress.stored->cursor[0] != '\0'
+                 ? progress_find_start(&arena, store, &named, &now)
+                 : -ENOENT;
+    }
+    if (rc == 0) {
+        rc = make_copy(&arena, store, bucket, &progress, now->cursor);
+    }
+    if (rc == 0) {
+        rc = progress_note_rules(store, webhook, NULL, false);
+    }
+    arena_close(&arena);
+    return rc == -ENOENT || rc == -EOPNOTSUPP ? 0 : rc;
+}
+
+static struct copy *copy_of(struct hash_link *link)
+{
+    return HASH_ENTRY(link, struct copy, rules.link);
+}
+
+static void drop(struct former_rules *set, struct copy *copy)
+{
+    hash_table_remove(&set->table, &copy->rules.link);
+    arena_close(&copy->rules.arena);
+    free(copy);
+}
+
+void former_rules_close(struct former_rules *set)
+{
+    HASH_TABLE_FOR_EACH (link, &set->table) {
+        drop(set, copy_of(link));
+    }
+    hash_table_close(&set->table);
+}
+
+static int add(struct former_rules *set, const struct fs_list_entry *entry)
+{
+    const char *name = entry->name + PREFIX_LENGTH;
+    uint64_t hash = hash_buffer(0, name, strlen(name));
+    Gabion__S3__Annotation *annotation;
+    struct subscriber *rules;
+    struct copy *copy;
+
+    HASH_TABLE_FOR_EACH_MATCH (link, &set->table, hash) {
+        if (strcmp(copy_of(link)->entry_name, entry->name) == 0) {
+            return 0;
+        }
+    }
+    copy = calloc(1, sizeof *copy);
+    if (copy == NULL) {
+        return -ENOMEM;
+    }
+    rules = &copy->rules;
+    hash_table_insert(&set->table, &rules->link, hash);
+    copy->entry_name = arena_strdup(&rules->arena, entry->name);
+    copy->is_void = !webhook_admits(set->webhook, name);
+    rules->bucket.name = copy->entry_name + PREFIX_LENGTH;
+    rules->bucket.info = entry->info;
+    rules->bucket.info.ino = strtoull(entry->name, NULL, 16);
+    rules->bucket.info.annotation = (struct fs_annotation){ 0 };
+    if (annotation_decode(&rules->arena, entry->info.annotation, &annotation) ==
+            0 &&
+        annotation->bucket != NULL && annotation->progress != NULL) {
+        copy->end = annotation->progress;
+        rules->bucket.settings = annotation->bucket;
+        rules->start = event_rules_find_start(annotation->bucket->notification,
+                                              set->webhook->name);
+    }
+    if (rules->start == NULL) {
+        drop(set, copy);
+    }
+    return 0;
+}
+
+int former_rules_load(struct former_rules *set)
+{
+    struct dir_scan scan = { .client = set->store->client,
+                             .directory = set->directory,
+                             .describes_directories = true };
+    const struct fs_list_entry *entry;
+    int rc = 0;
+
+    while (rc == 0 && (entry = dir_scan_next(&scan)) != NULL) {
+        rc = strlen(entry->name) > PREFIX_LENGTH ? add(set, entry) : 0;
+    }
+    return dir_scan_close(&scan, rc);
+}
+
+/* Of the rules that had not ended, the earliest were in force. */
+const struct subscriber *former_rules_choose(const struct former_rules *set,
+                                             const struct feed *feed,
+                                             const struct feed_event *change,
+                                             const char *path,
+                                             const struct subscriber *present)
+{
+    const struct subscriber *best = present;
+    uint64_t best_generation = UINT64_MAX;
+    size_t length = strcspn(path, "/");
+
+    HASH_TABLE_FOR_EACH_MATCH (link, &set->table,
+                               hash_buffer(0, path, length)) {
+        const struct copy *copy = copy_of(link);
+        const struct bucket *bucket = &copy->rules.bucket;
+
+        if (copy->is_void || strncmp(bucket->name, path, length) != 0 ||
+            bucket->name[length] != '\0' ||
+            feed_is_before(feed, change, copy->rules.start->cursor) ||
+            !feed_is_before(feed, change, copy->end->cursor)) {
+            continue;
+        }
+        if (copy->end->generation < best_generation) {
+            best = &copy->rules;
+            best_generation = copy->end->generation;
+        }
+    }
+    return best;
+}
+
+void former_rules_end(struct former_rules *set, const char *name, uint64_t ino)
+{
+    HASH_TABLE_FOR_EACH_MATCH (link, &set->table,
+                               hash_buffer(0, name, strlen(name))) {
+        struct copy *copy = copy_of(link);
+
+        copy->is_void |= copy->rules.bucket.info.ino == ino;
+    }
+}
+
+static bool has_ended(const struct copy *copy, const struct feed *feed)
+{
+    return copy->is_void || feed_has_passed(feed, copy->end->cursor);
+}
+
+bool former_rules_has_ended(const struct former_rules *set,
+                            const struct feed *feed)
+{
+    HASH_TABLE_FOR_EACH (link, &set->table) {
+        if (has_ended(copy_of(link), feed)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void former_rules_prune(struct former_rules *set, const struct feed *feed)
+{
+    HASH_TABLE_FOR_EACH (link, &set->table) {
+        struct copy *copy = copy_of(link);
+        const struct fs_name name = { set->directory, copy->entry_name };
+        int rc = has_ended(copy, feed)
+                     ? fs_whole_rmdir(set->store->client, name, NULL)
+                     : -EBUSY;
+
+        if (rc == 0 || rc == -ENOENT) {
+            drop(set, copy);
+        }
+    }
+}
