@@ -99,6 +99,21 @@ static bool is_extent_valid(const Gabion__CommitWrites *op,
                op->object[extent->object - 1]->size - extent->length;
 }
 
+/* With such a commit a mount checks its session, or resolves a doubt. */
+static bool changes_nothing(const Gabion__FileWrite *file)
+{
+    return file->n_extent == 0 && file->n_hole == 0 && !file->sets_size &&
+           file->end == 0 && file->set == NULL && file->mtime_ns == 0 &&
+           file->ctime_ns == 0;
+}
+
+static bool is_exempt(const struct apply *apply, const Gabion__FileWrite *file)
+{
+    return apply->op->session == 0 ||
+           (changes_nothing(file) &&
+            meta_db_feature_level(apply->db) >= FEATURE_LEVEL_COHERENCE);
+}
+
 static int check_file(struct apply *apply,
                       const Gabion__CommitWrites *op,
                       const Gabion__FileWrite *file)
@@ -136,14 +151,14 @@ static int check_file(struct apply *apply,
     }
     /* Older mounts would retry for ever after any other error. */
     if ((meta_inode_is_retained(&inode) || meta_inode_is_sealed(&inode)) &&
-        apply->op->session != 0) {
+        !is_exempt(apply, file)) {
         return -ESTALE;
     }
     if (file->is_copy && inode.data_version != file->known_version) {
         return -ESTALE;
     }
     rc = apply_check_late_write(apply, file, &inode);
-    if (rc == 0) {
+    if (rc == 0 && !is_exempt(apply, file)) {
         rc = apply_flags_check_write(apply->op, file, &inode);
     }
     if (rc == 0 && file->end > inode.size) {

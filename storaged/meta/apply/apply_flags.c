@@ -174,21 +174,12 @@ static bool is_append(const Gabion__FileWrite *file, uint64_t size)
            (file->n_extent > 0 ? file->extent[0]->offset : file->end) >= size;
 }
 
-/* With such a commit a mount checks its session, or resolves a doubt. */
-static bool changes_nothing(const Gabion__FileWrite *file)
-{
-    return file->n_extent == 0 && file->n_hole == 0 && !file->sets_size &&
-           file->end == 0 && file->set == NULL && file->mtime_ns == 0 &&
-           file->ctime_ns == 0;
-}
-
 /* Older mounts would retry for ever after any other error. */
 int apply_flags_check_write(const Gabion__Op *op,
                             const Gabion__FileWrite *file,
                             const struct meta_inode *inode)
 {
     if (!file_flags_protect(inode->file_flags) || op->ignores_flags ||
-        op->session == 0 || changes_nothing(file) ||
         (!is_immutable(inode) && is_append(file, inode->size))) {
         return 0;
     }

@@ -160,6 +160,13 @@ START_TEST(only_the_shard_may_commit_a_copy)
         meta_fixture_apply_own(&f, GABION__OP__BODY_COMMIT_WRITES, &op)->error,
         0);
     ck_assert(meta_fixture_attr(&f, file).is_retained);
+
+    /* A mount that resolves a doubt sends no data. */
+    meta_fixture_migrate(&f, FEATURE_LEVEL_COHERENCE);
+    write.is_copy = false;
+    write.n_extent = 0;
+    ck_assert_int_eq(
+        meta_fixture_run(&f, GABION__OP__BODY_COMMIT_WRITES, &op)->error, 0);
 }
 END_TEST
 
