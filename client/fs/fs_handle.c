@@ -2,6 +2,8 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
+#include "common/thread/lock_guard.h"
+
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_name.h"
 #include "client/inode/inode_pages.h"
@@ -36,6 +38,7 @@ int fs_new_handle(struct client *client,
         return rc;
     }
     lock_scope_init(&handle->scope);
+    (void)pthread_mutex_init(&handle->record_lock, NULL);
     (void)file_check_losses(handle->file, &handle->file_losses);
     *ret_handle = handle;
     return 0;
@@ -45,6 +48,9 @@ void fs_note_writer(struct fs_file *handle)
 {
     if (fs_is_writable(handle) && !atomic_exchange(&handle->is_writer, true)) {
         file_add_writer(handle->file);
+        if (handle->locks.handle != 0) { /* or it has no record yet */
+            fs_record_handle(handle, 0);
+        }
     }
 }
 
@@ -62,6 +68,7 @@ void fs_free_handle(struct fs_file *handle)
         inode_program_end(handle->inode);
     }
     lock_scope_close(&handle->scope);
+    (void)pthread_mutex_destroy(&handle->record_lock);
     inode_close(handle->inode);
     free(handle);
 }
@@ -130,6 +137,7 @@ void fs_describe_handle(struct fs_file *handle,
 {
     saved->flags = handle->flags;
     saved->is_broken = handle->is_broken;
+    saved->is_writer = handle->is_writer;
     saved->bypasses_cache = handle->bypasses_cache;
     lock_scope_save(&handle->scope, arena, saved);
 }
@@ -144,6 +152,7 @@ void fs_record_handle(struct fs_file *handle, uint64_t opened_by)
     Gabion__SavedHandle saved;
     struct arena arena = { 0 };
 
+    LOCK_GUARD(&handle->record_lock);
     gabion__saved_handle__init(&saved);
     fs_describe_handle(handle, &arena, &saved);
     saved.number = handle->locks.handle;

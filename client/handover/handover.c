@@ -241,6 +241,9 @@ static int load_file(struct client *client,
         return rc;
     }
     *ret_file = file;
+    if (saved->is_writer) {
+        fs_note_writer(file);
+    }
     file->locks.handle = saved->number;
     file->error_seq = saved->error_seq;
     file->has_loss = saved->has_loss;
@@ -249,7 +252,6 @@ static int load_file(struct client *client,
         fs_break_handle(file);
     }
     file->has_cache = true;
-    fs_note_writer(file); /* it may have been one */
     file->bypasses_cache = saved->bypasses_cache;
     file->was_synced = saved->was_synced;
     file_set_policy(file->file, inode_name_origin(file->inode).policy);
