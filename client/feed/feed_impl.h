@@ -56,7 +56,9 @@ struct feed {
 
     struct hash_table hosts; /* owned: see feed_shard.c */
     struct hash_table names; /* owned: see feed_paths.c */
-    struct hash_table ties;  /* of the transactions passed lately */
+    struct feed_move *moves; /* owned: likewise */
+    size_t n_moves;
+    struct hash_table ties; /* of the transactions passed lately */
     struct hash_link tie_ring[FEED_TIES_KEPT];
     size_t n_ties; /* ever */
 } REBUILT;

@@ -5,6 +5,7 @@
  * is the *implied* name, the only one that its records lack. */
 #include <sys/stat.h>
 
+#include "cluster/map/slot_set.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/sorted.h"
@@ -30,13 +31,24 @@ struct known_name {
     char text[];
 } CACHED;
 
+/* Up to the offset `end`, the shard `source` has the records of these slots. */
+struct feed_move {
+    uint64_t number;
+    uint64_t end;
+    uint32_t source;
+    struct slot_set slots;
+} CACHED;
+
 struct question {
     Gabion__FeedName name;
+    uint64_t move;  /* the number of the last whose source was chosen */
+    uint64_t end;   /* as in ReadFeedNamesRequest */
     uint32_t shard; /* to ask next */
     uint32_t rank;  /* 0: the answer is needed now */
     bool is_done;
 };
 
+DEFINE_ORDER(by_number, struct feed_move, move, move->number);
 DEFINE_ORDER(by_inode, struct question, q, q->name.ino, q->rank);
 
 /* ------------------------------------------------------------------- cache */
@@ -85,6 +97,9 @@ void feed_paths_clear(struct feed *feed)
         free(HASH_ENTRY(link, struct known_name, link));
     }
     hash_table_close(&feed->names);
+    free(feed->moves);
+    feed->moves = NULL;
+    feed->n_moves = 0;
 }
 
 void feed_paths_pass(struct feed *feed,
@@ -143,17 +158,26 @@ static bool is_usable(const struct feed *feed, const struct known_name *known)
            (known->until_ms == 0 || feed->polled_ms < known->until_ms);
 }
 
-/* If the next record of the inode's shard is an arrival of slots, the earlier
- * names may be in the feed of their source. */
-static uint32_t first_to_ask(const struct feed *feed, uint64_t ino)
+/* Choose the next of the shards that have had the slot, in their order. */
+static void route(const struct feed *feed, struct question *question)
 {
-    const uint32_t owner = meta_client_shard(feed->meta, ino);
-    const struct feed_item *head = feed_shard_head(&feed->shards[owner]);
+    const Gabion__FeedName *name = &question->name;
+    const uint64_t ino = name->parent != 0 ? name->parent : name->ino;
 
-    return head != NULL && head->record != NULL &&
-                   head->record->kind == GABION__RECORD_KIND__RECORD_SLOTS
-               ? head->record->source
-               : owner;
+    for (size_t i = 0; i < feed->n_moves; i++) {
+        const struct feed_move *move = &feed->moves[i];
+
+        if (move->number > question->move &&
+            slot_set_has(&move->slots, ino_slot(ino)) &&
+            feed->shards[move->source].passed.offset < move->end) {
+            question->move = move->number;
+            question->end = move->end;
+            question->shard = move->source;
+            return;
+        }
+    }
+    question->end = 0;
+    question->shard = meta_client_shard(feed->meta, ino);
 }
 
 /* Check that the cache has the record's path.
@@ -177,8 +201,7 @@ static int walk(const struct feed *feed,
         known = find(feed, ino);
         if (!is_usable(feed, known)) {
             ret_question->name.ino = ino;
-            ret_question->shard =
-                depth > 0 ? first_to_ask(feed, ino) : source.shard;
+            route(feed, ret_question);
             return -ENOENT;
         }
         if (depth++ > feed->names.n_entries) {
@@ -192,6 +215,9 @@ static int walk(const struct feed *feed,
     }
     ret_question->name.ino = record->ino;
     ret_question->name.parent = record->parent;
+    if (source.shard == meta_client_shard(feed->meta, record->parent)) {
+        route(feed, ret_question);
+    }
     return -ENOENT;
 }
 
@@ -269,33 +295,68 @@ static bool advance(const struct feed *feed,
     question->name.is_unknown = name->is_unknown;
     question->name.parent = name->parent;
     question->name.below = name->below;
-    question->shard = meta_client_shard(
-        feed->meta, name->parent != 0 ? name->parent : name->ino);
-    return question->is_done || question->shard != before.shard ||
-           name->below != before.name.below;
+    question->move = name->parent == before.name.parent ? before.move : 0;
+    route(feed, question);
+    return question->is_done || question->end != before.end ||
+           question->shard != before.shard || name->below != before.name.below;
 }
 
-/* Put all questions to the shard that are for it. Errors: -EAGAIN, -ENOMEM */
+/* Errors: -EAGAIN a move is new, so another shard may have had to be asked
+ * first; -ENOMEM */
+static int note_moves(struct feed *feed,
+                      const Gabion__ReadFeedNamesReply *reply)
+{
+    int rc = 0;
+
+    for (size_t i = 0; i < reply->n_arrival; i++) {
+        const Gabion__FeedRecord *arrival = reply->arrival[i];
+        struct feed_move move = { .number = arrival->move,
+                                  .source = arrival->source };
+
+        if (SEARCH(feed->moves, feed->n_moves, by_number,
+                   .number = move.number) != NULL) {
+            continue;
+        }
+        if (move.source >= feed->n_shards || arrival->source_position == NULL ||
+            arrival->slots.len != sizeof move.slots) {
+            return -EAGAIN;
+        }
+        if (ARRAY_GROW(&feed->moves, feed->n_moves) != 0) {
+            return -ENOMEM;
+        }
+        move.end = arrival->source_position->offset;
+        memcpy(&move.slots, arrival->slots.data, sizeof move.slots);
+        feed->moves[feed->n_moves++] = move;
+        SORT(feed->moves, feed->n_moves, by_number);
+        rc = -EAGAIN;
+    }
+    return rc;
+}
+
+/* Ask all questions that go the way of `needed`. Errors: -EAGAIN, -ENOMEM */
 static int ask_shard(struct feed *feed,
-                     uint32_t shard,
+                     const struct question *needed,
                      struct question *questions,
                      size_t n)
 {
+    const uint32_t shard = needed->shard;
     Gabion__FeedName *asked[FEED_INODES_MAX];
     Gabion__ReadFeedNamesRequest request =
         READ_FEED_NAMES_REQUEST(.cluster = feed->meta->cluster, .shard = shard,
                                 .offset = feed->shards[shard].passed.offset,
-                                .name = asked);
+                                .end = needed->end, .name = asked);
     Gabion__ReadFeedNamesReply *reply;
     bool has_advanced = false;
     int rc;
 
     for (size_t i = 0; i < n; i++) {
-        if (!questions[i].is_done && questions[i].shard == shard) {
+        if (!questions[i].is_done && questions[i].shard == shard &&
+            questions[i].end == request.end) {
             asked[request.n_name++] = &questions[i].name;
         }
     }
     rc = call_shard(feed, &request, &reply);
+    rc = rc != 0 ? rc : note_moves(feed, reply);
     for (size_t i = 0; rc == 0 && i < request.n_name; i++) {
         const Gabion__FeedName *name = reply->name[i];
 
@@ -309,8 +370,8 @@ static int ask_shard(struct feed *feed,
     return rc == 0 && !has_advanced ? -EAGAIN : rc;
 }
 
-/* The inode has lost its name in a record that was passed too early, or that a
- * former shard of the inode has. Errors: -ERANGE, -EAGAIN, -ENOMEM */
+/* The inode has lost its name in a record that was passed too early. Errors:
+ * -ERANGE, -EAGAIN, -ENOMEM */
 static int look_back(struct feed *feed,
                      struct question question,
                      uint32_t first)
@@ -386,7 +447,7 @@ static int answer(struct feed *feed, uint32_t shard, struct question question)
         needed++;
     }
     while (rc == 0 && !needed->is_done) {
-        rc = ask_shard(feed, needed->shard, questions, n);
+        rc = ask_shard(feed, needed, questions, n);
     }
     if (rc == 0 && needed->name.is_unknown) {
         rc = look_back(feed, question, needed->shard);

@@ -34,7 +34,7 @@ int apply_change_feed(struct apply *apply, const Gabion__ChangeFeed *op)
 }
 
 int apply_feed_adopt(const struct apply *apply,
-                     uint32_t source,
+                     const Gabion__SlotTransfer *move,
                      const Gabion__SlotChunk *last)
 {
     Gabion__FeedRecord *record = NULL;
@@ -49,14 +49,15 @@ int apply_feed_adopt(const struct apply *apply,
         return rc;
     }
     record->kind = GABION__RECORD_KIND__RECORD_SLOTS;
-    record->source = source;
+    record->source = move->from;
+    record->move = move->number;
     record->source_position = wire_new(&gabion__feed_position__descriptor);
     if (record->source_position == NULL) {
         return -ENOMEM;
     }
     record->source_position->epoch = last->feed->epoch;
     record->source_position->offset = last->feed_offset;
-    return 0;
+    return wire_copy(&record->slots, move->slots.data, move->slots.len);
 }
 
 /* ------------------------------------------------------------------- names */

@@ -34,7 +34,7 @@ MUST_CHECK int apply_feed_inode(const struct apply *apply,
 
 /* Continue the recording of the shard from which this last chunk comes. */
 MUST_CHECK int apply_feed_adopt(const struct apply *apply,
-                                uint32_t source,
+                                const Gabion__SlotTransfer *move,
                                 const Gabion__SlotChunk *last);
 
 /* Of the marked inode's attributes, only the mtime was set, as by a truncation.

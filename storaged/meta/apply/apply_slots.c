@@ -284,7 +284,7 @@ static int import_chunk(const struct step *step)
         rc = parents_restart_pass(step->apply->db);
     }
     if (rc == 0) {
-        rc = apply_feed_adopt(step->apply, step->op->move->from, chunk);
+        rc = apply_feed_adopt(step->apply, step->op->move, chunk);
     }
     if (rc == 0 && chunk->has_trash) {
         rc = trash_turn(step->apply->db, true);

@@ -19,6 +19,9 @@
 #define INO_TAG     (4 << 3 | 1)
 #define OLD_INO_TAG (6 << 3 | 1)
 
+/* The start of an encoded RECORD_SLOTS. */
+#define SLOTS_TAG "\x08\x03"
+
 #define OTHERS_MAX 256u
 
 /* The names of a file in one directory that are not its implied one. */
@@ -163,7 +166,19 @@ static bool may_have_answer(const struct search *search,
             }
         }
     }
-    return false;
+    return memmem(bytes, size, SLOTS_TAG, strlen(SLOTS_TAG)) != NULL;
+}
+
+static int take_arrival(Gabion__ReadFeedNamesReply *reply,
+                        Gabion__FeedRecord **record)
+{
+    int rc = ARRAY_GROW(&reply->arrival, reply->n_arrival);
+
+    if (rc == 0) {
+        reply->arrival[reply->n_arrival++] = *record;
+        *record = NULL;
+    }
+    return rc;
 }
 
 static int take_loss(const struct search *search,
@@ -205,6 +220,10 @@ static int search_row(const struct search *search,
             is_hidden(search, row->record[at], start + at)) {
             continue;
         }
+        if (row->record[at]->kind == GABION__RECORD_KIND__RECORD_SLOTS) {
+            rc = take_arrival(search->reply, &row->record[at]);
+            continue;
+        }
         rc = take_loss(search, row->record[at]);
         if (rc == 0 && !request->looks_back) {
             rc = take_gain(search, row->record[at]);
@@ -220,10 +239,13 @@ static int search_feed(const struct search *search,
     sqlite3_stmt *rows = NULL;
     int rc = meta_sql_query(
         &search->reader->sql,
-        request->looks_back
-            ? "SELECT * FROM feed WHERE feed.end > ? ORDER BY 1 DESC"
-            : "SELECT * FROM feed WHERE feed.end > ? ORDER BY 1",
-        SQL_VALUES(request->offset), &rows);
+        request->looks_back ? "SELECT * FROM feed WHERE feed.end BETWEEN ? + 1 "
+                              "AND ? ORDER BY 1 DESC"
+                            : "SELECT * FROM feed WHERE feed.end BETWEEN ? + 1 "
+                              "AND ? ORDER BY 1",
+        SQL_VALUES(request->offset,
+                   request->end != 0 ? request->end : INT64_MAX),
+        &rows);
 
     SQL_FOR_ROWS (rows, &rc) {
         rc = search_row(search, request, rows);
@@ -371,7 +393,9 @@ static int fill_names(struct meta_reader *reader,
     if (rc == 0) {
         rc = search_feed(search, request);
     }
-    return rc != 0 || request->looks_back ? rc : search_tree(search);
+    return rc != 0 || request->looks_back || request->end != 0
+               ? rc
+               : search_tree(search);
 }
 
 /* Each name in `list` ends with a slash. */

@@ -19,6 +19,8 @@
 #include "tests/lib/whole_clients.h"
 #include "tests/run_suite.h"
 
+#include "client/api/feed.h"
+
 #define WRAP(name) __typeof__(name) __real_##name, __wrap_##name
 
 /* The last slot of shard 0, at first. */
@@ -269,6 +271,54 @@ START_TEST(a_search_of_the_planner_waits_for_a_move)
 }
 END_TEST
 
+static int note_first_path(void *path, const struct feed_event *event)
+{
+    if (*(char *)path == '\0' && event->kind == FEED_CREATE) {
+        (void)snprintf(path, NAME_MAX, "%s", event->at.path);
+    }
+    return 0;
+}
+
+static uint64_t make_in_slot(uint64_t parent, const char *name)
+{
+    const struct fs_properties properties = noted("");
+    struct fs_info made;
+
+    OK(fs_whole_mkdir(one, (struct fs_name){ parent, name }, &properties,
+                      &(struct fs_placement){ .slot = SLOT }, &made));
+    return made.ino;
+}
+
+START_TEST(a_listener_finds_old_names_in_the_former_shard)
+{
+    const struct feed_config config = { .root = make_in_slot(dir, "root"),
+                                        .keep_s = 3600 };
+    uint64_t inner = make_in_slot(make_in_slot(config.root, "old"), "inner");
+    uint64_t elsewhere[] = { make_dir("a", 0), make_dir("b", 1) };
+    char path[NAME_MAX] = "";
+    struct feed *feed;
+
+    OK(fs_open_feed(two, &config, &feed, NULL));
+    for (int64_t since_ms = 0; !feed_is_started(feed);
+         keep_waiting(&since_ms)) {
+        OK(feed_read(feed, 0, note_first_path, path));
+    }
+    (void)put((struct fs_name){ inner, "file" }, 1, 10);
+    OK(fs_rename(&mounted, config.root, "old", config.root, "new", 0));
+    OK(fs_sync(mounted.client));
+    for (size_t i = 0; i < 2; i++) { /* the arrival is not the next record */
+        (void)put((struct fs_name){ elsewhere[i], "file" }, 1, 10);
+    }
+    cluster_map_unref(move_slot());
+    expect_file((struct fs_name){ inner, "file" }, 1, 10); /* the new map */
+    for (int64_t since_ms = 0; path[0] == '\0'; keep_waiting(&since_ms)) {
+        OK(feed_read(feed, 0, note_first_path, path));
+    }
+    feed_close(feed);
+    ck_assert_str_eq(path, "old/inner/file");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("moved_slots");
@@ -276,6 +326,7 @@ int main(void)
 
     tcase_add_test(tcase, usage_is_read_from_the_new_shard);
     tcase_add_test(tcase, the_trash_follows_its_slots);
+    tcase_add_test(tcase, a_listener_finds_old_names_in_the_former_shard);
     tcase_add_test(tcase, fsck_waits_for_a_move);
     tcase_add_loop_test(tcase, fsck_misses_no_loan_that_a_move_has_yet_to_take,
                         0, 2);
