@@ -24,6 +24,7 @@ START_TEST(a_released_file_is_not_opened_with_cached_attributes)
     struct inode_table *inodes;
     struct fs_file *file;
     struct inode *inode;
+    inode_stamp requested;
 
     (void)begin(_i);
     inodes = b.client->inodes;
@@ -33,9 +34,10 @@ START_TEST(a_released_file_is_not_opened_with_cached_attributes)
     attr.is_shared = true;
     ck_assert_int_eq(fs_unlink(a.client, dir, "gone"), 0);
     (void)stat_of(&b, dir);
+    requested = inode_table_now(inodes);
     ck_assert(!inode_orphaned(inodes, attr.ino));
     ck_assert_int_eq(inode_get(inodes, attr.ino, &inode), 0);
-    (void)inode_cache_attr(inode, inode_table_now(inodes), &attr);
+    (void)inode_cache_attr(inode, requested, &attr);
     ck_assert_int_eq(fs_open(&b, attr.ino, O_RDWR, &file), -ESTALE);
     inode_put(inode);
 }

@@ -9,6 +9,8 @@
 #include "tests/lib/leases_fixture.h"
 #include "tests/run_suite.h"
 
+#include "client/meta/meta_client_internal.h"
+
 /* Shards that have lost their majority do not hold up changes at others. Calls
  * to them end long after this test has been given up. */
 START_TEST(changes_do_not_wait_for_a_shard_without_a_leader)
@@ -143,6 +145,7 @@ START_TEST(many_ops_are_sent_before_they_are_old)
     writeback_ms = 1000;
     know(DIR);
     work_in(DIR);
+    meta->caller.fastest_ms = 1; /* on a busy machine, the shard seems far */
     for (unsigned i = 0; i < n; i++) {
         (void)snprintf(name, sizeof name, "%u", i);
         know(900 + i);
