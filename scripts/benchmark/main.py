@@ -20,14 +20,14 @@ from benchmark.ceph import Ceph
 from benchmark.disks import DISK_WORKLOADS, HardDisks
 from benchmark.options import add_common_options, positive
 from benchmark.report import Results, rounded
-from benchmark.systems import (TOP, Gabion, GabionInotify, GabionTls, Gluster, Passthrough, System,
-                               run)
+from benchmark.systems import (TOP, Gabion, GabionInotify, GabionTls, GabionWatch, Gluster,
+                               Passthrough, System, run)
 from benchmark.wide import WIDE_LAYOUTS, TwelveNodes
 from benchmark.workloads import WORKLOADS, Job
 
 PEERS: dict[str, Callable[[str, Path], System]] = {
     "Gabion-TLS": GabionTls, "GlusterFS": Gluster, "CephFS": Ceph, "passthrough_ll": Passthrough,
-    "Gabion-inotify": GabionInotify}
+    "Gabion-watch": GabionWatch, "Gabion-inotify": GabionInotify}
 PEER_WORKLOADS = WORKLOADS | APPLICATIONS
 
 
@@ -40,8 +40,8 @@ def parse_arguments() -> argparse.Namespace:
     peers = [] if on_disks or is_wide else list(PEERS)
     parser.set_defaults(on_disks=on_disks, is_wide=is_wide)
     add_common_options(parser, workloads, size_mib=512, seconds=10)
-    add("--peers", nargs="*", choices=peers, default=peers[:-1],
-        help="systems to compare with; default: all but Gabion-inotify")
+    add("--peers", nargs="*", choices=peers, default=peers[:-2],
+        help="systems to compare with; default: all but the last two")
     add("--files", type=positive, default=1000,
         help="files or operations in a row; default: %(default)s")
     add("--chart", type=Path, metavar="FILE.svg", help="also draw a chart")

@@ -5,7 +5,8 @@ from pathlib import Path
 
 from benchmark.workloads import Row
 
-COLOURS = ("#0072b2", "#e69f00", "#999999", "#009e73", "#cc79a7", "#d55e00", "#56b4e9", "#000000")
+COLOURS = ("#0072b2", "#e69f00", "#999999", "#009e73", "#cc79a7", "#d55e00", "#56b4e9", "#000000",
+           "#f0e442")
 
 
 def rounded(rate: float) -> str:

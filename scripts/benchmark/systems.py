@@ -134,20 +134,32 @@ class GabionTls(Gabion):
                            self.build / "ctl/gabion", "status", "--cluster", self.address)
 
 
-class GabionInotify(Gabion):
-    """As Gabion, with a second mount on which `inotifywait -r` watches all directories."""
+class GabionWatch(Gabion):
+    """As Gabion, with a listener that prints every change."""
+
+    def prepare_listener(self) -> list[str | Path]:
+        """Return the listener's command."""
+        return [self.build / "ctl/gabion", "watch", "/", "--cluster", self.address]
 
     def start(self) -> None:
         super().start()
-        listener = self.directory / "listener"
-        self.cluster("mount", listener, "inotify")
-        self.watcher = subprocess.Popen(["inotifywait", "-mrq", listener],
-                                        stdout=subprocess.DEVNULL)
+        self.listener = subprocess.Popen(self.prepare_listener(), stdout=subprocess.DEVNULL)
 
     def stop(self) -> None:
-        self.watcher.terminate()
-        self.watcher.wait()
+        status = self.listener.poll()
+        self.listener.terminate()
+        self.listener.wait()
         super().stop()
+        if status is not None:
+            raise subprocess.CalledProcessError(status, self.listener.args)
+
+
+class GabionInotify(GabionWatch):
+    """The listener is `inotifywait -r` on a second mount. It also lists each new directory."""
+
+    def prepare_listener(self) -> list[str | Path]:
+        self.cluster("mount", self.directory / "listener", "inotify")
+        return ["inotifywait", "-mrq", self.directory / "listener"]
 
 
 class Gluster(System):
