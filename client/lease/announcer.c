@@ -17,6 +17,10 @@
 #define PERIOD_MS_MIN 20
 #define PERIOD_MS_MAX 400
 
+/* This many changes are a burst, which waits for the longest period. A program
+ * would otherwise wait for the commits of files that it is working on. */
+#define BURST_CHANGES 16u
+
 /* The shortest period for open files, whose stripes a commit cuts short. */
 #define OPEN_PERIOD_MS 100
 
@@ -29,7 +33,8 @@ static bool is_needed(const struct announcer *announcer)
 
 void announcer_note_change(struct announcer *announcer)
 {
-    if (is_needed(announcer)) {
+    if (is_needed(announcer) && announcer->n_changes++ == 0) {
+        announcer->first_ms = clock_mono_ms();
         worker_wake_in(&announcer->worker, PERIOD_MS_MIN);
     }
 }
@@ -116,13 +121,19 @@ static int64_t announce(void *context)
     struct announcer *announcer = context;
     int64_t start_ms = clock_mono_ms();
     bool includes_open = start_ms >= announcer->open_due_ms;
+    /* Their flush commits the open files too. */
+    bool has_ops = session_n_deferred(announcer->session) > 0;
+    int64_t due_ms = announcer->n_changes >= BURST_CHANGES
+                         ? announcer->first_ms + PERIOD_MS_MAX
+                         : announcer->due_ms;
     int64_t now_ms;
 
-    if (start_ms < announcer->due_ms) {
-        return announcer->due_ms - start_ms;
+    if (start_ms < due_ms) {
+        return due_ms - start_ms;
     }
+    announcer->n_changes = 0;
     announcer_flush(announcer);
-    if (includes_open && is_needed(announcer) &&
+    if (includes_open && !has_ops && is_needed(announcer) &&
         !session_has_unreachable_shard(announcer->session)) {
         int rc = file_store_commit(announcer->files, UINT32_MAX);
 
@@ -132,8 +143,8 @@ static int64_t announce(void *context)
     now_ms = clock_mono_ms();
     announcer->due_ms =
         start_ms + MIN(PERIOD_FACTOR * (now_ms - start_ms), PERIOD_MS_MAX);
-    return includes_open ? WORKER_NO_TIMER
-                         : MAX(announcer->open_due_ms - now_ms, 1);
+    return includes_open && !has_ops ? WORKER_NO_TIMER
+                                     : MAX(announcer->open_due_ms - now_ms, 1);
 }
 
 int announcer_start(struct announcer *announcer,

@@ -13,8 +13,10 @@ struct announcer {
     struct session *_Atomic session; /* borrowed; NULL: not started */
     struct file_store *files;        /* borrowed */
     struct worker worker;
-    int64_t due_ms;      /* the worker's: of the next write-back */
-    int64_t open_due_ms; /* of the next one that includes open files */
+    _Atomic size_t n_changes; /* since the last write-back began */
+    _Atomic int64_t first_ms; /* of the first of those */
+    int64_t due_ms;           /* the worker's: of the next write-back */
+    int64_t open_due_ms;      /* of the next one that includes open files */
 
     pthread_mutex_t lock; /* guards all below */
     uint64_t *closed;     /* owned: inodes */
