@@ -13,6 +13,7 @@
 #include "common/clock.h"
 #include "common/log.h"
 #include "common/mix64.h"
+#include "fusefs/echo/echo_backlog.h"
 #include "fusefs/echo/echo_rescan.h"
 
 #define KEEP_S 60 /* feed_config.keep_s */
@@ -42,12 +43,14 @@ struct echo {
     char *cursor; /* owned; NULL: begin at the present */
     struct echo_changes changes;
     struct echo_rescan rescan;
+    struct echo_backlog backlog SAVED_AS(must_rescan);
     /* The last change, to which the next events may add. It has these texts. */
     struct echo_change pending TRANSIENT;
     char name[NAME_MAX + 1] TRANSIENT;
     char path[PATH_MAX] TRANSIENT;
-    int64_t used_ms HINT;    /* the tree */
-    int64_t checked_ms HINT; /* whether it is still mounted */
+    bool must_wait TRANSIENT; /* it belongs in the backlog */
+    int64_t used_ms HINT;     /* the tree */
+    int64_t checked_ms HINT;  /* whether it is still mounted */
     int64_t quiet_until_ms HINT;
 };
 
@@ -95,7 +98,8 @@ Gabion__SavedEcho *echo_save(struct echo *echo, struct arena *arena)
     }
     saved->pid = (uint32_t)echo->changes.tree.process.pid;
     saved->started = echo->changes.tree.process.started;
-    saved->must_rescan = echo_rescan_is_pending(&echo->rescan);
+    saved->must_rescan =
+        echo_rescan_is_pending(&echo->rescan) || echo->backlog.n > 0;
     for (size_t i = 0; i < echo->changes.n_postponed; i++) {
         struct echo_arrival *arrival = &echo->changes.postponed[i];
         Gabion__SavedArrival *added =
@@ -246,10 +250,32 @@ static void raise_change(struct echo *echo, const struct echo_change *change)
     note_result(echo, change->at.parent, rc);
 }
 
+static void raise_first_waiting(struct echo *echo)
+{
+    const struct echo_change *change = echo_backlog_first(&echo->backlog);
+
+    if (echo_change_is_wanted(&echo->changes, change)) {
+        raise_change(echo, change);
+    }
+    echo_backlog_remove(&echo->backlog);
+}
+
+static void submit(struct echo *echo, const struct echo_change *change)
+{
+    if (!echo->must_wait) {
+        raise_change(echo, change);
+    } else if (echo_backlog_add(&echo->backlog, change) != 0) {
+        note_result(echo, change->from.parent, -ENOMEM);
+        note_result(echo, change->at.parent, -ENOMEM);
+    } else if (echo->backlog.n > ECHO_BACKLOG_MAX) {
+        raise_first_waiting(echo);
+    }
+}
+
 static void raise_pending(struct echo *echo)
 {
     if (echo->pending.events != 0) {
-        raise_change(echo, &echo->pending);
+        submit(echo, &echo->pending);
         echo->pending.events = 0;
     }
 }
@@ -326,7 +352,10 @@ static int take_event(void *context, const struct feed_event *event)
         return 0;
     }
     raise_pending(echo);
-    if (!echo_change_is_wanted(&echo->changes, &change)) {
+    echo->must_wait =
+        echo_backlog_precedes(&echo->backlog, &change) ||
+        echo_change_await_watchers(&echo->changes, change.at.parent);
+    if (!echo->must_wait && !echo_change_is_wanted(&echo->changes, &change)) {
         return 0;
     }
     if (!hold(echo)) {
@@ -335,7 +364,7 @@ static int take_event(void *context, const struct feed_event *event)
     expire(echo->ops->client, event);
     if (!S_ISREG(change.type) || (change.events & ECHO_LEAVE) != 0 ||
         strlen(change.at.path) >= PATH_MAX) {
-        raise_change(echo, &change);
+        submit(echo, &change);
         return 0;
     }
     (void)snprintf(echo->name, sizeof echo->name, "%s", change.at.name);
@@ -346,15 +375,16 @@ static int take_event(void *context, const struct feed_event *event)
     return 0;
 }
 
-/* Raise postponed arrivals and scan, for a while. Errors: -EAGAIN see hold() */
+/* Raise what has waited and scan, for a while. Errors: -EAGAIN see hold() */
 static int catch_up(struct echo *echo)
 {
     int64_t end_ms = clock_mono_ms() + BUSY_MS;
 
     while (clock_mono_ms() < end_ms) {
         const struct echo_arrival *due = echo_change_find_due(&echo->changes);
+        bool has_waited = echo_backlog_is_due(&echo->backlog, &echo->changes);
 
-        if (due == NULL && !echo_rescan_is_due(&echo->rescan)) {
+        if (due == NULL && !has_waited && !echo_rescan_is_due(&echo->rescan)) {
             break;
         }
         if (!hold(echo)) {
@@ -366,6 +396,8 @@ static int catch_up(struct echo *echo)
 
             note_result(echo, parent,
                         echo_change_raise_due(&echo->changes, *due));
+        } else if (has_waited) {
+            raise_first_waiting(echo);
         } else {
             echo_rescan_step(&echo->rescan, &echo->changes);
         }
@@ -379,11 +411,12 @@ static int catch_up(struct echo *echo)
 /* feed_config.is_wanted. A new directory may be about to get a watch. */
 static bool is_wanted(void *context, uint64_t parent, uint64_t ino)
 {
-    const struct echo *echo = context;
+    struct echo *echo = context;
 
     return fs_known_get(echo->ops->client, parent, NULL) ||
            fs_known_get(echo->ops->client, ino, NULL) ||
-           echo_change_is_new(&echo->changes, parent);
+           echo_backlog_has(&echo->backlog, parent) ||
+           echo_change_listing(&echo->changes, parent) != ECHO_LISTING_NONE;
 }
 
 static int open_feed(struct echo *echo,
@@ -450,9 +483,10 @@ int echo_listen(struct echo *echo, struct errmsg *msg)
 static int read_feed(struct echo *echo, struct feed *feed)
 {
     struct echo_tree *tree = &echo->changes.tree;
-    int64_t wait_ms = echo_rescan_is_due(&echo->rescan) ? 1
-                      : echo->is_holding                ? BUSY_MS
-                                                        : IDLE_MS;
+    int64_t wait_ms = echo_rescan_is_due(&echo->rescan) || echo->backlog.n > 0
+                          ? 1
+                      : echo->is_holding ? BUSY_MS
+                                         : IDLE_MS;
     int rc = feed_read(feed, clock_mono_ms() + wait_ms, take_event, echo);
 
     raise_pending(echo);
@@ -464,6 +498,17 @@ static int read_feed(struct echo *echo, struct feed *feed)
         let_go(echo);
     }
     return rc;
+}
+
+/* The cursor is past the backlog, so a successor scans for what is left. */
+static void finish_backlog(struct echo *echo)
+{
+    struct echo_tree *tree = &echo->changes.tree;
+
+    while (echo->backlog.n > 0 && clock_mono_ms() < tree->process.deadline_ms &&
+           (echo_tree_is_attached(tree) || echo_tree_attach(tree) == 0)) {
+        raise_first_waiting(echo);
+    }
 }
 
 static void *run(void *context)
@@ -490,6 +535,7 @@ static void *run(void *context)
             (void)poll(NULL, 0, IDLE_MS);
         }
     }
+    finish_backlog(echo);
     (void)echo_process_end(&echo->changes.tree.process);
     let_go(echo);
     feed_close(feed);
@@ -555,6 +601,7 @@ void echo_free(struct echo *echo)
     if (echo != NULL) {
         end_thread(echo, 0);
         (void)await_process(echo, IDLE_MS);
+        echo_backlog_close(&echo->backlog);
         echo_rescan_close(&echo->rescan);
         echo_use_close(&echo->changes.tree.use);
         free(echo->cursor);

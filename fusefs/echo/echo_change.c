@@ -1,6 +1,7 @@
 #include "fusefs/echo/echo_change.h"
 
 #include <errno.h>
+#include <linux/fuse.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
@@ -9,13 +10,26 @@
 #include "common/clock.h"
 #include "common/mix64.h"
 #include "common/thread/backoff.h"
+#include "fusefs/ops/inflight.h"
 
 /* The time that watchers get to add a watch to a new directory, and that
  * programs get to close a new file. */
 #define NEW_DIRECTORY_MS 40
 #define CLOSE_MS         10
 
-/* Those pauses take a tenth of the time at most, after a first 200 ms. */
+/* A listing counts as ended if its thread makes no call for this long, with the
+ * directory open and closed; and at the latest this long after the close. */
+#define OPEN_IDLE_MS   200
+#define CLOSED_IDLE_MS 3
+#define CLOSED_MS      250
+
+/* The longest wait for a watcher's lookup of a new directory. */
+#define LOOKUP_MS 1000
+
+/* A later listing is not that of a watcher. */
+#define NEW_MS 10000
+
+/* Pauses take a tenth of the time at most, after a first 200 ms. */
 #define PAUSE_SHARE     10
 #define PAUSE_CREDIT_MS 2000
 
@@ -47,27 +61,72 @@ static bool try_pause(struct echo_changes *changes, int64_t duration_ms)
     return true;
 }
 
-bool echo_change_is_new(const struct echo_changes *changes, uint64_t directory)
+/* A watcher's way to the directory may wait for the writer's leases. */
+static enum echo_listing predict_listing(const struct echo_tree *tree,
+                                         struct echo_newcomer *newcomer)
 {
-    size_t index = mix64(directory) % ECHO_NEW_MAX;
+    struct inflight *inflight = tree->use.ops->channel.inflight;
+    uint64_t parent = ops_node(tree->client, newcomer->parent);
+    int64_t now_ms = clock_mono_ms();
 
-    return changes->new_inos[index] == directory &&
-           clock_mono_ms() < changes->new_until_ms[index];
+    if (now_ms < newcomer->raised_ms + LOOKUP_MS &&
+        (inflight_has(inflight, FUSE_GETATTR, parent) ||
+         inflight_has(inflight, FUSE_LOOKUP, parent) ||
+         inflight_has(inflight, FUSE_GETATTR, newcomer->ino))) {
+        newcomer->busy_ms = now_ms;
+        newcomer->is_expected = true;
+    }
+    if (now_ms >=
+        MAX(newcomer->raised_ms, newcomer->busy_ms) + NEW_DIRECTORY_MS) {
+        return ECHO_LISTING_NONE;
+    }
+    return newcomer->is_expected ? ECHO_LISTING_EXPECTED
+                                 : ECHO_LISTING_POSSIBLE;
 }
 
-/* A watcher may list the directory before it adds its watch. */
-static void await_watchers(struct echo_changes *changes, uint64_t directory)
+enum echo_listing echo_change_listing(struct echo_changes *changes,
+                                      uint64_t directory)
 {
-    int64_t *until_ms = &changes->new_until_ms[mix64(directory) % ECHO_NEW_MAX];
+    struct echo_newcomer *newcomer =
+        &changes->newcomers[mix64(directory) % ECHO_NEW_MAX];
+    uint32_t lister = echo_reply_lister(directory);
+    int64_t now_ms = clock_mono_ms();
     struct fs_known known;
+    bool is_open;
 
-    while (echo_change_is_new(changes, directory) &&
-           try_pause(changes, CLOSE_MS)) {
-        if (fs_known_get(changes->tree.client, directory, &known) &&
-            known.is_open) {
-            *until_ms = MAX(*until_ms, clock_mono_ms() + CLOSE_MS);
-        }
+    if (directory == 0 || newcomer->ino != directory ||
+        now_ms >= newcomer->raised_ms + NEW_MS) {
+        return ECHO_LISTING_NONE;
     }
+    if (lister == 0) {
+        return predict_listing(&changes->tree, newcomer);
+    }
+    is_open =
+        fs_known_get(changes->tree.client, directory, &known) && known.is_open;
+    if (newcomer->open_ms == 0 ||
+        inflight_has_caller(changes->tree.use.ops->channel.inflight, lister)) {
+        newcomer->busy_ms = now_ms;
+    }
+    if (newcomer->open_ms == 0 || is_open) {
+        newcomer->open_ms = now_ms;
+    }
+    return (is_open ? now_ms < newcomer->busy_ms + OPEN_IDLE_MS
+                    : now_ms < MAX(newcomer->busy_ms, newcomer->open_ms) +
+                                   CLOSED_IDLE_MS &&
+                          now_ms < newcomer->open_ms + CLOSED_MS)
+               ? ECHO_LISTING_RUNS
+               : ECHO_LISTING_NONE;
+}
+
+bool echo_change_await_watchers(struct echo_changes *changes,
+                                uint64_t directory)
+{
+    enum echo_listing listing;
+
+    do {
+        listing = echo_change_listing(changes, directory);
+    } while (listing != ECHO_LISTING_NONE && try_pause(changes, 1));
+    return listing >= ECHO_LISTING_EXPECTED;
 }
 
 bool echo_change_is_wanted(struct echo_changes *changes,
@@ -75,7 +134,6 @@ bool echo_change_is_wanted(struct echo_changes *changes,
 {
     struct client *client = changes->tree.client;
 
-    await_watchers(changes, change->at.parent);
     return fs_known_get(client, change->at.parent, NULL) ||
            fs_known_get(client, change->from.parent, NULL) ||
            fs_known_get(client, change->ino, NULL) ||
@@ -537,6 +595,9 @@ static int make_edit(struct echo_tree *tree,
     struct site to = edit->to;
     int rc = 0;
 
+    if (is_directory && edit->has_to) {
+        echo_reply_expect_lister(change->ino);
+    }
     if (edit->moves_entry) {
         return move_entry(tree, change->ino, edit);
     }
@@ -587,8 +648,12 @@ static int finish_edit(struct echo_changes *changes,
     cancel(changes, &change->from, change->ino);
     cancel(changes, &change->at, change->ino);
     if (edit->has_to && S_ISDIR(change->type)) {
-        changes->new_inos[index] = change->ino;
-        changes->new_until_ms[index] = clock_mono_ms() + NEW_DIRECTORY_MS;
+        changes->newcomers[index] = (struct echo_newcomer){
+            .ino = change->ino,
+            .parent = change->at.parent,
+            .is_expected = echo_reply_lister(change->at.parent) != 0,
+            .raised_ms = clock_mono_ms(),
+        };
     }
     if (rc == 0 && (change->events & ECHO_LEAVE) != 0 && !edit->moves_entry) {
         rc = raise_on_self(&changes->tree, change->ino,

@@ -7,7 +7,6 @@
 #include "client/api/feed.h"
 
 #define ECHO_POSTPONED_MAX 256u
-#define ECHO_NEW_MAX       64u
 
 /* The texts are borrowed, and the paths may be NULL. */
 struct echo_change {
@@ -31,13 +30,30 @@ struct echo_arrival {
     int64_t pause_ms HINT;
 };
 
+/* A new directory. The times are of clock_mono_ms(). */
+struct echo_newcomer {
+    uint64_t ino;
+    uint64_t parent;
+    bool is_expected; /* there are signs of a recursive watcher */
+    int64_t raised_ms;
+    int64_t open_ms; /* when it was last seen open, or 0 */
+    int64_t busy_ms; /* when its lister was last seen in a call */
+} TRANSIENT;
+
+/* A recursive watcher lists a new directory, and may add its watch only then.
+ */
+enum echo_listing {
+    ECHO_LISTING_NONE,
+    ECHO_LISTING_POSSIBLE,
+    ECHO_LISTING_EXPECTED,
+    ECHO_LISTING_RUNS,
+};
+
 struct echo_changes {
     struct echo_tree tree;
     struct echo_arrival postponed[ECHO_POSTPONED_MAX] SAVED_AS(arrival);
     size_t n_postponed SAVED_AS(arrival);
-    /* New directories by hash, and when watchers should have noticed each. */
-    uint64_t new_inos[ECHO_NEW_MAX] HINT;
-    int64_t new_until_ms[ECHO_NEW_MAX] HINT;
+    struct echo_newcomer newcomers[ECHO_NEW_MAX] HINT; /* by hash */
     int64_t paused_until_ms HINT; /* when all pauses have been made up for */
 };
 
@@ -46,10 +62,14 @@ MUST_CHECK int echo_change_raise(struct echo_changes *changes,
                                  const struct echo_change *change);
 
 /* Whether watchers may still be adding a watch to the directory. */
-bool echo_change_is_new(const struct echo_changes *changes, uint64_t directory);
+enum echo_listing echo_change_listing(struct echo_changes *changes,
+                                      uint64_t directory);
 
-/* Whether the change may concern a watcher. This may pause for the watchers of
- * a new directory. The tree need not be attached. */
+/* Pause for them, briefly. Returns whether they need more time. */
+bool echo_change_await_watchers(struct echo_changes *changes,
+                                uint64_t directory);
+
+/* Whether the change may concern a watcher. The tree need not be attached. */
 bool echo_change_is_wanted(struct echo_changes *changes,
                            const struct echo_change *change);
 

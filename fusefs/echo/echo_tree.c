@@ -25,7 +25,10 @@ struct echo_spare echo_tree_spare(const struct echo_tree *tree, uint64_t ino)
 
 bool echo_tree_is_mounted(struct echo_tree *tree)
 {
-    return mountpoint_update(&tree->mount) != -ENOENT;
+    int rc = mountpoint_update(&tree->mount);
+
+    tree->use.parent_mount = rc == -EBUSY ? tree->mount.id : 0;
+    return rc != -ENOENT;
 }
 
 static void release_from(struct echo_tree *tree, int first)
@@ -80,10 +83,12 @@ int echo_tree_call(struct echo_tree *tree,
     struct echo_call call = { .verb = verb,
                               .events = events,
                               .slots = { slot } };
+    bool writes = (events & ECHO_CLOSE) != 0 && name.ino != ECHO_FILE;
+    const struct echo_script script = { .names = { name },
+                                        .written = writes ? name.ino : 0 };
 
     assert(tree->slots[0] == fs_root(tree->client)); /* E2 */
-    return echo_process_call(&tree->process, &call,
-                             &(struct echo_script){ .names = { name } });
+    return echo_process_call(&tree->process, &call, &script);
 }
 
 /* The last "." confirms to the client that a directory has been moved. */

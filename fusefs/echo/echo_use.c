@@ -10,6 +10,7 @@
 
 #include "common/array.h"
 #include "common/clock.h"
+#include "common/config/mountpoint_line.h"
 
 /* The list of working directories lasts this many times as long as it took. */
 #define REUSE_FACTOR 3
@@ -99,6 +100,30 @@ bool echo_use_is_inhabited(struct echo_use *use, uint64_t directory)
     return is_found;
 }
 
+/* For kernels that cannot prune. Only the last part of the path is compared. */
+static bool may_be_mount_point(const struct echo_use *use, const char *name)
+{
+    FILE *file =
+        use->parent_mount != 0 ? fopen("/proc/self/mountinfo", "re") : NULL;
+    struct mountpoint_line mount;
+    char *line = NULL;
+    size_t capacity = 0;
+    bool is_found = false;
+
+    if (file == NULL) {
+        return false;
+    }
+    while (!is_found && getline(&line, &capacity, file) > 0) {
+        is_found = mountpoint_parse_line(line, &mount) == 0 &&
+                   mount.parent_id == use->parent_mount &&
+                   mount.path[0] == '/' &&
+                   strcmp(strrchr(mount.path, '/') + 1, name) == 0;
+    }
+    free(line);
+    (void)fclose(file);
+    return is_found;
+}
+
 /* A file that survives pruning may be a mount point. For a directory that
  * proves nothing, because the cached names below it keep it. */
 enum echo_usage echo_use_check(struct echo_use *use, uint64_t ino)
@@ -116,8 +141,9 @@ enum echo_usage echo_use_check(struct echo_use *use, uint64_t ino)
     if (!echo_reply_probe(ino)) {
         return ECHO_EVICTED;
     }
-    return (S_ISDIR(known.stat.st_mode) ? echo_use_is_inhabited(use, ino)
-                                        : is_pruned)
+    return (S_ISDIR(known.stat.st_mode)
+                ? echo_use_is_inhabited(use, ino)
+                : is_pruned || may_be_mount_point(use, known.name))
                ? ECHO_IN_USE
                : ECHO_CACHED;
 }

@@ -7,6 +7,7 @@
 struct echo_use {
     struct ops_context *ops; /* borrowed */
     dev_t device;            /* of the mount */
+    unsigned parent_mount;   /* its id, if there are mounts on it; or 0 */
     uint64_t *working;       /* owned: the working directories on it */
     size_t n_working;
     int64_t valid_until_ns; /* of that list; clock_mono_ns() */

@@ -1,5 +1,6 @@
 fusefs_sources += files(
   'echo.c',
+  'echo_backlog.c',
   'echo_call.c',
   'echo_change.c',
   'echo_process.c',

@@ -6,13 +6,16 @@
 #include <linux/fuse.h>
 #include <linux/posix_acl.h>
 #include <linux/posix_acl_xattr.h>
+#include <poll.h>
 #include <signal.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "common/clock.h"
+#include "common/mix64.h"
 #include "common/thread/lock_guard.h"
 #include "common/thread/process.h"
+#include "fusefs/ops/inflight.h"
 
 /* The kernel sends RELEASE without a pid, perhaps to the next process. */
 #define HANDLE UINT64_MAX
@@ -24,6 +27,13 @@
 
 #define PHANTOM_VALID_S 86400
 
+/* The longest wait of a program for a call on its file, and the time that it
+ * gets to start before the next one. */
+#define ADMIT_MS 200
+#define START_MS 10
+
+#define PROGRAMS_MAX 64u
+
 /* Results beside 0, which is an empty reply, and a negative errno. */
 enum {
     REPLIED = 1,
@@ -34,11 +44,14 @@ static struct {
     struct ops_context *ops REBUILT; /* borrowed */
     _Atomic uint32_t pid SAVED_AS(pid);
     _Atomic uint64_t started SAVED_AS(started);
+    _Atomic uint64_t new_directories[ECHO_NEW_MAX] HINT; /* by hash */
+    _Atomic uint32_t listers[ECHO_NEW_MAX] HINT;
     pthread_mutex_t lock;                       /* guards the rest */
     const struct echo_script *script TRANSIENT; /* borrowed, or NULL */
     uint32_t generation REBUILT; /* gives each call a new ECHO_DIRECTORY */
     bool is_looked_up[2] TRANSIENT;
     bool has_request TRANSIENT;
+    int64_t starts_until_ms[PROGRAMS_MAX] HINT; /* by hash of the inode */
 } echo REBUILT = { .lock = PTHREAD_MUTEX_INITIALIZER };
 
 /* The request that this thread has turned into a GETATTR. */
@@ -75,12 +88,60 @@ bool echo_reply_has_caller(void)
     return rc == 0 ? started == expected : rc != -ESRCH && kill(pid, 0) == 0;
 }
 
-void echo_reply_begin(const struct echo_script *script)
+void echo_reply_expect_lister(uint64_t directory)
+{
+    size_t index = mix64(directory) % ECHO_NEW_MAX;
+
+    echo.new_directories[index] = directory;
+    echo.listers[index] = 0;
+}
+
+uint32_t echo_reply_lister(uint64_t directory)
+{
+    size_t index = mix64(directory) % ECHO_NEW_MAX;
+
+    return echo.new_directories[index] == directory ? echo.listers[index] : 0;
+}
+
+static void note_lister(const struct fuse_in_header *header)
+{
+    size_t index = mix64(header->nodeid) % ECHO_NEW_MAX;
+
+    if (echo.new_directories[index] == header->nodeid) {
+        /* A thread of an outer pid namespace has no id here. */
+        echo.listers[index] = header->pid != 0 ? header->pid : UINT32_MAX;
+    }
+}
+
+static bool try_admit(uint64_t ino)
 {
     LOCK_GUARD(&echo.lock);
+    echo.starts_until_ms[mix64(ino) % PROGRAMS_MAX] =
+        clock_mono_ms() + START_MS;
+    return echo.script == NULL || echo.script->written != ino;
+}
+
+void echo_reply_admit_program(uint64_t ino)
+{
+    for (int i = 0; echo.pid != 0 && i < ADMIT_MS && !try_admit(ino); i++) {
+        (void)poll(NULL, 0, 1);
+    }
+}
+
+void echo_reply_begin(const struct echo_script *script)
+{
+    int64_t wait_ms;
+
+    (void)pthread_mutex_lock(&echo.lock);
     echo.script = script;
     echo.generation++;
     echo.is_looked_up[0] = echo.is_looked_up[1] = echo.has_request = false;
+    wait_ms = echo.starts_until_ms[mix64(script->written) % PROGRAMS_MAX] -
+              clock_mono_ms();
+    (void)pthread_mutex_unlock(&echo.lock);
+    if (script->written != 0 && wait_ms > 0) {
+        (void)poll(NULL, 0, (int)wait_ms);
+    }
 }
 
 bool echo_reply_end(void)
@@ -165,10 +226,12 @@ static struct fuse_attr directory_attr(const struct stat *stat)
 /* --------------------------------------------------------------- attributes */
 
 /* The kernel cuts a file's pages to the size in a reply, so that must be exact.
- */
-static bool can_use_last_attr(const struct fs_known *known)
+ * It also prefers this reply to that of a program's earlier GETATTR, and checks
+ * that program's permissions with it. */
+static bool can_use_last_attr(uint64_t node, const struct fs_known *known)
 {
-    return S_ISDIR(known->stat.st_mode) && known->has_stat;
+    return S_ISDIR(known->stat.st_mode) && known->has_stat &&
+           !inflight_has(echo.ops->channel.inflight, FUSE_GETATTR, node);
 }
 
 static int defer(struct fuse_in_header *header, uint64_t node)
@@ -221,7 +284,7 @@ static int reply_attr(struct fuse_in_header *header)
     } else if (alias_is(header->nodeid) ||
                !fs_known_get(client, ops_ino(client, header->nodeid), &known)) {
         return -ECHO_REFUSED;
-    } else if (can_use_last_attr(&known)) {
+    } else if (can_use_last_attr(header->nodeid, &known)) {
         out.attr = directory_attr(&known.stat);
     } else {
         return defer(header, header->nodeid);
@@ -276,7 +339,7 @@ static int reply_known(struct fuse_in_header *header,
             fs_known_set_name(client, name->ino, name->parent, name->name);
         }
     }
-    if (name->is_exact || !can_use_last_attr(&known)) {
+    if (name->is_exact || !can_use_last_attr(name->ino, &known)) {
         return defer(header, name->ino);
     }
     if (!fs_known_ref(client, name->ino)) {
@@ -415,6 +478,9 @@ static int decide(struct fuse_in_header *header)
     case FUSE_SYNCFS:
     case FUSE_DESTROY:
         return PASSED;
+    case FUSE_OPENDIR:
+        note_lister(header);
+        break;
     default:
         break;
     }

@@ -20,6 +20,10 @@
  * kernel drops its entry and detaches the mounts below that. */
 #define ECHO_REFUSED ENOMEM
 
+/* The size of the tables of new directories, in which a later one may replace
+ * any other. */
+#define ECHO_NEW_MAX 1024u
+
 /* The result of one lookup. It is refused if the kernel has the name for
  * another inode than `ino` or `displaces`. */
 struct echo_name {
@@ -37,6 +41,7 @@ struct echo_name {
 struct echo_script {
     struct echo_name names[2]; /* the second is the target of a rename */
     bool is_visit;             /* instead, serve lookups as for any program */
+    uint64_t written; /* the real file that it opens for writing, or 0 */
 } TRANSIENT;
 
 /* Call before the first request is read. `ops` is borrowed. */
@@ -53,6 +58,14 @@ bool echo_reply_has_caller(void);
  * request of the caller has come. */
 void echo_reply_begin(const struct echo_script *script);
 bool echo_reply_end(void);
+
+/* Note which thread opens the directory from now on; return that, or 0. */
+void echo_reply_expect_lister(uint64_t directory);
+uint32_t echo_reply_lister(uint64_t directory);
+
+/* Call before the reply to the OPEN of execve(2). That fails if the echo has
+ * the file open for writing, so this waits briefly for the end of its call. */
+void echo_reply_admit_program(uint64_t ino);
 
 /* Whether the kernel has the inode at this moment. */
 bool echo_reply_probe(uint64_t ino);

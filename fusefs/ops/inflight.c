@@ -104,6 +104,32 @@ static struct entry **find_locked(struct inflight *table, uint64_t unique)
     return link;
 }
 
+bool inflight_has_caller(struct inflight *table, uint32_t tid)
+{
+    if (table != NULL) {
+        LOCK_GUARD(&table->lock);
+        for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+            if (e->request.tid == tid) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+bool inflight_has(struct inflight *table, uint32_t opcode, uint64_t node)
+{
+    if (table != NULL) {
+        LOCK_GUARD(&table->lock);
+        for (const struct entry *e = table->newest; e != NULL; e = e->older) {
+            if (e->request.opcode == opcode && has_node(&e->request, node)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 int inflight_add(struct inflight *table, const struct inflight_request *request)
 {
     struct entry *entry;

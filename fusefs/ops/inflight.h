@@ -75,6 +75,10 @@ struct inflight_request inflight_remove(struct inflight *table,
  * one comes too. Returns the number of all requests. */
 size_t inflight_recall_waits(struct inflight *table);
 
+/* Whether there is a request of this thread; one of this kind for the node. */
+bool inflight_has_caller(struct inflight *table, uint32_t tid);
+bool inflight_has(struct inflight *table, uint32_t opcode, uint64_t node);
+
 /* The kernel has sent INTERRUPT. Returns whether the request is known. */
 bool inflight_interrupt(struct inflight *table, uint64_t unique);
 

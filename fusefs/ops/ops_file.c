@@ -5,6 +5,7 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "fusefs/ops/echo_reply.h"
 #include "fusefs/ops/intake.h"
 #include "fusefs/ops/ops.h"
 
@@ -50,6 +51,9 @@ void ops_open(fuse_req_t req, fuse_ino_t node, struct fuse_file_info *fi)
     if (rc != 0) {
         ops_reply_error(req, rc);
         return;
+    }
+    if ((fi->flags & FS_OPEN_EXEC) != 0) {
+        echo_reply_admit_program(ino);
     }
     fill_file_info(req, file, fi);
     if (alias_is(node)) {

@@ -132,6 +132,38 @@ def tree(there, here):
                 watcher.wait(event)
 
 
+def listing(there, here):
+    """Events that wait for the listing of a new directory keep their order, also in an upgrade."""
+    with watch(here, "") as parent:
+        (there / "new").mkdir()
+        parent.expect("CREATE,ISDIR new")
+    with Watcher(here / "new", "") as watcher, subprocess.Popen(
+            [sys.executable, "-uc", "import os; d = os.open('.', 0); print()\n"
+             "while True: os.statvfs(d)"], cwd=here / "new", stdout=subprocess.PIPE) as lister:
+        try:
+            lister.stdout.readline()
+            os.mkfifo(there / "new/a")
+            run("sync", there)
+            os.rename(there / "new/a", there / "new/b")
+            settle()
+            run(program, "--upgrade", listener)
+            os.unlink(there / "new/b")
+            watcher.expect("CREATE a", "MOVED_FROM a", "MOVED_TO b", "DELETE b")
+        finally:
+            lister.kill()
+
+
+def mounted_file(there, here):
+    (there / "file").touch()
+    settle()
+    run("mount", "--bind", "/dev/null", here / "file")
+    with watch(here):
+        time.sleep(0.05)  # the echo's copy of the mount table may be this old
+        (there / "file").write_text("hidden")
+        settle()
+    run("umount", here / "file")
+
+
 def own_changes(there, here):
     with watch(here) as watcher:
         os.mkfifo(here / "own")
@@ -220,7 +252,7 @@ def covered(there, here):
     (there / "victim").touch()
     with watch(here) as watcher:
         run("mount", "-t", "tmpfs", "tmpfs", listener)
-        here.mkdir()
+        here.mkdir(parents=True)
         (here / "victim").touch()
         os.kill(echo_process(), signal.SIGKILL)
         (there / "victim").unlink()
@@ -266,7 +298,7 @@ def gap(there, here):
 
 
 def upload(there, here):
-    key = f"{os.environ['AWS_ENDPOINT_URL']}/{writer.name}/{there.name}/object"
+    key = f"{os.environ['AWS_ENDPOINT_URL']}/{writer.name}/cases/{there.name}/object"
     curl = ["curl", "-fsS", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3", key, "-u",
             "{AWS_ACCESS_KEY_ID}:{AWS_SECRET_ACCESS_KEY}".format_map(os.environ),
             "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-X"]
@@ -417,7 +449,7 @@ def kill(there, here):
 (writer / "marks").mkdir(exist_ok=True)
 for case in sys.argv[5:]:
     print(case, flush=True)
-    directory = Path(tempfile.mkdtemp(prefix=case, dir=writer))
+    directory = Path(tempfile.mkdtemp(prefix=case, dir=writer / "cases"))
     directory.chmod(0o755)
-    globals()[case](directory, listener / directory.name)
+    globals()[case](directory, listener / "cases" / directory.name)
     os.chdir("/")

@@ -32,11 +32,14 @@ eval "$(cluster s3)"
 s3 -X PUT "$AWS_ENDPOINT_URL/bucket"
 bucket=$(find "$mnt" -maxdepth 2 -name bucket)
 chmod 755 "$bucket"
+# Apart from the marks, whose lookups would delay the events in new directories beside them.
+mkdir "$bucket/cases"
+sync "$bucket"
 install -d -o nobody "$state" "$listener"
 cp "$build/fusefs/gabion-fusefs" "$work/program"
 
 listen respawn
-check kinds tree own_changes one_file upload forgotten_parents behind upgrade own_changes crash own_changes
+check kinds tree listing mounted_file own_changes one_file upload forgotten_parents behind upgrade own_changes crash own_changes
 has_missed_nothing
 check covered churn unmount
 

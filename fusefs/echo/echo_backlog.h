@@ -1,0 +1,38 @@
+/* Changes that wait while a recursive watcher lists a new tree. Later changes
+ * of the same inodes and directories wait behind them, and others overtake
+ * them. Not thread-safe. */
+#pragma once
+
+#include "common/hash_table.h"
+#include "fusefs/echo/echo_change.h"
+
+#define ECHO_BACKLOG_MAX 65536u
+
+/* A zeroed struct is empty. */
+struct echo_backlog {
+    struct echo_waiting *first, *last; /* owned */
+    size_t n;
+    struct hash_table inos; /* that the changes concern */
+    int64_t deadline_ms;    /* for all of them, or 0; clock_mono_ms() */
+} TRANSIENT;
+
+bool echo_backlog_has(const struct echo_backlog *backlog, uint64_t ino);
+
+/* Whether the change must not overtake the backlog. */
+bool echo_backlog_precedes(const struct echo_backlog *backlog,
+                           const struct echo_change *change);
+
+/* Append a copy. Errors: -ENOMEM */
+MUST_CHECK int echo_backlog_add(struct echo_backlog *backlog,
+                                const struct echo_change *change);
+
+/* Whether there is a first change that need wait no longer. */
+bool echo_backlog_is_due(const struct echo_backlog *backlog,
+                         struct echo_changes *changes);
+
+/* Borrow the first change; remove it. There must be one. */
+const struct echo_change *echo_backlog_first(
+    const struct echo_backlog *backlog);
+void echo_backlog_remove(struct echo_backlog *backlog);
+
+void echo_backlog_close(struct echo_backlog *backlog);
