@@ -59,8 +59,10 @@ def settle():
     """Wait until the changes so far have been echoed. The test has them in one shard."""
     with Watcher(listener, "marks") as watcher:
         run("sync", writer)
-        name = Path(tempfile.mkdtemp(dir=writer / "marks")).name
-        watcher.wait(f"CREATE,ISDIR marks/{name}")
+        for _ in range(2):  # closes follow in batches, within which they have no order
+            descriptor, path = tempfile.mkstemp(dir=writer / "marks")
+            os.close(descriptor)
+            watcher.wait(f"CLOSE_WRITE marks/{Path(path).name}")
 
 
 def watch(directory, *names):
