@@ -236,39 +236,49 @@ static void note_result(struct echo *echo, uint64_t directory, int rc)
     }
 }
 
-static void raise_change(struct echo *echo, const struct echo_change *change)
+/* Returns false if the change must wait, because the process has died and no
+ * new one can use the mount yet. */
+static bool raise_change(struct echo *echo, const struct echo_change *change)
 {
     int rc;
 
     ops_set_deadline(clock_mono_ms() + QUERY_MS);
     rc = echo_change_raise(&echo->changes, change);
-    if (rc == -EPIPE && hold(echo)) {
+    if (rc == -EPIPE && !hold(echo)) {
+        ops_set_deadline(0);
+        return false;
+    }
+    if (rc == -EPIPE) {
         rc = echo_change_raise(&echo->changes, change);
     }
     ops_set_deadline(0);
     note_result(echo, change->from.parent, rc);
     note_result(echo, change->at.parent, rc);
+    return true;
 }
 
-static void raise_first_waiting(struct echo *echo)
+static bool raise_first_waiting(struct echo *echo)
 {
     const struct echo_change *change = echo_backlog_first(&echo->backlog);
 
-    if (echo_change_is_wanted(&echo->changes, change)) {
-        raise_change(echo, change);
+    if (echo_change_is_wanted(&echo->changes, change) &&
+        !raise_change(echo, change)) {
+        return false;
     }
     echo_backlog_remove(&echo->backlog);
+    return true;
 }
 
 static void submit(struct echo *echo, const struct echo_change *change)
 {
-    if (!echo->must_wait) {
-        raise_change(echo, change);
-    } else if (echo_backlog_add(&echo->backlog, change) != 0) {
+    if (!echo->must_wait && raise_change(echo, change)) {
+        return;
+    }
+    if (echo_backlog_add(&echo->backlog, change) != 0) {
         note_result(echo, change->from.parent, -ENOMEM);
         note_result(echo, change->at.parent, -ENOMEM);
     } else if (echo->backlog.n > ECHO_BACKLOG_MAX) {
-        raise_first_waiting(echo);
+        (void)raise_first_waiting(echo);
     }
 }
 
@@ -397,7 +407,7 @@ static int catch_up(struct echo *echo)
             note_result(echo, parent,
                         echo_change_raise_due(&echo->changes, *due));
         } else if (has_waited) {
-            raise_first_waiting(echo);
+            (void)raise_first_waiting(echo);
         } else {
             echo_rescan_step(&echo->rescan, &echo->changes);
         }
@@ -507,7 +517,9 @@ static void finish_backlog(struct echo *echo)
 
     while (echo->backlog.n > 0 && clock_mono_ms() < tree->process.deadline_ms &&
            (echo_tree_is_attached(tree) || echo_tree_attach(tree) == 0)) {
-        raise_first_waiting(echo);
+        if (!raise_first_waiting(echo)) {
+            break;
+        }
     }
 }
 
