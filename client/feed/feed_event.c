@@ -71,12 +71,14 @@ static struct feed_event event_of_entry(const struct feed *feed,
 static int visit_entries(const struct feed *feed,
                          const struct feed_source entries[2],
                          char *const paths[2],
+                         size_t n,
                          struct feed_visitor *visitor)
 {
     struct feed_event event;
     int rc = 0;
 
-    if (paths[0] != NULL && paths[1] != NULL && entries[0].record->ino == 0) {
+    if (n == 2 && paths[0] != NULL && paths[1] != NULL &&
+        entries[0].record->ino == 0) {
         event = event_of_entry(feed, entries[1], paths[1]);
         event.kind = FEED_MOVE;
         event.from = name_of(entries[0].record, paths[0]);
@@ -84,7 +86,7 @@ static int visit_entries(const struct feed *feed,
         event.is_complete = false;
         return visit(visitor, &event);
     }
-    for (size_t i = 0; rc == 0 && i < 2; i++) {
+    for (size_t i = 0; rc == 0 && i < n; i++) {
         if (paths[i] != NULL) {
             event = event_of_entry(feed, entries[i], paths[i]);
             rc = visit(visitor, &event);
@@ -119,7 +121,7 @@ static int emit_entries(struct feed *feed,
         rc = feed_paths_find(feed, entries[i], &paths[i]);
     }
     if (is_wanted && rc == 0) {
-        rc = visit_entries(feed, entries, paths, visitor);
+        rc = visit_entries(feed, entries, paths, n_entries, visitor);
     }
     free(paths[0]);
     free(paths[1]);

@@ -16,7 +16,7 @@
 
 /* How long the recording lasts after the last request, at least and at most. */
 #define KEEP_MS_MIN INT64_C(60000)
-#define KEEP_MS_MAX INT64_C(7 * 86400000)
+#define KEEP_MS_MAX (INT64_C(7) * 86400000)
 
 #define WAIT_MS_MAX 5000u
 #define POLLS_MAX   4096u
