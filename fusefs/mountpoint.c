@@ -120,8 +120,8 @@ void mountpoint_set_read_only(const char *path)
 {
     struct mount_attr attr = { .attr_set = MOUNT_ATTR_RDONLY };
 
-    (void)mount_setattr(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, &attr,
-                        sizeof attr);
+    (void)syscall(SYS_mount_setattr, AT_FDCWD, path, AT_SYMLINK_NOFOLLOW, &attr,
+                  sizeof attr);
 }
 
 /* ------------------------------------------------------------------- checks */

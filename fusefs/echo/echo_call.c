@@ -74,11 +74,12 @@ static int copy_mount(const char *path)
     struct mount_attr writable = { .attr_clr = MOUNT_ATTR_RDONLY,
                                    .propagation = MS_PRIVATE };
     int fd = checked(
-        open_tree(AT_FDCWD, path,
-                  OPEN_TREE_CLONE | AT_NO_AUTOMOUNT | AT_SYMLINK_NOFOLLOW));
+        (int)syscall(SYS_open_tree, AT_FDCWD, path,
+                     OPEN_TREE_CLONE | AT_NO_AUTOMOUNT | AT_SYMLINK_NOFOLLOW));
 
     if (fd >= 0) {
-        (void)mount_setattr(fd, "", AT_EMPTY_PATH, &writable, sizeof writable);
+        (void)syscall(SYS_mount_setattr, fd, "", AT_EMPTY_PATH, &writable,
+                      sizeof writable);
     }
     return fd;
 }
