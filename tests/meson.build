@@ -2,10 +2,8 @@ check = dependency('check', version: '>= 0.15')
 check = declare_dependency(dependencies: check, link_args: '-Wl,--wrap=_mark_point',
   link_with: static_library('run_suite', 'run_suite.c', dependencies: check, include_directories: root))
 # With the default linker, the 300 test programs would take a third of the build's time.
-# Ninja keeps all processors busy, so threads would only add work.
-# mold 1.10 writes a RELRO segment that cannot be loaded if the code ends near a page boundary.
-fast_linker = declare_dependency(
-  link_args: cc.has_link_argument('-fuse-ld=mold') ? ['-fuse-ld=mold', '-Wl,--no-threads,-z,norelro'] : [])
+# mold 1.10 is faster, but with some layouts it hangs, or writes a program that cannot be loaded.
+fast_linker = declare_dependency(link_args: cc.get_supported_link_arguments('-fuse-ld=gold'))
 everything = [storaged, fusefs, gateway, transfer, client, ctl, cluster, common, grpc, isal, jerasure, fast_linker]
 
 # For scripts/test, which loads the machine fully: hence the longer time limits.
