@@ -286,6 +286,19 @@ void inode_table_watch_recalls(struct inode_table *table,
  * its data version before that differed from the current `data_version`. */
 bool inode_is_contended(struct inode *inode, uint64_t data_version);
 
+/* Another client was making changes at `changed_ns`. It will probably return to
+ * the directories that changed around then, so export none of their names. */
+void inode_table_expect_recalls(struct inode_table *table, int64_t changed_ns);
+
+/* Whether the kernel may have cached names in the directory. */
+bool inode_has_exported_names(struct inode_table *table, uint64_t directory);
+
+/* Whether they expire within the shared lease that the request of
+ * `request_stamp` has obtained. */
+bool inode_lease_outlasts_names(struct inode_table *table,
+                                uint64_t directory,
+                                inode_stamp request_stamp);
+
 /* Wait until all the kernel's cached names in the directory have expired, which
  * takes at most a quarter of a second. */
 void inode_await_names(struct inode_table *table, uint64_t directory);

@@ -207,6 +207,25 @@ int64_t inode_export_attr(struct inode *inode, Gabion__Attr *attr)
     return ms;
 }
 
+void inode_table_expect_recalls(struct inode_table *table, int64_t changed_ns)
+{
+    LOCK_GUARD(&table->lock);
+    table->busy_until_ms = clock_mono_ms() + CONTENDED_MS;
+    table->busy_since_ns = MAX(changed_ns, 0) - CONTENDED_MS * INT64_C(1000000);
+}
+
+static bool expects_recall_locked(const struct inode *directory)
+{
+    const struct inode_table *table = directory->table;
+    int64_t now_ms = clock_mono_ms();
+
+    return now_ms < directory->contended_until_ms ||
+           now_ms < table->no_names_until_ms ||
+           (now_ms < table->busy_until_ms &&
+            directory->attr.ctime_ns >= table->busy_since_ns &&
+            !inode_is_owned_locked(directory));
+}
+
 int64_t inode_export_name(struct inode *named,
                           uint64_t directory,
                           inode_stamp request_stamp,
@@ -217,8 +236,7 @@ int64_t inode_export_name(struct inode *named,
     LOCK_GUARD(&table->lock);
     struct inode *inode = inode_find_locked(table, directory);
 
-    if (inode != NULL && clock_mono_ms() >= inode->contended_until_ms &&
-        clock_mono_ms() >= table->no_names_until_ms &&
+    if (inode != NULL && !expects_recall_locked(inode) &&
         (is_shared
              ? inode_has_lease_locked(inode, request_stamp)
              : inode_is_owned_locked(inode) && inode->owned <= request_stamp)) {
@@ -351,16 +369,34 @@ bool inode_is_contended(struct inode *inode, uint64_t data_version)
            data_version != inode->uncontended_version;
 }
 
+static int64_t names_until_ms_of(struct inode_table *table, uint64_t directory)
+{
+    LOCK_GUARD(&table->lock);
+    const struct inode *inode = inode_find_locked(table, directory);
+
+    return inode != NULL ? inode->names_until_ms : 0;
+}
+
+bool inode_has_exported_names(struct inode_table *table, uint64_t directory)
+{
+    return clock_mono_ms() < names_until_ms_of(table, directory);
+}
+
+bool inode_lease_outlasts_names(struct inode_table *table,
+                                uint64_t directory,
+                                inode_stamp request_stamp)
+{
+    LOCK_GUARD(&table->lock);
+    const struct inode *inode = inode_find_locked(table, directory);
+
+    return inode == NULL || (inode_has_lease_locked(inode, request_stamp) &&
+                             inode->names_until_ms - clock_mono_ms() <
+                                 lease_left_ms_locked(inode));
+}
+
 void inode_await_names(struct inode_table *table, uint64_t directory)
 {
-    const struct inode *inode;
-    int64_t until_ms;
-
-    (void)pthread_mutex_lock(&table->lock);
-    inode = inode_find_locked(table, directory);
-    until_ms = inode != NULL ? inode->names_until_ms : 0;
-    (void)pthread_mutex_unlock(&table->lock);
-    await_expiry(table, until_ms);
+    await_expiry(table, names_until_ms_of(table, directory));
 }
 
 /* Whether a recall of the directory will wait until then, and none is likely.

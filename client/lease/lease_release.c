@@ -8,14 +8,15 @@
  *    and waits for those in progress. lease_locks_secure() then takes care of
  *    the locks of the other files that were owned.
  * 4. flush_work() flushes the shard (L3), or all if a lock passes on (W5).
- * 5. give_part() sends GiveLeases, and lease_settle() removes the lease.
+ * 5. cover_names() gets shared leases for the names that the kernel has cached.
+ * 6. give_part() sends GiveLeases, and lease_settle() removes the lease.
  *
  * Another worker, lease_trim_step(), calls release() for idle leases, and for
  * those of directories while too many names are cached.
  *
  * This can go wrong:
  *
- * - The shard is unreachable in steps 3 to 5. The lease stays in the table
+ * - The shard is unreachable in steps 3 to 6. The lease stays in the table
  *   (L6), but is not used, until it is idle or the shard repeats its recall. If
  *   its locks could not be registered, the mount goes on granting them.
  * - The nodes do not take the data of an open file. The flush leaves it behind,
@@ -30,6 +31,7 @@
 #include <sys/param.h>
 
 #include "common/clock.h"
+#include "common/sorted.h"
 
 #include "client/lease/leases_internal.h"
 
@@ -97,13 +99,6 @@ static int stop_using(struct leases *leases, const struct lease_batch *batch)
         (void)lease_table_end_ranges(leases->table, batch->leases[i], until_ms);
     }
     leases_await_disowned(leases, batch->shard);
-    for (size_t i = 0; i < batch->n_recalled; i++) {
-        const struct lease *lease = batch->leases[i];
-
-        if (lease->kind == LEASE_DIRECTORY) {
-            inode_recall(config->inodes, lease->ino); /* now it is contended */
-        }
-    }
     return rc;
 }
 
@@ -191,6 +186,53 @@ static int flush_work(struct leases *leases, const struct lease_batch *batch)
     return rc;
 }
 
+/* `reply` may be NULL. */
+static bool has_shared_lease(const Gabion__AttrReply *reply, uint64_t ino)
+{
+    for (size_t i = 0; reply != NULL && i <= reply->n_also; i++) {
+        const Gabion__Attr *attr = i == 0 ? reply->attr : reply->also[i - 1];
+
+        if (attr->ino == ino) {
+            return attr->is_shared;
+        }
+    }
+    return false;
+}
+
+/* The names in the kernel's cache need a lease until they expire (L2). Under a
+ * shared one, they delay only a client that changes them. */
+static void cover_names(struct leases *leases, const struct lease_batch *batch)
+{
+    struct inode_table *inodes = leases->config.inodes;
+    inode_stamp stamp = inode_table_now(inodes);
+    Gabion__AttrReply *reply = NULL;
+    uint64_t inos[LEASE_BATCH_MAX];
+    size_t n_uncovered = 0;
+    size_t n = 0;
+
+    for (size_t i = 0; i < batch->n; i++) {
+        if (inode_has_exported_names(inodes, batch->leases[i]->ino)) {
+            inos[n++] = batch->leases[i]->ino;
+        }
+    }
+    SORT(inos, n, by_u64);
+    if (n > 0 && meta_client_get_attrs(leases->config.meta, inos[0], inos + 1,
+                                       n - 1, &reply) != 0) {
+        reply = NULL;
+    }
+    for (size_t i = 0; i < n; i++) {
+        if (!has_shared_lease(reply, inos[i]) ||
+            !inode_lease_outlasts_names(inodes, inos[i], stamp)) {
+            inode_recall(inodes, inos[i]); /* so that it exports no more */
+            inos[n_uncovered++] = inos[i];
+        }
+    }
+    gabion__attr_reply__free_unpacked(reply, NULL);
+    for (size_t i = 0; i < n_uncovered; i++) {
+        inode_await_names(inodes, inos[i]);
+    }
+}
+
 static int release(struct leases *leases, const struct lease_batch *batch)
 {
     int rc = stop_using(leases, batch);
@@ -204,10 +246,10 @@ static int release(struct leases *leases, const struct lease_batch *batch)
         assert(
             !leases_has(leases, ino) &&
             !inode_info_of(leases->config.inodes, ino).has_file_lease); /* L5 */
-        inode_await_names(leases->config.inodes, ino);
         batch->leases[i]->kind = LEASE_UNUSED;
     }
     if (rc == 0) {
+        cover_names(leases, batch);
         rc = give_part(leases, batch, false);
     }
     if (rc == 0) {

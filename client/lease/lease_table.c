@@ -40,6 +40,10 @@
  * that have not been used for this long go with a recalled lease. */
 #define SLACK_MS 1000
 
+/* A mount that enters a new directory is probably following this one, as a
+ * recursive watcher does. For this long, new directories need no such slack. */
+#define FOLLOWED_MS 10000
+
 /* Number of leases, of all shards, that one batch considers. */
 #define SCAN_MAX 8192u
 
@@ -78,7 +82,8 @@ struct entry {
     uint32_t turn_ms HINT;   /* 0: it has not been recalled */
     int64_t granted_ms HINT; /* 0: not yet */
     int64_t used_ms HINT;
-    int64_t take_ms HINT;           /* how long it took to get the lease */
+    bool is_new HINT;     /* it came with the creation of its directory */
+    int64_t take_ms HINT; /* how long it took to get the lease */
     struct byte_set *ranges CACHED; /* owned */
     size_t n_ranges CACHED;
     uint64_t session CACHED;     /* that holds `ranges` */
@@ -92,6 +97,7 @@ struct lease_table {
     pthread_cond_t settled; /* also signaled when writes have ended */
     struct hash_table entries SAVED_AS(lease); /* owned, by inode */
     int64_t used_ms HINT;                      /* of any lease */
+    int64_t followed_until_ms HINT;
     /* Held leases, least recently used first. One of locks alone is ended by
      * client/lock, and is in neither list. */
     struct entry_list directories REBUILT;
@@ -311,6 +317,7 @@ void lease_table_add(struct lease_table *table, uint64_t ino, uint32_t shard)
 
     if (entry != NULL && entry->state == NONE) {
         entry->lease.kind = LEASE_DIRECTORY;
+        entry->is_new = true;
         touch_locked(table, entry);
         move_locked(table, entry, HELD);
     }
@@ -471,22 +478,26 @@ static void collect_locked(struct lease_table *table,
     batch->leases[batch->n++] = &entry->lease;
 }
 
-/* Add the list's leases that have not been used after `until_ms`. A recall must
- * not end the leases of other files' locks. */
+/* Add the list's leases that have not been used after `until_ms`, and those of
+ * new directories up to `new_until_ms`. A recall must not end the leases of
+ * other files' locks. */
 static void collect_unused_locked(struct lease_table *table,
                                   struct entry_list *list,
                                   int64_t until_ms,
+                                  int64_t new_until_ms,
                                   struct lease_batch *batch)
 {
     struct entry *next = TAILQ_FIRST(list);
 
-    for (unsigned i = 0; i < SCAN_MAX && batch->n < LEASE_BATCH_MAX &&
-                         next != NULL && next->used_ms <= until_ms;
+    for (unsigned i = 0;
+         i < SCAN_MAX && batch->n < LEASE_BATCH_MAX && next != NULL &&
+         next->used_ms <= MAX(until_ms, new_until_ms);
          i++) {
         struct entry *entry = next;
 
         next = TAILQ_NEXT(entry, in_list);
         if (entry->shard == batch->shard &&
+            (entry->is_new || entry->used_ms <= until_ms) &&
             (batch->n_recalled == 0 || !entry->lease.has_locks)) {
             collect_locked(table, entry, batch);
         }
@@ -513,6 +524,9 @@ int64_t lease_table_collect_recalled(struct lease_table *table,
         if (turn_end_ms(table, entry) <= now_ms &&
             ret_batch->n < LEASE_BATCH_MAX) {
             has_kind[entry->lease.kind] = true;
+            if (entry->is_new) {
+                table->followed_until_ms = now_ms + FOLLOWED_MS;
+            }
             collect_locked(table, entry, ret_batch);
         } else {
             next_ms = MIN(next_ms, turn_end_ms(table, entry));
@@ -520,12 +534,14 @@ int64_t lease_table_collect_recalled(struct lease_table *table,
     }
     ret_batch->n_recalled = ret_batch->n;
     if (has_kind[LEASE_FILE] || has_kind[LEASE_UNUSED]) {
-        collect_unused_locked(table, &table->brief, now_ms - PAUSE_MS,
+        collect_unused_locked(table, &table->brief, now_ms - PAUSE_MS, 0,
                               ret_batch);
     }
     if (has_kind[LEASE_DIRECTORY]) {
-        collect_unused_locked(table, &table->directories, now_ms - SLACK_MS,
-                              ret_batch);
+        collect_unused_locked(
+            table, &table->directories, now_ms - SLACK_MS,
+            now_ms < table->followed_until_ms ? now_ms - PAUSE_MAX_MS : 0,
+            ret_batch);
     }
     return next_ms;
 }
@@ -558,7 +574,7 @@ bool lease_table_collect_idle(struct lease_table *table,
     LOCK_GUARD(&table->lock);
     if (begin_batch_locked(table, TAILQ_FIRST(&table->brief), until_ms,
                            ret_batch)) {
-        collect_unused_locked(table, &table->brief, until_ms + SLACK_MS,
+        collect_unused_locked(table, &table->brief, until_ms + SLACK_MS, 0,
                               ret_batch);
     }
     (void)begin_batch_locked(table, find_locked(table, table->root), until_ms,
@@ -569,7 +585,7 @@ bool lease_table_collect_idle(struct lease_table *table,
     if (begin_batch_locked(table, TAILQ_FIRST(&table->directories),
                            needs_room ? INT64_MAX : until_ms, ret_batch)) {
         collect_unused_locked(table, &table->directories, until_ms + SLACK_MS,
-                              ret_batch);
+                              0, ret_batch);
     }
     return !TAILQ_EMPTY(&table->brief) || !TAILQ_EMPTY(&table->directories);
 }

@@ -200,6 +200,65 @@ START_TEST(directories_leased_ahead_are_returned_without_a_flush)
 }
 END_TEST
 
+static bool writer_has_names(uint64_t directory)
+{
+    return inode_has_exported_names(pair_client(writer)->inodes, directory);
+}
+
+START_TEST(cached_names_delay_changes_but_not_reads)
+{
+    unsigned n_undelayed = 0;
+
+    pair_begin((uint64_t)_i, 1);
+    mount_sim_forget_oldest(writer);
+    for (unsigned i = 0; i < 5; i++) { /* a slow message outlasts the name */
+        struct stat stat;
+        uint64_t directory;
+
+        pair_wait_s(15);
+        OK(mount_sim_find(writer, "/d", &directory));
+        OK(mount_sim_mkdir(writer, "first"));
+        OK(mount_sim_rename(writer, "first", "name"));
+        OK(pair_sync());
+        shards_sim_kill(0, 100); /* that ends the earlier shared leases */
+        pair_wait_s(5);
+        ck_assert(leases_has(pair_client(writer)->leases, directory));
+        OK(mount_sim_stat(writer, "name", &stat));
+        OK(mount_sim_stat(other, "/d", &stat));
+        n_undelayed += writer_has_names(directory);
+        OK(mount_sim_remove(other, "/d/name", true));
+        ck_assert(!writer_has_names(directory)); /* L2 */
+    }
+    ck_assert_uint_gt(n_undelayed, 0);
+    pair_end();
+}
+END_TEST
+
+START_TEST(one_recall_returns_the_finished_part_of_a_new_tree)
+{
+    struct fs_entry entries[2];
+    struct fs_attr attr;
+    struct client *client;
+    uint64_t parent;
+
+    pair_begin(1, 1);
+    client = pair_client(writer);
+    OK(mount_sim_find(writer, "/d", &parent));
+    OK(mount_sim_mkdir(writer, "a"));
+    OK(mount_sim_mkdir(writer, "b"));
+    OK(pair_sync());
+    OK(fs_lookup(client, parent, "a", &entries[0]));
+    OK(fs_lookup(client, parent, "b", &entries[1]));
+    thread_sim_sleep_ms(100);
+    ck_assert(leases_has(client->leases, entries[1].ino));
+    OK(fs_getattr(pair_client(other), entries[0].ino, &attr));
+    ck_assert(!leases_has(client->leases, entries[1].ino));
+    fs_forget(client, entries[0].ino, 1);
+    fs_forget(client, entries[1].ino, 1);
+    pair_end();
+}
+END_TEST
+
 static void store_result(void *context, int rc)
 {
     *(int *)context = rc;
@@ -285,6 +344,8 @@ int main(void)
     tcase_add_test(tcase, an_idle_mount_that_dies_blocks_nobody);
     tcase_add_test(tcase,
                    directories_leased_ahead_are_returned_without_a_flush);
+    tcase_add_loop_test(tcase, cached_names_delay_changes_but_not_reads, 1, 3);
+    tcase_add_test(tcase, one_recall_returns_the_finished_part_of_a_new_tree);
     tcase_add_test(tcase, turns_at_a_lock_outlast_slow_replies);
     tcase_set_timeout(tcase, 120);
     suite_add_tcase(suite, tcase);

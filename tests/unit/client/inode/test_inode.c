@@ -385,6 +385,38 @@ START_TEST(waits_for_the_names_of_a_path_overlap)
 }
 END_TEST
 
+START_TEST(only_a_valid_lease_outlasts_names)
+{
+    inode_stamp stamp = inode_table_now(table);
+    int64_t ends_ms = clock_boot_ms() + 100;
+
+    ck_assert_int_gt(inode_export_name(inode, 7, stamp, true), 0);
+    ck_assert(inode_lease_outlasts_names(table, 7, stamp));
+    inode_recall(table, 7);
+    ck_assert(!inode_lease_outlasts_names(table, 7, stamp));
+    inode_table_renew(table, 0, ends_ms);
+    ck_assert(!inode_lease_outlasts_names(table, 7, inode_table_now(table)));
+    inode_put(inode);
+}
+END_TEST
+
+START_TEST(names_are_not_exported_where_another_client_is_busy)
+{
+    const int64_t minute_ns = INT64_C(60000000000);
+    Gabion__Attr attr = some_attr(1);
+
+    attr.ctime_ns = minute_ns;
+    ck_assert(inode_cache_attr(inode, inode_table_now(table), &attr));
+    inode_table_expect_recalls(table, minute_ns + 1);
+    ck_assert_int_eq(inode_export_name(inode, 7, inode_table_now(table), true),
+                     0);
+    inode_table_expect_recalls(table, 2 * minute_ns);
+    ck_assert_int_gt(inode_export_name(inode, 7, inode_table_now(table), true),
+                     0);
+    inode_put(inode);
+}
+END_TEST
+
 START_TEST(xattrs_are_kept_with_fresh_attributes)
 {
     Gabion__Attr attr = some_attr(1);
@@ -585,6 +617,8 @@ int main(void)
     tcase_add_test(tcase, a_file_is_contended_when_a_recall_was_for_its_bytes);
     tcase_add_test(tcase, names_that_the_kernel_has_are_waited_out);
     tcase_add_test(tcase, waits_for_the_names_of_a_path_overlap);
+    tcase_add_test(tcase, only_a_valid_lease_outlasts_names);
+    tcase_add_test(tcase, names_are_not_exported_where_another_client_is_busy);
     tcase_add_test(tcase,
                    an_owned_inode_is_used_alone_until_names_are_waited_for);
     tcase_add_test(tcase, xattrs_are_kept_with_fresh_attributes);
