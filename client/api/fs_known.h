@@ -13,6 +13,7 @@ struct fs_known {
     bool is_open;
     bool was_opened; /* so the cache may have pages of it */
     bool has_stat;   /* otherwise only the type and number are valid */
+    bool is_fresh;   /* fs_getattr() would need no RPC */
     uint32_t generation;
     struct stat stat; /* the last known attributes, without pending changes */
 };

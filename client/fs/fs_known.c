@@ -17,6 +17,7 @@ static void describe(struct client *client,
     const struct file_origin origin = inode_name_origin(inode);
     const Gabion__Attr attr = inode_last_attr(inode);
     uint64_t ino = inode_number(inode);
+    Gabion__Attr fresh;
 
     *ret_known = (struct fs_known){
         .parent = origin.parent,
@@ -24,6 +25,7 @@ static void describe(struct client *client,
         .is_open = info.n_open > 0,
         .was_opened = info.was_opened,
         .has_stat = attr.ctime_ns != 0,
+        .is_fresh = inode_attr(inode, &fresh),
         .generation = info.generation,
     };
     memcpy(ret_known->name, origin.name, strlen(origin.name));
@@ -108,6 +110,7 @@ void fs_known_expire(struct client *client, uint64_t ino, int64_t changed_ns)
     struct inode *inode = inode_find(client->inodes, ino);
     Gabion__Attr attr;
 
+    inode_table_expect_recalls(client->inodes, changed_ns);
     if (inode == NULL ||
         (inode_attr(inode, &attr) && attr.ctime_ns < changed_ns &&
          !inode_info(inode).is_owned)) {

@@ -67,6 +67,7 @@ int echo_new(struct ops_context *ops, bool is_enabled, struct echo **ret_echo)
     tree = &echo->changes.tree;
     tree->client = ops->client;
     tree->use.ops = ops;
+    echo->changes.listings.ops = ops;
     if (getrandom(&tree->salt, sizeof tree->salt, GRND_NONBLOCK) < 0) {
         tree->salt = mix64((uint64_t)clock_boot_ns());
     }
@@ -257,15 +258,13 @@ static bool raise_change(struct echo *echo, const struct echo_change *change)
     return true;
 }
 
-static bool raise_first_waiting(struct echo *echo)
+static bool raise_waiting(struct echo *echo, const struct echo_change *change)
 {
-    const struct echo_change *change = echo_backlog_first(&echo->backlog);
-
     if (echo_change_is_wanted(&echo->changes, change) &&
         !raise_change(echo, change)) {
         return false;
     }
-    echo_backlog_remove(&echo->backlog);
+    echo_backlog_remove(&echo->backlog, change);
     return true;
 }
 
@@ -278,7 +277,7 @@ static void submit(struct echo *echo, const struct echo_change *change)
         note_result(echo, change->from.parent, -ENOMEM);
         note_result(echo, change->at.parent, -ENOMEM);
     } else if (echo->backlog.n > ECHO_BACKLOG_MAX) {
-        (void)raise_first_waiting(echo);
+        (void)raise_waiting(echo, echo_backlog_first(&echo->backlog));
     }
 }
 
@@ -392,9 +391,11 @@ static int catch_up(struct echo *echo)
 
     while (clock_mono_ms() < end_ms) {
         const struct echo_arrival *due = echo_change_find_due(&echo->changes);
-        bool has_waited = echo_backlog_is_due(&echo->backlog, &echo->changes);
+        const struct echo_change *waiting =
+            echo_backlog_find_due(&echo->backlog, &echo->changes.listings);
 
-        if (due == NULL && !has_waited && !echo_rescan_is_due(&echo->rescan)) {
+        if (due == NULL && waiting == NULL &&
+            !echo_rescan_is_due(&echo->rescan)) {
             break;
         }
         if (!hold(echo)) {
@@ -406,8 +407,8 @@ static int catch_up(struct echo *echo)
 
             note_result(echo, parent,
                         echo_change_raise_due(&echo->changes, *due));
-        } else if (has_waited) {
-            (void)raise_first_waiting(echo);
+        } else if (waiting != NULL) {
+            (void)raise_waiting(echo, waiting);
         } else {
             echo_rescan_step(&echo->rescan, &echo->changes);
         }
@@ -426,7 +427,8 @@ static bool is_wanted(void *context, uint64_t parent, uint64_t ino)
     return fs_known_get(echo->ops->client, parent, NULL) ||
            fs_known_get(echo->ops->client, ino, NULL) ||
            echo_backlog_has(&echo->backlog, parent) ||
-           echo_change_listing(&echo->changes, parent) != ECHO_LISTING_NONE;
+           echo_listing_of(&echo->changes.listings, parent) !=
+               ECHO_LISTING_NONE;
 }
 
 static int open_feed(struct echo *echo,
@@ -517,7 +519,7 @@ static void finish_backlog(struct echo *echo)
 
     while (echo->backlog.n > 0 && clock_mono_ms() < tree->process.deadline_ms &&
            (echo_tree_is_attached(tree) || echo_tree_attach(tree) == 0)) {
-        if (!raise_first_waiting(echo)) {
+        if (!raise_waiting(echo, echo_backlog_first(&echo->backlog))) {
             break;
         }
     }

@@ -1,5 +1,6 @@
 #include "fusefs/echo/echo_backlog.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -7,11 +8,9 @@
 #include "common/clock.h"
 #include "common/mix64.h"
 
-/* The longest waits of a change: for a listing to begin, for it to end, and if
- * the change also concerns a directory outside of the new tree. */
-#define EXPECTED_MS 3000
-#define LISTING_MS  10000
-#define OUTSIDE_MS  300
+/* The longest wait once a change also concerns a directory outside of the new
+ * tree. */
+#define OUTSIDE_MS 300
 
 #define N_MARKS 4u
 #define N_TEXTS 4u
@@ -19,14 +18,15 @@
 /* Only the last change that concerns an inode has it in the table. */
 struct mark {
     struct hash_link link;
-    uint64_t ino; /* 0: not in the table */
+    uint64_t ino;                   /* 0: not in the table */
+    struct echo_waiting *successor; /* the next change of the inode, or NULL */
 } TRANSIENT;
 
 struct echo_waiting {
-    struct echo_waiting *next;
+    struct echo_waiting *next; /* among the heads */
+    unsigned n_predecessors;
     struct echo_change change;
     struct mark marks[N_MARKS];
-    int64_t since_ms;
     char texts[];
 } TRANSIENT;
 
@@ -44,7 +44,7 @@ static struct mark *find(const struct echo_backlog *backlog, uint64_t ino)
 
 static void unmark(struct echo_backlog *backlog, struct mark *mark)
 {
-    if (mark != NULL && mark->ino != 0) {
+    if (mark->ino != 0) {
         hash_table_remove(&backlog->inos, &mark->link);
         mark->ino = 0;
     }
@@ -87,7 +87,6 @@ static struct echo_waiting *copy(struct echo_change change)
         }
     }
     waiting->change = change;
-    waiting->since_ms = clock_mono_ms();
     return waiting;
 }
 
@@ -96,13 +95,33 @@ static bool is_outside(const struct echo_backlog *backlog, uint64_t directory)
     return directory != 0 && !echo_backlog_has(backlog, directory);
 }
 
+static void insert_head(struct echo_waiting **at, struct echo_waiting *waiting)
+{
+    waiting->next = *at;
+    *at = waiting;
+}
+
+/* The pointer to the head with this change, or with NULL the end of the list.
+ */
+static struct echo_waiting **find_head(struct echo_backlog *backlog,
+                                       const struct echo_change *change)
+{
+    struct echo_waiting **at = &backlog->heads;
+
+    while (*at != NULL && &(*at)->change != change) {
+        at = &(*at)->next;
+    }
+    return at;
+}
+
 int echo_backlog_add(struct echo_backlog *backlog,
                      const struct echo_change *change)
 {
     bool arrives = (change->events & ECHO_ARRIVE) != 0;
+    bool concerns_parent = arrives || !echo_backlog_has(backlog, change->ino);
     const uint64_t inos[N_MARKS] = { change->ino, change->replaced,
                                      change->from.parent,
-                                     arrives ? change->at.parent : 0 };
+                                     concerns_parent ? change->at.parent : 0 };
     struct echo_waiting *waiting = copy(*change);
 
     if (waiting == NULL) {
@@ -112,52 +131,71 @@ int echo_backlog_add(struct echo_backlog *backlog,
         (is_outside(backlog, change->from.parent) ||
          (arrives && is_outside(backlog, change->at.parent) &&
           echo_backlog_precedes(backlog, change)))) {
-        backlog->deadline_ms = waiting->since_ms + OUTSIDE_MS;
+        backlog->deadline_ms = clock_mono_ms() + OUTSIDE_MS;
     }
     for (size_t i = 0; i < N_MARKS; i++) {
-        if (inos[i] != 0) {
-            unmark(backlog, find(backlog, inos[i]));
+        struct mark *last = find(backlog, inos[i]);
+
+        if (last != NULL) {
+            unmark(backlog, last);
+            last->successor = waiting;
+            waiting->n_predecessors++;
+        }
+    }
+    for (size_t i = 0; i < N_MARKS; i++) {
+        if (inos[i] != 0 && !echo_backlog_has(backlog, inos[i])) {
             waiting->marks[i].ino = inos[i];
             hash_table_insert(&backlog->inos, &waiting->marks[i].link,
                               mix64(inos[i]));
         }
     }
-    *(backlog->n++ == 0 ? &backlog->first : &backlog->last->next) = waiting;
-    backlog->last = waiting;
+    if (waiting->n_predecessors == 0) {
+        insert_head(find_head(backlog, NULL), waiting);
+    }
+    backlog->n++;
     return 0;
 }
 
-bool echo_backlog_is_due(const struct echo_backlog *backlog,
-                         struct echo_changes *changes)
+const struct echo_change *echo_backlog_find_due(
+    const struct echo_backlog *backlog,
+    struct echo_listings *listings)
 {
-    const struct echo_waiting *first = backlog->first;
     int64_t now_ms = clock_mono_ms();
-    enum echo_listing listing;
 
-    if (first == NULL) {
-        return false;
+    for (const struct echo_waiting *head = backlog->heads; head != NULL;
+         head = head->next) {
+        if (echo_listing_of(listings, head->change.at.parent) <
+                ECHO_LISTING_EXPECTED ||
+            (backlog->deadline_ms != 0 && now_ms >= backlog->deadline_ms)) {
+            return &head->change;
+        }
     }
-    listing = echo_change_listing(changes, first->change.at.parent);
-    return listing < ECHO_LISTING_EXPECTED ||
-           (backlog->deadline_ms != 0 && now_ms >= backlog->deadline_ms) ||
-           now_ms - first->since_ms >=
-               (listing == ECHO_LISTING_RUNS ? LISTING_MS : EXPECTED_MS);
+    return NULL;
 }
 
 const struct echo_change *echo_backlog_first(const struct echo_backlog *backlog)
 {
-    return &backlog->first->change;
+    assert(backlog->heads != NULL);
+    return &backlog->heads->change;
 }
 
-void echo_backlog_remove(struct echo_backlog *backlog)
+void echo_backlog_remove(struct echo_backlog *backlog,
+                         const struct echo_change *change)
 {
-    struct echo_waiting *first = backlog->first;
+    struct echo_waiting **at = find_head(backlog, change);
+    struct echo_waiting *head = *at;
 
-    for (size_t i = 0; i < N_MARKS; i++) {
-        unmark(backlog, &first->marks[i]);
+    assert(head != NULL);
+    *at = head->next;
+    for (size_t i = N_MARKS; i-- > 0;) {
+        struct echo_waiting *successor = head->marks[i].successor;
+
+        unmark(backlog, &head->marks[i]);
+        if (successor != NULL && --successor->n_predecessors == 0) {
+            insert_head(at, successor);
+        }
     }
-    backlog->first = first->next;
-    free(first);
+    free(head);
     if (--backlog->n == 0) {
         backlog->deadline_ms = 0;
     }
@@ -165,8 +203,8 @@ void echo_backlog_remove(struct echo_backlog *backlog)
 
 void echo_backlog_close(struct echo_backlog *backlog)
 {
-    while (backlog->first != NULL) {
-        echo_backlog_remove(backlog);
+    while (backlog->n > 0) {
+        echo_backlog_remove(backlog, echo_backlog_first(backlog));
     }
     hash_table_close(&backlog->inos);
 }

@@ -10,7 +10,8 @@
 
 /* A zeroed struct is empty. */
 struct echo_backlog {
-    struct echo_waiting *first, *last; /* owned */
+    /* Owned: the changes that wait behind no other. Each owns the next ones. */
+    struct echo_waiting *heads;
     size_t n;
     struct hash_table inos; /* that the changes concern */
     int64_t deadline_ms;    /* for all of them, or 0; clock_mono_ms() */
@@ -26,13 +27,16 @@ bool echo_backlog_precedes(const struct echo_backlog *backlog,
 MUST_CHECK int echo_backlog_add(struct echo_backlog *backlog,
                                 const struct echo_change *change);
 
-/* Whether there is a first change that need wait no longer. */
-bool echo_backlog_is_due(const struct echo_backlog *backlog,
-                         struct echo_changes *changes);
-
-/* Borrow the first change; remove it. There must be one. */
+/* Borrow a change that waits behind no other: one that need not wait for a
+ * watcher either, or NULL; any one, of a backlog that is not empty. */
+const struct echo_change *echo_backlog_find_due(
+    const struct echo_backlog *backlog,
+    struct echo_listings *listings);
 const struct echo_change *echo_backlog_first(
     const struct echo_backlog *backlog);
-void echo_backlog_remove(struct echo_backlog *backlog);
+
+/* Remove such a change. */
+void echo_backlog_remove(struct echo_backlog *backlog,
+                         const struct echo_change *change);
 
 void echo_backlog_close(struct echo_backlog *backlog);

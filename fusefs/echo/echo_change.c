@@ -1,33 +1,16 @@
 #include "fusefs/echo/echo_change.h"
 
 #include <errno.h>
-#include <linux/fuse.h>
 #include <poll.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
-#include "common/mix64.h"
 #include "common/thread/backoff.h"
-#include "fusefs/ops/inflight.h"
 
-/* The time that watchers get to add a watch to a new directory, and that
- * programs get to close a new file. */
-#define NEW_DIRECTORY_MS 40
-#define CLOSE_MS         10
-
-/* A listing counts as ended if its thread makes no call for this long, with the
- * directory open and closed; and at the latest this long after the close. */
-#define OPEN_IDLE_MS   200
-#define CLOSED_IDLE_MS 3
-#define CLOSED_MS      250
-
-/* The longest wait for a watcher's lookup of a new directory. */
-#define LOOKUP_MS 1000
-
-/* A later listing is not that of a watcher. */
-#define NEW_MS 10000
+/* The time that programs get to close a new file. */
+#define CLOSE_MS 10
 
 /* Pauses take a tenth of the time at most, after a first 200 ms. */
 #define PAUSE_SHARE     10
@@ -61,70 +44,13 @@ static bool try_pause(struct echo_changes *changes, int64_t duration_ms)
     return true;
 }
 
-/* A watcher's way to the directory may wait for the writer's leases. */
-static enum echo_listing predict_listing(const struct echo_tree *tree,
-                                         struct echo_newcomer *newcomer)
-{
-    struct inflight *inflight = tree->use.ops->channel.inflight;
-    uint64_t parent = ops_node(tree->client, newcomer->parent);
-    int64_t now_ms = clock_mono_ms();
-
-    if (now_ms < newcomer->raised_ms + LOOKUP_MS &&
-        (inflight_has(inflight, FUSE_GETATTR, parent) ||
-         inflight_has(inflight, FUSE_LOOKUP, parent) ||
-         inflight_has(inflight, FUSE_GETATTR, newcomer->ino))) {
-        newcomer->busy_ms = now_ms;
-        newcomer->is_expected = true;
-    }
-    if (now_ms >=
-        MAX(newcomer->raised_ms, newcomer->busy_ms) + NEW_DIRECTORY_MS) {
-        return ECHO_LISTING_NONE;
-    }
-    return newcomer->is_expected ? ECHO_LISTING_EXPECTED
-                                 : ECHO_LISTING_POSSIBLE;
-}
-
-enum echo_listing echo_change_listing(struct echo_changes *changes,
-                                      uint64_t directory)
-{
-    struct echo_newcomer *newcomer =
-        &changes->newcomers[mix64(directory) % ECHO_NEW_MAX];
-    uint32_t lister = echo_reply_lister(directory);
-    int64_t now_ms = clock_mono_ms();
-    struct fs_known known;
-    bool is_open;
-
-    if (directory == 0 || newcomer->ino != directory ||
-        now_ms >= newcomer->raised_ms + NEW_MS) {
-        return ECHO_LISTING_NONE;
-    }
-    if (lister == 0) {
-        return predict_listing(&changes->tree, newcomer);
-    }
-    is_open =
-        fs_known_get(changes->tree.client, directory, &known) && known.is_open;
-    if (newcomer->open_ms == 0 ||
-        inflight_has_caller(changes->tree.use.ops->channel.inflight, lister)) {
-        newcomer->busy_ms = now_ms;
-    }
-    if (newcomer->open_ms == 0 || is_open) {
-        newcomer->open_ms = now_ms;
-    }
-    return (is_open ? now_ms < newcomer->busy_ms + OPEN_IDLE_MS
-                    : now_ms < MAX(newcomer->busy_ms, newcomer->open_ms) +
-                                   CLOSED_IDLE_MS &&
-                          now_ms < newcomer->open_ms + CLOSED_MS)
-               ? ECHO_LISTING_RUNS
-               : ECHO_LISTING_NONE;
-}
-
 bool echo_change_await_watchers(struct echo_changes *changes,
                                 uint64_t directory)
 {
     enum echo_listing listing;
 
     do {
-        listing = echo_change_listing(changes, directory);
+        listing = echo_listing_of(&changes->listings, directory);
     } while (listing != ECHO_LISTING_NONE && try_pause(changes, 1));
     return listing >= ECHO_LISTING_EXPECTED;
 }
@@ -642,18 +568,12 @@ static int finish_edit(struct echo_changes *changes,
                        const struct echo_change *change,
                        const struct edit *edit)
 {
-    size_t index = mix64(change->ino) % ECHO_NEW_MAX;
     int rc = raise_on_self(&changes->tree, change->replaced, ECHO_ATTRIB);
 
     cancel(changes, &change->from, change->ino);
     cancel(changes, &change->at, change->ino);
     if (edit->has_to && S_ISDIR(change->type)) {
-        changes->newcomers[index] = (struct echo_newcomer){
-            .ino = change->ino,
-            .parent = change->at.parent,
-            .is_expected = echo_reply_lister(change->at.parent) != 0,
-            .raised_ms = clock_mono_ms(),
-        };
+        echo_listing_expect(&changes->listings, change->ino, change->at.parent);
     }
     if (rc == 0 && (change->events & ECHO_LEAVE) != 0 && !edit->moves_entry) {
         rc = raise_on_self(&changes->tree, change->ino,

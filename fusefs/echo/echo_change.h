@@ -2,6 +2,7 @@
  * programs use. Not thread-safe. The tree must be attached. */
 #pragma once
 
+#include "fusefs/echo/echo_listing.h"
 #include "fusefs/echo/echo_tree.h"
 
 #include "client/api/feed.h"
@@ -30,30 +31,11 @@ struct echo_arrival {
     int64_t pause_ms HINT;
 };
 
-/* A new directory. The times are of clock_mono_ms(). */
-struct echo_newcomer {
-    uint64_t ino;
-    uint64_t parent;
-    bool is_expected; /* there are signs of a recursive watcher */
-    int64_t raised_ms;
-    int64_t open_ms; /* when it was last seen open, or 0 */
-    int64_t busy_ms; /* when its lister was last seen in a call */
-} TRANSIENT;
-
-/* A recursive watcher lists a new directory, and may add its watch only then.
- */
-enum echo_listing {
-    ECHO_LISTING_NONE,
-    ECHO_LISTING_POSSIBLE,
-    ECHO_LISTING_EXPECTED,
-    ECHO_LISTING_RUNS,
-};
-
 struct echo_changes {
     struct echo_tree tree;
     struct echo_arrival postponed[ECHO_POSTPONED_MAX] SAVED_AS(arrival);
     size_t n_postponed SAVED_AS(arrival);
-    struct echo_newcomer newcomers[ECHO_NEW_MAX] HINT; /* by hash */
+    struct echo_listings listings HINT;
     int64_t paused_until_ms HINT; /* when all pauses have been made up for */
 };
 
@@ -61,11 +43,8 @@ struct echo_changes {
 MUST_CHECK int echo_change_raise(struct echo_changes *changes,
                                  const struct echo_change *change);
 
-/* Whether watchers may still be adding a watch to the directory. */
-enum echo_listing echo_change_listing(struct echo_changes *changes,
-                                      uint64_t directory);
-
-/* Pause for them, briefly. Returns whether they need more time. */
+/* Pause briefly for the watchers of a new directory. Returns whether they need
+ * more time. */
 bool echo_change_await_watchers(struct echo_changes *changes,
                                 uint64_t directory);
 

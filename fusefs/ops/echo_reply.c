@@ -8,6 +8,7 @@
 #include <linux/posix_acl_xattr.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdatomic.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -46,6 +47,9 @@ static struct {
     _Atomic uint64_t started SAVED_AS(started);
     _Atomic uint64_t new_directories[ECHO_NEW_MAX] HINT; /* by hash */
     _Atomic uint32_t listers[ECHO_NEW_MAX] HINT;
+    _Atomic uint64_t last_listed HINT;
+    _Atomic int64_t listed_ms HINT;
+    _Atomic int64_t lists_until_ms HINT;
     pthread_mutex_t lock;                       /* guards the rest */
     const struct echo_script *script TRANSIENT; /* borrowed, or NULL */
     uint32_t generation REBUILT; /* gives each call a new ECHO_DIRECTORY */
@@ -57,7 +61,7 @@ static struct {
 /* The request that this thread has turned into a GETATTR. */
 static _Thread_local struct {
     uint64_t unique;
-    bool is_lookup;
+    uint32_t opcode;
 } deferred;
 
 void echo_reply_init(struct ops_context *ops)
@@ -90,7 +94,7 @@ bool echo_reply_has_caller(void)
 
 void echo_reply_expect_lister(uint64_t directory)
 {
-    size_t index = mix64(directory) % ECHO_NEW_MAX;
+    size_t index = directory % ECHO_NEW_MAX;
 
     echo.new_directories[index] = directory;
     echo.listers[index] = 0;
@@ -98,18 +102,31 @@ void echo_reply_expect_lister(uint64_t directory)
 
 uint32_t echo_reply_lister(uint64_t directory)
 {
-    size_t index = mix64(directory) % ECHO_NEW_MAX;
+    size_t index = directory % ECHO_NEW_MAX;
 
     return echo.new_directories[index] == directory ? echo.listers[index] : 0;
 }
 
+uint64_t echo_reply_last_listed(int64_t *ret_ms)
+{
+    *ret_ms = echo.listed_ms;
+    return echo.last_listed;
+}
+
 static void note_lister(const struct fuse_in_header *header)
 {
-    size_t index = mix64(header->nodeid) % ECHO_NEW_MAX;
+    /* A thread of an outer pid namespace has no id here. */
+    uint32_t thread = header->pid != 0 ? header->pid : UINT32_MAX;
+    size_t index = header->nodeid % ECHO_NEW_MAX;
 
-    if (echo.new_directories[index] == header->nodeid) {
-        /* A thread of an outer pid namespace has no id here. */
-        echo.listers[index] = header->pid != 0 ? header->pid : UINT32_MAX;
+    if (echo.new_directories[index] == header->nodeid &&
+        atomic_exchange(&echo.listers[index], thread) == 0) {
+        echo.last_listed = header->nodeid;
+        echo.lists_until_ms = clock_mono_ms() + ECHO_NEW_MS;
+    }
+    if (echo_reply_lister(echo.last_listed) == thread &&
+        clock_mono_ms() < echo.lists_until_ms) {
+        echo.listed_ms = clock_mono_ms();
     }
 }
 
@@ -227,17 +244,19 @@ static struct fuse_attr directory_attr(const struct stat *stat)
 
 /* The kernel cuts a file's pages to the size in a reply, so that must be exact.
  * It also prefers this reply to that of a program's earlier GETATTR, and checks
- * that program's permissions with it. */
+ * that program's permissions with it. Fresh attributes can be cached, which
+ * saves requests. */
 static bool can_use_last_attr(uint64_t node, const struct fs_known *known)
 {
     return S_ISDIR(known->stat.st_mode) && known->has_stat &&
+           !known->is_fresh &&
            !inflight_has(echo.ops->channel.inflight, FUSE_GETATTR, node);
 }
 
 static int defer(struct fuse_in_header *header, uint64_t node)
 {
     deferred.unique = header->unique;
-    deferred.is_lookup = header->opcode == FUSE_LOOKUP;
+    deferred.opcode = header->opcode;
     header->opcode = FUSE_GETATTR;
     header->nodeid = node;
     memset(header + 1, 0, sizeof(struct fuse_getattr_in));
@@ -249,6 +268,7 @@ bool echo_reply_serve(fuse_req_t req, uint64_t ino)
     struct client *client = ops_context(req)->client;
     struct fuse_entry_param entry = { .ino = ops_node(client, ino) };
     struct fs_known known = { .parent = 0 };
+    bool is_lookup = deferred.opcode == FUSE_LOOKUP;
     struct fs_attr attr;
     int rc;
 
@@ -260,11 +280,15 @@ bool echo_reply_serve(fuse_req_t req, uint64_t ino)
     known.stat.st_nlink = 0; /* for an inode that has been freed */
     entry.attr = rc == 0 ? attr.stat : known.stat;
     entry.generation = known.generation;
+    if (rc == 0 && S_ISDIR(attr.stat.st_mode) &&
+        deferred.opcode == FUSE_GETATTR) {
+        entry.attr_timeout = ops_seconds(attr.cache_ms);
+    }
     if ((rc != 0 && rc != -ESTALE) ||
-        (deferred.is_lookup && !fs_known_ref(client, ino))) {
+        (is_lookup && !fs_known_ref(client, ino))) {
         ops_reply_error(req, -ECHO_REFUSED);
-    } else if (!deferred.is_lookup) {
-        (void)fuse_reply_attr(ops_end(req), &entry.attr, 0);
+    } else if (!is_lookup) {
+        (void)fuse_reply_attr(ops_end(req), &entry.attr, entry.attr_timeout);
     } else if (fuse_reply_entry(ops_end(req), &entry) != 0) {
         fs_forget(client, ino, 1);
     }

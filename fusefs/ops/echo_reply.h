@@ -21,8 +21,11 @@
 #define ECHO_REFUSED ENOMEM
 
 /* The size of the tables of new directories, in which a later one may replace
- * any other. */
-#define ECHO_NEW_MAX 1024u
+ * any other. It is a prime, so that numbers of one range do not collide. */
+#define ECHO_NEW_MAX 65521u
+
+/* The longest time that a watcher gets for one new directory. */
+#define ECHO_NEW_MS 10000
 
 /* The result of one lookup. It is refused if the kernel has the name for
  * another inode than `ino` or `displaces`. */
@@ -62,6 +65,10 @@ bool echo_reply_end(void);
 /* Note which thread opens the directory from now on; return that, or 0. */
 void echo_reply_expect_lister(uint64_t directory);
 uint32_t echo_reply_lister(uint64_t directory);
+
+/* The last of those directories to get a lister, or 0. `*ret_ms` is when that
+ * thread last opened any directory within ECHO_NEW_MS, by clock_mono_ms(). */
+uint64_t echo_reply_last_listed(int64_t *ret_ms);
 
 /* Call before the reply to the OPEN of execve(2). That fails if the echo has
  * the file open for writing, so this waits briefly for the end of its call. */

@@ -1,6 +1,6 @@
 #!/bin/bash
 # The time from a change on one mount to its inotify event on another, and how many events of a
-# burst arrive. Three nodes.
+# burst arrive. Then both for a new tree, which `inotifywait -r` follows. Three nodes.
 #
 #   tests/bench/feed.sh BUILD-FOLDER [EVENTS [SAMPLES]]
 on_disk=1
@@ -60,6 +60,28 @@ def burst():
     print(f"load: {n_files / (time.monotonic() - began):.0f} files/s", flush=True)
 
 
+def new_tree(name, n, pause=0):
+    paths = [Path(f"{name}/{i // 10}/{i}") for i in range(n)]
+    closed = {}
+    began = time.monotonic()
+    for i, path in enumerate(paths):
+        if i % 10 == 0:
+            (writer / path.parent).mkdir(parents=True)
+        (writer / path).write_text("x")
+        closed[f"CLOSE_WRITE {path}"] = time.monotonic()
+        if pause:
+            time.sleep(pause)
+    rate = len(paths) / (time.monotonic() - began)
+    n_events = None
+    while n_events != len(watcher.events):  # the watcher may miss the last one
+        n_events = len(watcher.events)
+        time.sleep(2)
+    delays = [(watcher.times[event] - at) * 1000 for event, at in closed.items() if event in watcher.times]
+    print(f"new tree, {name}: {rate:.0f} files/s,",
+          f"median {statistics.median(delays):.0f} ms, maximum {max(delays):.0f} ms,",
+          f"{len(delays)} of {len(paths)} files", flush=True)
+
+
 with Watcher(listener) as watcher:
     measure("idle", lambda n: n < n_samples)
     load = multiprocessing.get_context("fork").Process(target=burst)
@@ -71,5 +93,7 @@ with Watcher(listener) as watcher:
         print(f"last event after {max(map(watcher.wait, wanted)) - began:.1f} s")
     finally:
         print(f"events: {sum(event in watcher.times for event in wanted)} of {len(wanted)}")
+    new_tree("paced", n_files // 10, 0.001)
+    new_tree("fast", n_files)
 END
 ! grep "inotify has missed" "$work/cluster/mount.log"

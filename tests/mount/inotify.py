@@ -9,6 +9,7 @@ import os
 import random
 import shutil
 import signal
+import sqlite3
 import subprocess
 import sys
 import tempfile
@@ -290,17 +291,22 @@ def refused(there, here):
 
 
 def gap(there, here):
+    def has_no_records():
+        uri = f"file:{os.environ['SHARD']}?mode=ro"
+        with contextlib.closing(sqlite3.connect(uri, uri=True)) as db:
+            return not db.execute("SELECT 1 FROM feed LIMIT 1").fetchall()
+
     @contextlib.contextmanager
     def absence():
         with stopped(client()):
-            time.sleep(100)  # the shards record for a minute after their last reply
+            wait_until(has_no_records)  # the shards record for a minute after their last reply
             yield
 
     check_rescan(there, here, absence())
 
 
 def upload(there, here):
-    key = f"{os.environ['AWS_ENDPOINT_URL']}/{writer.name}/cases/{there.name}/object"
+    key = f"{os.environ['AWS_ENDPOINT_URL']}/{writer.name}/{there.relative_to(writer)}/object"
     curl = ["curl", "-fsS", "--noproxy", "*", "--aws-sigv4", "aws:amz:us-east-1:s3", key, "-u",
             "{AWS_ACCESS_KEY_ID}:{AWS_SECRET_ACCESS_KEY}".format_map(os.environ),
             "-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "-X"]
@@ -451,7 +457,9 @@ def kill(there, here):
 (writer / "marks").mkdir(exist_ok=True)
 for case in sys.argv[5:]:
     print(case, flush=True)
-    directory = Path(tempfile.mkdtemp(prefix=case, dir=writer / "cases"))
-    directory.chmod(0o755)
-    globals()[case](directory, listener / "cases" / directory.name)
+    # Not beside that of the last case, whose watcher the echo would expect here too.
+    directory = Path(tempfile.mkdtemp(dir=writer / "cases"), case)
+    directory.parent.chmod(0o755)
+    directory.mkdir()
+    globals()[case](directory, listener / directory.relative_to(writer))
     os.chdir("/")

@@ -45,7 +45,7 @@ check covered churn unmount
 
 listen rw
 check refused
-! is_long_form || check gap
+! is_long_form || SHARD=$work/cluster/node1/data/meta/shard-0.db check gap
 check kill
 
 listen ro

@@ -1,0 +1,147 @@
+#include "fusefs/echo/echo_listing.h"
+
+#include <linux/fuse.h>
+#include <sys/param.h>
+
+#include "common/clock.h"
+#include "fusefs/ops/inflight.h"
+
+/* The time that watchers get to add a watch to a new directory. */
+#define NEW_DIRECTORY_MS 40
+
+/* A listing counts as ended if its thread makes no call for this long, with the
+ * directory open and closed; and at the latest this long after the close. */
+#define OPEN_IDLE_MS   200
+#define CLOSED_IDLE_MS 3
+#define CLOSED_MS      250
+
+/* The longest wait for a watcher's lookup of a new directory. */
+#define LOOKUP_MS 1000
+
+/* The longest time between the listings of a watcher that is behind, unless it
+ * is waiting for the mount. */
+#define QUEUED_MS 500
+
+/* The directory of echo_reply_last_listed(), or NULL if that was long ago. */
+static const struct echo_newcomer *find_last_listed(
+    const struct echo_listings *listings,
+    int64_t *ret_ms)
+{
+    uint64_t ino = echo_reply_last_listed(ret_ms);
+    const struct echo_newcomer *last = &listings->newcomers[ino % ECHO_NEW_MAX];
+
+    return ino != 0 && last->ino == ino &&
+                   clock_mono_ms() < *ret_ms + ECHO_NEW_MS
+               ? last
+               : NULL;
+}
+
+void echo_listing_expect(struct echo_listings *listings,
+                         uint64_t directory,
+                         uint64_t parent)
+{
+    int64_t listed_ms;
+    const struct echo_newcomer *last = find_last_listed(listings, &listed_ms);
+
+    listings->newcomers[directory % ECHO_NEW_MAX] = (struct echo_newcomer){
+        .ino = directory,
+        .parent = parent,
+        .is_expected = echo_reply_lister(parent) != 0 ||
+                       (last != NULL && last->parent == parent),
+        .raised_ms = clock_mono_ms(),
+        .until_ms = clock_mono_ms() + ECHO_NEW_MS,
+    };
+}
+
+static bool is_opened(const struct echo_listings *listings, uint64_t directory)
+{
+    struct fs_known known;
+
+    return fs_known_get(listings->ops->client, directory, &known) &&
+           known.is_open;
+}
+
+/* Whether a watcher is still busy with earlier directories of the tree. */
+static bool is_queued(const struct echo_listings *listings,
+                      const struct echo_newcomer *newcomer)
+{
+    int64_t listed_ms;
+    const struct echo_newcomer *last = find_last_listed(listings, &listed_ms);
+
+    if (last == NULL || last->raised_ms > newcomer->raised_ms ||
+        (!newcomer->is_expected && last->parent != newcomer->parent)) {
+        return false;
+    }
+    return ((newcomer->raised_ms <= listed_ms ||
+             is_opened(listings, last->ino)) &&
+            clock_mono_ms() < listed_ms + QUEUED_MS) ||
+           inflight_has_caller(listings->ops->channel.inflight,
+                               echo_reply_lister(last->ino));
+}
+
+/* A watcher's way to the directory may wait for the writer's leases. */
+static enum echo_listing predict_listing(const struct ops_context *ops,
+                                         struct echo_newcomer *newcomer)
+{
+    struct inflight *inflight = ops->channel.inflight;
+    uint64_t parent = ops_node(ops->client, newcomer->parent);
+    int64_t now_ms = clock_mono_ms();
+
+    if (now_ms < newcomer->raised_ms + LOOKUP_MS &&
+        (inflight_has(inflight, FUSE_GETATTR, parent) ||
+         inflight_has(inflight, FUSE_LOOKUP, parent) ||
+         inflight_has(inflight, FUSE_GETATTR, newcomer->ino))) {
+        newcomer->busy_ms = now_ms;
+        newcomer->is_expected = true;
+    }
+    if (now_ms >=
+        MAX(newcomer->raised_ms, newcomer->busy_ms) + NEW_DIRECTORY_MS) {
+        return ECHO_LISTING_NONE;
+    }
+    return newcomer->is_expected ? ECHO_LISTING_EXPECTED
+                                 : ECHO_LISTING_POSSIBLE;
+}
+
+enum echo_listing echo_listing_of(struct echo_listings *listings,
+                                  uint64_t directory)
+{
+    struct echo_newcomer *newcomer =
+        &listings->newcomers[directory % ECHO_NEW_MAX];
+    uint32_t lister = echo_reply_lister(directory);
+    int64_t listed_ms;
+    uint64_t listed = echo_reply_last_listed(&listed_ms);
+    int64_t now_ms = clock_mono_ms();
+    bool is_open;
+
+    if (directory == 0 || newcomer->ino != directory ||
+        now_ms >= newcomer->until_ms) {
+        return ECHO_LISTING_NONE;
+    }
+    if (lister == 0 && is_queued(listings, newcomer)) {
+        newcomer->until_ms = now_ms + ECHO_NEW_MS;
+        newcomer->busy_ms = now_ms;
+        newcomer->is_expected = true;
+        return ECHO_LISTING_EXPECTED;
+    }
+    if (lister == 0) {
+        return predict_listing(listings->ops, newcomer);
+    }
+    is_open = is_opened(listings, directory);
+    if (!is_open && listed != directory &&
+        echo_reply_lister(listed) == lister) {
+        return ECHO_LISTING_NONE; /* it has gone on to the next one */
+    }
+    if (newcomer->open_ms == 0 ||
+        inflight_has_caller(listings->ops->channel.inflight, lister)) {
+        newcomer->busy_ms = now_ms;
+    }
+    if (newcomer->open_ms == 0 || is_open) {
+        newcomer->open_ms = now_ms;
+    }
+    return (is_open ? now_ms < newcomer->busy_ms + OPEN_IDLE_MS
+                    : now_ms < MAX(newcomer->busy_ms, newcomer->open_ms) +
+                                   CLOSED_IDLE_MS &&
+                          now_ms < newcomer->open_ms + CLOSED_MS)
+               ? ECHO_LISTING_RUNS
+               : ECHO_LISTING_NONE;
+}

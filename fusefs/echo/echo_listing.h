@@ -1,0 +1,38 @@
+/* A recursive watcher lists a new directory, and may add its watch only then.
+ * This estimates from the kernel's requests when it has done so. Not
+ * thread-safe. */
+#pragma once
+
+#include "fusefs/ops/echo_reply.h"
+
+/* A new directory. The times are of clock_mono_ms(). */
+struct echo_newcomer {
+    uint64_t ino;
+    uint64_t parent;
+    bool is_expected; /* there are signs of a recursive watcher */
+    int64_t raised_ms;
+    int64_t until_ms; /* a later listing is not that of a watcher */
+    int64_t open_ms;  /* when it was last seen open, or 0 */
+    int64_t busy_ms;  /* when its lister was last seen in a call */
+} TRANSIENT;
+
+enum echo_listing {
+    ECHO_LISTING_NONE,
+    ECHO_LISTING_POSSIBLE,
+    ECHO_LISTING_EXPECTED,
+    ECHO_LISTING_RUNS,
+};
+
+struct echo_listings {
+    const struct ops_context *ops;                /* borrowed */
+    struct echo_newcomer newcomers[ECHO_NEW_MAX]; /* by hash */
+} TRANSIENT;
+
+/* The directory's event has been raised, after echo_reply_expect_lister(). */
+void echo_listing_expect(struct echo_listings *listings,
+                         uint64_t directory,
+                         uint64_t parent);
+
+/* Whether watchers may still be adding a watch to the directory. */
+enum echo_listing echo_listing_of(struct echo_listings *listings,
+                                  uint64_t directory);
