@@ -264,7 +264,7 @@ int announce_changed(struct delivery *delivery)
     int rc;
 
     subscribers_close(set);
-    rc = subscribers_load_all(set);
+    rc = delivery_load_rules(delivery);
     names = ARENA_NEW(&arena, const char *, set->table.n_entries);
     HASH_TABLE_FOR_EACH (link, &set->table) {
         names[n++] = arena_strdup(

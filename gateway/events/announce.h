@@ -20,7 +20,8 @@ MUST_CHECK int announce_tree(struct delivery *delivery,
                              const char *path);
 
 /* After announce_tree() for a directory that the change has moved out of the
- * buckets: report the files that have left it since then as deleted too. */
+ * buckets, or that was a bucket: report the files that have left it since then
+ * as deleted too. */
 MUST_CHECK int announce_departed(struct delivery *delivery,
                                  uint64_t directory,
                                  const char *old_path);

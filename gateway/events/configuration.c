@@ -5,7 +5,6 @@
  * cursor before all later changes, and its gateway reads the rules again. */
 #include "cluster/map/cluster_map.h"
 #include "common/feature.h"
-#include "common/log.h"
 
 #include "gateway/access/access.h"
 #include "gateway/auth/payload.h"
@@ -100,20 +99,29 @@ static enum s3_error store_former_rules(struct s3_request *request,
     for (size_t i = 0; rc == 0 && old != NULL && i < old->n_starts; i++) {
         rc =
             former_rules_store(request->store, old->starts[i]->webhook, bucket);
-        if (rc == -ENOSPC) {
-            log_warn("no space for a bucket's former rules: its waiting events "
-                     "may be lost");
-            rc = 0;
-        }
     }
     return s3_fail_errno(request, rc);
 }
 
+/* Update the bucket's spare copies for the webhooks of `rules`, which may be
+ * NULL. */
+static int keep_rules(const struct s3_request *request,
+                      const Gabion__S3__Notification *rules)
+{
+    int rc = 0;
+
+    for (size_t i = 0; rc == 0 && rules != NULL && i < rules->n_starts; i++) {
+        rc = former_rules_keep(request->store, rules->starts[i]->webhook,
+                               request->bucket->name);
+    }
+    return rc;
+}
+
 enum s3_error handle_delete_bucket_with_events(struct s3_request *request)
 {
-    enum s3_error error = store_former_rules(request, request->bucket);
+    int rc = keep_rules(request, request->bucket->settings->notification);
 
-    return error == S3_OK ? handle_delete_bucket(request) : error;
+    return rc == 0 ? handle_delete_bucket(request) : s3_fail_errno(request, rc);
 }
 
 /* A webhook that stays keeps its start, and so the events that wait for it. */
@@ -160,6 +168,12 @@ static enum s3_error note_rules(struct s3_request *request,
         if (event_rules_find_start(wanted, name) == NULL) {
             rc = progress_note_rules(request->store, name, NULL, false);
         }
+    }
+    if (rc == 0) {
+        rc = keep_rules(request, wanted);
+    }
+    if (rc == 0) {
+        rc = keep_rules(request, &replacement->old);
     }
     notifier_wake(request->notifier);
     return s3_fail_errno(request, rc);

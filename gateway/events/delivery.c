@@ -1,6 +1,5 @@
 #include "gateway/events/delivery.h"
 
-#include <inttypes.h>
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
@@ -13,7 +12,6 @@
 #include "gateway/bucket/location.h"
 #include "gateway/events/event_rules.h"
 #include "gateway/protocol/date.h"
-#include "gateway/protocol/encoding.h"
 #include "gateway/store/key.h"
 
 #define SAVE_PERIOD_MS 1000
@@ -22,28 +20,13 @@
  * only many of them cause another. */
 #define PASSED_MAX 5000u
 
-/* With more open changes than this, the older progress stays in force. */
-#define SAVED_OPEN_SIZE_MAX (FS_ANNOTATION_MAX / 4)
-
 #define SCAN_DELAY_MS  1000 /* the other shards may have gaps too */
-#define RETRY_MS_MIN   100
-#define RETRY_MS_MAX   5000
-#define FAILING_MS_MAX 60000 /* then another gateway may try */
 #define WARN_PERIOD_MS 60000
-
-static void count(const struct delivery *delivery, enum courier_metric metric)
-{
-    __atomic_fetch_add(&delivery->courier->metrics[metric], 1,
-                       __ATOMIC_RELAXED);
-}
 
 void delivery_note_gap(struct delivery *delivery)
 {
     if (!delivery->has_gap) {
-        log_warn("the feed of changes has a gap: new objects will be reported, "
-                 "but deletions may be missing webhook=%s",
-                 delivery->courier->webhook->name);
-        count(delivery, COURIER_GAPS);
+        courier_report_gap(delivery->courier, "the feed of changes has a gap");
         delivery->next_scan_ms =
             MAX(delivery->next_scan_ms, clock_mono_ms() + SCAN_DELAY_MS);
     }
@@ -85,10 +68,20 @@ static int open_feed(struct delivery *delivery, const char *cursor)
     return rc;
 }
 
-static int load_rules(struct delivery *delivery)
+int delivery_load_rules(struct delivery *delivery)
 {
     int rc = subscribers_load_all(&delivery->subscribers);
 
+    HASH_TABLE_FOR_EACH (link, &delivery->subscribers.table) {
+        const struct subscriber *subscriber =
+            HASH_ENTRY(link, struct subscriber, link);
+
+        if (rc == 0) {
+            rc = former_rules_keep(delivery->courier->store,
+                                   delivery->courier->webhook->name,
+                                   subscriber->bucket.name);
+        }
+    }
     return rc != 0 ? rc : former_rules_load(&delivery->former);
 }
 
@@ -122,8 +115,7 @@ int delivery_init(struct delivery *delivery, struct courier *courier)
 {
     struct arena arena = { 0 };
     struct progress progress;
-    int rc = progress_load(&arena, courier->store, courier->webhook->name,
-                           &progress);
+    int rc = courier_start_sender(courier);
 
     *delivery = (struct delivery){
         .courier = courier,
@@ -131,6 +123,10 @@ int delivery_init(struct delivery *delivery, struct courier *courier)
         .former = { .store = courier->store, .webhook = courier->webhook },
     };
     open_changes_init(&delivery->open);
+    if (rc == 0) {
+        rc = progress_load(&arena, courier->store, courier->webhook->name,
+                           &progress);
+    }
     if (rc == 0 && getentropy(&delivery->turn, sizeof delivery->turn) != 0) {
         rc = -EIO;
     }
@@ -139,7 +135,7 @@ int delivery_init(struct delivery *delivery, struct courier *courier)
     }
     arena_close(&arena);
     if (rc == 0) {
-        rc = load_rules(delivery);
+        rc = delivery_load_rules(delivery);
     }
     /* This stops a gateway that has lost the mutex without noticing. */
     return rc != 0 ? rc : delivery_save(delivery);
@@ -147,6 +143,7 @@ int delivery_init(struct delivery *delivery, struct courier *courier)
 
 void delivery_close(struct delivery *delivery)
 {
+    courier_stop_sender(delivery->courier);
     feed_close(delivery->feed);
     subscribers_close(&delivery->subscribers);
     former_rules_close(&delivery->former);
@@ -175,16 +172,35 @@ int delivery_check(struct delivery *delivery)
 {
     struct arena arena = { 0 };
     struct progress progress;
-    int rc = worker_is_stopping(&delivery->courier->worker)
+    int rc = worker_is_stopping(&delivery->courier->reader)
                  ? DELIVERY_OVER
                  : load_own(delivery, &arena, &progress);
 
     if (rc == 0 && progress.stored->generation != delivery->generation) {
         delivery->generation = progress.stored->generation;
-        rc = load_rules(delivery);
+        rc = delivery_load_rules(delivery);
     }
     arena_close(&arena);
     return rc;
+}
+
+/* Errors: -ENOSPC for any reason, the newest messages are only in memory */
+static int flush_queue(struct courier *courier)
+{
+    uint64_t n_dropped;
+    int rc = queue_flush(&courier->queue);
+
+    if (rc == 0 || rc == FS_CONDITION_FAILED) {
+        worker_wake(&courier->sender); /* it may have sent all of the file */
+        return rc == 0 ? 0 : DELIVERY_OVER;
+    }
+    if (log_limit_allow(&courier->reader_warnings, WARN_PERIOD_MS,
+                        &n_dropped)) {
+        log_warn("cannot store the waiting events, will retry webhook=%s "
+                 "error=\"%s\"",
+                 courier->webhook->name, err_text(rc));
+    }
+    return -ENOSPC;
 }
 
 static int try_save(const struct delivery *delivery, char *cursor)
@@ -193,6 +209,9 @@ static int try_save(const struct delivery *delivery, char *cursor)
     struct progress progress;
     int rc = load_own(delivery, &arena, &progress);
 
+    if (rc == 0) {
+        rc = flush_queue(delivery->courier);
+    }
     if (rc == 0) {
         progress.stored->cursor = cursor;
         progress.stored->turn = delivery->turn;
@@ -211,7 +230,8 @@ int delivery_save(struct delivery *delivery)
     char *cursor;
     int rc;
 
-    if (delivery->open.size > SAVED_OPEN_SIZE_MAX) {
+    delivery->is_saved = false;
+    if (delivery->open.size > DELIVERY_SAVED_OPEN_MAX) {
         return 0;
     }
     cursor = feed_cursor(delivery->feed);
@@ -224,6 +244,7 @@ int delivery_save(struct delivery *delivery)
     if (rc == 0) {
         delivery->stored_turn = delivery->turn;
         delivery->is_dirty = false;
+        delivery->is_saved = true;
         delivery->n_passed = 0;
         former_rules_prune(&delivery->former, delivery->feed);
     }
@@ -246,12 +267,13 @@ int delivery_end_if_unused(struct delivery *delivery)
     struct progress progress;
     int rc;
 
-    if (has_rules(delivery)) {
+    if (has_rules(delivery) || delivery->has_gap ||
+        !queue_is_empty(&delivery->courier->queue)) {
         return 0;
     }
     rc = load_own(delivery, &arena, &progress);
     if (rc == 0) {
-        rc = load_rules(delivery);
+        rc = delivery_load_rules(delivery);
     }
     if (rc == 0 && !has_rules(delivery)) {
         uint64_t generation = progress.stored->generation;
@@ -331,147 +353,79 @@ const struct bucket *delivery_find_key(const struct delivery *delivery,
                : NULL;
 }
 
-/* ---------------------------------------------------------------- requests */
+/* ---------------------------------------------------------------- messages */
 
-/* Errors: -EAGAIN the webhook has not accepted the message */
-static int post(struct delivery *delivery,
-                const struct bucket *bucket,
-                struct message message)
+/* The sequencer follows the time, so that a repeated event normally keeps it.
+ */
+static struct message new_message(struct delivery *delivery)
 {
-    struct courier *courier = delivery->courier;
-    struct arena arena = { 0 };
-    struct s3_request request = delivery_request(delivery, &arena);
-    struct errmsg msg = { "out of memory" };
-    uint64_t n_dropped;
-    const char *json;
-    const char *path = url_encode_path(&arena, message.event->path);
-    int rc;
+    const struct feed_event *change = delivery->change;
+    int64_t now_ns = clock_real_ns();
+    int64_t time_ns = change != NULL ? MIN(change->time_ns, now_ns) : now_ns;
 
-    message.bucket = bucket->name;
-    message.owner = owner_name(&request, bucket, OWNER_OF_BUCKET);
-    message.region = location_region(&request, bucket);
-    json = message_format(&arena, &message);
-    rc = json != NULL ? webhook_client_post(courier->client, json, &msg) : -EIO;
-    count(delivery, rc == 0 ? COURIER_SENT : COURIER_FAILURES);
-    if (rc == -EBADMSG) {
-        count(delivery, COURIER_DROPPED);
-        log_warn("dropped an event webhook=%s event=%s object=%s error=\"%s\"",
-                 courier->webhook->name,
-                 event_rules_type_name(message.event->type), path, msg.text);
-        rc = 0;
-    }
-    delivery->is_dirty |= rc == 0;
-    if (rc != 0 && !worker_is_stopping(&courier->worker) &&
-        log_limit_allow(&courier->warnings, WARN_PERIOD_MS, &n_dropped)) {
-        log_warn("cannot deliver an event, will retry webhook=%s error=\"%s\" "
-                 "object=%s suppressed=%" PRIu64,
-                 courier->webhook->name, msg.text, path, n_dropped);
-    }
-    arena_close(&arena);
-    return rc == 0 ? 0 : -EAGAIN;
+    delivery->sequencer =
+        MAX(delivery->sequencer + 1, (uint64_t)MAX(time_ns, 0));
+    return (struct message){ .host = change != NULL ? change->host : "",
+                             .time_ns = time_ns,
+                             .sequencer = delivery->sequencer };
 }
 
-/* Serve the rules from `*n_done` on. Errors: those of post() */
-static int post_all(struct delivery *delivery,
-                    struct message message,
-                    size_t *n_done)
+static int add_message(struct delivery *delivery, const struct message *message)
 {
-    const struct bucket *bucket =
-        delivery_find_key(delivery, message.event->path);
-    const Gabion__S3__NotificationRule *rule;
-    size_t index = *n_done;
-    int rc = 0;
+    int rc = queue_add(&delivery->courier->queue, message);
 
-    while (rc == 0 && bucket != NULL &&
-           (rule = next_rule(delivery, bucket, message.key, &index)) != NULL) {
-        *n_done = index - 1;
-        message.rule_id = rule->id;
-        if (event_rules_has_type(rule, message.event->type)) {
-            rc = post(delivery, bucket, message);
-        }
-    }
+    delivery->is_dirty = true;
+    worker_wake(&delivery->courier->sender);
     return rc;
 }
 
-/* A mount removes or renames a bucket without storing its former rules. Do that
- * for it, because the waiting events may be left to another turn. */
-static int store_missing_buckets(struct delivery *delivery)
+static int make_room(struct delivery *delivery)
 {
-    struct subscribers *set = &delivery->subscribers;
-    struct fs_name name = { 0 };
-    int rc = store_find_root(set->store, &name.parent);
+    int rc = 0;
 
-    if (rc != 0) {
-        return rc;
-    }
-    HASH_TABLE_FOR_EACH (link, &set->table) {
-        const struct bucket *bucket =
-            &HASH_ENTRY(link, struct subscriber, link)->bucket;
-        struct fs_info info = { 0 };
-
-        name.name = bucket->name;
-        rc = fs_whole_lookup(set->store->client, name, &info);
-        if (rc == -ENOENT || (rc == 0 && info.ino != bucket->info.ino)) {
-            rc = former_rules_store(set->store, set->webhook->name, bucket);
-            if (rc == 0) {
-                subscribers_forget(set, bucket->name, bucket->info.ino);
-            }
-        }
-        fs_info_clear(&info);
-        if (rc != 0) {
-            break; /* the next retry of this turn still has the rules */
+    while (rc == 0 && queue_is_full(&delivery->courier->queue)) {
+        rc = flush_queue(delivery->courier);
+        if (rc == -ENOSPC) {
+            (void)poll(NULL, 0, SAVE_PERIOD_MS);
+            rc = delivery_check(delivery);
         }
     }
-    return 0;
-}
-
-static int wait_to_retry(struct delivery *delivery, int64_t failing_ms)
-{
-    int64_t end_ms = clock_mono_ms() + MIN(failing_ms, RETRY_MS_MAX);
-    int rc = failing_ms < FAILING_MS_MAX ? delivery_save_if_due(delivery)
-                                         : DELIVERY_OVER;
-
-    if (rc == 0) {
-        rc = store_missing_buckets(delivery);
-    }
-    if (rc != 0) {
-        return rc;
-    }
-    do {
-        (void)poll(NULL, 0, RETRY_MS_MIN);
-        rc = delivery_check(delivery);
-    } while (rc == 0 && clock_mono_ms() < end_ms);
     return rc;
 }
 
 int delivery_send(struct delivery *delivery, const struct object_event *event)
 {
-    const struct feed_event *change = delivery->change;
-    int64_t now_ns = clock_real_ns();
-    int64_t start_ms = clock_mono_ms();
-    struct message message = {
-        .event = event,
-        .key = subscribers_key(event->path),
-        .host = change != NULL ? change->host : "",
-        .time_ns = change != NULL ? MIN(change->time_ns, now_ns) : now_ns,
-    };
-    size_t n_done = 0;
-    int rc;
+    const struct bucket *bucket = delivery_find_key(delivery, event->path);
+    struct arena arena = { 0 };
+    struct s3_request request = delivery_request(delivery, &arena);
+    const Gabion__S3__NotificationRule *rule;
+    struct message message;
+    size_t index = 0;
+    int rc = 0;
 
-    /* It follows the time, so that a repeated event normally keeps it. */
-    message.sequencer =
-        MAX(delivery->sequencer + 1, (uint64_t)MAX(message.time_ns, 0));
-    while ((rc = post_all(delivery, message, &n_done)) == -EAGAIN) {
-        uint64_t generation = delivery->generation;
-
-        rc = wait_to_retry(delivery, clock_mono_ms() - start_ms);
-        if (rc != 0) {
-            return rc;
-        }
-        if (delivery->generation != generation) {
-            n_done = 0;
+    if (bucket == NULL) {
+        return 0;
+    }
+    message = new_message(delivery);
+    message.event = event;
+    message.bucket = bucket->name;
+    message.key = subscribers_key(event->path);
+    message.owner = owner_name(&request, bucket, OWNER_OF_BUCKET);
+    message.region = location_region(&request, bucket);
+    while (rc == 0 &&
+           (rule = next_rule(delivery, bucket, message.key, &index)) != NULL) {
+        message.rule_id = rule->id;
+        if (event_rules_has_type(rule, event->type)) {
+            rc = add_message(delivery, &message);
         }
     }
-    delivery->sequencer = message.sequencer;
-    return rc;
+    arena_close(&arena);
+    return rc != 0 ? rc : make_room(delivery);
+}
+
+int delivery_send_gap(struct delivery *delivery)
+{
+    const struct message message = new_message(delivery);
+
+    return add_message(delivery, &message);
 }

@@ -1,46 +1,24 @@
 /* One gateway's *turn* at delivering the events of a webhook: its place in the
- * feed, and the requests. Private to gateway/events/, and used by one thread.
+ * feed, and the rules. Private to gateway/events/, and used by the reader.
  *
  * Any error ends the turn. The next one repeats all that followed the stored
- * Progress, so that must never be ahead of the webhook's responses. Besides the
- * errors of client/api/fs_whole.h, these functions return DELIVERY_OVER. */
+ * Progress, so that must never pass a message that is only in memory. Besides
+ * the errors of client/api/fs_whole.h, these functions return DELIVERY_OVER. */
 #pragma once
 
-#include "common/log.h"
-
 #include "client/api/feed.h"
+#include "gateway/events/courier.h"
 #include "gateway/events/former_rules.h"
-#include "gateway/events/message.h"
 #include "gateway/events/open_changes.h"
 #include "gateway/events/progress.h"
 #include "gateway/events/subscribers.h"
-#include "gateway/events/webhook_client.h"
 
 /* The gateway is stopping, another one has taken over or should try to, or the
  * webhook is no longer in use. */
 #define DELIVERY_OVER (-ECANCELED)
 
-enum courier_metric {
-    COURIER_SENT,
-    COURIER_FAILURES,
-    COURIER_DROPPED,
-    COURIER_GAPS,
-    COURIER_IS_DELIVERING,
-    N_COURIER_METRICS
-};
-
-/* The thread of one webhook. */
-struct courier {
-    struct store *store;           /* borrowed */
-    struct users *users;           /* borrowed */
-    const char *region;            /* borrowed */
-    const struct webhook *webhook; /* borrowed */
-    struct webhook_client *client; /* owned */
-    struct worker worker;
-    int64_t next_search_ms; /* for subscribers, while it is not in use */
-    struct log_limit warnings;
-    uint64_t metrics[N_COURIER_METRICS]; /* atomic */
-};
+/* With more bytes of open changes, the older progress stays in force. */
+#define DELIVERY_SAVED_OPEN_MAX (FS_ANNOTATION_MAX / 4)
 
 struct delivery {
     struct courier *courier; /* borrowed */
@@ -62,6 +40,7 @@ struct delivery {
     uint64_t stored_turn; /* differs from `turn` until the first save */
     uint64_t progress_ino;
     bool is_dirty;     /* a restart would repeat events */
+    bool is_saved;     /* the last attempt to save has succeeded */
     uint64_t n_passed; /* changes of any kind since the last save */
     int64_t saved_ms;
     int64_t newest_ns;    /* of the changes so far */
@@ -78,14 +57,19 @@ void delivery_close(struct delivery *delivery);
  * This normally costs no RPC. */
 MUST_CHECK int delivery_check(struct delivery *delivery);
 
+/* Read the rules of all buckets, and the former ones. */
+MUST_CHECK int delivery_load_rules(struct delivery *delivery);
+
 /* Store the progress, now or if that is due. */
 MUST_CHECK int delivery_save(struct delivery *delivery);
 MUST_CHECK int delivery_save_if_due(struct delivery *delivery);
 
-/* End the use of the webhook, unless a bucket has rules for it. */
+/* End the use of the webhook, unless a bucket has rules for it, or a message is
+ * due. */
 MUST_CHECK int delivery_end_if_unused(struct delivery *delivery);
 
-/* Log and count that changes are missing, and have the buckets scanned. */
+/* Log and count that changes are missing, and have the webhook notified and the
+ * buckets scanned. */
 void delivery_note_gap(struct delivery *delivery);
 
 /* A request for the functions of gateway/store/. */
@@ -93,7 +77,7 @@ struct s3_request delivery_request(const struct delivery *delivery,
                                    struct arena *arena);
 
 /* Return the bucket of "BUCKET[/...]" if it was a subscriber at the time of the
- * change, or else NULL. It is valid until the next check or request. */
+ * change, or else NULL. It is valid until the next check or message. */
 const struct bucket *delivery_find_bucket(const struct delivery *delivery,
                                           const char *path);
 
@@ -101,7 +85,10 @@ const struct bucket *delivery_find_bucket(const struct delivery *delivery,
 const struct bucket *delivery_find_key(const struct delivery *delivery,
                                        const char *path);
 
-/* Send a message for each rule that selects the event, and repeat it until the
- * webhook accepts it. */
+/* Queue a message for each rule that selects the event. This waits for the
+ * webhook only if the queue cannot be stored. */
 MUST_CHECK int delivery_send(struct delivery *delivery,
                              const struct object_event *event);
+
+/* Queue the message that events may have been lost. */
+MUST_CHECK int delivery_send_gap(struct delivery *delivery);

@@ -1,4 +1,5 @@
-/* The name of a copy is "INODE-TIME-BUCKET". The time only makes it unique. */
+/* The name of a copy is "INODE-TIME-BUCKET". The time only makes it unique,
+ * and is 0 for a spare copy. */
 #include "gateway/events/former_rules.h"
 
 #include <inttypes.h>
@@ -6,10 +7,12 @@
 #include <string.h>
 
 #include "common/clock.h"
+#include "common/log.h"
 
 #include "gateway/bucket/dir_scan.h"
 #include "gateway/events/event_rules.h"
 #include "gateway/events/progress.h"
+#include "gateway/store/key.h"
 
 #define NAME_FORMAT   "%016" PRIx64 "-%016" PRIx64 "-%s"
 #define PREFIX_LENGTH 34u
@@ -18,9 +21,47 @@
 struct copy {
     struct subscriber rules; /* its arena has the next two as well */
     const char *entry_name;
-    const Gabion__S3__Progress *end;
+    Gabion__S3__Progress *end;
     bool is_void; /* it applies to no further change, whatever its end */
 };
+
+/* `cursor` is NULL for a spare copy. */
+static struct fs_properties describe_copy(struct arena *arena,
+                                          const struct bucket *bucket,
+                                          uint64_t generation,
+                                          char *cursor)
+{
+    Gabion__S3__Annotation *annotation = annotation_new(arena);
+    Gabion__S3__Progress *end = ARENA_NEW(arena, Gabion__S3__Progress, 1);
+
+    gabion__s3__progress__init(end);
+    end->cursor = cursor != NULL ? cursor : end->cursor;
+    end->generation = generation;
+    annotation->progress = end;
+    annotation->bucket = annotation_new_bucket(arena);
+    annotation->bucket->acl = bucket->settings->acl;
+    annotation->bucket->location = bucket->settings->location;
+    annotation->bucket->versioning = bucket->settings->versioning;
+    annotation->bucket->notification = bucket->settings->notification;
+    return (struct fs_properties){
+        .mode = COPY_MODE,
+        .uid = bucket->info.uid,
+        .gid = bucket->info.gid,
+        .annotation = annotation_encode(arena, annotation),
+    };
+}
+
+static struct fs_name name_copy(struct arena *arena,
+                                const struct progress *progress,
+                                const struct bucket *bucket,
+                                int64_t time_ns)
+{
+    return (struct fs_name){
+        progress->info.ino,
+        arena_printf(arena, NAME_FORMAT, bucket->info.ino, (uint64_t)time_ns,
+                     bucket->name),
+    };
+}
 
 static int make_copy(struct arena *arena,
                      const struct store *store,
@@ -28,30 +69,25 @@ static int make_copy(struct arena *arena,
                      const struct progress *progress,
                      char *cursor)
 {
-    Gabion__S3__Annotation *annotation = annotation_new(arena);
-    Gabion__S3__Progress *end = ARENA_NEW(arena, Gabion__S3__Progress, 1);
-    struct fs_properties properties = { .mode = COPY_MODE,
-                                        .uid = bucket->info.uid,
-                                        .gid = bucket->info.gid };
-    const struct fs_name name = {
-        progress->info.ino,
-        arena_printf(arena, NAME_FORMAT, bucket->info.ino,
-                     (uint64_t)clock_mono_ns(), bucket->name),
-    };
-    int rc;
+    const struct fs_properties properties =
+        describe_copy(arena, bucket, progress->stored->generation, cursor);
+    const struct fs_name name = name_copy(arena, progress, bucket,
+                                          cursor != NULL ? clock_mono_ns() : 0);
 
-    gabion__s3__progress__init(end);
-    end->cursor = cursor;
-    end->generation = progress->stored->generation;
-    annotation->progress = end;
-    annotation->bucket = annotation_new_bucket(arena);
-    annotation->bucket->acl = bucket->settings->acl;
-    annotation->bucket->location = bucket->settings->location;
-    annotation->bucket->versioning = bucket->settings->versioning;
-    annotation->bucket->notification = bucket->settings->notification;
-    properties.annotation = annotation_encode(arena, annotation);
-    rc = fs_whole_mkdir(store->client, name, &properties, NULL, NULL);
-    return rc == -EDQUOT || rc == -ENAMETOOLONG ? -ENOSPC : rc;
+    return fs_whole_mkdir(store->client, name, &properties, NULL, NULL);
+}
+
+/* Return the result of storing a copy, without the errors that are tolerated.
+ */
+static int conclude(int rc, const char *webhook)
+{
+    if (rc == -ENOSPC || rc == -EDQUOT || rc == -ENAMETOOLONG) {
+        log_warn("cannot copy a bucket's rules: if they are removed, its last "
+                 "events may be lost webhook=%s error=\"%s\"",
+                 webhook, err_text(rc));
+        return 0;
+    }
+    return rc == -ENOENT || rc == -EOPNOTSUPP ? 0 : rc;
 }
 
 int former_rules_store(const struct store *store,
@@ -76,7 +112,103 @@ int former_rules_store(const struct store *store,
         rc = progress_note_rules(store, webhook, NULL, false);
     }
     arena_close(&arena);
-    return rc == -ENOENT || rc == -EOPNOTSUPP ? 0 : rc;
+    return conclude(rc, webhook);
+}
+
+/* Get the number of a bucket's directory. Errors: -ENOENT */
+static int find_bucket(const struct store *store,
+                       const char *name,
+                       uint64_t *ret_ino)
+{
+    struct fs_name entry = { .name = name };
+    int rc = store_find_root(store, &entry.parent);
+
+    if (rc == 0) {
+        rc = fs_whole_find_directory(store->client, entry, ret_ino);
+    }
+    return rc == -ENOTDIR ? -ENOENT : rc;
+}
+
+static bool is_up_to_date(struct arena *arena,
+                          struct fs_annotation spare,
+                          const struct bucket *bucket)
+{
+    Gabion__S3__Annotation *old;
+    struct fs_properties wanted;
+
+    if (annotation_decode(arena, spare, &old) != 0 || old->progress == NULL) {
+        return false;
+    }
+    wanted = describe_copy(arena, bucket, old->progress->generation, NULL);
+    return wanted.annotation.size == spare.size &&
+           memcmp(wanted.annotation.data, spare.data, spare.size) == 0;
+}
+
+/* The copy is read before the rules, so older rules never replace newer ones.
+ * Errors: FS_CONDITION_FAILED, -EEXIST another gateway has changed the copy */
+static int try_keep(struct arena *arena,
+                    const struct store *store,
+                    const char *webhook,
+                    struct bucket bucket)
+{
+    Gabion__S3__Annotation *annotation;
+    struct fs_annotate change = { 0 };
+    struct progress progress;
+    struct fs_info spare;
+    struct fs_name name;
+    int rc = progress_load(arena, store, webhook, &progress);
+
+    if (rc != 0) {
+        return rc;
+    }
+    name = name_copy(arena, &progress, &bucket, 0);
+    rc = fs_whole_lookup(store->client, name, &spare);
+    annotation_adopt(arena, &spare);
+    if (rc == 0 || rc == -ENOENT) {
+        rc = fs_whole_stat(store->client, bucket.info.ino, &bucket.info);
+        annotation_adopt(arena, &bucket.info);
+    }
+    if (rc != 0) {
+        return rc;
+    }
+    if (annotation_decode(arena, bucket.info.annotation, &annotation) != 0 ||
+        annotation->bucket == NULL ||
+        event_rules_find_start(annotation->bucket->notification, webhook) ==
+            NULL) {
+        return spare.ino != 0 ? fs_whole_rmdir(store->client, name, &spare) : 0;
+    }
+    bucket.settings = annotation->bucket;
+    if (spare.ino == 0) {
+        return make_copy(arena, store, &bucket, &progress, NULL);
+    }
+    if (is_up_to_date(arena, spare.annotation, &bucket)) {
+        return 0;
+    }
+    change.expected = spare.annotation;
+    change.properties =
+        describe_copy(arena, &bucket, progress.stored->generation, NULL);
+    return fs_whole_annotate(store->client, spare.ino, &change);
+}
+
+int former_rules_keep(const struct store *store,
+                      const char *webhook,
+                      const char *bucket_name)
+{
+    int rc = FS_CONDITION_FAILED;
+
+    for (unsigned i = 0;
+         i < STORE_ATTEMPTS_MAX && (rc == FS_CONDITION_FAILED || rc == -EEXIST);
+         i++) {
+        struct bucket bucket = { .name = bucket_name };
+        struct arena arena = { 0 };
+
+        rc = find_bucket(store, bucket_name, &bucket.info.ino);
+        if (rc == 0) {
+            rc = try_keep(&arena, store, webhook, bucket);
+        }
+        arena_close(&arena);
+    }
+    return conclude(rc, webhook);
 }
 
 static struct copy *copy_of(struct hash_link *link)
@@ -99,6 +231,29 @@ void former_rules_close(struct former_rules *set)
     hash_table_close(&set->table);
 }
 
+/* Let a spare copy end now if its bucket is gone, and otherwise drop it. */
+static int end_spare(struct former_rules *set, struct copy *copy)
+{
+    const struct bucket *bucket = &copy->rules.bucket;
+    uint64_t ino = 0;
+    int rc = find_bucket(set->store, bucket->name, &ino);
+
+    if (rc == 0 && ino == bucket->info.ino) {
+        rc = former_rules_keep(set->store, set->webhook->name, bucket->name);
+    } else if (rc == 0 || rc == -ENOENT) {
+        Gabion__S3__NotificationStart *now;
+
+        rc = progress_find_start(&copy->rules.arena, set->store, set->webhook,
+                                 &now);
+        if (rc == 0) {
+            copy->end->cursor = now->cursor;
+            return 0;
+        }
+    }
+    drop(set, copy);
+    return rc;
+}
+
 static int add(struct former_rules *set, const struct fs_list_entry *entry)
 {
     const char *name = entry->name + PREFIX_LENGTH;
@@ -119,7 +274,8 @@ static int add(struct former_rules *set, const struct fs_list_entry *entry)
     rules = &copy->rules;
     hash_table_insert(&set->table, &rules->link, hash);
     copy->entry_name = arena_strdup(&rules->arena, entry->name);
-    copy->is_void = !webhook_admits(set->webhook, name);
+    copy->is_void =
+        key_defect(name) != NULL || !webhook_admits(set->webhook, name);
     rules->bucket.name = copy->entry_name + PREFIX_LENGTH;
     rules->bucket.info = entry->info;
     rules->bucket.info.ino = strtoull(entry->name, NULL, 16);
@@ -134,8 +290,9 @@ static int add(struct former_rules *set, const struct fs_list_entry *entry)
     }
     if (rules->start == NULL) {
         drop(set, copy);
+        return 0;
     }
-    return 0;
+    return copy->end->cursor[0] == '\0' ? end_spare(set, copy) : 0;
 }
 
 int former_rules_load(struct former_rules *set)
@@ -217,7 +374,10 @@ void former_rules_prune(struct former_rules *set, const struct feed *feed)
                      ? fs_whole_rmdir(set->store->client, name, NULL)
                      : -EBUSY;
 
-        if (rc == 0 || rc == -ENOENT) {
+        /* The bucket may have returned, and then needs its spare copy. */
+        if ((rc == 0 || rc == -ENOENT) &&
+            former_rules_keep(set->store, set->webhook->name,
+                              copy->rules.bucket.name) == 0) {
             drop(set, copy);
         }
     }

@@ -2,7 +2,13 @@
  * bucket is gone. They apply to the changes before their end, which may still
  * wait in the feed. Each is an empty directory in that of the Progress, whose
  * annotation has the settings, and a Progress with the cursor and generation of
- * the end. Errors are those of progress.h. */
+ * the end.
+ *
+ * A mount removes or renames a bucket without notice. Each subscriber therefore
+ * has a *spare* copy without an end, which is loaded once the bucket is gone.
+ *
+ * If the cluster is full, a copy is omitted with a warning. Errors are those of
+ * progress.h. */
 #pragma once
 
 #include "common/hash_table.h"
@@ -10,11 +16,16 @@
 #include "client/api/feed.h"
 #include "gateway/events/subscribers.h"
 
-/* Store a copy of a bucket's rules that ends now, if the webhook is in use.
- * Errors: -ENOSPC the cluster is full, or the bucket's name is too long */
+/* Store a copy of a bucket's rules that ends now, if the webhook is in use. */
 MUST_CHECK int former_rules_store(const struct store *store,
                                   char *webhook,
                                   const struct bucket *bucket);
+
+/* Create, update or remove the spare copy of a bucket, so that it has the
+ * present rules. This does nothing if the bucket is gone. */
+MUST_CHECK int former_rules_keep(const struct store *store,
+                                 const char *webhook,
+                                 const char *bucket_name);
 
 /* Set the first three members, which are borrowed, and zero the table. */
 struct former_rules {

@@ -1,6 +1,7 @@
 gateway_sources += files(
   'announce.c',
   'configuration.c',
+  'courier.c',
   'delivery.c',
   'event_rules.c',
   'former_rules.c',
@@ -8,6 +9,7 @@ gateway_sources += files(
   'notifier.c',
   'open_changes.c',
   'progress.c',
+  'queue.c',
   'subscribers.c',
   'translate.c',
   'webhook.c',

@@ -15,10 +15,14 @@
 #define SEARCH_MS      30000 /* for buckets that were copied with their rules */
 #define READ_MS        250
 #define SCAN_PAUSE_MS  60000
+#define FAILING_MS_MAX 60000 /* then another gateway may try */
 #define WARN_PERIOD_MS 60000
 
-/* Beyond this size, the oldest open changes end early. */
+/* Beyond this size, the oldest open changes end early. They also do if they
+ * have prevented a save for so many changes that the feed may soon drop the
+ * cursor. */
 #define OPEN_SIZE_MAX (1u << 20)
+#define UNSAVED_MAX   100000u
 
 struct notifier {
     const struct webhooks *webhooks; /* borrowed */
@@ -59,18 +63,20 @@ static int end_overdue(struct delivery *delivery)
     int64_t due_ms = feed_has_reached(delivery->feed, now_ms - LAG_MS)
                          ? now_ms - delivery->courier->webhook->quiet_ms
                          : INT64_MIN;
+    size_t size_max = delivery->n_passed < UNSAVED_MAX
+                          ? OPEN_SIZE_MAX
+                          : DELIVERY_SAVED_OPEN_MAX;
     struct open_change *oldest;
     int rc = 0;
 
-    while (
-        rc == 0 && (oldest = TAILQ_FIRST(&delivery->open.by_age)) != NULL &&
-        (oldest->added_ms <= due_ms || delivery->open.size > OPEN_SIZE_MAX)) {
+    while (rc == 0 && (oldest = TAILQ_FIRST(&delivery->open.by_age)) != NULL &&
+           (oldest->added_ms <= due_ms || delivery->open.size > size_max)) {
         rc = translate_overdue(delivery, oldest);
     }
     return rc;
 }
 
-/* Advance `complete_ns`, which after a gap takes a scan. */
+/* Advance `complete_ns`, which after a gap takes a message and a scan. */
 static int advance_complete(struct delivery *delivery)
 {
     int64_t now_ns = clock_real_ns();
@@ -86,7 +92,10 @@ static int advance_complete(struct delivery *delivery)
     if (!delivery->has_gap || clock_mono_ms() < delivery->next_scan_ms) {
         return 0;
     }
-    rc = announce_changed(delivery);
+    rc = delivery_send_gap(delivery);
+    if (rc == 0) {
+        rc = announce_changed(delivery);
+    }
     if (rc == 0) {
         delivery->complete_ns = now_ns;
         delivery->has_gap = false;
@@ -100,7 +109,8 @@ static int deliver_some(struct delivery *delivery)
 {
     int rc = delivery_check(delivery);
 
-    if (rc == 0) {
+    /* Otherwise the feed may still show a gap. */
+    if (rc == 0 && feed_has_reached(delivery->feed, clock_mono_ms() - LAG_MS)) {
         rc = delivery_end_if_unused(delivery);
     }
     if (rc == 0) {
@@ -115,12 +125,18 @@ static int deliver_some(struct delivery *delivery)
     }
     delivery->is_dirty |=
         rc == 0 && former_rules_has_ended(&delivery->former, delivery->feed);
-    return rc != 0 ? rc : delivery_save_if_due(delivery);
+    if (rc == 0) {
+        rc = delivery_save_if_due(delivery);
+    }
+    /* The next turn would queue the events after the last save again. */
+    return rc == 0 && delivery->courier->failing_ms >= FAILING_MS_MAX &&
+                   delivery->is_saved
+               ? DELIVERY_OVER
+               : rc;
 }
 
 static int take_turn(struct courier *courier, uint64_t progress_ino)
 {
-    uint64_t *is_delivering = &courier->metrics[COURIER_IS_DELIVERING];
     struct delivery delivery;
     struct fs_mutex *mutex;
     int rc =
@@ -129,7 +145,7 @@ static int take_turn(struct courier *courier, uint64_t progress_ino)
     if (rc != 0) {
         return rc == -EBUSY ? 0 : rc;
     }
-    __atomic_store_n(is_delivering, 1, __ATOMIC_RELAXED);
+    courier->metrics[COURIER_IS_DELIVERING] = 1;
     rc = delivery_init(&delivery, courier);
     while (rc == 0) {
         rc = deliver_some(&delivery);
@@ -139,7 +155,7 @@ static int take_turn(struct courier *courier, uint64_t progress_ino)
     }
     delivery_close(&delivery);
     fs_whole_unlock(mutex);
-    __atomic_store_n(is_delivering, 0, __ATOMIC_RELAXED);
+    courier->metrics[COURIER_IS_DELIVERING] = 0;
     return rc == DELIVERY_OVER ? 0 : rc;
 }
 
@@ -185,7 +201,7 @@ static int find_work(struct courier *courier, struct arena *arena)
                : 0;
 }
 
-static int64_t run_courier(void *context)
+static int64_t run_reader(void *context)
 {
     struct courier *courier = context;
     struct arena arena = { 0 };
@@ -193,8 +209,9 @@ static int64_t run_courier(void *context)
     int rc = find_work(courier, &arena);
 
     arena_close(&arena);
-    if (rc != 0 && !worker_is_stopping(&courier->worker) &&
-        log_limit_allow(&courier->warnings, WARN_PERIOD_MS, &n_dropped)) {
+    if (rc != 0 && !worker_is_stopping(&courier->reader) &&
+        log_limit_allow(&courier->reader_warnings, WARN_PERIOD_MS,
+                        &n_dropped)) {
         log_warn("cannot read the changes of the buckets, will retry "
                  "webhook=%s error=\"%s\"",
                  courier->webhook->name, err_text(rc));
@@ -225,10 +242,10 @@ int notifier_start(struct store *store,
         courier->users = users;
         courier->region = region != NULL ? region : LOCATION_DEFAULT;
         courier->webhook = &webhooks->items[i];
-        rc = webhook_client_new(courier->webhook, &courier->worker,
+        rc = webhook_client_new(courier->webhook, &courier->sender,
                                 &courier->client);
         if (rc == 0) {
-            rc = worker_start(&courier->worker, "webhook", run_courier, courier,
+            rc = worker_start(&courier->reader, "webhook", run_reader, courier,
                               0);
         }
     }
@@ -245,10 +262,10 @@ void notifier_stop(struct notifier *notifier)
     size_t n = notifier != NULL ? notifier->webhooks->n : 0;
 
     for (size_t i = 0; i < n; i++) {
-        worker_request_stop(&notifier->couriers[i].worker);
+        worker_request_stop(&notifier->couriers[i].reader);
     }
     for (size_t i = 0; i < n; i++) {
-        worker_stop(&notifier->couriers[i].worker);
+        worker_stop(&notifier->couriers[i].reader);
         webhook_client_free(notifier->couriers[i].client);
     }
     free(notifier);
@@ -263,7 +280,7 @@ const struct webhook *notifier_find(const struct notifier *notifier,
 void notifier_wake(struct notifier *notifier)
 {
     for (size_t i = 0; i < notifier->webhooks->n; i++) {
-        worker_wake(&notifier->couriers[i].worker);
+        worker_wake(&notifier->couriers[i].reader);
     }
 }
 
@@ -282,6 +299,11 @@ void notifier_write_metrics(const struct notifier *notifier, FILE *page)
                               "Events that got a status of drop_on" },
         [COURIER_GAPS] = { "gabion_s3_event_gaps_total", METRIC_COUNTER,
                            "Times at which events may have been lost" },
+        [COURIER_GAP_TIME_S] = { "gabion_s3_event_gap_timestamp_seconds",
+                                 METRIC_GAUGE,
+                                 "When the last gap was found, or 0" },
+        [COURIER_DELAY_S] = { "gabion_s3_event_delay_seconds", METRIC_GAUGE,
+                              "The age of the event that is being sent" },
         [COURIER_IS_DELIVERING] = { "gabion_s3_events_delivering", METRIC_GAUGE,
                                     "Whether this gateway serves the webhook" },
     };
@@ -294,8 +316,7 @@ void notifier_write_metrics(const struct notifier *notifier, FILE *page)
                                                 courier->webhook->name };
 
             metric_sample(page, rows[m].name, &label, 1,
-                          (double)__atomic_load_n(&courier->metrics[m],
-                                                  __ATOMIC_RELAXED));
+                          (double)courier->metrics[m]);
         }
     }
 }

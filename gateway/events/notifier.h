@@ -1,4 +1,4 @@
-/* The background threads that deliver event notifications, one for each
+/* The background threads that deliver event notifications, two for each
  * webhook. Of all gateways, the one that gets a webhook's cluster lock reads
  * the feed of changes for it. See docs/design/s3.md. */
 #pragma once

@@ -122,9 +122,10 @@ int progress_find_start(struct arena *arena,
     return rc;
 }
 
-/* The directory belongs to the owner of the buckets' directory, who may be the
- * only user of a mount. */
-static int make_directory(const struct store *store, const char *path)
+int progress_make_directory(const struct store *store,
+                            const char *path,
+                            struct fs_properties *ret_properties,
+                            uint64_t *ret_ino)
 {
     struct tree tree = { .client = store->client };
     struct fs_info root = { 0 };
@@ -134,12 +135,10 @@ static int make_directory(const struct store *store, const char *path)
         rc = fs_whole_stat(store->client, tree.root, &root);
     }
     if (rc == 0) {
-        const struct fs_properties properties = { .mode = DIRECTORY_MODE,
+        *ret_properties = (struct fs_properties){ .mode = DIRECTORY_MODE,
                                                   .uid = root.uid,
                                                   .gid = root.gid };
-        uint64_t unused;
-
-        rc = tree_make(tree, path, strlen(path) - 1, &properties, &unused);
+        rc = tree_make(tree, path, strlen(path) - 1, ret_properties, ret_ino);
     }
     fs_info_clear(&root);
     return rc;
@@ -152,7 +151,12 @@ static int try_note_rules(struct arena *arena,
                           bool has_gap)
 {
     struct progress progress;
-    int rc = start != NULL ? make_directory(store, path_of(arena, webhook)) : 0;
+    struct fs_properties properties;
+    uint64_t ino;
+    int rc = start != NULL
+                 ? progress_make_directory(store, path_of(arena, webhook),
+                                           &properties, &ino)
+                 : 0;
 
     if (rc == 0) {
         rc = progress_load(arena, store, webhook, &progress);

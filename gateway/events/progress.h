@@ -24,6 +24,13 @@ MUST_CHECK int progress_load(struct arena *arena,
 MUST_CHECK int progress_store(const struct store *store,
                               const struct progress *progress);
 
+/* Find or create a private directory below ROOT, whose path ends with a slash.
+ * It belongs to the owner of ROOT, who may be the only user of a mount. */
+MUST_CHECK int progress_make_directory(const struct store *store,
+                                       const char *path,
+                                       struct fs_properties *ret_properties,
+                                       uint64_t *ret_ino);
+
 /* Make all shards record their changes, and get the present place in the feed.
  * Errors: those of feed_read(); -ETIMEDOUT */
 MUST_CHECK int progress_find_start(struct arena *arena,

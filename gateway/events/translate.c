@@ -366,20 +366,41 @@ static int on_written(struct step *step)
                : 0;
 }
 
+/* The type of the event depends on the file's record. */
+static int send_upload_or_link(struct step *step, const char *path)
+{
+    struct fs_info info;
+    int rc = describe_file(step, &info);
+
+    if (rc == -ENOENT) {
+        return send_vanished(step, path, step->change->size);
+    }
+    return rc != 0 ? rc : announce_object(step->delivery, path, &info);
+}
+
 static int on_complete(struct step *step)
 {
-    const char *path = step->change->at.path;
-    struct fs_info info;
+    const struct feed_event *change = step->change;
+    const char *path = change->at.path;
+    const struct bucket *bucket = delivery_find_key(step->delivery, path);
     int rc;
 
-    if (delivery_find_key(step->delivery, path) == NULL || is_uncovered(step)) {
+    if (bucket == NULL || is_uncovered(step)) {
         return 0;
     }
-    rc = describe_file(step, &info);
-    if (rc == 0) {
-        rc = announce_object(step->delivery, path, &info);
-    } else if (rc == -ENOENT) {
-        rc = send_vanished(step, path, step->change->size);
+    if (change->is_published ||
+        (change->kind == FEED_CREATE && !change->is_moved)) {
+        rc = send_upload_or_link(step, path);
+    } else { /* with an RPC for each file, a mount would outrun the reader */
+        const struct object_event event = {
+            .type = GABION__S3__EVENT_TYPE__PUT,
+            .path = path,
+            .size = change->size,
+            .file = change->ino,
+            .is_versioned = bucket_has_versions(bucket),
+        };
+
+        rc = delivery_send(step->delivery, &event);
     }
     return end_open(step, find_open(step, OPEN_WRITE, path, 0), rc);
 }
@@ -473,6 +494,33 @@ static int on_file(struct step *step)
 
 /* ------------------------------------------------------------- directories */
 
+static bool is_bucket(const char *path)
+{
+    return path != NULL && path[0] != '\0' && strchr(path, '/') == NULL;
+}
+
+/* A renamed bucket keeps its rules, even if it has lost the new name by now. */
+static int rename_rules(struct step *step,
+                        const char *old_path,
+                        const char *path)
+{
+    struct delivery *delivery = step->delivery;
+    const struct bucket *old = delivery_find_bucket(delivery, old_path);
+    const struct bucket *known = delivery_find_bucket(delivery, path);
+    struct bucket renamed;
+    int rc;
+
+    if (old == NULL || old->info.ino != step->change->ino ||
+        (known != NULL && known->info.ino == old->info.ino)) {
+        return 0;
+    }
+    renamed = *old;
+    renamed.name = path;
+    rc = former_rules_store(step->store, delivery->courier->webhook->name,
+                            &renamed);
+    return rc != 0 ? rc : former_rules_load(&delivery->former);
+}
+
 /* Either path is NULL if it is outside the buckets. */
 static int on_moved_directory(struct step *step,
                               const char *old_path,
@@ -482,10 +530,14 @@ static int on_moved_directory(struct step *step,
     Gabion__S3__OpenChange open;
     int rc = old_path != NULL ? send_former_keys(step, old_path) : 0;
 
+    if (rc == 0 && is_bucket(old_path) && is_bucket(path)) {
+        rc = rename_rules(step, old_path, path);
+    }
     if (rc == 0) {
         rc = announce_tree(delivery, step->change->ino, old_path, path);
     }
-    if (rc == 0 && path == NULL) {
+    /* The rules for a bucket's former keys end with this change. */
+    if (rc == 0 && (path == NULL || is_bucket(old_path))) {
         rc = announce_departed(delivery, step->change->ino, old_path);
     }
     if (rc != 0 || old_path == NULL || path == NULL ||
@@ -501,12 +553,23 @@ static int on_moved_directory(struct step *step,
 /* If the path is that of a bucket, which `old_ino` has left, read it again. */
 static int follow_bucket(struct step *step, const char *path, uint64_t old_ino)
 {
-    if (path == NULL || path[0] == '\0' || strchr(path, '/') != NULL) {
+    struct delivery *delivery = step->delivery;
+    int rc;
+
+    if (!is_bucket(path)) {
         return 0;
     }
-    former_rules_end(&step->delivery->former, path, old_ino);
-    subscribers_forget(&step->delivery->subscribers, path, old_ino);
-    return subscribers_load(&step->delivery->subscribers, path);
+    subscribers_forget(&delivery->subscribers, path, old_ino);
+    rc = subscribers_load(&delivery->subscribers, path);
+    if (rc == 0) {
+        rc = former_rules_keep(step->store, delivery->courier->webhook->name,
+                               path);
+    }
+    if (rc == 0 && old_ino != 0) {
+        rc = former_rules_load(&delivery->former);
+        former_rules_end(&delivery->former, path, old_ino);
+    }
+    return rc;
 }
 
 static int on_directory(struct step *step)

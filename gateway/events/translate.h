@@ -1,8 +1,8 @@
 /* From changes of names and inodes to the events of S3; docs/design/s3.md has
  * the table. Private to gateway/events/. Errors are those of delivery.h.
  *
- * The progress may be saved during any request, so an open change is removed
- * only after its event has been sent. */
+ * A turn may end and be saved at any message, so an open change is removed
+ * only after its event has been queued. */
 #pragma once
 
 #include "gateway/events/delivery.h"

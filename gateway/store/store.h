@@ -7,6 +7,7 @@
  *     ROOT/BUCKET/.gabion-s3/uploads/   multipart uploads
  *     ROOT/BUCKET/.gabion-s3/intents/   changes in progress: see intent.h
  *     ROOT/.gabion-s3/webhooks/         see gateway/events/progress.h
+ *     ROOT/.gabion-s3/queues/           see gateway/events/queue.h
  *
  * The store keeps only hints, and checks no permissions. Its functions are
  * thread-safe. Those that take a request allocate from its arena, and may

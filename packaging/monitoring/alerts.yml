@@ -241,6 +241,23 @@ groups:
         annotations:
           summary: "The S3 gateway {{ $labels.instance }} cannot reach the cluster"
           description: Read the gateway's log, and see "gabion status".
+      - alert: GabionEventsLost
+        expr: (gabion_s3_event_gap_timestamp_seconds > 0) > time() - 3600
+        labels: {severity: critical}
+        annotations:
+          summary: "S3 events for the webhook {{ $labels.webhook }} may be lost"
+          description: Read the gateway's log. The receiver must list its buckets again.
+      - alert: GabionEventsLate
+        # The gateways take turns at a failing webhook.
+        expr: >-
+          max by (cluster, webhook) (max_over_time(gabion_s3_event_delay_seconds[5m])) > 300
+          or (sum by (cluster, webhook) (rate(gabion_s3_event_failures_total[5m])) > 0
+              unless sum by (cluster, webhook) (rate(gabion_s3_events_total[5m])) > 0)
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "S3 events wait for the webhook {{ $labels.webhook }}"
+          description: Check the receiver, and read the gateways' logs. The queue grows meanwhile.
 
   - name: gabion-clocks
     rules:

@@ -39,6 +39,10 @@ tests:
       - {series: 'gabion_fuse_request_errors_total{instance="m", error="ENOENT"}', values: 0+9x120}
       - {series: 'gabion_fuse_request_errors_total{instance="m", error="EIO"}', values: 2x120}
       - {series: 'gabion_s3_healthy{instance="s"}', values: 1x120}
+      - {series: 'gabion_s3_event_gap_timestamp_seconds{instance="s", webhook="a"}', values: 0x120}
+      - {series: 'gabion_s3_event_delay_seconds{instance="s", webhook="a"}', values: 2x120}
+      - {series: 'gabion_s3_event_failures_total{instance="s", webhook="a"}', values: 0+1x120}
+      - {series: 'gabion_s3_events_total{instance="s", webhook="a"}', values: 0+9x120}
       - {series: 'gabion_link_fault{instance="a", peer="all", fault="none"}', values: 0x120}
       - {series: 'gabion_node_slow{instance="a", peer="1", host="a", part="none"}', values: 0x120}
       - {series: 'gabion_space_full{instance="e"}', values: 0x120}
@@ -134,6 +138,9 @@ tests:
       - {series: 'gabion_mount_session_alive{instance="m"}', values: 0x120}
       - {series: 'gabion_fuse_request_errors_total{instance="m", error="EIO"}', values: _x115 1x5}
       - {series: 'gabion_s3_healthy{instance="s"}', values: 0x120}
+      - {series: 'gabion_s3_event_gap_timestamp_seconds{instance="s", webhook="a"}', values: 7000x120}
+      - {series: 'gabion_s3_event_delay_seconds{instance="s", webhook="a"}', values: 900x120}
+      - {series: 'gabion_s3_event_failures_total{instance="s", webhook="b"}', values: 0+1x120}
       - {series: 'gabion_link_fault{instance="b", peer="4", fault="packet_loss"}', values: 1x120}
       - {series: 'gabion_node_slow{instance="b", peer="2", host="b", part="disk", path="/srv/2"}', values: 1x120}
       - {series: 'gabion_node_slow{instance="c", peer="2", host="b", part="disk", path="/srv/2"}', values: 1x120}
@@ -181,6 +188,8 @@ tests:
           - {labels: '{alertname="GabionClientDisconnected", instance="m"}', value: 1}
           - {labels: '{alertname="GabionMountIOErrors", instance="m"}', value: 1}
           - {labels: '{alertname="GabionGatewayUnhealthy", instance="s"}', value: 1}
+          - {labels: '{alertname="GabionEventsLost", instance="s"}', value: 1}
+          - {labels: '{alertname="GabionEventsLate"}', value: 2}
           - {labels: '{alertname="GabionDiskFull", instance="e"}', value: 1}
           - {labels: '{alertname="GabionMetadataDiskFull", instance="e"}', value: 1}
           - {labels: '{alertname="GabionMetadataDiskNearlyFull", instance="d"}', value: 1}

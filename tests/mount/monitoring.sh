@@ -19,7 +19,8 @@ done < <(sed -n 's/.*- alert: //p' "$shipped/alerts.yml")
 
 be_admin
 up_and_mount --tls
-eval "$(cluster s3 --set-s3 "metrics=127.0.0.1:$gateway_port")"
+printf '[webhook unused]\nurl = http://127.0.0.1:%s/\n' "$gateway_port" >"$work/s3.conf"
+eval "$(cluster s3 --set-s3 "metrics=127.0.0.1:$gateway_port,config=$work/s3.conf")"
 wait_healthy "at the start"
 
 # Some series begin with their first event.

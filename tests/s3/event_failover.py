@@ -21,6 +21,21 @@ class Failover(webhooks.TestCase):
             self.wanted.append(f"Put {key} {self.put(key)['VersionId']}")
             self.wanted.append(f"DeleteMarkerCreated {key} {self.delete(key)}")
 
+    def test_the_trash_restores_no_queue(self):
+        hook = self.webhook()
+        hook.status = 503
+        queue = s3test.MOUNTED_BUCKETS / ".gabion-s3/queues" / hook.name
+        s3test.gabion("trash", "set", s3test.BUCKETS, "--keep", "1d")
+        with self.gateway(hook) as gateway:
+            self.configure(gateway, hook.rule())
+            self.put("a")
+            self.delete("a")
+            s3test.wait_until(lambda: list(queue.glob("*")), "the events are stored")
+            hook.status = 200
+            s3test.wait_until(lambda: not os.listdir(queue), "they are sent")
+        s3test.gabion("trash", "restore", s3test.BUCKETS)
+        self.assertEqual((self.keys(), os.listdir(queue)), (["a"], []))
+
     def test_no_event_is_lost(self):
         hook, self.wanted = self.webhook(), []
         first = self.gateway(hook)

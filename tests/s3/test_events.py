@@ -1,8 +1,10 @@
 """Event notifications: their rules, their messages, and their delivery."""
+import contextlib
 import datetime
 import os
 import re
 import shutil
+import signal
 import ssl
 
 import s3test
@@ -166,21 +168,6 @@ class Events(webhooks.TestCase):
         outside.rename(top / "d")
         self.expect("Put d/b/file", "Put d/empty")
 
-    def test_waiting_events_outlast_their_files_and_their_bucket(self):
-        self.hook.status = 503
-        self.put("a/key")
-        wait_until(lambda: self.hook.requests, "the first attempt")
-        (self.directory / "a").rename(self.directory / "b")
-        shutil.rmtree(self.directory / "b")
-        self.s3.delete_bucket(Bucket=self.bucket)
-        self.s3.create_bucket(Bucket=self.bucket)
-        self.put("before")
-        self.configure(self.server, self.hook.rule())
-        self.put("after")
-        self.configure(self.server, self.hook.rule())
-        self.hook.status = 200
-        self.expect("Put a/key", "Delete a/key", "Delete b/key", "Put after")
-
     def test_lifecycle_rules_and_odd_keys(self):
         keys = ["old/\x01\x7f\t\\%20&", "old/\U0001f600\u2028 x", "old/%"]
         for key in keys:
@@ -200,11 +187,38 @@ def crc32c(data):
     return (crc ^ 0xffffffff).to_bytes(4, "little")
 
 
+@contextlib.contextmanager
+def paused(gateway, hook):
+    """The gateway keeps its turn, so that none reads the feed."""
+    wait_until(lambda: metric(gateway, "events_delivering", hook), "its turn")
+    gateway.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        gateway.process.send_signal(signal.SIGCONT)
+
+
 class Delivery(webhooks.TestCase):
     def progress(self, hook):
         """The arguments of getxattr for the stored progress."""
         path = s3test.MOUNTED_BUCKETS / ".gabion-s3/webhooks" / hook.name
         return path, *os.listxattr(path)
+
+    def queue(self, hook):
+        return sorted(s3test.MOUNTED_BUCKETS.glob(f".gabion-s3/queues/{hook.name}/*"))
+
+    def lose_cursor(self, hook, is_damaged=False):
+        """No shard has the records after the stored cursor any more."""
+        value = os.getxattr(*self.progress(hook))
+        text = re.search(rb"09(?:[0-9a-f]{2}){20,}", value)[0]
+        cursor = bytearray.fromhex(text.decode())
+        start = 9
+        while start < len(cursor) - 4:  # the epoch of each position: see FeedCursor
+            cursor[start + 3] ^= 1
+            start += 2 + cursor[start + 1]
+        if not is_damaged:
+            cursor[-4:] = crc32c(cursor[:-4])
+        os.setxattr(*self.progress(hook), value.replace(text, cursor.hex().encode()))
 
     def test_failing_webhooks_hold_up_nothing_else(self):
         token = self.temporary_directory() / "token"
@@ -265,26 +279,90 @@ class Delivery(webhooks.TestCase):
             hook.wait_for("Put in-flight", "Delete sent", "Put still-open")
             self.assertEqual(metric(second, "event_gaps_total", hook), 0)
 
-    def test_former_rules_apply_to_waiting_events(self):
+    def test_waiting_events_outlast_their_files_and_their_bucket(self):
         hook = self.webhook()
-        hook.status = 503
+        with self.gateway(hook) as first:
+            self.configure(first, hook.rule())
+            with paused(first, hook):
+                self.put("a/key")
+                (self.directory / "a").rename(self.directory / "b")
+                shutil.rmtree(self.directory / "b")
+                self.s3.delete_bucket(Bucket=self.bucket)
+                self.s3.create_bucket(Bucket=self.bucket)
+                self.put("before")
+                with self.gateway(hook) as second:
+                    self.configure(second, hook.rule())
+                    self.put("after")
+                    self.configure(second, hook.rule(prefix="end"))
+                shutil.rmtree(self.directory)
+                self.s3.create_bucket(Bucket=self.bucket)
+            self.configure(first, hook.rule())
+            self.put("end")
+            wanted = {"Put a/key", "Delete a/key", "Delete b/key", "Put after", "Put end"}
+            hook.wait_for(*wanted)
+        self.assertEqual(set(hook.events()), wanted)
+
+    def test_a_mount_removes_buckets_while_no_gateway_runs(self):
+        hook = self.webhook()
+        removed, renamed = buckets = self.bucket, self.new_bucket()
+        with self.gateway(hook) as gateway:
+            for self.bucket in buckets:
+                self.configure(gateway, hook.rule())
+        for self.bucket in buckets:
+            self.put("a/b")
+        top = s3test.MOUNTED_BUCKETS
+        shutil.rmtree(top / removed)
+        shutil.rmtree((top / renamed).rename(top / f"{renamed}-old"))
+        self.s3.create_bucket(Bucket=self.bucket)
+        self.put("unwatched")
+        with self.gateway(hook) as gateway:
+            hook.wait_for("Put a/b")
+            wait_until(lambda: not metric(gateway, "events_delivering", hook), "nothing runs")
+        names = [record["s3"]["bucket"]["name"] for record in hook.records]
+        self.assertEqual(set(zip(names, hook.events())), {
+            (f"{renamed}-old", "Delete a/b"),
+            *((name, f"{event} a/b") for name in buckets for event in ("Put", "Delete"))})
+        self.assertEqual((hook.n_gaps, os.listdir(self.progress(hook)[0])), (0, []))
+
+    def test_the_events_of_a_failing_webhook_outlast_the_feed(self):
+        hook = self.webhook()
+        hook.status = None
         with self.gateway(hook) as gateway:
             self.configure(gateway, hook.rule())
-            self.put("mount")
-            wait_until(lambda: hook.requests, "the first attempt")
-            shutil.rmtree(self.directory)
-            wait_until(lambda: os.listdir(self.progress(hook)[0]), "the rules are copied")
-            self.s3.create_bucket(Bucket=self.bucket)
-            for number, rules in enumerate([[hook.rule(prefix="a")], [hook.rule(prefix="b")], []]):
-                self.configure(gateway, *rules)
-                self.put(f"a/{number}")
-                self.put(f"b/c/{number}")
-            self.configure(gateway, hook.rule())
+            for key in "first", "second", "last":
+                self.put(key)
+                self.delete(key)
+            wait_until(lambda: sum(file.read_bytes().count(b"\0last\0")
+                                   for file in self.queue(hook)) >= 2, "the events are stored")
+        self.lose_cursor(hook)
+        hook.status, hook.refused, hook.requests = 200, b'"last"', []
+        with self.gateway(hook):
+            wait_until(lambda: hook.requests[4:], "the refusal")
+        hook.refused = None
+        with self.gateway(hook):
+            wait_until(lambda: hook.n_gaps and not self.queue(hook), "all is sent")
+        self.assertEqual(hook.events(), [f"{event} {key}" for key in ("first", "second", "last")
+                                         for event in ("Put", "Delete")])
+
+    def test_former_rules_apply_to_waiting_events(self):
+        hook = self.webhook()
+        with self.gateway(hook) as first:
+            self.configure(first, hook.rule())
+            with paused(first, hook), self.gateway(hook) as second:
+                self.put("mount")
+                shutil.rmtree(self.directory)
+                self.s3.create_bucket(Bucket=self.bucket)
+                for number, prefixes in enumerate(["a", "b", ""]):
+                    self.configure(second, *(hook.rule(prefix=prefix) for prefix in prefixes))
+                    self.put(f"a/{number}")
+                    self.put(f"b/c/{number}")
+                self.configure(second, hook.rule())
+                first.process.terminate()
+            first.process.wait(s3test.TIMEOUT)
         shutil.rmtree((self.directory / "b").rename(s3test.MOUNTED_BUCKETS.parent / self.bucket))
         for number in range(3):
             self.delete(f"a/{number}")
         self.s3.delete_bucket(Bucket=self.bucket)
-        hook.status = 200
         wanted = {"Put mount", "Delete mount", "Put a/0", "Put b/c/1",
                   *(f"Delete {top}/{number}" for top in ("a", "b/c") for number in range(3))}
         with self.gateway(hook) as gateway:
@@ -313,7 +391,7 @@ class Delivery(webhooks.TestCase):
         with self.gateway(hook) as gateway:
             self.configure(gateway, hook.rule())
         s3test.run("cp", "-a", self.directory, f"{self.directory}-copy")
-        self.progress(hook)[0].rmdir()
+        shutil.rmtree(self.progress(hook)[0])
         self.bucket += "-copy"
         self.put("a")
         with self.gateway(hook):
@@ -325,19 +403,30 @@ class Delivery(webhooks.TestCase):
         with self.gateway(*hooks) as gateway:
             self.configure(gateway, lost.rule(), damaged.rule())
         self.put_parts("a/b", [b"1"])
-        for hook in hooks:
-            value = os.getxattr(*self.progress(hook))
-            text = re.search(rb"09(?:[0-9a-f]{2}){20,}", value)[0]
-            cursor = bytearray.fromhex(text.decode())
-            cursor[12] ^= 1  # the epoch of shard 0: see FeedCursor
-            if hook is lost:
-                cursor[-4:] = crc32c(cursor[:-4])
-            os.setxattr(*self.progress(hook), value.replace(text, cursor.hex().encode()))
+        self.lose_cursor(lost)
+        self.lose_cursor(damaged, is_damaged=True)
         with self.gateway(*hooks) as gateway:
             for hook in hooks:
                 hook.wait_for("CompleteMultipartUpload a/b")
                 wait_until(lambda: metric(gateway, "event_gaps_total", hook), "the gap counts")
                 self.assertRegex(gateway.log(), f"has a gap.*{hook.name}")
+                self.assertGreater(hook.n_gaps, 0)
+                self.assertGreater(metric(gateway, "event_gap_timestamp_seconds", hook), 0)
+
+    def test_a_loss_is_reported_although_the_bucket_is_gone(self):
+        lost, truncated = hooks = self.webhook(), self.webhook()
+        truncated.status = 503
+        with self.gateway(*hooks) as gateway:
+            self.configure(gateway, lost.rule(), truncated.rule())
+            self.put("a")
+            wait_until(lambda: self.queue(truncated), "the event is stored")
+        shutil.rmtree(self.directory)
+        self.lose_cursor(lost)
+        os.truncate(self.queue(truncated)[0], 0)
+        truncated.status = 200
+        with self.gateway(*hooks):
+            wait_until(lambda: lost.n_gaps and truncated.n_gaps, "the gaps are reported")
+            truncated.wait_for("Delete a")
 
 
 if __name__ == "__main__":

@@ -14,13 +14,15 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         hook = self.server
         body = self.rfile.read(int(self.headers["Content-Length"] or 0))
-        status = hook.status
+        status = 503 if hook.refused and hook.refused in body else hook.status
         hook.requests.append((self.path, self.headers))
         if status is None:
             self.rfile.read()
             return
         if status == 200:
-            hook.records += json.loads(body)["Records"]
+            message = json.loads(body)
+            hook.records += message["Records"]
+            hook.n_gaps += message.get("Event") == "gabion:EventsLost"
         self.send_response(status)
         self.send_header("Location", "/elsewhere")
         self.send_header("Content-Length", "0")
@@ -33,7 +35,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Webhook(http.server.ThreadingHTTPServer):
-    """Responds with `status`, or hangs if that is None. `records` has what it has accepted."""
+    """Responds with `status`, or hangs if that is None. `records` has what it has accepted.
+    A message that contains the bytes `refused` gets 503."""
 
     def __init__(self, tls=None, **settings):
         super().__init__(("127.0.0.1", 0), Handler)
@@ -44,6 +47,7 @@ class Webhook(http.server.ThreadingHTTPServer):
         url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}/events?key=sesame"
         self.settings = {"url": url, "timeout": "10m", "quiet": "1h"} | settings
         self.status, self.requests, self.records = 200, [], []
+        self.refused, self.n_gaps = None, 0
         threading.Thread(target=self.serve_forever, args=[0.1], daemon=True).start()
 
     def __exit__(self, *exception):

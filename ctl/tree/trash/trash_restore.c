@@ -18,8 +18,10 @@
 #include "ctl/tree/trash.h"
 #include "ctl/tree/trash/trash_plan.h"
 
-/* An S3 gateway removes the parts of an upload when it has joined them. */
+/* An S3 gateway removes the parts of an upload when it has joined them, and
+ * the files of a queue when it has sent their events. */
 #define S3_UPLOADS "/.gabion-s3/uploads/"
+#define S3_QUEUES  "/.gabion-s3/queues/"
 
 struct restore {
     struct arena arena;
@@ -182,6 +184,7 @@ static bool is_selected(const struct restore *restore,
     /* --since has moved on since the earlier command. */
     return path_is_within(candidate->path, view->top.path) &&
            strstr(candidate->path, S3_UPLOADS) == NULL &&
+           strstr(candidate->path, S3_QUEUES) == NULL &&
            !is_of_conversion(restore, candidate) &&
            removed_ns <= view->before_ns &&
            (removed_ns >= view->since_ns ||

@@ -117,6 +117,31 @@ START_TEST(any_bytes_give_a_message)
 }
 END_TEST
 
+START_TEST(a_packed_message_returns_whole_or_not_at_all)
+{
+    const struct object_event event = { .size = 5, .etag = "e", .file = 7 };
+    const struct message message = { _i == 0 ? &event : NULL,
+                                     "b",
+                                     "k\n",
+                                     "o",
+                                     "r",
+                                     "",
+                                     "\xff",
+                                     1000000000,
+                                     UINT64_MAX };
+    struct message found;
+    size_t size;
+    const char *packed = message_pack(&arena, &message, &size);
+
+    for (size_t i = 0; i < size; i++) {
+        ck_assert_uint_eq(message_unpack(&arena, packed, i, &found), 0);
+    }
+    ck_assert_uint_eq(message_unpack(&arena, packed, size, &found), size);
+    ck_assert_str_eq(message_format(&arena, &found),
+                     message_format(&arena, &message));
+}
+END_TEST
+
 START_TEST(an_intent_has_a_path_for_every_key)
 {
     const struct intent intent = { true, 0, UINT64_MAX, 3 };
@@ -174,6 +199,8 @@ int main(void)
                         COUNT(arns));
     tcase_add_test(tcase, filters_may_be_plain_or_encoded);
     tcase_add_test(tcase, any_bytes_give_a_message);
+    tcase_add_loop_test(tcase, a_packed_message_returns_whole_or_not_at_all, 0,
+                        2);
     tcase_add_loop_test(tcase, an_intent_has_a_path_for_every_key, 0, 2);
     tcase_add_test(tcase, another_write_makes_an_open_change_the_newest);
     suite_add_tcase(suite, tcase);

@@ -1,0 +1,375 @@
+/* A file is a sequence of packed messages. Its annotation may have a Progress,
+ * whose sequencer is that of the first message that is still to be sent. */
+#include "gateway/events/queue.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+
+#include "common/array.h"
+#include "common/clock.h"
+
+#include "gateway/events/progress.h"
+
+#define NAME_PREFIX   "events-"
+#define FILE_MODE     0600
+#define TAIL_SIZE_MAX (256u << 10)
+#define FILE_SIZE_MAX (16u << 20) /* a larger file is damaged */
+#define DRAIN_MS      100         /* a flush waits so long for the sender */
+
+/* ------------------------------------------------------------------- names */
+
+static const char *directory_path(const struct queue *queue,
+                                  struct arena *arena)
+{
+    return arena_printf(arena, STORE_RESERVED_NAME "/queues/%s/",
+                        queue->webhook);
+}
+
+static const char *file_name(struct arena *arena, uint64_t number)
+{
+    return arena_printf(arena, NAME_PREFIX "%016" PRIx64, number);
+}
+
+static int find_directory(const struct queue *queue,
+                          struct arena *arena,
+                          uint64_t *ret_ino)
+{
+    const char *path = directory_path(queue, arena);
+    uint64_t root;
+    int rc = store_find_root(queue->store, &root);
+
+    return rc != 0 ? rc
+                   : fs_whole_walk(queue->store->client, root, path,
+                                   strlen(path) - 1, ret_ino);
+}
+
+/* Get the lowest number of a file from `from` on. If there is none,
+ * `*ret_number` is left alone. */
+static int find_file(const struct queue *queue,
+                     uint64_t from,
+                     uint64_t *ret_number)
+{
+    struct arena arena = { 0 };
+    struct fs_list_query query = { .from = file_name(&arena, from),
+                                   .prefix = NAME_PREFIX,
+                                   .limit = 1 };
+    struct fs_listing listing = { 0 };
+    int rc = find_directory(queue, &arena, &query.directory);
+
+    if (rc == 0) {
+        rc = fs_whole_list(queue->store->client, &query, &listing);
+    }
+    if (listing.n_entries > 0) {
+        uint64_t number =
+            strtoull(listing.entries[0].name + strlen(NAME_PREFIX), NULL, 16);
+
+        *ret_number = number >= from ? number : *ret_number;
+    }
+    fs_listing_clear(&listing);
+    arena_close(&arena);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int queue_init(struct queue *queue,
+               const struct store *store,
+               const char *webhook)
+{
+    uint64_t last;
+    int rc;
+
+    *queue = (struct queue){ .store = store, .webhook = webhook };
+    (void)pthread_mutex_init(&queue->lock, NULL);
+    clock_cond_init(&queue->emptied);
+    rc = find_file(queue, 1, &queue->first);
+    if (queue->first == 0) {
+        /* A gateway that has lost its turn unnoticed has other numbers. */
+        queue->first = queue->end = (uint64_t)clock_real_ns();
+        return rc;
+    }
+    last = queue->first;
+    for (uint64_t step = UINT64_C(1) << 62; rc == 0 && step > 0; step /= 2) {
+        rc = find_file(queue, last + step, &last);
+    }
+    queue->end = last + 1;
+    return rc;
+}
+
+void queue_close(struct queue *queue)
+{
+    arena_close(&queue->arena);
+    free(queue->tail);
+    (void)pthread_cond_destroy(&queue->emptied);
+    (void)pthread_mutex_destroy(&queue->lock);
+}
+
+/* -------------------------------------------------------------- the reader */
+
+int queue_add(struct queue *queue, const struct message *message)
+{
+    struct arena arena = { 0 };
+    size_t size;
+    const char *packed = message_pack(&arena, message, &size);
+    int rc;
+
+    (void)pthread_mutex_lock(&queue->lock);
+    rc = ARRAY_RESERVE(&queue->tail, &queue->tail_capacity,
+                       queue->tail_size + size);
+    if (rc == 0) {
+        memcpy(&queue->tail[queue->tail_size], packed, size);
+        queue->tail_size += size;
+    }
+    (void)pthread_mutex_unlock(&queue->lock);
+    arena_close(&arena);
+    return rc;
+}
+
+bool queue_is_full(const struct queue *queue)
+{
+    return queue->tail_size >= TAIL_SIZE_MAX;
+}
+
+static bool is_empty_locked(const struct queue *queue)
+{
+    return queue->first == queue->end && queue->offset == queue->tail_size;
+}
+
+bool queue_is_empty(struct queue *queue)
+{
+    bool is_empty;
+
+    (void)pthread_mutex_lock(&queue->lock);
+    is_empty = is_empty_locked(queue);
+    (void)pthread_mutex_unlock(&queue->lock);
+    return is_empty;
+}
+
+/* If the sender is in the tail, wait for it briefly, and cut off the messages
+ * that it has sent. */
+static void trim_tail(struct queue *queue)
+{
+    const int64_t until_ms = clock_mono_ms() + DRAIN_MS;
+
+    (void)pthread_mutex_lock(&queue->lock);
+    while (queue->first == queue->end && !is_empty_locked(queue) &&
+           clock_mono_ms() < until_ms) {
+        (void)clock_cond_wait(&queue->emptied, &queue->lock, until_ms);
+    }
+    if (queue->first == queue->end && queue->offset > 0) {
+        assert(queue->offset <= queue->tail_size);
+        queue->tail_size -= queue->offset;
+        memmove(queue->tail, &queue->tail[queue->offset], queue->tail_size);
+        queue->offset = 0;
+    }
+    (void)pthread_mutex_unlock(&queue->lock);
+}
+
+static int store_tail(const struct queue *queue)
+{
+    const struct fs_condition is_new = { .kind = FS_IF_ABSENT };
+    struct arena arena = { 0 };
+    struct fs_name name = { .name = file_name(&arena, queue->end) };
+    struct fs_properties properties;
+    struct fs_draft *draft = NULL;
+    int rc = progress_make_directory(
+        queue->store, directory_path(queue, &arena), &properties, &name.parent);
+
+    if (rc == 0) {
+        rc = fs_draft_new(queue->store->client, name.parent, &draft);
+    }
+    if (rc == 0) {
+        fs_draft_expect(draft, queue->tail_size);
+        rc = fs_draft_write(draft, queue->tail, queue->tail_size);
+    }
+    if (rc == 0) {
+        properties.mode = FILE_MODE;
+        rc = fs_draft_publish(draft, name, is_new, &properties, NULL);
+    }
+    fs_draft_free(draft);
+    arena_close(&arena);
+    return rc;
+}
+
+int queue_flush(struct queue *queue)
+{
+    int rc;
+
+    trim_tail(queue);
+    if (queue->tail_size == 0) {
+        return 0;
+    }
+    rc = store_tail(queue);
+    if (rc == 0) { /* an offset in the tail is now one in the file */
+        (void)pthread_mutex_lock(&queue->lock);
+        queue->end++;
+        queue->tail_size = 0;
+        (void)pthread_mutex_unlock(&queue->lock);
+    }
+    return rc;
+}
+
+/* -------------------------------------------------------------- the sender */
+
+static void unload_file(struct queue *queue)
+{
+    arena_close(&queue->arena);
+    memset(&queue->file, 0, sizeof queue->file);
+}
+
+static int read_file(struct queue *queue, struct fs_reader *reader)
+{
+    struct fs_info *info = &queue->file.info;
+    Gabion__S3__Annotation *annotation;
+    char *data;
+    int rc;
+
+    *info = *fs_reader_info(reader);
+    if (annotation_decode(&queue->arena, info->annotation, &annotation) == 0 &&
+        annotation->progress != NULL) {
+        queue->file.marked = annotation->progress->sequencer;
+    }
+    info->annotation = (struct fs_annotation){ 0 };
+    info->size = info->size <= FILE_SIZE_MAX ? info->size : 0;
+    data = arena_alloc(&queue->arena, info->size + 1);
+    rc = info->size > 0 ? fs_reader_read(reader, 0, data, info->size) : 0;
+    queue->file.data = rc == 0 ? data : NULL;
+    info->size = MAX(info->size, 1); /* an empty file is damaged too */
+    return rc;
+}
+
+static int load_file(struct queue *queue)
+{
+    struct fs_name *name = &queue->file.name;
+    struct fs_reader *reader = NULL;
+    int rc;
+
+    unload_file(queue);
+    name->name = file_name(&queue->arena, queue->first);
+    rc = find_directory(queue, &queue->arena, &name->parent);
+    if (rc == 0) {
+        rc = fs_reader_open(queue->store->client, *name, FS_ANY_SPAN, &reader);
+    }
+    if (rc == 0) {
+        rc = read_file(queue, reader);
+    }
+    fs_reader_close(reader);
+    return rc;
+}
+
+/* Remove the oldest file, unless it is gone, and go to the next one. All files
+ * before `end` have been stored. */
+static int leave_file(struct queue *queue, uint64_t end)
+{
+    const struct fs_info *info = &queue->file.info;
+    const struct fs_condition is_same = { FS_IF_CONTENT, info->ino,
+                                          info->content_version };
+    uint64_t next = end;
+    int rc = queue->file.data != NULL
+                 ? fs_whole_remove(queue->store->client, queue->file.name,
+                                   is_same, NULL)
+                 : 0;
+
+    if (rc == 0 || store_is_conflict(rc)) {
+        rc = find_file(queue, queue->first + 1, &next);
+    }
+    if (rc == 0) {
+        unload_file(queue);
+        (void)pthread_mutex_lock(&queue->lock);
+        queue->first = MIN(next, end);
+        queue->offset = 0;
+        (void)pthread_mutex_unlock(&queue->lock);
+    }
+    return rc;
+}
+
+/* Errors: -ENOENT the file is gone, or has no further message */
+static int peek_file(struct queue *queue,
+                     struct arena *arena,
+                     struct message *ret_message)
+{
+    int rc = queue->file.data == NULL ? load_file(queue) : 0;
+
+    while (rc == 0 && queue->offset < queue->file.info.size) {
+        size_t size = queue->file.info.size - queue->offset;
+
+        queue->peeked_size = message_unpack(
+            arena, &queue->file.data[queue->offset], size, ret_message);
+        if (queue->peeked_size == 0) {
+            queue->peeked_size = size;
+            return -EILSEQ;
+        }
+        if (ret_message->sequencer >= queue->file.marked) {
+            queue->file.reached = ret_message->sequencer;
+            return 0;
+        }
+        queue_pop(queue);
+    }
+    return rc != 0 ? rc : -ENOENT;
+}
+
+static int peek_tail_locked(struct queue *queue,
+                            struct arena *arena,
+                            struct message *ret_message)
+{
+    if (is_empty_locked(queue)) {
+        (void)pthread_cond_signal(&queue->emptied);
+        return -ENODATA;
+    }
+    queue->peeked_size =
+        message_unpack(arena, &queue->tail[queue->offset],
+                       queue->tail_size - queue->offset, ret_message);
+    assert(queue->peeked_size > 0);
+    return 0;
+}
+
+int queue_peek(struct queue *queue,
+               struct arena *arena,
+               struct message *ret_message)
+{
+    int rc = 0;
+
+    while (rc == 0) {
+        uint64_t end;
+
+        (void)pthread_mutex_lock(&queue->lock);
+        end = queue->end;
+        if (queue->first == end) {
+            rc = peek_tail_locked(queue, arena, ret_message);
+        }
+        (void)pthread_mutex_unlock(&queue->lock);
+        if (queue->first != end) {
+            rc = peek_file(queue, arena, ret_message);
+        }
+        if (rc != -ENOENT) {
+            break;
+        }
+        rc = leave_file(queue, end);
+    }
+    return rc;
+}
+
+void queue_pop(struct queue *queue)
+{
+    assert(queue->peeked_size > 0);
+    (void)pthread_mutex_lock(&queue->lock);
+    queue->offset += queue->peeked_size;
+    (void)pthread_mutex_unlock(&queue->lock);
+    queue->peeked_size = 0;
+}
+
+void queue_mark(struct queue *queue)
+{
+    Gabion__S3__Progress stored;
+    struct progress mark = { .stored = &stored };
+
+    gabion__s3__progress__init(&stored);
+    stored.sequencer = queue->file.reached;
+    if (stored.sequencer > queue->file.marked && queue->offset > 0 &&
+        fs_whole_stat(queue->store->client, queue->file.info.ino, &mark.info) ==
+            0 &&
+        progress_store(queue->store, &mark) == 0) {
+        queue->file.marked = stored.sequencer;
+    }
+    fs_info_clear(&mark.info);
+}
