@@ -20,12 +20,22 @@
 /* With more bytes of open changes, the older progress stays in force. */
 #define DELIVERY_SAVED_OPEN_MAX (FS_ANNOTATION_MAX / 4)
 
+/* A client, and how many files it has removed from buckets with versions since
+ * it last added to a history. */
+struct remover {
+    uint64_t client;
+    uint64_t n_unmarked;
+};
+
+#define DELIVERY_REMOVERS 251u
+
 struct delivery {
     struct courier *courier; /* borrowed */
     struct feed *feed;       /* owned */
     struct subscribers subscribers;
     struct former_rules former;
     struct open_changes open;
+    struct remover removers[DELIVERY_REMOVERS]; /* a cache, by client */
     /* Borrowed: the change that is being handled. NULL for the events of a scan
      * or of an overdue open change. */
     const struct feed_event *change;

@@ -16,6 +16,10 @@
 #define MARKER_SEARCH_MAX 4u /* entries of a key's history */
 #define MOVES_MAX         8u /* that a key is traced back through */
 
+/* After so many removals without a delete marker, a client counts as a mount.
+ * With a search for each further one, its rm -r would outrun the reader. */
+#define UNMARKED_MAX 256u
+
 /* No removal is remembered beyond this size of the open changes, so that a
  * mount's rm -r cannot keep the progress from being saved. */
 #define REMEMBERED_SIZE_MAX (64u << 10)
@@ -146,6 +150,18 @@ static bool has_marker(const Gabion__S3__OpenChange *open)
     return open->next_ino != 0;
 }
 
+static struct remover *find_remover(const struct step *step)
+{
+    const uint64_t client = step->change->client;
+    struct remover *remover =
+        &step->delivery->removers[client % DELIVERY_REMOVERS];
+
+    if (remover->client != client) {
+        *remover = (struct remover){ .client = client };
+    }
+    return remover;
+}
+
 static int remember_removal(const struct step *step, const char *path)
 {
     const Gabion__S3__OpenChange open = new_open(step, OPEN_MARKER, path);
@@ -210,6 +226,7 @@ static int on_history_entry(struct step *step, const char *entry_path)
     }
     path = path_of_key(step, key);
     if (step->change->kind == FEED_CREATE) {
+        find_remover(step)->n_unmarked = 0;
         return on_new_entry(step, path);
     }
     marker = find_open(step, OPEN_MARKER, path, 0);
@@ -230,9 +247,14 @@ static int send_marker_or_deletion(struct step *step,
                                    const char *path,
                                    uint64_t ino)
 {
-    struct history_cursor *history = history_open_key(
-        &step->arena, step->store, bucket, subscribers_key(path));
+    struct remover *remover = find_remover(step);
+    struct history_cursor *history;
 
+    if (remover->n_unmarked++ >= UNMARKED_MAX) {
+        return announce_deletion(step->delivery, path);
+    }
+    history = history_open_key(&step->arena, step->store, bucket,
+                               subscribers_key(path));
     for (unsigned i = 0; i < MARKER_SEARCH_MAX; i++) {
         const struct history_entry *entry;
         int rc = history_next(history, &entry);
@@ -241,6 +263,7 @@ static int send_marker_or_deletion(struct step *step,
             return rc;
         }
         if (entry != NULL && entry->covered_id == ino) {
+            remover->n_unmarked = 0;
             return send_marker(step, path, entry->object.version, NULL);
         }
     }
