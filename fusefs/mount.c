@@ -148,6 +148,10 @@ static ssize_t read_device(int fd, void *buf, size_t size, void *userdata)
     if (is_first && n < 0 && errno == EINVAL) {
         mount->has_missed_init = true;
         errno = ENODEV; /* libfuse ends its loop without a message */
+    } else if (n < 0 && errno == ENODEV) {
+        /* libfuse waits for its workers, which may still be closing files. */
+        fs_expect_disconnect(ops->client);
+        errno = ENODEV;
     }
     return n;
 }

@@ -71,6 +71,11 @@ void fs_thaw(struct client *client);
  * call. */
 void fs_abandon(struct client *client);
 
+/* The front end has ended without a successor, and nothing awaits the results
+ * of its calls in progress. Unless changes are unsaved, those calls no longer
+ * retry, because the end of the session releases its leases and locks. */
+void fs_expect_disconnect(struct client *client);
+
 /* Connect to all shards, so that the pause of an upgrade need not. */
 void fs_find_leaders(struct client *client);
 

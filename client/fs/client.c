@@ -675,7 +675,6 @@ static int flush_at_end(struct client *client)
     if (client->files == NULL) {
         return 0;
     }
-    leases_stop(client->leases);
     rc = fs_syncfs(client, &why);
     if (rc != 0) {
         log_error("unmounted with data loss reason=\"%s\"", why.text);
@@ -697,6 +696,8 @@ static int finish(struct client *client, bool awaits_writeback)
     if (client->meta != NULL) {
         meta_client_stop_retrying(client->meta);
     }
+    /* Until now, a hard mount would retry the return of a lease for ever. */
+    leases_stop(client->leases);
     announcer_stop(&client->announcer, rc == 0);
     if (awaits_writeback) {
         file_store_stop(client->files);

@@ -106,3 +106,20 @@ remount
 [ "$(cat "$mnt/d51/f")" = x ] || fail "the surviving program's file is wrong"
 [ "$(head -c 200000 "$mnt/dirty" | tr -d y | wc -c)" -eq 0 ] || fail "a killed program's write is lost"
 check_metadata
+
+echo "with nothing unsaved, the client exits although it cannot return its leases and locks"
+MOUNT_OPTIONS=$MOUNT_OPTIONS,syncfs=no remount # with fuseblk, close(2) would wait
+exec 3<>"$mnt/read" 4<"$mnt/direct"
+flock 4
+echo changed >&3
+for i in {1..5}; do # only this file gets a lease that outlasts its close
+    echo "$i" >>"$mnt/written"
+done
+sync "$mnt/written" "$mnt/read"
+pid=$(mount_pid)
+pause_processes "${nodes[@]}"
+exec 3>&- 4<&-
+sleep 3 # the leases become idle
+umount -ic "$mnt"
+wait_until 60 has_ended "$pid" || fail "the client waits for the nodes"
+kill -CONT "${nodes[@]}"
