@@ -230,6 +230,7 @@ static int create_beside(struct client *client,
                          uint64_t ino)
 {
     Gabion__Create body = GABION__CREATE__INIT;
+    Gabion__Op op = session_op(&body.base);
     int rc = session_conflict_name(wire_text(origin->name), ino, &body.name);
 
     if (rc != 0) {
@@ -241,8 +242,11 @@ static int create_beside(struct client *client,
     body.uid = origin->uid;
     body.gid = origin->gid;
     body.exclusive = true;
-    rc = session_submit_for_conflict(client->session, body.parent,
-                                     session_op(&body.base));
+    rc = session_submit_for_conflict(client->session, body.parent, op);
+    if (rc == -EPERM) { /* the directory is immutable */
+        op.ignores_flags = true;
+        rc = session_submit_for_conflict(client->session, body.parent, op);
+    }
     free(body.name.data);
     leases_invalidate(client->leases, body.parent, ino);
     name_cache_discard(client->names, body.parent);

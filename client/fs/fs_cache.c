@@ -2,8 +2,10 @@
  * as long as the file keeps the data version from which they were read. */
 
 #include "common/clock.h"
+#include "common/thread/lock_guard.h"
 
 #include "client/fs/fs_impl.h"
+#include "client/inode/inode_name.h"
 #include "client/inode/inode_pages.h"
 
 /* The kernel may keep one inode per this many bytes of cache_size, which is
@@ -213,6 +215,56 @@ static bool has_other_end(const struct fs_file *handle, const struct fs_io *io)
     return attr.size != io->offset + io->size;
 }
 
+/* Open the handle's conflict file, or a new one if that is missing or
+ * protected. */
+static int open_conflict(const struct fs_caller *caller,
+                         struct fs_file *handle,
+                         struct fs_file **ret_copy)
+{
+    const struct file_origin origin = inode_name_origin(handle->inode);
+    struct file_meta *meta = &handle->client->file_meta.base;
+    LOCK_GUARD(&handle->conflict_lock);
+    int rc = handle->conflict_ino != 0
+                 ? fs_open(caller, handle->conflict_ino, O_WRONLY, ret_copy)
+                 : -ESTALE;
+    uint64_t ino;
+
+    if ((rc != -ESTALE && rc != -EPERM) || origin.parent == 0) {
+        return rc;
+    }
+    rc = meta->create_conflict(meta, &origin, &ino);
+    if (rc != 0) {
+        return rc;
+    }
+    handle->conflict_ino = ino;
+    log_error("a mapped file has become immutable or append-only; the refused "
+              "pages are kept beside it with the suffix .conflict-%llx "
+              "ino=%#llx directory=%#llx",
+              (unsigned long long)ino,
+              (unsigned long long)inode_number(handle->inode),
+              (unsigned long long)origin.parent);
+    return fs_open(caller, ino, O_WRONLY, ret_copy);
+}
+
+/* Save pages that a flag of chattr(1) has refused. The program may have changed
+ * them before another mount set that flag. */
+static int keep_pages(const struct fs_caller *caller,
+                      struct fs_file *handle,
+                      const struct fs_io *io,
+                      const void *data)
+{
+    struct fs_file *copy = NULL;
+    int rc = open_conflict(caller, handle, &copy);
+    int close_rc;
+
+    if (rc != 0) {
+        return rc;
+    }
+    rc = fs_write_io(caller, copy, io, data);
+    close_rc = fs_close(copy, NULL, NULL);
+    return rc != 0 ? rc : close_rc;
+}
+
 /* A program stops writing at ENOSPC, but the kernel goes on with every dirty
  * page. Each would retry all the data that is waiting for space, so one refusal
  * also applies to the pages that follow within this time. */
@@ -237,6 +289,9 @@ static int write_back(const struct fs_caller *caller,
     rc = fs_write_io(caller, handle, io, data);
     if (rc == -ENOSPC) {
         handle->full_until_ms = clock_mono_ms() + FULL_MS;
+    } else if (rc == -EPERM && !handle->was_protected) {
+        (void)fs_log_failure(handle, "keep refused pages",
+                             keep_pages(caller, handle, io, data));
     }
     return rc;
 }

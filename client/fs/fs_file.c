@@ -110,6 +110,7 @@ static int prepare_handle(const struct fs_caller *caller,
     }
     file_set_policy(handle->file, attr.policy);
     handle->data_version = attr.data_version;
+    handle->was_protected = file_flags_protect(attr.file_flags);
     handle->has_valid_pages = check_pages(handle);
     if ((handle->flags & O_TRUNC) == 0) {
         return 0;

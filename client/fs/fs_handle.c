@@ -39,6 +39,7 @@ int fs_new_handle(struct client *client,
     }
     lock_scope_init(&handle->scope);
     (void)pthread_mutex_init(&handle->record_lock, NULL);
+    (void)pthread_mutex_init(&handle->conflict_lock, NULL);
     (void)file_check_losses(handle->file, &handle->file_losses);
     *ret_handle = handle;
     return 0;
@@ -69,6 +70,7 @@ void fs_free_handle(struct fs_file *handle)
     }
     lock_scope_close(&handle->scope);
     (void)pthread_mutex_destroy(&handle->record_lock);
+    (void)pthread_mutex_destroy(&handle->conflict_lock);
     inode_close(handle->inode);
     free(handle);
 }

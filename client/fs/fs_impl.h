@@ -31,9 +31,12 @@ struct fs_file {
     int64_t first_charge_ms HINT;                /* atomic: see fs_quota.c */
     _Atomic bool has_written_back HINT;          /* pages of a mapping */
     _Atomic int64_t full_until_ms HINT;          /* see fs_cache.c */
+    pthread_mutex_t conflict_lock;               /* guards conflict_ino */
+    uint64_t conflict_ino HINT; /* the file for refused pages, or 0 */
     /* For the front end's cache; constant after fs_cache_open(). */
     uint64_t data_version HINT;     /* when it was opened, unless it is new */
     bool is_new HINT;               /* opened by fs_create() */
+    bool was_protected HINT;        /* by chattr(1), when it was opened */
     bool has_changed HINT;          /* atomic: see fs_io.c */
     bool has_valid_pages TRANSIENT; /* when it was opened */
     bool has_cache REBUILT;         /* fs_cache_open() was called */

@@ -453,9 +453,10 @@ MUST_CHECK int session_take_over_lost(struct session *session,
  * for which the file calls session_promise_broken(). */
 bool session_conflict_loses_data_locked(const struct deferred *deferred);
 
-/* If the op is a Create or Link that has failed because its name is taken, and
- * its inode is worth keeping, give it the name NAME.conflict-INODE. Returns
- * whether the op is to be sent again. For the sending thread. */
+/* If the op is a Create or Link that has failed because its name is taken or
+ * its directory is immutable, and its inode is worth keeping, give it the name
+ * NAME.conflict-INODE. Returns whether the op is to be sent again. For the
+ * sending thread. */
 bool session_rename_conflict(struct session *session,
                              struct deferred *deferred,
                              const Gabion__OpResult *result);

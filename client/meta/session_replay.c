@@ -261,7 +261,7 @@ static bool change_name(struct session *session,
         session_conflict_name(*name, ino, &other) != 0) {
         return false;
     }
-    log_error("a new name was taken after the system call had succeeded; the "
+    log_error("a new name was refused after the system call had succeeded; the "
               "suffix .conflict-%" PRIx64 " is added to it directory=%#" PRIx64,
               ino, parent);
     session_count_conflict(session);
@@ -280,17 +280,11 @@ static bool change_name(struct session *session,
     return true;
 }
 
-bool session_rename_conflict(struct session *session,
-                             struct deferred *deferred,
-                             const Gabion__OpResult *result)
+static bool take_conflict_name(struct session *session,
+                               struct deferred *deferred)
 {
     const Gabion__Op *op = deferred->op;
 
-    if (result->error != EEXIST || deferred->has_conflict_name ||
-        session->config.name_taken == NULL ||
-        lost_reply_is_no_loss(session, deferred, result)) {
-        return false;
-    }
     if (op->body_case == GABION__OP__BODY_LINK) {
         return change_name(session, deferred, op->link->parent, op->link->ino,
                            &op->link->name);
@@ -298,6 +292,44 @@ bool session_rename_conflict(struct session *session,
     return op->body_case == GABION__OP__BODY_CREATE &&
            change_name(session, deferred, op->create->parent, op->create->ino,
                        &op->create->name);
+}
+
+/* The op's directory has become immutable. It still takes a draft, which has no
+ * name, and the conflict name of an inode that has no other. */
+static bool pass_flags(struct session *session, struct deferred *deferred)
+{
+    Gabion__Op *op = deferred->op;
+    bool is_draft =
+        op->body_case == GABION__OP__BODY_CREATE && op->create->is_draft;
+
+    if (op->body_case == GABION__OP__BODY_LINK &&
+        op->link->draft_version == 0) {
+        return false;
+    }
+    if (!is_draft && !deferred->has_conflict_name &&
+        !take_conflict_name(session, deferred)) {
+        return false;
+    }
+    LOCK_GUARD(&session->lock);
+    op->ignores_flags = true;
+    return true;
+}
+
+bool session_rename_conflict(struct session *session,
+                             struct deferred *deferred,
+                             const Gabion__OpResult *result)
+{
+    const Gabion__Op *op = deferred->op;
+
+    if (session->config.name_taken == NULL) {
+        return false;
+    }
+    if (result->error == EPERM && op->is_late && !op->ignores_flags) {
+        return pass_flags(session, deferred);
+    }
+    return result->error == EEXIST && !deferred->has_conflict_name &&
+           !lost_reply_is_no_loss(session, deferred, result) &&
+           take_conflict_name(session, deferred);
 }
 
 void session_count_conflict(struct session *session)

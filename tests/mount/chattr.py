@@ -135,6 +135,26 @@ class Flags(unittest.TestCase):
             set_flags(file.name, IMMUTABLE)
         self.assertEqual((TOPS[1] / "mapped").read_bytes(), b"new")
 
+    @unittest.skipIf(TOPS[0] == TOPS[1], "this needs two mounts")
+    def test_a_mapping_on_another_mount_is_kept_as_a_conflict(self):
+        old, new = bytes(3 * mmap.PAGESIZE), b"a" + bytes(3 * mmap.PAGESIZE - 2) + b"z"
+        for flag in IMMUTABLE, APPEND:
+            here, there = (top / f"conflict{flag}" for top in TOPS)
+            here.mkdir()
+            (here / "file").write_bytes(old)
+            with open(here / "file", "r+b") as file, mmap.mmap(file.fileno(), 0) as pages:
+                set_flags(there / "file", flag)
+                set_flags(there, flag)
+                pages[0], pages[-1] = b"az"  # earlier stores might be written back in time
+                self.assertRaises(OSError, pages.flush)
+            if flag == APPEND:  # a later open gives no right to such a copy
+                with open(here / "file", "a+b") as file, mmap.mmap(file.fileno(), 0) as pages:
+                    pages[0] = 1
+                    self.assertRaises(OSError, pages.flush)
+            self.assertEqual((there / "file").read_bytes(), old)
+            copies = there.glob("file.conflict-*")
+            self.assertEqual([path.read_bytes() == new for path in copies], [True])
+
     def test_both_forms_and_inheritance(self):
         (TOPS[0] / "heirs").mkdir()
         ioctl(TOPS[0] / "heirs", FSSETXATTR, 0x40 | 0x80)

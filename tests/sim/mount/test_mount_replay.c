@@ -9,6 +9,7 @@
 
 #include <check.h>
 
+#include "common/file_flags.h"
 #include "tests/lib/fs_calls.h"
 #include "tests/run_suite.h"
 #include "tests/sim/mount/calls_sim.h"
@@ -222,6 +223,66 @@ START_TEST(a_conflict_reverts_nothing_else)
         pair_has_conflict(conflict < NAME_TAKEN ? "shared" : "new", 'w',
                           conflict == BOTH_REWRITE ? LARGE : SMALL),
         conflict < EMPTY_TAKEN);
+    end();
+}
+END_TEST
+
+static void make_immutable(const char *path)
+{
+    Gabion__SetAttr body = GABION__SET_ATTR__INIT;
+    Gabion__Op op = session_op(&body.base);
+    struct session_result result;
+
+    body.ino = ino_of(other, path);
+    body.flags_mask = body.file_flags = FILE_FLAG_IMMUTABLE;
+    OK(session_submit(pair_client(other)->session, body.ino, &op, &result));
+    session_result_clear(&result);
+}
+
+/* As pair_put() of one byte, with O_TMPFILE. */
+static void put_draft(uint64_t directory, const char *name, char tag)
+{
+    struct fs_created draft;
+    struct fs_entry entry;
+
+    OK(fs_create(CALLER(writer), directory, NULL, 0644, O_WRONLY, &draft));
+    OK(fs_write(CALLER(writer), draft.file, 0, &tag, 1));
+    OK(fs_link(pair_client(writer), draft.entry.ino, directory, name, &entry));
+    OK(fs_close(draft.file, NULL, NULL));
+    fs_forget(pair_client(writer), entry.ino, 2);
+}
+
+START_TEST(an_immutable_directory_takes_conflict_files)
+{
+    uint64_t directory;
+
+    pair_begin((uint64_t)_i, 1);
+    directory = ino_of(writer, "/d");
+    put_and_hold("shared", 'o');
+    put_and_hold("replaced", 'o');
+    become_idle();
+    pair_set_paused(true);
+    append("shared", 'w');
+    OK(pair_put(writer, "new", 'n', SMALL));
+    OK(pair_put(writer, "taken", 't', SMALL));
+    OK(pair_put(writer, "tmp", 'r', SMALL));
+    OK(mount_sim_rename(writer, "tmp", "replaced"));
+    put_draft(directory, "draft", 'd');
+    OK(mount_sim_link(writer, "shared", "link"));
+    expire_session();
+    OK(pair_put(other, "/d/taken", 'x', SMALL));
+    make_immutable("/d/shared");
+    make_immutable("/d");
+    ck_assert_int_eq(resume(), -EIO);
+    ck_assert(pair_has("shared", 'o', SMALL));
+    ck_assert(pair_has("replaced", 'o', SMALL));
+    ck_assert(!exists("/d/new") && !exists("/d/draft") && !exists("/d/link"));
+    ck_assert(pair_has_conflict("shared", 'w', SMALL));
+    ck_assert(pair_has_conflict("new", 'n', SMALL));
+    ck_assert(pair_has_conflict("taken", 't', SMALL));
+    ck_assert(pair_has_conflict("tmp", 'r', SMALL));
+    ck_assert(pair_has_conflict("draft", 'd', 1));
+    ck_assert(!pair_has_conflict("link", 'o', SMALL));
     end();
 }
 END_TEST
@@ -455,6 +516,8 @@ int main(void)
                         0, 4);
     tcase_add_loop_test(tcase, a_conflict_reverts_nothing_else, 0,
                         2 * N_CONFLICTS);
+    tcase_add_loop_test(tcase, an_immutable_directory_takes_conflict_files, 0,
+                        4);
     tcase_add_loop_test(tcase, a_commit_in_doubt_to_a_removed_file_is_kept, 0,
                         2);
     tcase_add_loop_test(tcase, a_commit_that_the_shard_has_forgotten_is_kept, 0,
