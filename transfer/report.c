@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "cli/output/json.h"
+#include "cli/output/type_text.h"
 #include "common/array.h"
 #include "common/sorted.h"
 #include "common/terminal/path_print.h"
@@ -143,20 +144,6 @@ static void print_text(const struct line *line, FILE *file)
     (void)fputc('\n', file);
 }
 
-static const char *type_name(uint32_t type)
-{
-    switch (type) {
-    case S_IFREG:
-        return "file";
-    case S_IFDIR:
-        return "directory";
-    case S_IFLNK:
-        return "symlink";
-    default:
-        return "special";
-    }
-}
-
 /* The changes are formatted one at a time, as there may be millions. */
 static int print_json(const struct report *report, FILE *file)
 {
@@ -165,7 +152,7 @@ static int print_json(const struct report *report, FILE *file)
         const struct line *line = &report->lines[i];
         json_t *change = json_pack(
             "{ss ss so}", "change", report_change_names[line->change], "type",
-            type_name(line->type), "path", json_text(line->path));
+            type_text(line->type), "path", json_text(line->path));
         char *text;
 
         if (line->old_path != NULL) {

@@ -3,5 +3,6 @@ cli_sources += files(
   'mirror_figures.c',
   'mirror_hold.c',
   'size_text.c',
+  'type_text.c',
   'usage_text.c',
 )

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "cli/output/json.h"
+#include "cli/output/type_text.h"
 #include "cluster/meta/ino.h"
 #include "common/text/utf8.h"
 
@@ -27,20 +28,6 @@ const char *watch_output_kind_name(enum feed_kind kind)
     };
 
     return names[kind];
-}
-
-static const char *type_name(mode_t type)
-{
-    switch (type) {
-    case S_IFREG:
-        return "file";
-    case S_IFDIR:
-        return "directory";
-    case S_IFLNK:
-        return "symlink";
-    default:
-        return "special";
-    }
 }
 
 static struct time_text format_time(int64_t ns)
@@ -143,7 +130,7 @@ static json_t *event_json(const struct feed_event *event)
         json_put(&object, "from", json_text(path_of(&event->from)));
         put_inode(&object, "from_parent", event->from.parent);
     }
-    json_put(&object, "type", json_string(type_name(event->type)));
+    json_put(&object, "type", json_string(type_text(event->type)));
     put_inode(&object, "inode", event->ino);
     put_inode(&object, "parent", event->at.parent);
     put_inode(&object, "replaced", event->replaced);

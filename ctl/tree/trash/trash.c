@@ -9,6 +9,7 @@
 #include "cli/help_options.h"
 #include "cli/output/json.h"
 #include "cli/output/size_text.h"
+#include "cli/output/type_text.h"
 #include "cluster/meta/ino.h"
 #include "cluster/snapshot/snapshot_rules.h"
 #include "common/clock.h"
@@ -63,27 +64,13 @@ static int64_t expires_s(const struct trash_item *item)
                : clock_real_ns() / 1000000000 + item->keep_s;
 }
 
-static const char *type_name(uint32_t mode)
-{
-    switch (mode & S_IFMT) {
-    case S_IFREG:
-        return "file";
-    case S_IFDIR:
-        return "directory";
-    case S_IFLNK:
-        return "symlink";
-    default:
-        return "special";
-    }
-}
-
 static json_t *item_json(const struct trash_item *item)
 {
     const Gabion__Attr *attr = item->entry->attr;
 
     return json_pack(
         "{so ss so so so sI sI}", "path", json_text(item->path), "type",
-        type_name(attr->mode), "size", json_uint(attr->size), "inode",
+        type_text(attr->mode), "size", json_uint(attr->size), "inode",
         json_uint(ino_to_st_ino(attr->ino)), "uid", json_uint(attr->uid),
         "removed_s", (json_int_t)(item->entry->removed_ns / 1000000000),
         "expires_s", (json_int_t)expires_s(item));
@@ -101,7 +88,7 @@ static void print_item(const struct trash_item *item, bool is_first, FILE *file)
     (void)fprintf(file, "%-23s  %-23s  %9s  %16" PRIu64 "  ",
                   snapshot_time_text(item->entry->removed_ns / 1000000).text,
                   snapshot_time_text(expires_s(item) * 1000).text,
-                  S_ISREG(attr->mode) ? size.text : type_name(attr->mode),
+                  S_ISREG(attr->mode) ? size.text : type_text(attr->mode),
                   ino_to_st_ino(attr->ino));
     path_print(item->path, file);
     (void)fputc('\n', file);
