@@ -95,6 +95,18 @@ static int visit_entries(const struct feed *feed,
     return rc;
 }
 
+/* A rename over the root removes it. */
+static int visit_replaced_root(const struct feed *feed,
+                               struct feed_source source,
+                               struct feed_visitor *visitor)
+{
+    struct feed_event event = event_of(feed, source, "");
+
+    event.kind = FEED_DELETE;
+    event.ino = feed->config.root;
+    return visit(visitor, &event);
+}
+
 static int emit_entries(struct feed *feed,
                         const struct feed_source *sources,
                         size_t n,
@@ -116,6 +128,10 @@ static int emit_entries(struct feed *feed,
             entries[n_entries - 1] = entries[0];
             entries[0] = sources[i];
         }
+    }
+    if (is_wanted && n_entries == 2 && entries[0].record->ino == 0 &&
+        entries[1].record->old_ino == feed->config.root) {
+        return visit_replaced_root(feed, entries[1], visitor);
     }
     for (size_t i = 0; is_wanted && rc == 0 && i < n_entries; i++) {
         rc = feed_paths_find(feed, entries[i], &paths[i]);

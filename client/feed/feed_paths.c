@@ -484,6 +484,7 @@ static size_t exclude_links(struct feed *feed,
 
         if (link == NULL || link->kind != record->kind ||
             link->ino != record->ino || link->name.len == 0 ||
+            link->flags != record->flags || link->time_ns != record->time_ns ||
             size + link->name.len >= LINKS_SIZE) {
             break;
         }

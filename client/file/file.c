@@ -167,12 +167,16 @@ void file_add_writer(struct file *file)
     file->n_writers++;
 }
 
-bool file_remove_writer(struct file *file)
+bool file_remove_writer(struct file *file, int64_t ctime_ns)
 {
     LOCK_GUARD(&file->lock);
     assert(file->n_writers > 0);
-    return --file->n_writers == 0 &&
-           (file->active.map.bytes > 0 || file->active.sets_size);
+    if (--file->n_writers > 0 ||
+        (file->active.map.bytes == 0 && !file->active.sets_size)) {
+        return false;
+    }
+    file->active.set.ctime_ns = MAX(file->active.set.ctime_ns, ctime_ns);
+    return true;
 }
 
 void file_expect_stream(struct file *file, uint64_t size)

@@ -203,9 +203,10 @@ void file_expect_stream(struct file *file, uint64_t size);
 
 /* Count the handles that have changed the file. A commit that is taken while
  * there are none counts as a close in the feed of changes. The second function
- * returns whether such a commit is going to follow. */
+ * returns whether such a commit is going to follow. The feed places that commit
+ * by its ctime, which is therefore raised to the inode's, `ctime_ns`. */
 void file_add_writer(struct file *file);
-bool file_remove_writer(struct file *file);
+bool file_remove_writer(struct file *file, int64_t ctime_ns);
 
 /* Whether the flush error `rc` would also affect other files of the shard:
  * -ETIMEDOUT, -EHOSTUNREACH or -EINTR. */

@@ -269,6 +269,9 @@ int fs_flush(struct fs_file *file, uint64_t lock_owner)
     if (rc == 0 && fs_is_writable(file)) {
         file_compact(file->file, true);
     }
+    if (file->is_writer) {
+        announcer_note_flush(&file->client->announcer, ino);
+    }
     return file->is_broken || (file->has_loss && fs_is_writable(file)) ? -EIO
                                                                        : rc;
 }
@@ -316,6 +319,7 @@ int fs_close(struct fs_file *file, fs_done_cb *closed, void *context)
                                 ino);
     }
     rc = flush_on_close(file, has_locks);
+    fs_end_writer(file);
     rc = rc != 0 ? rc : fs_lock_before_close(file, NULL, has_locks);
     fs_append_release(file);
     (void)fs_log_failure(file, "write back after close", rc);

@@ -49,19 +49,34 @@ void fs_note_writer(struct fs_file *handle)
 {
     if (fs_is_writable(handle) && !atomic_exchange(&handle->is_writer, true)) {
         file_add_writer(handle->file);
+        if (!handle->is_new) {
+            announcer_note_writer(&handle->client->announcer,
+                                  inode_number(handle->inode));
+        }
         if (handle->locks.handle != 0) { /* or it has no record yet */
             fs_record_handle(handle, 0);
         }
     }
 }
 
+void fs_end_writer(struct fs_file *handle)
+{
+    struct inode *inode = handle->inode;
+    Gabion__Attr attr;
+    bool has_commit;
+
+    if (!atomic_exchange(&handle->is_writer, false)) {
+        return;
+    }
+    has_commit = file_remove_writer(
+        handle->file, inode_attr(inode, &attr) ? attr.ctime_ns : 0);
+    announcer_note_close(&handle->client->announcer, inode_number(inode),
+                         has_commit || inode_info(inode).is_draft);
+}
+
 void fs_free_handle(struct fs_file *handle)
 {
-    if (handle->is_writer && !file_remove_writer(handle->file) &&
-        !inode_info(handle->inode).is_draft) {
-        announcer_note_close(&handle->client->announcer,
-                             inode_number(handle->inode));
-    }
+    fs_end_writer(handle);
     if (handle->is_broken) {
         inode_pages_count_broken(handle->inode, -1);
     }

@@ -184,6 +184,9 @@ void fs_free_handle(struct fs_file *handle);
  */
 void fs_note_writer(struct fs_file *handle);
 
+/* Report the close of such a handle, unless that has been done. */
+void fs_end_writer(struct fs_file *handle);
+
 /* A crash has lost the handle's data, locks or file: all calls fail. */
 void fs_break_handle(struct fs_file *handle);
 

@@ -503,6 +503,7 @@ int fs_link(struct client *client,
     Gabion__Attr attr;
 
     if (rc == 0) {
+        announcer_before_name_change(&client->announcer, ino);
         rc = add_link(client, ino, parent, name, ret_entry);
     } else if (rc == STEP_WAS_DONE) {
         rc = find_named(client, ino, 0, &inode, &attr);
@@ -635,6 +636,7 @@ int fs_remove(struct client *client,
     int rc = call_step_begin(client->session, STEP_UNLINK);
 
     if (rc == 0) {
+        announcer_before_name_change(&client->announcer, ino);
         rc = quotas_keep_if_open(client->quotas, ino, &kept);
     }
     rc = call_step_end(

@@ -393,9 +393,10 @@ static int move_name(struct client *client,
     if (ino_realm(rename->parent) != ino_realm(rename->new_parent)) {
         return -EXDEV; /* applications copy, as between filesystems */
     }
-    layout_cache_prepare_rename(
-        client->file_meta.ahead,
-        name_cache_hint(client->names, rename->parent, rename->name));
+    resolve_cached(client, rename);
+    announcer_before_name_change(&client->announcer, rename->source);
+    announcer_before_name_change(&client->announcer, rename->target);
+    layout_cache_prepare_rename(client->file_meta.ahead, rename->source);
     rc = rename_within_quotas(client, rename, flags);
     if (rc == 0) {
         move_entries(client, rename, flags);

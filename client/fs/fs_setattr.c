@@ -285,6 +285,7 @@ int fs_setattr(const struct fs_caller *caller,
     if (rc != 0) {
         return rc;
     }
+    announcer_before_change(&client->announcer, ino);
     rc = meta_client_is_mirrored(client->meta, ino)
              ? -EROFS
              : fs_check_flags(client, ino, forbidding_flags(set->valid));

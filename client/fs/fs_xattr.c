@@ -205,6 +205,7 @@ static int begin_change(const struct fs_caller *caller,
                  ? 0
                  : fs_check_flags(client, ino, FILE_FLAGS_PROTECTING);
 
+    announcer_before_change(&client->announcer, ino);
     return rc != 0 ? rc : fs_change_begin(client, ino, NULL, ret_file);
 }
 

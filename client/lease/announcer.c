@@ -1,12 +1,12 @@
 #include "client/lease/announcer.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "cluster/meta/feed_record.h"
 #include "common/array.h"
 #include "common/clock.h"
-#include "common/sorted.h"
 #include "common/thread/lock_guard.h"
 
 #include "client/meta/session_closes.h"
@@ -23,6 +23,11 @@
 
 /* The shortest period for open files, whose stripes a commit cuts short. */
 #define OPEN_PERIOD_MS 100
+
+/* How long a change waits for a release after a flush, and for a close that is
+ * in flight. */
+#define RELEASE_MS 20
+#define SENDING_MS 5000
 
 static bool is_needed(const struct announcer *announcer)
 {
@@ -50,69 +55,174 @@ static void add_closed(struct announcer *announcer,
     worker_wake_in(&announcer->worker, delay_ms);
 }
 
-void announcer_note_close(struct announcer *announcer, uint64_t ino)
+/* Returns whether the file had a close. */
+static bool remove_closed_locked(struct announcer *announcer, uint64_t ino)
 {
-    if (is_needed(announcer)) {
-        add_closed(announcer, ino, PERIOD_MS_MIN);
-    }
-}
-
-/* Returns the number of distinct inodes, which the caller frees. They are
- * ascending, and so in the order of their slots. */
-static size_t take_closed(struct announcer *announcer, uint64_t **ret_inos)
-{
-    LOCK_GUARD(&announcer->lock);
-    uint64_t *inos = announcer->closed;
+    const size_t n_closed = announcer->n_closed;
+    const size_t n_ready = announcer->n_ready;
+    uint64_t *closed = announcer->closed;
     size_t n = 0;
 
-    SORT(inos, announcer->n_closed, by_u64);
-    for (size_t i = 0; i < announcer->n_closed; i++) {
-        if (n == 0 || inos[n - 1] != inos[i]) {
-            inos[n++] = inos[i];
+    for (size_t i = 0; i < n_closed; i++) {
+        if (closed[i] != ino) {
+            closed[n++] = closed[i];
+        } else {
+            announcer->n_ready -= i < n_ready;
         }
     }
-    announcer->closed = NULL;
-    announcer->n_closed = 0;
-    *ret_inos = inos;
-    return n;
+    announcer->n_closed = n;
+    return n < n_closed;
 }
 
-/* The number of the first inodes that go in one op. They have one slot, so no
- * move of slots divides them. */
-static size_t count_run(const uint64_t *inos, size_t n)
+void announcer_note_writer(struct announcer *announcer, uint64_t ino)
 {
-    size_t length = 1;
-
-    while (length < MIN(n, FEED_INODES_MAX) &&
-           ino_slot(inos[length]) == ino_slot(inos[0])) {
-        length++;
+    if (is_needed(announcer)) {
+        LOCK_GUARD(&announcer->lock);
+        (void)remove_closed_locked(announcer, ino);
     }
-    return length;
+}
+
+static void expect_release(struct announcer *announcer,
+                           uint64_t ino,
+                           int64_t until_ms)
+{
+    const size_t i = ino % ANNOUNCER_FLUSHES;
+
+    LOCK_GUARD(&announcer->lock);
+    announcer->flushes[i].ino = ino;
+    announcer->flushes[i].until_ms = until_ms;
+    (void)pthread_cond_broadcast(&announcer->changed);
+}
+
+void announcer_note_flush(struct announcer *announcer, uint64_t ino)
+{
+    if (is_needed(announcer)) {
+        expect_release(announcer, ino, clock_mono_ms() + RELEASE_MS);
+    }
+}
+
+void announcer_note_close(struct announcer *announcer,
+                          uint64_t ino,
+                          bool has_commit)
+{
+    if (!is_needed(announcer)) {
+        return;
+    }
+    if (!has_commit) {
+        add_closed(announcer, ino, PERIOD_MS_MIN);
+    }
+    expect_release(announcer, ino, 0);
+}
+
+/* Report the closes, or keep them for later. They follow their data, whose
+ * flush has returned `rc`. */
+static void report(struct announcer *announcer,
+                   uint64_t *inos,
+                   size_t n,
+                   int rc)
+{
+    if (!file_error_is_transient(rc)) {
+        rc = session_note_closes(announcer->session, inos, n);
+    }
+    for (size_t i = 0; file_error_is_transient(rc) && i < n; i++) {
+        add_closed(announcer, inos[i], PERIOD_MS_MAX);
+    }
+}
+
+static bool is_sending_locked(const struct announcer *announcer, uint64_t ino)
+{
+    bool is_sending = false;
+
+    for (size_t i = 0; i < announcer->n_sending; i++) {
+        is_sending |= announcer->sending[i] == ino;
+    }
+    return is_sending;
+}
+
+/* Returns whether the file has a close, which the caller must then report. */
+static bool take_close(struct announcer *announcer, uint64_t ino)
+{
+    const int64_t until_ms = clock_mono_ms() + SENDING_MS;
+
+    LOCK_GUARD(&announcer->lock);
+    while (is_sending_locked(announcer, ino) && clock_mono_ms() < until_ms) {
+        (void)clock_cond_wait(&announcer->changed, &announcer->lock, until_ms);
+    }
+    return remove_closed_locked(announcer, ino);
+}
+
+void announcer_before_change(struct announcer *announcer, uint64_t ino)
+{
+    Gabion__NoteCloses body = GABION__NOTE_CLOSES__INIT;
+
+    body.ino = &ino;
+    body.n_ino = 1;
+    if (is_needed(announcer) && take_close(announcer, ino) &&
+        leases_apply(announcer->leases, session_op(&body.base), NULL) != 0) {
+        report(announcer, &ino, 1, leases_flush(announcer->leases));
+    }
+}
+
+void announcer_before_name_change(struct announcer *announcer, uint64_t ino)
+{
+    const size_t i = ino % ANNOUNCER_FLUSHES;
+
+    if (is_needed(announcer)) {
+        LOCK_GUARD(&announcer->lock);
+        const int64_t until_ms = announcer->flushes[i].until_ms;
+
+        while (announcer->flushes[i].ino == ino &&
+               announcer->flushes[i].until_ms != 0 &&
+               clock_mono_ms() < until_ms) {
+            (void)clock_cond_wait(&announcer->changed, &announcer->lock,
+                                  until_ms);
+        }
+    }
+    announcer_before_change(announcer, ino);
+}
+
+/* End the op in flight, and take the inodes for the next. They have one slot,
+ * so no move of slots divides them. Returns their number. */
+static size_t take_ready(struct announcer *announcer,
+                         uint64_t ret_inos[FEED_INODES_MAX])
+{
+    LOCK_GUARD(&announcer->lock);
+    uint64_t *closed = announcer->closed;
+    size_t n = 0;
+
+    for (size_t i = 0; i < announcer->n_closed; i++) {
+        if (i < announcer->n_ready && n < FEED_INODES_MAX &&
+            (n == 0 || ino_slot(closed[i]) == ino_slot(ret_inos[0]))) {
+            ret_inos[n++] = closed[i];
+        } else {
+            closed[i - n] = closed[i];
+        }
+    }
+    announcer->n_closed -= n;
+    announcer->n_ready -= n;
+    announcer->sending = n > 0 ? ret_inos : NULL;
+    announcer->n_sending = n;
+    (void)pthread_cond_broadcast(&announcer->changed);
+    return n;
 }
 
 void announcer_flush(struct announcer *announcer)
 {
-    uint64_t *inos = NULL;
+    uint64_t inos[FEED_INODES_MAX];
     size_t n;
-    int flush_rc;
+    int rc;
 
     if (!is_needed(announcer)) {
         return;
     }
-    n = take_closed(announcer, &inos);
-    flush_rc = leases_flush(announcer->leases); /* a close follows its data */
-    for (size_t i = 0, length; i < n; i += length) {
-        int rc = flush_rc;
-
-        length = count_run(&inos[i], n - i);
-        if (!file_error_is_transient(rc)) {
-            rc = session_note_closes(announcer->session, &inos[i], length);
-        }
-        for (size_t j = 0; file_error_is_transient(rc) && j < length; j++) {
-            add_closed(announcer, inos[i + j], PERIOD_MS_MAX);
-        }
+    (void)pthread_mutex_lock(&announcer->lock);
+    announcer->n_ready = announcer->n_closed;
+    (void)pthread_mutex_unlock(&announcer->lock);
+    rc = leases_flush(announcer->leases);
+    LOCK_GUARD(&announcer->flush_lock);
+    while ((n = take_ready(announcer, inos)) > 0) {
+        report(announcer, inos, n, rc);
     }
-    free(inos);
 }
 
 /* A worker_step. */
@@ -153,6 +263,8 @@ int announcer_start(struct announcer *announcer,
                     struct file_store *files)
 {
     (void)pthread_mutex_init(&announcer->lock, NULL);
+    (void)pthread_mutex_init(&announcer->flush_lock, NULL);
+    clock_cond_init(&announcer->changed);
     announcer->leases = leases;
     announcer->files = files;
     announcer->session = session;
@@ -171,5 +283,7 @@ void announcer_stop(struct announcer *announcer, bool may_flush)
     }
     announcer->session = NULL;
     free(announcer->closed);
+    (void)pthread_cond_destroy(&announcer->changed);
+    (void)pthread_mutex_destroy(&announcer->flush_lock);
     (void)pthread_mutex_destroy(&announcer->lock);
 }

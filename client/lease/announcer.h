@@ -7,6 +7,8 @@
 
 #include "client/lease/leases.h"
 
+#define ANNOUNCER_FLUSHES 64u
+
 /* Zero it. All functions may be called without announcer_start(). */
 struct announcer {
     struct leases *leases;           /* borrowed; may be NULL */
@@ -18,9 +20,18 @@ struct announcer {
     int64_t due_ms;           /* the worker's: of the next write-back */
     int64_t open_due_ms;      /* of the next one that includes open files */
 
-    pthread_mutex_t lock; /* guards all below */
-    uint64_t *closed;     /* owned: inodes */
+    pthread_mutex_t flush_lock; /* for announcer_flush(); taken before `lock` */
+    pthread_mutex_t lock;       /* guards all below */
+    pthread_cond_t changed;
+    uint64_t *closed; /* owned: inodes, in the order of their closes */
     size_t n_closed;
+    size_t n_ready; /* the first of those, which the present flush reports */
+    const uint64_t *sending; /* borrowed: those of the op in flight */
+    size_t n_sending;
+    struct {
+        uint64_t ino;
+        int64_t until_ms;
+    } flushes[ANNOUNCER_FLUSHES]; /* see announcer_note_flush() */
 } HINT;
 
 /* Errors: -EAGAIN no thread */
@@ -35,7 +46,28 @@ void announcer_stop(struct announcer *announcer, bool may_flush);
 /* A change is waiting for write-back. The caller may hold any lock. */
 void announcer_note_change(struct announcer *announcer);
 
-void announcer_note_close(struct announcer *announcer, uint64_t ino);
+/* A handle begins to change the file. Its close will also stand for earlier
+ * ones that are not reported yet. */
+void announcer_note_writer(struct announcer *announcer, uint64_t ino);
+
+/* A descriptor of such a handle is being closed. If it is the last, the kernel
+ * releases the handle after close(2) has returned, so the program's next call
+ * can overtake that. */
+void announcer_note_flush(struct announcer *announcer, uint64_t ino);
+
+/* Such a handle is released. `has_commit`: a commit is going to report that. */
+void announcer_note_close(struct announcer *announcer,
+                          uint64_t ino,
+                          bool has_commit);
+
+/* Make the file's close precede the change that the caller is about to make.
+ * The second function first waits briefly for a release that may be due. That
+ * would delay the many programs that close a duplicate and then set attributes,
+ * as touch(1) does.
+ *
+ * `ino` may be 0. The caller must hold no lock. */
+void announcer_before_change(struct announcer *announcer, uint64_t ino);
+void announcer_before_name_change(struct announcer *announcer, uint64_t ino);
 
 /* Write back, and report the closes. */
 void announcer_flush(struct announcer *announcer);

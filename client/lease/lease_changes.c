@@ -340,6 +340,9 @@ int leases_apply(struct leases *leases, Gabion__Op op, Gabion__Attr *ret_attr)
         rc = rename_locked(leases, op);
     } else if (op.body_case == GABION__OP__BODY_SET_ATTR) {
         rc = lease_set_attr(leases, op, ret_attr);
+    } else if (op.body_case == GABION__OP__BODY_NOTE_CLOSES) {
+        rc = lease_own_attr(leases, op.note_closes->ino[0], &attr);
+        rc = rc != 0 ? rc : lease_defer(leases, &op, op.note_closes->ino, 1);
     } else {
         assert(op.body_case == GABION__OP__BODY_SET_XATTR ||
                op.body_case == GABION__OP__BODY_REMOVE_XATTR);

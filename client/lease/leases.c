@@ -334,7 +334,8 @@ uint64_t lease_op_subject(const Gabion__Op *op, uint64_t *directory)
         *directory = op_home(op);
         return op_other_inode(op);
     }
-    return op->body_case == GABION__OP__BODY_COMMIT_WRITES
+    return op->body_case == GABION__OP__BODY_COMMIT_WRITES ||
+                   op->body_case == GABION__OP__BODY_NOTE_CLOSES
                ? op_inode(op, 0)
                : session_op_changed_ino(op);
 }

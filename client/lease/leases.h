@@ -217,7 +217,8 @@ bool leases_has(struct leases *leases, uint64_t directory);
 
 /* Apply the op locally and defer it. Its names must be valid and come from
  * wire_text(). A Create, Link or SetAttr returns the inode's attributes; for an
- * Unlink, Rename, SetXattr or RemoveXattr, `ret_attr` is unused.
+ * Unlink, Rename, SetXattr, RemoveXattr or the NoteCloses of one file,
+ * `ret_attr` is unused.
  *
  * A SetAttr changes only the mode, owner and times. A Rename replaces a name
  * only if its `ino` is set, and its `data_version` is then that of

@@ -3,7 +3,7 @@
 
 #include <stdint.h>
 
-/* FeedRecord.flags of a RECORD_ENTRY. */
+/* FeedRecord.flags of a RECORD_ENTRY. A RECORD_LINK may have the second. */
 #define RECORD_IS_NEW       0x01u /* the inode has just been created, empty */
 #define RECORD_IS_RENAMED   0x02u /* the op changes a second entry */
 #define RECORD_IS_PUBLISHED 0x04u

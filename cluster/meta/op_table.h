@@ -135,10 +135,10 @@ ROW(NOTE_READS, note_reads, apply_note_reads, TRAITS(0), \
     VALIDATE(validate_reads(body, msg)), SPACE(0), AFTER(NULL), HISTORY(0), LOCKS(0), \
     INODES(body->n_ino, body->ino[i]), REALM(true), HOME(0), SLOTS(0), PERMISSION(OP_FOR_WRITERS), \
     CONFINE(0), REPLAY(REPEAT_HARMS, EXCUSE_NONE, true, EREMOTEIO)) \
-ROW(NOTE_CLOSES, note_closes, apply_note_closes, TRAITS(0), LEVEL(FEATURE_LEVEL_COHERENCE), \
+ROW(NOTE_CLOSES, note_closes, apply_note_closes, TRAITS(OP_MERGES), LEVEL(FEATURE_LEVEL_COHERENCE), \
     VALIDATE(validate_closes(body, msg)), SPACE(0), AFTER(NULL), HISTORY(0), LOCKS(0), \
     INODES(body->n_ino, body->ino[i]), REALM(true), HOME(0), SLOTS(0), PERMISSION(OP_FOR_WRITERS), \
-    CONFINE(0), REPLAY(REPEAT_HARMLESS, EXCUSE_NONE, true, 0)) \
+    CONFINE(0), REPLAY(REPEAT_HARMLESS, EXCUSE_NONE, false, 0)) \
 \
 /* Whole files */ \
 ROW(CREATE_DRAFT, create_draft, apply_create_draft, TRAITS(OP_UNCACHED), \

@@ -4,9 +4,12 @@
 #include "common/mix64.h"
 #include "common/op_flags.h"
 #include "proto/wire.h"
+#include "storaged/meta/apply/feed_order.h"
 
-/* A log entry gets another row after this many records. */
-#define ROW_RECORDS 256u
+/* A log entry gets another row after this many records. The deferred ops of a
+ * message and their commit share a longer one, for feed_order_commit(). */
+#define ROW_RECORDS     256u
+#define MESSAGE_RECORDS 2048u
 
 #define LINKS_RECORDED_MAX      32
 #define ANNOTATION_RECORDED_MAX 1024u
@@ -16,14 +19,24 @@ static bool is_recording(const struct apply *apply)
     return apply->db->feed.state.epoch != 0 && !apply->is_trial;
 }
 
+static int limit_row(const struct apply *apply)
+{
+    return meta_feed_flush(
+        apply->db, apply->op->depends_on != 0 ? MESSAGE_RECORDS : ROW_RECORDS);
+}
+
+static size_t count_records(const struct meta_feed *feed)
+{
+    return feed->row != NULL ? feed->row->n_record : 0;
+}
+
 int apply_feed_begin(struct apply *apply)
 {
     struct meta_feed *feed = &apply->db->feed;
-    int rc = meta_feed_flush(apply->db, ROW_RECORDS);
+    int rc = limit_row(apply);
 
     feed->marked_ino = 0;
-    apply->tie =
-        1 + feed->state.end + (feed->row != NULL ? feed->row->n_record : 0);
+    apply->tie = 1 + feed->state.end + count_records(feed);
     apply->is_renaming = apply->op->body_case == GABION__OP__BODY_RENAME;
     return rc;
 }
@@ -100,7 +113,7 @@ void apply_feed_begin_step(struct apply *apply,
                            const struct meta_part_id *part,
                            const Gabion__TxnStep *step)
 {
-    apply->is_renaming = step->is_renamed;
+    apply->is_renaming = step->is_renamed || step->kind == TXN_STEP_MOVE;
     if (part->number != 0) {
         apply->tie = RECORD_TIE_IS_SHARED |
                      mix64(mix64(part->number) +
@@ -156,6 +169,7 @@ static int add_link(const struct apply *apply,
         record->ino = ino;
         return 0;
     }
+    record->flags = apply->is_renaming ? RECORD_IS_RENAMED : 0;
     record->old_ino = ino;
     record->parent = lost_parent;
     return wire_copy(&record->name, lost_name->data, lost_name->len);
@@ -213,6 +227,24 @@ void apply_feed_mark(const struct apply *apply,
     feed->marks |= only_truncates(apply->op) ? RECORD_HAS_DATA : flags;
 }
 
+static bool is_commit(const Gabion__Op *op)
+{
+    return op->body_case == GABION__OP__BODY_COMMIT_WRITES;
+}
+
+static int64_t time_of_change(const Gabion__Op *op, uint64_t ino)
+{
+    for (size_t i = 0; is_commit(op) && i < op->commit_writes->n_file; i++) {
+        const Gabion__FileWrite *file = op->commit_writes->file[i];
+
+        if (file->ino == ino && file->ctime_ns != 0 &&
+            file->ctime_ns < op->now_ns) {
+            return file->ctime_ns;
+        }
+    }
+    return op->now_ns;
+}
+
 /* `link` is a row with a parent and a name, or NULL for the implied name. */
 static int add_change(const struct apply *apply,
                       const struct meta_inode *inode,
@@ -229,10 +261,7 @@ static int add_change(const struct apply *apply,
     record->type = inode->mode & S_IFMT;
     record->flags = apply->db->feed.marks;
     record->size = inode->size;
-    if (apply->op->body_case == GABION__OP__BODY_COMMIT_WRITES &&
-        inode->ctime_ns < record->time_ns) {
-        record->time_ns = inode->ctime_ns; /* that of the write */
-    }
+    record->time_ns = time_of_change(apply->op, inode->ino);
     record->parent = link != NULL ? meta_sql_u64(link, 0) : inode->parent;
     return link != NULL ? wire_copy(&record->name, sqlite3_column_blob(link, 1),
                                     (size_t)sqlite3_column_bytes(link, 1))
@@ -244,6 +273,7 @@ int apply_feed_inode(const struct apply *apply, const struct meta_inode *inode)
     const uint32_t form =
         inode->flags & (META_INODE_COUNTED | META_INODE_IMPLIED);
     bool is_implied = S_ISDIR(inode->mode) || form != META_INODE_COUNTED;
+    const size_t first = count_records(&apply->db->feed);
     sqlite3_stmt *links = NULL;
     int rc;
 
@@ -261,7 +291,11 @@ int apply_feed_inode(const struct apply *apply, const struct meta_inode *inode)
             rc = add_change(apply, inode, links);
         }
     }
-    return rc != 0 ? rc : meta_feed_flush(apply->db, ROW_RECORDS);
+    if (rc == 0 && is_commit(apply->op) && inode->nlink > 0 &&
+        count_records(&apply->db->feed) - first == inode->nlink) {
+        rc = feed_order_commit(apply->db->feed.row, first);
+    }
+    return rc != 0 ? rc : limit_row(apply);
 }
 
 int apply_note_closes(struct apply *apply, const Gabion__NoteCloses *op)

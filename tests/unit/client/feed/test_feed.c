@@ -1,6 +1,7 @@
 /* A listener and its events, on real nodes. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -12,6 +13,7 @@
 
 static struct feed *feed;
 static char events[4096];
+static bool skips_modify;
 static int refusal; /* of the next event */
 
 static int note(void *context, const struct feed_event *event)
@@ -22,7 +24,7 @@ static int note(void *context, const struct feed_event *event)
     bool is_move = event->kind == FEED_MOVE;
 
     (void)context;
-    if (refusal == 0) {
+    if (refusal == 0 && !(skips_modify && event->kind == FEED_MODIFY)) {
         (void)snprintf(events + length, sizeof events - length, "%s %s%s%s;",
                        event->is_published ? "put" : kinds[event->kind],
                        is_move ? event->from.path : "", is_move ? " " : "",
@@ -55,6 +57,7 @@ static void stop_listening(void)
 {
     feed_close(feed);
     feed = NULL;
+    skips_modify = false;
     events[0] = '\0';
 }
 
@@ -97,6 +100,66 @@ START_TEST(a_close_is_reported_only_when_it_happens)
     set_mode(dir);
     expect("move log old;delete old;attrib ;");
     fs_forget(mounted.client, made.entry.ino, 1);
+}
+END_TEST
+
+/* A directory that the mount has leased, in a shard that is known to record. */
+static uint64_t listen_to_leased(void)
+{
+    struct fs_entry made;
+
+    listen_to(dir, NULL);
+    OK(fs_mkdir(&mounted, dir, "leased", 0755, &made));
+    expect("create leased;");
+    stop_listening();
+    listen_to(made.ino, NULL);
+    return made.ino;
+}
+
+/* Write-back may come at any moment, so `modify` has no fixed place. */
+START_TEST(a_close_keeps_its_place_among_the_changes_of_its_file)
+{
+    const uint64_t root = listen_to_leased();
+    const bool is_synced = _i % 3 > 0;
+    struct fs_created made;
+    struct fs_entry entry;
+    struct fs_info info;
+
+    skips_modify = true;
+    OK(fs_create(&mounted, root, "a", 0644, O_WRONLY, &made));
+    OK(fs_write(&mounted, made.file, 0, "text", 4));
+    OK(fs_rename(&mounted, root, "a", root, "b", 0));
+    OK(is_synced ? fs_fsync(made.file) : 0);
+    if (_i % 3 == 2) { /* this recalls the lease */
+        OK(fs_whole_lookup(one, (struct fs_name){ root, "b" }, &info));
+    }
+    OK(fs_close(made.file, NULL, NULL));
+    if (_i < 3) {
+        OK(fs_rename(&mounted, root, "b", root, "c", 0));
+        expect("create a;move a b;close b;move b c;");
+    } else if (_i < 6) {
+        OK(fs_link(mounted.client, made.entry.ino, root, "c", &entry));
+        OK(fs_unlink(mounted.client, root, "b"));
+        expect("create a;move a b;close b;create c;delete b;");
+    } else if (_i < 9) {
+        OK(fs_setxattr(&mounted, made.entry.ino, "user.a", "b", 1, 0));
+        expect("create a;move a b;close b;attrib b;");
+    } else {
+        OK(is_synced ? 0 : fs_sync(mounted.client));
+        OK(fs_unlink(mounted.client, root, "b"));
+        expect("create a;move a b;close b;delete b;");
+    }
+}
+END_TEST
+
+START_TEST(a_rename_over_the_root_removes_it)
+{
+    listen_to(make_dir("root", 0), NULL);
+    (void)make_dir("other", 0);
+    OK(fs_rename(&mounted, dir, "other", dir, "root", RENAME_EXCHANGE));
+    (void)make_dir("third", 0);
+    OK(fs_rename(&mounted, dir, "third", dir, "other", 0));
+    expect("delete ;");
 }
 END_TEST
 
@@ -210,6 +273,9 @@ int main(void)
 
     tcase_add_checked_fixture(tcase, NULL, stop_listening);
     tcase_add_test(tcase, a_close_is_reported_only_when_it_happens);
+    tcase_add_loop_test(
+        tcase, a_close_keeps_its_place_among_the_changes_of_its_file, 0, 12);
+    tcase_add_test(tcase, a_rename_over_the_root_removes_it);
     tcase_add_test(tcase, only_the_changes_of_others_below_the_root_count);
     tcase_add_test(tcase, a_change_is_reported_for_each_hard_link);
     tcase_add_test(tcase, a_refused_event_comes_again);
