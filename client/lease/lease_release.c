@@ -87,6 +87,9 @@ static int stop_using(struct leases *leases, const struct lease_batch *batch)
     for (size_t i = 0; i < batch->n; i++) {
         uint64_t ino = batch->leases[i]->ino;
 
+        if (name_cache_is_leased(config->names, ino)) {
+            batch->leases[i]->kind = LEASE_DIRECTORY; /* if adding it failed */
+        }
         if (leases_cover_writes(leases, ino)) {
             leases_disown_locked(leases, ino); /* see must_keep() */
         } else {
@@ -200,7 +203,9 @@ static bool has_shared_lease(const Gabion__AttrReply *reply, uint64_t ino)
 }
 
 /* The names in the kernel's cache need a lease until they expire (L2). Under a
- * shared one, they delay only a client that changes them. */
+ * shared one, they delay only a client that changes them. A directory that
+ * another mount may hold is not queried, which would wait for its return (L5).
+ */
 static void cover_names(struct leases *leases, const struct lease_batch *batch)
 {
     struct inode_table *inodes = leases->config.inodes;
@@ -211,8 +216,15 @@ static void cover_names(struct leases *leases, const struct lease_batch *batch)
     size_t n = 0;
 
     for (size_t i = 0; i < batch->n; i++) {
-        if (inode_has_exported_names(inodes, batch->leases[i]->ino)) {
-            inos[n++] = batch->leases[i]->ino;
+        const struct lease *lease = batch->leases[i];
+
+        if (!inode_has_exported_names(inodes, lease->ino)) {
+            continue;
+        }
+        if (lease->kind == LEASE_DIRECTORY || lease->grant != NULL) {
+            inos[n++] = lease->ino;
+        } else if (lease->kind == LEASE_UNUSED) {
+            inode_await_names(inodes, lease->ino);
         }
     }
     SORT(inos, n, by_u64);
@@ -240,6 +252,9 @@ static int release(struct leases *leases, const struct lease_batch *batch)
     if (rc == 0 && !is_untouched(batch)) {
         rc = flush_work(leases, batch);
     }
+    if (rc == 0) {
+        cover_names(leases, batch);
+    }
     for (size_t i = 0; i < batch->n; i++) {
         uint64_t ino = batch->leases[i]->ino;
 
@@ -249,7 +264,6 @@ static int release(struct leases *leases, const struct lease_batch *batch)
         batch->leases[i]->kind = LEASE_UNUSED;
     }
     if (rc == 0) {
-        cover_names(leases, batch);
         rc = give_part(leases, batch, false);
     }
     if (rc == 0) {

@@ -234,6 +234,50 @@ START_TEST(cached_names_delay_changes_but_not_reads)
 }
 END_TEST
 
+/* A repeated recall can arrive after the lease has gone to another mount. */
+START_TEST(late_recalls_do_not_make_returns_wait_for_each_other)
+{
+    static const char *const paths[] = { "/d/a", "/d/b" };
+    struct mount_sim *mounts[2];
+    struct inode *given[2];
+    uint64_t inos[2];
+    struct fs_attr attr;
+    int64_t began_ms;
+
+    pair_begin(1, 1);
+    for (size_t i = 0; i < 2; i++) {
+        OK(mount_sim_mkdir(other, paths[i]));
+        OK(mount_sim_find(other, paths[i], &inos[i]));
+        mounts[i] = mount_sim_new(true, 1);
+        OK(mount_sim_chdir(mounts[i], paths[i]));
+        OK(mount_sim_mkdir(mounts[i], "first"));
+        OK(mount_sim_mkdir(mounts[i], "second"));
+        OK(mount_sim_mkdir(mounts[i], "third"));
+    }
+    pair_wait_s(2);
+    for (size_t i = 0; i < 2; i++) {
+        struct client *client = pair_client(mounts[1 - i]);
+
+        ck_assert(leases_has(client->leases, inos[1 - i]));
+        OK(inode_get(client->inodes, inos[i], &given[i]));
+        ck_assert_int_gt(inode_export_name(given[i], inos[i],
+                                           inode_table_now(client->inodes),
+                                           true),
+                         0);
+        leases_recall(client->leases, 0, inos[i], 1);
+    }
+    thread_sim_sleep_ms(100);
+    began_ms = clock_mono_ms();
+    OK(fs_getattr(pair_client(other), inos[0], &attr));
+    ck_assert_int_lt(clock_mono_ms() - began_ms, 2000); /* L5 */
+    for (size_t i = 0; i < 2; i++) {
+        inode_put(given[i]);
+        OK(mount_sim_free(mounts[1 - i]));
+    }
+    pair_end();
+}
+END_TEST
+
 START_TEST(one_recall_returns_the_finished_part_of_a_new_tree)
 {
     struct fs_entry entries[2];
@@ -345,6 +389,7 @@ int main(void)
     tcase_add_test(tcase,
                    directories_leased_ahead_are_returned_without_a_flush);
     tcase_add_loop_test(tcase, cached_names_delay_changes_but_not_reads, 1, 3);
+    tcase_add_test(tcase, late_recalls_do_not_make_returns_wait_for_each_other);
     tcase_add_test(tcase, one_recall_returns_the_finished_part_of_a_new_tree);
     tcase_add_test(tcase, turns_at_a_lock_outlast_slow_replies);
     tcase_set_timeout(tcase, 120);
