@@ -1,0 +1,80 @@
+/* The reports of closes, to a slow shard. */
+#include <poll.h>
+#include <stdatomic.h>
+
+#include <check.h>
+
+#include "tests/run_suite.h"
+
+#include "client/lease/announcer.h"
+#include "client/meta/session_closes.h"
+
+static struct announcer announcer;
+static _Atomic size_t n_reported;
+static _Atomic bool is_reporting;
+
+__typeof__(leases_flush) __wrap_leases_flush;
+__typeof__(session_has_feed) __wrap_session_has_feed;
+__typeof__(session_n_deferred) __wrap_session_n_deferred;
+__typeof__(session_note_closes) __wrap_session_note_closes;
+
+int __wrap_leases_flush(struct leases *leases)
+{
+    (void)leases;
+    return 0;
+}
+
+bool __wrap_session_has_feed(const struct session *session)
+{
+    (void)session;
+    return true;
+}
+
+size_t __wrap_session_n_deferred(struct session *session)
+{
+    (void)session;
+    return 1;
+}
+
+/* NOLINTBEGIN(readability-non-const-parameter): the wrapped signature */
+int __wrap_session_note_closes(struct session *session,
+                               uint64_t *inos,
+                               size_t n)
+{
+    (void)session;
+    (void)inos;
+    is_reporting = true;
+    (void)poll(NULL, 0, 100);
+    n_reported += n;
+    return 0;
+}
+
+/* NOLINTEND(readability-non-const-parameter) */
+
+/* A handover freezes the session after its flush. */
+START_TEST(a_flush_includes_the_closes_that_the_worker_has_taken)
+{
+    struct session *session = (void *)&announcer; /* never dereferenced */
+
+    ck_assert_int_eq(announcer_start(&announcer, session, NULL, NULL), 0);
+    announcer_note_close(&announcer, 7, false);
+    while (!is_reporting) {
+        (void)poll(NULL, 0, 1);
+    }
+    announcer_flush(&announcer);
+    ck_assert_uint_eq(n_reported, 1);
+    announcer_stop(&announcer, false);
+}
+END_TEST
+
+int main(void)
+{
+    Suite *suite = suite_create("announcer");
+    TCase *tcase = tcase_create("announcer");
+
+    tcase_set_timeout(tcase, 60);
+    tcase_add_test(tcase,
+                   a_flush_includes_the_closes_that_the_worker_has_taken);
+    suite_add_tcase(suite, tcase);
+    return run_suite(suite);
+}
