@@ -61,6 +61,15 @@ static bool is_opened(const struct echo_listings *listings, uint64_t directory)
            known.is_open;
 }
 
+/* The last time at which the lister was seen in a call, or 0. */
+static int64_t busy_ms_of(const struct echo_listings *listings, uint32_t lister)
+{
+    return !echo_reply_is_working(lister) &&
+                   inflight_has_caller(listings->ops->channel.inflight, lister)
+               ? clock_mono_ms()
+               : echo_reply_called_ms(lister);
+}
+
 /* Whether a watcher is still busy with earlier directories of the tree. */
 static bool is_queued(const struct echo_listings *listings,
                       const struct echo_newcomer *newcomer)
@@ -75,8 +84,9 @@ static bool is_queued(const struct echo_listings *listings,
     return ((newcomer->raised_ms <= listed_ms ||
              is_opened(listings, last->ino)) &&
             clock_mono_ms() < listed_ms + QUEUED_MS) ||
-           inflight_has_caller(listings->ops->channel.inflight,
-                               echo_reply_lister(last->ino));
+           clock_mono_ms() <
+               busy_ms_of(listings, echo_reply_lister(last->ino)) +
+                   CLOSED_IDLE_MS;
 }
 
 /* A watcher's way to the directory may wait for the writer's leases. */
@@ -111,6 +121,7 @@ enum echo_listing echo_listing_of(struct echo_listings *listings,
     int64_t listed_ms;
     uint64_t listed = echo_reply_last_listed(&listed_ms);
     int64_t now_ms = clock_mono_ms();
+    int64_t busy_ms;
     bool is_open;
 
     if (directory == 0 || newcomer->ino != directory ||
@@ -131,10 +142,8 @@ enum echo_listing echo_listing_of(struct echo_listings *listings,
         echo_reply_lister(listed) == lister) {
         return ECHO_LISTING_NONE; /* it has gone on to the next one */
     }
-    if (newcomer->open_ms == 0 ||
-        inflight_has_caller(listings->ops->channel.inflight, lister)) {
-        newcomer->busy_ms = now_ms;
-    }
+    busy_ms = newcomer->open_ms == 0 ? now_ms : busy_ms_of(listings, lister);
+    newcomer->busy_ms = MAX(newcomer->busy_ms, busy_ms);
     if (newcomer->open_ms == 0 || is_open) {
         newcomer->open_ms = now_ms;
     }

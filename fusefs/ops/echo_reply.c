@@ -48,6 +48,9 @@ static struct {
     _Atomic uint64_t new_directories[ECHO_NEW_MAX] HINT; /* by hash */
     _Atomic uint32_t listers[ECHO_NEW_MAX] HINT;
     _Atomic uint64_t last_listed HINT;
+    _Atomic uint32_t last_lister HINT;
+    _Atomic bool is_working HINT;
+    _Atomic int64_t called_ms HINT;
     _Atomic int64_t listed_ms HINT;
     _Atomic int64_t lists_until_ms HINT;
     pthread_mutex_t lock;                       /* guards the rest */
@@ -113,19 +116,38 @@ uint64_t echo_reply_last_listed(int64_t *ret_ms)
     return echo.last_listed;
 }
 
+int64_t echo_reply_called_ms(uint32_t thread)
+{
+    return thread == echo.last_lister ? echo.called_ms : 0;
+}
+
+bool echo_reply_is_working(uint32_t thread)
+{
+    return thread == echo.last_lister && echo.is_working;
+}
+
 static void note_lister(const struct fuse_in_header *header)
 {
     /* A thread of an outer pid namespace has no id here. */
     uint32_t thread = header->pid != 0 ? header->pid : UINT32_MAX;
     size_t index = header->nodeid % ECHO_NEW_MAX;
 
-    if (echo.new_directories[index] == header->nodeid &&
+    if (header->opcode == FUSE_OPENDIR &&
+        echo.new_directories[index] == header->nodeid &&
         atomic_exchange(&echo.listers[index], thread) == 0) {
         echo.last_listed = header->nodeid;
+        echo.last_lister = thread;
+        echo.is_working = false;
         echo.lists_until_ms = clock_mono_ms() + ECHO_NEW_MS;
     }
-    if (echo_reply_lister(echo.last_listed) == thread &&
-        clock_mono_ms() < echo.lists_until_ms) {
+    if (thread != echo.last_lister || echo.is_working) {
+        return;
+    }
+    echo.called_ms = clock_mono_ms();
+    if (header->opcode == FUSE_OPEN || header->opcode == FUSE_CREATE) {
+        echo.is_working = true;
+    } else if (header->opcode == FUSE_OPENDIR &&
+               clock_mono_ms() < echo.lists_until_ms) {
         echo.listed_ms = clock_mono_ms();
     }
 }
@@ -502,10 +524,8 @@ static int decide(struct fuse_in_header *header)
     case FUSE_SYNCFS:
     case FUSE_DESTROY:
         return PASSED;
-    case FUSE_OPENDIR:
-        note_lister(header);
-        break;
     default:
+        note_lister(header);
         break;
     }
     if (header->pid == echo.pid && echo_reply_has_caller()) {

@@ -70,6 +70,14 @@ uint32_t echo_reply_lister(uint64_t directory);
  * thread last opened any directory within ECHO_NEW_MS, by clock_mono_ms(). */
 uint64_t echo_reply_last_listed(int64_t *ret_ms);
 
+/* When the thread last made a request, if it is that last lister; otherwise 0.
+ * Those after it has opened a file do not count. */
+int64_t echo_reply_called_ms(uint32_t thread);
+
+/* Whether it is that lister and has since opened a file, unlike a watcher that
+ * is adding watches. */
+bool echo_reply_is_working(uint32_t thread);
+
 /* Call before the reply to the OPEN of execve(2). That fails if the echo has
  * the file open for writing, so this waits briefly for the end of its call. */
 void echo_reply_admit_program(uint64_t ino);

@@ -384,7 +384,7 @@ wrapped = {
                  'session_feature_level', 'leases_note_use', 'leases_exclude_locks',
                  'meta_to_inode', 'leases_acquire_locks', 'leases_release_locks'],
   'announcer': ['leases_flush', 'session_has_feed', 'session_n_deferred', 'session_note_closes'],
-  'echo_backlog': ['clock_mono_ms', 'fs_known_get', 'ops_node'],
+  'echo_backlog': ['clock_mono_ms', 'fs_known_get', 'inflight_has_caller', 'ops_node'],
   'hash_table': ['calloc'],
   'history_model': ['history_is_seen'],
   'read_cache': ['clock_mono_ms', 'io_window_submit', 'objio_read_slices'],

@@ -9,6 +9,7 @@
 #include "common/clock.h"
 #include "common/mix64.h"
 #include "fusefs/echo/echo_backlog.h"
+#include "fusefs/ops/inflight.h"
 #include "tests/run_suite.h"
 
 #define TOP           100u
@@ -24,9 +25,11 @@ static struct echo_listings listings;
 static struct echo_backlog backlog;
 static int64_t now_ms;
 static uint64_t opened;
+static bool is_in_call;
 
 __typeof__(clock_mono_ms) __wrap_clock_mono_ms;
 __typeof__(fs_known_get) __wrap_fs_known_get;
+__typeof__(inflight_has_caller) __wrap_inflight_has_caller;
 __typeof__(ops_node) __wrap_ops_node;
 
 int64_t __wrap_clock_mono_ms(void)
@@ -43,6 +46,12 @@ bool __wrap_fs_known_get(struct client *client,
     return true;
 }
 
+bool __wrap_inflight_has_caller(struct inflight *table, uint32_t tid)
+{
+    (void)table;
+    return is_in_call && tid == WATCHER;
+}
+
 fuse_ino_t __wrap_ops_node(const struct client *client, uint64_t ino)
 {
     (void)client;
@@ -56,13 +65,18 @@ static void announce(uint64_t directory, uint64_t parent)
     now_ms++;
 }
 
-static void list(uint64_t directory)
+static void call(uint32_t opcode, uint64_t ino)
 {
-    struct fuse_in_header header = { .opcode = FUSE_OPENDIR,
-                                     .nodeid = directory,
+    struct fuse_in_header header = { .opcode = opcode,
+                                     .nodeid = ino,
                                      .pid = WATCHER };
 
     ck_assert(!echo_reply_intercept(&header));
+}
+
+static void list(uint64_t directory)
+{
+    call(FUSE_OPENDIR, directory);
     opened = directory;
 }
 
@@ -114,6 +128,7 @@ static void begin_tree(void)
 
 static void teardown(void)
 {
+    is_in_call = false;
     echo_backlog_close(&backlog);
 }
 
@@ -148,6 +163,31 @@ START_TEST(changes_do_not_wait_where_the_watcher_has_passed)
     ck_assert_uint_eq(take(), FILE_IN(TOP + 1));
     ck_assert_uint_eq(take(), FILE_IN(TOP + 2));
     ck_assert_uint_eq(take(), 0);
+}
+END_TEST
+
+START_TEST(changes_wait_for_a_watcher_that_is_between_two_calls)
+{
+    begin_tree();
+    ck_assert_uint_eq(take(), 0);
+    now_ms += 600;
+    call(FUSE_LOOKUP, opened);
+    ck_assert_uint_eq(take(), 0);
+}
+END_TEST
+
+START_TEST(changes_do_not_wait_for_a_program_that_works_on_files)
+{
+    begin_tree();
+    is_in_call = true;
+    now_ms += 600;
+    ck_assert_uint_eq(take(), 0);
+    call(FUSE_OPEN, FILE_IN(opened));
+    now_ms += 600;
+    list(opened);
+    for (uint64_t i = TOP + 1; i <= TOP + N_DIRECTORIES; i++) {
+        ck_assert_uint_eq(take(), FILE_IN(i));
+    }
 }
 END_TEST
 
@@ -196,6 +236,9 @@ int main(void)
     tcase_add_test(tcase, changes_wait_for_a_watcher_that_is_far_behind);
     tcase_add_test(tcase, changes_do_not_wait_for_a_watcher_that_has_stopped);
     tcase_add_test(tcase, changes_do_not_wait_where_the_watcher_has_passed);
+    tcase_add_test(tcase, changes_wait_for_a_watcher_that_is_between_two_calls);
+    tcase_add_test(tcase,
+                   changes_do_not_wait_for_a_program_that_works_on_files);
     tcase_add_loop_test(tcase, each_inode_keeps_its_order, 0, 10);
     suite_add_tcase(suite, tcase);
     return run_suite(suite);
