@@ -40,11 +40,11 @@ struct feed_move {
 } CACHED;
 
 struct question {
-    Gabion__FeedName name;
-    uint64_t move;  /* the number of the last whose source was chosen */
-    uint64_t end;   /* as in ReadFeedNamesRequest */
-    uint32_t shard; /* to ask next */
-    uint32_t rank;  /* 0: the answer is needed now */
+    Gabion__FeedName name; /* owns `other` */
+    uint64_t move;         /* the number of the last whose source was chosen */
+    uint64_t end;          /* as in ReadFeedNamesRequest */
+    uint32_t shard;        /* to ask next */
+    uint32_t rank;         /* 0: the answer is needed now */
     bool is_done;
 };
 
@@ -287,10 +287,17 @@ static bool is_answer(const Gabion__FeedName *name)
 /* Returns whether the reply has brought the question any further. */
 static bool advance(const struct feed *feed,
                     struct question *question,
-                    const Gabion__FeedName *name)
+                    Gabion__FeedName *name)
 {
     const struct question before = *question;
 
+    if (before.end != 0) {
+        question->name.name.len = 0;
+        question->name.other = name->other;
+        question->name.n_other = name->n_other;
+        name->other = before.name.other; /* to be freed with the reply */
+        name->n_other = before.name.n_other;
+    }
     question->is_done = is_answer(name) || name->is_unknown;
     question->name.is_unknown = name->is_unknown;
     question->name.parent = name->parent;
@@ -358,7 +365,7 @@ static int ask_shard(struct feed *feed,
     rc = call_shard(feed, &request, &reply);
     rc = rc != 0 ? rc : note_moves(feed, reply);
     for (size_t i = 0; rc == 0 && i < request.n_name; i++) {
-        const Gabion__FeedName *name = reply->name[i];
+        Gabion__FeedName *name = reply->name[i];
 
         has_advanced |=
             advance(feed, CONTAINER_OF(asked[i], struct question, name), name);
@@ -451,6 +458,9 @@ static int answer(struct feed *feed, uint32_t shard, struct question question)
     }
     if (rc == 0 && needed->name.is_unknown) {
         rc = look_back(feed, question, needed->shard);
+    }
+    for (size_t i = 0; i < n; i++) {
+        free(questions[i].name.other);
     }
     free(questions);
     return rc;

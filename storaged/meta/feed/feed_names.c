@@ -6,7 +6,7 @@
 #include <sys/param.h>
 
 #include "cluster/meta/feed_record.h"
-#include "common/hash_table.h"
+#include "common/checksum.h"
 #include "common/sorted.h"
 #include "proto/wire.h"
 #include "storaged/meta/feed/feed_read.h"
@@ -76,20 +76,25 @@ static struct others *others_of(const struct search *search, uint64_t ino)
     return &search->others[found - search->inos];
 }
 
-static int add_other(struct others *others, const void *name, size_t size)
+static int add_hash(struct others *others, uint64_t hash)
 {
     int rc = ARRAY_GROW(&others->hashes, others->n);
 
     if (rc == 0 && others->n < OTHERS_MAX) {
-        others->hashes[others->n++] = hash_buffer(0, name, size);
+        others->hashes[others->n++] = hash;
     }
     return rc;
+}
+
+static int add_other(struct others *others, const void *name, size_t size)
+{
+    return add_hash(others, checksum_crc32c(name, size));
 }
 
 /* Returns whether the name was among them. */
 static bool remove_other(struct others *others, const void *name, size_t size)
 {
-    const uint64_t hash = hash_buffer(0, name, size);
+    const uint64_t hash = checksum_crc32c(name, size);
 
     for (size_t i = 0; i < others->n; i++) {
         if (others->hashes[i] == hash) {
@@ -398,11 +403,14 @@ static int fill_names(struct meta_reader *reader,
                : search_tree(search);
 }
 
-/* Each name in `list` ends with a slash. */
-static int add_others(struct others *others, const ProtobufCBinaryData *list)
+static int add_others(struct others *others, const Gabion__FeedName *question)
 {
+    const ProtobufCBinaryData *list = &question->name;
     int rc = 0;
 
+    for (size_t i = 0; rc == 0 && i < question->n_other; i++) {
+        rc = add_hash(others, question->other[i]);
+    }
     for (size_t i = 0, start = 0; rc == 0 && i < list->len; i++) {
         if (list->data[i] == '/') {
             rc = add_other(others, &list->data[start], i - start);
@@ -432,7 +440,7 @@ static int add_question(struct search *search, const Gabion__FeedName *question)
     } else if (question->parent != 0) {
         set_parent(search, name, question->parent);
     }
-    return add_others(&search->others[i], &question->name);
+    return add_others(&search->others[i], question);
 }
 
 int feed_read_names(struct meta_reader *reader,
@@ -455,7 +463,8 @@ int feed_read_names(struct meta_reader *reader,
         rc = meta_reader_run(reader, fill_names, NULL, request, &search);
     }
     for (size_t i = 0; i < reply->n_name; i++) {
-        free(search.others[i].hashes);
+        reply->name[i]->other = search.others[i].hashes;
+        reply->name[i]->n_other = request->end != 0 ? search.others[i].n : 0;
         free(search.others[i].first_gained.data);
     }
     free(search.others);

@@ -273,7 +273,7 @@ END_TEST
 
 static int note_first_path(void *path, const struct feed_event *event)
 {
-    if (*(char *)path == '\0' && event->kind == FEED_CREATE) {
+    if (*(char *)path == '\0' && event->kind != FEED_GAP) {
         (void)snprintf(path, NAME_MAX, "%s", event->at.path);
     }
     return 0;
@@ -289,12 +289,9 @@ static uint64_t make_in_slot(uint64_t parent, const char *name)
     return made.ino;
 }
 
-START_TEST(a_listener_finds_old_names_in_the_former_shard)
+static struct feed *start_feed(uint64_t root)
 {
-    const struct feed_config config = { .root = make_in_slot(dir, "root"),
-                                        .keep_s = 3600 };
-    uint64_t inner = make_in_slot(make_in_slot(config.root, "old"), "inner");
-    uint64_t elsewhere[] = { make_dir("a", 0), make_dir("b", 1) };
+    const struct feed_config config = { .root = root, .keep_s = 3600 };
     char path[NAME_MAX] = "";
     struct feed *feed;
 
@@ -303,19 +300,60 @@ START_TEST(a_listener_finds_old_names_in_the_former_shard)
          keep_waiting(&since_ms)) {
         OK(feed_read(feed, 0, note_first_path, path));
     }
+    return feed;
+}
+
+/* Closes the feed. */
+static void expect_first_path(struct feed *feed, const char *expected)
+{
+    char path[NAME_MAX] = "";
+
+    for (int64_t since_ms = 0; path[0] == '\0'; keep_waiting(&since_ms)) {
+        OK(feed_read(feed, 0, note_first_path, path));
+    }
+    feed_close(feed);
+    ck_assert_str_eq(path, expected);
+}
+
+START_TEST(a_listener_skips_a_hard_link_that_spans_a_move)
+{
+    const struct fs_name file = { make_in_slot(dir, "linked"), "file" };
+    const struct fs_setattr set = { .valid = FS_SET_MODE, .mode = 0600 };
+    struct fs_entry entry;
+    struct feed *feed;
+
+    (void)put(file, 1, 10);
+    OK(fs_lookup(mounted.client, file.parent, "file", &entry));
+    feed = start_feed(file.parent);
+    OK(fs_setattr(&mounted, entry.ino, &set, &entry.attr));
+    OK(fs_sync(mounted.client));
+    OK(fs_link(mounted.client, entry.ino, file.parent, "link", &entry));
+    OK(fs_sync(mounted.client));
+    cluster_map_unref(move_slot());
+    OK(fs_unlink(mounted.client, file.parent, "link"));
+    OK(fs_sync(mounted.client));
+    expect_file(file, 1, 10); /* the new map */
+    expect_first_path(feed, "file");
+    fs_forget(mounted.client, entry.ino, 2);
+}
+END_TEST
+
+START_TEST(a_listener_finds_old_names_in_the_former_shard)
+{
+    uint64_t root = make_in_slot(dir, "root");
+    uint64_t inner = make_in_slot(make_in_slot(root, "old"), "inner");
+    uint64_t elsewhere[] = { make_dir("a", 0), make_dir("b", 1) };
+    struct feed *feed = start_feed(root);
+
     (void)put((struct fs_name){ inner, "file" }, 1, 10);
-    OK(fs_rename(&mounted, config.root, "old", config.root, "new", 0));
+    OK(fs_rename(&mounted, root, "old", root, "new", 0));
     OK(fs_sync(mounted.client));
     for (size_t i = 0; i < 2; i++) { /* the arrival is not the next record */
         (void)put((struct fs_name){ elsewhere[i], "file" }, 1, 10);
     }
     cluster_map_unref(move_slot());
     expect_file((struct fs_name){ inner, "file" }, 1, 10); /* the new map */
-    for (int64_t since_ms = 0; path[0] == '\0'; keep_waiting(&since_ms)) {
-        OK(feed_read(feed, 0, note_first_path, path));
-    }
-    feed_close(feed);
-    ck_assert_str_eq(path, "old/inner/file");
+    expect_first_path(feed, "old/inner/file");
 }
 END_TEST
 
@@ -327,6 +365,7 @@ int main(void)
     tcase_add_test(tcase, usage_is_read_from_the_new_shard);
     tcase_add_test(tcase, the_trash_follows_its_slots);
     tcase_add_test(tcase, a_listener_finds_old_names_in_the_former_shard);
+    tcase_add_test(tcase, a_listener_skips_a_hard_link_that_spans_a_move);
     tcase_add_test(tcase, fsck_waits_for_a_move);
     tcase_add_loop_test(tcase, fsck_misses_no_loan_that_a_move_has_yet_to_take,
                         0, 2);
