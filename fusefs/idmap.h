@@ -1,5 +1,5 @@
 /* Decides whether a mount allows ID-mapped bind mounts. The kernel then omits
- * the caller's IDs from most requests, so the default is to allow them only
+ * the caller's IDs from most requests, so 'auto' allows them only
  * where /proc identifies the callers (fusefs/ops/caller.h). */
 #pragma once
 

@@ -179,7 +179,7 @@ static const struct setting conf_rows[] = {
     SETTING_CHOICE("syncfs", syncfs, yes_no_auto, "auto",
         "whether sync(1) saves this mount: 'auto' if that keeps its type, "
         "'yes' also as fuseblk.gabion, which needs root and Linux 6.18"),
-    SETTING_CHOICE("allow_idmap", allow_idmap, yes_no_auto, "auto",
+    SETTING_CHOICE("allow_idmap", allow_idmap, yes_no_auto, "no",
         "allow ID-mapped bind mounts for containers, from Linux 6.12 on: "
         "'auto' if root mounts outside a container and not on an NFS server"),
     SETTING_CHOICE("dir_placement", client.dir_placement, placement, "auto",

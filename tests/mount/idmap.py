@@ -110,6 +110,9 @@ assert keeps_mode(0, 0o2666, lambda: os.chown("file", 1000, 1000))
 assert not may(0, lambda: os.access(closed, os.R_OK), real=1001)
 assert stat_by_ring(1000, closed) in (0, errno.ENOSYS)
 assert stat_by_ring(1001, closed) in (errno.EACCES, errno.ENOSYS)
+if name == "unmapped":  # the mount allows no mappings, so the kernel names every caller
+    assert stat_by_ring(0, closed) in (0, errno.ENOSYS)
+    sys.exit()
 
 print("a mapped mount", flush=True)
 os.fchdir(open_mapped())

@@ -8,7 +8,7 @@ fi
 . "$(dirname "$0")/lib.sh" "$@"
 N_NODES=1 N_SHARDS=1
 if [ "$(stat -Lc %i /proc/self/ns/pid)" != $((0xeffffffc)) ] || grep -qs '^/' /etc/exports; then
-    MOUNT_OPTIONS=allow_idmap # it is not the default here
+    MOUNT_OPTIONS=allow_idmap # 'auto' would not allow it here
 fi
 
 umask 022
@@ -31,6 +31,14 @@ python3 "$here/overlay.py" /var/tmp "$mnt"
 
 cluster umount "$mnt"
 
+echo "by default, the client also knows callers whose IDs /proc does not show"
+"$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$mnt" -f -o allow_other &
+loads=($!)
+wait_until 60 test -d "$mnt/same" || fail "no mount with the defaults"
+python3 "$here/idmap.py" "$mnt" unmapped
+umount -i "$mnt"
+end_loads
+
 # mount_blind OPTIONS: the client cannot see its callers
 mount_blind() {
     unshare --pid --fork --kill-child "$build/fusefs/gabion-fusefs" "127.0.0.1:$((port + 1)):/" "$mnt" -f -o "syncfs=no,$1" &
@@ -46,8 +54,8 @@ expect_error "Permission denied" ls "$mnt/acl/inner/.snapshots/old"
 umount -i "$mnt"
 end_loads
 
-echo "by default, such a client gets the IDs from the kernel"
-mount_blind rw
+echo "with 'auto', such a client gets the IDs from the kernel"
+mount_blind allow_idmap=auto
 ls "$mnt/closed/inner/.snapshots/old"
 umount -i "$mnt"
 end_loads
