@@ -182,23 +182,30 @@ static int on_departure(void *context, const struct feed_event *change)
     const struct departure *departure = context;
     const char *path =
         change->kind == FEED_MOVE ? change->from.path : change->at.path;
+    const bool is_moved = change->kind == FEED_MOVE || change->is_moved;
     struct arena arena = { 0 };
     int rc = 0;
 
     if (change->kind == FEED_GAP) {
-        delivery_note_gap(departure->delivery);
+        delivery_note_gap(departure->delivery, DELIVERY_FEED_GAP);
     }
     if ((change->kind != FEED_MOVE && change->kind != FEED_DELETE) ||
-        path[0] == '\0' ||
+        (path[0] == '\0' && is_moved) ||
         !feed_is_before(departure->feed, change, departure->end->cursor)) {
         return 0;
     }
-    path = arena_printf(&arena, "%s/%s", departure->old_path, path);
+    path = path[0] != '\0'
+               ? arena_printf(&arena, "%s/%s", departure->old_path, path)
+               : departure->old_path;
     if (S_ISREG(change->type)) {
         rc = announce_deletion(departure->delivery, path);
-    } else if (S_ISDIR(change->type) &&
-               (change->kind == FEED_MOVE || change->is_moved)) {
+    } else if (S_ISDIR(change->type) && is_moved) {
+        delivery_note_gap(departure->delivery,
+                          "a part of a moved directory was moved again");
         rc = announce_tree(departure->delivery, change->ino, path, NULL);
+    } else if (S_ISDIR(change->type)) { /* it may have been a folder */
+        rc = announce_deletion(departure->delivery,
+                               arena_printf(&arena, "%s/", path));
     }
     arena_close(&arena);
     return rc;

@@ -20,7 +20,7 @@ MUST_CHECK int announce_tree(struct delivery *delivery,
                              const char *path);
 
 /* After announce_tree() for a directory that the change has moved out of the
- * buckets, or that was a bucket: report the files that have left it since then
+ * buckets, or that was a bucket: report the keys that have left it since then
  * as deleted too. */
 MUST_CHECK int announce_departed(struct delivery *delivery,
                                  uint64_t directory,

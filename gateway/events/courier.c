@@ -61,7 +61,8 @@ static int next_message(struct courier *courier,
     courier->metrics[COURIER_DELAY_S] =
         (uint64_t)MAX(now_ns / NS_PER_S - ret_message->time_ns / NS_PER_S, 0);
     if (rc == -EILSEQ && !courier->is_at_damage) {
-        courier_report_gap(courier, "a file of their queue is damaged");
+        courier_report_gap(courier,
+                           "a file of their queue is damaged or missing");
     }
     courier->is_at_damage = rc == -EILSEQ;
     if (rc == -EILSEQ) {
@@ -160,8 +161,7 @@ static int64_t run_sender(void *context)
 
 int courier_start_sender(struct courier *courier)
 {
-    int rc =
-        queue_init(&courier->queue, courier->store, courier->webhook->name);
+    int rc = queue_init(&courier->queue, courier->store, courier->webhook);
 
     courier->sender = (struct worker){ 0 };
     courier->failing_ms = 0;

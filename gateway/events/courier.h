@@ -10,6 +10,9 @@
 #include "gateway/events/webhook.h"
 #include "gateway/events/webhook_client.h"
 
+/* After failures for this long, another gateway may try. */
+#define COURIER_FAILING_MS_MAX 60000
+
 enum courier_metric {
     COURIER_SENT,
     COURIER_FAILURES,

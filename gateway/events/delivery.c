@@ -23,10 +23,10 @@
 #define SCAN_DELAY_MS  1000 /* the other shards may have gaps too */
 #define WARN_PERIOD_MS 60000
 
-void delivery_note_gap(struct delivery *delivery)
+void delivery_note_gap(struct delivery *delivery, const char *cause)
 {
     if (!delivery->has_gap) {
-        courier_report_gap(delivery->courier, "the feed of changes has a gap");
+        courier_report_gap(delivery->courier, cause);
         delivery->next_scan_ms =
             MAX(delivery->next_scan_ms, clock_mono_ms() + SCAN_DELAY_MS);
     }
@@ -61,7 +61,7 @@ static int open_feed(struct delivery *delivery, const char *cursor)
         rc = fs_open_feed(store->client, &config, &delivery->feed, &msg);
     }
     if (rc == -EINVAL) { /* the progress was copied from another cluster */
-        delivery_note_gap(delivery);
+        delivery_note_gap(delivery, DELIVERY_FEED_GAP);
         config.cursor = NULL;
         rc = fs_open_feed(store->client, &config, &delivery->feed, &msg);
     }
@@ -103,7 +103,7 @@ static int resume(struct delivery *delivery, const struct progress *progress)
     delivery->sequencer = stored->sequencer;
     delivery->complete_ns = stored->complete_ns;
     if (stored->has_gap) {
-        delivery_note_gap(delivery);
+        delivery_note_gap(delivery, "the stored progress has a gap");
     }
     for (size_t i = 0; rc == 0 && i < stored->n_open; i++) {
         rc = open_changes_add(&delivery->open, stored->open[i]);
@@ -198,9 +198,13 @@ static int flush_queue(struct courier *courier)
                         &n_dropped)) {
         log_warn("cannot store the waiting events, will retry webhook=%s "
                  "error=\"%s\"",
-                 courier->webhook->name, err_text(rc));
+                 courier->webhook->name,
+                 rc == -EFBIG ? "the queue has reached queue_size"
+                              : err_text(rc));
     }
-    return -ENOSPC;
+    return rc == -EFBIG && courier->failing_ms >= COURIER_FAILING_MS_MAX
+               ? DELIVERY_OVER
+               : -ENOSPC;
 }
 
 static int try_save(const struct delivery *delivery, char *cursor)

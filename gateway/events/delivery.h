@@ -80,7 +80,9 @@ MUST_CHECK int delivery_end_if_unused(struct delivery *delivery);
 
 /* Log and count that changes are missing, and have the webhook notified and the
  * buckets scanned. */
-void delivery_note_gap(struct delivery *delivery);
+void delivery_note_gap(struct delivery *delivery, const char *cause);
+
+#define DELIVERY_FEED_GAP "the feed of changes has a gap"
 
 /* A request for the functions of gateway/store/. */
 struct s3_request delivery_request(const struct delivery *delivery,

@@ -7,7 +7,6 @@
 #include <string.h>
 
 #include "common/clock.h"
-#include "common/log.h"
 
 #include "gateway/bucket/dir_scan.h"
 #include "gateway/events/event_rules.h"
@@ -78,16 +77,10 @@ static int make_copy(struct arena *arena,
 }
 
 /* Return the result of storing a copy, without the errors that are tolerated.
- */
-static int conclude(int rc, const char *webhook)
+ * A name that is too long for a copy is no bucket for S3 either. */
+static int conclude(int rc)
 {
-    if (rc == -ENOSPC || rc == -EDQUOT || rc == -ENAMETOOLONG) {
-        log_warn("cannot copy a bucket's rules: if they are removed, its last "
-                 "events may be lost webhook=%s error=\"%s\"",
-                 webhook, err_text(rc));
-        return 0;
-    }
-    return rc == -ENOENT || rc == -EOPNOTSUPP ? 0 : rc;
+    return rc == -ENOENT || rc == -EOPNOTSUPP || rc == -ENAMETOOLONG ? 0 : rc;
 }
 
 int former_rules_store(const struct store *store,
@@ -112,7 +105,7 @@ int former_rules_store(const struct store *store,
         rc = progress_note_rules(store, webhook, NULL, false);
     }
     arena_close(&arena);
-    return conclude(rc, webhook);
+    return conclude(rc);
 }
 
 /* Get the number of a bucket's directory. Errors: -ENOENT */
@@ -208,7 +201,7 @@ int former_rules_keep(const struct store *store,
         }
         arena_close(&arena);
     }
-    return conclude(rc, webhook);
+    return conclude(rc);
 }
 
 static struct copy *copy_of(struct hash_link *link)

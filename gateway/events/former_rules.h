@@ -7,8 +7,7 @@
  * A mount removes or renames a bucket without notice. Each subscriber therefore
  * has a *spare* copy without an end, which is loaded once the bucket is gone.
  *
- * If the cluster is full, a copy is omitted with a warning. Errors are those of
- * progress.h. */
+ * Errors are those of progress.h. */
 #pragma once
 
 #include "common/hash_table.h"

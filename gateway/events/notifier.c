@@ -15,7 +15,6 @@
 #define SEARCH_MS      30000 /* for buckets that were copied with their rules */
 #define READ_MS        250
 #define SCAN_PAUSE_MS  60000
-#define FAILING_MS_MAX 60000 /* then another gateway may try */
 #define WARN_PERIOD_MS 60000
 
 /* Beyond this size, the oldest open changes end early. They also do if they
@@ -43,7 +42,7 @@ static int on_event(void *context, const struct feed_event *change)
         return rc;
     }
     if (change->kind == FEED_GAP) {
-        delivery_note_gap(delivery);
+        delivery_note_gap(delivery, DELIVERY_FEED_GAP);
         return 0;
     }
     delivery->newest_ns = MIN(change->time_ns, clock_real_ns());
@@ -129,7 +128,7 @@ static int deliver_some(struct delivery *delivery)
         rc = delivery_save_if_due(delivery);
     }
     /* The next turn would queue the events after the last save again. */
-    return rc == 0 && delivery->courier->failing_ms >= FAILING_MS_MAX &&
+    return rc == 0 && delivery->courier->failing_ms >= COURIER_FAILING_MS_MAX &&
                    delivery->is_saved
                ? DELIVERY_OVER
                : rc;

@@ -1,5 +1,8 @@
 /* A file is a sequence of packed messages. Its annotation may have a Progress,
- * whose sequencer is that of the first message that is still to be sent. */
+ * whose sequencer is that of the first message that is still to be sent.
+ *
+ * The numbers of two successive files differ by the space of the first. They
+ * therefore show the size of the queue, and whether a file is missing. */
 #include "gateway/events/queue.h"
 
 #include <inttypes.h>
@@ -16,6 +19,7 @@
 #define FILE_MODE     0600
 #define TAIL_SIZE_MAX (256u << 10)
 #define FILE_SIZE_MAX (16u << 20) /* a larger file is damaged */
+#define FILE_OVERHEAD 4096u       /* limits the number of small files */
 #define DRAIN_MS      100         /* a flush waits so long for the sender */
 
 /* ------------------------------------------------------------------- names */
@@ -24,7 +28,7 @@ static const char *directory_path(const struct queue *queue,
                                   struct arena *arena)
 {
     return arena_printf(arena, STORE_RESERVED_NAME "/queues/%s/",
-                        queue->webhook);
+                        queue->webhook->name);
 }
 
 static const char *file_name(struct arena *arena, uint64_t number)
@@ -45,11 +49,21 @@ static int find_directory(const struct queue *queue,
                                    strlen(path) - 1, ret_ino);
 }
 
-/* Get the lowest number of a file from `from` on. If there is none,
- * `*ret_number` is left alone. */
+static uint64_t number_after(uint64_t number, uint64_t size)
+{
+    return number + size + FILE_OVERHEAD;
+}
+
+struct found_file {
+    uint64_t number;
+    uint64_t size;
+};
+
+/* Find the file with the lowest number from `from` on. If there is none,
+ * `*ret_file` is left alone. */
 static int find_file(const struct queue *queue,
                      uint64_t from,
-                     uint64_t *ret_number)
+                     struct found_file *ret_file)
 {
     struct arena arena = { 0 };
     struct fs_list_query query = { .from = file_name(&arena, from),
@@ -65,7 +79,10 @@ static int find_file(const struct queue *queue,
         uint64_t number =
             strtoull(listing.entries[0].name + strlen(NAME_PREFIX), NULL, 16);
 
-        *ret_number = number >= from ? number : *ret_number;
+        if (number >= from) {
+            *ret_file =
+                (struct found_file){ number, listing.entries[0].info.size };
+        }
     }
     fs_listing_clear(&listing);
     arena_close(&arena);
@@ -74,25 +91,25 @@ static int find_file(const struct queue *queue,
 
 int queue_init(struct queue *queue,
                const struct store *store,
-               const char *webhook)
+               const struct webhook *webhook)
 {
-    uint64_t last;
+    struct found_file last = { 0 };
     int rc;
 
     *queue = (struct queue){ .store = store, .webhook = webhook };
     (void)pthread_mutex_init(&queue->lock, NULL);
     clock_cond_init(&queue->emptied);
-    rc = find_file(queue, 1, &queue->first);
-    if (queue->first == 0) {
+    rc = find_file(queue, 1, &last);
+    if (last.number == 0) {
         /* A gateway that has lost its turn unnoticed has other numbers. */
         queue->first = queue->end = (uint64_t)clock_real_ns();
         return rc;
     }
-    last = queue->first;
+    queue->first = last.number;
     for (uint64_t step = UINT64_C(1) << 62; rc == 0 && step > 0; step /= 2) {
-        rc = find_file(queue, last + step, &last);
+        rc = find_file(queue, last.number + step, &last);
     }
-    queue->end = last + 1;
+    queue->end = number_after(last.number, last.size);
     return rc;
 }
 
@@ -193,16 +210,20 @@ static int store_tail(const struct queue *queue)
 
 int queue_flush(struct queue *queue)
 {
+    uint64_t stored_size;
     int rc;
 
     trim_tail(queue);
     if (queue->tail_size == 0) {
         return 0;
     }
-    rc = store_tail(queue);
+    (void)pthread_mutex_lock(&queue->lock);
+    stored_size = queue->end - queue->first;
+    (void)pthread_mutex_unlock(&queue->lock);
+    rc = stored_size < queue->webhook->queue_size ? store_tail(queue) : -EFBIG;
     if (rc == 0) { /* an offset in the tail is now one in the file */
         (void)pthread_mutex_lock(&queue->lock);
-        queue->end++;
+        queue->end = number_after(queue->end, queue->tail_size);
         queue->tail_size = 0;
         (void)pthread_mutex_unlock(&queue->lock);
     }
@@ -234,7 +255,6 @@ static int read_file(struct queue *queue, struct fs_reader *reader)
     data = arena_alloc(&queue->arena, info->size + 1);
     rc = info->size > 0 ? fs_reader_read(reader, 0, data, info->size) : 0;
     queue->file.data = rc == 0 ? data : NULL;
-    info->size = MAX(info->size, 1); /* an empty file is damaged too */
     return rc;
 }
 
@@ -254,6 +274,13 @@ static int load_file(struct queue *queue)
         rc = read_file(queue, reader);
     }
     fs_reader_close(reader);
+    if (rc == -ENOENT ||
+        (rc == 0 && queue->file.info.size < MAX(queue->offset, 1))) {
+        /* One byte, which is no message, stands for the lost ones. */
+        queue->file.info.size = queue->offset + 1;
+        queue->file.data = ARENA_NEW(&queue->arena, char, queue->offset + 1);
+        rc = 0;
+    }
     return rc;
 }
 
@@ -264,26 +291,28 @@ static int leave_file(struct queue *queue, uint64_t end)
     const struct fs_info *info = &queue->file.info;
     const struct fs_condition is_same = { FS_IF_CONTENT, info->ino,
                                           info->content_version };
-    uint64_t next = end;
-    int rc = queue->file.data != NULL
-                 ? fs_whole_remove(queue->store->client, queue->file.name,
-                                   is_same, NULL)
-                 : 0;
+    struct found_file next = { .number =
+                                   number_after(queue->first, info->size) };
+    int rc = info->ino != 0 ? fs_whole_remove(queue->store->client,
+                                              queue->file.name, is_same, NULL)
+                            : 0;
 
-    if (rc == 0 || store_is_conflict(rc)) {
+    rc = store_is_conflict(rc) ? 0 : rc;
+    if (rc == 0 && queue->file.is_damaged) {
+        next.number = end;
         rc = find_file(queue, queue->first + 1, &next);
     }
     if (rc == 0) {
         unload_file(queue);
         (void)pthread_mutex_lock(&queue->lock);
-        queue->first = MIN(next, end);
+        queue->first = MIN(next.number, end);
         queue->offset = 0;
         (void)pthread_mutex_unlock(&queue->lock);
     }
     return rc;
 }
 
-/* Errors: -ENOENT the file is gone, or has no further message */
+/* Errors: -ENOENT the file has no further message */
 static int peek_file(struct queue *queue,
                      struct arena *arena,
                      struct message *ret_message)
@@ -297,6 +326,7 @@ static int peek_file(struct queue *queue,
             arena, &queue->file.data[queue->offset], size, ret_message);
         if (queue->peeked_size == 0) {
             queue->peeked_size = size;
+            queue->file.is_damaged = true;
             return -EILSEQ;
         }
         if (ret_message->sequencer >= queue->file.marked) {

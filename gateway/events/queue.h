@@ -9,12 +9,13 @@
 #include <pthread.h>
 
 #include "gateway/events/message.h"
+#include "gateway/events/webhook.h"
 #include "gateway/store/store.h"
 
 /* All members are private. */
 struct queue {
-    const struct store *store; /* borrowed */
-    const char *webhook;       /* borrowed */
+    const struct store *store;     /* borrowed */
+    const struct webhook *webhook; /* borrowed */
 
     pthread_mutex_t lock; /* for the next group */
     pthread_cond_t emptied;
@@ -33,6 +34,7 @@ struct queue {
         struct fs_info info;
         uint64_t marked;  /* lower sequencers are stored as accepted */
         uint64_t reached; /* the sequencer of the oldest message */
+        bool is_damaged;
     } file;
     size_t peeked_size;
 };
@@ -40,7 +42,7 @@ struct queue {
 /* Find the files of a webhook. Call queue_close() also after an error. */
 MUST_CHECK int queue_init(struct queue *queue,
                           const struct store *store,
-                          const char *webhook);
+                          const struct webhook *webhook);
 void queue_close(struct queue *queue);
 
 /* -------------------------------------------------------------- the reader */
@@ -54,14 +56,15 @@ bool queue_is_empty(struct queue *queue);
 
 /* Ensure that each message is either accepted or in a file. After an error,
  * the sender still gets the tail.
- * Errors: FS_CONDITION_FAILED the queue has an unknown file, so close it */
+ * Errors: FS_CONDITION_FAILED the queue has an unknown file, so close it;
+ * -EFBIG the files have reached the webhook's `queue_size` */
 MUST_CHECK int queue_flush(struct queue *queue);
 
 /* -------------------------------------------------------------- the sender */
 
 /* Copy the oldest message into the arena.
- * Errors: -ENODATA the queue is empty; -EILSEQ the rest of a file is damaged,
- * and counts as one message */
+ * Errors: -ENODATA the queue is empty; -EILSEQ the rest of a file is damaged
+ * or missing, and counts as one message */
 MUST_CHECK int queue_peek(struct queue *queue,
                           struct arena *arena,
                           struct message *ret_message);

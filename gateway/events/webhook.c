@@ -67,7 +67,7 @@ static int set_text(const struct setting_input *input)
     return set_in_section(input, setting_set_text);
 }
 
-static int set_time(const struct setting_input *input)
+static int set_number(const struct setting_input *input)
 {
     return set_in_section(input, setting_set_number);
 }
@@ -136,7 +136,7 @@ static int set_token(const struct setting_input *input)
 /* clang-format off */
 #define SETTING_TARGET struct webhook
 #define TIME(key, field, low, high, preset, text)                              \
-    { (key), set_time, (preset), (text),                                       \
+    { (key), set_number, (preset), (text),                                       \
       SETTING_INTEGER(SETTING_TARGET, field, high),                            \
       .type = &setting_time, .min = (low), .max = (high) }
 
@@ -157,6 +157,9 @@ static const struct setting rows[] = {
         "report an open file after this time without a write"),
     TIME("keep", keep_ms, 60000, 1000 * (uint64_t)FEED_KEEP_S_MAX, "7d",
         "how long the cluster records changes while no gateway reads them"),
+    { "queue_size", set_number, "1G", "the space for events that wait",
+      SETTING_INTEGER(SETTING_TARGET, queue_size, INT64_MAX),
+      .type = &setting_size, .min = 4096, .max = INT64_MAX },
 };
 /* clang-format on */
 

@@ -19,6 +19,7 @@ struct webhook {
     int64_t timeout_ms;
     int64_t quiet_ms;
     int64_t keep_ms;
+    uint64_t queue_size;
 };
 
 /* Zero-initialise it. */

@@ -10,7 +10,6 @@
 
 #include "cluster/meta/ino.h"
 #include "common/clock.h"
-#include "common/log.h"
 #include "common/mix64.h"
 
 #include "gateway/auth/users.h"
@@ -127,10 +126,6 @@ int intent_begin(struct change *change, struct intent intent)
     }
     change->intent.root = tree.root;
     change->intent.ino = info.ino;
-    if (rc == -ENOSPC && !intent.is_put) { /* deletions must still free space */
-        log_warn("the cluster is full: a deletion may send no event");
-        return 0;
-    }
     return rc == -EEXIST ? FS_CONDITION_FAILED : rc;
 }
 

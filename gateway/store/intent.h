@@ -30,7 +30,7 @@ struct intent {
 Gabion__S3__Cause *intent_cause(const struct s3_request *request);
 
 /* Create the intent of this attempt, if the bucket has notifications.
- * Errors: those of client/api/fs_whole.h; no -ENOSPC for a removal */
+ * Errors: those of client/api/fs_whole.h */
 MUST_CHECK int intent_begin(struct change *change, struct intent intent);
 
 /* Remove the attempt's intent, if it has one. `result` is the attempt's. */

@@ -2,6 +2,8 @@
 event_failover.sh runs it."""
 import os
 import pathlib
+import shutil
+import tempfile
 
 import s3test
 import webhooks
@@ -59,6 +61,28 @@ class Failover(webhooks.TestCase):
             hook.wait_for(*self.wanted)
             self.assertEqual(set(hook.events()), set(self.wanted))
             self.assertEqual(metric(second, "event_gaps_total", hook), 0)
+
+    def test_with_full_disks_no_change_lacks_its_event(self):
+        hook, disk = self.webhook(), os.environ["GABION_METADATA_DISK"]
+
+        def is_full():
+            ballast.write(bytes(max(shutil.disk_usage(disk).free - 24 * s3test.MIB, 0)))
+            return all(s3test.request("PUT", f"/{bucket}/probe", user=self.user).status == 507
+                       for bucket in buckets)
+
+        buckets = [self.bucket, *(self.new_bucket() for _ in range(8))]
+        with tempfile.TemporaryFile(dir=disk) as ballast, self.gateway(hook) as gateway:
+            self.configure(gateway, hook.rule())
+            self.put("folder/")
+            self.put("a")
+            hook.wait_for("Put a")
+            s3test.wait_until(is_full, "all shards have found the disk full")
+            with self.subTest("folder"), self.assertFails(507):
+                self.delete("folder/")
+            self.delete("a")
+            hook.wait_for("Delete a")
+            with self.assertFails(507):
+                self.configure(gateway)
 
 
 if __name__ == "__main__":

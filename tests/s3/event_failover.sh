@@ -1,9 +1,17 @@
 #!/bin/bash
-# Runs event_failover.py, which kills nodes and so needs a cluster of its own.
+# Runs event_failover.py, which kills nodes and fills their disk, and so needs a cluster of its own.
 # shellcheck source=tests/mount/lib.sh
 . "$(dirname "$0")/../mount/lib.sh" "$@"
 N_NODES=3 N_SHARDS=3
+[ "$(id -u)" -eq 0 ] || exit 77 # needs a small filesystem
 
+export GABION_METADATA_DISK=$work/ssd
+cluster init --set-node reserve=96M
+mkdir "$work/ssd"
+mount -t tmpfs -o size=600m,mode=755 gabion-test "$work/ssd"
+for id in $(node_ids); do
+    echo "metadata = $work/ssd" >>"$work/cluster/node$id/storaged.conf"
+done
 up_and_mount
 GABION_CLUSTER=$(seq -s, -f 127.0.0.1:%.0f $((port + 1)) $((port + N_NODES)))
 export GABION_CLUSTER GABION_BUILD=$build GABION_S3_MOUNT=$mnt GABION_S3_DISKS=$work/cluster

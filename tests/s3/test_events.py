@@ -320,7 +320,7 @@ class Delivery(webhooks.TestCase):
             wait_until(lambda: not metric(gateway, "events_delivering", hook), "nothing runs")
         names = [record["s3"]["bucket"]["name"] for record in hook.records]
         self.assertEqual(set(zip(names, hook.events())), {
-            (f"{renamed}-old", "Delete a/b"),
+            (f"{renamed}-old", "Delete a/b"), (renamed, "Delete a/"),
             *((name, f"{event} a/b") for name in buckets for event in ("Put", "Delete"))})
         self.assertEqual((hook.n_gaps, os.listdir(self.progress(hook)[0])), (0, []))
 
@@ -344,6 +344,47 @@ class Delivery(webhooks.TestCase):
         self.assertEqual(hook.events(), [f"{event} {key}" for key in ("first", "second", "last")
                                          for event in ("Put", "Delete")])
 
+    def test_a_full_queue_grows_no_further(self):
+        hook = self.webhook(queue_size="4K")
+        hook.status = 503
+        for key in "a", "b":
+            with self.gateway(hook) as gateway:
+                self.configure(gateway, hook.rule())
+                self.put(key)
+                wait_until(lambda: self.queue(hook), "an event is stored")
+                self.delete(key)
+                wait_until(lambda: "reached queue_size" in gateway.log(), "the queue is full")
+        self.assertEqual(len(self.queue(hook)), 1)
+        hook.status = 200
+        with self.gateway(hook):
+            hook.wait_for("Put a", "Delete a", "Put b", "Delete b")
+        self.assertEqual(hook.n_gaps, 0)
+
+    def test_a_missing_file_of_the_queue_is_a_gap(self):
+        hook = self.webhook()
+        hook.status = 503
+        with self.gateway(hook) as gateway:
+            self.configure(gateway, hook.rule())
+            for number in range(3):
+                self.put(str(number))
+                wait_until(lambda: self.queue(hook)[number:], "the event is stored")
+        self.queue(hook)[1].unlink()
+        hook.status = 200
+        with self.gateway(hook):
+            hook.wait_for("Put 0", "Put 2")
+        self.assertEqual(hook.n_gaps, 1)
+
+    def test_a_move_within_a_departed_directory_is_a_gap(self):
+        hook = self.webhook()
+        self.put("a/b/key")
+        with self.gateway(hook) as gateway:
+            self.configure(gateway, hook.rule())
+        outside = (self.directory / "a").rename(s3test.MOUNTED_BUCKETS.parent / self.bucket)
+        (outside / "b").rename(outside / "c")
+        shutil.rmtree(outside)
+        with self.gateway(hook):
+            wait_until(lambda: hook.n_gaps, "the gap is reported")
+
     def test_former_rules_apply_to_waiting_events(self):
         hook = self.webhook()
         with self.gateway(hook) as first:
@@ -363,7 +404,7 @@ class Delivery(webhooks.TestCase):
         for number in range(3):
             self.delete(f"a/{number}")
         self.s3.delete_bucket(Bucket=self.bucket)
-        wanted = {"Put mount", "Delete mount", "Put a/0", "Put b/c/1",
+        wanted = {"Put mount", "Delete mount", "Put a/0", "Put b/c/1", "Delete b/", "Delete b/c/",
                   *(f"Delete {top}/{number}" for top in ("a", "b/c") for number in range(3))}
         with self.gateway(hook) as gateway:
             hook.wait_for(*wanted)
