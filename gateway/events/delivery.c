@@ -246,7 +246,9 @@ int delivery_save(struct delivery *delivery)
     free(cursor);
     delivery->saved_ms = clock_mono_ms();
     if (rc == 0) {
-        delivery->stored_turn = delivery->turn;
+        /* A rollback removes files of the queue. The progress that it brings
+         * back must end the turn, so that their events are read again. */
+        delivery->stored_turn = delivery->turn++;
         delivery->is_dirty = false;
         delivery->is_saved = true;
         delivery->n_passed = 0;

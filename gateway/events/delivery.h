@@ -47,7 +47,7 @@ struct delivery {
     int64_t complete_ns;
     bool has_gap;
 
-    uint64_t stored_turn; /* differs from `turn` until the first save */
+    uint64_t stored_turn; /* the next save replaces it with `turn` */
     uint64_t progress_ino;
     bool is_dirty;     /* a restart would repeat events */
     bool is_saved;     /* the last attempt to save has succeeded */

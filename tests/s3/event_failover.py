@@ -38,6 +38,34 @@ class Failover(webhooks.TestCase):
         s3test.gabion("trash", "restore", s3test.BUCKETS)
         self.assertEqual((self.keys(), os.listdir(queue)), (["a"], []))
 
+    def test_a_rollback_of_the_queue_loses_no_event(self):
+        hook = self.webhook()
+        progress = s3test.MOUNTED_BUCKETS / ".gabion-s3/webhooks" / hook.name
+
+        def put_and_await_save(key):
+            with open(self.directory / f"open-{key}", "wb", buffering=0) as file:
+                file.write(b"1")
+                os.fsync(file.fileno())
+                self.put(key)
+                s3test.wait_until(lambda: f"open-{key}".encode() in os.getxattr(
+                    progress, *os.listxattr(progress)), "a save")
+
+        with self.gateway(hook) as gateway:
+            self.configure(gateway, hook.rule())
+            put_and_await_save("a")
+            hook.wait_for("Put open-a")
+            hook.status = 503
+            s3test.gabion("snapshot", "create", "/", "early")
+            put_and_await_save("b")
+            undo = s3test.gabion("snapshot", "rollback", f"{s3test.BUCKETS}@early").split()[-1]
+            put_and_await_save("c")
+        for snapshot in undo, "/@early":
+            s3test.gabion("snapshot", "delete", snapshot)
+        hook.status = 200
+        with self.gateway(hook):
+            hook.wait_for("Delete b")
+        self.assertTrue("Put b" in hook.events() or hook.n_gaps, hook.events())
+
     def test_no_event_is_lost(self):
         hook, self.wanted = self.webhook(), []
         first = self.gateway(hook)
