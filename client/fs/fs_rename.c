@@ -414,7 +414,23 @@ static int move_once(struct client *client,
 {
     int rc = call_step_begin(client->session, step);
 
-    return call_step_end(rc != 0 ? rc : move_name(client, rename, flags));
+    if (rc == STEP_WAS_DONE && flags != RENAME_EXCHANGE) {
+        inode_name_move(
+            client->inodes,
+            inode_name_find(client->inodes, rename->parent, rename->name),
+            rename->new_parent, rename->new_name);
+    }
+    rc = call_step_end(rc != 0 ? rc : move_name(client, rename, flags));
+    if (rc == 0 && rename->parent != rename->new_parent) {
+        uint64_t hash = inode_name_hash(rename->parent, rename->name);
+
+        inode_name_doubt_inherited(
+            client->inodes, hash,
+            flags == RENAME_EXCHANGE
+                ? inode_name_hash(rename->new_parent, rename->new_name)
+                : hash);
+    }
+    return rc;
 }
 
 /* overlayfs requests RENAME_WHITEOUT when it moves a name that its lower layers

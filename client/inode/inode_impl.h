@@ -189,6 +189,7 @@ struct inode_table {
     int64_t owned_until_ms CACHED; /* see inode_table_extend_ownership() */
     _Atomic int64_t awaited_until_ms HINT; /* see inode_is_used_alone() */
     int64_t no_names_until_ms HINT;        /* see inode_recall() */
+    bool may_inherit_move REBUILT;  /* see inode_name_doubt_inherited() */
     int64_t busy_until_ms HINT;     /* see inode_table_expect_recalls() */
     int64_t busy_since_ns HINT;     /* the ctime from which that applies */
     struct worker *watcher REBUILT; /* see inode_table_watch_recalls() */

@@ -128,6 +128,7 @@ void inode_name_restore(struct inode *inode,
                         bool is_lost)
 {
     LOCK_GUARD(&inode->table->lock);
+    inode->table->may_inherit_move = true;
     set_locked(inode, parent, name, is_lost);
 }
 
@@ -240,6 +241,26 @@ void inode_name_set_moving(struct inode_table *table,
     if (inode != NULL) {
         inode->name.is_moving = is_moving;
         inode_update_ledger_locked(inode);
+    }
+}
+
+void inode_name_doubt_inherited(struct inode_table *table,
+                                uint64_t hash,
+                                uint64_t other_hash)
+{
+    LOCK_GUARD(&table->lock);
+    if (!table->may_inherit_move) {
+        return;
+    }
+    table->may_inherit_move = false;
+    HASH_TABLE_FOR_EACH (link, &table->inodes) {
+        struct inode *inode = HASH_ENTRY(link, struct inode, link);
+
+        if (S_ISDIR(inode->attr.mode) &&
+            (inode->name.hash == hash || inode->name.hash == other_hash)) {
+            inode->name.is_moving = true;
+            inode_update_ledger_locked(inode);
+        }
     }
 }
 

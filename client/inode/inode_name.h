@@ -54,6 +54,14 @@ void inode_name_set_moving(struct inode_table *table,
                            uint64_t ino,
                            bool is_moving);
 
+/* Call after a rename between directories, with inode_name_hash() of the names
+ * that it has moved. The kernel makes one such call at a time, and an earlier
+ * process may have served the lookups of the first. Any directory that is still
+ * recorded under these names then counts as moving. */
+void inode_name_doubt_inherited(struct inode_table *table,
+                                uint64_t hash,
+                                uint64_t other_hash);
+
 /* Whether `index` is named NAME-shm, and `log` is NAME-wal beside it. */
 bool inode_name_is_wal_of(struct inode_table *table,
                           uint64_t log,

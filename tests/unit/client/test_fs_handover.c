@@ -2,6 +2,7 @@
  * tests/mount/handover.sh covers the rest. `_i` is 1 for a crash. */
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <sys/mman.h>
 #include <unistd.h>
 
@@ -15,6 +16,7 @@
 #include "client/api/fs_handover.h"
 #include "client/fs/fs_impl.h"
 #include "client/inode/inode_impl.h"
+#include "client/inode/inode_name.h"
 
 static struct process {
     struct client *client;
@@ -155,6 +157,22 @@ START_TEST(a_restored_directory_keeps_its_generation)
 }
 END_TEST
 
+/* Only the earlier process has seen the lookups of this rename. */
+START_TEST(an_inherited_rename_moves_the_directory)
+{
+    uint64_t target = make_dir(dir, "target");
+    uint64_t ino = make_dir(dir, "moved");
+    struct inode *inode;
+
+    OK(fs_sync(a.client));
+    hand_over(_i, NULL);
+    OK(fs_rename(&a, dir, "moved", target, "moved", RENAME_NOREPLACE));
+    inode = inode_find(a.client->inodes, ino);
+    ck_assert(inode_name_must_move(inode, dir));
+    inode_put(inode);
+}
+END_TEST
+
 static bool note_snapdir(void *context, const struct fs_dirent *dirent)
 {
     *(bool *)context |= strcmp(dirent->name, ".snapshots") == 0;
@@ -282,6 +300,7 @@ int main(void)
     const TTest *const tests[] = {
         a_closed_file_still_counts_as_written,
         a_restored_directory_keeps_its_generation,
+        an_inherited_rename_moves_the_directory,
         a_search_for_a_name_still_finds_the_snapshots,
         a_lost_create_leaves_no_reference,
         the_next_leased_locks_refresh_mappings,
