@@ -150,7 +150,9 @@ static int describe_published(const struct apply *apply,
     return 0;
 }
 
+/* The record has the name that the inode has lost, or else the one gained. */
 static int add_link(const struct apply *apply,
+                    const Gabion__TxnStep *step,
                     uint64_t ino,
                     uint64_t lost_parent,
                     const ProtobufCBinaryData *lost_name)
@@ -167,7 +169,9 @@ static int add_link(const struct apply *apply,
     record->tie = apply->tie;
     if (lost_parent == 0) {
         record->ino = ino;
-        return 0;
+        record->parent = step->gained_parent;
+        return wire_copy(&record->name, step->gained_name.data,
+                         step->gained_name.len);
     }
     record->flags = apply->is_renaming ? RECORD_IS_RENAMED : 0;
     record->old_ino = ino;
@@ -186,12 +190,14 @@ int apply_feed_end_step(const struct apply *apply,
         return 0;
     }
     if (step->kind != TXN_STEP_PUBLISH) {
-        return add_link(apply, inode->ino, step->lost_parent, &step->lost_name);
+        return add_link(apply, step, inode->ino, step->lost_parent,
+                        &step->lost_name);
     }
     rc = describe_published(apply, step->publish, inode);
-    return rc != 0 ? rc
-                   : add_link(apply, inode->ino, step->publish->from_parent,
-                              &step->publish->from_name);
+    return rc != 0
+               ? rc
+               : add_link(apply, step, inode->ino, step->publish->from_parent,
+                          &step->publish->from_name);
 }
 
 /* ------------------------------------------------------------------ inodes */

@@ -16,7 +16,8 @@ static bool changes_names(const Gabion__FeedRecord *record, uint64_t ino)
 }
 
 /* Whatever the clock shows, a commit follows the file's first name and its
- * earlier data. A RECORD_LINK does not show which of several names is new. */
+ * earlier data. The RECORD_LINK of a rename does not show which of several
+ * names is new. */
 static bool may_precede(const Gabion__FeedRecord *commit,
                         size_t n_names,
                         const Gabion__FeedRecord *other)
@@ -31,7 +32,9 @@ static bool may_precede(const Gabion__FeedRecord *commit,
                (other->flags & RECORD_HAS_DATA) == 0;
     }
     if (other->kind == GABION__RECORD_KIND__RECORD_LINK) {
-        return is_renamed && n_names == 1;
+        return is_renamed
+                   ? n_names == 1
+                   : other->ino != 0 && other->parent != 0 && n_names > 1;
     }
     return is_renamed || other->ino == 0 || n_names > 1;
 }

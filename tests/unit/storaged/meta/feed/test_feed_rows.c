@@ -3,9 +3,11 @@
 
 #include <check.h>
 
+#include "cluster/meta/feed_record.h"
 #include "cluster/meta/ino.h"
 #include "common/feature.h"
 #include "proto/wire.h"
+#include "storaged/meta/apply/feed_order.h"
 #include "storaged/meta/feed/feed_read.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
@@ -163,6 +165,41 @@ START_TEST(a_confined_client_sees_only_its_own_volume)
 }
 END_TEST
 
+static Gabion__FeedRecord *add_record(Gabion__FeedRow *row,
+                                      Gabion__RecordKind kind,
+                                      const char *name)
+{
+    Gabion__FeedRecord *record = WIRE_ADD(row, record, feed_record);
+
+    ck_assert_ptr_nonnull(record);
+    record->kind = kind;
+    record->ino = 7;
+    record->parent = 5;
+    ck_assert_int_eq(wire_copy(&record->name, name, strlen(name)), 0);
+    return record;
+}
+
+START_TEST(a_commit_precedes_a_later_link_in_another_shard)
+{
+    Gabion__FeedRow *row = gabion__feed_row__unpack(NULL, 0, NULL);
+    Gabion__FeedRecord *link;
+
+    ck_assert_ptr_nonnull(row);
+    link = add_record(row, GABION__RECORD_KIND__RECORD_LINK, "new");
+    link->tie = RECORD_TIE_IS_SHARED | 1;
+    link->time_ns = 1;
+    (void)add_record(row, GABION__RECORD_KIND__RECORD_INODE, "");
+    (void)add_record(row, GABION__RECORD_KIND__RECORD_INODE, "new");
+    (void)add_record(row, GABION__RECORD_KIND__RECORD_INODE, "old");
+    ck_assert_int_eq(feed_order_commit(row, 1), 0);
+    ck_assert_uint_eq(row->n_record, 3);
+    ck_assert_uint_eq(row->record[0]->name.len, 0);
+    ck_assert(wire_is_text(&row->record[1]->name, "old"));
+    ck_assert_ptr_eq(row->record[2], link);
+    gabion__feed_row__free_unpacked(row, NULL);
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("feed_rows");
@@ -175,5 +212,6 @@ int main(void)
     tcase_add_test(tcase, a_recovery_ends_the_recording);
     tcase_add_test(tcase, a_confined_client_sees_only_its_own_volume);
     suite_add_tcase(suite, tcase);
+    tcase_add_test(tcase, a_commit_precedes_a_later_link_in_another_shard);
     return run_suite(suite);
 }
