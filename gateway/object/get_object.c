@@ -19,6 +19,9 @@
 /* Query parameters with this prefix replace a stored header. */
 #define OVERRIDE_PREFIX "response-"
 
+/* The versions that a request tries to read while a mount overwrites them. */
+#define VERSIONS_MAX 4u
+
 /* The bytes of an object that a request selects. */
 struct download {
     struct s3_request *request;
@@ -28,6 +31,7 @@ struct download {
     uint32_t n_parts;            /* of the object, if a part is selected */
     struct s3_checksum checksum; /* of the selected bytes, if known */
     enum s3_error error;         /* why the user may not continue */
+    bool is_outdated;            /* before any byte was sent */
 };
 
 /* The header that a query parameter overrides, or NULL. */
@@ -176,16 +180,23 @@ static void set_headers(const struct download *download)
     }
 }
 
+/* The first call precedes the response, and settles its version. */
 static int read_body(void *context, uint64_t offset, void *buffer, size_t size)
 {
     struct download *download = context;
+    int rc;
 
     download->error = users_pace(download->request, USERS_DOWNLOAD, size);
     if (download->error != S3_OK) {
         return -EACCES;
     }
-    return object_read(&download->object, download->range.offset + offset,
-                       buffer, size);
+    rc = object_read(&download->object, download->range.offset + offset, buffer,
+                     size);
+    download->is_outdated = offset == 0 && rc == -ESTALE;
+    if (offset == 0 && rc == 0) {
+        set_headers(download);
+    }
+    return rc;
 }
 
 static enum s3_error send_body(struct download *download)
@@ -202,7 +213,7 @@ static enum s3_error send_body(struct download *download)
     if (download->error != S3_OK) {
         return download->error;
     }
-    return s3_fail_errno(request, rc);
+    return download->is_outdated ? S3_SLOW_DOWN : s3_fail_errno(request, rc);
 }
 
 /* The range that the request selects, if that does not depend on the object. */
@@ -219,10 +230,10 @@ static struct fs_span expect_range(const struct s3_request *request)
     return (struct fs_span){ range.offset, range.length };
 }
 
-enum s3_error handle_get_object(struct s3_request *request)
+static enum s3_error send_version(struct download *download)
 {
-    struct download download = { .request = request };
-    struct object *object = &download.object;
+    struct s3_request *request = download->request;
+    struct object *object = &download->object;
     struct object_name name = object_name_of(request);
     enum s3_error error = check_overrides(request);
 
@@ -244,11 +255,26 @@ enum s3_error handle_get_object(struct s3_request *request)
         (void)http_respond_stream(request->http, 304, object->size, NULL, NULL);
     }
     if (error == S3_OK) {
-        error = select_bytes(&download);
+        error = select_bytes(download);
     }
     if (error != S3_OK) {
         return error;
     }
-    set_headers(&download);
-    return send_body(&download);
+    if (request->operation == S3_OP_HEAD_OBJECT ||
+        download->range.length == 0) {
+        set_headers(download);
+    }
+    return send_body(download);
+}
+
+enum s3_error handle_get_object(struct s3_request *request)
+{
+    for (unsigned i = 1;; i++) {
+        struct download download = { .request = request };
+        enum s3_error error = send_version(&download);
+
+        if (!download.is_outdated || i == VERSIONS_MAX) {
+            return error;
+        }
+    }
 }
