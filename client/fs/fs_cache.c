@@ -215,14 +215,33 @@ static bool has_other_end(const struct fs_file *handle, const struct fs_io *io)
     return attr.size != io->offset + io->size;
 }
 
+/* Another client may have moved the file and removed its old directories. Then
+ * use the nearest that remains. Their recorded parents can form a cycle. */
+static int create_conflict(struct client *client,
+                           struct file_origin *origin,
+                           uint64_t *ret_ino)
+{
+    struct file_meta *meta = &client->file_meta.base;
+
+    for (unsigned depth = 0;; depth++) {
+        uint64_t above = inode_info_of(client->inodes, origin->parent).found_in;
+        int rc = meta->create_conflict(meta, origin, ret_ino);
+
+        if (rc != -ENOENT || depth == PATH_MAX || above == 0 ||
+            ino_realm(above) != ino_realm(origin->parent)) {
+            return rc;
+        }
+        origin->parent = above;
+    }
+}
+
 /* Open the handle's conflict file, or a new one if that is missing or
  * protected. */
 static int open_conflict(const struct fs_caller *caller,
                          struct fs_file *handle,
                          struct fs_file **ret_copy)
 {
-    const struct file_origin origin = inode_name_origin(handle->inode);
-    struct file_meta *meta = &handle->client->file_meta.base;
+    struct file_origin origin = inode_name_origin(handle->inode);
     LOCK_GUARD(&handle->conflict_lock);
     int rc = handle->conflict_ino != 0
                  ? fs_open(caller, handle->conflict_ino, O_WRONLY, ret_copy)
@@ -232,7 +251,7 @@ static int open_conflict(const struct fs_caller *caller,
     if ((rc != -ESTALE && rc != -EPERM) || origin.parent == 0) {
         return rc;
     }
-    rc = meta->create_conflict(meta, &origin, &ino);
+    rc = create_conflict(handle->client, &origin, &ino);
     if (rc != 0) {
         return rc;
     }

@@ -155,6 +155,19 @@ class Flags(unittest.TestCase):
             copies = there.glob("file.conflict-*")
             self.assertEqual([path.read_bytes() == new for path in copies], [True])
 
+    @unittest.skipIf(TOPS[0] == TOPS[1], "this needs two mounts")
+    def test_a_conflict_follows_a_moved_mapping(self):
+        here, there = (top / "moved_mapping" for top in TOPS)
+        (here / "old").mkdir(parents=True)
+        (here / "old/file").write_bytes(b"old")
+        with open(here / "old/file", "r+b") as file, mmap.mmap(file.fileno(), 0) as pages:
+            (there / "old/file").rename(there / "file")
+            (there / "old").rmdir()
+            set_flags(there / "file", IMMUTABLE)
+            pages[:] = b"new"
+            self.assertRaises(OSError, pages.flush)
+        self.assertEqual([path.read_bytes() for path in there.glob("file.conflict-*")], [b"new"])
+
     def test_both_forms_and_inheritance(self):
         (TOPS[0] / "heirs").mkdir()
         ioctl(TOPS[0] / "heirs", FSSETXATTR, 0x40 | 0x80)
