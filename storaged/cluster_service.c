@@ -264,11 +264,20 @@ static void reply_with_map(struct cluster_service *service,
     gabion__cluster_map__free_unpacked(message, NULL);
 }
 
-/* map_wait.done */
+/* map_wait.done. A node that is behind its caller notes each version on the
+ * way, or it could not make the delta. */
 static void finish_poll(struct map_wait *wait, struct cluster_map *map)
 {
     struct long_poll *long_poll = CONTAINER_OF(wait, struct long_poll, wait);
+    const Gabion__GetMapRequest *request =
+        (const Gabion__GetMapRequest *)rpc_request_message(long_poll->rpc);
 
+    if (wait->known < map->version && map->version <= request->known) {
+        note_base(long_poll->service, map);
+        wait->known = map->version;
+        map_tracker_wait(long_poll->service->maps, wait);
+        return;
+    }
     reply_with_map(long_poll->service, long_poll->rpc, map);
     free(long_poll);
 }
@@ -281,6 +290,7 @@ static void start_poll(struct cluster_service *service,
     uint32_t wait_ms =
         request->wait_ms < WAIT_MS_MAX ? request->wait_ms : WAIT_MS_MAX;
     struct long_poll *long_poll = malloc(sizeof *long_poll);
+    uint64_t known = request->known;
 
     if (long_poll == NULL) {
         rpc_reject(rpc, -ENOMEM, "out of memory");
@@ -290,12 +300,13 @@ static void start_poll(struct cluster_service *service,
         struct cluster_map *map = map_tracker_get(service->maps);
 
         note_base(service, map);
+        known = MIN(known, map->version);
         cluster_map_unref(map);
     }
     *long_poll =
         (struct long_poll){ .service = service,
                             .rpc = rpc,
-                            .wait = { .known = request->known,
+                            .wait = { .known = known,
                                       .deadline_ms = clock_mono_ms() + wait_ms,
                                       .done = finish_poll } };
     map_tracker_wait(service->maps, &long_poll->wait);
