@@ -119,7 +119,7 @@ sync "$mnt/written" "$mnt/read"
 pid=$(mount_pid)
 pause_processes "${nodes[@]}"
 exec 3>&- 4<&-
-sleep 3 # the leases become idle
+sleep 3 # the leases become idle after 2.5 s, and the stopped nodes cannot show their return
 umount -ic "$mnt"
 wait_until 60 has_ended "$pid" || fail "the client waits for the nodes"
 kill -CONT "${nodes[@]}"
