@@ -224,6 +224,15 @@ static bool name_taken(void *context, uint64_t parent, uint64_t ino)
     return !is_used && file_store_has_promise(client->files, ino);
 }
 
+static void invalidate_entries(struct client *client,
+                               uint64_t parent,
+                               uint64_t ino)
+{
+    leases_invalidate(client->leases, parent, ino);
+    name_cache_discard(client->names, parent);
+    inode_recall(client->inodes, parent);
+}
+
 /* Only the owner gets access, because the original may have had an ACL. */
 static int create_beside(struct client *client,
                          const struct file_origin *origin,
@@ -248,9 +257,73 @@ static int create_beside(struct client *client,
         rc = session_submit_for_conflict(client->session, body.parent, op);
     }
     free(body.name.data);
-    leases_invalidate(client->leases, body.parent, ino);
-    name_cache_discard(client->names, body.parent);
-    inode_recall(client->inodes, body.parent);
+    invalidate_entries(client, body.parent, ino);
+    return rc;
+}
+
+/* Name the draft in the nearest directory above the origin that accepts it. The
+ * recorded parents can be unknown, or form a cycle. */
+static int link_above(struct client *client,
+                      const struct file_origin *origin,
+                      uint64_t ino)
+{
+    Gabion__Link body = GABION__LINK__INIT;
+    int rc = -EPERM;
+
+    if (session_conflict_name(wire_text(origin->name), ino, &body.name) != 0) {
+        return -ENOMEM;
+    }
+    body.ino = ino;
+    body.parent = origin->parent;
+    body.draft_version = 1;
+    for (unsigned depth = 0; (rc == -EPERM || rc == -ENOENT) &&
+                             body.parent != client->root && depth < PATH_MAX;
+         depth++) {
+        uint64_t above = inode_info_of(client->inodes, body.parent).found_in;
+
+        body.parent = above != 0 ? above : client->root;
+        if (ino_realm(body.parent) != ino_realm(ino)) {
+            break;
+        }
+        rc = session_submit_for_conflict(client->session, body.parent,
+                                         session_op(&body.base));
+        invalidate_entries(client, body.parent, ino);
+    }
+    if (rc == 0) {
+        log_warn("a conflict file is created above its immutable directory "
+                 "ino=%#llx directory=%#llx",
+                 (unsigned long long)ino, (unsigned long long)body.parent);
+    }
+    free(body.name.data);
+    return rc;
+}
+
+/* A squashed client cannot add to an immutable directory. The file begins as a
+ * draft, because it must stay in the shard of the objects that it will take. */
+static int create_above(struct client *client,
+                        const struct file_origin *origin,
+                        uint64_t ino)
+{
+    Gabion__CreateDraft draft = GABION__CREATE_DRAFT__INIT;
+    Gabion__SetAttr owner = GABION__SET_ATTR__INIT;
+    struct inode *inode; /* held, so that no heartbeat releases the draft */
+    int rc = inode_hold(client->inodes, ino, NULL, &inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    draft.ino = owner.ino = ino;
+    owner.valid = SET_ATTR_UID | SET_ATTR_GID;
+    owner.uid = origin->uid;
+    owner.gid = origin->gid;
+    rc = session_submit_for_conflict(client->session, ino,
+                                     session_op(&draft.base));
+    if (rc == 0) {
+        rc = session_submit_for_conflict(client->session, ino,
+                                         session_op(&owner.base));
+    }
+    rc = rc != 0 ? rc : link_above(client, origin, ino);
+    inode_close(inode);
     return rc;
 }
 
@@ -278,6 +351,9 @@ int client_create_conflict(struct file_meta *meta,
     }
     *ret_ino = ino_in_realm(*ret_ino, ino_realm(origin->parent));
     rc = create_beside(client, origin, *ret_ino);
+    if (rc == -EPERM) {
+        rc = create_above(client, origin, *ret_ino);
+    }
     return rc == 0 && origin->policy != 0
                ? set_policy(client, *ret_ino, origin->policy)
                : rc;

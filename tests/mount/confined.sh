@@ -109,6 +109,19 @@ expect_error "Operation not permitted" mknod "$web/disk" b 8 0
 mknod "$web/whiteout" c 0 0
 expect_error "Operation not permitted" setfattr -n security.capability -v 0x0100000280000000000000000000000000000000 "$web/note"
 
+# A squashed client keeps refused pages in the nearest directory that is not immutable.
+mkdir -p "$web/open/closed/inner"
+printf old >"$web/open/closed/inner/file"
+python3 - "$web/open/closed/inner/file" "$ann/notes/open/closed" <<'END'
+import mmap, subprocess, sys, unittest
+with open(sys.argv[1], "r+b") as file, mmap.mmap(file.fileno(), 0) as pages:
+    subprocess.check_call(["chattr", "-R", "+i", sys.argv[2]])
+    pages[:] = b"new"
+    unittest.TestCase().assertRaises(OSError, pages.flush)
+END
+[ "$(cat "$ann"/notes/open/{closed/inner/*,file.conflict-*})" = oldnew ] || fail "the refused pages are lost"
+[ "$(stat -c %u:%a:%h "$web"/open/file.conflict-*)" = 65534:600:1 ] || fail "a wrong conflict file: $(ls -l "$web/open")"
+
 # limited NAME: what the cluster says of its limits
 limited() {
     gabion client limit "$1" | grep -o ' ops=.*\| bytes=.*'

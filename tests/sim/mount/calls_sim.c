@@ -90,6 +90,13 @@ static int serve(const struct meta_caller *caller,
         (fault == CALLS_SIM_LOSE_COMMITS && is_commit)) {
         return -EREMCHG;
     }
+    if (fault == CALLS_SIM_SQUASH && is_submit) {
+        const Gabion__SubmitRequest *request = (const void *)call->request;
+
+        for (size_t i = 0; i < request->n_op; i++) {
+            request->op[i]->ignores_flags = false;
+        }
+    }
     rc = shards_sim_serve(call, ret_reply);
     if (rc == 0 && ((fault == CALLS_SIM_LOSE_RESULTS && is_submit) ||
                     (fault == CALLS_SIM_LOSE_COMMIT_RESULTS && is_commit))) {

@@ -9,6 +9,7 @@ enum calls_sim_fault {
     CALLS_SIM_LOSE_RESULTS, /* ops are applied, but their replies are lost */
     CALLS_SIM_LOSE_COMMIT_RESULTS, /* the same, only for CommitWrites */
     CALLS_SIM_PARTITION, /* nothing arrives; the session will expire */
+    CALLS_SIM_SQUASH,    /* Op.ignores_flags is cleared */
 };
 
 /* Replaces the previous fault, of whichever client. */

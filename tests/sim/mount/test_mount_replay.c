@@ -287,6 +287,42 @@ START_TEST(an_immutable_directory_takes_conflict_files)
 }
 END_TEST
 
+/* The directory above is in another shard than the refused object. */
+START_TEST(a_squashed_client_keeps_its_writes_above_an_immutable_directory)
+{
+    static uint8_t data[LARGE];
+    const size_t size = _i % 2 == 0 ? SMALL : LARGE;
+    struct fs_entry far;
+    struct fs_file *file;
+
+    for (size_t i = 0; i < size; i++) {
+        data[i] = (uint8_t)('w' + i % 251);
+    }
+    pair_begin((uint64_t)_i, 2);
+    OK(fs_lookup(pair_client(writer), ino_of(writer, "/d"), "far", &far));
+    for (char name[] = "far/a"; name[4] < 'i'; name[4]++) { /* for a lease */
+        OK(pair_put(writer, name, 'o', 0));
+    }
+    OK(pair_put(writer, "far/large", 'o', LARGE)); /* the nodes are up */
+    put_and_hold("far/file", 'o');
+    become_idle();
+    OK(fs_open(CALLER(writer), ino_of(writer, "far/file"), O_RDWR, &file));
+    pair_set_paused(true);
+    OK(fs_write(CALLER(writer), file, SMALL, data, size));
+    OK(fs_close(file, NULL, NULL));
+    expire_session();
+    make_immutable("/d/far/file");
+    make_immutable("/d/far");
+    calls_sim_set_fault(pair_client(writer)->meta, CALLS_SIM_SQUASH);
+    ck_assert_int_eq(pair_sync(), -EIO);
+    ck_assert(pair_has("far/file", 'o', SMALL));
+    ck_assert(pair_has_conflict("file", 'w', size));
+    fs_forget(pair_client(writer), far.ino, 1);
+    pair_set_paused(false);
+    end();
+}
+END_TEST
+
 START_TEST(a_commit_in_doubt_to_a_removed_file_is_kept)
 {
     pair_begin((uint64_t)_i, 1);
@@ -518,6 +554,9 @@ int main(void)
                         2 * N_CONFLICTS);
     tcase_add_loop_test(tcase, an_immutable_directory_takes_conflict_files, 0,
                         4);
+    tcase_add_loop_test(
+        tcase, a_squashed_client_keeps_its_writes_above_an_immutable_directory,
+        0, 4);
     tcase_add_loop_test(tcase, a_commit_in_doubt_to_a_removed_file_is_kept, 0,
                         2);
     tcase_add_loop_test(tcase, a_commit_that_the_shard_has_forgotten_is_kept, 0,
