@@ -70,6 +70,10 @@ static void end_loop(struct mount *mount)
     fs_cache_stop(mount->ops.client); /* needs the workers */
     fuse_session_exit(mount->ops.session);
     while (!__atomic_load_n(&mount->is_over, __ATOMIC_ACQUIRE)) {
+        /* No worker may be left to notice the end of the filesystem. */
+        if (!succession_is_connected(mount->succession)) {
+            fs_expect_disconnect(mount->ops.client);
+        }
         (void)pthread_kill(mount->main_thread, SIGUSR1);
         (void)nanosleep(&pause, NULL);
     }

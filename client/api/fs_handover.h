@@ -72,7 +72,7 @@ void fs_thaw(struct client *client);
 void fs_abandon(struct client *client);
 
 /* The front end has ended without a successor, and nothing awaits the results
- * of its calls in progress. Unless changes are unsaved, those calls no longer
+ * of its calls in progress. Once all changes are saved, those calls no longer
  * retry, because the end of the session releases its leases and locks. */
 void fs_expect_disconnect(struct client *client);
 

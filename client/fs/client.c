@@ -188,6 +188,19 @@ static void check_restored(struct client *client, const struct cluster_map *map)
 }
 
 #define DRAIN_RETRY_MS 1000
+#define SAVED_POLL_MS  50
+
+/* Returns the delay until the next check. Data may turn into a deferred op, so
+ * it is checked first. */
+static int64_t stop_retrying_if_saved(struct client *client)
+{
+    if (file_store_has_unsaved(client->files) ||
+        session_n_deferred(client->session) > 0) {
+        return SAVED_POLL_MS;
+    }
+    meta_client_stop_retrying(client->meta);
+    return WORKER_NO_TIMER;
+}
 
 /* A worker_step. The client already refuses new writes in those realms. */
 static int64_t drain(void *context)
@@ -195,6 +208,9 @@ static int64_t drain(void *context)
     struct client *client = context;
     uint64_t version = client->draining_version;
 
+    if (client->expects_disconnect) {
+        return stop_retrying_if_saved(client);
+    }
     if (version > client->drained_version) {
         if (fs_cache_write_all_mapped(client) != 0 || fs_sync(client) != 0) {
             return DRAIN_RETRY_MS;

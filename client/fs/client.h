@@ -98,8 +98,10 @@ struct client {
     uint32_t spilling CACHED; /* atomic: file_store_config.spilling */
     uint64_t n_lost HINT;     /* atomic: number of sessions that have expired */
     bool has_lost_slots CACHED; /* atomic: a restore has undone slot moves */
-    /* Sends all cached changes when a map has draining realms. */
+    /* Sends all cached changes when a map has draining realms. After
+     * fs_expect_disconnect(), it ends the retries once all are saved. */
     struct worker drainer;
+    _Atomic bool expects_disconnect TRANSIENT;
     _Atomic bool is_draining CACHED; /* set before `meta` refuses writes */
     _Atomic uint64_t draining_version CACHED; /* of the current map; or 0 */
     _Atomic uint64_t drained_version REBUILT; /* as in MountReport */

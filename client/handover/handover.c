@@ -210,13 +210,10 @@ void fs_abandon(struct client *client)
     session_abandon(client->session);
 }
 
-/* Data may turn into a deferred op, so it is checked first. */
 void fs_expect_disconnect(struct client *client)
 {
-    if (!file_store_has_unsaved(client->files) &&
-        session_n_deferred(client->session) == 0) {
-        meta_client_stop_retrying(client->meta);
-    }
+    client->expects_disconnect = true;
+    worker_wake(&client->drainer);
 }
 
 /* --------------------------------------------------------- the new process */

@@ -59,6 +59,31 @@ kill -9 "$pid"
 wait_until 60 has_restarted 3 || fail "the mount has not restarted again"
 ! grep "deferred_ops=[1-9]" "$work/cluster/mount.log" || fail "changes were deferred"
 
+# This precedes the first listener, for which mounts write back at once.
+echo "A close that cannot reach its shard holds up an exit only until all data is saved"
+exiting=$work/exiting
+cluster mount "$exiting" hard,leases=no,syncfs=no,timeout=1s,writeback_time=1min,log_level=debug >/dev/null
+pid=$(cat "$work"/cluster/mounts/*exiting)
+python3 -c 'import fcntl, signal, sys
+locked, written = open(sys.argv[1]), open(sys.argv[2], "r+b", buffering=0)
+fcntl.flock(locked, fcntl.LOCK_EX)
+written.write(b"later")
+open(sys.argv[3], "w").close()
+signal.pause()' "$exiting/${dir##*/}/read" "$exiting/near" "$work/buffered" &
+writer=$!
+loads+=("$writer")
+wait_until 60 test -e "$work/buffered" || fail "the writer has not written"
+cluster kill "$node"
+pause_processes "$(cat "$work/cluster/node$(leader_of 0)/pid")"
+kill -9 "$writer"
+wait "$writer" || true
+wait_until 60 grep -q "retrying metadata call.*Submit shard=1 " "$work/cluster/mount.log" || fail "the close does not wait"
+umount -ic "$exiting"
+signal_nodes CONT "$(leader_of 0)"
+wait_until 60 has_ended "$pid" || fail "the client waits for a shard that has all its changes"
+cluster start "$node"
+[ "$(cat "$mnt/near")" = later ] || fail "the client has not saved its data"
+
 echo "A close that cannot reach the feed of changes holds up no upgrade"
 gabion watch / --cursor "$work/cursor" --once
 { exec 3>"$dir/empty" && touch "$work/opened" && exec sleep 600; } &

@@ -108,18 +108,28 @@ remount
 check_metadata
 
 echo "with nothing unsaved, the client exits although it cannot return its leases and locks"
-MOUNT_OPTIONS=$MOUNT_OPTIONS,syncfs=no remount # with fuseblk, close(2) would wait
+MOUNT_OPTIONS=$MOUNT_OPTIONS,syncfs=no,log_level=debug remount # with fuseblk, close(2) would wait
 exec 3<>"$mnt/read" 4<"$mnt/direct"
 flock 4
 echo changed >&3
-for i in {1..5}; do # only this file gets a lease that outlasts its close
-    echo "$i" >>"$mnt/written"
-done
-sync "$mnt/written" "$mnt/read"
 pid=$(mount_pid)
-pause_processes "${nodes[@]}"
+
+retries_op_after() { # LINE
+    tail -n "+$(($1 + 1))" "$work/cluster/mount.log" | contains "retrying metadata call.*Submit"
+}
+
+# This fails if the lease has become idle and was returned before the nodes have stopped.
+hold_up_lease_return() {
+    kill -CONT "${nodes[@]}"
+    for i in {1..5}; do # only this file gets a lease that outlasts its close
+        echo "$i" >>"$mnt/written" || fail "cannot append"
+    done
+    sync "$mnt/written" "$mnt/read" || fail "cannot sync"
+    pause_processes "${nodes[@]}"
+    wait_until 10 retries_op_after "$(wc -l <"$work/cluster/mount.log")"
+}
+wait_until 120 hold_up_lease_return || fail "the client does not try to return its lease"
 exec 3>&- 4<&-
-sleep 3 # the leases become idle after 2.5 s, and the stopped nodes cannot show their return
 umount -ic "$mnt"
 wait_until 60 has_ended "$pid" || fail "the client waits for the nodes"
 kill -CONT "${nodes[@]}"
