@@ -19,6 +19,10 @@
 #define STREAM_FIRST_SIZE (32u << 10)
 #define STREAM_BLOCK_SIZE (128u << 10)
 
+/* A stream up to this size is read whole, so its connection is never cut. That
+ * takes no more memory. */
+#define STREAM_WHOLE_SIZE_MAX (STREAM_FIRST_SIZE + STREAM_BLOCK_SIZE)
+
 /* A few long streams have a larger buffer, which saves system calls and
  * wake-ups. It must still fit into a core's cache, with its source and its copy
  * in the socket. Each piece must be sent within the idle timeout, so only a
@@ -198,7 +202,9 @@ int http_respond_stream(struct http_request *request,
 {
     struct exchange *exchange = exchange_of(request);
     bool has_body = !is_head(request) && status != MHD_HTTP_NOT_MODIFIED;
-    size_t first_size = has_body ? MIN(size, STREAM_FIRST_SIZE) : 0;
+    size_t first_size = !has_body                       ? 0
+                        : size <= STREAM_WHOLE_SIZE_MAX ? size
+                                                        : STREAM_FIRST_SIZE;
     void *first = arena_reserve(request->arena, first_size);
     int rc = first_size > 0 ? read(context, 0, first, first_size) : 0;
 

@@ -7,6 +7,7 @@ The environment is that of tests/s3/s3test.py, except that this program starts t
 """
 import collections
 import concurrent.futures
+import http.client
 import itertools
 import mmap
 import os
@@ -24,6 +25,7 @@ N_CELLS = 18
 LOG = ("log", 0)
 LINE = b"a line\n"
 STEPS_PER_REPORT = 20
+UNCUT_SIZE_MAX = 160 * 1024  # see docs/s3-objects.md; only the log of a long run exceeds it
 
 history = collections.defaultdict(list)  # by file name and cell
 values = itertools.count(1)
@@ -95,8 +97,12 @@ class S3Reader:
 
     def step(self):
         name, begin = self.rng.choice((*CELL_SIZES, "log")), time.monotonic()
-        response = s3test.request("GET", f"/{BUCKET}/{name}", user=s3test.main_user(),
-                                  endpoint=self.endpoint)
+        try:
+            response = s3test.request("GET", f"/{BUCKET}/{name}", user=s3test.main_user(),
+                                      endpoint=self.endpoint)
+        except http.client.IncompleteRead as cut:
+            assert len(cut.partial) + cut.expected > UNCUT_SIZE_MAX, f"the GET of {name} was cut"
+            return
         if response.status != 503:
             assert response.status == 200, response
             record_content(name, begin, response.body, "S3")

@@ -4,6 +4,7 @@ import concurrent.futures
 import hashlib
 import http.client
 import json
+import os
 import subprocess
 import time
 import urllib.parse
@@ -207,6 +208,27 @@ class Users(s3test.TestCase):
             response = s3test.request(method, f"/{self.bucket}/key", body=body, user=user)
             self.assertEqual(response.status, 200)
             self.assertGreater(time.monotonic() - start, 0.9, method)
+
+    def test_a_delayed_get_returns_one_version_of_an_overwritten_file(self):
+        user = s3test.new_user("--path", f"{s3test.BUCKETS}/{self.bucket}")
+        old, new = (letter * 160 * 1024 for letter in (b"a", b"b"))
+        keys = [str(number) for number in range(32)]
+        for key in keys:
+            response = s3test.request("PUT", f"/{self.bucket}/{key}", body=old, user=user)
+            self.assertEqual(response.status, 200)
+        s3test.gabion("client", "limit", user.name, "--bytes", "1M")
+        with s3test.Gateway() as gateway, concurrent.futures.ThreadPoolExecutor(len(keys)) as pool:
+            gets = [pool.submit(s3test.request, "GET", f"/{self.bucket}/{key}", user=user,
+                                endpoint=gateway.endpoint) for key in keys]
+            s3test.wait_until(lambda: sum(get.done() for get in gets) >= 8, "the limit applies")
+            for key in reversed(keys):
+                with open(self.directory / key, "r+b", buffering=0) as file:
+                    file.write(new)
+                    os.fsync(file.fileno())
+            for response in (get.result() for get in gets):
+                self.assertEqual(response.status, 200)
+                is_old = hashlib.md5(old).hexdigest() in response.headers["ETag"]
+                self.assertEqual(response.body, old if is_old else new)
 
 
 if __name__ == "__main__":
