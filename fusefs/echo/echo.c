@@ -62,12 +62,15 @@ int echo_new(struct ops_context *ops, bool is_enabled, struct echo **ret_echo)
     if (echo == NULL) {
         return -ENOMEM;
     }
+    if (is_enabled && echo_listings_init(&echo->changes.listings, ops) != 0) {
+        free(echo);
+        return -ENOMEM;
+    }
     echo->ops = ops;
     echo->is_enabled = is_enabled;
     tree = &echo->changes.tree;
     tree->client = ops->client;
     tree->use.ops = ops;
-    echo->changes.listings.ops = ops;
     if (getrandom(&tree->salt, sizeof tree->salt, GRND_NONBLOCK) < 0) {
         tree->salt = mix64((uint64_t)clock_boot_ns());
     }
@@ -616,6 +619,7 @@ void echo_free(struct echo *echo)
         end_thread(echo, 0);
         (void)await_process(echo, IDLE_MS);
         echo_backlog_close(&echo->backlog);
+        echo_listings_close(&echo->changes.listings);
         echo_rescan_close(&echo->rescan);
         echo_use_close(&echo->changes.tree.use);
         free(echo->cursor);

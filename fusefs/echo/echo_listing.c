@@ -1,6 +1,8 @@
 #include "fusefs/echo/echo_listing.h"
 
+#include <errno.h>
 #include <linux/fuse.h>
+#include <stdlib.h>
 #include <sys/param.h>
 
 #include "common/clock.h"
@@ -21,6 +23,19 @@
 /* The longest time between the listings of a watcher that is behind, unless it
  * is waiting for the mount. */
 #define QUEUED_MS 500
+
+int echo_listings_init(struct echo_listings *listings,
+                       const struct ops_context *ops)
+{
+    listings->ops = ops;
+    listings->newcomers = calloc(ECHO_NEW_MAX, sizeof *listings->newcomers);
+    return listings->newcomers != NULL ? 0 : -ENOMEM;
+}
+
+void echo_listings_close(struct echo_listings *listings)
+{
+    free(listings->newcomers);
+}
 
 /* The directory of echo_reply_last_listed(), or NULL if that was long ago. */
 static const struct echo_newcomer *find_last_listed(

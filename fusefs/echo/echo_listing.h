@@ -24,9 +24,16 @@ enum echo_listing {
 };
 
 struct echo_listings {
-    const struct ops_context *ops;                /* borrowed */
-    struct echo_newcomer newcomers[ECHO_NEW_MAX]; /* by hash */
+    const struct ops_context *ops;   /* borrowed */
+    struct echo_newcomer *newcomers; /* owned: ECHO_NEW_MAX, by hash */
 } TRANSIENT;
+
+/* Errors: -ENOMEM */
+MUST_CHECK int echo_listings_init(struct echo_listings *listings,
+                                  const struct ops_context *ops);
+
+/* A zeroed struct is allowed. */
+void echo_listings_close(struct echo_listings *listings);
 
 /* The directory's event has been raised, after echo_reply_expect_lister(). */
 void echo_listing_expect(struct echo_listings *listings,

@@ -106,7 +106,8 @@ static uint64_t take(void)
 static void begin_tree(void)
 {
     now_ms += 100000;
-    listings.ops = &ops;
+    echo_listings_close(&listings);
+    ck_assert_int_eq(echo_listings_init(&listings, &ops), 0);
     echo_reply_init(&ops);
     announce(TOP, 1);
     list(TOP);
