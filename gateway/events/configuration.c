@@ -179,6 +179,28 @@ static enum s3_error note_rules(struct s3_request *request,
     return s3_fail_errno(request, rc);
 }
 
+static enum s3_error replace_rules(struct s3_request *request,
+                                   struct replacement *replacement)
+{
+    struct fs_mutex *mutex = NULL;
+    enum s3_error error;
+    int rc =
+        replacement->wanted.n_rules > 0
+            ? fs_whole_lock(request->store->client, request->bucket->info.ino,
+                            PROGRESS_RULES_MUTEX, true, &mutex)
+            : 0;
+
+    if (rc != 0) {
+        return rc == -ENOENT ? S3_NO_SUCH_BUCKET : s3_fail_errno(request, rc);
+    }
+    error = access_update_bucket(request, set_rules, replacement);
+    if (error == S3_OK) {
+        error = note_rules(request, replacement);
+    }
+    fs_whole_unlock(mutex);
+    return error;
+}
+
 enum s3_error handle_put_bucket_notification(struct s3_request *request)
 {
     struct replacement replacement = { GABION__S3__NOTIFICATION__INIT,
@@ -199,10 +221,7 @@ enum s3_error handle_put_bucket_notification(struct s3_request *request)
         error = find_starts(request, &replacement.wanted);
     }
     if (error == S3_OK) {
-        error = access_update_bucket(request, set_rules, &replacement);
-    }
-    if (error == S3_OK) {
-        error = note_rules(request, &replacement);
+        error = replace_rules(request, &replacement);
     }
     return error == S3_OK ? s3_reply_empty(request, 200) : error;
 }

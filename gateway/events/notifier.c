@@ -158,6 +158,25 @@ static int take_turn(struct courier *courier, uint64_t progress_ino)
     return rc == DELIVERY_OVER ? 0 : rc;
 }
 
+/* Whether a PUT is at work on a subscriber, and will start the webhook. After
+ * an error the result is false, which at worst causes a needless scan. */
+static bool has_put_in_progress(const struct subscribers *set)
+{
+    HASH_TABLE_FOR_EACH (link, &set->table) {
+        const struct subscriber *subscriber =
+            HASH_ENTRY(link, struct subscriber, link);
+        struct fs_mutex *mutex = NULL;
+        int rc = fs_whole_lock(set->store->client, subscriber->bucket.info.ino,
+                               PROGRESS_RULES_MUTEX, false, &mutex);
+
+        fs_whole_unlock(mutex);
+        if (rc == -EBUSY) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Start an unused webhook if a bucket has got rules for it without a PUT. */
 static int search_subscribers(struct courier *courier, struct arena *arena)
 {
@@ -165,11 +184,11 @@ static int search_subscribers(struct courier *courier, struct arena *arena)
                                .webhook = courier->webhook };
     Gabion__S3__NotificationStart *start;
     int rc = subscribers_load_all(&set);
-    bool is_used = set.table.n_entries > 0;
+    bool is_copied = set.table.n_entries > 0 && !has_put_in_progress(&set);
 
     subscribers_close(&set);
     courier->next_search_ms = clock_mono_ms() + SEARCH_MS;
-    if (rc != 0 || !is_used) {
+    if (rc != 0 || !is_copied) {
         return rc;
     }
     rc = progress_find_start(arena, courier->store, courier->webhook, &start);

@@ -23,12 +23,21 @@ int progress_load(struct arena *arena,
                   const char *webhook,
                   struct progress *ret_progress)
 {
+    return progress_load_path(arena, store, path_of(arena, webhook),
+                              ret_progress);
+}
+
+int progress_load_path(struct arena *arena,
+                       const struct store *store,
+                       const char *path,
+                       struct progress *ret_progress)
+{
     struct tree tree = { .client = store->client };
     Gabion__S3__Annotation *annotation;
     int rc = store_find_root(store, &tree.root);
 
     if (rc == 0) {
-        rc = tree_lookup(tree, path_of(arena, webhook), &ret_progress->info);
+        rc = tree_lookup(tree, path, &ret_progress->info);
     }
     if (rc != 0) {
         return rc;
@@ -74,15 +83,15 @@ static int ignore_event(void *context, const struct feed_event *event)
     return 0;
 }
 
-/* A cursor without the position of some shard would begin with a gap. */
+/* A cursor without the position of some shard would begin with a gap. A feed
+ * starts without a slow shard, so feed_is_started() is not enough. */
 static int wait_for_shards(struct feed *feed)
 {
-    int64_t end_ms = clock_mono_ms() + START_MS_MAX;
+    const int64_t began_ms = clock_mono_ms();
     int rc = 0;
 
-    while (rc == 0 &&
-           (!feed_is_started(feed) || feed_n_unreachable(feed) > 0)) {
-        rc = clock_mono_ms() < end_ms
+    while (rc == 0 && !feed_has_reached(feed, began_ms)) {
+        rc = clock_mono_ms() < began_ms + START_MS_MAX
                  ? feed_read(feed, clock_mono_ms() + START_POLL_MS,
                              ignore_event, NULL)
                  : -ETIMEDOUT;

@@ -7,6 +7,10 @@
 #include "gateway/store/annotation.h"
 #include "gateway/store/store.h"
 
+/* A mutex of the bucket. A PUT holds it from before it stores the rules until
+ * after progress_note_rules(), so that they are not taken for copied ones. */
+#define PROGRESS_RULES_MUTEX UINT64_C(0x72756c6573)
+
 /* Everything is in an arena. */
 struct progress {
     struct fs_info info;
@@ -18,6 +22,12 @@ MUST_CHECK int progress_load(struct arena *arena,
                              const struct store *store,
                              const char *webhook,
                              struct progress *ret_progress);
+
+/* As progress_load(), for the annotation of any path below ROOT. */
+MUST_CHECK int progress_load_path(struct arena *arena,
+                                  const struct store *store,
+                                  const char *path,
+                                  struct progress *ret_progress);
 
 /* Store `progress->stored`. Errors: FS_CONDITION_FAILED it has changed since it
  * was loaded */
