@@ -88,6 +88,9 @@ struct feed_config {
      * so that it can continue: at least a minute, at most FEED_KEEP_S_MAX. */
     uint32_t keep_s;
     bool skips_own; /* omit the changes of this client */
+    /* Wait for all records of a transaction, even if a shard is slow or down.
+     * The removal of a directory then follows the last changes in it. */
+    bool awaits_transactions;
     /* Whether a change of the inode or its entry in `parent` is of interest.
      * This saves finding its path. NULL: all are. */
     bool (*is_wanted)(void *context, uint64_t parent, uint64_t ino);

@@ -169,6 +169,28 @@ static bool has_all_links(const struct feed *feed,
     return true;
 }
 
+/* Whether to wait for the missing records of a transaction. They never come if
+ * the listener has begun after them, or if follow_ties() has found a cycle. */
+static bool awaits_rest(const struct feed *feed, const struct feed_item *item)
+{
+    bool is_awaited = false;
+
+    if (feed->polled_ms < item->received_ms + TIE_MS) {
+        return true;
+    }
+    for (uint32_t i = 0; feed->config.awaits_transactions && i < feed->n_shards;
+         i++) {
+        const struct feed_shard *shard = &feed->shards[i];
+
+        if (has_tie_ahead(shard, tie_of(item))) {
+            return false;
+        }
+        is_awaited |= feed_shard_head(shard) == NULL &&
+                      shard->complete_ms < item->received_ms;
+    }
+    return is_awaited;
+}
+
 static bool awaits_shards(const struct feed *feed, const struct feed_item *item)
 {
     for (uint32_t i = 0; i < feed->n_shards; i++) {
@@ -222,8 +244,8 @@ int feed_merge_next(struct feed *feed, struct feed_visitor *visitor)
     n = list_op(feed, number, sources);
     if (awaits_shards(feed, head) ||
         (is_shared(tie) && hash_table_find(&feed->ties, tie) == NULL &&
-         feed->polled_ms < head->received_ms + TIE_MS &&
-         !(has_all_entries(sources, n) && has_all_links(feed, sources, n)))) {
+         !(has_all_entries(sources, n) && has_all_links(feed, sources, n)) &&
+         awaits_rest(feed, head))) {
         return -ENODATA;
     }
     rc = feed_emit(feed, sources, n, visitor);

@@ -51,6 +51,7 @@ static int open_feed(struct delivery *delivery, const char *cursor)
     struct feed_config config = {
         .cursor = cursor,
         .keep_s = (uint32_t)(delivery->courier->webhook->keep_ms / MS_PER_S),
+        .awaits_transactions = true,
         .is_wanted = count_change,
         .context = delivery,
     };
