@@ -2,7 +2,12 @@
  * whose sequencer is that of the first message that is still to be sent.
  *
  * The numbers of two successive files differ by the space of the first. They
- * therefore show the size of the queue, and whether a file is missing. */
+ * therefore show the size of the queue, and whether a file is missing.
+ *
+ * For the first and the last file, that takes the *bounds*: a Progress in the
+ * annotation of the directory. All files from its sequencer to before its
+ * generation must exist. The bounds rise after a file is stored, and before one
+ * is removed. */
 #include "gateway/events/queue.h"
 
 #include <inttypes.h>
@@ -89,28 +94,72 @@ static int find_file(const struct queue *queue,
     return rc == -ENOENT ? 0 : rc;
 }
 
+/* ------------------------------------------------------------------ bounds */
+
+static int raise_bounds(const struct queue *queue, uint64_t first, uint64_t end)
+{
+    int rc = FS_CONDITION_FAILED;
+
+    for (unsigned i = 0; i < STORE_ATTEMPTS_MAX && rc == FS_CONDITION_FAILED;
+         i++) {
+        struct arena arena = { 0 };
+        struct progress bounds;
+
+        rc = progress_load_path(&arena, queue->store,
+                                directory_path(queue, &arena), &bounds);
+        if (rc == 0) {
+            bounds.stored->sequencer = MAX(bounds.stored->sequencer, first);
+            bounds.stored->generation = MAX(bounds.stored->generation, end);
+            rc = progress_store(queue->store, &bounds);
+        }
+        arena_close(&arena);
+    }
+    /* A full cluster still sends events, and may report a needless gap. */
+    return rc == -ENOENT || rc == -ENOSPC ? 0 : rc;
+}
+
+/* Extend the queue to the files that exist. */
+static int include_files(struct queue *queue)
+{
+    struct found_file last = { 0 };
+    int rc = find_file(queue, 1, &last);
+
+    if (last.number == 0) {
+        return rc;
+    }
+    queue->first = queue->first < queue->end ? MIN(queue->first, last.number)
+                                             : last.number;
+    for (uint64_t step = UINT64_C(1) << 62; rc == 0 && step > 0; step /= 2) {
+        rc = find_file(queue, last.number + step, &last);
+    }
+    queue->end = MAX(queue->end, number_after(last.number, last.size));
+    return rc;
+}
+
 int queue_init(struct queue *queue,
                const struct store *store,
                const struct webhook *webhook)
 {
-    struct found_file last = { 0 };
+    struct arena arena = { 0 };
+    struct progress bounds;
     int rc;
 
     *queue = (struct queue){ .store = store, .webhook = webhook };
     (void)pthread_mutex_init(&queue->lock, NULL);
     clock_cond_init(&queue->emptied);
-    rc = find_file(queue, 1, &last);
-    if (last.number == 0) {
+    rc = progress_load_path(&arena, store, directory_path(queue, &arena),
+                            &bounds);
+    if (rc == 0) {
+        queue->first = bounds.stored->sequencer;
+        queue->end = bounds.stored->generation;
+        rc = include_files(queue);
+    }
+    arena_close(&arena);
+    if (queue->first >= queue->end) {
         /* A gateway that has lost its turn unnoticed has other numbers. */
-        queue->first = queue->end = (uint64_t)clock_real_ns();
-        return rc;
+        queue->first = queue->end = MAX(queue->end, (uint64_t)clock_real_ns());
     }
-    queue->first = last.number;
-    for (uint64_t step = UINT64_C(1) << 62; rc == 0 && step > 0; step /= 2) {
-        rc = find_file(queue, last.number + step, &last);
-    }
-    queue->end = number_after(last.number, last.size);
-    return rc;
+    return rc == -ENOENT ? 0 : rc;
 }
 
 void queue_close(struct queue *queue)
@@ -210,7 +259,7 @@ static int store_tail(const struct queue *queue)
 
 int queue_flush(struct queue *queue)
 {
-    uint64_t stored_size;
+    uint64_t first;
     int rc;
 
     trim_tail(queue);
@@ -218,14 +267,16 @@ int queue_flush(struct queue *queue)
         return 0;
     }
     (void)pthread_mutex_lock(&queue->lock);
-    stored_size = queue->end - queue->first;
+    first = queue->first;
     (void)pthread_mutex_unlock(&queue->lock);
-    rc = stored_size < queue->webhook->queue_size ? store_tail(queue) : -EFBIG;
+    rc = queue->end - first < queue->webhook->queue_size ? store_tail(queue)
+                                                         : -EFBIG;
     if (rc == 0) { /* an offset in the tail is now one in the file */
         (void)pthread_mutex_lock(&queue->lock);
         queue->end = number_after(queue->end, queue->tail_size);
         queue->tail_size = 0;
         (void)pthread_mutex_unlock(&queue->lock);
+        rc = raise_bounds(queue, first, queue->end);
     }
     return rc;
 }
@@ -293,19 +344,25 @@ static int leave_file(struct queue *queue, uint64_t end)
                                           info->content_version };
     struct found_file next = { .number =
                                    number_after(queue->first, info->size) };
-    int rc = info->ino != 0 ? fs_whole_remove(queue->store->client,
-                                              queue->file.name, is_same, NULL)
-                            : 0;
+    int rc = 0;
 
-    rc = store_is_conflict(rc) ? 0 : rc;
-    if (rc == 0 && queue->file.is_damaged) {
+    if (queue->file.is_damaged) {
         next.number = end;
         rc = find_file(queue, queue->first + 1, &next);
+    }
+    next.number = MIN(next.number, end);
+    if (rc == 0) {
+        rc = raise_bounds(queue, next.number, end);
+    }
+    if (rc == 0 && info->ino != 0) {
+        rc = fs_whole_remove(queue->store->client, queue->file.name, is_same,
+                             NULL);
+        rc = store_is_conflict(rc) ? 0 : rc;
     }
     if (rc == 0) {
         unload_file(queue);
         (void)pthread_mutex_lock(&queue->lock);
-        queue->first = MIN(next.number, end);
+        queue->first = next.number;
         queue->offset = 0;
         (void)pthread_mutex_unlock(&queue->lock);
     }

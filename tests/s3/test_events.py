@@ -12,6 +12,8 @@ import webhooks
 from s3test import wait_until
 from webhooks import metric
 
+CURSOR = re.compile(rb"09(?:[0-9a-f]{2}){20,}")
+
 
 class Events(webhooks.TestCase):
     def setUp(self):
@@ -19,16 +21,23 @@ class Events(webhooks.TestCase):
         self.hook = self.webhook(buckets="other, test-*")
         self.server = self.enterContext(self.gateway(self.hook))
         self.configure(self.server, self.hook.rule() | {"Id": "all"})
+        self.seen = set()
 
     def expect(self, *events, last="end"):
-        """Exactly these events have occurred since the last call. Returns their records."""
+        """Exactly these events have occurred since the last call. Returns their records.
+        A message may be delivered again, with the same sequencer."""
         last = s3test.unique(last) + ".jpg"
         self.hook.wait_for(*events)
         final = f"Put {last} {self.put(last).get('VersionId', '')}".removesuffix("null").strip()
         self.hook.wait_for(final)
-        self.assertEqual(set(self.hook.events()), {*events, final})
-        records, self.hook.records = self.hook.records, []
-        return records
+        new = {}
+        for event, record in zip(self.hook.events(), self.hook.records):
+            if (identity := (event, record["s3"]["object"]["sequencer"])) not in self.seen:
+                self.seen.add(identity)
+                new[identity] = record
+        warnings = re.findall(".*webhook=.*", self.server.log())
+        self.assertFalse({event for event, _ in new} ^ {*events, final}, warnings)
+        return list(new.values())
 
     def rules(self):
         reply = self.second.get_bucket_notification_configuration(Bucket=self.bucket)
@@ -187,6 +196,14 @@ def crc32c(data):
     return (crc ^ 0xffffffff).to_bytes(4, "little")
 
 
+def varint(number):
+    return bytes([number]) if number < 128 else bytes([number & 127 | 128]) + varint(number >> 7)
+
+
+def annotation(path):
+    return b"".join(os.getxattr(path, name) for name in os.listxattr(path))
+
+
 @contextlib.contextmanager
 def paused(gateway, hook):
     """The gateway keeps its turn, so that none reads the feed."""
@@ -207,10 +224,29 @@ class Delivery(webhooks.TestCase):
     def queue(self, hook):
         return sorted(s3test.MOUNTED_BUCKETS.glob(f".gabion-s3/queues/{hook.name}/*"))
 
+    def is_last_file_noted(self, hook):
+        """The bounds of the queue end after its last file: see queue.c."""
+        last = self.queue(hook)[-1]
+        end = int(last.name.removeprefix("events-"), 16) + last.stat().st_size + 4096
+        return varint(end) in annotation(last.parent)
+
+    def is_place_noted(self, hook):
+        """The next turn begins with the message that the webhook has refused last."""
+        first = self.queue(hook)[0]
+        sent = hook.records[-1]["s3"]["object"]["key"]
+        sequencer = int(hook.last_refused["Records"][0]["s3"]["object"]["sequencer"], 16)
+        return (f"\0{sent}\0".encode() not in first.read_bytes()
+                or varint(sequencer) in annotation(first))
+
+    def wait_until_unused(self, gateway, hook):
+        """A turn may also end by an error, and then leaves its cursor."""
+        wait_until(lambda: not CURSOR.search(os.getxattr(*self.progress(hook))), "it has no cursor")
+        wait_until(lambda: not metric(gateway, "events_delivering", hook), "nothing runs")
+
     def lose_cursor(self, hook, is_damaged=False):
         """No shard has the records after the stored cursor any more."""
         value = os.getxattr(*self.progress(hook))
-        text = re.search(rb"09(?:[0-9a-f]{2}){20,}", value)[0]
+        text = CURSOR.search(value)[0]
         cursor = bytearray.fromhex(text.decode())
         start = 9
         while start < len(cursor) - 4:  # the epoch of each position: see FeedCursor
@@ -317,7 +353,7 @@ class Delivery(webhooks.TestCase):
         self.put("unwatched")
         with self.gateway(hook) as gateway:
             hook.wait_for("Put a/b")
-            wait_until(lambda: not metric(gateway, "events_delivering", hook), "nothing runs")
+            self.wait_until_unused(gateway, hook)
         names = [record["s3"]["bucket"]["name"] for record in hook.records]
         self.assertEqual(set(zip(names, hook.events())), {
             (f"{renamed}-old", "Delete a/b"), (renamed, "Delete a/"),
@@ -335,9 +371,10 @@ class Delivery(webhooks.TestCase):
             wait_until(lambda: sum(file.read_bytes().count(b"\0last\0")
                                    for file in self.queue(hook)) >= 2, "the events are stored")
         self.lose_cursor(hook)
-        hook.status, hook.refused, hook.requests = 200, b'"last"', []
+        hook.status, hook.refused = 200, b'"last"'
         with self.gateway(hook):
-            wait_until(lambda: hook.requests[4:], "the refusal")
+            wait_until(lambda: hook.last_refused, "the refusal")
+            wait_until(lambda: self.is_place_noted(hook), "the sender has stored its place")
         hook.refused = None
         with self.gateway(hook):
             wait_until(lambda: hook.n_gaps and not self.queue(hook), "all is sent")
@@ -361,18 +398,27 @@ class Delivery(webhooks.TestCase):
         self.assertEqual(hook.n_gaps, 0)
 
     def test_a_missing_file_of_the_queue_is_a_gap(self):
-        hook = self.webhook()
-        hook.status = 503
-        with self.gateway(hook) as gateway:
-            self.configure(gateway, hook.rule())
+        losses = {self.webhook(): lost for lost in ({0}, {1}, {2}, {0, 1, 2}, set())}
+        for hook in losses:
+            hook.status = 503
+        with self.gateway(*losses) as gateway:
+            self.configure(gateway, *(hook.rule() for hook in losses))
             for number in range(3):
                 self.put(str(number))
-                wait_until(lambda: self.queue(hook)[number:], "the event is stored")
-        self.queue(hook)[1].unlink()
-        hook.status = 200
-        with self.gateway(hook):
-            hook.wait_for("Put 0", "Put 2")
-        self.assertEqual(hook.n_gaps, 1)
+                wait_until(lambda: all(self.queue(hook)[number:] for hook in losses),
+                           "the event is stored")
+            wait_until(lambda: all(map(self.is_last_file_noted, losses)), "the bounds are stored")
+        for hook, lost in losses.items():
+            files = self.queue(hook)
+            for number in lost:
+                files[number].unlink()
+            hook.status = 200
+        for key in "end", "restarted":
+            self.put(key)
+            with self.gateway(*losses):
+                for hook, lost in losses.items():
+                    hook.wait_for(f"Put {key}", *(f"Put {number}" for number in {0, 1, 2} - lost))
+                    self.assertEqual(hook.n_gaps, 1 if lost else 0, lost)
 
     def test_a_move_within_a_departed_directory_is_a_gap(self):
         hook = self.webhook()
@@ -408,7 +454,7 @@ class Delivery(webhooks.TestCase):
                   *(f"Delete {top}/{number}" for top in ("a", "b/c") for number in range(3))}
         with self.gateway(hook) as gateway:
             hook.wait_for(*wanted)
-            wait_until(lambda: not metric(gateway, "events_delivering", hook), "nothing runs")
+            self.wait_until_unused(gateway, hook)
         self.assertEqual(set(hook.events()), wanted)
         self.assertEqual(os.listdir(self.progress(hook)[0]), [])
 

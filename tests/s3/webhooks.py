@@ -13,7 +13,10 @@ ALL = ["s3:ObjectCreated:*", "s3:ObjectRemoved:*"]
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_POST(self):
         hook = self.server
-        body = self.rfile.read(int(self.headers["Content-Length"] or 0))
+        size = int(self.headers["Content-Length"] or 0)
+        body = self.rfile.read(size)
+        if len(body) < size:  # the gateway has cancelled the request
+            return
         status = 503 if hook.refused and hook.refused in body else hook.status
         hook.requests.append((self.path, self.headers))
         if status is None:
@@ -21,8 +24,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return
         if status == 200:
             message = json.loads(body)
-            hook.records += message["Records"]
+            hook.records.extend(message["Records"])
             hook.n_gaps += message.get("Event") == "gabion:EventsLost"
+        elif status == 503:
+            hook.last_refused = json.loads(body)
         self.send_response(status)
         self.send_header("Location", "/elsewhere")
         self.send_header("Content-Length", "0")
@@ -47,7 +52,7 @@ class Webhook(http.server.ThreadingHTTPServer):
         url = f"{'https' if tls else 'http'}://127.0.0.1:{self.server_port}/events?key=sesame"
         self.settings = {"url": url, "timeout": "10m", "quiet": "1h"} | settings
         self.status, self.requests, self.records = 200, [], []
-        self.refused, self.n_gaps = None, 0
+        self.refused, self.last_refused, self.n_gaps = None, None, 0
         threading.Thread(target=self.serve_forever, args=[0.1], daemon=True).start()
 
     def __exit__(self, *exception):
@@ -73,9 +78,10 @@ class Webhook(http.server.ThreadingHTTPServer):
     def wait_for(self, *events):
         try:
             s3test.wait_until(lambda: set(events) <= set(self.events()), "the events arrive")
-        except AssertionError as error:
-            error.add_note(f"wanted {events}, got {self.events()}")
-            raise
+        except AssertionError:
+            missing = set(events) - set(self.events())
+            raise AssertionError(f"missing {missing}, got {self.n_gaps} gaps and "
+                                 f"{self.events()}") from None
 
 
 def metric(gateway, name, hook):
