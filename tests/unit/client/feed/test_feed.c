@@ -9,7 +9,7 @@
 #include "tests/lib/whole_clients.h"
 #include "tests/run_suite.h"
 
-#include "client/api/feed.h"
+#include "client/feed/feed_impl.h"
 
 static struct feed *feed;
 static char events[4096];
@@ -211,6 +211,55 @@ START_TEST(paths_are_those_of_the_time_of_the_change)
 }
 END_TEST
 
+/* Remove a directory of shard 1 and its file. Then open a listener from before
+ * that, which has not asked any shard yet. */
+static void listen_to_past_removal(void)
+{
+    struct feed_config config = { .root = dir, .awaits_transactions = true };
+    const struct fs_name file = { make_dir("far", 1), "a" };
+    char *cursor;
+
+    (void)put(file, 1, 10);
+    listen_to(dir, NULL);
+    for (int64_t since_ms = clock_mono_ms(); !feed_is_drained(feed);) {
+        OK(read_some(since_ms));
+    }
+    config.cursor = cursor = feed_cursor(feed);
+    stop_listening();
+    OK(fs_whole_remove(one, file, ANY, NULL));
+    OK(fs_rmdir(mounted.client, dir, "far"));
+    OK(fs_sync(mounted.client));
+    OK(fs_open_feed(two, &config, &feed, NULL));
+    free(cursor);
+}
+
+START_TEST(a_removal_waits_for_the_changes_in_a_slow_shard)
+{
+    const struct feed_item *head = NULL;
+
+    listen_to_past_removal();
+    feed->shards[1].asked_ms = 1; /* it has long been silent */
+    feed->shards[1].due_ms = INT64_MAX;
+    /* Other listeners give up after half of this time. */
+    for (int64_t since_ms = clock_mono_ms();
+         head == NULL || feed->polled_ms < head->received_ms + 1000;
+         head = feed_shard_head(&feed->shards[0])) {
+        OK(read_some(since_ms));
+        ck_assert_str_eq(events, "");
+    }
+    feed->shards[1].due_ms = 0;
+    expect("delete far/a;delete far;");
+}
+END_TEST
+
+START_TEST(a_removal_does_not_wait_for_records_before_the_start)
+{
+    listen_to_past_removal();
+    feed->shards[1].is_new = true;
+    expect("delete far;");
+}
+END_TEST
+
 START_TEST(a_change_is_reported_for_each_hard_link)
 {
     uint64_t file = put(at("first"), 1, 10).ino;
@@ -278,6 +327,8 @@ int main(void)
     tcase_add_test(tcase, a_rename_over_the_root_removes_it);
     tcase_add_test(tcase, only_the_changes_of_others_below_the_root_count);
     tcase_add_test(tcase, a_change_is_reported_for_each_hard_link);
+    tcase_add_test(tcase, a_removal_waits_for_the_changes_in_a_slow_shard);
+    tcase_add_test(tcase, a_removal_does_not_wait_for_records_before_the_start);
     tcase_add_test(tcase, a_refused_event_comes_again);
     tcase_add_test(tcase, a_cursor_without_positions_gives_a_gap);
     tcase_add_test(tcase, paths_are_those_of_the_time_of_the_change);
