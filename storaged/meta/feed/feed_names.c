@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "cluster/meta/feed_record.h"
+#include "cluster/validate/validate.h"
 #include "common/checksum.h"
 #include "common/sorted.h"
 #include "proto/wire.h"
@@ -23,6 +24,17 @@
 #define SLOTS_TAG "\x08\x03"
 
 #define OTHERS_MAX 256u
+
+/* FeedName.other takes all of `struct others` to a slot's next shard. The top
+ * byte of each value tells what it is. */
+#define PAYLOAD_BYTES 7u
+#define KIND_SHIFT    (8 * PAYLOAD_BYTES)
+
+enum other_kind {
+    OTHER_HASH,
+    OTHER_INCOMPLETE,
+    OTHER_GAINED, /* the next bytes of `first_gained`, padded with zeros */
+};
 
 /* The names of a file in one directory that are not its implied one. */
 struct others {
@@ -403,14 +415,68 @@ static int fill_names(struct meta_reader *reader,
                : search_tree(search);
 }
 
-static int add_others(struct others *others, const Gabion__FeedName *question)
+static int pack_value(Gabion__FeedName *name,
+                      enum other_kind kind,
+                      uint64_t payload)
 {
-    const ProtobufCBinaryData *list = &question->name;
+    int rc = ARRAY_GROW(&name->other, name->n_other);
+
+    if (rc == 0) {
+        name->other[name->n_other++] = (uint64_t)kind << KIND_SHIFT | payload;
+    }
+    return rc;
+}
+
+static int pack_others(const struct others *others, Gabion__FeedName *name)
+{
+    const ProtobufCBinaryData *gained = &others->first_gained;
+    int rc = others->are_incomplete ? pack_value(name, OTHER_INCOMPLETE, 0) : 0;
+
+    for (size_t i = 0; rc == 0 && i < others->n; i++) {
+        rc = pack_value(name, OTHER_HASH, others->hashes[i]);
+    }
+    for (size_t at = 0; rc == 0 && at < gained->len; at += PAYLOAD_BYTES) {
+        uint64_t bytes = 0;
+
+        memcpy(&bytes, &gained->data[at], MIN(PAYLOAD_BYTES, gained->len - at));
+        rc = pack_value(name, OTHER_GAINED, le64toh(bytes));
+    }
+    return rc;
+}
+
+static int unpack_others(struct others *others,
+                         const Gabion__FeedName *question)
+{
+    char gained[NAME_LENGTH_MAX + PAYLOAD_BYTES] = "";
+    size_t size = 0;
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < question->n_other; i++) {
-        rc = add_hash(others, question->other[i]);
+        const uint64_t kind = question->other[i] >> KIND_SHIFT;
+        const uint64_t bytes = htole64(question->other[i]);
+
+        if (kind == OTHER_HASH) {
+            rc = add_hash(others, question->other[i]);
+        } else if (kind == OTHER_INCOMPLETE) {
+            others->are_incomplete = true;
+        } else if (kind == OTHER_GAINED && size < NAME_LENGTH_MAX) {
+            memcpy(&gained[size], &bytes, PAYLOAD_BYTES);
+            size += PAYLOAD_BYTES;
+        } else {
+            rc = -EINVAL;
+        }
     }
+    size = strnlen(gained, NAME_LENGTH_MAX);
+    return rc != 0 || size == 0
+               ? rc
+               : wire_copy(&others->first_gained, gained, size);
+}
+
+static int add_others(struct others *others, const Gabion__FeedName *question)
+{
+    const ProtobufCBinaryData *list = &question->name;
+    int rc = unpack_others(others, question);
+
     for (size_t i = 0, start = 0; rc == 0 && i < list->len; i++) {
         if (list->data[i] == '/') {
             rc = add_other(others, &list->data[start], i - start);
@@ -463,8 +529,10 @@ int feed_read_names(struct meta_reader *reader,
         rc = meta_reader_run(reader, fill_names, NULL, request, &search);
     }
     for (size_t i = 0; i < reply->n_name; i++) {
-        reply->name[i]->other = search.others[i].hashes;
-        reply->name[i]->n_other = request->end != 0 ? search.others[i].n : 0;
+        if (rc == 0 && request->end != 0) {
+            rc = pack_others(&search.others[i], reply->name[i]);
+        }
+        free(search.others[i].hashes);
         free(search.others[i].first_gained.data);
     }
     free(search.others);

@@ -8,6 +8,7 @@
 #include "common/feature.h"
 #include "proto/wire.h"
 #include "storaged/meta/apply/feed_order.h"
+#include "storaged/meta/db/meta_feed.h"
 #include "storaged/meta/feed/feed_read.h"
 #include "tests/lib/meta_fixture.h"
 #include "tests/run_suite.h"
@@ -200,6 +201,93 @@ START_TEST(a_commit_precedes_a_later_link_in_another_shard)
 }
 END_TEST
 
+static uint64_t feed_end(void)
+{
+    return (uint64_t)meta_fixture_query(&f, "SELECT max(feed.end) FROM feed");
+}
+
+/* Ask for a name in the root at `offset`, as if its slot had moved at `move`.
+ */
+static void expect_across_move(uint64_t ino,
+                               uint64_t offset,
+                               uint64_t move,
+                               const char *expected)
+{
+    const struct feed_scope scope = { &map, 0 };
+    Gabion__ReadFeedNamesRequest request =
+        GABION__READ_FEED_NAMES_REQUEST__INIT;
+    Gabion__FeedName question = GABION__FEED_NAME__INIT;
+    Gabion__FeedName *questions[] = { &question };
+    Gabion__ReadFeedNamesReply *source =
+        wire_new(&gabion__read_feed_names_reply__descriptor);
+    Gabion__ReadFeedNamesReply *target =
+        wire_new(&gabion__read_feed_names_reply__descriptor);
+    const ProtobufCBinaryData *name;
+
+    question.ino = ino;
+    question.parent = FILESYSTEM_ROOT;
+    request.name = questions;
+    request.n_name = 1;
+    request.offset = offset;
+    request.end = move;
+    ck_assert_int_eq(feed_read_names(f.reader, &scope, &request, source), 0);
+    ck_assert_uint_eq(source->name[0]->name.len, 0);
+    request.name = source->name;
+    request.offset = move;
+    request.end = 0;
+    ck_assert_int_eq(feed_read_names(f.reader, &scope, &request, target), 0);
+    name = &target->name[0]->name;
+    ck_assert_msg(wire_is_text(name, expected), "the name is %.*s",
+                  (int)name->len, (const char *)name->data);
+    gabion__read_feed_names_reply__free_unpacked(source, NULL);
+    gabion__read_feed_names_reply__free_unpacked(target, NULL);
+}
+
+START_TEST(the_name_of_an_arrival_survives_a_move_of_slots)
+{
+    static const size_t lengths[] = { 1, 7, 8, 255 };
+    const uint64_t from = meta_fixture_directory(&f, FILESYSTEM_ROOT, "from");
+    const uint64_t ino = meta_fixture_file(&f, from, "file");
+    const uint64_t offset = feed_end();
+    char name[256] = "";
+    uint64_t move;
+
+    for (size_t i = 0; i < lengths[_i]; i++) {
+        name[i] = (char)(255 - i % 200);
+    }
+    ck_assert_int_eq(
+        meta_fixture_rename(&f, from, "file", FILESYSTEM_ROOT, name, 0), 0);
+    move = feed_end();
+    ck_assert_int_eq(meta_fixture_link(&f, ino, FILESYSTEM_ROOT, "link"), 0);
+    expect_across_move(ino, offset, move, name);
+    ck_assert_int_eq(meta_fixture_unlink(&f, FILESYSTEM_ROOT, name, false), 0);
+    expect_across_move(ino, offset, move, name);
+}
+END_TEST
+
+/* The target of the move has the inode, and thus its half of the removal. */
+START_TEST(a_removed_link_is_no_answer_after_a_move_of_slots)
+{
+    const uint64_t ino = meta_fixture_file(&f, FILESYSTEM_ROOT, "file");
+    const uint64_t offset = feed_end();
+    const Gabion__Op op = GABION__OP__INIT;
+    Gabion__FeedRecord *half;
+    uint64_t move;
+
+    ck_assert_int_eq(meta_fixture_link(&f, ino, FILESYSTEM_ROOT, "link"), 0);
+    ck_assert_int_eq(meta_fixture_unlink(&f, FILESYSTEM_ROOT, "link", false),
+                     0);
+    move = feed_end();
+    ck_assert_int_eq(meta_feed_add(f.db, &op, &half), 0);
+    half->kind = GABION__RECORD_KIND__RECORD_LINK;
+    half->parent = FILESYSTEM_ROOT;
+    half->old_ino = ino;
+    ck_assert_int_eq(wire_copy(&half->name, "link", 4), 0);
+    (void)meta_fixture_file(&f, FILESYSTEM_ROOT, "stores the row");
+    expect_across_move(ino, offset, move, "file");
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("feed_rows");
@@ -211,6 +299,9 @@ int main(void)
     tcase_add_test(tcase, old_records_make_way_and_leave_a_gap);
     tcase_add_test(tcase, a_recovery_ends_the_recording);
     tcase_add_test(tcase, a_confined_client_sees_only_its_own_volume);
+    tcase_add_loop_test(tcase, the_name_of_an_arrival_survives_a_move_of_slots,
+                        0, 4);
+    tcase_add_test(tcase, a_removed_link_is_no_answer_after_a_move_of_slots);
     suite_add_tcase(suite, tcase);
     tcase_add_test(tcase, a_commit_precedes_a_later_link_in_another_shard);
     return run_suite(suite);
