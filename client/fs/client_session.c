@@ -233,6 +233,75 @@ static void invalidate_entries(struct client *client,
     inode_recall(client->inodes, parent);
 }
 
+/* Submit the op that names `ino` to the nearest directory above `*parent` that
+ * accepts it. `parent` points into `body`. The recorded parents can be unknown,
+ * or form a cycle. */
+static int submit_above(struct client *client,
+                        ProtobufCMessage *body,
+                        uint64_t *parent,
+                        uint64_t ino)
+{
+    int rc = -EPERM;
+
+    for (unsigned depth = 0; (rc == -EPERM || rc == -ENOENT) &&
+                             *parent != client->root && depth < PATH_MAX;
+         depth++) {
+        uint64_t above = inode_info_of(client->inodes, *parent).found_in;
+
+        *parent = above != 0 ? above : client->root;
+        if (ino_realm(*parent) != ino_realm(ino)) {
+            break;
+        }
+        rc = session_submit_for_conflict(client->session, *parent,
+                                         session_op(body));
+        invalidate_entries(client, *parent, ino);
+    }
+    if (rc == 0) {
+        log_warn("a conflict file is created above its immutable directory "
+                 "ino=%#llx directory=%#llx",
+                 (unsigned long long)ino, (unsigned long long)*parent);
+    }
+    return rc;
+}
+
+/* A squashed client cannot add to an immutable directory. The file begins as a
+ * draft, because it must stay in the shard of the objects that it will take. */
+static int create_above(struct client *client,
+                        const Gabion__Create *create,
+                        uint32_t policy)
+{
+    const uint64_t ino = create->ino;
+    Gabion__CreateDraft draft = GABION__CREATE_DRAFT__INIT;
+    Gabion__SetAttr owner = GABION__SET_ATTR__INIT;
+    Gabion__Link link = GABION__LINK__INIT;
+    struct inode *inode; /* held, so that no heartbeat releases the draft */
+    int rc = inode_hold(client->inodes, ino, NULL, &inode);
+
+    if (rc != 0) {
+        return rc;
+    }
+    draft.ino = owner.ino = link.ino = ino;
+    draft.policy = policy;
+    owner.valid = SET_ATTR_UID | SET_ATTR_GID;
+    owner.uid = create->uid;
+    owner.gid = create->gid;
+    link.parent = create->parent;
+    link.name = create->name;
+    link.draft_version = 1;
+    rc = session_submit_for_conflict(client->session, ino,
+                                     session_op(&draft.base));
+    if (rc == 0 ||
+        rc == -EEXIST) { /* a process that has crashed got this far */
+        rc = session_submit_for_conflict(client->session, ino,
+                                         session_op(&owner.base));
+    }
+    if (rc == 0 && !create->is_draft) {
+        rc = submit_above(client, &link.base, &link.parent, ino);
+    }
+    inode_close(inode);
+    return rc;
+}
+
 /* Only the owner gets access, because the original may have had an ACL. */
 static int create_beside(struct client *client,
                          const struct file_origin *origin,
@@ -256,74 +325,11 @@ static int create_beside(struct client *client,
         op.ignores_flags = true;
         rc = session_submit_for_conflict(client->session, body.parent, op);
     }
+    if (rc == -EPERM) {
+        rc = create_above(client, &body, 0);
+    }
     free(body.name.data);
     invalidate_entries(client, body.parent, ino);
-    return rc;
-}
-
-/* Name the draft in the nearest directory above the origin that accepts it. The
- * recorded parents can be unknown, or form a cycle. */
-static int link_above(struct client *client,
-                      const struct file_origin *origin,
-                      uint64_t ino)
-{
-    Gabion__Link body = GABION__LINK__INIT;
-    int rc = -EPERM;
-
-    if (session_conflict_name(wire_text(origin->name), ino, &body.name) != 0) {
-        return -ENOMEM;
-    }
-    body.ino = ino;
-    body.parent = origin->parent;
-    body.draft_version = 1;
-    for (unsigned depth = 0; (rc == -EPERM || rc == -ENOENT) &&
-                             body.parent != client->root && depth < PATH_MAX;
-         depth++) {
-        uint64_t above = inode_info_of(client->inodes, body.parent).found_in;
-
-        body.parent = above != 0 ? above : client->root;
-        if (ino_realm(body.parent) != ino_realm(ino)) {
-            break;
-        }
-        rc = session_submit_for_conflict(client->session, body.parent,
-                                         session_op(&body.base));
-        invalidate_entries(client, body.parent, ino);
-    }
-    if (rc == 0) {
-        log_warn("a conflict file is created above its immutable directory "
-                 "ino=%#llx directory=%#llx",
-                 (unsigned long long)ino, (unsigned long long)body.parent);
-    }
-    free(body.name.data);
-    return rc;
-}
-
-/* A squashed client cannot add to an immutable directory. The file begins as a
- * draft, because it must stay in the shard of the objects that it will take. */
-static int create_above(struct client *client,
-                        const struct file_origin *origin,
-                        uint64_t ino)
-{
-    Gabion__CreateDraft draft = GABION__CREATE_DRAFT__INIT;
-    Gabion__SetAttr owner = GABION__SET_ATTR__INIT;
-    struct inode *inode; /* held, so that no heartbeat releases the draft */
-    int rc = inode_hold(client->inodes, ino, NULL, &inode);
-
-    if (rc != 0) {
-        return rc;
-    }
-    draft.ino = owner.ino = ino;
-    owner.valid = SET_ATTR_UID | SET_ATTR_GID;
-    owner.uid = origin->uid;
-    owner.gid = origin->gid;
-    rc = session_submit_for_conflict(client->session, ino,
-                                     session_op(&draft.base));
-    if (rc == 0) {
-        rc = session_submit_for_conflict(client->session, ino,
-                                         session_op(&owner.base));
-    }
-    rc = rc != 0 ? rc : link_above(client, origin, ino);
-    inode_close(inode);
     return rc;
 }
 
@@ -351,12 +357,59 @@ int client_create_conflict(struct file_meta *meta,
     }
     *ret_ino = ino_in_realm(*ret_ino, ino_realm(origin->parent));
     rc = create_beside(client, origin, *ret_ino);
-    if (rc == -EPERM) {
-        rc = create_above(client, origin, *ret_ino);
-    }
     return rc == 0 && origin->policy != 0
                ? set_policy(client, *ret_ino, origin->policy)
                : rc;
+}
+
+/* Zeros if the inode is not cached. */
+static Gabion__Attr last_attr(struct client *client, uint64_t ino)
+{
+    Gabion__Attr attr = GABION__ATTR__INIT;
+    struct inode *inode;
+
+    if (inode_get(client->inodes, ino, &inode) == 0) {
+        attr = inode_last_attr(inode);
+        inode_put(inode);
+    }
+    return attr;
+}
+
+/* The inode keeps its number and its policy, on which later ops rely. */
+static int relocate_create(struct client *client, Gabion__Create body)
+{
+    Gabion__DirectoryPresets presets = GABION__DIRECTORY_PRESETS__INIT;
+    Gabion__Attr attr = last_attr(client, body.ino);
+
+    if (attr.mode == 0) {
+        attr = last_attr(client, body.parent);
+    }
+    if (!S_ISDIR(body.mode)) {
+        return S_ISREG(body.mode) ? create_above(client, &body, attr.policy)
+                                  : -EPERM;
+    }
+    presets.sets_policy = true;
+    presets.policy = attr.policy;
+    body.presets = &presets;
+    body.mode = S_IFDIR | 0700;
+    return submit_above(client, &body.base, &body.parent, body.ino);
+}
+
+/* session_relocate_fn. The name contains the inode's number, so it exists only
+ * if a process of this mount has crashed after creating it. */
+static int relocate(void *context, const Gabion__Op *op)
+{
+    struct client *client = context;
+    int rc;
+
+    if (op->body_case == GABION__OP__BODY_CREATE) {
+        rc = relocate_create(client, *op->create);
+    } else {
+        Gabion__Link link = *op->link;
+
+        rc = submit_above(client, &link.base, &link.parent, link.ino);
+    }
+    return rc == -EEXIST ? 0 : rc;
 }
 
 /* session_config.arrived */
@@ -398,10 +451,15 @@ int client_open_session(struct client *client, struct errmsg *msg)
         .ops_max = &client->ops_max,
         .unsaved = &client->unsaved,
     };
+    int rc;
 
     mapped_files_init(&client->mapped);
     mount_report_init(&client->report, &client->config.description,
                       clock_mono_ms());
     (void)gethostname(host, sizeof host - 1);
-    return session_open(&session, &client->session, msg);
+    rc = session_open(&session, &client->session, msg);
+    if (rc == 0) {
+        session_set_relocate(client->session, relocate);
+    }
+    return rc;
 }

@@ -254,6 +254,10 @@ static size_t take_reply(struct session *session,
             n = i;
             break;
         }
+        if (session_relocate_conflict(session, first->op, result)) {
+            complete_first(session, shard, 0);
+            continue;
+        }
         if (first->result != NULL) {
             assert(!is_taken); /* only the sender waits in the queue */
             first->result->reply = reply;

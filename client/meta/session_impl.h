@@ -15,6 +15,7 @@
 #include "client/meta/lost_reply.h"
 #include "client/meta/sequence_window.h"
 #include "client/meta/session.h"
+#include "client/meta/session_replay.h"
 
 /* A range of the sequence part of inode numbers, valid for any slot of the
  * shard. */
@@ -157,6 +158,7 @@ struct deferred {
 struct session {
     struct session_config config REBUILT; /* its host is the copy below */
     char host[256] REBUILT;
+    session_relocate_fn *relocate REBUILT; /* or NULL */
     struct worker heartbeat;
     struct session_shard shards[SHARDS_MAX];
     /* Includes every shard that was ever attached. Rises under `lock`. */
@@ -460,6 +462,13 @@ bool session_conflict_loses_data_locked(const struct deferred *deferred);
 bool session_rename_conflict(struct session *session,
                              struct deferred *deferred,
                              const Gabion__OpResult *result);
+
+/* An immutable directory refuses even the conflict name of a squashed client.
+ * Returns whether such an op has succeeded further up. For the sending thread.
+ */
+bool session_relocate_conflict(struct session *session,
+                               const Gabion__Op *op,
+                               const Gabion__OpResult *result);
 
 /* session_divert.c -----------------------------------------------------------
  */

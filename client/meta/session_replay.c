@@ -332,6 +332,23 @@ bool session_rename_conflict(struct session *session,
            take_conflict_name(session, deferred);
 }
 
+void session_set_relocate(struct session *session,
+                          session_relocate_fn *relocate)
+{
+    session->relocate = relocate;
+}
+
+bool session_relocate_conflict(struct session *session,
+                               const Gabion__Op *op,
+                               const Gabion__OpResult *result)
+{
+    return result->error == EPERM && op->is_late && op->ignores_flags &&
+           (op->body_case == GABION__OP__BODY_CREATE ||
+            op->body_case == GABION__OP__BODY_LINK) &&
+           session->relocate != NULL &&
+           session->relocate(session->config.context, op) == 0;
+}
+
 void session_count_conflict(struct session *session)
 {
     session->n_lost++;

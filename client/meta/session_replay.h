@@ -18,5 +18,14 @@ MUST_CHECK int session_submit_for_conflict(struct session *session,
                                            uint64_t ino,
                                            Gabion__Op op);
 
+/* Does the work of a late Create or Link above the immutable directory that has
+ * refused it. `context` is that of session_config. The sending thread calls it,
+ * so it may submit only with session_submit_for_conflict(). */
+typedef int session_relocate_fn(void *context, const Gabion__Op *op);
+
+/* Call before any op is deferred. */
+void session_set_relocate(struct session *session,
+                          session_relocate_fn *relocate);
+
 /* A promise is broken, but no data is lost. Only session_n_lost() rises. */
 void session_count_conflict(struct session *session);

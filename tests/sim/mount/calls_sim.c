@@ -9,6 +9,8 @@
 #include "tests/sim/mount/shards_sim.h"
 #include "tests/sim/mount/thread_sim.h"
 
+#include "client/meta/sequence_window.h"
+
 #define NS_PER_MS INT64_C(1000000)
 
 static void travel(void)
@@ -73,6 +75,26 @@ static bool lacks_participant(const Gabion__SubmitRequest *request)
     return lacks;
 }
 
+/* The ops belong to the client, which must not see the change. */
+static int serve_squashed(const struct meta_call *call,
+                          ProtobufCMessage **ret_reply)
+{
+    const Gabion__SubmitRequest *request = (const void *)call->request;
+    const size_t n = request->n_op;
+    bool ignored[SEQUENCE_WINDOW_SIZE];
+    int rc;
+
+    for (size_t i = 0; i < n; i++) {
+        ignored[i] = request->op[i]->ignores_flags;
+        request->op[i]->ignores_flags = false;
+    }
+    rc = shards_sim_serve(call, ret_reply);
+    for (size_t i = 0; i < n; i++) {
+        request->op[i]->ignores_flags = ignored[i];
+    }
+    return rc;
+}
+
 /* shards_sim_serve() behind the fault. Errors also: -EREMCHG for a timeout */
 static int serve(const struct meta_caller *caller,
                  const struct meta_call *call,
@@ -90,14 +112,9 @@ static int serve(const struct meta_caller *caller,
         (fault == CALLS_SIM_LOSE_COMMITS && is_commit)) {
         return -EREMCHG;
     }
-    if (fault == CALLS_SIM_SQUASH && is_submit) {
-        const Gabion__SubmitRequest *request = (const void *)call->request;
-
-        for (size_t i = 0; i < request->n_op; i++) {
-            request->op[i]->ignores_flags = false;
-        }
-    }
-    rc = shards_sim_serve(call, ret_reply);
+    rc = fault == CALLS_SIM_SQUASH && is_submit
+             ? serve_squashed(call, ret_reply)
+             : shards_sim_serve(call, ret_reply);
     if (rc == 0 && ((fault == CALLS_SIM_LOSE_RESULTS && is_submit) ||
                     (fault == CALLS_SIM_LOSE_COMMIT_RESULTS && is_commit))) {
         protobuf_c_message_free_unpacked(*ret_reply, NULL);

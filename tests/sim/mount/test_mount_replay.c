@@ -323,6 +323,49 @@ START_TEST(a_squashed_client_keeps_its_writes_above_an_immutable_directory)
 }
 END_TEST
 
+/* The last run has more refused ops than fit in a message. */
+START_TEST(a_squashed_client_keeps_new_files_above_an_immutable_directory)
+{
+    const int n_files = _i < 4 ? 1 : 270;
+    struct fs_entry far;
+    char path[64];
+
+    pair_begin((uint64_t)_i, 1 + (uint32_t)_i % 2);
+    OK(fs_lookup(pair_client(writer), ino_of(writer, "/d"), "far", &far));
+    for (char name[] = "far/a"; name[4] < 'i'; name[4]++) { /* for a lease */
+        OK(pair_put(writer, name, 'o', 0));
+    }
+    OK(pair_put(writer, "far/old", 'o', LARGE)); /* the nodes are up */
+    become_idle();
+    pair_set_paused(true);
+    for (int i = 0; i < n_files; i++) {
+        (void)snprintf(path, sizeof path, "far/%d", n_files - i);
+        OK(pair_put(writer, path, 's', SMALL));
+    }
+    OK(pair_put(writer, "far/large", 'l', LARGE));
+    OK(pair_put(writer, "far/tmp", 't', SMALL));
+    OK(mount_sim_rename(writer, "far/tmp", "far/renamed"));
+    put_draft(far.ino, "draft", 'd');
+    OK(mount_sim_mkdir(writer, "far/tree"));
+    OK(pair_put(writer, "far/tree/leaf", 'f', SMALL));
+    (void)snprintf(path, sizeof path, "tree.conflict-%llx/leaf",
+                   (unsigned long long)ino_of(writer, "far/tree"));
+    expire_session();
+    make_immutable("/d/far");
+    calls_sim_set_fault(pair_client(writer)->meta, CALLS_SIM_SQUASH);
+    ck_assert_int_eq(pair_sync(), -EIO);
+    ck_assert(!exists("/d/far/1") && !pair_has_conflict("far/1", 's', SMALL));
+    ck_assert(pair_has_conflict("1", 's', SMALL));
+    ck_assert(pair_has_conflict("large", 'l', LARGE));
+    ck_assert(pair_has_conflict("tmp", 't', SMALL));
+    ck_assert(pair_has_conflict("draft", 'd', 1));
+    ck_assert(pair_has(path, 'f', SMALL));
+    fs_forget(pair_client(writer), far.ino, 1);
+    pair_set_paused(false);
+    end();
+}
+END_TEST
+
 START_TEST(a_commit_in_doubt_to_a_removed_file_is_kept)
 {
     pair_begin((uint64_t)_i, 1);
@@ -557,6 +600,9 @@ int main(void)
     tcase_add_loop_test(
         tcase, a_squashed_client_keeps_its_writes_above_an_immutable_directory,
         0, 4);
+    tcase_add_loop_test(
+        tcase, a_squashed_client_keeps_new_files_above_an_immutable_directory,
+        0, 5);
     tcase_add_loop_test(tcase, a_commit_in_doubt_to_a_removed_file_is_kept, 0,
                         2);
     tcase_add_loop_test(tcase, a_commit_that_the_shard_has_forgotten_is_kept, 0,
