@@ -2,6 +2,7 @@
  * through feed_merge.c to feed_event.c, which asks feed_paths.c for paths. */
 #pragma once
 
+#include "cluster/map/slot_set.h"
 #include "cluster/meta/feed_record.h"
 #include "common/hash_table.h"
 #include "proto/feed.pb-c.h"
@@ -40,6 +41,14 @@ struct feed_shard {
     bool is_behind; /* the shard may have more, so the poll does not wait */
     bool is_new;    /* it has no position yet, and begins at the present */
 };
+
+/* Up to the offset `end`, the shard `source` has the records of these slots. */
+struct feed_move {
+    uint64_t number;
+    uint64_t end;
+    uint32_t source;
+    struct slot_set slots;
+} CACHED;
 
 struct feed {
     struct feed_config config;

@@ -3,9 +3,9 @@
  * A cached name is the one that the inode loses next, or its present one. It is
  * dropped when the record of that loss is passed. For a file with hard links it
  * is the *implied* name, the only one that its records lack. */
+#include <sys/param.h>
 #include <sys/stat.h>
 
-#include "cluster/map/slot_set.h"
 #include "common/clock.h"
 #include "common/container.h"
 #include "common/sorted.h"
@@ -31,17 +31,10 @@ struct known_name {
     char text[];
 } CACHED;
 
-/* Up to the offset `end`, the shard `source` has the records of these slots. */
-struct feed_move {
-    uint64_t number;
-    uint64_t end;
-    uint32_t source;
-    struct slot_set slots;
-} CACHED;
-
 struct question {
     Gabion__FeedName name; /* owns `other` */
     uint64_t move;         /* the number of the last whose source was chosen */
+    uint64_t start;        /* the shard's earlier records have been searched */
     uint64_t end;          /* as in ReadFeedNamesRequest */
     uint32_t shard;        /* to ask next */
     uint32_t rank;         /* 0: the answer is needed now */
@@ -158,6 +151,26 @@ static bool is_usable(const struct feed *feed, const struct known_name *known)
            (known->until_ms == 0 || feed->polled_ms < known->until_ms);
 }
 
+/* Where the search has left the question's shard, if the slot has returned to
+ * it. Otherwise 0. */
+static uint64_t find_start(const struct feed *feed,
+                           const struct question *question,
+                           unsigned slot)
+{
+    uint64_t start = 0;
+
+    for (size_t i = 0;
+         i < feed->n_moves && feed->moves[i].number <= question->move; i++) {
+        const struct feed_move *move = &feed->moves[i];
+
+        if (move->source == question->shard &&
+            slot_set_has(&move->slots, slot)) {
+            start = move->end;
+        }
+    }
+    return start;
+}
+
 /* Choose the next of the shards that have had the slot, in their order. */
 static void route(const struct feed *feed, struct question *question)
 {
@@ -170,14 +183,16 @@ static void route(const struct feed *feed, struct question *question)
         if (move->number > question->move &&
             slot_set_has(&move->slots, ino_slot(ino)) &&
             feed->shards[move->source].passed.offset < move->end) {
-            question->move = move->number;
-            question->end = move->end;
             question->shard = move->source;
+            question->start = find_start(feed, question, ino_slot(ino));
+            question->end = move->end;
+            question->move = move->number;
             return;
         }
     }
     question->end = 0;
     question->shard = meta_client_shard(feed->meta, ino);
+    question->start = find_start(feed, question, ino_slot(ino));
 }
 
 /* Check that the cache has the record's path.
@@ -350,7 +365,8 @@ static int ask_shard(struct feed *feed,
     Gabion__FeedName *asked[FEED_INODES_MAX];
     Gabion__ReadFeedNamesRequest request =
         READ_FEED_NAMES_REQUEST(.cluster = feed->meta->cluster, .shard = shard,
-                                .offset = feed->shards[shard].passed.offset,
+                                .offset = MAX(feed->shards[shard].passed.offset,
+                                              needed->start),
                                 .end = needed->end, .name = asked);
     Gabion__ReadFeedNamesReply *reply;
     bool has_advanced = false;
@@ -358,6 +374,7 @@ static int ask_shard(struct feed *feed,
 
     for (size_t i = 0; i < n; i++) {
         if (!questions[i].is_done && questions[i].shard == shard &&
+            questions[i].start == needed->start &&
             questions[i].end == request.end) {
             asked[request.n_name++] = &questions[i].name;
         }

@@ -276,6 +276,42 @@ START_TEST(a_change_is_reported_for_each_hard_link)
 }
 END_TEST
 
+START_TEST(a_link_keeps_its_name_if_its_slot_leaves_and_returns)
+{
+    const char *expected = "attrib d/first;attrib d/second;delete d/second;";
+    const uint64_t parent = make_dir("d", 1);
+    const uint64_t file = put((struct fs_name){ parent, "first" }, 1, 10).ino;
+    struct feed_move *move = calloc(1, sizeof *move);
+    struct feed_config config = { .root = dir };
+    struct fs_entry entry;
+    char *cursor;
+
+    ck_assert_ptr_nonnull(move);
+    listen_to(dir, NULL);
+    OK(fs_link(mounted.client, file, parent, "second", &entry));
+    expect("create d/second;");
+    config.cursor = cursor = feed_cursor(feed);
+    set_mode(file);
+    OK(fs_sync(mounted.client));
+    OK(fs_unlink(mounted.client, parent, "second"));
+    expect(expected);
+    for (int64_t since_ms = clock_mono_ms(); !feed_is_drained(feed);) {
+        OK(read_some(since_ms));
+    }
+    *move = (struct feed_move){ .number = 1,
+                                .source = 1,
+                                .end = feed->shards[1].passed.offset };
+    slot_set_add(&move->slots, ino_slot(parent));
+    stop_listening();
+    OK(fs_open_feed(two, &config, &feed, NULL));
+    feed->moves = move;
+    feed->n_moves = 1;
+    expect(expected);
+    free(cursor);
+    fs_forget(mounted.client, file, 1);
+}
+END_TEST
+
 START_TEST(a_refused_event_comes_again)
 {
     int64_t since_ms = clock_mono_ms();
@@ -329,6 +365,7 @@ int main(void)
     tcase_add_test(tcase, a_change_is_reported_for_each_hard_link);
     tcase_add_test(tcase, a_removal_waits_for_the_changes_in_a_slow_shard);
     tcase_add_test(tcase, a_removal_does_not_wait_for_records_before_the_start);
+    tcase_add_test(tcase, a_link_keeps_its_name_if_its_slot_leaves_and_returns);
     tcase_add_test(tcase, a_refused_event_comes_again);
     tcase_add_test(tcase, a_cursor_without_positions_gives_a_gap);
     tcase_add_test(tcase, paths_are_those_of_the_time_of_the_change);
