@@ -409,7 +409,10 @@ static int relocate(void *context, const Gabion__Op *op)
 
         rc = submit_above(client, &link.base, &link.parent, link.ino);
     }
-    return rc == -EEXIST ? 0 : rc;
+    if (rc == 0 || rc == -EEXIST) {
+        return 0;
+    }
+    return file_error_is_transient(rc) ? rc : -EPERM;
 }
 
 /* session_config.arrived */

@@ -231,20 +231,24 @@ static void take_back(struct session *session, struct session_shard *shard)
 }
 
 /* Complete the first `n` ops with their results. If a thread waits for the last
- * one, it takes ownership of the reply; otherwise the reply is freed. Returns
- * `n`, less one if the last op is to be sent again. */
-static size_t take_reply(struct session *session,
-                         struct session_shard *shard,
-                         Gabion__SubmitReply *reply,
-                         size_t n)
+ * one, it takes ownership of the reply; otherwise the reply is freed.
+ * `*ret_done` is `n`, less one if the last op is to be sent again.
+ * Errors: why that op must wait */
+static int take_reply(struct session *session,
+                      struct session_shard *shard,
+                      Gabion__SubmitReply *reply,
+                      size_t n,
+                      size_t *ret_done)
 {
     bool is_taken = false;
+    int rc = 0;
 
     assert(n <= reply->n_result);
     for (size_t i = 0; i < n; i++) {
         struct deferred *first = TAILQ_FIRST(&shard->queue);
         const Gabion__OpResult *result = reply->result[i];
         Gabion__OpResult repeated = GABION__OP_RESULT__INIT;
+        int relocation;
 
         if (result->error == ERR_SLOT_MOVED && first->result == NULL) {
             session_resubmit(session, first, &repeated);
@@ -254,9 +258,15 @@ static size_t take_reply(struct session *session,
             n = i;
             break;
         }
-        if (session_relocate_conflict(session, first->op, result)) {
+        relocation = session_relocate_conflict(session, first->op, result);
+        if (relocation == 0) {
             complete_first(session, shard, 0);
             continue;
+        }
+        if (relocation != -EPERM) {
+            rc = relocation;
+            n = i;
+            break;
         }
         if (first->result != NULL) {
             assert(!is_taken); /* only the sender waits in the queue */
@@ -271,11 +281,12 @@ static size_t take_reply(struct session *session,
     if (!is_taken) {
         gabion__submit_reply__free_unpacked(reply, NULL);
     }
-    return n;
+    *ret_done = n;
+    return rc;
 }
 
 /* Complete the ops of the session `number` that have a final result. Consumes
- * `reply`. Errors: those of session_replace_if_lost() */
+ * `reply`. Errors: those of session_replace_if_lost() and take_reply() */
 static int take_results(struct session *session,
                         uint32_t index,
                         uint64_t number,
@@ -285,6 +296,7 @@ static int take_results(struct session *session,
 {
     size_t n = count_applied(reply);
     int error = n < reply->n_result ? reply->result[n]->error : 0;
+    int reply_rc;
     int rc = 0;
 
     if (error == ESTALE) {
@@ -294,11 +306,11 @@ static int take_results(struct session *session,
         rc = error != 0 ? 0 : rc;
     }
     n += error != 0 && error != ECANCELED;
-    *ret_done = take_reply(session, &session->shards[index], reply, n);
+    reply_rc = take_reply(session, &session->shards[index], reply, n, ret_done);
     if (error != 0) {
         take_back(session, &session->shards[index]);
     }
-    return rc;
+    return rc != 0 ? rc : reply_rc;
 }
 
 /* Send the first ops of the queue in one message, at most `limit` of them.

@@ -464,11 +464,11 @@ bool session_rename_conflict(struct session *session,
                              const Gabion__OpResult *result);
 
 /* An immutable directory refuses even the conflict name of a squashed client.
- * Returns whether such an op has succeeded further up. For the sending thread.
- */
-bool session_relocate_conflict(struct session *session,
-                               const Gabion__Op *op,
-                               const Gabion__OpResult *result);
+ * Apply such an op further up. For the sending thread.
+ * Errors: -EPERM the result stands; those of session_relocate_fn */
+MUST_CHECK int session_relocate_conflict(struct session *session,
+                                         const Gabion__Op *op,
+                                         const Gabion__OpResult *result);
 
 /* session_divert.c -----------------------------------------------------------
  */

@@ -338,15 +338,18 @@ void session_set_relocate(struct session *session,
     session->relocate = relocate;
 }
 
-bool session_relocate_conflict(struct session *session,
-                               const Gabion__Op *op,
-                               const Gabion__OpResult *result)
+int session_relocate_conflict(struct session *session,
+                              const Gabion__Op *op,
+                              const Gabion__OpResult *result)
 {
-    return result->error == EPERM && op->is_late && op->ignores_flags &&
-           (op->body_case == GABION__OP__BODY_CREATE ||
-            op->body_case == GABION__OP__BODY_LINK) &&
-           session->relocate != NULL &&
-           session->relocate(session->config.context, op) == 0;
+    bool is_refused = result->error == EPERM && op->is_late &&
+                      op->ignores_flags &&
+                      (op->body_case == GABION__OP__BODY_CREATE ||
+                       op->body_case == GABION__OP__BODY_LINK);
+
+    return is_refused && session->relocate != NULL
+               ? session->relocate(session->config.context, op)
+               : -EPERM;
 }
 
 void session_count_conflict(struct session *session)

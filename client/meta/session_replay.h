@@ -20,7 +20,8 @@ MUST_CHECK int session_submit_for_conflict(struct session *session,
 
 /* Does the work of a late Create or Link above the immutable directory that has
  * refused it. `context` is that of session_config. The sending thread calls it,
- * so it may submit only with session_submit_for_conflict(). */
+ * so it may submit only with session_submit_for_conflict().
+ * Errors: -EPERM the refusal is final; after any other, the op is sent again */
 typedef int session_relocate_fn(void *context, const Gabion__Op *op);
 
 /* Call before any op is deferred. */

@@ -75,6 +75,12 @@ static bool lacks_participant(const Gabion__SubmitRequest *request)
     return lacks;
 }
 
+static bool is_one_link(const Gabion__SubmitRequest *request)
+{
+    return request->n_op == 1 &&
+           request->op[0]->body_case == GABION__OP__BODY_LINK;
+}
+
 /* The ops belong to the client, which must not see the change. */
 static int serve_squashed(const struct meta_call *call,
                           ProtobufCMessage **ret_reply)
@@ -109,10 +115,13 @@ static int serve(const struct meta_caller *caller,
 
     if (fault == CALLS_SIM_PARTITION ||
         (is_submit && lacks_participant((const void *)call->request)) ||
+        (fault == CALLS_SIM_SQUASH_LOSE_LINKS && is_submit &&
+         is_one_link((const void *)call->request)) ||
         (fault == CALLS_SIM_LOSE_COMMITS && is_commit)) {
         return -EREMCHG;
     }
-    rc = fault == CALLS_SIM_SQUASH && is_submit
+    rc = (fault == CALLS_SIM_SQUASH || fault == CALLS_SIM_SQUASH_LOSE_LINKS) &&
+                 is_submit
              ? serve_squashed(call, ret_reply)
              : shards_sim_serve(call, ret_reply);
     if (rc == 0 && ((fault == CALLS_SIM_LOSE_RESULTS && is_submit) ||

@@ -352,6 +352,11 @@ START_TEST(a_squashed_client_keeps_new_files_above_an_immutable_directory)
                    (unsigned long long)ino_of(writer, "far/tree"));
     expire_session();
     make_immutable("/d/far");
+    if (_i == 2 || _i == 3) { /* the directory above is unreachable at first */
+        calls_sim_set_fault(pair_client(writer)->meta,
+                            CALLS_SIM_SQUASH_LOSE_LINKS);
+        ck_assert_int_ne(pair_sync(), 0);
+    }
     calls_sim_set_fault(pair_client(writer)->meta, CALLS_SIM_SQUASH);
     ck_assert_int_eq(pair_sync(), -EIO);
     ck_assert(!exists("/d/far/1") && !pair_has_conflict("far/1", 's', SMALL));
