@@ -12,6 +12,7 @@
 #define FEATURE_LEVEL_GRANTS      3u /* space grants, conditional replays */
 #define FEATURE_LEVEL_REVOCATION  4u /* identities can be revoked */
 #define FEATURE_LEVEL_COHERENCE   5u /* writes are buffered under leases only */
+#define FEATURE_LEVEL_NARROW      6u /* narrower codes while nodes are down */
 
 /* Settings that change at run time, node maintenance, eviction of mounts. */
 #define FEATURE_LEVEL_ADMINISTRATION FEATURE_LEVEL_WHOLE_FILES
@@ -73,4 +74,4 @@
 #define FEATURE_LEVEL_CLASSES FEATURE_LEVEL_COHERENCE
 
 /* The highest level that this program supports. */
-#define FEATURE_LEVEL_MAX FEATURE_LEVEL_COHERENCE
+#define FEATURE_LEVEL_MAX FEATURE_LEVEL_NARROW

@@ -10,9 +10,10 @@ case $1 in
 0.2) previous=f6ad5198 ;;
 0.3.0) previous=0b74f580 ;;
 0.4.0) previous=c4e92d1b ;;
+0.5.0) previous=71c90f1f ;;
 *) previous=$1 ;;
 esac
-newest_level=5
+newest_level=6
 
 build_previous() {
     local source=$build/previous/$previous
@@ -60,8 +61,10 @@ old_level() {
         echo 2
     elif [[ $("$old/ctl/gabion" --version) == *0.3.0* ]]; then
         echo 3
-    else
+    elif [[ $("$old/ctl/gabion" --version) == *0.4.0* ]]; then
         echo 4
+    else
+        echo 5
     fi
 }
 

@@ -102,6 +102,7 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
     "ALTER TABLE inode ADD COLUMN birth;"
     "ALTER TABLE old_inode ADD COLUMN birth;"
     "UPDATE meta SET value = 14 WHERE key = 'format';",
+    [FEATURE_LEVEL_NARROW] = "UPDATE meta SET value = 15 WHERE key = 'format';",
 };
 
 /* A migration must succeed on a full disk, so it indexes little more than 1 MB.
