@@ -76,6 +76,7 @@ static Gabion__ObjectInfo *encode_object(struct space *space,
     to->unit = from->unit;
     to->missing = from->missing;
     to->layout = from->layout;
+    to->is_narrow = from->is_narrow;
     return to;
 }
 

@@ -153,6 +153,8 @@ struct repair_status {
     uint32_t outdated_policy;     /* as in ShardStatsReply */
     uint64_t n_rewrite;           /* mostly dead objects and fragmented files */
     uint64_t rewrite_bytes_per_s; /* recent rewrite rate */
+    uint64_t n_narrow;            /* objects that await a wider code */
+    uint64_t narrow_size;         /* their bytes, without parity */
 };
 
 /* The data keys on the nodes that are up. */

@@ -201,6 +201,8 @@ struct repair_status status_repair(const struct cluster_status *status)
         if (leader != NULL) {
             add_outdated(leader->reply->outdated_policy, &repair);
             repair.n_searching_shards += leader->reply->searches_outdated;
+            repair.n_narrow += leader->reply->n_narrow;
+            repair.narrow_size += leader->reply->narrow_size;
             repair.n_rewrite += leader->n_rewrite;
             repair.rewrite_bytes_per_s += leader->rewrite_bytes_per_s;
         }

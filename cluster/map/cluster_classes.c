@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "common/feature.h"
 #include "common/object/policy.h"
 #include "proto/wire.h"
 
@@ -39,6 +40,11 @@ uint32_t cluster_classes_spilling(const struct cluster_map *map)
             map->classes[i].spill != GABION__SPILL__SPILL_NONE ? 1u << i : 0;
     }
     return spilling;
+}
+
+bool cluster_classes_may_narrow(const struct cluster_map *map)
+{
+    return map->feature_level >= FEATURE_LEVEL_NARROW && !map->strict_policy;
 }
 
 static bool has_homes(const struct cluster_map *map, uint32_t tier)

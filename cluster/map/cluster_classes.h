@@ -15,6 +15,9 @@ uint32_t cluster_classes_n_assigned(const struct cluster_map *map,
 /* The classes whose hot tiers spill, for policy_for_writes(). */
 uint32_t cluster_classes_spilling(const struct cluster_map *map);
 
+/* Whether writes that lack nodes may spill to a narrower code. */
+bool cluster_classes_may_narrow(const struct cluster_map *map);
+
 /* Whether one of `policies` has the codings and classes of both tiers of
  * `policy`. */
 bool cluster_classes_has_pair(const uint32_t *policies,

@@ -170,6 +170,7 @@ struct cluster_map {
     uint32_t rewrite_after_s;
     uint32_t min_nines;
     bool manual_shards;
+    bool strict_policy;
     uint64_t repair_bytes_per_s;
 
     uint64_t evicted[CLUSTER_EVICTED_MAX]; /* sessions, oldest first */

@@ -70,6 +70,11 @@ static const struct row rows[] = {
         min_nines, setting_count, 0, 30, "0",
         "gabion status warns if the estimated durability has fewer nines. "
         "gabion durability --nines sets this, and chooses the policy"),
+    ROW(SETTING_STRICT_POLICY, FEATURE_LEVEL_NARROW, "strict_policy",
+        strict_policy, setting_bool, 0, 1, "no",
+        "whether writes fail while too few nodes are up for their policy. "
+        "Otherwise they use a narrower code, and the data is converted when "
+        "the nodes have returned"),
 };
 /* clang-format on */
 

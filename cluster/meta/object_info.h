@@ -11,7 +11,8 @@ static inline struct object_info object_info_decode(
                                   .k = from->k,
                                   .m = from->m,
                                   .unit = from->unit,
-                                  .missing = from->missing };
+                                  .missing = from->missing,
+                                  .is_narrow = from->is_narrow };
 
     object_id_decode(from->id.data, &object.id);
     return object;

@@ -229,9 +229,7 @@ ROW(CLAIM_OBJECT, claim_object, apply_claim_object, TRAITS(OP_BY_LEADER), \
     LEVEL(body->skipped != 0 ? FEATURE_LEVEL_CLASSES : 0), \
     VALIDATE(validate_claim(body, msg)), SPACE(0), AFTER(NULL)) \
 ROW(MOVE_EXTENTS, move_extents, apply_move_extents, TRAITS(OP_BY_LEADER | OP_FREES), \
-    LEVEL(body->has_offsets ? FEATURE_LEVEL_CLASSES : \
-          whole_files_if(body->n_packed > 0)), VALIDATE(validate_move(body, msg)), SPACE(0), \
-    AFTER(NULL)) \
+    LEVEL(level_of_move(body)), VALIDATE(validate_move(body, msg)), SPACE(0), AFTER(NULL)) \
 ROW(SETTLE_FILES, settle_files, apply_settle_files, TRAITS(OP_BY_LEADER), LEVEL(0), \
     VALIDATE(validate_settle_files(body, msg)), SPACE(0), AFTER(NULL)) \
 \

@@ -32,6 +32,7 @@ struct objio_policy {
     bool is_encrypted;  /* encrypt new objects before sending them */
     bool is_compressed; /* compress new objects before that */
     uint8_t disk_class; /* which the caller puts into the ids of new objects */
+    bool is_narrow;     /* it stands in for a wider one: see policy_narrow() */
 };
 
 /* Set in the `unit` of a compressed object, in memory, in messages and in the
@@ -57,6 +58,7 @@ struct object_info {
      * might have them are unreachable. */
     bool may_be_deleted;
     bool as_stored; /* do not decrypt; not for compressed objects */
+    bool is_narrow; /* its policy had objio_policy.is_narrow */
 };
 
 static inline bool object_is_compressed(const struct object_info *object)
@@ -189,6 +191,7 @@ void object_writer_join_stream(struct object_writer *writer, uint64_t stream);
  *         -ENOSPC  Fewer than min_write blocks were stored because nodes are
  *                  full; the caller may retry. Returned immediately if no
  *                  unreachable node could change the outcome.
+ *         -ERR_TOO_WIDE  See write_outage.h.
  *         -EINVAL  `length` is 0 or above k * unit, or the stripe is beyond
  *                  OBJECT_SIZE_MAX.
  *         -ENOMEM  Out of memory. */
@@ -203,6 +206,7 @@ MUST_CHECK int object_writer_put(struct object_writer *writer,
  *
  * Errors: -EIO     Some stripe has fewer than min_write durable blocks (also
  *                  -ETIMEDOUT, -EHOSTUNREACH, -ENOSPC). The caller may retry.
+ *         -ERR_TOO_WIDE  See write_outage.h.
  *         -ENOMEM  Out of memory. */
 MUST_CHECK int object_writer_sync(struct object_writer *writer);
 

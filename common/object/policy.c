@@ -1,5 +1,6 @@
 #include "common/object/policy.h"
 
+#include <assert.h>
 #include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
@@ -406,6 +407,21 @@ struct objio_policy policy_to_objio(uint32_t policy,
         .is_compressed = policy_is_compressed(policy),
         .disk_class = (uint8_t)policy_class(policy),
     };
+}
+
+bool policy_narrow(struct objio_policy *policy, uint32_t n_nodes)
+{
+    uint32_t n_beyond = MAX(policy->min_write - policy->k, 1);
+
+    assert(n_nodes < policy->min_write);
+    if (n_nodes <= n_beyond) {
+        return false;
+    }
+    policy->m = MIN(MAX(policy->m, 1), n_nodes - 1);
+    policy->k = n_nodes - policy->m;
+    policy->min_write = policy->k + n_beyond;
+    policy->is_narrow = true;
+    return true;
 }
 
 bool policy_is_valid(uint32_t policy)

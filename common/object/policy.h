@@ -108,5 +108,12 @@ uint32_t policy_of_object(const struct object_id *id,
 struct objio_policy policy_to_objio(uint32_t policy,
                                     const struct objio_policy *defaults);
 
+/* Fit `*policy` to `n_nodes`, which are fewer than its min_write. The result
+ * has one block for each node, and as many parity blocks as before if that is
+ * possible, but at least one. A write must store as many blocks beyond k as
+ * before, and at least one, so the data survives a further failure. Returns
+ * false, and changes nothing, if there is no such code. */
+bool policy_narrow(struct objio_policy *policy, uint32_t n_nodes);
+
 /* Whether a number from an untrusted source is 0 or a valid packed policy. */
 bool policy_is_valid(uint32_t policy);

@@ -101,19 +101,45 @@ static bool has_extended_key(const Gabion__CommitWrites *op)
     return has;
 }
 
+/* What the objects and keys of any op need. `op` may be NULL. */
+static uint32_t level_of_content(const Gabion__CommitWrites *op)
+{
+    for (size_t i = 0; op != NULL && i < op->n_object; i++) {
+        if (op->object[i]->is_narrow) {
+            return FEATURE_LEVEL_NARROW;
+        }
+    }
+    return has_extended_key(op) ? FEATURE_LEVEL_KEY_VERSIONS
+                                : FEATURE_LEVEL_BASE;
+}
+
 static uint32_t level_of_commit(const Gabion__CommitWrites *op)
 {
-    return has_extended_key(op)
-               ? FEATURE_LEVEL_KEY_VERSIONS
+    uint32_t level = level_of_content(op);
+
+    return level != FEATURE_LEVEL_BASE
+               ? level
                : whole_files_if(has_cuts(op) || has_compressed(op));
 }
 
 static uint32_t level_of_clone(const Gabion__Clone *op)
 {
-    return op->borrowed != NULL && has_extended_key(op->borrowed->content)
-               ? FEATURE_LEVEL_KEY_VERSIONS
+    uint32_t level =
+        level_of_content(op->borrowed != NULL ? op->borrowed->content : NULL);
+
+    return level != FEATURE_LEVEL_BASE
+               ? level
                : whole_files_if(op->source_version != 0 ||
                                 op->borrowed != NULL);
+}
+
+static uint32_t level_of_move(const Gabion__MoveExtents *op)
+{
+    if (op->object != NULL && op->object->is_narrow) {
+        return FEATURE_LEVEL_NARROW;
+    }
+    return op->has_offsets ? FEATURE_LEVEL_CLASSES
+                           : whole_files_if(op->n_packed > 0);
 }
 
 static uint32_t level_of_set_attr(const Gabion__SetAttr *op)
@@ -152,9 +178,10 @@ static bool publishes_retention(const Gabion__Publish *op)
 static uint32_t level_of_publish(const Gabion__Publish *op)
 {
     const Gabion__FileProperties *set = op->properties;
+    uint32_t level = level_of_content(op->content);
 
-    if (has_extended_key(op->content)) {
-        return FEATURE_LEVEL_KEY_VERSIONS;
+    if (level != FEATURE_LEVEL_BASE) {
+        return level;
     }
     if (publishes_retention(op)) {
         return FEATURE_LEVEL_RETENTION;

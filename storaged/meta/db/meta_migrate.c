@@ -6,6 +6,7 @@
 #include "storaged/meta/db/meta_db_internal.h"
 #include "storaged/meta/db/meta_inline.h"
 #include "storaged/meta/db/meta_inode.h"
+#include "storaged/meta/db/meta_object.h"
 #include "storaged/sql/schema_check.h"
 
 /* The SQL that leads to each level from the one below. It must be
@@ -102,7 +103,11 @@ static const char *const migrations[FEATURE_LEVEL_MAX + 1] = {
     "ALTER TABLE inode ADD COLUMN birth;"
     "ALTER TABLE old_inode ADD COLUMN birth;"
     "UPDATE meta SET value = 14 WHERE key = 'format';",
-    [FEATURE_LEVEL_NARROW] = "UPDATE meta SET value = 15 WHERE key = 'format';",
+    [FEATURE_LEVEL_NARROW] =
+        /* No existing object is narrow, so this needs no space now. */
+    "CREATE INDEX object_narrow ON object(session, serial, size, live, unit)"
+    " WHERE " META_IS_NARROW ";"
+    "UPDATE meta SET value = 15 WHERE key = 'format';",
 };
 
 /* A migration must succeed on a full disk, so it indexes little more than 1 MB.

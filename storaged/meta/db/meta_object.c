@@ -129,13 +129,16 @@ static int insert(struct meta_db *db, const struct meta_object_change *change)
     const Gabion__ObjectInfo *info = change->created;
     /* Only the owner learns when missing blocks have been restored. */
     uint32_t missing = is_borrowed(db, &change->id) ? 0 : info->missing;
+    bool is_narrow =
+        info->is_narrow && meta_db_feature_level(db) >= FEATURE_LEVEL_NARROW;
+    int64_t unit = info->unit | (is_narrow ? META_UNIT_NARROW : 0);
     int rc;
 
     meta_sql_bind(statement,
                   (int64_t[]){ (int64_t)change->id.session,
                                (int64_t)change->id.serial, (int64_t)info->size,
-                               info->k, info->m, info->unit, missing,
-                               change->live, (int64_t)db->counters.next_mark },
+                               info->k, info->m, unit, missing, change->live,
+                               (int64_t)db->counters.next_mark },
                   has_born ? 9 : 8);
     db->counters.n_objects++;
     recent_objects_add(&db->recent, &change->id);
@@ -190,7 +193,7 @@ static int compare_known(sqlite3_stmt *row, const Gabion__ObjectInfo *info)
     return meta_sql_u64(row, 0) == info->size &&
                    sqlite3_column_int64(row, 1) == info->k &&
                    sqlite3_column_int64(row, 2) == info->m &&
-                   sqlite3_column_int64(row, 3) == info->unit
+                   (uint32_t)sqlite3_column_int64(row, 3) == info->unit
                ? 0
                : -EINVAL;
 }

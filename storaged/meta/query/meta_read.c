@@ -526,6 +526,7 @@ static int read_object(struct meta_reader *reader,
     info->k = (uint32_t)sqlite3_column_int64(row, 1);
     info->m = (uint32_t)sqlite3_column_int64(row, 2);
     info->unit = (uint32_t)sqlite3_column_int64(row, 3);
+    info->is_narrow = (sqlite3_column_int64(row, 3) & META_UNIT_NARROW) != 0;
     info->missing = (uint32_t)sqlite3_column_int64(row, 4);
     (void)sqlite3_reset(row);
     info->id.data = malloc(OBJECT_ID_SIZE);

@@ -86,6 +86,23 @@ int meta_read_policies(struct meta_reader *reader,
     return rc == -ENOENT ? 0 : rc;
 }
 
+/* Clones can make an object's live bytes exceed its size. */
+static int count_narrow(struct meta_reader *reader,
+                        Gabion__ShardStatsReply *reply)
+{
+    int64_t sums[2] = { 0, 0 };
+    int rc = meta_db_feature_level(reader->db) >= FEATURE_LEVEL_NARROW
+                 ? meta_sql_fetch(&reader->sql,
+                                  "SELECT count(*), sum(min(size, live)) FROM"
+                                  " object WHERE live > 0 AND " META_IS_NARROW,
+                                  NULL, 0, sums)
+                 : 0;
+
+    reply->n_narrow = (uint64_t)sums[0];
+    reply->narrow_size = (uint64_t)sums[1];
+    return rc;
+}
+
 int meta_read_stats(struct meta_reader *reader,
                     Gabion__ShardStatsReply **ret_reply)
 {
@@ -116,6 +133,9 @@ int meta_read_stats(struct meta_reader *reader,
         rc = reply->policy != NULL
                  ? meta_read_policies(reader, reply->policy, &reply->n_policy)
                  : -ENOMEM;
+    }
+    if (rc == 0) {
+        rc = count_narrow(reader, reply);
     }
     if (rc == 0) {
         rc = meta_read_hold_stats(reader, reply);

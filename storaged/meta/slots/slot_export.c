@@ -259,6 +259,7 @@ static int add_object(Gabion__SlotChunk *chunk,
     info->k = (uint32_t)sqlite3_column_int64(row, 1);
     info->m = (uint32_t)sqlite3_column_int64(row, 2);
     info->unit = (uint32_t)sqlite3_column_int64(row, 3);
+    info->is_narrow = (sqlite3_column_int64(row, 3) & META_UNIT_NARROW) != 0;
     (void)sqlite3_reset(row);
     return 0;
 }
