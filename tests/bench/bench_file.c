@@ -18,9 +18,8 @@
 
 #define TOTAL ((uint64_t)1 << 30)
 
-static const struct objio_policy ec42 = {
-    4, 2, 256u << 10, 5, false, false, 0
-};
+static const struct objio_policy ec42 = { 4,     2,     256u << 10, 5,
+                                          false, false, 0,          false };
 
 static double cpu_seconds(void)
 {

@@ -4,9 +4,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-static const struct objio_policy ec42 = {
-    4, 2, 256u * KIB, 5, false, false, 0
-};
+static const struct objio_policy ec42 = { 4,     2,     256u * KIB, 5,
+                                          false, false, 0,          false };
 
 struct file_fake *fake;
 uint8_t *bytes;

@@ -14,9 +14,9 @@
 
 #define GUARD_BYTE 0xa5
 
-const struct objio_policy ec42 = { 4, 2, UNIT, 5, false, false, 0 };
+const struct objio_policy ec42 = { 4, 2, UNIT, 5, false, false, 0, false };
 
-const struct objio_policy small42 = { 4, 2, 4096, 5, false, false, 0 };
+const struct objio_policy small42 = { 4, 2, 4096, 5, false, false, 0, false };
 
 uint64_t random_state = 1;
 

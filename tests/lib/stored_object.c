@@ -7,7 +7,9 @@
 struct block_fake *fake;
 struct placement *placement;
 struct objio *objio;
-const struct objio_policy policy = { K, M, UNIT, K + 1, false, false, 0 };
+const struct objio_policy policy = {
+    K, M, UNIT, K + 1, false, false, 0, false
+};
 struct object_info object;
 
 void put_object(void)

@@ -56,7 +56,7 @@ def wanted(cluster):
     blocks = set()
     for path in newest_shards(cluster):
         for session, serial, size, k, m, unit in rows(
-                path, "SELECT session, serial, size, k, m, unit & ~1 FROM object WHERE live > 0"):
+                path, "SELECT session, serial, size, k, m, unit & 0x1ff000 FROM object WHERE live > 0"):
             for stripe in range(-(-size // (k * unit))):
                 blocks.update((session, serial, stripe, i) for i in range(k + m))
     return blocks

@@ -13,7 +13,7 @@
 static void start(bool discard)
 {
     static const struct objio_policy ec42 = { 4,     2,     256u * KIB, 5,
-                                              false, false, 0 };
+                                              false, false, 0,          false };
     const struct file_fake_config config = { .policy = &ec42,
                                              .cache_size =
                                                  (uint64_t)CACHE_MIB * MIB,

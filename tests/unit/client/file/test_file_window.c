@@ -15,7 +15,7 @@
 static void start(uint64_t cache_size)
 {
     static const struct objio_policy ec42 = { 4,     2,     256u * KIB, 5,
-                                              false, false, 0 };
+                                              false, false, 0,          false };
     const struct file_fake_config config = { .policy = &ec42,
                                              .cache_size = cache_size,
                                              .discard = true,
